@@ -1,9 +1,14 @@
 //! The reason for a plan without a cycle. No decision depends on it.
 
 use crate::Planner;
+use crate::circle::Circle;
 use crate::explain::needed_bids;
+use crate::flow::Circulation;
 use crate::market::Market;
-use debal_cycles::{NodeKey, Summary, Tier};
+use crate::round::CAUTION_PPM;
+use crate::search::{Risks, Search};
+use debal_cycles::limits::HOPS;
+use debal_cycles::{NodeKey, PlanRequest, Summary, Tier};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,10 +20,16 @@ const BIDDERS_EXAMINED: usize = 6;
 #[non_exhaustive]
 pub enum EmptyPlan {
     /// No summary has an offer.
-    #[error("no member offered anything")]
+    #[error(
+        "no member offered anything; cycles use only public channels, and none in observe mode or \
+         during a pause"
+    )]
     NoOffers,
     /// Members would move liquidity, but none wants to.
-    #[error("no member bid for liquidity; a request leads to a bid only where it is worth a fee")]
+    #[error(
+        "no member bid for liquidity; a request leads to a bid only where it is worth a fee, \
+         unless members run `debal set goal balance`"
+    )]
     NoBids,
     /// No bid is as large as a cycle must be.
     #[error("no bid fits a cycle: each is too small, or its peer offers nothing on that channel")]
@@ -43,6 +54,48 @@ pub enum EmptyPlan {
     /// A cycle is within the prices.
     #[error("the affordable cycles were too unlikely, or exceeded a fee budget or a credit limit")]
     Limits,
+    /// Only a route beyond the protocol's limit would serve the offers.
+    #[error(
+        "the shortest useful cycle has {hops} hops, and the limit is {HOPS}; `debal rebalance` and \
+         `debal ring` can send longer ones"
+    )]
+    HopLimit {
+        /// Its length.
+        hops: usize,
+    },
+    /// Members would lend, but none has crossed a threshold.
+    #[error(
+        "no member has a request; a higher threshold makes one sooner, as with `debal set \
+         policy.theta 0.4`"
+    )]
+    NoRequest,
+    /// The members with a request are in no circle under this leader.
+    #[error(
+        "members lend only if they trust each other and the leader; each operator confirms \
+         those that they know with `debal group trust`"
+    )]
+    Untrusted,
+    /// Only cycles below the members' minimum would add worth.
+    #[error(
+        "the cycles that would improve the balances are below the minimum of {least_sat} sat; \
+         `debal set rebalancing.min_payment_sat` lowers it"
+    )]
+    TooSmall {
+        /// The lowest minimum of any member.
+        least_sat: u64,
+    },
+    /// A cycle of loans would add worth.
+    #[error(
+        "the cycles that would improve the balances exceed a credit, HTLC or CLTV limit; `debal \
+         rebates --settle` frees credit"
+    )]
+    LoanLimits,
+    /// No cycle of loans adds enough worth.
+    #[error(
+        "no cycle over the members' public channels improves the balances within \
+         policy.lend_band, and no bid pays for another route; the rest takes a swap or a channel"
+    )]
+    NoImprovement,
 }
 
 const fn is_bid(tier: &Tier) -> bool {
@@ -55,7 +108,72 @@ fn bid_ppm(market: &Market<'_>, arc: u32) -> Option<u32> {
     receiver?.receive.iter().find(|tier| is_bid(tier)).map(|tier| tier.price_ppm)
 }
 
+fn hop_limit(circulation: &Circulation) -> Option<EmptyPlan> {
+    circulation.fewest_hops().filter(|hops| *hops > HOPS).map(|hops| EmptyPlan::HopLimit { hops })
+}
+
+/// The limit that has stopped cycles which the bids would pay for.
+fn exceeded_limit(market: &Market<'_>) -> EmptyPlan {
+    let [.., caution_ppm] = CAUTION_PPM;
+    let subgraph = Search::new(market, Risks::default()).subgraph(market, caution_ppm);
+    hop_limit(&Circulation::solve(market, &subgraph, caution_ppm)).unwrap_or(EmptyPlan::Limits)
+}
+
 impl Planner {
+    /// Why `leader` has planned no cycle: for the loans if we lend, and otherwise for the offers.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn explain_request(&self, request: &PlanRequest, leader: NodeKey, now_s: u64) -> EmptyPlan {
+        let Some(own) = request.lending.get(&self.me).filter(|_| request.lending.len() > 1) else {
+            return self.explain_empty_plan(&request.offers, now_s);
+        };
+        let mut trusted = request.lending.iter().filter(|(member, _)| own.trusts(**member));
+        if !own.has_request() && !trusted.any(|(_, lending)| lending.has_request()) {
+            return EmptyPlan::NoRequest;
+        }
+
+        let circles = Circle::all(&request.lending, leader);
+        let mut circles = circles.iter().filter_map(|circle| circle.under(leader));
+        let Some(circle) = circles.find(|circle| circle.members.contains_key(&self.me)) else {
+            return EmptyPlan::Untrusted;
+        };
+
+        // Trust is the reason only if there would be a cycle with it.
+        let members = request.lending.iter().map(|(member, lending)| (*member, lending)).collect();
+        let reason = self.explain_circle(&circle, request, now_s);
+        if reason == EmptyPlan::NoImprovement
+            && self.explain_circle(&Circle { members }, request, now_s) == EmptyPlan::LoanLimits
+        {
+            return EmptyPlan::Untrusted;
+        }
+        reason
+    }
+
+    fn explain_circle(&self, circle: &Circle<'_>, request: &PlanRequest, now_s: u64) -> EmptyPlan {
+        if circle.members.values().all(|lending| lending.loans().is_empty()) {
+            return EmptyPlan::NoOffers;
+        }
+
+        let offers = circle.offers(&request.offers);
+        let mut market = Market::new(self, &self.network, &offers, &BTreeSet::new(), 0, now_s);
+        market.lend_within(circle, &request.members);
+        let circulation = Circulation::of_loans(&market);
+        if let Some(reason) = hop_limit(&circulation) {
+            return reason;
+        }
+        if circulation.adds_worth(&market) {
+            return EmptyPlan::LoanLimits;
+        }
+
+        let least_sat = std::mem::replace(&mut market.least_sat, 1);
+        market.lend_within(circle, &request.members);
+        if Circulation::of_loans(&market).adds_worth(&market) {
+            EmptyPlan::TooSmall { least_sat }
+        } else {
+            EmptyPlan::NoImprovement
+        }
+    }
+
     /// Why these offers yield no cycle on our graph, given that they do not.
     #[doc(hidden)]
     #[must_use]
@@ -90,7 +208,7 @@ impl Planner {
             Some((bid_ppm, needed_ppm)) if needed_ppm > bid_ppm => {
                 EmptyPlan::TooExpensive { bid_ppm, needed_ppm }
             }
-            Some(_) => EmptyPlan::Limits,
+            Some(_) => exceeded_limit(&market),
         }
     }
 }

@@ -7,7 +7,9 @@ use crate::market::{Market, Offer};
 use crate::network::fee_ppm;
 use crate::search::steps;
 use crate::terms::{self, SkipReason};
+use crate::worth::{self, Ends, MIN_GAIN};
 use debal_cycles::Tiers;
+use debal_cycles::lending::LOAN_STEPS;
 use debal_cycles::limits::{HOPS, PLAN_CYCLES};
 use debal_planner::simplex::{self, Problem};
 use std::collections::{BTreeMap, VecDeque};
@@ -27,6 +29,10 @@ const PULL_STEPS: u64 = 8;
 const COSTLY_PPM: f64 = 2_000.0;
 /// Cycles of one circulation that are priced.
 const PRICED: usize = 4 * PLAN_CYCLES;
+/// The most steps of all loans together. Many channels are valued more coarsely.
+const LOAN_STEPS_TOTAL: u64 = 20_000;
+/// The cost of one hop of a loan, in units of worth, so that no detour is taken for a tiny gain.
+const LOAN_HOP_COST: f64 = MIN_GAIN / HOPS as f64;
 
 /// Rising amounts, each with the cost in ppm of the sats up to it.
 type Costs = Vec<(u64, f64)>;
@@ -130,7 +136,34 @@ fn offered_costs(market: &Market<'_>, number: u32, caution_ppm: f64) -> Costs {
     ends.into_iter().filter(|_| room_sat >= market.least_sat).filter_map(sum).collect()
 }
 
+/// The costs of an arc between two members of a circle, in units of worth.
+fn loan_costs(market: &Market<'_>, number: u32, steps: u64) -> Costs {
+    let room_sat = market.room_sat(number);
+    let Some(ends) = Ends::of(market, number).filter(|_| room_sat >= market.least_sat) else {
+        return Costs::new();
+    };
+
+    // A member can claim any capacity.
+    let step_sat = ends.capacity_sat.max(room_sat).div_ceil(steps);
+    let step = |index: u64| {
+        let start_sat = index * step_sat;
+        let end_sat = room_sat.min(start_sat + step_sat);
+        (end_sat, LOAN_HOP_COST - ends.gain(start_sat, end_sat))
+    };
+    (0..room_sat.div_ceil(step_sat)).map(step).collect()
+}
+
 impl Circulation {
+    /// The circulation between the members of a circle that adds the most worth.
+    pub(crate) fn of_loans(market: &Market<'_>) -> Self {
+        let arcs = market.offered.iter().copied().filter(|arc| market.is_between_members(*arc));
+        let count = arcs.clone().count().max(1) as u64;
+        let steps = (LOAN_STEPS_TOTAL / count).clamp(PULL_STEPS, LOAN_STEPS);
+
+        let all: Vec<_> = arcs.map(|arc| (arc, loan_costs(market, arc, steps))).collect();
+        Self::cheapest(market, &all)
+    }
+
     /// `subgraph` has the arcs between non-members.
     pub(crate) fn solve(market: &Market<'_>, subgraph: &[u32], caution_ppm: f64) -> Self {
         let network = market.network;
@@ -141,11 +174,16 @@ impl Circulation {
             (*arc, steps(market, *arc).map(|(sat, risk)| (sat, ppm + caution_ppm * risk)).collect())
         });
         let all: Vec<(u32, Costs)> = offered.chain(remote).collect();
+        Self::cheapest(market, &all)
+    }
+
+    fn cheapest(market: &Market<'_>, all: &[(u32, Costs)]) -> Self {
+        let network = market.network;
         let gain_ppm = all.iter().flat_map(|(_, costs)| costs).map(|it| -it.1).fold(0.0, f64::max);
         let most_ppm = if market.members.len() > 1 { 2.0 * gain_ppm + 1.0 } else { gain_ppm };
         let (mut numbers, mut problem) = (BTreeMap::new(), Problem::default());
         let (mut edges, mut owners) = (Vec::new(), Vec::new());
-        for (number, costs) in &all {
+        for (number, costs) in all {
             let Some((_, first_ppm)) = costs.first().filter(|it| it.1 < most_ppm) else { continue };
             let arc = network.arc(*number);
             let [tail, head] = [arc.from, arc.to].map(|node| {
@@ -175,12 +213,12 @@ impl Circulation {
     }
 
     /// The cycle through an edge with the fewest hops, over edges that carry at least `sat`.
-    fn shortest(&self, first: usize, sat: u64) -> Option<Vec<usize>> {
+    fn shortest(&self, first: usize, sat: u64, max_hops: usize) -> Option<Vec<usize>> {
         let [home, start] = self.edges[first].ends;
         let mut reached_by = vec![usize::MAX; self.leaving.len()];
         reached_by[start] = first;
         let mut queue = VecDeque::from([(start, 1)]);
-        while let Some((node, hops)) = queue.pop_front().filter(|(_, hops)| *hops < HOPS) {
+        while let Some((node, hops)) = queue.pop_front().filter(|(_, hops)| *hops < max_hops) {
             for index in &self.leaving[node] {
                 let Edge { ends: [_, next], sat: flow_sat, .. } = self.edges[*index];
                 if flow_sat < sat || reached_by[next] != usize::MAX || (next == home && hops == 1) {
@@ -202,13 +240,26 @@ impl Circulation {
         None
     }
 
+    /// The length of its shortest cycle that gains anything, even beyond the hop limit.
+    pub(crate) fn fewest_hops(&self) -> Option<usize> {
+        let gaining = self.edges.partition_point(|edge| edge.ppm < 0.0).min(PRICED);
+        (0..gaining).filter_map(|first| Some(self.shortest(first, 1, usize::MAX)?.len())).min()
+    }
+
+    /// Whether one of its cycles would add enough worth, if no limit prevented it.
+    pub(crate) fn adds_worth(mut self, market: &Market<'_>) -> bool {
+        (0..self.edges.len().min(PRICED))
+            .filter_map(|first| self.cut(first, market.least_sat))
+            .any(|(arcs, sat)| worth::is_enough(market, &arcs, sat))
+    }
+
     /// Takes a wide and short cycle through an edge out of the flow.
     fn cut(&mut self, first: usize, least_sat: u64) -> Option<(Vec<u32>, u64)> {
         let flow_sat = Some(self.edges[first].sat).filter(|sat| *sat >= least_sat);
         let narrower = |sat: &u64| (*sat > least_sat).then(|| least_sat.max(sat / 2));
         let mut widths =
             std::iter::successors(flow_sat.map(|sat| least_sat.max(sat / 2)), narrower);
-        let cycle = widths.find_map(|sat| self.shortest(first, sat))?;
+        let cycle = widths.find_map(|sat| self.shortest(first, sat, HOPS))?;
         let sat = cycle.iter().map(|edge| self.edges[*edge].sat).min()?;
         cycle.iter().for_each(|edge| self.edges[*edge].sat -= sat);
         Some((cycle.iter().map(|edge| self.edges[*edge].arc).collect(), sat))
@@ -218,7 +269,7 @@ impl Circulation {
     pub(crate) fn plan(mut self, market: &mut Market<'_>) {
         let gaining = self.edges.partition_point(|edge| edge.ppm < 0.0);
         let (mut first, mut priced) = (0, 0);
-        while first < gaining && priced < PRICED && market.cycles.len() < PLAN_CYCLES {
+        while first < gaining && priced < PRICED && !market.is_full() {
             let Some((arcs, mut left_sat)) = self.cut(first, market.least_sat) else {
                 first += 1;
                 continue;
@@ -238,7 +289,7 @@ impl Circulation {
                     }
                     Err(_) => break,
                 }
-                if left_sat < market.least_sat || market.cycles.len() == PLAN_CYCLES {
+                if left_sat < market.least_sat || market.is_full() {
                     break;
                 }
             }

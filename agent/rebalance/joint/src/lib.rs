@@ -7,6 +7,8 @@
 //! | module | step |
 //! | --- | --- |
 //! | `learn` | summaries and outcomes into the estimator, and our observations out of it |
+//! | `round` | the order of a plan: each circle's loans, and then the ordinary offers |
+//! | `circle`, `worth` | the members that lend to each other, and what their cycles improve |
 //! | `market` | the offers, less the amounts used by earlier cycles of the plan |
 //! | `search` | the part of the graph that cheap and likely routes between offers pass |
 //! | `flow` | a minimum-cost circulation on that part, cut into cycles |
@@ -22,6 +24,7 @@
 
 mod amounts;
 mod check;
+mod circle;
 mod empty;
 mod explain;
 mod failures;
@@ -30,11 +33,13 @@ mod learn;
 mod market;
 mod network;
 mod refusals;
+mod round;
 mod search;
 mod source;
 mod terms;
 #[cfg(test)]
 mod tests;
+mod worth;
 
 pub use check::RouteError;
 pub use debal_rebalance::belief::{Calibration, Prior};
@@ -43,7 +48,6 @@ pub use empty::EmptyPlan;
 #[doc(hidden)]
 pub use source::HopSource;
 
-use debal_cycles::limits::PLAN_CYCLES;
 use debal_cycles::{Cycle, NodeKey, Observation, PlanRequest, Summary, Urgency};
 use debal_rebalance::belief::{Beliefs, Way};
 use debal_rebalance::journal::{self, JournalError};
@@ -51,24 +55,10 @@ use debal_rebalance::moves;
 use debal_rebalance::node::Graph;
 use debal_types::ChannelId;
 use failures::{FailureHistory, Source};
-use market::Market;
 use network::Network;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-
-/// The fee, in ppm, that a search pays to make a route e times as likely to succeed. A failure
-/// costs only an HTLC, so bolder searches follow where the cautious one finds little.
-const CAUTION_PPM: [f64; 3] = [100.0, 25.0, 0.002];
-
-/// The members' inputs to one plan.
-#[derive(Clone, Copy)]
-struct Round<'a> {
-    offers: &'a BTreeMap<NodeKey, Summary>,
-    urgent: &'a BTreeMap<NodeKey, Urgency>,
-    avoid: &'a BTreeSet<ChannelId>,
-    cycle_limits: &'a BTreeMap<NodeKey, usize>,
-}
 
 /// One member's knowledge of the network, and the plans that follow from it.
 #[derive(Clone, Debug)]
@@ -208,56 +198,10 @@ impl Planner {
         entropy: u64,
         now_s: u64,
     ) -> Vec<Cycle> {
-        let round = Round { offers, urgent, avoid, cycle_limits: &BTreeMap::new() };
-        self.plan_round(&round, entropy, now_s)
-    }
-
-    /// The same for everything that a leader knows, including the members' limits on cycles.
-    #[doc(hidden)]
-    pub fn plan_request(&mut self, request: &PlanRequest, entropy: u64, now_s: u64) -> Vec<Cycle> {
-        let PlanRequest { offers, urgent, avoid, cycle_limits, .. } = request;
-        self.plan_round(&Round { offers, urgent, avoid, cycle_limits }, entropy, now_s)
-    }
-
-    fn plan_round(&mut self, round: &Round<'_>, entropy: u64, now_s: u64) -> Vec<Cycle> {
-        let Round { offers, urgent, avoid, cycle_limits } = *round;
-        self.refresh_estimates(now_s);
-        self.failures.forget(now_s);
-        self.refusals.forget(now_s);
-        // Policies that others report serve this plan only. Routes are checked without them.
-        let mut network = Arc::clone(&self.network);
-        for (side, policy) in self.failures.corrections(Source::Reported) {
-            Arc::make_mut(&mut network).correct(side, policy);
-        }
-        let risks = std::mem::take(&mut self.risks);
-        let mut market = Market::new(self, &network, offers, avoid, entropy, now_s);
-        urgent.iter().for_each(|(member, urgency)| market.mark_urgent(*member, urgency));
-        for (member, max_cycles) in cycle_limits {
-            market.limit_cycles(*member, *max_cycles);
-        }
-        let enough = (market.members.len() / 4 + 1).min(PLAN_CYCLES / 2);
-        let mut search = search::Search::new(&market, risks);
-        'searches: for caution_ppm in CAUTION_PPM {
-            market.lifts_bids = caution_ppm == CAUTION_PPM[0] && market.members.len() > 1;
-            // The circulation ignores base fees, credit and the order of attempts. A cycle that
-            // fails on those bans one of its channels, and a second search finds a route around it.
-            for _ in 0..2 {
-                let (bans, planned) = (market.banned.len(), market.cycles.len());
-                let subgraph = search.subgraph(&market, caution_ppm);
-                flow::Circulation::solve(&market, &subgraph, caution_ppm).plan(&mut market);
-                if market.cycles.len() >= enough {
-                    break 'searches;
-                }
-                if market.banned.len() == bans || market.cycles.len() > planned {
-                    break;
-                }
-            }
-        }
-        let cycles = self.take_cycles(&mut market);
-        let risks = search.finish(&market);
-        if Arc::ptr_eq(&network, &self.network) {
-            self.risks = risks;
-        }
-        cycles
+        let mut request = PlanRequest::default();
+        request.offers = offers.clone();
+        request.urgent = urgent.clone();
+        request.avoid = avoid.clone();
+        self.plan_request(&request, entropy, now_s)
     }
 }

@@ -1,9 +1,11 @@
 //! The members' offers on the graph, less the amounts used by the cycles planned so far.
 
 use crate::Planner;
+use crate::circle::Circle;
 use crate::network::Network;
 use crate::refusals::Refusals;
-use debal_cycles::limits::DEBT_MSAT;
+use debal_cycles::lending::Loan;
+use debal_cycles::limits::{DEBT_MSAT, PLAN_CYCLES};
 use debal_cycles::{Cycle, CycleLimit, NodeKey, Scorer, Summary, Tiers, Urgency};
 use debal_rebalance::belief::{Beliefs, Witness};
 use debal_types::ChannelId;
@@ -79,6 +81,12 @@ pub(crate) struct Market<'a> {
     held_sat: BTreeMap<u32, u64>,
     /// Arcs that no further cycle of this plan uses.
     pub(crate) banned: BTreeSet<u32>,
+    /// By member and peer, if this is the market of one circle.
+    loans: BTreeMap<(u32, u32), Loan>,
+    /// The circles whose cycles among themselves are not planned in this market.
+    pub(crate) circles: &'a [Circle<'a>],
+    /// The most cycles of the plan, including those of earlier markets.
+    pub(crate) max_cycles: usize,
     entropy: u64,
     pub(crate) cycles: Vec<Cycle>,
 }
@@ -113,6 +121,9 @@ impl<'a> Market<'a> {
             limits_sat: limits.collect(),
             held_sat: BTreeMap::new(),
             banned: avoided.flat_map(|arc| [arc, arc ^ 1]).collect(),
+            loans: BTreeMap::new(),
+            circles: &[],
+            max_cycles: PLAN_CYCLES,
             entropy,
             cycles: Vec::new(),
         };
@@ -124,8 +135,7 @@ impl<'a> Market<'a> {
                 market.admit(node, summary);
             } else if summary.channels.is_empty() {
                 // Its node may reject forwards, which the graph does not show (F14).
-                let arcs = network.map.entering(node).iter();
-                market.banned.extend(arcs.flat_map(|arc| [*arc, arc ^ 1]));
+                market.ban_node(node);
             }
         }
         let least = market.members.values().map(|member| member.summary.min_amount_sat).min();
@@ -162,6 +172,52 @@ impl<'a> Market<'a> {
         };
         self.is_member[node as usize] = true;
         self.members.insert(node, member);
+    }
+
+    fn ban_node(&mut self, node: u32) {
+        let arcs = self.network.map.entering(node).iter();
+        self.banned.extend(arcs.flat_map(|arc| [*arc, arc ^ 1]));
+    }
+
+    /// Makes this the market of a circle, whose [`Circle::offers`] it was built from.
+    pub(crate) fn lend_within(&mut self, circle: &Circle<'_>, roster: &BTreeSet<NodeKey>) {
+        let network = self.network;
+        for (member, lending) in &circle.members {
+            let Some(node) = network.node(*member) else { continue };
+            for loan in lending.loans() {
+                if let Some(arc) = network.leaving_by(loan.channel, node) {
+                    self.loans.insert((node, network.arc(arc).to), *loan);
+                }
+            }
+        }
+
+        // As a mere hop, an untrusted member would be rebalanced for free, and a trusted one whose
+        // agent is offline would be left with the shortage.
+        for node in roster.iter().filter_map(|member| network.node(*member)) {
+            if !self.is_member[node as usize] {
+                self.ban_node(node);
+            }
+        }
+        self.offered = self.offered_arcs();
+    }
+
+    pub(crate) fn is_lending(&self) -> bool {
+        !self.loans.is_empty()
+    }
+
+    /// The loans of an arc's sender and receiver.
+    pub(crate) fn loans(&self, number: u32) -> [Option<&Loan>; 2] {
+        let arc = self.network.arc(number);
+        [(arc.from, arc.to), (arc.to, arc.from)].map(|ends| self.loans.get(&ends))
+    }
+
+    pub(crate) fn is_between_members(&self, number: u32) -> bool {
+        let arc = self.network.arc(number);
+        self.is_member[arc.from as usize] && self.is_member[arc.to as usize]
+    }
+
+    pub(crate) const fn is_full(&self) -> bool {
+        self.cycles.len() >= self.max_cycles
     }
 
     /// A member can mark only its own offers.
@@ -273,6 +329,12 @@ impl<'a> Market<'a> {
             }
             if let Some(offer) = self.offers.get_mut(&(arc.to, arc.from)) {
                 offer.receive.take(hop.amount_msat);
+            }
+            if let Some(loan) = self.loans.get_mut(&(arc.from, arc.to)) {
+                loan.sent(hop.amount_msat);
+            }
+            if let Some(loan) = self.loans.get_mut(&(arc.to, arc.from)) {
+                loan.received(hop.amount_msat);
             }
         }
         let network = self.network;

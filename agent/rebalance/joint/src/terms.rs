@@ -4,6 +4,7 @@ use crate::amounts::{Amounts, Forwarder};
 use crate::market::{Market, Member};
 use crate::network::Side;
 use crate::search::ONLINE;
+use crate::worth;
 use debal_cycles::limits::HOP_MSAT;
 use debal_cycles::{Cycle, Hop, NodeKey, Party, Tiers};
 use debal_types::ChannelId;
@@ -104,7 +105,7 @@ fn blame(market: &Market<'_>, arcs: &[u32], sat: u64) -> SkipReason {
         let least_sat =
             member.map_or(0, |it| it.summary.min_amount_sat).max(policy.min_msat / 1_000);
         let limits = f64::from(policy.delta) / 1_000.0 + 10.0 * f64::from(least_sat > sat);
-        fee + limits + 1.0 - market.chance(*number, sat)
+        fee + limits + 1.0 - market.chance(*number, sat) - worth::gain(market, *number, sat)
     };
     let worst = arcs.iter().max_by(|a, b| weight(a).total_cmp(&weight(b)));
     worst.map_or(SkipReason::Taken, |arc| SkipReason::Because(*arc))
@@ -267,11 +268,25 @@ impl<'a> Route<'a> {
         let fits = self.seats.iter().all(within)
             && sent.into_iter().all(|(arc, sat)| sat <= market.room_sat(arc));
         let cycle = Cycle::new(hops, parties, (chance * 1e6) as u32, market.scorer).ok();
-        let cycle = cycle.filter(|cycle| worth_it && fits && self.is_unique(cycle))?;
+        let cycle = cycle.filter(|cycle| {
+            worth_it && fits && self.suits_lenders(cycle) && self.is_unique(cycle)
+        })?;
         // One ppm stands for the worth of a free move.
         let value = chance * (surplus_msat as f64 + msat as f64 / 1e6);
         let rebates_msat = cycle.forwarders().map(|party| cycle.rebate_msat(party)).sum();
         Some(Priced { cycle, value, rebates_msat })
+    }
+
+    /// Loans must add worth, and members of one circle do not buy from each other (L3, L4).
+    fn suits_lenders(&self, cycle: &Cycle) -> bool {
+        let market = self.market;
+        if market.is_lending() {
+            let largest_sat = (cycle.amount_msat() + cycle.fee_msat()).div_ceil(1_000);
+            return worth::is_enough(market, &self.arcs, largest_sat);
+        }
+
+        let parties = || cycle.parties.iter().map(|party| party.node);
+        !market.circles.iter().any(|circle| circle.contains_all(parties()))
     }
 
     /// A member recognises its forward by the amount, so no two in a plan may be equal.

@@ -1,5 +1,7 @@
 //! Plans on small networks whose balances the planner does not see.
 
+mod lending;
+
 use super::*;
 use debal_cycles::{
     AmountTag, ChannelSummary, Credit, FeePolicy, HopFailure, Outcome, Refusal, Scorer, Tier,
@@ -621,13 +623,10 @@ fn a_plan_has_no_more_cycles_of_a_member_than_it_accepts() {
     let mut offers = world.offers(1);
     offers.values_mut().for_each(|summary| summary.max_amount_sat = 100_000);
     let planned = |max_cycles| {
-        let round = Round {
-            offers: &offers,
-            urgent: &BTreeMap::new(),
-            avoid: &BTreeSet::new(),
-            cycle_limits: &[(key(2), max_cycles)].into(),
-        };
-        let cycles = world.planner(1, None).plan_round(&round, 7, NOW_S);
+        let mut request = PlanRequest::default();
+        request.offers = offers.clone();
+        request.cycle_limits.insert(key(2), max_cycles);
+        let cycles = world.planner(1, None).plan_request(&request, 7, NOW_S);
         cycles.iter().filter(|cycle| cycle.party(key(2)).is_some()).count()
     };
     assert_eq!([planned(0), planned(2)], [0, 2]);

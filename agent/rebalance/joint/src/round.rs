@@ -1,0 +1,147 @@
+//! One round's plan: the loans of each circle, and then the ordinary offers (L3).
+
+use crate::Planner;
+use crate::circle::Circle;
+use crate::failures::Source;
+use crate::flow::Circulation;
+use crate::market::Market;
+use crate::network::Network;
+use crate::search::{Risks, Search};
+use debal_cycles::limits::PLAN_CYCLES;
+use debal_cycles::{Cycle, NodeKey, PlanRequest, Summary};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The fee, in ppm, that a search pays to make a route e times as likely to succeed. A failure
+/// costs only an HTLC, so bolder searches follow where the cautious one finds little.
+pub(crate) const CAUTION_PPM: [f64; 3] = [100.0, 25.0, 0.002];
+/// Circulations of loans in one round. Each takes up what the one before could not cut into cycles.
+const LOAN_CIRCULATIONS: usize = 3;
+
+/// The inputs of all markets of one round.
+struct Round<'a> {
+    planner: &'a Planner,
+    network: &'a Network,
+    request: &'a PlanRequest,
+    entropy: u64,
+    now_s: u64,
+}
+
+impl Planner {
+    /// [`Self::plan`] for everything that a leader knows, including the members' limits and loans.
+    #[doc(hidden)]
+    pub fn plan_request(&mut self, request: &PlanRequest, entropy: u64, now_s: u64) -> Vec<Cycle> {
+        self.refresh_estimates(now_s);
+        self.failures.forget(now_s);
+        self.refusals.forget(now_s);
+
+        // Policies that others report serve this plan only. Routes are checked without them.
+        let mut network = Arc::clone(&self.network);
+        for (side, policy) in self.failures.corrections(Source::Reported) {
+            Arc::make_mut(&mut network).correct(side, policy);
+        }
+
+        let mut risks = std::mem::take(&mut self.risks);
+        let round = Round { planner: self, network: &network, request, entropy, now_s };
+        let cycles = round.plan(&mut risks);
+        if Arc::ptr_eq(&network, &self.network) {
+            self.risks = risks;
+        }
+        cycles
+    }
+}
+
+impl Round<'_> {
+    fn plan(&self, risks: &mut Risks) -> Vec<Cycle> {
+        let summaries = &self.request.offers;
+        let circles = Circle::all(&self.request.lending, self.planner.me);
+        let is_one_circle =
+            circles.iter().any(|circle| circle.contains_all(summaries.keys().copied()));
+        let mut cycles = Vec::new();
+
+        for circle in circles.iter().filter_map(|circle| circle.under(self.planner.me)) {
+            let offers = circle.offers(summaries);
+            let mut market = self.market(&offers, cycles);
+            market.lend_within(&circle, &self.request.members);
+            if !is_one_circle {
+                // Loans cost nothing to claim, and must leave room for all other members.
+                market.max_cycles = market.cycles.len() + PLAN_CYCLES / 2 / circles.len();
+            }
+
+            plan_loans(&mut market);
+            if !market.offered.iter().all(|arc| market.is_between_members(*arc)) {
+                plan_bids(&mut market, risks);
+            }
+            cycles = self.planner.take_cycles(&mut market);
+        }
+        if is_one_circle {
+            return cycles;
+        }
+
+        let mut market = self.market(summaries, cycles);
+        market.circles = &circles;
+        plan_bids(&mut market, risks);
+        self.planner.take_cycles(&mut market)
+    }
+
+    /// A market in which the `planned` cycles have used up their part of the offers.
+    fn market<'a>(
+        &'a self,
+        offers: &'a BTreeMap<NodeKey, Summary>,
+        planned: Vec<Cycle>,
+    ) -> Market<'a> {
+        let Self { planner, network, request, entropy, now_s } = *self;
+        let mut market = Market::new(planner, network, offers, &request.avoid, entropy, now_s);
+        for (member, urgency) in &request.urgent {
+            market.mark_urgent(*member, urgency);
+        }
+        for (member, max_cycles) in &request.cycle_limits {
+            market.limit_cycles(*member, *max_cycles);
+        }
+
+        for cycle in planned {
+            if let Ok(arcs) = planner.arcs(&cycle) {
+                market.add(&arcs, cycle);
+            }
+        }
+        market
+    }
+}
+
+/// Adds the free cycles between the members of a circle.
+fn plan_loans(market: &mut Market<'_>) {
+    let progress = |market: &Market<'_>| market.cycles.len() + market.banned.len();
+    for _ in 0..LOAN_CIRCULATIONS {
+        let before = progress(market);
+        Circulation::of_loans(market).plan(market);
+        if progress(market) == before {
+            break;
+        }
+    }
+}
+
+/// Adds the cycles that bids pay for, or that targets want, over the whole graph.
+fn plan_bids(market: &mut Market<'_>, risks: &mut Risks) {
+    let enough = market.cycles.len() + (market.members.len() / 4 + 1).min(PLAN_CYCLES / 2);
+    let mut search = Search::new(market, std::mem::take(risks));
+
+    'searches: for caution_ppm in CAUTION_PPM {
+        market.lifts_bids = caution_ppm == CAUTION_PPM[0] && market.members.len() > 1;
+        // The circulation ignores base fees, credit and the order of attempts. A cycle that
+        // fails on those bans one of its channels, and a second search finds a route around it.
+        for _ in 0..2 {
+            let bans = market.banned.len();
+            let planned = market.cycles.len();
+            let subgraph = search.subgraph(market, caution_ppm);
+            Circulation::solve(market, &subgraph, caution_ppm).plan(market);
+
+            if market.cycles.len() >= enough {
+                break 'searches;
+            }
+            if market.banned.len() == bans || market.cycles.len() > planned {
+                break;
+            }
+        }
+    }
+    *risks = search.finish(market);
+}

@@ -1,0 +1,230 @@
+//! Plans for members with the goal `balance`.
+
+use super::*;
+use debal_cycles::lending::{Band, Lending, Loan};
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+
+const BAND: Band = Band { floor_sat: CAPACITY_SAT * 3 / 10, ceiling_sat: CAPACITY_SAT * 7 / 10 };
+
+/// All members bid 1,000 ppm, and ask 100 ppm below half.
+fn world(channels: &[(u8, u8, u64, u64, u64)], members: u8) -> World {
+    World::new(channels, &(1..=members).map(|node| (node, 1_000, 100)).collect::<Vec<_>>())
+}
+
+fn ring(percents: &[u64]) -> World {
+    let nodes = percents.len() as u8;
+    let channel = |(node, percent): (u8, &u64)| (node, node % nodes + 1, *percent, 100, 100);
+    world(&(1..).zip(percents).map(channel).collect::<Vec<_>>(), nodes)
+}
+
+impl World {
+    fn balances(&self, node: u8) -> impl Iterator<Item = (ChannelId, u64)> {
+        self.edges.iter().zip(&self.local_sat).filter_map(move |(edge, first_sat)| {
+            let end = edge.ends.iter().position(|end| *end == [node; 33])?;
+            Some((ChannelId(edge.id), [*first_sat, CAPACITY_SAT - first_sat][end]))
+        })
+    }
+
+    /// All members lend and have a request. Nobody trusts the `guests`.
+    fn request(&self, guests: &[u8]) -> PlanRequest {
+        let mut request = PlanRequest::default();
+        request.offers = self.offers(1);
+        request.members = request.offers.keys().copied().collect();
+
+        let trusted = &request.members - &guests.iter().copied().map(key).collect();
+        for (node, ..) in &self.members {
+            let loans =
+                self.balances(*node).map(|(id, sat)| Loan::new(id, CAPACITY_SAT, sat, BAND));
+            request.lending.insert(key(*node), Lending::new(1, true, &trusted, loans));
+        }
+        request
+    }
+
+    fn plan_loans(&self, request: &PlanRequest) -> Vec<Cycle> {
+        self.planner(1, None).plan_request(request, 7, NOW_S)
+    }
+
+    fn empty_reason(&self, request: &PlanRequest) -> EmptyPlan {
+        assert_eq!(self.plan_loans(request), []);
+        self.planner(1, None).explain_request(request, key(1), NOW_S)
+    }
+
+    /// Plans and pays one round.
+    fn lend(&mut self) -> Vec<Cycle> {
+        let cycles = self.plan_loans(&self.request(&[]));
+        for cycle in &cycles {
+            assert_eq!(self.pay(&mut self.planner(1, None), cycle), Outcome::Committed);
+        }
+        cycles
+    }
+
+    /// With equal capacities, the sum of worth rises exactly as this falls.
+    fn squared_distance(&self) -> u64 {
+        self.local_sat.iter().map(|sat| sat.abs_diff(CAPACITY_SAT / 2).pow(2)).sum()
+    }
+
+    fn percents(&self) -> Vec<u64> {
+        self.local_sat.iter().map(|sat| (sat * 100 + CAPACITY_SAT / 2) / CAPACITY_SAT).collect()
+    }
+}
+
+fn is_free(cycle: &Cycle) -> bool {
+    cycle.parties.iter().all(|party| party.price_msat == 0 && party.share_msat == 0)
+}
+
+#[test]
+fn a_ring_is_balanced_by_one_free_cycle_and_then_rests() {
+    let mut world = ring(&[90; 5]);
+    let cycles = world.lend();
+    assert!(cycles.len() == 1 && is_free(&cycles[0]), "{cycles:?}");
+    assert_eq!(world.percents(), [51; 5]);
+    assert_eq!(world.empty_reason(&world.request(&[])), EmptyPlan::NoImprovement);
+}
+
+#[test]
+fn a_balanced_channel_lends_up_to_the_edge_of_its_band() {
+    let mut world = ring(&[100, 100, 50]);
+    assert!(world.lend().iter().all(is_free));
+    assert_eq!(world.percents(), [81, 81, 31]);
+}
+
+#[test]
+fn nothing_is_lent_without_a_request() {
+    let mut world = ring(&[70, 70, 50]);
+    world.members = (1..=3).map(|node| (node, 0, 100)).collect();
+    let mut request = world.request(&[]);
+    assert_eq!(world.plan_loans(&request).len(), 1);
+
+    for lending in request.lending.values_mut() {
+        *lending = Lending::new(1, false, &request.members, lending.loans().to_vec());
+    }
+    assert_eq!(world.empty_reason(&request), EmptyPlan::NoRequest);
+}
+
+#[test]
+fn a_guest_that_claims_the_goal_pays_the_ordinary_ask() {
+    let world = ring(&[50, 100, 100]);
+    let request = world.request(&[3]);
+    let cycles = world.plan_loans(&request);
+
+    assert!(cycles.iter().all(|cycle| cycle.party(key(3)).unwrap().share_msat > 0));
+    assert!(!cycles.is_empty());
+    world.consent(&world.planner(1, None), request.offers, &cycles);
+}
+
+#[test]
+fn a_newcomer_with_accomplices_does_not_split_the_leaders_circle() {
+    let world = ring(&[100, 100, 50]);
+    let mut request = world.request(&[]);
+    let everyone: BTreeSet<NodeKey> = (1..=9).map(key).collect();
+    for guest in 4..=9 {
+        request.lending.insert(key(guest), Lending::new(1, true, &everyone, []));
+    }
+    let loans = request.lending[&key(2)].loans().to_vec();
+    request.lending.insert(key(2), Lending::new(1, true, &(1..=4).map(key).collect(), loans));
+
+    let cycles = world.plan_loans(&request);
+    assert!(cycles.len() == 1 && is_free(&cycles[0]), "{cycles:?}");
+}
+
+#[test]
+fn no_shortage_is_passed_to_a_member_whose_agent_is_offline() {
+    let world = ring(&[90; 4]);
+    let mut request = world.request(&[]);
+    request.offers.remove(&key(4));
+    request.lending.remove(&key(4));
+    assert_eq!(world.plan_loans(&request), []);
+}
+
+#[test]
+fn only_the_bidder_pays_a_non_member_while_its_partner_lends() {
+    let mut world = world(&[(1, 2, 50, 100, 100), (2, 3, 60, 100, 100), (3, 1, 100, 50, 50)], 2);
+    let cycles = world.lend();
+    assert!(!cycles.is_empty());
+    for cycle in cycles {
+        assert!(cycle.parties.iter().all(|party| party.price_msat == 0));
+        assert_eq!(cycle.party(key(1)).unwrap().share_msat, cycle.external_fee_msat());
+    }
+}
+
+#[test]
+fn an_empty_plan_names_the_limit_that_prevents_a_cycle() {
+    let long = ring(&[90; 13]);
+    let mut request = long.request(&[]);
+    assert_eq!(long.empty_reason(&request), EmptyPlan::HopLimit { hops: 13 });
+    request.lending.clear();
+    assert_eq!(long.empty_reason(&request), EmptyPlan::HopLimit { hops: 13 });
+
+    let short = ring(&[90; 3]);
+    let reason = |change: fn(&mut Summary)| {
+        let mut request = short.request(&[]);
+        request.offers.values_mut().for_each(change);
+        short.empty_reason(&request)
+    };
+    assert_eq!(reason(|summary| summary.credit = Some(Credit::default())), EmptyPlan::LoanLimits);
+    assert_eq!(
+        reason(|summary| summary.min_amount_sat = 3_000_000),
+        EmptyPlan::TooSmall { least_sat: 3_000_000 }
+    );
+}
+
+fn random_world(rng: &mut SmallRng) -> World {
+    let nodes = rng.random_range(3..=10);
+    let mut channels = Vec::new();
+    for one in 1..=nodes {
+        for other in one + 1..=nodes {
+            if rng.random_ratio(1, 2) {
+                channels.push((
+                    one,
+                    other,
+                    0,
+                    rng.random_range(0..2_000),
+                    rng.random_range(0..500),
+                ));
+            }
+        }
+    }
+
+    let mut world = world(&channels, nodes);
+    world.local_sat.fill_with(|| rng.random_range(0..=CAPACITY_SAT));
+    world
+}
+
+fn check_cycle(before: &World, after: &World, cycle: &Cycle) {
+    assert!(is_free(cycle));
+    assert!(after.squared_distance() < before.squared_distance());
+
+    for (old_sat, new_sat) in before.local_sat.iter().zip(&after.local_sat) {
+        assert!((BAND.floor_sat.min(*old_sat)..=BAND.ceiling_sat.max(*old_sat)).contains(new_sat));
+    }
+    for (node, ..) in &before.members {
+        let total_sat = |world: &World| world.balances(*node).map(|(_, sat)| sat).sum::<u64>();
+        assert!(total_sat(before).abs_diff(total_sat(after)) <= cycle.fee_msat().div_ceil(1_000));
+    }
+}
+
+#[test]
+fn every_cycle_adds_worth_keeps_the_totals_and_stays_within_the_bands() {
+    let mut rng = SmallRng::seed_from_u64(debal_test_support::seed());
+    let mut checked = 0;
+    for _ in 0..40 {
+        let mut world = random_world(&mut rng);
+        let mut planner = world.planner(1, None);
+        for round in 0.. {
+            assert!(round < 20, "not at rest: {:?}", world.local_sat);
+            let cycles = planner.plan_request(&world.request(&[]), round, NOW_S);
+            if cycles.is_empty() {
+                break;
+            }
+
+            for cycle in &cycles {
+                let before = world.clone();
+                assert_eq!(world.pay(&mut planner, cycle), Outcome::Committed);
+                check_cycle(&before, &world, cycle);
+                checked += 1;
+            }
+        }
+    }
+    assert!(checked > 20);
+}

@@ -246,7 +246,7 @@ impl CommandLine {
             min_age_blocks: self.min_age,
             keep_failed: self.keep_failed,
             records_moves: true,
-            label: None,
+            ..Options::default()
         }
     }
 }

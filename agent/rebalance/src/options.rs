@@ -44,6 +44,13 @@ pub struct Options {
     /// The label of each payment in the node's records.
     #[doc(hidden)]
     pub label: Option<String>,
+    /// A payment that would take its channel above this local balance when it arrives, together
+    /// with the other incoming HTLCs, is failed back.
+    #[doc(hidden)]
+    pub arrival_ceiling_sat: Option<u64>,
+    /// No route has a hop from the first of these nodes to the second.
+    #[doc(hidden)]
+    pub avoided_hops: Vec<[crate::map::Key; 2]>,
 }
 
 impl Options {

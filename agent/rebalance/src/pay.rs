@@ -21,6 +21,8 @@ pub(crate) const FINAL_CLTV_DELTA: u32 = 40;
 const GRACE: Duration = Duration::from_secs(2);
 /// How often a preimage is handed to a node that does not answer.
 const CLAIMS: u32 = 20;
+/// [`Outcome`] is released, and cannot gain a variant for this.
+const SUPERSEDED: &str = "other payments were filling the channel at the same time";
 
 /// What is to be paid.
 #[derive(Clone, Debug)]
@@ -84,6 +86,15 @@ pub enum Outcome {
     NotSent(String),
 }
 
+impl Outcome {
+    /// Whether it was failed back because its channel no longer needed it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_superseded(&self) -> bool {
+        matches!(self, Self::NotSent(reason) if reason == SUPERSEDED)
+    }
+}
+
 /// The end of a payment.
 pub(crate) struct Ended {
     pub(crate) outcome: Outcome,
@@ -93,12 +104,12 @@ pub(crate) struct Ended {
 
 /// Pays, and waits for the end.
 pub async fn pay(node: &dyn Node, order: &Order) -> Outcome {
-    pay_until(node, order, &Stop::new(), None).await.outcome
+    pay_until(node, order, &Stop::new(), None, None).await.outcome
 }
 
 /// As [`pay`], but leaves nothing that could be held once `stop` is requested.
 pub async fn pay_with(node: &dyn Node, order: &Order, stop: &Stop) -> Outcome {
-    pay_until(node, order, stop, None).await.outcome
+    pay_until(node, order, stop, None, None).await.outcome
 }
 
 /// As [`pay_with`], with a label for the node's records.
@@ -109,7 +120,7 @@ pub async fn pay_labelled(
     stop: &Stop,
     label: Option<&str>,
 ) -> Outcome {
-    pay_until(node, order, stop, label).await.outcome
+    pay_until(node, order, stop, label, None).await.outcome
 }
 
 /// The same, and tells whether the preimage was revealed.
@@ -118,6 +129,7 @@ pub(crate) async fn pay_until(
     order: &Order,
     stop: &Stop,
     label: Option<&str>,
+    ceiling_sat: Option<u64>,
 ) -> Ended {
     let unrevealed = |outcome| Ended { outcome, revealed: false };
     let payment = match prepare(node, order, label).await {
@@ -144,8 +156,13 @@ pub(crate) async fn pay_until(
             Err(_) => Outcome::Hangs,
         });
     };
-    let taken = take(node, order, payment.secret, &arrival).await;
-    let revealed = !matches!(taken, Err(Outcome::Refused(_)));
+    let taken = if overshoots(node, &arrival, ceiling_sat).await {
+        let cancelled = node.cancel(hash).await;
+        Err(cancelled.map_or(Outcome::Hangs, |()| Outcome::NotSent(SUPERSEDED.to_owned())))
+    } else {
+        take(node, order, payment.secret, &arrival).await
+    };
+    let revealed = !matches!(taken, Err(Outcome::Refused(_) | Outcome::NotSent(_)));
     let end = tokio::select! {
         end = timeout(HANGS, sent) => end.ok(),
         () = stop.after(GRACE) => None,
@@ -157,6 +174,23 @@ pub(crate) async fn pay_until(
         (Err(refused), _) => refused,
     };
     Ended { outcome, revealed }
+}
+
+/// Whether other payments have filled the channel since this one was planned.
+///
+/// Of two nodes that correct one ring at once, the later HTLC to return finds the other's in its
+/// channel, pending or settled. So at most one of them is settled.
+async fn overshoots(node: &dyn Node, arrival: &Arrival, ceiling_sat: Option<u64>) -> bool {
+    let Some(ceiling_sat) = ceiling_sat else { return false };
+    // The HTLC is held meanwhile, and an overshoot only costs a fee that was budgeted.
+    let Ok(Ok(channels)) = timeout(GRACE, node.channels()).await else { return false };
+    let Some(channel) = channels.iter().find(|channel| channel.id == arrival.channel) else {
+        return false;
+    };
+
+    let incoming = channel.open.iter().filter(|htlc| htlc.incoming);
+    let incoming_sat = incoming.map(|htlc| htlc.sat).fold(0, u64::saturating_add);
+    channel.local_sat.saturating_add(incoming_sat.max(arrival.msat / 1_000)) > ceiling_sat
 }
 
 /// Has the node expect the payment.

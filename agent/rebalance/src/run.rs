@@ -355,6 +355,12 @@ impl Run {
     }
 }
 
+/// The directions of all channels from one node to another.
+fn arcs_of(map: &Map, [from, to]: [crate::map::Key; 2]) -> impl Iterator<Item = u32> {
+    let entering = map.node(&to).into_iter().flat_map(|node| map.entering(node)).copied();
+    entering.filter(move |number| map.arc(*number).is_some_and(|arc| map.key(arc.from) == from))
+}
+
 /// Pays or plans on what was read of the node.
 pub(crate) async fn search(
     node: &dyn Node,
@@ -364,7 +370,8 @@ pub(crate) async fn search(
     note: Note<'_>,
 ) -> Result<RunResult, RunError> {
     let places = read.places_with(request, options, note).map_err(RunError::Request)?;
-    let avoided = read.avoided(&request.avoid);
+    let mut avoided = read.avoided(&request.avoid);
+    avoided.extend(options.avoided_hops.iter().flat_map(|hop| arcs_of(&read.map, *hop)));
     let mut wish = read.wish_for(request.goal, request.max_ppm, &places);
     wish.least_sat = options.min_payment_sat().unwrap_or(wish.least_sat);
     let fees = FeeLimits::new(read, &places, options);
@@ -386,6 +393,7 @@ pub(crate) async fn search(
         keep_failed: options.keep_failed,
         records_moves: options.records_moves,
         label: options.label.clone(),
+        arrival_ceiling_sat: options.arrival_ceiling_sat,
     };
     let mut each = |map: &Map, one: &Try| tell(map, &read.names, one);
     let mut session = Session::new(node, journal, &mut each, start).with_rules(rules.clone());

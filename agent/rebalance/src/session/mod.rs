@@ -103,6 +103,7 @@ pub(crate) struct Rules {
     pub(crate) keep_failed: bool,
     pub(crate) records_moves: bool,
     pub(crate) label: Option<String>,
+    pub(crate) arrival_ceiling_sat: Option<u64>,
 }
 
 /// A run under way.
@@ -386,11 +387,12 @@ impl<'a> Session<'a> {
         let (node, under) = (self.node, Under { choice, hash, fee_msat });
         let (stop, pause) = (self.stop.clone(), std::mem::take(&mut self.pause));
         let label = self.rules.label.clone();
+        let ceiling_sat = self.rules.arrival_ceiling_sat;
         self.running.push(Box::pin(async move {
             if pause {
                 tokio::time::sleep(SETTLING).await;
             }
-            (under, pay_until(node, &order, &stop, label.as_deref()).await)
+            (under, pay_until(node, &order, &stop, label.as_deref(), ceiling_sat).await)
         }));
         Ok(true)
     }

@@ -43,6 +43,8 @@ pub use choice::choose;
 #[doc(hidden)]
 pub use need::TargetSetting;
 pub use need::{ChannelState, Deficit, Need, Origin};
+#[doc(hidden)]
+pub use policy::Goal;
 pub use policy::{Mode, Policy};
 pub use quote::{Method, Proposal, Quote, Source};
 pub use reason::Reason;

@@ -1,7 +1,7 @@
 //! A channel's deficit or surplus, and the value of rebalancing it.
 
 use crate::amount::{WHOLE_PPM, hex, part, rate_ppm, scale};
-use crate::policy::Policy;
+use crate::policy::{Goal, Policy};
 use crate::quote::Method;
 use crate::reason::Reason;
 use serde::{Deserialize, Serialize};
@@ -95,6 +95,8 @@ pub enum TargetSetting {
     EnforceTarget,
     /// The policy `thresholds`.
     Thresholds,
+    /// The goal `balance`.
+    Balance,
 }
 
 impl fmt::Display for TargetSetting {
@@ -102,6 +104,7 @@ impl fmt::Display for TargetSetting {
         f.write_str(match self {
             Self::Target => "the target that you set",
             Self::EnforceTarget => "rebalancing.enforce_target",
+            Self::Balance => "rebalancing.goal = \"balance\"",
             Self::Thresholds => "rebalancing.policy = \"thresholds\"",
         })
     }
@@ -181,6 +184,8 @@ impl Policy {
             Some(TargetSetting::Target)
         } else if self.enforce_target {
             Some(TargetSetting::EnforceTarget)
+        } else if self.goal == Goal::Balance {
+            Some(TargetSetting::Balance)
         } else {
             self.serves_requests.then_some(TargetSetting::Thresholds)
         }

@@ -2,7 +2,7 @@
 
 use crate::budget::Limits;
 use crate::capacity::ByDirection;
-use crate::payback::PaybackLimits;
+use crate::payback::{PaybackLimits, Scope};
 use crate::quote::{Method, Quote};
 use crate::request::Thresholds;
 use crate::settings::Settings;
@@ -38,6 +38,37 @@ impl Mode {
             Self::Observe => "observe",
             Self::Suggest => "suggest",
             Self::Act => "act",
+        }
+    }
+}
+
+/// The purpose of rebalancing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Goal {
+    /// Fee income, net of all costs. Liquidity is bought and sold at its value.
+    #[default]
+    Earnings,
+    /// Balanced channels. Every request is served, and trusted members lend to each other free of
+    /// charge.
+    Balance,
+}
+
+impl Goal {
+    /// The goal of that name, in any letter case.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        let all = [Self::Earnings, Self::Balance];
+        all.into_iter().find(|goal| goal.name().eq_ignore_ascii_case(name.trim()))
+    }
+
+    /// Its value in `rebalancing.goal`.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Earnings => "earnings",
+            Self::Balance => "balance",
         }
     }
 }
@@ -80,11 +111,27 @@ pub struct Policy {
     /// The totals below which the operator is warned, where the operator has set them.
     #[doc(hidden)]
     pub least_capacity_sat: ByDirection<Option<u64>>,
+    /// See [`Self::set_goal`].
+    #[doc(hidden)]
+    pub goal: Goal,
     /// Values per channel and peer, which override the ones above.
     pub settings: Settings,
 }
 
 impl Policy {
+    /// Sets the goal, and the settings that follow from it.
+    #[doc(hidden)]
+    pub fn set_goal(&mut self, goal: Goal) {
+        self.goal = goal;
+        if goal == Goal::Balance {
+            self.serves_requests = true;
+            // Any customer can cause a request, so its purchases must not be exempt.
+            if self.payback.scope == Scope::Demand {
+                self.payback.scope = Scope::All;
+            }
+        }
+    }
+
     /// The mode that governs a method.
     #[must_use]
     pub const fn mode_of(&self, method: Method) -> Mode {

@@ -66,6 +66,13 @@ impl Thresholds {
         Self { kappa_ppm, theta_ppm, tau }
     }
 
+    /// The least that each side of a channel must hold to make no request.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn theta_sat(&self, capacity_sat: u64) -> u64 {
+        capacity_sat.saturating_mul(self.theta_ppm.into()).div_ceil(1_000_000)
+    }
+
     /// The node's request first, then at most one for each channel.
     #[must_use]
     pub fn requests(

@@ -30,6 +30,12 @@ pub(crate) enum Extension {
     },
     /// The same with `settle`, for the dashboard, whose released request has no fields.
     SettleRebates {},
+    /// Trust one member or all present ones, or revoke that trust.
+    GroupTrust {
+        member: Option<String>,
+        #[serde(default)]
+        revoke: bool,
+    },
     /// `debal group`.
     #[serde(untagged)]
     Group(group::Request),
@@ -78,6 +84,9 @@ impl Extensions {
                 cycles()?.rebates(settle, clear.as_deref()).await
             }
             Extension::SettleRebates {} => cycles()?.rebates(true, None).await,
+            Extension::GroupTrust { member, revoke } => {
+                cycles()?.set_trust(self.group.as_ref().ok_or_else(no_group)?, member, revoke).await
+            }
             Extension::Group(request) => match (request, &self.group, &self.admin) {
                 (group::Request::Check { invitation }, _, Some(admin)) => {
                     admin.check_group(invitation.as_deref()).await

@@ -92,6 +92,10 @@ pub(super) fn privacy(privacy: &Value) -> String {
     out += "Each further line of a bid or ask is an additional amount at its own price.\n";
     out += "Liquidity that your own payments need is withheld in tenths of a channel, so\n\
             members can roughly infer their direction and volume.\n";
+    if let Some(loans) = privacy["loans"].as_array() {
+        out += "For the goal balance: whom you trust, whether you have a request, and loans:\n";
+        out += &format!("{}\n", loan_table(loans));
+    }
     out += &format!("Fee budget left: {} sat\n", thousands(number(privacy, "budget_sat")));
     let urgent: Vec<&str> = list(privacy, "urgent").iter().filter_map(Value::as_str).collect();
     if !urgent.is_empty() {
@@ -142,4 +146,14 @@ pub(super) fn learned_rates() -> String {
                 Anyone who watches your channel updates can tell roughly when a channel drains or \
                 fills. Failed forwards and other members' data never enter a rate.";
     format!("\n{}", debal_text::wrapped(text, 0))
+}
+
+fn loan_table(loans: &[Value]) -> String {
+    let mut shown = table(&["channel", "local sat", "would send", "would receive"]);
+    for loan in loans {
+        let amounts = ["local_sat", "send_sat", "receive_sat"]
+            .map(|field| right(thousands(number(loan, field))));
+        shown.add_row([Cell::new(text(loan, "channel"))].into_iter().chain(amounts));
+    }
+    shown.trim_fmt()
 }

@@ -1,5 +1,7 @@
 //! `debal group`: each command is a request to the running agent.
 
+mod trust;
+
 use super::args::Target;
 use super::show::{number, sat, text};
 use super::{Failure, Shown, client, group_statement, group_status, show};
@@ -76,6 +78,8 @@ enum Action {
     },
     /// Vote to remove a member.
     Remove(Subject),
+    /// List or confirm the members that may borrow free of charge, under the goal `balance`.
+    Trust(trust::Args),
     /// Settle outstanding rebates and leave the group.
     Leave {
         /// Do not ask if rebates stay unsettled; the question is shown only on a terminal.
@@ -137,6 +141,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
             };
             Ok(Shown::new(answer, text))
         }
+        Action::Trust(args) => trust::run(args),
         Action::Leave { yes, target } => leave(&target, yes),
     }
 }

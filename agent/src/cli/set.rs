@@ -1,19 +1,24 @@
 //! `debal set`: lists settings, or checks them and saves them in the configuration file.
 
 use super::{Failure, Shown, agent};
-use crate::config::{AgentConfig, Changes, EditError, LiquidityConfig, SettingsFile, table};
+use crate::config::{AgentConfig, Changes, EditError, GOAL, LiquidityConfig, SettingsFile, table};
 use crate::node::{MissingPermissions, NodeClient, Requirements};
 use crate::store::DataDir;
+use debal_liquidity::Goal;
 use debal_text::amount;
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use serde_json::{Map, json};
 use std::path::PathBuf;
 
+const TRUST_NOTE: &str = "Changing the goal to balance lets your group's present members borrow \
+                          free of charge; `debal group trust` lists them. Later ones need your \
+                          confirmation";
+
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// `mode`, `budget` or a key of docs/configuration.md, and its value. Several pairs are saved
-    /// together or not at all. The value - is read from standard input, and is not shown. Without
-    /// arguments, the values are listed.
+    /// `mode`, `goal`, `budget` or a key of docs/configuration.md, and its value. Several pairs are
+    /// saved together or not at all. The value - is read from standard input, and is not shown.
+    /// Without arguments, the values are listed.
     #[arg(value_name = "KEY VALUE")]
     #[arg(allow_negative_numbers = true)]
     pairs: Vec<String>,
@@ -159,6 +164,9 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     };
     let restart: Vec<&String> = changes.keys().filter(needs_restart).collect();
     let mut notes = ineffective(&file)?;
+    if changes.contains_key(GOAL) && liquidity.goal == Goal::Balance {
+        notes.push(TRUST_NOTE.to_owned());
+    }
     if let Some(lightning) = &config.lightning {
         let node = NodeClient::new(lightning.node.clone());
         let missing = MissingPermissions::of(&node, &Requirements::of(&config, &liquidity));

@@ -4,7 +4,7 @@
 //! loaded like any other before it replaces the old one.
 
 use super::channels::{self, Subject};
-use super::effects::{self, BUDGET, DAY_CAP, MODE};
+use super::effects::{self, BUDGET, DAY_CAP, GOAL, MODE};
 use super::lines::{self, Address};
 use super::raw::{self, ConfigError, Place, Value, Values};
 use super::reader::Reader;
@@ -142,8 +142,8 @@ impl SettingsFile {
             && !self.without_file().written().is_ok_and(|values| values.contains_key(MODE))
     }
 
-    /// Replaces the short names `mode` and `budget`. A budget also raises the daily limit of
-    /// routing fees, which would otherwise override it.
+    /// Replaces the short names `mode`, `goal` and `budget`. A budget also raises the daily limit
+    /// of routing fees, which would otherwise override it.
     pub(crate) fn expand(&self, mut changes: Changes) -> Result<Changes, EditError> {
         if let Some(mode) = changes.remove("mode") {
             let mode = mode.map(|mode| mode.trim().to_lowercase());
@@ -157,6 +157,9 @@ impl SettingsFile {
                 });
             }
             changes.insert(MODE.to_owned(), mode);
+        }
+        if let Some(goal) = changes.remove("goal") {
+            changes.insert(GOAL.to_owned(), goal.map(|goal| goal.trim().to_lowercase()));
         }
         if let Some(budget) = changes.remove("budget") {
             let sat = |text: Option<&str>| debal_text::amount::sat(text?).ok();

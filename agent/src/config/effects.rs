@@ -4,9 +4,10 @@ use super::raw::Value;
 use super::reader::Reader;
 use super::table::{self, KNOBS};
 use super::{AgentConfig, ConfigError, Sources, channels};
-use debal_liquidity::thousands;
+use debal_liquidity::{Goal, thousands};
 
 pub(crate) const MODE: &str = "rebalancing.mode";
+pub(crate) const GOAL: &str = "rebalancing.goal";
 pub(crate) const BUDGET: &str = "rebalancing.budget_day_sat";
 pub(super) const DAY_CAP: &str = "caps.fees_day_sat";
 const HOUR_CAP: &str = "caps.fees_hour_sat";
@@ -106,6 +107,9 @@ fn missing_condition(read: &Reader, key: &str) -> Option<String> {
             if read.text("rebalancing.payback") == "off" =>
         {
             "has no effect while rebalancing.payback is off"
+        }
+        "rebalancing.policy" if Goal::named(&read.text(GOAL)) == Some(Goal::Balance) => {
+            "has no effect while the goal is balance"
         }
         "rebalancing.model" if !read.text("rebalancing.policy").eq_ignore_ascii_case("learned") => {
             "decides nothing unless rebalancing.policy is learned"

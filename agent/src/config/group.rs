@@ -4,12 +4,13 @@ use super::AgentConfig;
 use super::reader::Reader;
 use debal_cycles::CreditLimits;
 use debal_joint::Prior;
-use debal_liquidity::Mode;
+use debal_liquidity::{Goal, Mode};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct GroupConfig {
     /// `rebalancing.mode`, if the operator has set it.
     pub(crate) mode: Option<Mode>,
+    pub(crate) goal: Goal,
     /// The most that cycles may cost in a day, under all budgets.
     pub(crate) budget_day_msat: u64,
     /// Whether fee rules are set, which a member's macaroon must then allow too.
@@ -43,7 +44,7 @@ impl GroupConfig {
         self.mode.unwrap_or(Mode::Act)
     }
 
-    pub(super) fn read(read: &Reader, config: &AgentConfig) -> Self {
+    pub(super) fn read(read: &Reader, config: &AgentConfig, goal: Goal) -> Self {
         let mut credit = CreditLimits::default();
         credit.per_member_msat = read.sat("group.credit_member_sat").0;
         credit.total_msat = read.sat("group.credit_total_sat").0;
@@ -52,6 +53,7 @@ impl GroupConfig {
         let total_msat = if read.is_set(total) { read.sat(total).0 } else { u64::MAX };
         Self {
             mode: Mode::named(&read.text("rebalancing.mode")),
+            goal,
             budget_day_msat: caps.fees_day_msat.0.min(total_msat),
             has_rules: config.fees.is_some(),
             credit,

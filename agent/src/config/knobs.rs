@@ -305,6 +305,14 @@ const AGENT: &[Knob] = &[
          caps.fees_day_sat, plus swaps.fees_day_sat if swaps are enabled.",
     ),
     knob(
+        "rebalancing.goal",
+        Kind::Text,
+        "",
+        "\"earnings\"",
+        "`earnings`, or `balance`: serve every request within the payback limit, and lend free of \
+         charge to the group members that you trust. Choosing `balance` trusts the present ones.",
+    ),
+    knob(
         "rebalancing.enforce_target",
         Kind::Switch,
         "",

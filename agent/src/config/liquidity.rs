@@ -3,9 +3,9 @@
 use super::keeping::{self, KeepingConfig};
 use super::raw::ConfigError;
 use super::reader::Reader;
-use super::{AgentConfig, FeeOptions, Sources};
+use super::{AgentConfig, FeeOptions, GOAL, Sources};
 use debal_liquidity::payback::{PaybackLimits, Scope};
-use debal_liquidity::{Mode, Policy, Settings, Thresholds};
+use debal_liquidity::{Goal, Mode, Policy, Settings, Thresholds};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -27,6 +27,7 @@ pub(crate) struct LiquidityConfig {
     /// Whether the learned policy sets needs, instead of the rule.
     pub(crate) learned: bool,
     pub(crate) fee_options: FeeOptions,
+    pub(crate) goal: Goal,
     payback: Scope,
     /// The configuration sources, for reloading.
     pub(crate) sources: Sources,
@@ -50,11 +51,15 @@ impl LiquidityConfig {
         let Some(payback) = Scope::named(&read.text("rebalancing.payback")) else {
             return Err(read.wrong("rebalancing.payback", "all, demand or off"));
         };
+        let Some(goal) = Goal::named(&read.text(GOAL)) else {
+            return Err(read.wrong(GOAL, "earnings or balance"));
+        };
         let fee_options = FeeOptions::read(&read)?;
         Ok(Self {
             settings,
             swaps: SwapBudget::default(),
-            learned,
+            learned: learned && goal == Goal::Earnings,
+            goal,
             fee_options,
             payback,
             sources: sources.clone(),
@@ -116,7 +121,7 @@ impl LiquidityConfig {
 
     /// The limits of forwarded cycles.
     pub(crate) fn group(&self, config: &AgentConfig) -> super::GroupConfig {
-        super::GroupConfig::read(&self.read, config)
+        super::GroupConfig::read(&self.read, config, self.goal)
     }
 
     /// The policy in force. Cycles and swaps follow `group_mode`.
@@ -138,6 +143,7 @@ impl LiquidityConfig {
             self.read.sat("rebalancing.payback_peer_sat").0,
             self.read.sat("rebalancing.payback_node_sat").0,
         );
+        policy.set_goal(self.goal);
         let least_sat = |key| self.read.is_set(key).then(|| self.read.sat(key).0 / 1_000);
         policy.least_capacity_sat.send = least_sat("policy.min_send_sat");
         policy.least_capacity_sat.receive = least_sat("policy.min_receive_sat");

@@ -205,6 +205,7 @@ const RELOADED_KEYS: &[&str] = &[
     "rebalancing.enabled",
     "rebalancing.mode",
     "rebalancing.budget_day_sat",
+    "rebalancing.goal",
     "rebalancing.enforce_target",
     "rebalancing.fee_ratio",
     "rebalancing.min_payment_sat",

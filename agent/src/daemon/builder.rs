@@ -1,6 +1,6 @@
 //! Configures and starts a [`Daemon`].
 
-use super::{Daemon, Error, Mode};
+use super::{Daemon, Error, Goal, Mode};
 use crate::config::{AgentConfig, ConfigError, LiquidityConfig, Sources};
 use crate::error::StartError;
 use crate::store::DataDir;
@@ -43,6 +43,12 @@ impl Builder {
     /// Whether the daemon only observes, waits for approval, or acts within its budget.
     pub fn mode(self, mode: Mode) -> Self {
         self.set("rebalancing.mode", mode.name())
+    }
+
+    /// The purpose of rebalancing. Changing it to [`Goal::Balance`] trusts the members that the
+    /// node's group has at the start; others need [`Daemon::trust`].
+    pub fn goal(self, goal: Goal) -> Self {
+        self.set(crate::config::GOAL, goal.name())
     }
 
     /// The node makes a [`super::Request`] when its outbound share is below this, from 0 to 1.

@@ -16,6 +16,8 @@ pub use builder::Builder;
 pub use debal_cycles::NodeKey;
 pub use debal_group::Invitation;
 #[doc(inline)]
+pub use debal_liquidity::Goal;
+#[doc(inline)]
 pub use debal_liquidity::status::todo::{Priority, Remedy, TodoItem, TodoKind, TodoPeer};
 pub use debal_liquidity::{Mode, Request};
 pub use debal_types::ChannelId;
@@ -111,7 +113,7 @@ impl Daemon {
 
         let manager = builder.start()?;
         let api = Arc::new(DaemonApi {
-            admin: Some(Admin::new(&manager, &group, &context)),
+            admin: Some(Admin::new(&manager, &group, &cycles, &context)),
             manager,
             cycles: Some(cycles),
             group: Some(Arc::clone(&group)),

@@ -104,6 +104,28 @@ impl Daemon {
         serde_json::from_value(self.group.answer(request).await?).map_err(ApiError::failed)
     }
 
+    /// Lets a member borrow free of charge. `member` is its node key or alias.
+    ///
+    /// # Errors
+    /// The goal is not [`super::Goal::Balance`], or `member` does not name exactly one member.
+    pub async fn trust(&self, member: &str) -> Result<(), Error> {
+        self.set_trust(member, false).await
+    }
+
+    /// Ends the effect of [`Daemon::trust`] at once, except for cycles that are under way.
+    ///
+    /// # Errors
+    /// Those of [`Daemon::trust`].
+    pub async fn revoke_trust(&self, member: &str) -> Result<(), Error> {
+        self.set_trust(member, true).await
+    }
+
+    async fn set_trust(&self, member: &str, revoke: bool) -> Result<(), Error> {
+        let cycles = self.api.cycles.as_ref().ok_or_else(crate::error::no_node)?;
+        cycles.set_trust(&self.group, Some(member.to_owned()), revoke).await?;
+        Ok(())
+    }
+
     /// Settles rebates with the members that are online, and leaves the group.
     ///
     /// # Errors

@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use debal_keeper::keeper::News;
 use debal_keeper::pass::{Round, run_round};
 use debal_keeper::{Keeper, KeeperError};
-use debal_liquidity::{Mode, Proposal, Reason};
+use debal_liquidity::{Mode, Origin, Proposal, Reason};
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,6 +25,8 @@ const SHORTAGE_GAP_S: u64 = 3_600;
 const CREDITED_WITHIN: Duration = Duration::from_secs(2);
 /// The first pause after a round that failed or left a payment open. It doubles.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
+/// The longest random delay before a payment for a target.
+const STAGGER: Duration = Duration::from_secs(3);
 /// mimalloc keeps freed memory for at least a second.
 const PURGE_AFTER: Duration = Duration::from_millis(1_500);
 /// A block of this size has an allocator page of its own.
@@ -54,6 +56,8 @@ pub(super) struct Rounds<'a> {
     spender: Spender,
     /// Whether a payment may have ended during this pass, or just before it.
     may_have_paid: bool,
+    /// Whether the last payment of this round has succeeded, so that the next needs no delay.
+    is_staggered: bool,
 }
 
 impl<'a> Rounds<'a> {
@@ -73,6 +77,7 @@ impl<'a> Rounds<'a> {
             budget_exhausted_s: None,
             spender: Spender::default(),
             may_have_paid: false,
+            is_staggered: false,
         }
     }
 
@@ -139,6 +144,7 @@ impl<'a> Rounds<'a> {
     }
 
     async fn round(&mut self) -> Result<(), KeeperError> {
+        self.is_staggered = false;
         let identified = self.shared.manual.identify(self.keeper.node).await;
         identified.map_err(|error| KeeperError::Node(error.to_string()))?;
         self.resolve_open_payments().await;
@@ -189,11 +195,31 @@ impl<'a> Rounds<'a> {
         Ok(chosen)
     }
 
+    /// Nodes with a common target see the same need at the same moment. After a random delay one of
+    /// them pays, and the others find the need gone.
+    async fn stagger(&mut self, proposal: &Proposal) {
+        let desk = &self.keeper.desk;
+        let is_automatic = desk.policy().mode == Mode::Act && !desk.is_paused();
+        let is_for_target =
+            proposal.quote.method == MethodKind::Circular && proposal.need.origin == Origin::Target;
+        if self.is_staggered || !is_automatic || !is_for_target {
+            return;
+        }
+
+        let share = f64::from(getrandom::u32().unwrap_or(0)) / f64::from(u32::MAX);
+        let delay = STAGGER.min(self.shared.config.keeping.every / 2).mul_f64(share);
+        tokio::select! {
+            () = tokio::time::sleep(delay) => {}
+            _ = self.stopping.wait_for(|stop| *stop) => {}
+        }
+    }
+
     async fn start(&mut self, proposal: &Proposal) -> Result<(), KeeperError> {
         let kind = proposal.quote.method;
         if kind == MethodKind::Circular {
             let done = self.keeper.pay_circular(proposal, now_s()).await?;
             self.may_have_paid = true;
+            self.is_staggered = done.moved_msat > 0;
             self.history.circular(proposal, &done);
             let metrics = &self.shared.context.metrics;
             metrics.circular(done.moved_msat > 0, done.moved_msat, done.fee_msat);
@@ -288,6 +314,8 @@ impl Round for Rounds<'_> {
     }
 
     async fn execute(&mut self, proposal: &Proposal) -> Result<bool, KeeperError> {
+        self.stagger(proposal).await;
+
         let approvals = &self.keeper.desk;
         let channel = proposal.need.channel;
         let served = approvals.book(|book| book.read().serving(channel, now_s()).is_some());

@@ -6,10 +6,12 @@ mod held_fees;
 mod last_config;
 pub(crate) mod manual;
 pub(crate) mod reader;
+mod trusted;
 mod writer;
 
 pub(crate) use group_state::StateFile;
 pub(crate) use held_fees::HeldFees;
+pub(crate) use trusted::Trusted;
 pub(crate) use writer::HistoryWriter;
 
 use debal_crypto::SeedFile;

@@ -147,6 +147,8 @@ fn only_a_restriction_goes_without_the_password(operator: &mut Operator) {
         json!({ "op": "group_invite" }),
         json!({ "op": "group_promote", "member": "02" }),
         json!({ "op": "group_remove", "member": "02" }),
+        json!({ "op": "group_trust", "member": "02", "revoke": false }),
+        json!({ "op": "save_settings", "changes": { "goal": "balance" } }),
         json!({ "op": "bound_learned_fees", "min_ppm": 0, "max_ppm": 0 }),
         json!({ "op": "run_rebalance", "to": "1x1x1", "amount_sat": 1, "max_ppm": 1, "dry_run": false }),
     ] {

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod balance;
 #[path = "../common/mod.rs"]
 mod common;
 mod cycles;

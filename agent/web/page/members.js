@@ -10,6 +10,7 @@ import { byId, el, keep, put, short, span } from "./words.js";
  * @typedef {object} Group
  * @property {Member[]} [members]
  * @property {number} majority The votes that a promotion or removal needs.
+ * @property {{ trust?: { key: string, trusted: boolean }[] } | null} [cycles]
  * @property {number} epoch
  * @property {number} epoch_remaining_ms
  * @property {import("./election.js").Election | null} [election]
@@ -40,6 +41,22 @@ async function remove(member, button) {
   if (answer) say(answer.role ? `Voted: ${answer.removal_votes} of the ${answer.majority} votes needed.` : `${name} has been removed.`);
 }
 
+/** @param {Member} member @param {EventTarget | null} button */
+async function trust(member, button) {
+  const name = nameOf(member);
+  const answer = await confirmed(button, `Let ${name} (${member.key}) move your channels within the lending band, free of charge?`, "Trust",
+    () => administer({ op: "group_trust", member: member.key, revoke: false }, `Trust ${name}.`));
+  if (answer) say(`${name} is now trusted.`);
+}
+
+/** @param {Member} member @param {EventTarget | null} button */
+async function distrust(member, button) {
+  const name = nameOf(member);
+  const answer = await confirmed(button, `Stop lending to ${name} (${member.key})?`, "Distrust",
+    () => administer({ op: "group_trust", member: member.key, revoke: true }, `Stop lending to ${name}.`));
+  if (answer) say(`${name} now pays your usual prices.`);
+}
+
 /**
  * @param {string} label
  * @param {Member} member
@@ -58,8 +75,10 @@ export function showMembers(group, canVote) {
   /** A voter has no vote on its own removal. @param {Member} member */
   const isRemovable = member => !member.me && (member.role !== "voter" || voters > majority);
   const rows = members.map(member => {
+    const trusted = group?.cycles?.trust?.find(({ key }) => key === member.key)?.trusted;
     const facts = [
       member.role,
+      trusted !== undefined && (trusted ? "trusted" : "not trusted"),
       member.me ? "this node" : short(member.key),
       member.promotion_votes && `promotion: ${member.promotion_votes} of ${majority} votes`,
       member.removal_votes && `removal: ${member.removal_votes} of ${majority} votes`,
@@ -67,6 +86,8 @@ export function showMembers(group, canVote) {
     return el("li", { class: !member.online && "offline" },
       el("div", { title: member.key }, nameOf(member), member.online ? null : " (offline)", el("span", { class: "soft" }, facts.filter(Boolean).join(" · "))),
       el("p", { class: "buttons" },
+        isAdmin() && trusted === false ? voteButton("Trust", member, trust) : null,
+        isAdmin() && trusted ? voteButton("Distrust", member, distrust) : null,
         canVote && member.role === "guest" ? voteButton("Promote", member, promote) : null,
         canVote && isAdmin() && isRemovable(member) ? voteButton("Remove", member, remove) : null));
   });

@@ -13,8 +13,14 @@ const MODES = [
   ["suggest", "Suggest", "Each paid rebalance and each fee change waits for your approval."],
   ["act", "Act", "The agent rebalances and sets fees unattended, within the budget."],
 ];
+const GOAL = "rebalancing.goal";
+const GOALS = [
+  ["earnings", "Earnings", "Liquidity is bought where fees pay for it, and sold at its value."],
+  ["balance", "Balance", "Depleted channels are rebalanced within the limits. Choosing this lets your group's present members borrow free of charge."],
+];
 const LABELS = {
   [MODE]: "Mode",
+  [GOAL]: "Goal",
   [BUDGET]: "Budget for 24 hours (sat)",
   "caps.fee_max_ppm": "Fee limit of a rebalance (ppm)",
   "caps.fees_hour_sat": "Budget for one hour (sat)",
@@ -22,7 +28,7 @@ const LABELS = {
   "rebalancing.payback_peer_sat": "Initial payback limit of one peer (sat)",
   "rebalancing.payback_node_sat": "Initial payback limit of the node (sat)",
   "policy.lend_band": "How far members may move a channel from its target (share)",
-  "policy.price_ppm": "Price of your liquidity for members (ppm)",
+  "policy.price_ppm": "Minimum price for members below the target (ppm)",
 };
 const STEPS = ["What may the agent do?", "How much may rebalancing cost?", "Who sets your fees?"];
 /** The fields of each service: key, label, and input attributes. */
@@ -50,9 +56,9 @@ const canEdit = settings => isAdmin() && Boolean(settings?.has_file);
 export const canSet = key => isEditable && (key in LABELS || key === DAY_CAP) && !values[key].fixed_by;
 export const isFirstVisit = (settings, status) => canEdit(settings) && status.todo?.some(item => item.kind === "setup");
 
-function modeField(mode) {
-  const options = MODES.map(([value, title, note]) => choice(MODE, value, title, note, { checked: value === mode }));
-  return el("fieldset", { disabled: Boolean(values[MODE].fixed_by), "aria-label": "Mode" }, ...options, fixedNote(values[MODE]));
+function choiceField(key, choices, chosen) {
+  const options = choices.map(([value, title, note]) => choice(key, value, title, note, { checked: value === chosen }));
+  return el("fieldset", { disabled: Boolean(values[key].fixed_by), "aria-label": LABELS[key] }, ...options, fixedNote(values[key]));
 }
 
 function numberField(key, value = values[key].value) {
@@ -110,13 +116,14 @@ async function save(inputs, source) {
 onSubmit(limits, () => save(editedLimits()));
 
 function buildLimits() {
-  const [, , feeLimit, ...more] = Object.keys(LABELS);
+  const [, , , feeLimit, ...more] = Object.keys(LABELS);
   // A save in another window must not discard what is being typed in this one.
   const edited = built ? editedLimits() : [];
   const focused = document.activeElement;
   const wasOpen = limits.querySelector("details")?.open;
   limits.querySelector(".fields").replaceChildren(el("fieldset", { disabled: !isEditable },
-    el("h2", {}, "Mode"), modeField(values[MODE].value),
+    el("h2", {}, "Mode"), choiceField(MODE, MODES, values[MODE].value),
+    el("h2", {}, "Goal"), choiceField(GOAL, GOALS, values[GOAL].value.toLowerCase()),
     el("h2", {}, "Limits"), budgetField(budgetInForce()), numberField(feeLimit),
     el("details", { open: wasOpen }, el("summary", {}, "More limits"), ...more.map(key => numberField(key)))));
   for (const input of edited) {
@@ -147,7 +154,7 @@ function showStep(next) {
 
 function buildSetup() {
   const [mode, budget, fees] = setup.querySelectorAll(".step");
-  mode.replaceChildren(modeField(values[MODE].value || "observe"));
+  mode.replaceChildren(choiceField(MODE, MODES, values[MODE].value || "observe"));
   budget.replaceChildren();
   fillChooser(fees, values["fees.rules"]);
   showStep(0);

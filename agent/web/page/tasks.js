@@ -49,6 +49,8 @@ function remedies({ id, kind, peer, remedy }) {
       return [["Settle…", settle]];
     case "promote_guest":
       return [["Choose a guest", () => go("#/group")]];
+    case "trust_member":
+      return isAdmin() ? [["Show members", () => go("#/group")]] : [];
     default:
       return [];
   }

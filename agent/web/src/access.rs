@@ -58,6 +58,7 @@ const TABLE: &[(&str, Access)] = &[
     ("group_invite", Access::Password),
     ("group_promote", Access::Password),
     ("group_remove", Access::Password),
+    ("group_trust", Access::Password),
     ("join_group", Access::Password),
     ("leave_group", Access::Password),
     ("release_fee", Access::Password),

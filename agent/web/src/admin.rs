@@ -108,6 +108,13 @@ pub enum AdminAction {
         /// The guest's node key.
         member: String,
     },
+    /// Lets a member borrow free of charge, or ends that: `{"trusted"}`.
+    GroupTrust {
+        /// Its node key.
+        member: String,
+        /// Whether the trust ends.
+        revoke: bool,
+    },
 }
 
 /// An action, as the dashboard passes it to the agent.

@@ -144,10 +144,24 @@ pub struct CycleStatus {
     pub overdue_msat: u64,
     /// The rebates that members bill from before this node lost its data.
     pub unverified: Vec<UnverifiedRebate>,
+    /// Under the goal `balance`, the other members and whether the node lends to them.
+    pub trust: Vec<MemberTrust>,
     /// Why cycles have stopped.
     pub failure: Option<String>,
     /// The record of the route estimators.
     pub estimator: Option<EstimatorScores>,
+}
+
+/// The operator's decision on another member, under the goal `balance`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MemberTrust {
+    /// Its node's key.
+    pub key: String,
+    /// Its alias, or else the beginning of its key.
+    pub alias: String,
+    /// Whether it may borrow free of charge.
+    pub trusted: bool,
 }
 
 /// The node's cycles that have ended.

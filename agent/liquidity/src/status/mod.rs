@@ -16,7 +16,7 @@ pub use election::{CertificateCheck, Claim, ElectionStatus};
 pub use explanation::{Explanation, FeeValue, Forecast, Obstacle, PolicyAdvice, PolicyRequest};
 pub use group::{
     BidSummary, CycleStatus, CycleSummary, CycleTotals, EstimatorScores, GroupMember, GroupState,
-    GroupStatus, UnverifiedRebate,
+    GroupStatus, MemberTrust, UnverifiedRebate,
 };
 pub use proposals::{Change, FeePolicy, FeeProposal, Proposals, Proposed, RebalanceProposal};
 pub use scid::Scid;

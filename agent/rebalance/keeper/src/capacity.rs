@@ -126,7 +126,7 @@ impl Survey<'_> {
         let OwnDemand { sent, received } = self.own_demand(channel.id);
         let reserved_sat = |flow: OwnFlow| {
             let needed_sat = flow.needed_sat(f64::from(self.terms.horizon_h) / 24.0) as u64;
-            if needed_sat < DUST_SAT || self.has_target(channel) {
+            if needed_sat < DUST_SAT || self.has_target(channel) || self.seeks_balance() {
                 return 0;
             }
             let step_sat = channel.capacity_sat.div_ceil(RESERVE_STEPS).max(1);

@@ -4,9 +4,11 @@ use crate::book::BookError;
 use crate::judge::channel_state;
 use crate::keeper::{Done, Keeper, KeeperError};
 use crate::look::{Floored, LONG_S};
-use crate::terms::Mode;
+use crate::terms::{Mode, part};
 use debal_liquidity::payback::Bought;
-use debal_liquidity::{Method, Origin, Outcome, Policy, Proposal, Reason, Reservation, fee_text};
+use debal_liquidity::{
+    Method, Need, Origin, Outcome, Policy, Proposal, Reason, Reservation, fee_text,
+};
 use debal_rebalance::map::Key;
 use debal_rebalance::node::{Channel, Info};
 use debal_rebalance::report::{Attempt, ppm};
@@ -19,6 +21,18 @@ pub(crate) fn search_options(policy: &Policy) -> Options {
     let mut options = Options::default();
     options.settings.min_payment_sat = policy.settings.min_payment_sat;
     options
+}
+
+/// The balance beyond which a payment for a target has overshot it. Other nodes on its route may
+/// have the same target, and be paying for the same correction.
+fn arrival_ceiling_sat(need: &Need, policy: &Policy, channels: &[Channel]) -> Option<u64> {
+    let channel = channels.iter().find(|channel| channel.id == need.channel)?;
+    let settings = policy.settings.channel(channel.id, &channel.peer);
+    let default_sat = part(channel.capacity_sat, policy.target_ppm);
+    let target_sat = settings.target_sat(channel.capacity_sat).unwrap_or(default_sat);
+
+    let margin_sat = part(channel.capacity_sat, policy.band_ppm);
+    (need.origin == Origin::Target).then(|| target_sat.saturating_add(margin_sat))
 }
 
 impl Keeper<'_> {
@@ -65,12 +79,13 @@ impl Keeper<'_> {
             Err(reason) => Err(reason),
         };
         let done = match reserved {
-            Ok((current, held)) => self.send(&current, &held, &policy, now_s).await?,
+            Ok((current, held)) => self.send(&current, &held, &policy, &channels, now_s).await?,
             Err(reason) => {
                 self.desk.update(|book| book.withdraw(&proposal.id))?;
                 Done { why: Some(reason.to_string()), ..Done::default() }
             }
         };
+        self.last.memory.partner_hops.note_payment(done.moved_msat / 1_000);
         let mut moved = proposal.clone();
         moved.quote.amount_sat = done.moved_msat / 1_000;
         match &done.why {
@@ -138,6 +153,7 @@ impl Keeper<'_> {
         proposal: &Proposal,
         held: &Reservation,
         policy: &Policy,
+        channels: &[Channel],
         now_s: u64,
     ) -> Result<Done, KeeperError> {
         let (from, to, sat) = (proposal.quote.source_id(), held.channel, proposal.quote.amount_sat);
@@ -152,6 +168,8 @@ impl Keeper<'_> {
         let terms = run::Terms { budget, state: self.state.clone(), ..run::Terms::default() };
         let mut options = search_options(policy);
         options.stop = Some(self.desk.stop_signal());
+        options.arrival_ceiling_sat = arrival_ceiling_sat(&proposal.need, policy, channels);
+        options.avoided_hops = self.last.memory.partner_hops.avoided(sat);
         // A payment that turns out to be paid after an outage must reach the books.
         options.records_moves = true;
         let mark = self.desk.update(|book| book.mark_purchase(held.id))?;
@@ -177,8 +195,16 @@ impl Keeper<'_> {
             }
         }
         let moved = report.moved_sat > 0;
-        let outcome =
-            if moved { Outcome::Moved { cost_msat } } else { Outcome::Failed { cost_msat } };
+        let is_superseded =
+            result.attempts.iter().any(|attempt| attempt.payment.outcome.is_superseded());
+        let outcome = if moved {
+            Outcome::Moved { cost_msat }
+        } else if is_superseded && cost_msat == 0 {
+            // The route works, and the other payments may have been failed back too.
+            Outcome::Released
+        } else {
+            Outcome::Failed { cost_msat }
+        };
         let ended_s = now_s.saturating_add(report.took_ms.div_ceil(1_000));
         self.desk.update(|book| {
             // A stuck payment has lost its invoice and fails back, so it has nothing to recover.

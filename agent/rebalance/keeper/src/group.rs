@@ -5,7 +5,9 @@
 //! need that one epoch's plans leave unserved goes to the node's own circular payments.
 
 use crate::judge::Survey;
+use crate::lending::Partners;
 use crate::payback::affordable;
+use debal_cycles::lending::LendingLimits;
 use debal_cycles::{LoneQuote, Member, NodeKey, Offer, Tier, Tiers};
 use debal_liquidity::{Book, ChannelState, Method, Mode, Need, Origin, Policy, Quote, Reason};
 use debal_rebalance::node::Channel;
@@ -39,6 +41,9 @@ pub struct GroupTerms {
     pub exposure_sat: u64,
     /// The incoming peer, start in Unix seconds and cost of recent cycles.
     pub costs: Vec<(NodeKey, u64, u64)>,
+    /// The other members, under the goal `balance`.
+    #[doc(hidden)]
+    pub partners: Partners,
 }
 
 /// The offers that a pass makes to the group.
@@ -55,6 +60,9 @@ pub struct GroupOffers {
     pub urgent: BTreeSet<u64>,
     /// The policy that they follow. A reload during the pass makes them outdated.
     pub policy: Arc<Policy>,
+    /// The limits of the loans, under the goal `balance`.
+    #[doc(hidden)]
+    pub lending: Option<LendingLimits>,
 }
 
 impl GroupOffers {
@@ -128,6 +136,14 @@ impl GroupTerms {
         self.offers(survey, channel) && !survey.only_takes_surplus(channel)
     }
 
+    /// Whether loans can serve a need of this channel, even one that makes no bid.
+    pub(crate) fn lends_for(&self, survey: &Survey<'_>, channel: &Channel) -> bool {
+        self.has_partners
+            && !self.partners.trusted.is_empty()
+            && survey.policy.group_mode != Mode::Observe
+            && self.offers(survey, channel)
+    }
+
     /// The highest rate, and the rest of the price, that the operator has approved for a channel.
     fn approved(&self, survey: &Survey<'_>, channel: &Channel) -> Option<(u32, u64)> {
         let held = survey.book.serving(channel.id, survey.node.now_s);
@@ -145,6 +161,12 @@ impl Bidding {
         self.unserved.retain(|id| needy.contains(id));
         self.quotes
             .retain(|id, it| needy.contains(id) && it.0.saturating_add(QUOTES_TTL_S) > now_s);
+    }
+
+    /// Whether the group has had its turn with a need. A proposal must outlast the round.
+    pub(crate) fn is_released(&self, terms: &GroupTerms, mode: Mode, channel: u64) -> bool {
+        let released = if mode == Mode::Suggest { &self.unserved } else { &terms.planned };
+        released.contains(&channel)
     }
 
     pub(crate) fn has_route(&self, channel: u64) -> bool {
@@ -280,9 +302,11 @@ impl Bidding {
         offers.urgent = offers.bidding.clone();
         offers.urgent.retain(|id| survey.requests_outbound(*id));
         let mut bidding = offers.bidding.iter().filter_map(|id| needs.get(id));
-        if bidding.all(|need| need.origin == Origin::Target) {
+        // Under `balance` the loans serve that purpose, and only for trusted members.
+        if !survey.seeks_balance() && bidding.all(|need| need.origin == Origin::Target) {
             release_surplus_for_targets(&mut offers.peers, &unclaimed);
         }
+        offers.lending = survey.lending_limits(terms, &offers);
         offers
     }
 
@@ -396,7 +420,7 @@ impl Offered<'_> {
         let lent_sat = if lends { above(lowest_sat) - surplus_sat } else { 0 };
         let surplus_ppm = rate(value.ask_ppm(state.local_sat, surplus_sat));
         let lent_ppm = rate(value.ask_ppm(state.local_sat - surplus_sat, lent_sat));
-        let wanted = (survey.has_target(state) || survey.sheds_surplus(state.id))
+        let wanted = survey.gives_surplus_away(state)
             && surplus_sat >= share(state.capacity_sat, policy.band_ppm);
         Some([
             Tier::new(surplus_sat, surplus_ppm, wanted),

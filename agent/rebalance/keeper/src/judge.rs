@@ -3,6 +3,7 @@
 use crate::NodeSnapshot;
 use crate::advice::{Advice, Advisor};
 use crate::demand::Discounts;
+use crate::lending::PartnerHops;
 use crate::terms::{Mode, Terms, part};
 use crate::value::{ChannelValue, InboundRates, Prices};
 use debal_fees::learned::Curves;
@@ -214,6 +215,7 @@ pub(crate) struct Survey<'a> {
     pub(crate) sales_sat: BTreeMap<u64, u64>,
     /// See [`crate::pass::OwnRecords::is_pending`].
     pub(crate) awaits_records: bool,
+    pub(crate) partner_hops: PartnerHops,
     /// Computed on first use, after the advisor is set.
     values: BTreeMap<u64, OnceCell<Result<ChannelValue, Reason>>>,
 }
@@ -251,6 +253,7 @@ impl<'a> Survey<'a> {
             own_requests: BTreeSet::new(),
             sales_sat: BTreeMap::new(),
             awaits_records: false,
+            partner_hops: PartnerHops::default(),
             values,
         }
     }

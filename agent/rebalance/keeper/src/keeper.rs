@@ -162,7 +162,7 @@ pub struct Keeper<'a> {
 pub struct Last {
     #[doc(hidden)]
     pub graph: GraphCache,
-    memory: Memory,
+    pub(crate) memory: Memory,
     /// The graph that the group was last given.
     shared_graph: Option<GraphVersion>,
     /// The open channels when their other ids were last read.

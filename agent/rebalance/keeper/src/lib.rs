@@ -31,6 +31,8 @@ mod group;
 mod identity;
 pub mod judge;
 pub mod keeper;
+#[doc(hidden)]
+pub mod lending;
 pub mod look;
 mod need;
 #[doc(hidden)]

@@ -101,6 +101,8 @@ impl Survey<'_> {
         let only_full = self.node.channel(target).is_some_and(|own| self.only_takes_surplus(own));
         let others = self.node.channels.iter().filter(|other| other.id != target);
         let others = others.filter(|other| !only_full || self.sheds_surplus(other.id));
+        let peer = self.node.channel(target).map(|own| own.peer).filter(|_| self.seeks_balance());
+        let others = others.filter(|other| Some(other.peer) != peer);
         let spare = others.map(|other| (other.id, self.spare_for(need, &self.state_of(other))));
         spare.filter(|(_, sat)| *sat >= self.policy.min_payment_sat()).collect()
     }
@@ -151,7 +153,9 @@ impl Survey<'_> {
         let request =
             Request::new(sources.keys().copied().collect(), need.channel, need.amount_sat, max_ppm);
         let node = Still { look: self.node, most: sources };
-        let plan = quoter.plan(&node, &request, &search_options(&self.policy)).await;
+        let mut options = search_options(&self.policy);
+        options.avoided_hops = self.partner_hops.avoided(need.amount_sat);
+        let plan = quoter.plan(&node, &request, &options).await;
         let mut plan = plan.map_err(|error| error.to_string())?;
         if plan.report.moved_sat == 0 {
             return Ok(vec![Err(self.no_route(need, plan.shortfalls.remove(&need.channel)))]);
@@ -212,6 +216,13 @@ impl Survey<'_> {
             return Reason::NoRoute { code: "no_way", text: "no route was found".to_owned() };
         };
         match required_ppm {
+            None if reason.code == "no_way"
+                && !self.partner_hops.avoided(need.amount_sat).is_empty() =>
+            {
+                let text =
+                    "no route was found that passes no shortage to a trusted member".to_owned();
+                Reason::NoRoute { code: "no_way", text }
+            }
             Some(ppm) => self.policy.too_expensive(need, Method::Circular, need.value_ppm(), ppm),
             None => Reason::NoRoute { code: reason.code, text: reason.text },
         }

@@ -4,7 +4,7 @@
 use crate::judge::{Survey, Verdict, percent};
 use debal_fees::worth::Demand;
 use debal_fees_learn::traffic::OwnDemand;
-use debal_liquidity::{ChannelState, Proposal, Reason, Request};
+use debal_liquidity::{ChannelState, Method, Proposal, Reason, Request};
 use debal_rebalance::node::Channel;
 use debal_types::ChannelId;
 use std::cmp::Reverse;
@@ -100,7 +100,8 @@ impl Survey<'_> {
         let thresholds = self.policy.thresholds;
         let requests =
             thresholds.requests(&channels, |channel| depletion.get(&channel.id).copied());
-        let is_own = |request: &Request| self.is_caused_by_own_payments(*request);
+        let is_own =
+            |request: &Request| !self.seeks_balance() && self.is_caused_by_own_payments(*request);
         (self.own_requests, self.requests) = requests.into_iter().partition(is_own);
     }
 
@@ -132,13 +133,22 @@ impl Survey<'_> {
 
     pub(crate) fn requests_outbound(&self, channel: u64) -> bool {
         let id = ChannelId(channel);
-        self.requests.contains(&Request::Outbound(id))
+        (self.requests.contains(&Request::Outbound(id))
+            && !self.is_covered(channel, |own| own.local_sat))
             || self.requests.contains(&Request::Depletion(id))
     }
 
     /// Whether the policy pays for inbound capacity in this channel.
     pub(crate) fn sheds_surplus(&self, channel: u64) -> bool {
-        self.policy.serves_requests && self.requests.contains(&Request::Inbound(ChannelId(channel)))
+        self.policy.serves_requests
+            && self.requests.contains(&Request::Inbound(ChannelId(channel)))
+            && !self.is_covered(channel, |own| own.capacity_sat.saturating_sub(own.local_sat))
+    }
+
+    /// Whether any member can have the balance above the target at no more than the expected loss.
+    /// Under `balance`, a full channel gives it only to trusted members.
+    pub(crate) fn gives_surplus_away(&self, channel: &ChannelState) -> bool {
+        self.has_target(channel) || (self.sheds_surplus(channel.id) && !self.seeks_balance())
     }
 
     /// Whether a need of this channel would only serve to take the surplus of full channels. No
@@ -154,8 +164,16 @@ impl Survey<'_> {
     pub(crate) fn requested_sat(
         &self,
         channel: &ChannelState,
-        deficit_sat: u64,
+        mut deficit_sat: u64,
     ) -> Result<u64, Reason> {
+        // Loans balance a peer's channels together, and would undo a purchase for only one.
+        if self.seeks_balance() {
+            deficit_sat = deficit_sat.min(self.peer_deficit_sat(channel.peer));
+            if deficit_sat < self.policy.min_payment_sat().max(1) {
+                let text = "another channel with this peer has the balance".to_owned();
+                return Err(Reason::Unavailable { method: Method::Circular, text });
+            }
+        }
         if self.requests_outbound(channel.id) {
             return Ok(deficit_sat);
         }

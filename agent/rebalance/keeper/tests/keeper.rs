@@ -62,6 +62,14 @@ fn terms(mode: Mode) -> Terms {
     }
 }
 
+/// Another node's payment that would fill our channels.
+#[derive(Clone, Copy, PartialEq)]
+enum Rival {
+    Absent,
+    AfterNextSend,
+    Pending,
+}
+
 /// A node of the simulated network whose peers are paid so much a day through it.
 struct World {
     network: Network,
@@ -71,6 +79,7 @@ struct World {
     fee_ppm: u64,
     hangs: Option<OpenHtlc>,
     dies: bool,
+    rival: std::sync::Mutex<Rival>,
     /// A channel that the graph lacks.
     unlisted: AtomicU64,
     graph_reads: AtomicU64,
@@ -90,6 +99,7 @@ impl World {
             fee_ppm: 1_500,
             hangs: None,
             dies: false,
+            rival: Rival::Absent.into(),
             unlisted,
             graph_reads,
             gossip: std::sync::Mutex::default(),
@@ -119,6 +129,12 @@ impl Node for World {
     async fn channels(&self) -> Result<Vec<Channel>> {
         let mut channels = self.network.channels().await?;
         channels.iter_mut().for_each(|channel| channel.open.extend(self.hangs));
+        if *self.rival.lock().unwrap() == Rival::Pending {
+            for channel in &mut channels {
+                let sat = channel.can_receive_sat;
+                channel.open.push(OpenHtlc { incoming: true, sat, expiry: 900 });
+            }
+        }
         Ok(channels)
     }
     async fn graph(&self) -> Result<Graph> {
@@ -140,6 +156,9 @@ impl Node for World {
     async fn send(&self, payment: &Payment) -> Result<End> {
         if let Some(end) = self.gossip.lock().unwrap().next_failure.take() {
             return Ok(end);
+        }
+        if *self.rival.lock().unwrap() == Rival::AfterNextSend {
+            *self.rival.lock().unwrap() = Rival::Pending;
         }
         self.network.send(payment).await
     }

@@ -15,7 +15,7 @@ use super::history::{Result, blocking};
 use super::{channel_id, find_invitation};
 use crate::error::ApiError;
 use crate::events::{Feed, report};
-use crate::group::{self, Membership};
+use crate::group::{self, Membership, cycles};
 use crate::liquidity::manual::Order;
 use crate::liquidity::{Context, LiquidityManager};
 use crate::store::Store;
@@ -26,6 +26,7 @@ use std::sync::Arc;
 pub(crate) struct Admin {
     pub(super) manager: Arc<LiquidityManager>,
     group: Arc<Membership>,
+    cycles: Arc<cycles::Handle>,
     store: Store,
     feed: Feed,
 }
@@ -34,11 +35,13 @@ impl Admin {
     pub(crate) fn new(
         manager: &Arc<LiquidityManager>,
         group: &Arc<Membership>,
+        cycles: &Arc<cycles::Handle>,
         context: &Context,
     ) -> Arc<Self> {
         Arc::new(Self {
             manager: Arc::clone(manager),
             group: Arc::clone(group),
+            cycles: Arc::clone(cycles),
             store: context.store.clone(),
             feed: context.feed.clone(),
         })
@@ -124,6 +127,10 @@ impl Admin {
                 let text = format!("a vote was cast to remove {}", debal_text::visible(&member));
                 let voted = self.group.answer(group::Request::Remove { member }).await;
                 voted.inspect(|_| self.log(&text))
+            }
+            AdminAction::GroupTrust { member, revoke } => {
+                let changed = self.cycles.set_trust(&self.group, Some(member), revoke).await;
+                changed.inspect(|_| self.log("the trusted members were changed"))
             }
             AdminAction::LeaveGroup {} => {
                 let left = self.group.answer(group::Request::Leave {}).await;

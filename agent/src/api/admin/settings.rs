@@ -2,7 +2,7 @@
 
 use super::Admin;
 use crate::api::history::Result;
-use crate::config::{BUDGET, Changes, MODE, SettingsFile, telling};
+use crate::config::{BUDGET, Changes, GOAL, MODE, SettingsFile, telling};
 use crate::error::ApiError;
 use debal_fees::learned::LearningStart;
 use debal_liquidity::Mode;
@@ -22,7 +22,7 @@ const LIMITS: [&str; 8] = [
     "rebalancing.payback_node_sat",
     "policy.lend_band",
 ];
-const OTHER_KEYS: [&str; 2] = [MODE, "policy.price_ppm"];
+const OTHER_KEYS: [&str; 3] = [MODE, GOAL, "policy.price_ppm"];
 /// These explain the terms of a group.
 const READ_ONLY_KEYS: [&str; 5] = [
     RULES,
@@ -152,6 +152,7 @@ mod tests {
             (budget, Some("500"), Some("1k")),
             (budget, Some("500"), None),
             (MODE, Some("suggest"), Some("act")),
+            (GOAL, Some("earnings"), Some("balance")),
             (MODE, None, Some("observe")),
             ("policy.price_ppm", Some("5"), Some("0")),
         ] {
@@ -160,8 +161,8 @@ mod tests {
     }
 
     #[test]
-    fn every_key_of_the_dashboard_is_a_number_or_the_mode() {
-        for key in LIMITS.into_iter().chain(OTHER_KEYS).filter(|key| *key != MODE) {
+    fn every_key_of_the_dashboard_is_a_number_or_a_choice() {
+        for key in LIMITS.into_iter().chain(OTHER_KEYS).filter(|key| ![MODE, GOAL].contains(key)) {
             let kind = table::find(key).unwrap().kind;
             assert!(matches!(kind, Kind::Whole { .. } | Kind::Share { .. }), "{key}");
         }

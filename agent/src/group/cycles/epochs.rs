@@ -7,10 +7,11 @@ use super::{Handle, Pass, interceptor};
 use crate::clock;
 use crate::events::report;
 use crate::group::link::Topic;
+use debal_cycles::lending::{Lending, WAIT_EPOCHS};
 use debal_cycles::{
-    AmountTag, CycleId, CycleLimit, Epoch, EpochEffect, EpochInput, EpochView, Extension as _,
-    Input, Message, NodeKey, NodeState, Observation, Offers, OwnCycle, PartyRole, Plan,
-    PlanRequest, Urgency,
+    AmountTag, Cycle, CycleId, CycleLimit, Epoch, EpochEffect, EpochInput, EpochView,
+    Extension as _, Input, Message, NodeKey, NodeState, Observation, Offers, OwnCycle, PartyRole,
+    Plan, PlanRequest, Urgency,
 };
 use debal_liquidity::Mode;
 use debal_rebalance::pay::{Order, Preimage};
@@ -26,6 +27,8 @@ pub(super) struct Epochs {
     offered: Option<Arc<Pass>>,
     /// The channels that have bids in our summary.
     bidding: BTreeSet<u64>,
+    /// By channel: the first of the epochs in a row that have not served its bid.
+    unserved_since: BTreeMap<u64, u64>,
 }
 
 impl Epochs {
@@ -35,7 +38,23 @@ impl Epochs {
             clock: clock::Clock::start(),
             offered: None,
             bidding: BTreeSet::new(),
+            unserved_since: BTreeMap::new(),
         }
+    }
+
+    /// Ends the turn of the unserved bids, and returns those that have waited long enough (F8, L6).
+    fn release_bids(&mut self, epoch: u64) -> impl Iterator<Item = u64> {
+        let lending = self.offered.as_ref().and_then(|pass| pass.offers.lending.as_ref());
+        let has_partners = lending.is_some_and(|limits| !limits.trusted.is_empty());
+        let wait_epochs = if has_partners { WAIT_EPOCHS } else { 1 };
+
+        let earlier = std::mem::take(&mut self.unserved_since);
+        for channel in std::mem::take(&mut self.bidding) {
+            self.unserved_since.insert(channel, earlier.get(&channel).copied().unwrap_or(epoch));
+        }
+        let overdue = (self.unserved_since.iter())
+            .filter(move |(_, since)| epoch.abs_diff(**since) >= wait_epochs - 1);
+        overdue.map(|(channel, _)| *channel)
     }
 
     /// Whether the operator has changed a setting since the offers were made.
@@ -76,6 +95,35 @@ impl Service<'_> {
         let Some(epochs) = &mut self.epochs else { return };
         for effect in epochs.machine.handle(input, epochs.clock.now().tick_ms) {
             self.run_effect(effect);
+        }
+    }
+
+    fn leader_of(&self, epoch: u64) -> Option<NodeKey> {
+        self.epochs.as_ref()?.machine.leader_of(epoch)
+    }
+
+    /// Takes a member's loans, which may be our own.
+    pub(super) fn receive_lending(&mut self, from: NodeKey, lending: Lending) {
+        let Some(view) = &self.view else { return };
+        let mut state = self.handle.state();
+        if state.lending.insert(from, lending.clone()).is_none() {
+            state.lending.retain(|key, _| view.members.iter().any(|member| member.key == *key));
+        }
+        drop(state);
+        self.drive_epoch(EpochInput::Lending(from, lending));
+    }
+
+    /// Our own payments follow the epoch's cycles, and must see the partners' balances after them.
+    pub(super) fn use_up_loans(&self, cycle: &Cycle) {
+        let me = self.view.as_ref().map(|view| view.me);
+        let state = &mut *self.handle.state();
+        for member in cycle.parties.iter().map(|party| party.node).filter(|node| Some(*node) != me)
+        {
+            if let Some(lending) = state.lending.get_mut(&member)
+                && let Some(summary) = state.summaries.get(&member)
+            {
+                lending.use_up(cycle, member, summary);
+            }
         }
     }
 
@@ -139,9 +187,16 @@ impl Service<'_> {
             return;
         };
         let epoch = plan.epoch;
-        let mut offers = handle.state().summaries.clone();
-        offers.retain(|_, summary| summary.epoch == epoch);
-        let reason = planning.explain_empty_plan(offers);
+        let Some((view, leader)) = self.view.as_ref().zip(self.leader_of(epoch)) else { return };
+
+        let mut request = PlanRequest::default();
+        request.members = view.members.iter().map(|member| member.key).collect();
+        request.offers = handle.state().summaries.clone();
+        request.offers.retain(|_, summary| summary.epoch == epoch);
+        request.lending = handle.state().lending.clone();
+        request.lending.retain(|_, lending| lending.epoch() == epoch);
+
+        let reason = planning.explain_empty_plan(request, leader);
         self.spawn(async move {
             let reason = reason.await.ok();
             let mut state = handle.state();
@@ -165,7 +220,7 @@ impl Service<'_> {
         for channel in bids.iter().filter(|bid| bid.is_served()).flat_map(|bid| &bid.channels) {
             epochs.bidding.remove(&channel.0);
         }
-        state.planned.append(&mut epochs.bidding);
+        state.planned.extend(epochs.release_bids(epoch));
         let mut offers = state.summaries.clone();
         drop(state);
         offers.retain(|_, summary| summary.epoch >= epoch);
@@ -210,9 +265,16 @@ impl Service<'_> {
         offers.max_cycles = config.cycles_per_plan;
         offers.opens = pass.offers.policy.group_mode != Mode::Observe;
         let mut unreported = Vec::new();
+        let mut lending = None;
+        let mut limits = pass.offers.lending.clone();
+        // The operator may have revoked a member's trust during the pass.
+        if let Some(limits) = &mut limits {
+            limits.trusted.retain(|member| self.handle.trust.contains(*member));
+        }
         let mut summary = self.handle.with_budget(|state| {
             unreported = state.log.expire(view.epoch, &state.member);
             state.member.set_offers(offers);
+            lending = limits.map(|limits| state.member.lend(view.epoch, limits, clock::unix_ms()));
             state.member.summary(view.epoch, clock::unix_ms() / 1_000)
         });
         for entry in &unreported {
@@ -221,7 +283,10 @@ impl Service<'_> {
             report(&self.feed, kind, text);
         }
         summary.observations = Bounded::first_of(observations);
-        epochs.bidding = pass.offers.bidding.clone();
+        // The summary of a paused member has no bids, so the group has yet to see its needs.
+        let is_paused = self.handle.desk.is_paused();
+        epochs.bidding = if is_paused { BTreeSet::new() } else { pass.offers.bidding.clone() };
+        let me = view.me;
         let urgency = Urgency::new(view.epoch, pass.offers.urgent.iter().copied().map(ChannelId));
         epochs.offered = Some(pass);
         // The leader may plan as soon as it has the summary.
@@ -231,7 +296,11 @@ impl Service<'_> {
         }
         if let Some(urgency) = &urgency {
             self.handle.link.publish(Topic::Summaries, urgency.to_payload());
-            self.drive_epoch(EpochInput::Urgency(view.me, urgency.clone()));
+            self.drive_epoch(EpochInput::Urgency(me, urgency.clone()));
+        }
+        if let Some(lending) = lending {
+            self.handle.link.publish(Topic::Summaries, lending.to_payload());
+            self.receive_lending(me, lending);
         }
         self.handle.state().urgency = urgency;
         self.drive_epoch(EpochInput::Summarized(summary));
@@ -278,6 +347,7 @@ impl Service<'_> {
                 height: node.height,
             });
         }
+        self.handle.state().member.set_leader(self.leader_of(plan.epoch));
         self.apply(Input::Plan(plan.clone(), own))?;
         self.drive_epoch(EpochInput::Accepted(plan));
         Ok(())

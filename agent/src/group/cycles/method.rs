@@ -28,6 +28,7 @@ impl Method for Handle {
     fn reconfigure(&self, config: &AgentConfig, liquidity: &LiquidityConfig) -> Option<Mode> {
         // The member has taken its credit limits at the start.
         let fresh = GroupConfig { credit: self.config().credit, ..liquidity.group(config) };
+        self.trust.set_goal(fresh.goal);
         self.config.send_replace(fresh);
         self.view().map(|_| fresh.cycle_mode())
     }
@@ -44,6 +45,9 @@ impl Method for Handle {
         // If the node does not say which channels are public, none is offered.
         terms.public = self.rebates.public_channels().await.unwrap_or_default();
         terms.has_partners = view.members.iter().any(|it| it.online && it.key != view.me);
+        terms.partners = self.partners(&view);
+        // After a restart, trusted members must have the time to come online.
+        terms.has_partners |= !terms.partners.trusted.is_empty();
         let state = self.state();
         // No turn ends once the service has stopped, so needs must not wait for one.
         terms.has_partners &= state.failure.is_none();

@@ -21,6 +21,7 @@ mod rebates;
 mod refusals;
 mod service;
 mod show;
+mod trust;
 
 pub use interceptor::intercept_messages;
 
@@ -29,6 +30,7 @@ use crate::config::{ConfigError, GroupConfig};
 use crate::group::link::{GroupLink, GroupView};
 use crate::liquidity::Context;
 use crate::supervisor::{Supervisor, Task};
+use debal_cycles::lending::Lending;
 use debal_cycles::{Conditions, Input, Member, NodeKey, Summary, Urgency};
 use debal_keeper::{ApprovalQueue, GroupOffers, payback};
 use debal_liquidity::{Book, Method, Policy, Spent};
@@ -70,6 +72,8 @@ struct State {
     plan_epoch: Option<u64>,
     /// Each member's newest summary, for explanations.
     summaries: BTreeMap<NodeKey, Summary>,
+    /// Each member's newest loans, including our own.
+    lending: BTreeMap<NodeKey, Lending>,
     /// What became of our bids in the group's last turn.
     bids: Vec<bids::BidResult>,
     failed: customers::FailedCycles,
@@ -96,6 +100,7 @@ impl State {
             empty_reason: None,
             plan_epoch: None,
             summaries: BTreeMap::new(),
+            lending: BTreeMap::new(),
             bids: Vec::new(),
             failed: customers::FailedCycles::default(),
             unroutable: BTreeSet::new(),
@@ -117,6 +122,7 @@ enum Command {
 pub(crate) struct Handle {
     state: Mutex<State>,
     desk: Arc<ApprovalQueue>,
+    trust: trust::TrustStore,
     link: GroupLink,
     supervisor: Supervisor,
     config: watch::Sender<GroupConfig>,
@@ -147,11 +153,14 @@ impl Handle {
         let mut log = books.read(&member);
         log.resume(&member);
         let state = State::new(member, log);
+        let goal = config.borrow().goal;
+        let trust = trust::TrustStore::open(store.directory.clone(), feed.clone(), goal);
         let ((commands, received), (ending, ended)) = (mpsc::channel(8), watch::channel(false));
         let (state, stop) = (Mutex::new(state), watch::Sender::new(false));
         let handle = Arc::new(Self {
             state,
             desk,
+            trust,
             link,
             supervisor: supervisor.clone(),
             config,

@@ -6,6 +6,7 @@ use super::news::member_name;
 use crate::error::ApiError;
 use crate::group::link::MemberView;
 use debal_cycles::{Summary, Tier};
+use debal_joint::EmptyPlan;
 use debal_liquidity::status::BidSummary;
 use debal_types::ChannelId;
 use serde_json::{Value, json};
@@ -27,11 +28,23 @@ fn offers(summary: &Summary) -> Value {
     })
 }
 
+/// Only this node knows of the channels that it has left out of its summary.
+fn explanation(reason: EmptyPlan, unshared: usize) -> String {
+    if unshared == 0 || reason == EmptyPlan::NoRequest {
+        return reason.to_string();
+    }
+    format!(
+        "{reason}. No cycle can use this node's private or unshared channels ({unshared}); `debal \
+         rebalance` can"
+    )
+}
+
 impl Handle {
     /// The members' offers and the leader's cycles in this epoch.
     pub(crate) fn plan(&self) -> Result<Value, ApiError> {
         let no_group = || ApiError::new("unsupported", "this agent is not in a group");
         let view = self.view().ok_or_else(no_group)?;
+        let open_channels = self.desk.picture(|pass| pass.channels.len()).unwrap_or(0);
         let state = self.state();
         let member = |member: &MemberView| {
             let summary = state.summaries.get(&member.key);
@@ -43,12 +56,14 @@ impl Handle {
         };
         let cycles = state.log.entries.iter().filter(|entry| entry.epoch == view.epoch);
         let planned = state.plan_epoch == Some(view.epoch);
+        let shared = state.published.as_ref().map_or(open_channels, |own| own.channels.len());
+        let explained = |reason| explanation(reason, open_channels.saturating_sub(shared));
         Ok(json!({
             "epoch": view.epoch,
             "remaining_s": view.epoch_ends.saturating_duration_since(Instant::now()).as_secs(),
             "leader_alias": view.leader.map(|leader| member_name(Some(&view), leader)),
             "planned": planned,
-            "empty_reason": state.empty_reason.filter(|_| planned).map(|reason| reason.to_string()),
+            "empty_reason": state.empty_reason.filter(|_| planned).map(explained),
             "members": view.members.iter().map(member).collect::<Vec<_>>(),
             "cycles": cycles.collect::<Vec<_>>(),
             "bids": state.bids.iter().map(BidResult::to_json).collect::<Vec<_>>(),

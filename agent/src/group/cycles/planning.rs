@@ -121,9 +121,10 @@ impl Planning {
 
     pub(super) fn explain_empty_plan(
         &self,
-        offers: BTreeMap<NodeKey, Summary>,
+        request: PlanRequest,
+        leader: NodeKey,
     ) -> oneshot::Receiver<EmptyPlan> {
-        self.query(move |worker, now_s| worker.planner.explain_empty_plan(&offers, now_s))
+        self.query(move |worker, now_s| worker.planner.explain_request(&request, leader, now_s))
     }
 
     pub(super) fn routes(

@@ -14,6 +14,7 @@ use crate::group::link::{GroupView, Inbound, Topic};
 use crate::metrics::Metrics;
 use crate::node::NodeClient;
 use crate::supervisor;
+use debal_cycles::lending::Lending;
 use debal_cycles::{
     CycleId, CycleLimit, Effect, EpochInput, Event, Extension as _, Input, Message, NodeKey,
     NodeState, Observation, Outcome, PaymentHash, Plan, RefusedChannels, Task, Urgency,
@@ -214,9 +215,13 @@ impl<'a> Service<'a> {
             state.published = None;
             state.plan_epoch = None;
             state.summaries.clear();
+            state.lending.clear();
             state.bids.clear();
             drop(state);
             self.handle.desk.wake();
+        }
+        if let Some(view) = &view {
+            self.handle.trust.follow_roster(view);
         }
         self.view = view;
     }
@@ -246,6 +251,10 @@ impl<'a> Service<'a> {
         }
         if let Some(urgency) = Urgency::from_payload(&payload) {
             self.drive_epoch(EpochInput::Urgency(from, urgency));
+            return Ok(());
+        }
+        if let Some(lending) = Lending::from_payload(&payload) {
+            self.receive_lending(from, lending);
             return Ok(());
         }
         if let Some(limit) = CycleLimit::from_payload(&payload) {
@@ -447,6 +456,9 @@ impl<'a> Service<'a> {
         if let Event::Reported(id, cycle, outcome) = event {
             self.drive_epoch(EpochInput::Reported(*id, *outcome));
             self.planning.iter().for_each(|it| it.learn_outcome(cycle.clone(), *outcome));
+            if *outcome == Outcome::Committed {
+                self.use_up_loans(cycle);
+            }
             if *outcome == Outcome::Committed && self.handle.state().member.awaits_forward() {
                 self.readers.push(Reader::Forwards);
             }

@@ -5,10 +5,11 @@ use super::news::{member_name, sat, suspended};
 use super::{Handle, State};
 use crate::clock;
 use crate::group::link::GroupView;
+use debal_cycles::lending::{Lending, Loan};
 use debal_cycles::limits::BUCKETS;
 use debal_cycles::{Balance, ChannelSummary, Tiers};
 use debal_liquidity::Mode;
-use debal_liquidity::status::{CycleStatus, EstimatorScores};
+use debal_liquidity::status::{CycleStatus, EstimatorScores, MemberTrust};
 use serde_json::{Value, json};
 
 const NO_NEED: &str = "no public channel needs a rebalance";
@@ -38,6 +39,11 @@ fn situation(state: &State, view: Option<&GroupView>, mode: Mode, paused: bool) 
             "all other members are offline"
         }
         _ if state.published.is_none() => "waiting for the first poll of the node",
+        (Some(view), _) if state.own_lending(view).is_some() => match state.empty_reason {
+            _ if view.leader.is_none() => "waiting for a leader",
+            Some(reason) => return reason.to_string(),
+            None => "waiting for the next epoch",
+        },
         _ if asks.is_empty() => "no public channel has surplus local balance",
         _ if !bids.iter().any(|tier| tier.wanted) => NO_NEED,
         (Some(view), _) if view.leader.is_none() => "waiting for a leader",
@@ -53,6 +59,12 @@ fn situation(state: &State, view: Option<&GroupView>, mode: Mode, paused: bool) 
     text.to_owned()
 }
 
+fn trust_line(members: &[MemberTrust]) -> Option<String> {
+    let trusted = members.iter().filter(|member| member.trusted).count();
+    let others = members.len();
+    (others > 0).then(|| format!("Goal: balance; {trusted} of {others} other members trusted"))
+}
+
 const fn scores(calibration: debal_joint::Calibration) -> EstimatorScores {
     EstimatorScores {
         results: calibration.results,
@@ -64,12 +76,30 @@ const fn scores(calibration: debal_joint::Calibration) -> EstimatorScores {
     }
 }
 
+fn loan_rows(lending: &Lending) -> Vec<Value> {
+    let row = |loan: &Loan| {
+        let mut row = json!(loan);
+        row["channel"] = json!(loan.channel.to_string());
+        row
+    };
+    lending.loans().iter().map(row).collect()
+}
+
+impl State {
+    /// The loans that were published with the last summary.
+    fn own_lending(&self, view: &GroupView) -> Option<&Lending> {
+        let epoch = self.published.as_ref()?.epoch;
+        self.lending.get(&view.me).filter(|lending| lending.epoch() == epoch)
+    }
+}
+
 impl Handle {
     /// `None` for an agent that has never had a cycle and is in no group.
     pub(crate) fn status(&self) -> Option<CycleStatus> {
         let (view, mode, paused) =
             (self.view(), self.desk.policy().group_mode, self.desk.is_paused());
         let awaits_approval = self.desk.book(|book| book.read().waiting().next().is_some());
+        let trust = self.member_trust();
         let unverified = self.unverified_rebates();
         let state = self.state();
         let (balances, totals) = (state.member.balances(clock::unix_ms()), state.log.totals);
@@ -81,6 +111,7 @@ impl Handle {
         let disputed = sum(&balances, |it| it.disputed_msat);
         let situation = situation(&state, view.as_ref(), mode, paused);
         let mut lines = vec![format!("Cycles: {situation}")];
+        lines.extend(trust_line(&trust));
         if !balances.is_empty() {
             let (to_us, by_us, disputed) = (sat(to_us), sat(by_us), sat(disputed));
             lines.push(format!(
@@ -117,6 +148,7 @@ impl Handle {
             disputed_msat: disputed,
             overdue_msat: sum(&balances, overdue),
             unverified,
+            trust,
             failure: state.failure.clone(),
             estimator: state.calibration.map(scores),
         })
@@ -164,6 +196,7 @@ impl Handle {
             "observations": summary.observations.iter().map(observed).collect::<Vec<_>>(),
             "tag": summary.tag().map(|tag| tag.to_string()),
             "urgent": urgent.iter().map(ToString::to_string).collect::<Vec<_>>(),
+            "loans": self.state().own_lending(&view).map(loan_rows),
             "budget_sat": summary.budget_sat,
             "cycle_sat": [summary.min_amount_sat, summary.max_amount_sat],
             "credit": credit,

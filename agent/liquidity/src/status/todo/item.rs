@@ -79,9 +79,12 @@ pub enum TodoKind {
     Review,
     /// The group has only two voters, and a guest that could be the third.
     ThirdVoter,
+    /// The goal is `balance`, and the operator has not confirmed a member.
+    // `Warning` must stay last for serde, and keep its released number.
+    UntrustedMember = 22,
     /// Any other lasting problem, such as an invalid configuration file.
     #[serde(other)]
-    Warning,
+    Warning = 21,
 }
 
 /// The section of the list that an item is in, from the top.
@@ -177,6 +180,12 @@ pub enum Remedy {
     CloseChannel,
     /// Vote to make a guest of the group a voter.
     PromoteGuest,
+    /// Let a member of the group borrow free of charge.
+    #[non_exhaustive]
+    TrustMember {
+        /// Its node's key, in hex.
+        key: String,
+    },
     /// Look into it; there is no single action.
     #[serde(other)]
     Inspect,

@@ -3,6 +3,7 @@
 mod alerts;
 mod gains;
 mod item;
+mod trust;
 mod voters;
 
 #[cfg(test)]
@@ -89,6 +90,7 @@ impl Status {
         items.extend(rules.overdue_rebates());
         items.extend(rules.unverified_rebates());
         items.extend(self.group.as_ref().and_then(GroupStatus::third_voter_todo));
+        items.extend(rules.untrusted_members());
         items.extend(rules.idle_capital());
         items.retain(|item| !(item.dismissible && findings.dismissed.contains(&item.id)));
         rank(&mut items);

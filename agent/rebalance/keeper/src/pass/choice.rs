@@ -123,6 +123,14 @@ impl Chooser<'_, '_, '_> {
             };
             answers = turn;
         }
+        if let Some(group) = self.group.filter(|group| group.lends_for(survey, channel))
+            && !bidding.is_released(group, survey.policy.mode, need.channel)
+            && answers.iter().flatten().any(|quote| quote.method == Method::Circular)
+        {
+            misses.insert(need.channel, now_s);
+            assessment.left_to_cycles();
+            return Vec::new();
+        }
         let chosen = survey.decide(channel, need, answers, assessment);
         let is_offered = self.group.is_some()
             && chosen.iter().all(|proposal| proposal.quote.method == Method::Cycle);

@@ -16,6 +16,7 @@ use crate::capacity::CapacityReading;
 use crate::group::{Bidding, GroupOffers, GroupTerms};
 use crate::identity::ChannelIds;
 use crate::judge::{Assessment, Grounds, Survey, Verdict, rename};
+use crate::lending::{PartnerHops, Partners};
 use crate::payback;
 use crate::preview::{OfferPreview, ProspectiveGroup};
 use crate::quote::RouteSearch;
@@ -132,6 +133,8 @@ pub struct Memory {
     preview_bidding: Bidding,
     /// When each channel that is offline was first seen so.
     offline_since_s: BTreeMap<u64, u64>,
+    /// A payment searches for its route again, within the same limits as its quote.
+    pub(crate) partner_hops: PartnerHops,
 }
 
 /// The result of a pass. Nothing of it has been executed.
@@ -261,9 +264,12 @@ async fn decide(
         offered.filter_map(|entry| Some((entry.channel.id, entry.need.clone()?))).collect();
 
     let group = inputs.group.as_ref();
+    let borrowing = borrowing_channels(&survey, group, &assessed);
     if let Some(group) = group {
-        memory.bidding.begin(group, &needs.keys().copied().collect(), node.now_s);
+        memory.bidding.begin(group, &needs.keys().chain(&borrowing).copied().collect(), node.now_s);
     }
+    memory.partner_hops.update(node, group.map_or(&Partners::default(), |group| &group.partners));
+    survey.partner_hops = memory.partner_hops.clone();
     let prospect = inputs.prospective_group.as_ref().filter(|_| !survey.awaits_records);
     let mut chooser = Chooser {
         survey: &survey,
@@ -279,7 +285,8 @@ async fn decide(
     let mut proposals = chooser.choose_all(&mut assessed).await?;
     proposals.sort_by_key(|proposal| Reverse(proposal.net_msat()));
     let cycles_expected = chooser.finish();
-    let offers = group.map(|group| memory.bidding.offers(&survey, group, &needs));
+    let mut offers = group.map(|group| memory.bidding.offers(&survey, group, &needs));
+    offers.iter_mut().for_each(|offers| offers.bidding.extend(&borrowing));
 
     let mut verdicts = Vec::new();
     let mut grounds = BTreeMap::new();
@@ -294,6 +301,19 @@ async fn decide(
     let capacity = survey.read_capacity(&mut memory.offline_since_s);
     let preview = prospect.map(|group| group.preview(survey, &mut memory.preview_bidding, &needs));
     Ok((decision, Explanation { verdicts, grounds, requests, capacity, cycles_expected, preview }))
+}
+
+/// The channels whose needs wait for the loans of trusted members.
+fn borrowing_channels(
+    survey: &Survey<'_>,
+    group: Option<&GroupTerms>,
+    assessed: &[Assessed<'_>],
+) -> BTreeSet<u64> {
+    let needy = assessed.iter().filter(|entry| entry.need.is_some()).map(|entry| entry.channel);
+    needy
+        .filter(|channel| group.is_some_and(|group| group.lends_for(survey, channel)))
+        .map(|channel| channel.id)
+        .collect()
 }
 
 /// Liquidity is sold after this pass, and so at the new policies.

@@ -175,7 +175,7 @@ impl Survey<'_> {
         // declare a surplus worthless, by setting a target.
         let has_target = self.has_target(channel);
         let least_ppm = part(self.fee_ppm_at(id, target_sat)?, LEAST_SHARE_PPM);
-        let surplus_is_free = has_target || self.sheds_surplus(id);
+        let surplus_is_free = self.gives_surplus_away(channel);
         let least_sat = if surplus_is_free { target_sat } else { capacity_sat };
         let least = Claim { up_to_sat: least_sat, ppm: least_ppm };
         claims.outbound.push(least);

@@ -1,5 +1,8 @@
 //! A member's offers to its group, and the alternation between group cycles and own payments.
 
+#[path = "group/balance.rs"]
+mod balance;
+
 use super::payback::{LIMIT_MSAT, limit};
 use super::{Keeper, Mode, NOW, NodeDemand, Past, StateSource, World, keeper, terms};
 use async_trait::async_trait;

@@ -1,0 +1,195 @@
+//! The goal `balance` in a group: the bands within which the node lends, and the limits that keep
+//! its own payments from passing a shortage to a trusted member.
+
+use crate::NodeSnapshot;
+use crate::group::{GroupOffers, GroupTerms};
+use crate::judge::Survey;
+use crate::terms::part;
+use debal_cycles::NodeKey;
+use debal_cycles::lending::{Band, Lending, LendingLimits, Loan};
+use debal_liquidity::{ChannelState, Goal, Mode};
+use debal_rebalance::map::Key;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The other members, as the goal `balance` divides them. It is empty under another goal.
+#[derive(Clone, Debug, Default)]
+pub struct Partners {
+    /// Those that the operator trusts.
+    pub trusted: BTreeSet<NodeKey>,
+    /// The rest. Nothing is lent on a channel with them.
+    pub untrusted: BTreeSet<NodeKey>,
+    /// The recent loans of the trusted ones.
+    pub loans: BTreeMap<NodeKey, Lending>,
+}
+
+impl Survey<'_> {
+    pub(crate) fn seeks_balance(&self) -> bool {
+        self.policy.goal == Goal::Balance
+    }
+
+    /// The limits of the loans beside these offers; `None` if the node does not lend.
+    pub(crate) fn lending_limits(
+        &self,
+        terms: &GroupTerms,
+        offers: &GroupOffers,
+    ) -> Option<LendingLimits> {
+        if !self.seeks_balance() || self.policy.group_mode == Mode::Observe {
+            return None;
+        }
+
+        let peers = offers.peers.keys().filter(|peer| !terms.partners.untrusted.contains(peer));
+        Some(LendingLimits {
+            trusted: terms.partners.trusted.clone(),
+            bands: peers.filter_map(|peer| Some((*peer, self.peer_band(terms, *peer)?))).collect(),
+            has_request: !self.requests.is_empty(),
+        })
+    }
+
+    /// A node forwards over any channel to a peer, so one exclusion holds for all of them.
+    fn peer_band(&self, terms: &GroupTerms, peer: NodeKey) -> Option<Band> {
+        let mut band = Band::default();
+        let mut local_sat = 0_u64;
+        let mut sends = true;
+        let mut receives = true;
+
+        for channel in self.channels_with(peer.into()) {
+            if !channel.online || channel.stuck {
+                return None;
+            }
+            let settings = self.policy.settings.channel(channel.id, &channel.peer);
+            sends &= settings.check_source(channel.id, channel.height).is_ok();
+            receives &= settings.check_target(channel.id, channel.height).is_ok();
+
+            let own = self.channel_band(terms, &channel);
+            band.floor_sat = band.floor_sat.saturating_add(own.floor_sat);
+            band.ceiling_sat = band.ceiling_sat.saturating_add(own.ceiling_sat);
+            local_sat = local_sat.saturating_add(channel.local_sat);
+        }
+
+        let floor_sat = band.floor_sat.max(local_sat.saturating_sub(terms.exposure_sat));
+        let ceiling_sat = band.ceiling_sat.min(local_sat.saturating_add(terms.exposure_sat));
+        Some(Band {
+            floor_sat: if sends { floor_sat } else { u64::MAX },
+            ceiling_sat: if receives { ceiling_sat } else { 0 },
+        })
+    }
+
+    fn channel_band(&self, terms: &GroupTerms, channel: &ChannelState) -> Band {
+        let ChannelState { capacity_sat, local_sat, .. } = *channel;
+        let settings = self.policy.settings.channel(channel.id, &channel.peer);
+        let target_sat = self.target_sat(channel);
+        let width_sat = part(capacity_sat, terms.lend_band_ppm);
+        let theta_sat = self.policy.thresholds.theta_sat(capacity_sat);
+
+        let node_floor_sat = Some(part(capacity_sat, self.policy.floor_ppm));
+        let set_floor_sat =
+            settings.floor_sat(capacity_sat).or(node_floor_sat.filter(|sat| *sat > target_sat));
+        // The agent would pay to buy back what it had lent below the target.
+        let buys_back = self.has_target(channel) || self.requests_outbound(channel.id);
+        let lowest_sat = if buys_back { target_sat } else { target_sat.saturating_sub(width_sat) };
+
+        Band {
+            floor_sat: lowest_sat
+                .max(theta_sat)
+                .max(set_floor_sat.unwrap_or(0))
+                .max(local_sat.saturating_sub(channel.can_send_sat)),
+            ceiling_sat: (target_sat.saturating_add(width_sat))
+                .min(capacity_sat.saturating_sub(theta_sat))
+                .min(local_sat.saturating_add(channel.can_receive_sat)),
+        }
+    }
+
+    fn channels_with(&self, peer: Key) -> impl Iterator<Item = ChannelState> {
+        let channels = self.node.channels.iter().filter(move |channel| channel.peer == peer);
+        channels.map(|channel| self.state_of(channel))
+    }
+
+    /// Whether a channel's request for one `side` is covered by its parallel channels. A loan may
+    /// take any of them below theta, and the node must not pay to undo that.
+    pub(crate) fn is_covered(&self, id: u64, side: fn(&ChannelState) -> u64) -> bool {
+        let Some(own) = self.node.channel(id).filter(|_| self.seeks_balance()) else {
+            return false;
+        };
+        let usable = || self.channels_with(own.peer).filter(|channel| channel.online);
+        let capacity_sat =
+            usable().map(|channel| channel.capacity_sat).fold(0, u64::saturating_add);
+        let side_sat = usable().map(|channel| side(&channel)).fold(0, u64::saturating_add);
+        usable().count() > 1 && side_sat >= self.policy.thresholds.theta_sat(capacity_sat)
+    }
+
+    /// The amount by which all usable channels with a peer together are below their targets.
+    pub(crate) fn peer_deficit_sat(&self, peer: Key) -> u64 {
+        let sum = |amount: &dyn Fn(&ChannelState) -> u64| {
+            let usable = self.channels_with(peer).filter(|channel| channel.online);
+            usable.map(|channel| amount(&channel)).fold(0, u64::saturating_add)
+        };
+        let expected_sat = sum(&|channel| channel.local_sat.saturating_add(channel.pending_sat));
+        sum(&|channel| self.target_sat(channel)).saturating_sub(expected_sat)
+    }
+}
+
+/// The most that our own payments may move over the partners' channels (L6).
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PartnerHops {
+    /// By sender and receiver.
+    limits_sat: BTreeMap<[Key; 2], u64>,
+    /// The epoch of the newest loans.
+    epoch: Option<u64>,
+    /// Our payments since then, which those loans do not show. Each may have passed any hop.
+    paid_sat: u64,
+}
+
+impl PartnerHops {
+    pub(crate) fn update(&mut self, node: &NodeSnapshot, partners: &Partners) {
+        let epoch = partners.loans.values().map(Lending::epoch).max();
+        if std::mem::replace(&mut self.epoch, epoch) != epoch {
+            self.paid_sat = 0;
+        }
+        self.limits_sat.clear();
+        if partners.loans.is_empty() {
+            return;
+        }
+
+        let mut loans: BTreeMap<[Key; 2], Option<&Loan>> = BTreeMap::new();
+        // The node's own limits apply to its own channels.
+        for edge in node.graph.edges.iter().filter(|edge| !edge.ends.contains(&node.info.key)) {
+            let [one, other] = edge.ends;
+            for ends @ [partner, _] in [[one, other], [other, one]] {
+                if let Some(lending) = partners.loans.get(&partner.into()) {
+                    let loan = loans.entry(ends).or_default();
+                    *loan = loan.or(lending.loans().iter().find(|loan| loan.channel.0 == edge.id));
+                }
+            }
+        }
+
+        for ([partner, peer], loan) in loans {
+            self.limit([partner, peer], loan.map_or(0, harmless_send_sat));
+            self.limit([peer, partner], loan.map_or(0, harmless_receive_sat));
+        }
+    }
+
+    pub(crate) const fn note_payment(&mut self, sat: u64) {
+        self.paid_sat = self.paid_sat.saturating_add(sat);
+    }
+
+    fn limit(&mut self, hop: [Key; 2], sat: u64) {
+        let limit_sat = self.limits_sat.entry(hop).or_insert(sat);
+        *limit_sat = sat.min(*limit_sat);
+    }
+
+    /// The hops that a rebalance of `amount_sat` must not use.
+    pub(crate) fn avoided(&self, amount_sat: u64) -> Vec<[Key; 2]> {
+        let total_sat = amount_sat.saturating_add(self.paid_sat);
+        self.limits_sat.iter().filter(|(_, sat)| **sat < total_sat).map(|(hop, _)| *hop).collect()
+    }
+}
+
+/// The most that leaves a balance no further from half than it is.
+fn harmless_send_sat(loan: &Loan) -> u64 {
+    loan.local_sat.saturating_mul(2).saturating_sub(loan.capacity_sat).min(loan.send_sat)
+}
+
+fn harmless_receive_sat(loan: &Loan) -> u64 {
+    let twice_sat = loan.highest_local_sat().saturating_mul(2);
+    loan.capacity_sat.saturating_sub(twice_sat).min(loan.receive_sat)
+}

@@ -1,0 +1,133 @@
+//! The goal `balance`: a member's bands, its ordinary offers, and its own payments.
+
+use super::*;
+use debal_cycles::NodeKey;
+use debal_cycles::lending::{Band, Lending, Loan};
+use debal_liquidity::{Goal, Thresholds};
+use debal_rebalance::node::Node;
+use debal_types::ChannelId;
+use std::time::Duration;
+
+fn choose_goal(keeper: &Keeper<'_>, theta_ppm: u32) {
+    keeper.desk.update_policy(|policy| {
+        policy.thresholds = Thresholds::new(0, theta_ppm, Duration::ZERO);
+        policy.set_goal(Goal::Balance);
+    });
+}
+
+impl<'a> Member<'a> {
+    async fn with_partner(world: &'a World) -> Self {
+        let mut member = Self::new(world).await;
+        member.terms.partners.trusted.insert([7; 33].into());
+        member
+    }
+
+    fn band(&self, channel: &Channel) -> Option<Band> {
+        self.offers.lending.as_ref()?.bands.get(&channel.peer.into()).copied()
+    }
+}
+
+/// The fullest channel that has no parallel one.
+async fn fullest(world: &World) -> Channel {
+    let channels = world.channels().await.unwrap();
+    let is_single = |channel: &&Channel| {
+        channels.iter().filter(|other| other.peer == channel.peer).count() == 1
+    };
+    let share = |channel: &&Channel| channel.local_sat * 100 / channel.capacity_sat;
+    channels.iter().filter(is_single).max_by_key(share).unwrap().clone()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_band_ends_at_theta_and_at_the_operators_settings() {
+    let world = World::new(&[]);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    let mut member = Member::with_partner(&world).await;
+    let full = fullest(&world).await;
+    let percent = |share: u64| full.capacity_sat * share / 100;
+
+    member.pass(&mut keeper, false).await;
+    assert_eq!(member.offers.lending, None);
+
+    for (theta_ppm, floor) in [(200_000, 30), (400_000, 40)] {
+        choose_goal(&keeper, theta_ppm);
+        member.pass(&mut keeper, false).await;
+        let band = Band { floor_sat: percent(floor), ceiling_sat: percent(100 - floor) };
+        assert_eq!(member.band(&full), Some(band));
+    }
+
+    let mut settings = ChannelSettings::default();
+    settings.floor_ppm = Some(450_000);
+    settings.never_target = Some(true);
+    keeper.desk.update_policy(|policy| _ = policy.settings.insert_peer(&full.peer, settings));
+    member.pass(&mut keeper, false).await;
+    assert_eq!(member.band(&full), Some(Band { floor_sat: percent(45), ceiling_sat: 0 }));
+
+    member.terms.partners.untrusted.insert(full.peer.into());
+    member.pass(&mut keeper, false).await;
+    assert_eq!(member.band(&full), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_is_free_in_the_summary_and_bids_stay_within_the_payback_limit() {
+    let world = World::new(&[]);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    let mut member = Member::with_partner(&world).await;
+    limit(&keeper, Scope::Demand);
+    choose_goal(&keeper, 200_000);
+    member.pass(&mut keeper, false).await;
+
+    let offers = member.offers.peers.values();
+    let asks = offers.clone().flat_map(|offer| offer.send.iter());
+    assert_eq!(asks.map(|tier| tier.price_ppm).min(), Some(225), "15 % of the fee rate");
+    let highest_msat = offers.map(|offer| whole_msat(&offer.receive)).max().unwrap();
+    assert!((1..=LIMIT_MSAT).contains(&highest_msat), "{highest_msat}");
+}
+
+/// Every other node is a partner that would lend on all its channels, which are at half.
+async fn balanced_partners(world: &World) -> impl Iterator<Item = (NodeKey, Lending)> {
+    let Graph { edges, names } = world.graph().await.unwrap();
+    names.into_iter().map(move |(key, _)| {
+        let loans = edges.iter().filter(|edge| edge.ends.contains(&key)).map(|edge| {
+            let band = Band { floor_sat: 0, ceiling_sat: edge.capacity_sat };
+            Loan::new(ChannelId(edge.id), edge.capacity_sat, edge.capacity_sat / 2, band)
+        });
+        (key.into(), Lending::new(1, false, &BTreeSet::new(), loans))
+    })
+}
+
+#[tokio::test(start_paused = true)]
+async fn own_payments_wait_for_the_leader_and_pass_no_shortage_to_a_partner() {
+    let world = World::new(&[]);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    let mut member = Member::with_partner(&world).await;
+    let pays_alone = |proposals: Vec<Proposal>| methods(&proposals).contains(&Method::Circular);
+    choose_goal(&keeper, 200_000);
+
+    assert!(!pays_alone(member.pass(&mut keeper, false).await));
+    assert!(pays_alone(member.pass(&mut keeper, true).await));
+
+    member.terms.partners.loans = balanced_partners(&world).await.collect();
+    assert!(!pays_alone(member.pass(&mut keeper, true).await));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_payment_that_meets_another_nodes_correction_is_failed_back_and_tried_again() {
+    let world = World::new(&[]);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    let mut past = Past { world: &world, provided: BTreeSet::new() };
+    choose_goal(&keeper, 200_000);
+    let proposal = keeper.plan(&mut past, NOW).await.unwrap().remove(0);
+    let before = world.locals().await;
+
+    *world.rival.lock().unwrap() = crate::Rival::AfterNextSend;
+    let done = keeper.pay_circular(&proposal, NOW).await.unwrap();
+    assert_eq!(done.why.unwrap(), "other payments were filling the channel at the same time");
+    assert_eq!(world.locals().await, before);
+
+    *world.rival.lock().unwrap() = crate::Rival::Absent;
+    assert!(keeper.pay_circular(&proposal, NOW).await.unwrap().moved_msat > 0);
+}

@@ -4,9 +4,11 @@
 // channels: [{ ends, offset, capacity_msat, first_msat }], cycles: [{ id, path, amount_msat }], the newest last,
 // arms: [{ name, elapsed_ms, total_ms, payments, succeeded, imbalance, drained, cycles, moved_msat }] }.
 // Nodes go by their numbers; `first_msat` is what the first end owns, `side` the size of the picture.
-// A group adds `members`, `spare`, `slowdown`, each finished arm's `earnings_msat`, and the fields of faults.js and timeline.js.
+// A group adds `members`, `spare`, `slowdown`, `settings`, each arm's `succeeded_at_once` and final `earnings_msat`,
+// and the fields of faults.js, imbalance.js and timeline.js.
 
 import * as faults from "./faults.js";
+import * as imbalance from "./imbalance.js";
 import { line, travel } from "./map.js";
 import * as timeline from "./timeline.js";
 import { byId, draw, el, number, percent, put, sat } from "./words.js";
@@ -18,15 +20,36 @@ const [lines, dots, trails] = [draw("g"), draw("g"), draw("g")];
 const played = new Set();
 const part = name => byId("cluster").querySelector(name);
 
-const ROWS = [
+const percentOf = (count, whole) => (whole ? `${((100 * count) / whole).toFixed(1)}\u00a0%` : "–");
+const imbalanceAt = (index, field) => ({ imbalance_over_time: samples }) => percentOf(samples.at(index)[field], samples.at(index).max_msat);
+
+const PAYMENT_ROWS = [
   ["Payments", arm => number(arm.payments)],
-  ["Delivered", arm => (arm.payments ? `${((100 * arm.succeeded) / arm.payments).toFixed(1)} %` : "–")],
+  ["Delivered", arm => percentOf(arm.succeeded, arm.payments)],
+];
+const CYCLE_ROWS = [
   ["Drained channels", arm => number(arm.drained)],
-  ["Imbalance (0 is even)", arm => arm.imbalance.toFixed(3)],
   ["Cycles settled", arm => number(arm.cycles)],
   ["Moved by cycles, sat", arm => number(arm.moved_msat / 1000)],
 ];
-const EARNINGS = ["Members' net earnings, sat", arm => (arm.earnings_msat == null ? "at the end" : number(arm.earnings_msat / 1000))];
+const VERSION_1_ROWS = [...PAYMENT_ROWS, ["Imbalance (0 is even)", arm => arm.imbalance.toFixed(3)], ...CYCLE_ROWS];
+const GROUP_ROWS = [
+  ...PAYMENT_ROWS,
+  ["At the first attempt", arm => percentOf(arm.succeeded_at_once, arm.payments)],
+  ["Imbalance before", imbalanceAt(0, "msat")],
+  ["Imbalance now", imbalanceAt(-1, "msat")],
+  ["No cycle can remove", imbalanceAt(-1, "irreducible_msat")],
+  ...CYCLE_ROWS,
+  ["Members' net earnings, sat", arm => (arm.earnings_msat == null ? "at the end" : number(arm.earnings_msat / 1000))],
+];
+const GOALS = {
+  balance: " The goal is balance: the members trust each other, and lend free of charge.",
+  earnings: " The goal is earnings: each member pays only what the liquidity is worth to it.",
+};
+const SENDERS = {
+  fixed: "Each payment has one attempt on one fixed route. Senders that retry and split gain little from rebalancing.",
+  retrying: "These senders retry and split, so rebalancing adds few deliveries.",
+};
 const ARMS = { off: "without rebalancing", on: "with rebalancing", alone: "with each member rebalancing alone", together: "with the members together in a group" };
 
 /** Without a list of members, every node has an agent. */
@@ -49,17 +72,21 @@ function build(cluster) {
 
 const isDrained = ({ first_msat, capacity_msat }) => Math.min(first_msat, capacity_msat - first_msat) < DRAINED * capacity_msat;
 
-/** A channel is a line with a bead: each end owns the part up to it. */
+/** A channel is a line with a mark across it: each end owns the part up to it. */
 function channel(one, nodes, largest) {
   const [a, b] = one.ends.map(end => nodes[end]);
   const [dx, dy] = [b.at[0] - a.at[0], b.at[1] - a.at[1]];
-  const aside = (one.offset * Math.sign(one.ends[1] - one.ends[0])) / (Math.hypot(dx, dy) || 1);
-  const at = share => [a.at[0] + dx * share - dy * aside, a.at[1] + dy * share + dx * aside];
+  const at = (share, across = 0) => {
+    const aside = (across + one.offset * Math.sign(one.ends[1] - one.ends[0])) / (Math.hypot(dx, dy) || 1);
+    return [a.at[0] + dx * share - dy * aside, a.at[1] + dy * share + dx * aside];
+  };
   // The nodes cover both ends of the line.
-  const [cx, cy] = at(0.14 + (0.72 * one.first_msat) / one.capacity_msat);
+  const split = 0.14 + (0.72 * one.first_msat) / one.capacity_msat;
+  const width = 2 + 5 * Math.sqrt(one.capacity_msat / largest);
+  const side = end => line(at(end), at(split), { "stroke-width": width, class: Math.abs(end - split) < 0.49 ? "smaller" : "larger" });
   const said = `${a.alias} ${sat(one.first_msat)}, ${b.alias} ${sat(one.capacity_msat - one.first_msat)}`;
   return draw("g", { class: isDrained(one) ? "drained" : "usable" }, draw("title", {}, said),
-    line(at(0), at(1), { "stroke-width": 2 + 5 * Math.sqrt(one.capacity_msat / largest) }), draw("circle", { cx, cy, r: 5 }));
+    side(0), side(1), line(at(split, -7), at(split, 7), { class: "split" }));
 }
 
 /** The fault in force against a node, if any. */
@@ -97,11 +124,11 @@ function settled({ nodes, cycles }) {
   part(".cycles").replaceChildren(...(items.length ? items.reverse() : [el("li", { class: "soft" }, "None yet.")]));
 }
 
-function about({ arms, slowdown, members }) {
+function about({ arms, slowdown, members, settings }) {
   const ways = arms.map(arm => ARMS[arm.name]).join(", then ");
   const slowed = slowdown > 1 ? ` Everything runs ${slowdown} times slower than normal, so that this machine keeps up.` : "";
   const cycles = members ? " Payments drain channels, and the group's elected leader rebalances them with circular payments, called cycles." : "";
-  return `${arms.length > 1 ? "The same payments run over the same channels" : "Customers pay each other over real Lightning nodes,"} ${ways}.${cycles}${slowed}`;
+  return `${arms.length > 1 ? "The same payments run over the same channels" : "Customers pay each other over real Lightning nodes,"} ${ways}.${cycles}${GOALS[settings?.goal] ?? ""}${slowed}`;
 }
 
 function leadership(cluster) {
@@ -124,8 +151,10 @@ export function show(cluster) {
   const largest = Math.max(...channels.map(one => one.capacity_msat));
   lines.replaceChildren(...channels.map(one => channel(one, nodes, largest)));
   part("thead").replaceChildren(el("tr", {}, el("th", { scope: "col" }, "Rebalancing"), ...arms.map(arm => el("th", { scope: "col" }, arm.name))));
-  part("tbody").replaceChildren(...(cluster.members ? [...ROWS, EARNINGS] : ROWS).map(([name, of]) =>
+  part("tbody").replaceChildren(...(cluster.members ? GROUP_ROWS : VERSION_1_ROWS).map(([name, of]) =>
     el("tr", {}, el("th", { scope: "row" }, name), ...arms.map(arm => el("td", {}, arm.elapsed_ms ? of(arm) : "–")))));
+  put(part(".senders"), SENDERS[cluster.settings?.senders] ?? "");
+  imbalance.show(arms);
   members(cluster);
   settled(cluster);
   // A group's cycles are in its timeline.

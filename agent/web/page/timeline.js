@@ -3,7 +3,7 @@
 
 import { picture } from "./cycle.js";
 import { drawElection } from "./election.js";
-import { capitalized, counted, el, keep, number, sat } from "./words.js";
+import { capitalized, counted, el, keep, number, sat, span } from "./words.js";
 
 /**
  * @typedef {import("./election.js").Election} Election
@@ -16,7 +16,8 @@ import { capitalized, counted, el, keep, number, sat } from "./words.js";
  * @typedef {{ at_s: number, epoch: number, effect: string }} Fault
  * @typedef {{ epoch: number, cycle: Cycle, next_plan: { epoch: number, round: number, cycles: Cycle[] } | null }} Rollback
  * @typedef {{ epochs: Epoch[], faults: Fault[], rollback: Rollback | null }} Timeline
- * @typedef {{ nodes: { alias: string }[], members: number[], timeline?: Timeline }} Cluster
+ * @typedef {{ kappa: number, theta: number, tau_s: number }} Thresholds
+ * @typedef {{ nodes: { alias: string }[], members: number[], settings: Thresholds, timeline?: Timeline }} Cluster
  */
 
 /** @type {Record<string, (peer: string) => string>} */
@@ -45,6 +46,24 @@ const soft = text => el("p", { class: "soft" }, text);
 /** @param {string} title @param {(Node | null)[]} content */
 const step = (title, ...content) => el("div", {}, el("h3", {}, title), ...content);
 
+/** Whether a hop's balance is in no member's summary. @param {Cycle} cycle */
+const hasHiddenHop = cycle => cycle.route.some(hop => hop.probability_ppm != null);
+
+/** A cycle's probability is an estimate only if a balance on its route is hidden. @param {Cycle} cycle */
+function score(cycle) {
+  if (!hasHiddenHop(cycle)) return "all balances known";
+  const value = `score\u00a0${chance(cycle.probability_ppm)}`;
+  return cycle.scorer === "model" ? `GNN\u00a0${value}` : `${value} from observations or a prior`;
+}
+
+/** @param {Cycle[]} cycles */
+function aboutScores(cycles) {
+  const scored = cycles.filter(hasHiddenHop);
+  if (!scored.length) return "The members' summaries gave the leader every balance on these routes.";
+  const estimator = scored.some(cycle => cycle.scorer === "model") ? "The leader's graph neural network (GNN)" : "The leader";
+  return `A score is the chance that a cycle succeeds. ${estimator} estimates the channels between non-members. The figures on those hops are one member's own estimates.`;
+}
+
 /** @param {Cycle} cycle */
 function cycleItem(cycle) {
   const { outcome, amount_msat, route, reason, injected, failed_hop } = cycle;
@@ -52,7 +71,7 @@ function cycleItem(cycle) {
     `${index === failed_hop ? "✕" : "→"}${probability_ppm == null ? "" : ` (${chance(probability_ppm)})`} ${alias(to)}`);
   const cause = injected ? "failed on purpose" : reason;
   return el("li", {}, el("div", {},
-    el("b", { class: outcome }, OUTCOMES[outcome]), ` ${sat(amount_msat)} · ${cycle.scorer === "model" ? "GNN" : "prior"}\u00a0score\u00a0${chance(cycle.probability_ppm)}`,
+    el("b", { class: outcome }, OUTCOMES[outcome]), ` ${sat(amount_msat)} · ${score(cycle)}`,
     el("span", { class: "soft" }, `Plan ${cycle.round + 1}: ${alias(route[0].from)} ${hops.join(" ")}${cause ? `; ${cause}` : ""}`)));
 }
 
@@ -61,16 +80,19 @@ const cycleList = cycles => el("ul", { class: "items" }, ...cycles.map(cycleItem
 
 /** @param {Cycle} cycle */
 function balances({ route, failed_hop, injected }) {
+  if (route.some(hop => hop.after_msat == null)) return [soft("The balances have not been read yet.")];
+  if (route.some(hop => hop.after_msat !== hop.before_msat)) {
+    return [soft("Its channels were not at rest between the two readings, so their balances cannot show this rollback.")];
+  }
   /** @param {number | null} msat */
   const cell = msat => el("td", { class: "number" }, msat == null ? "–" : number(msat / 1000));
   const rows = route.map((hop, index) => el("tr", { class: index === failed_hop && "rolled_back" },
     el("td", {}, `${alias(hop.from)} ${index === failed_hop ? "✕" : "→"} ${alias(hop.to)}`), cell(hop.before_msat), cell(hop.after_msat)));
   const heads = ["Hop", "Before", "After"].map((head, index) => el("th", { scope: "col", class: index > 0 && "number" }, head));
-  const isUnchanged = route.every(hop => hop.after_msat != null && hop.after_msat === hop.before_msat);
   return [
     soft(`Each sender's balance in sat, read from the Lightning nodes. Other payments ${injected ? "waited" : "continued"} meanwhile.`),
     el("table", {}, el("thead", {}, el("tr", {}, ...heads)), el("tbody", {}, ...rows)),
-    isUnchanged ? el("p", { class: "verified" }, "✓ Every balance is unchanged, and no fee was paid.") : null,
+    el("p", { class: "verified" }, "✓ Every balance is unchanged, and no fee was paid."),
   ];
 }
 
@@ -79,7 +101,7 @@ function rollbackSteps({ epoch, cycle, next_plan }) {
   const failed = cycle.route[cycle.failed_hop ?? 0];
   const route = cycle.route.map(hop => ({ ...hop, alias: alias(hop.from), member: cluster.members.includes(hop.from) }));
   const cause = cycle.injected ? ", which was made to fail on purpose" : ` (${cycle.reason})`;
-  const replanned = next_plan?.epoch === epoch ? "The leader learned of the failure, and planned again in the same epoch." : `The next cycles were planned in epoch ${next_plan?.epoch}.`;
+  const replanned = next_plan?.epoch === epoch ? "The leader planned again in the same epoch." : `The next cycles were planned in epoch ${next_plan?.epoch}.`;
   return [
     step("1. A hop fails",
       soft(`In epoch ${epoch}, ${route[0].alias} sent this cycle as one payment to itself. It stopped at the hop from ${alias(failed.from)} to ${alias(failed.to)}${cause}.`),
@@ -91,12 +113,14 @@ function rollbackSteps({ epoch, cycle, next_plan }) {
 
 /** @param {Request[]} requests */
 function requestList(requests) {
-  if (!requests.length) return soft("No member has crossed a threshold.");
+  const { kappa, theta, tau_s } = cluster.settings;
+  const rule = soft(`A member requests liquidity if a channel has less than ${chance(theta * 1e6)} on one side (theta) or is forecast to be depleted within ${span(tau_s)} (tau), or if its node has less than ${chance(kappa * 1e6)} outbound (kappa).`);
+  if (!requests.length) return el("div", {}, rule, soft("No member has crossed a threshold."));
   const items = [...new Set(requests.map(request => request.node))].map(node => {
     const causes = requests.filter(request => request.node === node).map(({ cause, peer }) => CAUSES[cause]?.(peer == null ? "" : alias(peer)) ?? cause);
     return el("li", {}, el("div", {}, el("b", {}, alias(node)), ` ${causes.join(", ")}`));
   });
-  return el("div", {}, soft("Members report channels that are nearly empty or full."), el("ul", { class: "items" }, ...items));
+  return el("div", {}, rule, el("ul", { class: "items" }, ...items));
 }
 
 /** The table of an election, with the last epoch that each passed-over member led.
@@ -122,7 +146,7 @@ function plans({ cycles, empty_reason }) {
   if (!cycles.length) return [soft(empty_reason ? `The plan is empty. ${capitalized(empty_reason)}.` : "No plan has arrived.")];
   const rolledBack = cycles.filter(cycle => cycle.outcome === "rolled_back");
   return [
-    soft("A score is the chance that a cycle succeeds, as the leader's graph neural network (GNN) or a fixed prior estimates it. Members vouch for their own channels; other hops show their estimate."),
+    soft(aboutScores(cycles)),
     cycleList(cycles),
     ...rolledBack.map(cycle => el("details", {}, el("summary", {}, `Balances around the rollback of ${sat(cycle.amount_msat)}`), ...balances(cycle))),
   ];

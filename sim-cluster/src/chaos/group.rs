@@ -9,7 +9,7 @@ use super::proxy::{Link, Proxies};
 use super::report::{ChaosPlan, ChaosReport, Measured, Struck, mean, report};
 use crate::error::ClusterError;
 use crate::group::{
-    self, Accounts, LAPSE_LIMIT, Links, Outcome, RebalancingFigures, Setup, Tuning,
+    self, Accounts, Goal, LAPSE_LIMIT, Links, Outcome, RebalancingFigures, Setup, Tuning,
 };
 use crate::launch::lightning::failed;
 use crate::launch::{Agent, Cluster, Signal, Starter, start_lightning};
@@ -120,7 +120,8 @@ pub(crate) async fn chaos(
     let ChaosPlan { seed, epoch_ms, .. } = *plan;
     let links = Links::between_agents(members.len()).await?;
     let tuning = Tuning::ManyCycles;
-    let setup = Setup { nodes: members, spare: None, seed, epoch_ms, tuning, links: &links };
+    let goal = Goal::Earnings;
+    let setup = Setup { nodes: members, spare: None, seed, epoch_ms, tuning, goal, links: &links };
     let dishonest = &members[members.len() - members.len().div_ceil(4)..];
     let mixed = Arc::new(MixedStarter::new(starter, dishonest)?);
     let specs = setup.prepare(&network, &plan.directory.join("agents"))?;

@@ -5,14 +5,13 @@ use super::experiment::{
 };
 use super::options::{ChaosOptions, Command, RunOptions};
 use super::remote::{RemoteCommand, UP_DIRECTORY};
-use super::topology::Overrides;
+use super::topology::{MemberCount, Overrides};
 use crate::scenario::Scenario;
 use crate::v1;
-use clap::builder::RangedU64ValueParser;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, CommandFactory as _, FromArgMatches as _, Subcommand as _};
 
-/// Options of `run` that describe a network or a workload. The economy has its own.
+/// Options of `run` that describe a network or a workload. Other scenarios have their own.
 const MAINNET_OPTIONS: [&str; 9] = [
     "topology",
     "nodes",
@@ -34,8 +33,8 @@ struct AddedToRun {
     #[arg(long, conflicts_with = "no_swaps")]
     swaps: bool,
     /// Nodes that run an agent [default: those that the topology marks, or two thirds]
-    #[arg(long, value_name = "N", value_parser = members(), conflicts_with_all = v1::cli::RUN_OPTIONS)]
-    members: Option<usize>,
+    #[arg(long, value_name = "N|all", conflicts_with_all = v1::cli::RUN_OPTIONS)]
+    members: Option<MemberCount>,
 }
 
 #[derive(Debug, Args)]
@@ -44,12 +43,8 @@ struct AddedToChaos {
     #[arg(long, conflicts_with_all = ["backend", "plan_mode", "plan_rounds"])]
     group: bool,
     /// Nodes that run an agent [default: those that the topology marks, or two thirds]
-    #[arg(long, value_name = "N", value_parser = members(), requires = "group")]
-    members: Option<usize>,
-}
-
-fn members() -> RangedU64ValueParser<usize> {
-    RangedU64ValueParser::new().range(2..=100)
+    #[arg(long, value_name = "N|all", requires = "group")]
+    members: Option<MemberCount>,
 }
 
 /// A parsed command line.
@@ -154,7 +149,10 @@ fn network(purpose: Purpose, given: &ArgMatches) -> Result<Invocation, clap::Err
     let run = RunOptions::from_arg_matches(given)?;
     let needs_group = match purpose {
         Purpose::Up(_) => Some("up".to_owned()),
-        Purpose::Run(_) => first_given(&experiment::OPTIONS),
+        Purpose::Run(_) if scenario == Some(Scenario::Network) => {
+            Some("--scenario network".to_owned())
+        }
+        Purpose::Run(_) => first_given(&experiment::OPTIONS).or_else(|| first_given(&["members"])),
     };
     // By itself, `run --backend lnd` has always selected version 1.
     let other_backend = match run.network.backend.as_str() {
@@ -163,17 +161,21 @@ fn network(purpose: Purpose, given: &ArgMatches) -> Result<Invocation, clap::Err
         other => Some(format!("--backend {other}")),
     };
     let needs_version_1 = first_given(&v1::cli::RUN_OPTIONS).or(other_backend);
-    let needs_mainnet = needs_version_1.clone().or_else(|| first_given(&MAINNET_OPTIONS));
+    let mut mainnet_options = MAINNET_OPTIONS.to_vec();
+    if scenario == Some(Scenario::Network) && members == Some(MemberCount::All) {
+        mainnet_options.retain(|id| *id != "members");
+    }
+    let needs_mainnet = needs_version_1.clone().or_else(|| first_given(&mainnet_options));
     let scenario = match (scenario, needs_mainnet) {
-        (Some(Scenario::Economy), Some(option)) => {
+        (Some(Scenario::Economy | Scenario::Network), Some(option)) => {
             return conflict(format!(
-                "{option} needs --scenario mainnet: the economy has a fixed network and workload"
+                "{option} needs --scenario mainnet: the others have their own network and workload"
             ));
         }
         (_, Some(_)) => Scenario::Mainnet,
         (scenario, None) => scenario.unwrap_or(Scenario::Economy),
     };
-    match (needs_version_1, needs_group.or(members.map(|_| "--members".to_owned()))) {
+    match (needs_version_1, needs_group) {
         (Some(old), Some(new)) => {
             conflict(format!("{new} is for a group, but {old} selects a version 1 network"))
         }
@@ -203,6 +205,8 @@ fn is_given(matches: &ArgMatches, id: &str) -> bool {
 #[allow(clippy::unwrap_used, clippy::panic)]
 mod tests {
     use super::*;
+    use crate::group::Goal;
+    use crate::nodes::Senders;
     use crate::run::pace::Pace;
 
     fn parsed(line: &str) -> Option<Invocation> {
@@ -228,7 +232,10 @@ mod tests {
         for line in ["run --scenario mainnet", "run --nodes 6", "run --dag-share 0.45"] {
             assert_eq!(group(line).scenario, Scenario::Mainnet, "{line}");
         }
-        assert_eq!(group("run --no-swaps --members 5").overrides.members, Some(5));
+        assert_eq!(
+            group("run --no-swaps --members 5").overrides.members,
+            Some(MemberCount::Exactly(5))
+        );
         assert!(matches!(parsed("chaos --group"), Some(Invocation::GroupChaos { .. })));
         assert!(matches!(parsed("run --swaps"), Some(Invocation::Released { swaps: true, .. })));
         for line in [
@@ -247,12 +254,50 @@ mod tests {
             "run --scenario economy --load 2",
             "run --scenario economy --backend lnd",
             "run --swaps --members 5",
-            "run --backend lnd --members 3",
+            "run --backend ledger --members 3",
+            "run --scenario network --members 3",
+            "run --scenario network --attempts 2",
+            "run --swaps --goal balance",
+            "run --backend ledger --senders fixed",
             "chaos --members 3",
             "run --backend ledger --theta 0.3",
             "up --scores prior",
         ] {
             assert!(parsed(line).is_none(), "{line}");
+        }
+    }
+
+    #[test]
+    fn the_goal_is_balance_outside_the_economy_unless_a_policy_is_set() {
+        let goal = |line| group(line).prepare().unwrap().experiment.agents.recorded.goal;
+        for line in ["run --scenario network", "up --nodes 5", "run --goal balance"] {
+            assert_eq!(goal(line), Goal::Balance, "{line}");
+        }
+        for line in [
+            "run",
+            "run --nodes 5 --goal earnings",
+            "run --nodes 5 --set rebalancing.goal=earnings",
+            "run --nodes 5 --set rebalancing.policy=thresholds",
+            "run --nodes 5 --set rebalancing.enforce_target=true",
+        ] {
+            assert_eq!(goal(line), Goal::Earnings, "{line}");
+        }
+    }
+
+    #[test]
+    fn only_the_scenario_network_has_fixed_senders_by_default() {
+        for (line, members, senders) in [
+            ("run --scenario network --backend lnd", 8, Senders::Fixed),
+            ("run --scenario network --members all --senders retrying", 8, Senders::Retrying),
+            ("run --members all --backend lnd", 12, Senders::Retrying),
+            ("up --senders fixed", 6, Senders::Fixed),
+        ] {
+            let experiment = group(line).prepare().unwrap().experiment;
+            assert_eq!(
+                (experiment.members.len(), experiment.senders),
+                (members, senders),
+                "{line}"
+            );
         }
     }
 

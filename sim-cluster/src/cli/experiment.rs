@@ -6,12 +6,13 @@ use super::topology::{self, Overrides};
 use crate::balances::StartingBalances;
 use crate::error::ClusterError;
 use crate::fault::{Fault, ScheduledFault, find_member};
-use crate::group::{AgentSettings, RouteScorer, Tuning};
+use crate::group::{AgentSettings, Goal, RouteScorer, Tuning};
+use crate::nodes::Senders;
 use crate::report::SettingsReport;
 use crate::run::RunPlan;
 use crate::run::experiment::{Arm, Experiment};
 use crate::run::pace::{MAX_SLOWDOWN, Pace};
-use crate::scenario::{Scenario, economy};
+use crate::scenario::{Scenario, economy, network};
 use clap::Args;
 
 /// The payments of an endless cluster repeat after this time.
@@ -23,6 +24,13 @@ const DEMONSTRATION_AT: f64 = 0.4;
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Experiments on a group")]
 pub(super) struct ExperimentOptions {
+    /// What the members rebalance for (rebalancing.goal) [default: balance; earnings in the
+    /// economy, or with rebalancing.policy or enforce_target]
+    #[arg(long, value_enum)]
+    goal: Option<Goal>,
+    /// How customers route payments [default: retrying; fixed in the scenario network]
+    #[arg(long, value_enum)]
+    senders: Option<Senders>,
     /// Inject a fault: kill-leader, kill:NAME, restart:NAME, partition, heal or fail-hop; may be
     /// repeated
     #[arg(long, value_name = "NAME@SECONDS")]
@@ -60,8 +68,10 @@ pub(super) struct ComparisonOptions {
 }
 
 /// The ids of both sets of options.
-pub(super) const OPTIONS: [&str; 9] =
-    ["fault", "set", "kappa", "theta", "tau", "scorer", "slowdown", "arms", "no_fault"];
+pub(super) const OPTIONS: [&str; 11] = [
+    "goal", "senders", "fault", "set", "kappa", "theta", "tau", "scorer", "slowdown", "arms",
+    "no_fault",
+];
 
 #[derive(Debug, Args)]
 pub(super) struct UpOptions {
@@ -106,6 +116,7 @@ impl ExperimentOptions {
     fn assignments(&self) -> Result<Vec<(String, String)>, ClusterError> {
         let mut all = self.set.clone();
         for (key, value) in [
+            (Goal::KEY, self.goal.map(|goal| goal.name().to_owned())),
             ("policy.kappa", self.kappa.map(|share| share.to_string())),
             ("policy.theta", self.theta.map(|share| share.to_string())),
             ("policy.tau_s", self.tau.map(|seconds| seconds.to_string())),
@@ -134,6 +145,7 @@ impl GroupCommand {
         };
         let ((mut plan, settings), mut members) = match self.scenario {
             Scenario::Economy => (economy_plan(run)?, economy::MEMBERS.collect()),
+            Scenario::Network => (network_plan(run)?, (0..network::NODES).collect()),
             Scenario::Mainnet => {
                 let network = topology::for_group(&run.network, self.overrides)?;
                 let (plan, settings) = plan_on(&run, network.graph)?;
@@ -152,7 +164,12 @@ impl GroupCommand {
             spare,
             arms: self.arms(),
             faults: self.faults(settings.duration_s),
-            agents: AgentSettings::new(self.options.assignments()?, tuning)?,
+            agents: AgentSettings::new(
+                self.options.assignments()?,
+                tuning,
+                self.scenario.default_goal(),
+            )?,
+            senders: self.options.senders.unwrap_or(self.scenario.default_senders()),
             pace: match self.options.slowdown.or(self.run.network.epoch_ms.and(Some(1))) {
                 Some(slowdown) => Pace::Fixed { slowdown },
                 None => Pace::Automatic,
@@ -215,6 +232,19 @@ impl Prepared {
         }
         Ok(())
     }
+}
+
+fn network_plan(mut options: RunOptions) -> Result<(RunPlan, SettingsReport), ClusterError> {
+    options.network.balances = StartingBalances::OneSided;
+    options.dag_share = 0.0;
+    options.payments_per_second = network::PAYMENTS_PER_SECOND.into();
+    options.duration = options.duration.or(Some(network::DURATION_S));
+
+    let (mut plan, mut settings) = plan_on(&options, network::graph(options.network.seed))?;
+    plan.first_msat = network::first_msat(&plan.graph, plan.seed);
+    plan.payments = network::payments(plan.duration_ms, plan.seed);
+    settings.amounts = format!("{} sat each", network::AMOUNT_SAT);
+    Ok((plan, settings))
 }
 
 fn economy_plan(mut options: RunOptions) -> Result<(RunPlan, SettingsReport), ClusterError> {

@@ -63,11 +63,30 @@ fn piece(whole: &Graph, nodes: usize, seed: u64) -> Result<Graph, String> {
     Ok(others.flatten().find(has_circle).unwrap_or(first))
 }
 
+/// The value of `--members`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum MemberCount {
+    All,
+    Exactly(usize),
+}
+
+impl std::str::FromStr for MemberCount {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text.parse() {
+            Ok(count @ 2..=MAX_AGENTS) => Ok(Self::Exactly(count)),
+            _ if text == "all" => Ok(Self::All),
+            _ => Err(format!("write all, or a number from 2 to {MAX_AGENTS}")),
+        }
+    }
+}
+
 /// The options that take precedence over a table's columns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Overrides {
     /// `--members`.
-    pub(super) members: Option<usize>,
+    pub(super) members: Option<MemberCount>,
     /// Whether `--balances` is given.
     pub(super) balances: bool,
 }
@@ -100,17 +119,19 @@ pub(super) fn for_group(
     }
     let nodes = graph.nodes.len();
     let members = match (overrides.members, marked) {
-        (Some(count), _) if count > nodes => {
+        (Some(MemberCount::Exactly(count)), _) if count > nodes => {
             return Err(ClusterError::Usage(format!("--members {count}: there are {nodes} nodes")));
         }
         (None, Some(keys)) => {
             (0..nodes).filter(|node| keys.contains(&graph.nodes[*node].pubkey)).collect()
         }
-        (count, _) => draw_members(&graph, count.unwrap_or(default_count(nodes)), options.seed),
+        (None, None) => draw_members(&graph, default_count(nodes), options.seed),
+        (Some(MemberCount::Exactly(count)), _) => draw_members(&graph, count, options.seed),
+        (Some(MemberCount::All), _) => draw_members(&graph, nodes, options.seed),
     };
     if members.len() < 2 {
         let problem = format!("a group needs two members, and it marks {}", members.len());
-        return Err(invalid(problem, "write yes in member1 or member2, or pass --members N"));
+        return Err(invalid(problem, "write yes in member1 or member2, or pass --members all"));
     }
     Ok(GroupNetwork { graph, first_msat, members })
 }

@@ -200,6 +200,16 @@ impl Agent {
         self.call::<IgnoredAny>("group_promote", request, READ_LIMIT).await.map(drop)
     }
 
+    pub(crate) async fn trust_members(&self) -> Result<()> {
+        self.call::<IgnoredAny>("group_trust", (), READ_LIMIT).await.map(drop)
+    }
+
+    /// Fails unless that member is on the agent's roster.
+    pub(crate) async fn trust(&self, member: &str) -> Result<()> {
+        let request = json!({ "member": member });
+        self.call::<IgnoredAny>("group_trust", request, READ_LIMIT).await.map(drop)
+    }
+
     pub(crate) async fn group_status(&self) -> Result<GroupStatus> {
         self.call("group_status", (), READ_LIMIT).await
     }

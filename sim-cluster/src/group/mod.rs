@@ -12,7 +12,7 @@ mod setup;
 pub(crate) use accounts::{Accounts, LAPSE_LIMIT, RebalancingFigures, SettledCycle};
 pub(crate) use control::{CycleRow, Outcome};
 pub(crate) use members::{default_count, draw_members};
-pub(crate) use settings::{AgentSettings, RecordedSettings, RouteScorer};
+pub(crate) use settings::{AgentSettings, Goal, RecordedSettings, RouteScorer};
 pub(crate) use setup::{Links, Setup, Tuning};
 
 use crate::control::ControlError;
@@ -99,6 +99,12 @@ async fn all_online(agents: &[Arc<Agent>], limit: Duration) -> Result<(), Cluste
 pub(crate) async fn set_rebalancing(agents: &[Arc<Agent>], on: bool) -> Result<(), ClusterError> {
     let set = async |agent: &Arc<Agent>| agent.set_rebalancing(on).await.map_err(failed(agent));
     try_join_all(agents.iter().map(set)).await.map(drop)
+}
+
+/// Has each agent trust the members on its roster, as its operator would under the goal `balance`.
+pub(crate) async fn trust_each_other(agents: &[Arc<Agent>]) -> Result<(), ClusterError> {
+    let trust = async |agent: &Arc<Agent>| agent.trust_members().await.map_err(failed(agent));
+    try_join_all(agents.iter().map(trust)).await.map(drop)
 }
 
 /// Waits until no member has a cycle open. A consent whose opener was killed takes two minutes.

@@ -17,6 +17,38 @@ pub(crate) enum RouteScorer {
     Prior,
 }
 
+/// The agents' `rebalancing.goal`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Goal {
+    /// The members trust each other, and lend free of charge to even out their channels
+    Balance,
+    /// Each member rebalances only where it expects to earn the fee
+    #[default]
+    Earnings,
+}
+
+impl Goal {
+    pub(crate) const KEY: &str = "rebalancing.goal";
+
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Balance => "balance",
+            Self::Earnings => "earnings",
+        }
+    }
+
+    /// The goal that the user's keys select, if any. A policy or a target keeps the meaning that
+    /// it has for a real agent.
+    fn selected_by(set: &BTreeMap<String, String>) -> Option<Self> {
+        if let Some(name) = set.get(Self::KEY) {
+            return Self::from_str(name.trim_matches(['"', '\'']), true).ok();
+        }
+        let keys = ["rebalancing.policy", "rebalancing.enforce_target"];
+        keys.iter().any(|key| set.contains_key(*key)).then_some(Self::Earnings)
+    }
+}
+
 /// Checked values for keys of `docs/configuration.md`.
 #[derive(Clone, Debug)]
 pub(crate) struct AgentSettings {
@@ -27,6 +59,8 @@ pub(crate) struct AgentSettings {
 /// The settings as the report has them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct RecordedSettings {
+    #[serde(default)]
+    pub(crate) goal: Goal,
     pub(crate) kappa: f64,
     pub(crate) theta: f64,
     pub(crate) tau_s: u64,
@@ -40,6 +74,7 @@ impl AgentSettings {
     pub(crate) fn new(
         given: Vec<(String, String)>,
         tuning: super::Tuning,
+        default_goal: Goal,
     ) -> Result<Self, ClusterError> {
         if let Some((key, _)) = given.iter().find(|(key, _)| is_launcher_key(key)) {
             let text = format!("--set {key}: sim-cluster sets this key for each agent");
@@ -63,6 +98,7 @@ impl AgentSettings {
 
         set.retain(|key, _| !key.ends_with("password"));
         let recorded = RecordedSettings {
+            goal: Goal::selected_by(&set).unwrap_or(default_goal),
             kappa: f64::from(thresholds.kappa_ppm) / 1e6,
             theta: f64::from(thresholds.theta_ppm) / 1e6,
             tau_s: thresholds.tau_ms / 1_000,

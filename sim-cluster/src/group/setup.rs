@@ -1,5 +1,6 @@
 //! The data directories and configuration files of a group's agents.
 
+use super::Goal;
 use crate::chaos::Proxies;
 use crate::error::ClusterError;
 use crate::launch::{NodeSpec, free_ports, identify};
@@ -99,6 +100,7 @@ pub(crate) struct Setup<'a> {
     pub(crate) seed: u64,
     pub(crate) epoch_ms: u64,
     pub(crate) tuning: Tuning,
+    pub(crate) goal: Goal,
     pub(crate) links: &'a Links,
 }
 
@@ -133,6 +135,9 @@ impl Setup<'_> {
             mode = "act"
             interval_s = interval_s
         });
+        if self.goal != Goal::default() {
+            rebalancing.insert("goal".to_owned(), self.goal.name().into());
+        }
         toml::toml! {
             rebalancing = rebalancing
             caps = caps

@@ -1,8 +1,8 @@
 //! The embedded LDK nodes.
 
 use super::{
-    Balances, Hop, Htlc, Interceptor, Nodes, PAY_LIMIT, came_to_nothing, max_fee_msat,
-    millis_since, rss_bytes,
+    Attempt, Balances, Hop, Htlc, Interceptor, Nodes, PAY_LIMIT, PlannedHtlc, came_to_nothing,
+    max_fee_msat, millis_since, rss_bytes,
 };
 use crate::demand::Payment;
 use crate::error::ClusterError;
@@ -12,7 +12,7 @@ use crate::topology::Graph;
 use async_trait::async_trait;
 use debal_htlc::LightningKey;
 use debal_ldk_client::wire::routing::History;
-use debal_ldk_client::{CallError, LdkNetwork, LdkNode, NetworkAudit, NetworkError};
+use debal_ldk_client::{CallError, LdkNetwork, LdkNode, NetworkAudit, NetworkError, wire};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use std::collections::BTreeMap;
@@ -50,6 +50,36 @@ impl Nodes for LdkNetwork {
     fn pay(&self, payment: Payment) -> Option<BoxFuture<'static, PaymentResult>> {
         let node = |number: usize| self.members.get(number).map(|member| member.node.clone());
         Some(pay_over_ldk(node(payment.from)?, node(payment.to)?, payment).boxed())
+    }
+
+    fn pay_route(
+        &self,
+        payment: Payment,
+        route: Vec<PlannedHtlc>,
+    ) -> BoxFuture<'static, Result<Attempt, ClusterError>> {
+        let hop = |(index, htlc): (usize, &PlannedHtlc)| {
+            let next = route.get(index + 1);
+            wire::Hop {
+                channel: htlc.hop.channel,
+                to: self.members[htlc.hop.to].key,
+                fee_msat: next.map_or(0, |next| htlc.amount_msat - next.amount_msat),
+                cltv: htlc.cltv_delta - next.map_or(0, |next| next.cltv_delta),
+            }
+        };
+        let hops = route.iter().enumerate().map(hop).collect();
+        let payer = self.members[payment.from].node.clone();
+        let payee = self.members[payment.to].node.clone();
+
+        Box::pin(async move {
+            let invoice =
+                payee.invoice(payment.amount_msat).await.map_err(failed_at(payment.to))?;
+            let paid = payer.pay_route(invoice, hops).await.map_err(failed_at(payment.from))?;
+            Ok(if paid.succeeded {
+                Attempt::Settled { fee_msat: paid.fee_msat }
+            } else {
+                Attempt::Failed
+            })
+        })
     }
 
     async fn mine_block(&self) -> Result<(), ClusterError> {

@@ -1,8 +1,8 @@
 //! Real lnd nodes, through their REST interfaces.
 
 use super::{
-    Balances, Hop, Htlc, Interceptor, Nodes, PAY_LIMIT, came_to_nothing, max_fee_msat,
-    millis_since, rss_bytes,
+    Attempt, Balances, Hop, Htlc, Interceptor, Nodes, PAY_LIMIT, PlannedHtlc, came_to_nothing,
+    max_fee_msat, millis_since, rss_bytes,
 };
 use crate::demand::Payment;
 use crate::error::ClusterError;
@@ -13,6 +13,8 @@ use crate::topology::{Channel, Graph, Policy};
 use async_trait::async_trait;
 use debal_htlc::LightningKey;
 use debal_ldk_client::wire::routing::{History, RouteHtlc};
+use debal_lnd::payments::{self, Outcome, PaymentAddress, PaymentHash, Payments, Route};
+use debal_lnd::{Config, LndConfig, NodeKey, Prefer};
 use debal_lnd_network::{
     ForwardInterceptor, Ground, InterceptedForward, LndAudit, LndNetwork, NewChannel, Rest,
     commitment_msat, list, number, programs, text,
@@ -88,6 +90,36 @@ impl Nodes for LndNetwork {
     fn pay(&self, payment: Payment) -> Option<BoxFuture<'static, PaymentResult>> {
         let node = |number: usize| self.members.get(number).map(|member| member.rest.clone());
         Some(pay(node(payment.from)?, node(payment.to)?, payment).boxed())
+    }
+
+    fn pay_route(
+        &self,
+        payment: Payment,
+        route: Vec<PlannedHtlc>,
+    ) -> BoxFuture<'static, Result<Attempt, ClusterError>> {
+        let config = grpc_config(self, payment.from);
+        let payee = self.members[payment.to].rest.clone();
+        let keys = self.keys();
+
+        Box::pin(async move {
+            let payer = Payments::new(config?).map_err(failed)?;
+            let invoice = payee.invoice(payment.amount_msat).await.map_err(failed)?;
+            let height = payer.get_info().await.map_err(failed)?.block_height;
+
+            let hops = route.iter().map(|htlc| payments::Hop {
+                channel: htlc.hop.channel.0,
+                to: NodeKey(keys[htlc.hop.to].0),
+                amount_msat: htlc.amount_msat,
+                expiry: height + htlc.cltv_delta,
+            });
+            let address = PaymentAddress::new(invoice.address);
+            let route = Route::new(hops.collect(), address).map_err(failed)?;
+
+            match payer.send_to_route(PaymentHash(invoice.hash), &route).await.map_err(failed)? {
+                Outcome::Paid { .. } => Ok(Attempt::Settled { fee_msat: route.fee_msat() }),
+                Outcome::Failed(_) | Outcome::Known => Ok(Attempt::Failed),
+            }
+        })
     }
 
     async fn mine_block(&self) -> Result<(), ClusterError> {
@@ -271,6 +303,19 @@ pub(crate) fn place(network: &LndNetwork, number: usize) -> (PathBuf, String) {
     })
 }
 
+/// How a client reaches a node's gRPC.
+pub(crate) fn grpc_config(network: &LndNetwork, number: usize) -> Result<Config, ClusterError> {
+    let (directory, grpc) = place(network, number);
+    let access = LndConfig {
+        macaroon: Some(macaroon(&directory)),
+        directory: Some(directory),
+        network: NETWORK.to_owned(),
+        grpc: Some(grpc),
+        ..LndConfig::default()
+    };
+    access.config(Prefer::Grpc).map_err(failed)
+}
+
 /// Named, because otherwise a `debal.macaroon` in the working directory is taken: the user's own.
 pub(crate) fn macaroon(directory: &Path) -> PathBuf {
     directory.join("data/chain/bitcoin").join(NETWORK).join("admin.macaroon")
@@ -292,7 +337,7 @@ pub(crate) fn new_channel(channel: &Channel, first_msat: u64) -> NewChannel {
 }
 
 /// An error of the network as a run tells it.
-pub(crate) fn failed(error: debal_lnd_network::Failed) -> ClusterError {
+pub(crate) fn failed(error: impl std::fmt::Display) -> ClusterError {
     ClusterError::Failed(format!("lnd: {error}"))
 }
 

@@ -2,6 +2,9 @@
 
 pub(crate) mod ldk;
 pub(crate) mod lnd;
+mod senders;
+
+pub(crate) use senders::Senders;
 
 use crate::demand::Payment;
 use crate::error::ClusterError;
@@ -12,6 +15,7 @@ use debal_htlc::LightningKey;
 use debal_ldk_client::wire::routing::History;
 use debal_protocol::ChannelId;
 use futures::future::BoxFuture;
+use senders::{Attempt, PlannedHtlc};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -34,6 +38,13 @@ pub(crate) trait Nodes: Send + Sync {
 
     /// Makes a payment from its payer's node; `None` if there is no such node.
     fn pay(&self, payment: Payment) -> Option<BoxFuture<'static, PaymentResult>>;
+
+    /// Sends it once over exactly this route.
+    fn pay_route(
+        &self,
+        payment: Payment,
+        route: Vec<PlannedHtlc>,
+    ) -> BoxFuture<'static, Result<Attempt, ClusterError>>;
 
     async fn mine_block(&self) -> Result<(), ClusterError>;
 

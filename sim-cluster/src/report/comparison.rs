@@ -2,9 +2,12 @@
 
 use super::data::{ArmReport, Report};
 use super::group::{GroupReport, MemberFigures};
-use super::table::{dash, number, percent, ppm, sat};
+use super::table::{dash, gini, number, percent, ppm, sat};
+use crate::group::Goal;
+use crate::nodes::Senders;
 use crate::run::experiment::Arm;
-use crate::scenario::{Scenario, economy};
+use crate::run::imbalance::Imbalance;
+use crate::scenario::{Scenario, economy, network};
 use comfy_table::presets::ASCII_MARKDOWN;
 use comfy_table::{CellAlignment, Table};
 use debal_text::wrapped;
@@ -30,7 +33,7 @@ pub(super) fn signed_sat(msat: i64) -> String {
 }
 
 impl GroupReport {
-    fn each_arm(&self, value: fn(&MemberFigures) -> String) -> Vec<String> {
+    fn each_arm(&self, value: impl Fn(&MemberFigures) -> String) -> Vec<String> {
         Arm::ALL.into_iter().filter_map(|arm| self.figures(arm)).map(value).collect()
     }
 
@@ -80,8 +83,72 @@ impl GroupReport {
         remarks
     }
 
+    /// The goal and the senders, on which the result depends most.
+    pub(super) fn conditions(&self) -> Vec<&'static str> {
+        let Some(settings) = &self.settings.experiment else { return Vec::new() };
+        let mut conditions = Vec::new();
+        if settings.agents.goal == Goal::Balance {
+            conditions.push(
+                "The goal is balance: the members trust each other, and lend free of charge. A \
+                 real agent's default is earnings (--goal earnings).",
+            );
+        }
+        conditions.push(match settings.senders {
+            Senders::Fixed => {
+                "Each payment had one attempt on one fixed route. Senders that retry and split \
+                 gain little from rebalancing (--senders retrying)."
+            }
+            Senders::Retrying => {
+                "These senders retry and split, so rebalancing adds few deliveries. For one \
+                 attempt on one route, see --senders fixed."
+            }
+        });
+        conditions
+    }
+
     /// The rows that both the terminal and the page show.
     pub(super) fn main_rows(&self, report: &Report) -> Vec<Row> {
+        let mut rows = self.network_rows(report);
+        rows.extend(self.member_rows(report));
+        rows
+    }
+
+    fn network_rows(&self, report: &Report) -> Vec<Row> {
+        let imbalance = |ratio: fn(&[Imbalance]) -> Option<f64>| {
+            self.each_arm(|arm| ratio(&arm.imbalance_over_time).map_or("-".to_owned(), percent))
+        };
+        vec![
+            Row {
+                name: "payments delivered",
+                values: self.customers(report).map(|arm| percent(arm.success_ratio)).collect(),
+                description: "of all payments",
+            },
+            Row {
+                name: "delivered at the first attempt",
+                values: self.customers(report).map(|arm| percent(arm.at_once_ratio)).collect(),
+                description: "of all payments, those without a failed route or part",
+            },
+            Row {
+                name: "imbalance before",
+                values: imbalance(|samples| samples.first().map(Imbalance::ratio)),
+                description: "of the members' channels, by capacity: 0 % if all are at half, and \
+                              100 % if all are one-sided",
+            },
+            Row {
+                name: "imbalance after",
+                values: imbalance(|samples| samples.last().map(Imbalance::ratio)),
+                description: "the same once everything had settled",
+            },
+            Row {
+                name: "imbalance no cycle can remove",
+                values: imbalance(|samples| samples.last().map(Imbalance::irreducible_ratio)),
+                description: "what the best cycles would leave of that, even without fees, \
+                              because none changes a node's total",
+            },
+        ]
+    }
+
+    fn member_rows(&self, report: &Report) -> Vec<Row> {
         let rebates =
             self.figures(Arm::Together).map(|arm| arm.rebalancing.clone()).unwrap_or_default();
         vec![
@@ -130,11 +197,11 @@ impl GroupReport {
 
     /// The rows that only the page shows.
     pub(super) fn detail_rows(&self, report: &Report) -> Vec<Row> {
-        vec![
+        let mut rows = vec![
             Row {
-                name: "payments delivered",
-                values: self.customers(report).map(|arm| percent(arm.success_ratio)).collect(),
-                description: "of all payments; rebalancing cannot change which are feasible",
+                name: "Gini coefficient after",
+                values: self.customers(report).map(|arm| gini(arm.imbalance_after)).collect(),
+                description: "of each node's outbound shares, averaged over members and non-members",
             },
             Row {
                 name: "liquidity restored, sat",
@@ -153,13 +220,17 @@ impl GroupReport {
                 values: self.each_arm(|arm| dash(arm.rebalancing.failed_htlcs)),
                 description: "circular payments and cycles that were failed back",
             },
-            Row {
+        ];
+        if self.cycles.scored_by_model > 0 {
+            rows.push(Row {
                 name: "GNN-scored / via non-members",
                 values: self
                     .together_only(self.cycles.scored_by_model, self.cycles.through_non_members),
-                description: "of the committed cycles with at least two members",
-            },
-        ]
+                description: "committed cycles of two or more members: those with a hop that the \
+                              GNN estimated, and those that passed a non-member",
+            });
+        }
+        rows
     }
 
     /// The scenario in a sentence or two.
@@ -171,10 +242,13 @@ impl GroupReport {
                 economy::MEMBER_PPM,
                 number(economy::HUB_PPM),
             ),
+            Scenario::Network => format!(
+                "This is one run on a generated network, in which payments of {} sat circulate \
+                 among triples of nodes. --seed draws another.",
+                number(network::AMOUNT_SAT),
+            ),
             Scenario::Mainnet => {
-                "This is one run with an assumed workload. Differences of a tenth \
-                                  or more between the arms occur by chance."
-                    .to_owned()
+                "This is one run of one workload, so the arms also differ by chance.".to_owned()
             }
         }
     }
@@ -234,6 +308,7 @@ impl GroupReport {
         for Explanation { arm, text } in self.explanations(report) {
             prose += &wrapped(&format!("{arm:<10}{text}"), 10);
         }
+        prose.extend(self.conditions().into_iter().map(|condition| wrapped(condition, 0)));
         if !remarks.is_empty() {
             prose += &format!("\n{remarks}");
         }

@@ -3,7 +3,10 @@
 //! Figures take their numbers from the report as they are; they never smooth or fill gaps.
 
 use super::data::{ArmReport, Report};
+use super::group::GroupReport;
 use super::svg::{ALONE, INK, OFF, ON, inline};
+use crate::run::experiment::Arm;
+use crate::run::imbalance::Imbalance;
 use plotters::chart::ChartBuilder;
 use plotters::element::{PathElement, Rectangle, Text};
 use plotters::prelude::{IntoDrawingArea, SVGBackend};
@@ -35,6 +38,8 @@ struct Curves<'a> {
     /// Empty unless the run has such an arm.
     alone: &'a [(f64, f64)],
     on: &'a [(f64, f64)],
+    /// A lower bound, drawn as a thin line.
+    floor: &'a [(f64, f64)],
 }
 
 /// Share of payments delivered over time, both arms.
@@ -50,6 +55,7 @@ pub fn success(report: &Report, alone: Option<&ArmReport>) -> Result<String, Dra
         off: &report.arms.off.success_over_time,
         alone: alone.map_or(&[], |arm| &arm.success_over_time),
         on: &report.arms.on.success_over_time,
+        floor: &[],
     })
 }
 
@@ -69,6 +75,28 @@ pub fn imbalance(report: &Report, alone: Option<&ArmReport>) -> Result<String, D
         off,
         alone,
         on,
+        floor: &[],
+    })
+}
+
+/// The imbalance of the members' channels over time, above the irreducible part of one arm's.
+pub(super) fn members_imbalance(
+    group: &GroupReport,
+    floor_of: Arm,
+) -> Result<String, DrawingError> {
+    let points = |arm, ratio: fn(&Imbalance) -> f64| -> Vec<(f64, f64)> {
+        let samples = group.figures(arm).into_iter().flat_map(|arm| &arm.imbalance_over_time);
+        samples.map(|sample| (sample.at_ms as f64 / 1e3, ratio(sample))).collect()
+    };
+    curves(&Curves {
+        label: "Imbalance of the members' channels over time, in each arm",
+        axis: "imbalance",
+        top: 1.0,
+        percent: true,
+        off: &points(Arm::Off, Imbalance::ratio),
+        alone: &points(Arm::Alone, Imbalance::ratio),
+        on: &points(Arm::Together, Imbalance::ratio),
+        floor: &points(floor_of, Imbalance::irreducible_ratio),
     })
 }
 
@@ -101,6 +129,9 @@ fn curves(chart: &Curves<'_>) -> Result<String, DrawingError> {
                 if percent { format!("{:.0} %", value * 100.0) } else { format!("{value:.2}") }
             })
             .draw()?;
+        if !chart.floor.is_empty() {
+            drawn.draw_series(LineSeries::new(chart.floor.iter().copied(), INK.stroke_width(1)))?;
+        }
         for (points, colour) in [(chart.off, OFF), (chart.alone, ALONE), (chart.on, ON)] {
             if points.is_empty() {
                 continue;

@@ -7,9 +7,11 @@ use super::data::{ArmReport, Report, SettingsReport, null_as_default};
 use super::epoch::ExampleEpoch;
 use crate::fault::ScheduledFault;
 use crate::group::{CycleRow, RebalancingFigures, RecordedSettings};
+use crate::nodes::Senders;
 use crate::run::RunOutcome;
 use crate::run::arm::GroupArm;
 use crate::run::experiment::{Arm, ArmFailure, Experiment, Results};
+use crate::run::imbalance::Imbalance;
 use crate::run::timeline::Timeline;
 use crate::scenario::Scenario;
 use debal_cycles::Scorer;
@@ -23,6 +25,18 @@ pub(crate) struct GroupReport {
     pub(super) cycles: MoreCycles,
     pub(super) settings: MoreSettings,
     pub(super) group: Members,
+    pub(super) detail: MoreDetail,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct MoreDetail {
+    pub(super) channels: Vec<MoreChannelDetail>,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct MoreChannelDetail {
+    /// The balance of end 0 at the end of the arm `alone`.
+    pub(super) after_alone_msat: Option<u64>,
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -38,6 +52,11 @@ pub(super) struct ExperimentSettings {
     pub(super) faults: Vec<ScheduledFault>,
     /// Real seconds for each second of the other settings.
     pub(super) slowdown: u32,
+    #[serde(default)]
+    pub(super) senders: Senders,
+    /// Whether the scenario or the topology file replaced any balance drawn as `balances` states.
+    #[serde(default)]
+    pub(super) has_given_balances: bool,
     #[serde(flatten)]
     pub(super) agents: RecordedSettings,
 }
@@ -85,6 +104,9 @@ pub(super) struct MemberFigures {
     /// Routing fees earned, less all costs of rebalancing.
     pub(super) net_earnings_msat: i64,
     pub(super) lost_msat: i64,
+    /// From before the first payment until everything had settled. Earlier reports lack it.
+    #[serde(default)]
+    pub(super) imbalance_over_time: Vec<Imbalance>,
     #[serde(flatten)]
     pub(super) rebalancing: RebalancingFigures,
 }
@@ -97,8 +119,18 @@ impl MemberFigures {
             restored_msat: arm.restored_msat,
             net_earnings_msat: arm.net_earnings_msat,
             lost_msat: arm.outcome.audit.lost_msat,
+            imbalance_over_time: arm.imbalance.clone(),
             rebalancing: arm.rebalancing.clone(),
         }
+    }
+}
+
+impl MoreDetail {
+    fn of(alone: Option<&GroupArm>, channels: usize) -> Self {
+        let channel = |index| MoreChannelDetail {
+            after_alone_msat: alone.and_then(|arm| arm.outcome.final_msat.get(index).copied()),
+        };
+        Self { channels: (0..channels).map(channel).collect() }
     }
 }
 
@@ -147,9 +179,13 @@ pub(crate) fn of_results(
                 arms: experiment.arms.clone(),
                 faults: experiment.faults.clone(),
                 slowdown,
+                senders: experiment.senders,
+                has_given_balances: plan.first_msat
+                    != settings.balances.draw(&plan.graph, plan.seed),
                 agents: experiment.agents.recorded.clone(),
             }),
         },
+        detail: MoreDetail::of(arms.get(&Arm::Alone), plan.graph.channels.len()),
         group: Members {
             members: experiment.members.clone(),
             scenario: experiment.scenario,
@@ -188,15 +224,26 @@ fn clear_arm(whole: &mut Value, arm: Arm) {
     }
 }
 
+/// Adds the fields of `more` at the same places in `whole`.
+fn merge(whole: &mut Value, more: Value) {
+    match (whole, more) {
+        (Value::Object(whole), Value::Object(more)) => {
+            for (name, value) in more {
+                merge(whole.entry(name).or_insert(Value::Null), value);
+            }
+        }
+        (Value::Array(whole), Value::Array(more)) => {
+            whole.iter_mut().zip(more).for_each(|(entry, value)| merge(entry, value));
+        }
+        (whole, more) => *whole = more,
+    }
+}
+
 impl GroupReport {
     /// The whole of `report.json`.
     pub(super) fn merged(&self, report: &Report) -> serde_json::Result<Value> {
-        let (mut whole, more) = (serde_json::to_value(report)?, serde_json::to_value(self)?);
-        for (section, fields) in more.as_object().into_iter().flatten() {
-            for (name, value) in fields.as_object().into_iter().flatten() {
-                whole[section][name] = value.clone();
-            }
-        }
+        let mut whole = serde_json::to_value(report)?;
+        merge(&mut whole, serde_json::to_value(self)?);
         for arm in Arm::ALL.into_iter().filter(|arm| !self.has(*arm)) {
             clear_arm(&mut whole, arm);
         }

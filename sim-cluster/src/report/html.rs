@@ -4,15 +4,17 @@
 //! from outside (aliases, file names, reasons) is escaped.
 
 use super::comparison::{Explanation, Row};
-use super::data::{ArmReport, GainReport, Report};
-use super::figures::{DrawingError, imbalance, leadership, success};
+use super::data::{ArmReport, ChannelDetail, GainReport, Report};
+use super::figures::{DrawingError, imbalance, leadership, members_imbalance, success};
 use super::group::{ExperimentSettings, GroupReport};
 use super::network::network;
 use super::svg::{ALONE, BALANCED, OFF, ON, ONE_SIDED, css, escape};
 use super::table::{dash, gini, number, percent, ppm, rounded, sat, share};
 use super::timeline::TimelineWriter;
 use crate::group::RouteScorer;
+use crate::nodes::Senders;
 use crate::run::experiment::Arm;
+use crate::scenario::Scenario;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -37,6 +39,9 @@ pub(super) fn page_with(
     if let Some(group) = group {
         group_summary(&mut page, report, group)?;
         findings(&mut page, report)?;
+        if group.finished_arms().next().is_some() {
+            curves(&mut page, report, Some(group))?;
+        }
         networks(&mut page, report, Some(group))?;
         if let Some(epoch) = &group.group.example_epoch {
             epoch.write_html(&mut page, report)?;
@@ -44,7 +49,6 @@ pub(super) fn page_with(
         TimelineWriter { page: &mut page, report }.write(&group.group.timeline)?;
         if group.finished_arms().next().is_some() {
             group_details(&mut page, report, group)?;
-            curves(&mut page, report, Some(group))?;
         }
     } else {
         verdict(&mut page, report)?;
@@ -54,7 +58,7 @@ pub(super) fn page_with(
         networks(&mut page, report, None)?;
         leaders(&mut page, report)?;
     }
-    settings(&mut page, report, group.and_then(|group| group.settings.experiment.as_ref()))?;
+    settings(&mut page, report, group)?;
     page.push_str("</main></body></html>\n");
     Ok(page)
 }
@@ -113,6 +117,9 @@ fn group_summary(
     comparison(page, group, group.main_rows(report))?;
     for Explanation { arm, text } in group.explanations(report) {
         write!(page, "<p><strong>{arm}:</strong> {text}</p>")?;
+    }
+    for condition in group.conditions() {
+        write!(page, "<p>{condition}</p>")?;
     }
     Ok(())
 }
@@ -388,11 +395,25 @@ fn curves(
     write!(
         page,
         "<h2>Payments over time</h2>{legend}<figure>{}<figcaption>Each point is the share of \
-         payments delivered among those sent around that moment (a fifth of the run). Payments \
-         drain channels; without rebalancing the line tends to fall, because liquidity \
-         accumulates on one side of channels.</figcaption></figure>",
+         payments delivered among those sent around that moment (a fifth of the run).\
+         </figcaption></figure>",
         success(report, alone)?
     )?;
+
+    if let Some(group) = group
+        && let Some(last) = group.finished_arms().last()
+        && group.figures(last).is_some_and(|arm| !arm.imbalance_over_time.is_empty())
+    {
+        write!(
+            page,
+            "<h2>Imbalance over time</h2>{legend}<figure>{}<figcaption>How far the members' \
+             channels are from half. The thin line is the imbalance that no cycle can remove, in \
+             the arm {}.</figcaption></figure>",
+            members_imbalance(group, last)?,
+            last.name(),
+        )?;
+        return Ok(());
+    }
     write!(
         page,
         "<h2>Imbalance over time</h2>{legend}<figure>{}<figcaption>How unequally filled each \
@@ -419,14 +440,22 @@ fn networks(
          <div class=\"networks\">",
     );
     let has = |arm| group.is_none_or(|group| group.has(arm));
-    let before = network(report, "Channels at the start", |channel| channel.before_msat)?;
+    let draw = |label, first_msat: fn(&ChannelDetail) -> u64| {
+        network(report, label, &report.detail.channels.iter().map(first_msat).collect::<Vec<_>>())
+    };
+    let before = draw("Channels at the start", |channel| channel.before_msat)?;
     let mut drawn = vec![("Before: the starting balances", before)];
     if has(Arm::Off) {
-        let after = network(report, "Channels after, off", |channel| channel.after_off_msat)?;
+        let after = draw("Channels after, off", |channel| channel.after_off_msat)?;
         drawn.push(("After, rebalancing off", after));
     }
+    let channels = group.iter().flat_map(|group| &group.detail.channels);
+    let alone_msat: Vec<u64> = channels.filter_map(|channel| channel.after_alone_msat).collect();
+    if !alone_msat.is_empty() {
+        drawn.push(("After, alone", network(report, "Channels after, alone", &alone_msat)?));
+    }
     if has(Arm::Together) {
-        let after = network(report, "Channels after, on", |channel| channel.after_on_msat)?;
+        let after = draw("Channels after, on", |channel| channel.after_on_msat)?;
         drawn.push((
             if group.is_some() { "After, together" } else { "After, rebalancing on" },
             after,
@@ -454,14 +483,27 @@ fn leaders(page: &mut String, report: &Report) -> Result<(), DrawingError> {
 
 fn experiment_rows(
     ExperimentSettings { faults, slowdown, agents, .. }: &ExperimentSettings,
+    has_hidden_hop: bool,
 ) -> Vec<(&'static str, String)> {
     let listed =
         |items: Vec<String>| if items.is_empty() { "none".to_owned() } else { items.join(", ") };
-    let scorer = if agents.scorer == RouteScorer::Gnn { "GNN" } else { "fixed prior" };
+    let scorer = match agents.scorer {
+        _ if !has_hidden_hop => "not needed: no planned cycle had a hidden balance",
+        RouteScorer::Gnn => "GNN",
+        RouteScorer::Prior => "fixed prior",
+    };
+    let thresholds = format!(
+        "a channel has less than {} on one side (theta) or is forecast to be depleted within {} s \
+         (tau), or the node has less than {} outbound (kappa)",
+        percent(agents.theta),
+        agents.tau_s,
+        percent(agents.kappa),
+    );
     vec![
+        ("goal", agents.goal.name().to_owned()),
         ("slowdown", slowdown.to_string()),
-        ("kappa, theta, tau", format!("{}, {}, {} s", agents.kappa, agents.theta, agents.tau_s)),
-        ("scorer of cycles", scorer.to_owned()),
+        ("a member requests liquidity if", thresholds),
+        ("estimator", scorer.to_owned()),
         (
             "agents' settings",
             listed(agents.set.iter().map(|(key, value)| format!("{key}={value}")).collect()),
@@ -473,39 +515,53 @@ fn experiment_rows(
 fn settings(
     page: &mut String,
     report: &Report,
-    experiment: Option<&ExperimentSettings>,
+    group: Option<&GroupReport>,
 ) -> Result<(), DrawingError> {
     let set = &report.settings;
     let name = |value: serde_json::Result<serde_json::Value>| {
         value.ok().and_then(|v| v.as_str().map(str::to_owned)).unwrap_or_default()
     };
+    let experiment = group.and_then(|group| group.settings.experiment.as_ref());
+    let mut balances = name(serde_json::to_value(set.balances));
+    let mut demand = format!(
+        "{}, {} of payments on pairs that never circulate",
+        name(serde_json::to_value(set.demand)),
+        percent(set.dag_share)
+    );
+    if group.is_some_and(|group| group.group.scenario != Scenario::Mainnet) {
+        balances = "set by the scenario".to_owned();
+        demand.clone_from(&balances);
+    } else if experiment.is_some_and(|experiment| experiment.has_given_balances) {
+        balances = format!("from the topology file; {balances} where it has none");
+    }
+    let routes = match experiment.map(|experiment| experiment.senders) {
+        Some(Senders::Fixed) => "each sent once on one fixed route".to_owned(),
+        _ if group.is_some() => "retried and split by the senders' nodes".to_owned(),
+        _ => format!("up to {} route(s) each", set.attempts),
+    };
+
     page.push_str("<h2>Setup</h2><table><tbody>");
     let mut rows = vec![
         ("network", report.topology.source.clone()),
         ("capacity", format!("{} sat", sat(report.topology.capacity_msat))),
         ("seed", report.seed.to_string()),
         ("epoch", format!("{} ms", number(report.epoch_ms))),
-        ("starting balances", name(serde_json::to_value(set.balances))),
-        (
-            "demand",
-            format!(
-                "{}, {} of payments on pairs that never circulate",
-                name(serde_json::to_value(set.demand)),
-                percent(set.dag_share)
-            ),
-        ),
+        ("starting balances", balances),
+        ("demand", demand),
         ("amounts", format!("{}, times {}", set.amounts, set.load)),
         (
             "payments",
             format!(
-                "{} per second for {} s per arm, up to {} route(s) each",
-                set.payments_per_second, set.duration_s, set.attempts
+                "{} per second for {} s per arm, {routes}",
+                set.payments_per_second, set.duration_s
             ),
         ),
         ("backend", set.backend.clone()),
         ("wall time", format!("{:.0} s", report.wall_s)),
     ];
-    rows.extend(experiment.map(experiment_rows).unwrap_or_default());
+    if let Some((group, experiment)) = group.zip(experiment) {
+        rows.extend(experiment_rows(experiment, group.group.timeline.has_hidden_hop()));
+    }
     for (key, value) in rows {
         write!(page, "<tr><th>{key}</th><td class=\"wide\">{}</td></tr>", escape(&value))?;
     }

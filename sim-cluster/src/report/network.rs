@@ -1,7 +1,7 @@
 //! The network as a picture: nodes placed by a force-directed layout, channels coloured by how
 //! evenly their money is split.
 
-use super::data::{ChannelDetail, Report};
+use super::data::Report;
 use super::figures::DrawingError;
 use super::svg::{BALANCED, INK, ON, ONE_SIDED, between, inline};
 use crate::layout::{Point, SIDE, layout, parallel_offsets, shifted};
@@ -15,15 +15,11 @@ use plotters::style::{Color, IntoFont};
 /// Networks larger than this are drawn without names.
 const MAX_NAMED: usize = 24;
 
-/// Draws the network with the balances that `owned` picks from each channel (end 0's part).
+/// Draws the network with these balances of its channels' first ends.
 ///
 /// # Errors
 /// The plotting library's.
-pub fn network(
-    report: &Report,
-    label: &str,
-    owned: fn(&ChannelDetail) -> u64,
-) -> Result<String, DrawingError> {
+pub fn network(report: &Report, label: &str, first_msat: &[u64]) -> Result<String, DrawingError> {
     let detail = &report.detail;
     let ends: Vec<[usize; 2]> = detail.channels.iter().map(|channel| channel.ends).collect();
     let places = layout(detail.nodes.len(), &ends);
@@ -31,12 +27,13 @@ pub fn network(
     let mut svg = String::new();
     {
         let area = SVGBackend::with_string(&mut svg, (SIDE, SIDE)).into_drawing_area();
-        for (channel, offset) in detail.channels.iter().zip(parallel_offsets(&ends)) {
+        let channels = detail.channels.iter().zip(first_msat);
+        for ((channel, first_msat), offset) in channels.zip(parallel_offsets(&ends)) {
             let [Some(a), Some(b)] = channel.ends.map(|end| places.get(end).copied()) else {
                 continue;
             };
             let (a, b) = shifted(a, b, offset);
-            let share = ratio(owned(channel), channel.capacity_msat);
+            let share = ratio(*first_msat, channel.capacity_msat);
             let skew = (2.0 * share - 1.0).abs();
             let colour = between(BALANCED, ONE_SIDED, skew);
             let width = 3.0 + 6.0 * ratio(channel.capacity_msat, largest).sqrt();

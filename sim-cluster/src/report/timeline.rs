@@ -18,6 +18,16 @@ fn chance(ppm: u32) -> String {
     format!("{:.0} %", f64::from(ppm) / 1e4)
 }
 
+/// A cycle's probability is an estimate only if a balance on its route is hidden.
+fn score(cycle: &CycleRecord) -> String {
+    let chance = chance(cycle.probability_ppm);
+    match cycle.scorer {
+        _ if !cycle.has_hidden_hop() => "all balances known".to_owned(),
+        Scorer::Model => format!("GNN score {chance}"),
+        _ => format!("score {chance} from observations or a prior"),
+    }
+}
+
 fn candidate(election: &ElectionStatus, key: Option<&String>) -> Option<String> {
     election.claims.iter().find(|claim| Some(&claim.key) == key).map(|claim| escape(&claim.alias))
 }
@@ -127,10 +137,11 @@ impl TimelineWriter<'_> {
     fn cycle(&mut self, cycle: &CycleRecord) -> Result {
         let mut route =
             cycle.route.first().map(|first| self.alias(first.hop.from)).unwrap_or_default();
-        for record in &cycle.route {
+        for (index, record) in cycle.route.iter().enumerate() {
+            let arrow = if cycle.failed_hop == Some(index) { '✕' } else { '→' };
             let score =
                 record.probability_ppm.map(|ppm| format!(" ({})", chance(ppm))).unwrap_or_default();
-            write!(route, " →{score} {}", self.alias(record.hop.to))?;
+            write!(route, " {arrow}{score} {}", self.alias(record.hop.to))?;
         }
         let outcome = match cycle.outcome {
             Outcome::Pending => "Pending",
@@ -146,17 +157,23 @@ impl TimelineWriter<'_> {
         };
         write!(
             self.page,
-            "<p><strong>{outcome}</strong>{}: {} sat in plan {}, {} score {}. {route}.</p>",
+            "<p><strong>{outcome}</strong>{}: {} sat in plan {}, {}. {route}.</p>",
             cause.map(|cause| format!(" ({})", escape(cause))).unwrap_or_default(),
             sat(cycle.amount_msat),
             u32::from(cycle.round) + 1,
-            if cycle.scorer == Scorer::Model { "GNN" } else { "prior" },
-            chance(cycle.probability_ppm),
+            score(cycle),
         )?;
         if cycle.outcome == Outcome::RolledBack { self.balances(cycle) } else { Ok(()) }
     }
 
     fn balances(&mut self, cycle: &CycleRecord) -> Result {
+        if !cycle.is_unchanged() {
+            return self.page.write_str(
+                "<p>Its channels were not at rest between the two readings, so their balances \
+                 cannot show this rollback.</p>",
+            );
+        }
+
         self.page.push_str(
             "<table><thead><tr><th></th><th>before</th><th>after</th></tr></thead><tbody>",
         );
@@ -174,9 +191,8 @@ impl TimelineWriter<'_> {
         write!(
             self.page,
             "</tbody></table><p>Each sender's balance in msat, read from the Lightning nodes. \
-             Other payments {} meanwhile.{}</p>",
+             Other payments {} meanwhile. Every balance is unchanged.</p>",
             if cycle.injected { "waited" } else { "continued" },
-            if cycle.is_unchanged() { " Every balance is unchanged." } else { "" },
         )
     }
 }

@@ -1,6 +1,7 @@
 //! One arm of an experiment: its payments and faults, the samples meanwhile, and the audit.
 
 use super::experiment::{Arm, ArmError, Session};
+use super::imbalance::Imbalance;
 use super::observe::{CycleOutcome, CycleSeen, EpochSeen, Observations, Observer};
 use super::payments::PaymentResult;
 use super::restored::{RestoredLiquidity, depleted_ratio, ends, shortfall_msat};
@@ -13,6 +14,7 @@ use crate::group::{self, Accounts, CycleRow, Outcome, RebalancingFigures, Settle
 use crate::measure;
 use crate::nodes::audit_at_rest;
 use crate::topology::Graph;
+use futures::FutureExt as _;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -38,6 +40,8 @@ pub(crate) struct GroupArm {
     pub(crate) restored_msat: Option<i64>,
     /// The change of the members' balances, less that from their own payments as customers.
     pub(crate) net_earnings_msat: i64,
+    /// From before the first payment until everything has settled.
+    pub(crate) imbalance: Vec<Imbalance>,
     pub(crate) cycles: Vec<CycleRow>,
     pub(crate) settled: Vec<SettledCycle>,
 }
@@ -88,7 +92,7 @@ async fn pay_and_audit(testbed: &Testbed<'_>, sent: impl FnOnce()) -> Result<Gro
     let Testbed { session, nodes, agents, arm, .. } = testbed;
     let mut sampler = Sampler::new(testbed);
     let paying = async {
-        let pay = |payment| nodes.pay(payment);
+        let pay = |payment| session.experiment.senders.pay(&**nodes, &testbed.graph, payment);
         Ok(testbed.customers.pay(schedule(session), pay, stopped(session)).await)
     };
     let faults = async {
@@ -98,7 +102,7 @@ async fn pay_and_audit(testbed: &Testbed<'_>, sent: impl FnOnce()) -> Result<Gro
         Ok(())
     };
     let watching = async {
-        tokio::try_join!(faults, sampler.run())?;
+        tokio::try_join!(faults, sampler.run(), testbed.trust_spare().map(Ok))?;
         group::set_rebalancing(agents, false).await?;
         session.progress.stage(&format!("{}: waiting for the last payments", arm.name()));
         sent();
@@ -139,6 +143,7 @@ async fn audit(
 struct Sampler<'a> {
     testbed: &'a Testbed<'a>,
     samples: Vec<Sample>,
+    imbalance: Vec<Imbalance>,
     shortfalls_msat: Vec<u64>,
     depleted_ratios: Vec<f64>,
     /// It reads each node's whole history, which an endless arm cannot afford.
@@ -155,6 +160,7 @@ impl<'a> Sampler<'a> {
         Self {
             testbed,
             samples: Vec::new(),
+            imbalance: Vec::new(),
             shortfalls_msat: Vec::new(),
             depleted_ratios: Vec::new(),
             restored: (!testbed.session.experiment.is_endless).then_some(restored),
@@ -169,6 +175,8 @@ impl<'a> Sampler<'a> {
         let testbed = self.testbed;
         let Session { plan, experiment, controls, .. } = testbed.session;
         let observer = Observer::start(&testbed.agents);
+        // Agents may have rebalanced by the first reading.
+        self.record_imbalance(0, &plan.first_msat)?;
         let mut blocks = 0;
         loop {
             testbed.check_processes()?;
@@ -218,8 +226,7 @@ impl<'a> Sampler<'a> {
         let balances = testbed.nodes.balances().await?;
         let first_msat = balances.first_ends(graph);
         self.count_restored(&first_msat).await?;
-        let sample = Sample { at_ms, imbalance: imbalance(graph, &first_msat) };
-        self.samples.push(sample);
+        let sample = self.record_imbalance(at_ms, &first_msat)?;
         self.shortfalls_msat.push(shortfall_msat(graph, testbed.members(), &first_msat));
         self.depleted_ratios.push(depleted_ratio(graph, testbed.members(), &first_msat));
         if testbed.arm == Arm::Together {
@@ -229,6 +236,15 @@ impl<'a> Sampler<'a> {
         }
         self.show(sample, &first_msat);
         Ok(())
+    }
+
+    fn record_imbalance(&mut self, at_ms: u64, first_msat: &[u64]) -> Result<Sample, ClusterError> {
+        let graph = &self.testbed.graph;
+        self.imbalance.push(Imbalance::measure(graph, self.testbed.members(), first_msat, at_ms)?);
+
+        let sample = Sample { at_ms, imbalance: gini(graph, first_msat) };
+        self.samples.push(sample);
+        Ok(sample)
     }
 
     async fn count_restored(&mut self, first_msat: &[u64]) -> Result<(), ClusterError> {
@@ -278,11 +294,14 @@ impl<'a> Sampler<'a> {
             succeeded,
             imbalance: sample.imbalance,
         };
-        progress.show(&live);
         if let Some(page) = progress.page() {
             page.show(&live, first_msat, &self.seen);
+            page.show_results(testbed.arm, &testbed.customers.tally, &self.imbalance);
             page.show_group(&timeline.borrow(), &testbed.faults.borrow());
         }
+        // The page's field stays the Gini coefficient, but the line matches the final table.
+        let imbalance = self.imbalance.last().map_or(0.0, Imbalance::ratio);
+        progress.show(&Live { imbalance, ..live });
     }
 
     async fn finish(mut self, payments: Vec<PaymentResult>) -> Result<GroupArm, ClusterError> {
@@ -293,7 +312,7 @@ impl<'a> Sampler<'a> {
         let final_msat = balances.first_ends(graph);
         self.count_restored(&final_msat).await?;
         let at_ms = self.samples.last().map_or(0, |sample| sample.at_ms);
-        self.samples.push(Sample { at_ms, imbalance: imbalance(graph, &final_msat) });
+        self.record_imbalance(at_ms, &final_msat)?;
         let cycles: Vec<CycleRow> = accounts.cycles.values().cloned().collect();
         see_cycles(&mut self.seen, &cycles);
         self.seen.planned.insert((0, 0), cycles.len().max(self.seen.cycles.len()) as u64);
@@ -316,7 +335,10 @@ impl<'a> Sampler<'a> {
         let net_earnings_msat = owned(&final_msat)
             - owned(&session.plan.first_msat)
             - received_as_customers_msat(testbed.members(), &payments);
-        session.progress.page().inspect(|page| page.show_earnings(testbed.arm, net_earnings_msat));
+        if let Some(page) = session.progress.page() {
+            page.show_results(testbed.arm, &testbed.customers.tally, &self.imbalance);
+            page.show_totals(testbed.arm, net_earnings_msat, &self.seen);
+        }
         let count = self.shortfalls_msat.len().max(1);
         Ok(GroupArm {
             rebalancing: accounts.figures(),
@@ -324,6 +346,7 @@ impl<'a> Sampler<'a> {
             depleted_ratio: self.depleted_ratios.iter().sum::<f64>() / count as f64,
             restored_msat: self.restored.map(|restored| restored.msat),
             net_earnings_msat,
+            imbalance: self.imbalance,
             cycles,
             settled: accounts.settled_cycles(keys),
             outcome: ArmOutcome {
@@ -360,7 +383,7 @@ fn see_cycles(seen: &mut Observations, cycles: &[CycleRow]) {
     }
 }
 
-fn imbalance(graph: &Graph, first_msat: &[u64]) -> f64 {
+fn gini(graph: &Graph, first_msat: &[u64]) -> f64 {
     let mut ratios = vec![Vec::new(); graph.nodes.len()];
     for (node, local, capacity) in ends(graph, first_msat) {
         ratios[node].push(measure::ratio(local, capacity));

@@ -9,6 +9,7 @@ use super::{Progress, RunPlan};
 use crate::error::ClusterError;
 use crate::fault::{FaultHandle, ScheduledFault};
 use crate::group::AgentSettings;
+use crate::nodes::Senders;
 use crate::scenario::Scenario;
 use clap::ValueEnum;
 use futures::StreamExt as _;
@@ -50,6 +51,7 @@ pub(crate) struct Experiment {
     /// For the arm `together`, in the order of their times.
     pub(crate) faults: Vec<ScheduledFault>,
     pub(crate) agents: AgentSettings,
+    pub(crate) senders: Senders,
     pub(crate) pace: Pace,
     /// Whether the user operates the members: each serves its dashboard, and may be stopped.
     pub(crate) is_interactive: bool,

@@ -6,6 +6,7 @@
 pub(crate) mod arm;
 pub(crate) mod experiment;
 mod follow;
+pub(crate) mod imbalance;
 mod observe;
 mod outcome;
 pub(crate) mod pace;

@@ -3,12 +3,13 @@
 //! It injects faults, which the report records, but gives the agents no orders: those would spoil
 //! the comparison of the arms unnoticed.
 
-use super::RunPlan;
 use super::experiment::{Arm, Experiment};
+use super::imbalance::Imbalance;
 use super::observe::{CycleOutcome, Observations};
 use super::progress::Live;
 use super::testbed::FaultState;
 use super::timeline::Timeline;
+use super::{RunPlan, Tally};
 use crate::fault::{FaultError, FaultHandle};
 use crate::launch::Agent;
 use crate::layout::{SIDE, layout, parallel_offsets};
@@ -24,6 +25,8 @@ use std::time::{Duration, Instant};
 const CYCLES_SHOWN: usize = 5;
 /// Epochs, and faults, in its timeline.
 const EPOCHS_SHOWN: usize = 12;
+/// About the most points of an arm's curve.
+const POINTS_SHOWN: usize = 100;
 /// An open window asks at least this often.
 const WINDOW_ASKS: Duration = Duration::from_secs(4);
 
@@ -46,6 +49,10 @@ struct State {
 impl State {
     fn number(&self, node: &str) -> Option<usize> {
         self.names.iter().position(|name| name == node)
+    }
+
+    fn arm_mut(&mut self, arm: Arm) -> Option<&mut Value> {
+        entries(&mut self.cluster, "arms").find(|shown| shown["name"] == arm.name())
     }
 
     /// Agents know each other by keys; the topology has the names.
@@ -72,6 +79,11 @@ impl Page {
         state.cluster["members"] = json!(experiment.members);
         state.cluster["spare"] = json!(experiment.spare);
         state.cluster["scheduled"] = json!(experiment.faults);
+        let agents = &experiment.agents.recorded;
+        state.cluster["settings"] = json!({
+            "goal": agents.goal, "senders": experiment.senders,
+            "kappa": agents.kappa, "theta": agents.theta, "tau_s": agents.tau_s,
+        });
         drop(state);
         page
     }
@@ -144,14 +156,13 @@ impl Page {
         });
         let cycles: Value = cycles.collect();
         let leader = seen.newest_leader().and_then(|(_, node)| state.number(node));
-        let moved = seen.cycles_with(CycleOutcome::Committed).map(|cycle| cycle.amount_msat);
         let State { graph, cluster, arm, .. } = &mut *state;
         cluster["arms"][*arm] = json!({
             "name": cluster["arms"][*arm]["name"],
             "elapsed_ms": live.elapsed_ms, "total_ms": live.total_ms,
             "payments": live.payments, "succeeded": live.succeeded, "imbalance": live.imbalance,
             "drained": measure::drained(graph, first_msat),
-            "cycles": live.cycles, "moved_msat": moved.fold(0, u64::saturating_add),
+            "cycles": live.cycles, "moved_msat": moved_msat(seen),
         });
         for (channel, msat) in entries(cluster, "channels").zip(first_msat) {
             channel["first_msat"] = json!(msat);
@@ -175,11 +186,26 @@ impl Page {
         });
     }
 
-    pub(super) fn show_earnings(&self, arm: Arm, msat: i64) {
-        if let Some(shown) =
-            entries(&mut self.state().cluster, "arms").find(|shown| shown["name"] == arm.name())
-        {
-            shown["earnings_msat"] = json!(msat);
+    /// The payments and the imbalance of a group's arm, which may end while the next one runs.
+    pub(super) fn show_results(&self, arm: Arm, tally: &Tally, imbalance: &[Imbalance]) {
+        let mut state = self.state();
+        let Some(shown) = state.arm_mut(arm) else { return };
+
+        let (payments, succeeded) = tally.read();
+        shown["payments"] = json!(payments);
+        shown["succeeded"] = json!(succeeded);
+        shown["succeeded_at_once"] = json!(tally.succeeded_at_once());
+
+        let points = imbalance.iter().step_by(imbalance.len() / POINTS_SHOWN + 1);
+        shown["imbalance_over_time"] = json!(points.chain(imbalance.last()).collect::<Vec<_>>());
+    }
+
+    /// The figures of an arm after its audit.
+    pub(super) fn show_totals(&self, arm: Arm, earnings_msat: i64, seen: &Observations) {
+        if let Some(shown) = self.state().arm_mut(arm) {
+            shown["earnings_msat"] = json!(earnings_msat);
+            shown["cycles"] = json!(seen.cycles_with(CycleOutcome::Committed).count());
+            shown["moved_msat"] = json!(moved_msat(seen));
         }
     }
 
@@ -191,6 +217,11 @@ impl Page {
             tokio::time::sleep(WINDOW_ASKS).await;
         }
     }
+}
+
+fn moved_msat(seen: &Observations) -> u64 {
+    let amounts = seen.cycles_with(CycleOutcome::Committed).map(|cycle| cycle.amount_msat);
+    amounts.fold(0, u64::saturating_add)
 }
 
 fn entries<'a>(value: &'a mut Value, list: &str) -> impl Iterator<Item = &'a mut Value> {

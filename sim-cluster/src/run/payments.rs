@@ -44,6 +44,7 @@ pub struct PaymentResult {
 pub struct Tally {
     ended: AtomicU64,
     succeeded: AtomicU64,
+    succeeded_at_once: AtomicU64,
     started: AtomicU64,
     /// Of the last payments that needed one attempt, and so waited only for the machine.
     latencies_ms: Mutex<VecDeque<u64>>,
@@ -54,6 +55,11 @@ impl Tally {
     #[must_use]
     pub fn read(&self) -> (u64, u64) {
         (self.ended.load(Ordering::Relaxed), self.succeeded.load(Ordering::Relaxed))
+    }
+
+    /// Payments that were delivered at the first attempt.
+    pub(super) fn succeeded_at_once(&self) -> u64 {
+        self.succeeded_at_once.load(Ordering::Relaxed)
     }
 
     pub(crate) fn in_flight(&self) -> u64 {
@@ -70,6 +76,7 @@ impl Tally {
         self.ended.fetch_add(1, Ordering::Relaxed);
         self.succeeded.fetch_add(u64::from(result.succeeded), Ordering::Relaxed);
         if result.succeeded && result.in_vain == 0 {
+            self.succeeded_at_once.fetch_add(1, Ordering::Relaxed);
             let mut latencies_ms = self.latencies_ms.lock().unwrap_or_else(PoisonError::into_inner);
             latencies_ms.push_front(result.duration_ms);
             latencies_ms.truncate(LATENCY_WINDOW);

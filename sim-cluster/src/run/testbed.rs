@@ -9,10 +9,11 @@ use super::timeline::FaultRecord;
 use crate::chaos::Proxies;
 use crate::error::ClusterError;
 use crate::fault::Fault;
-use crate::group::{self, CycleRow, Links, Setup, Tuning};
+use crate::group::{self, CycleRow, Goal, Links, Setup, Tuning};
 use crate::launch::lightning::start_lightning_scaled;
 use crate::launch::{Agent, Backend, Cluster, Signal};
 use crate::nodes::{Nodes, lnd};
+use crate::scenario;
 use crate::topology::Graph;
 use serde::Serialize;
 use std::cell::RefCell;
@@ -88,7 +89,7 @@ async fn start_nodes(
         let (network, graph, links) = lnd::start(plan, &linked, &directory).await?;
         return Ok((Box::new(network), graph, links));
     }
-    let clock_scale = experiment.scenario.clock_scale(plan.epoch_ms);
+    let clock_scale = scenario::clock_scale(plan.epoch_ms);
     let (network, graph) =
         start_lightning_scaled(&plan.graph, &plan.first_msat, &directory, clock_scale).await?;
     // Nodes announce their aliases at the next block.
@@ -111,6 +112,7 @@ impl<'a> Testbed<'a> {
             seed: plan.seed,
             epoch_ms: plan.epoch_ms,
             tuning: if experiment.is_interactive { Tuning::Interactive } else { Tuning::Defaults },
+            goal: experiment.agents.recorded.goal,
             links: &links,
         };
         let mut specs = setup.prepare(&*nodes, &plan.directory.join(name))?;
@@ -124,6 +126,9 @@ impl<'a> Testbed<'a> {
         if arm == Arm::Together {
             progress.stage(&format!("{name}: {} agents form a group", agents.len()));
             group::form(&agents, plan.epoch_ms).await?;
+            if experiment.agents.recorded.goal == Goal::Balance {
+                group::trust_each_other(&agents).await?;
+            }
         }
         group::set_rebalancing(&agents, true).await?;
         let faults = FaultState { running: experiment.members.clone(), ..FaultState::default() };
@@ -161,6 +166,22 @@ impl<'a> Testbed<'a> {
                 Some(SpareEntrance { alias: self.alias(node).to_owned(), config, invitation });
         }
         Ok(entrances)
+    }
+
+    /// Under the goal `balance`, has each member trust the spare node once that has joined.
+    pub(super) async fn trust_spare(&self) {
+        let experiment = self.session.experiment;
+        let Some(spare) = experiment.spare else { return };
+        if experiment.agents.recorded.goal != Goal::Balance {
+            return;
+        }
+
+        let trust = async |agent: &Arc<Agent>| {
+            while agent.trust(&self.keys[spare]).await.is_err() {
+                tokio::time::sleep(self.epoch()).await;
+            }
+        };
+        self.unless_ended(futures::future::join_all(self.agents.iter().map(trust))).await;
     }
 
     pub(crate) fn members(&self) -> &[usize] {

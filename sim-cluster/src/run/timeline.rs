@@ -127,6 +127,11 @@ impl CycleRecord {
         }
     }
 
+    /// Whether a hop's balance was in no member's summary.
+    pub(crate) fn has_hidden_hop(&self) -> bool {
+        self.route.iter().any(|hop| hop.probability_ppm.is_some())
+    }
+
     pub(crate) fn is_unchanged(&self) -> bool {
         self.route.iter().all(|hop| hop.after_msat.is_some() && hop.after_msat == hop.before_msat)
     }
@@ -196,6 +201,10 @@ impl Timeline {
         self.epochs
             .iter()
             .flat_map(|record| record.cycles.iter().map(|cycle| (record.epoch, cycle)))
+    }
+
+    pub(crate) fn has_hidden_hop(&self) -> bool {
+        self.cycles().any(|(_, cycle)| cycle.has_hidden_hop())
     }
 
     /// The newest injected rollback, or else the newest at a known hop.

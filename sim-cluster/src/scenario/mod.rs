@@ -1,7 +1,10 @@
 //! The networks and workloads that `sim-cluster run` ships.
 
 pub(crate) mod economy;
+pub(crate) mod network;
 
+use crate::group::Goal;
+use crate::nodes::Senders;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
@@ -13,18 +16,31 @@ const REAL_EPOCH_MS: u64 = 600_000;
 pub(crate) enum Scenario {
     /// A constructed example: three businesses, six members and a competing hub
     Economy,
+    /// Eight generated nodes, all members, whose channels start one-sided
+    Network,
     /// A piece of a real graph, with a workload that options can change
     #[default]
     Mainnet,
 }
 
 impl Scenario {
-    /// How much faster than real time the senders' scorers forget. At real speed, a sender that
-    /// has drained a channel would not try it again within the run, even after a refill.
-    pub(crate) fn clock_scale(self, epoch_ms: u64) -> u32 {
+    pub(crate) const fn default_goal(self) -> Goal {
         match self {
-            Self::Economy => u32::try_from(REAL_EPOCH_MS / epoch_ms.max(1)).unwrap_or(u32::MAX),
-            Self::Mainnet => 1,
+            Self::Economy => Goal::Earnings,
+            Self::Network | Self::Mainnet => Goal::Balance,
         }
     }
+
+    pub(crate) const fn default_senders(self) -> Senders {
+        match self {
+            Self::Network => Senders::Fixed,
+            Self::Economy | Self::Mainnet => Senders::Retrying,
+        }
+    }
+}
+
+/// How much faster than real time the senders' scorers forget. At real speed, a sender that has
+/// drained a channel would not try it again within the run, even after it was rebalanced.
+pub(crate) fn clock_scale(epoch_ms: u64) -> u32 {
+    u32::try_from(REAL_EPOCH_MS / epoch_ms.max(1)).unwrap_or(u32::MAX).max(1)
 }

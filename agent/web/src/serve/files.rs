@@ -31,6 +31,7 @@ pub fn file(name: &str) -> Option<File> {
         "members.js" => (SCRIPT, include_str!("../../page/members.js")),
         "statement.js" => (SCRIPT, include_str!("../../page/statement.js")),
         "cycle.js" => (SCRIPT, include_str!("../../page/cycle.js")),
+        "imbalance.js" => (SCRIPT, include_str!("../../page/imbalance.js")),
         "election.js" => (SCRIPT, include_str!("../../page/election.js")),
         "faults.js" => (SCRIPT, include_str!("../../page/faults.js")),
         "timeline.js" => (SCRIPT, include_str!("../../page/timeline.js")),

@@ -6,10 +6,10 @@
 use super::beside::{Beside, table};
 use crate::error::ClusterError;
 pub(crate) use crate::nodes::lnd::failed;
-use crate::nodes::lnd::{NETWORK, macaroon, new_channel, place};
+use crate::nodes::lnd::{NETWORK, grpc_config, macaroon, new_channel, place};
 use crate::topology::Graph;
 use debal_htlc::HtlcNode;
-use debal_lnd::{Config, LndConfig, Prefer};
+use debal_lnd::Config;
 use debal_lnd_network::{LndNetwork, NewChannel, programs};
 use debal_protocol::ChannelId;
 use debal_settle::LndNode;
@@ -89,15 +89,7 @@ impl LndNodes {
     /// # Errors
     /// Its certificate or macaroon cannot be read.
     pub fn config(&self, number: usize) -> Result<Config, ClusterError> {
-        let (directory, grpc) = place(&self.network, number);
-        let place = LndConfig {
-            macaroon: Some(macaroon(&directory)),
-            directory: Some(directory),
-            network: NETWORK.to_owned(),
-            grpc: Some(grpc),
-            ..LndConfig::default()
-        };
-        place.config(Prefer::Grpc).map_err(wrong)
+        grpc_config(&self.network, number)
     }
 }
 

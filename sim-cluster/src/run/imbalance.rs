@@ -1,0 +1,103 @@
+//! How far the members' channels are from half, and how much of that no cycle can remove.
+
+use crate::error::ClusterError;
+use crate::measure::ratio;
+use crate::topology::{Channel, Graph};
+use debal_planner::simplex::{self, Arc, Problem};
+use serde::{Deserialize, Serialize};
+
+/// The imbalance of all channels that have a member at one end or both.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Imbalance {
+    /// The time since the first payment.
+    pub(crate) at_ms: u64,
+    /// The sum of their distances from half.
+    msat: u64,
+    /// What the best circulation would leave of it, if there were no fees, reserves or hop limits.
+    irreducible_msat: u64,
+    /// The sum if all were one-sided.
+    max_msat: u64,
+}
+
+impl Imbalance {
+    pub(super) fn measure(
+        graph: &Graph,
+        members: &[usize],
+        first_msat: &[u64],
+        at_ms: u64,
+    ) -> Result<Self, ClusterError> {
+        let mut msat = 0;
+        let mut max_msat = 0;
+        let mut arcs = Vec::new();
+        for (channel, first_msat) in graph.channels.iter().zip(first_msat) {
+            let is_counted = channel.ends.iter().any(|node| members.contains(node));
+            if is_counted {
+                msat += first_msat.abs_diff(channel.capacity_msat() / 2);
+                max_msat += channel.capacity_msat() / 2;
+            }
+            arcs.extend(arcs_of(channel, *first_msat, i64::from(is_counted)));
+        }
+
+        let nodes = graph.nodes.len();
+        let problem = Problem { nodes: nodes as u32, supplies: vec![0; nodes], arcs };
+        let best = simplex::solve(&problem).map_err(|error| {
+            ClusterError::Failed(format!("cannot compute the least imbalance: {error}"))
+        })?;
+        let irreducible_msat = (i128::from(msat) + best.objective) as u64;
+        Ok(Self { at_ms, msat, irreducible_msat, max_msat })
+    }
+
+    /// 0 if every channel is at half, and 1 if every channel is one-sided.
+    pub(crate) fn ratio(&self) -> f64 {
+        ratio(self.msat, self.max_msat)
+    }
+
+    pub(crate) fn irreducible_ratio(&self) -> f64 {
+        ratio(self.irreducible_msat, self.max_msat)
+    }
+}
+
+/// Each end lowers the imbalance by sending its balance above half, and raises it with the rest.
+fn arcs_of(channel: &Channel, first_msat: u64, weight: i64) -> impl Iterator<Item = Arc> {
+    let balances_msat = [first_msat, channel.capacity_msat().saturating_sub(first_msat)];
+    balances_msat.into_iter().enumerate().flat_map(move |(end, balance_msat)| {
+        let surplus_msat = balance_msat.saturating_sub(channel.capacity_msat() / 2);
+        let arc = |msat: u64, cost| Arc {
+            tail: channel.ends[end] as u32,
+            head: channel.ends[1 - end] as u32,
+            capacity: msat.cast_signed(),
+            cost,
+        };
+        [arc(surplus_msat, -weight), arc(balance_msat - surplus_msat, weight)]
+    })
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    /// The imbalance of a triangle of 100 sat channels, and its irreducible part, in sat.
+    fn of_triangle(first_sat: [u64; 3], members: &[usize]) -> [u64; 2] {
+        let mut graph = crate::scenario::network::graph(1);
+        graph.channels.truncate(3);
+        graph.channels[2].ends = [2, 0];
+        graph.channels.iter_mut().for_each(|channel| channel.capacity_sat = 100);
+
+        let first_msat = first_sat.map(|sat| sat * 1_000);
+        let imbalance = Imbalance::measure(&graph, members, &first_msat, 0).unwrap();
+        [imbalance.msat / 1_000, imbalance.irreducible_msat / 1_000]
+    }
+
+    #[test]
+    fn no_cycle_changes_the_irreducible_imbalance() {
+        assert_eq!(of_triangle([90, 90, 90], &[0, 1, 2]), [120, 0]);
+        assert_eq!(of_triangle([90, 90, 50], &[0, 1, 2]), [80, 40]);
+        assert_eq!(of_triangle([50, 50, 10], &[0, 1, 2]), [40, 40]);
+    }
+
+    #[test]
+    fn a_channel_between_non_members_only_limits_the_cycles() {
+        assert_eq!(of_triangle([90, 10, 90], &[0]), [80, 60]);
+    }
+}

@@ -9,12 +9,14 @@ use std::path::Path;
 
 use debal_text::{Columns, Row, TextError};
 use debal_topology::balances::StartingBalances;
-use debal_topology::{Graph, InputError};
+use debal_topology::{Graph, InputError, MAX_CHANNELS};
 
 use crate::failure::Failure;
 
 /// The largest balances file, bytes.
 const BALANCES_MAX_BYTES: u64 = 128 << 20;
+/// Leaves room for a title and a header.
+const BALANCES_MAX_ROWS: usize = MAX_CHANNELS + 100;
 
 /// What the first end of every channel holds, if it is known: `name` is `uniform`, `bimodal`,
 /// `half`, `one-sided` (drawn with `seed`) or a file.
@@ -86,6 +88,10 @@ fn read(path: &Path, graph: &Graph, err: &mut dyn Write) -> Result<Vec<Option<u6
     if text.trim_start().starts_with('{') {
         let fix = "use a table with the columns channel and local_balance_sat";
         return Err(refused(TextError::whole("expected a table of balances, found JSON", fix)));
+    }
+    if debal_text::stream_rows(&text).nth(BALANCES_MAX_ROWS).is_some() {
+        let problem = format!("it lists more than {MAX_CHANNELS} channels");
+        return Err(refused(TextError::whole(problem, "list each channel of the graph once")));
     }
     let rows = debal_text::rows(&text).map_err(refused)?;
     let layout = Layout::of(&rows).map_err(refused)?;

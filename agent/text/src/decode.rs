@@ -43,8 +43,10 @@ pub fn bytes(path: &Path, max_bytes: u64) -> Result<Vec<u8>, TextError> {
         let error = TextError::whole(format!("cannot be read ({error})"), fix);
         TextError { unreadable: true, ..error }
     };
-    let mut bytes = Vec::new();
     let file = File::open(path).map_err(failed)?;
+    // Growing by doubling would need twice the file's size.
+    let length = file.metadata().map_or(0, |metadata| metadata.len()).min(max_bytes);
+    let mut bytes = Vec::with_capacity(usize::try_from(length.saturating_add(1)).unwrap_or(0));
     file.take(max_bytes.saturating_add(1)).read_to_end(&mut bytes).map_err(failed)?;
     if exceeds(&bytes, max_bytes) {
         let problem = format!("it is larger than {}", size(max_bytes));
@@ -83,7 +85,7 @@ pub fn decode(bytes: Vec<u8>, max_bytes: u64) -> Result<String, TextError> {
         [0, 1..=255, 0, 1..=255, ..] => utf16(&bytes, u16::from_be_bytes)?,
         _ => utf8(bytes)?,
     };
-    let text = line_feeds(text);
+    let text = line_feeds(text)?;
     if let Some(at) = text.find('\0') {
         let fix = "the file is damaged or not text: copy or save it again";
         return Err(TextError::at(line_of(text.as_bytes(), at), "unexpected zero byte", fix));
@@ -146,16 +148,30 @@ fn line_of(bytes: &[u8], at: usize) -> usize {
     bytes.iter().take(at).filter(|byte| **byte == b'\n').count() + 1
 }
 
-fn line_feeds(text: String) -> String {
-    if !text.contains('\r') { text } else { text.replace("\r\n", "\n").replace('\r', "\n") }
+/// Works in place, because a copy of the largest graph file would double the memory.
+fn line_feeds(text: String) -> Result<String, TextError> {
+    if !text.contains('\r') {
+        return Ok(text);
+    }
+
+    let mut bytes = text.into_bytes();
+    let mut follows_return = false;
+    bytes.retain_mut(|byte| {
+        let is_redundant = follows_return && *byte == b'\n';
+        follows_return = *byte == b'\r';
+        if follows_return {
+            *byte = b'\n';
+        }
+        !is_redundant
+    });
+    utf8(bytes)
 }
 
 /// Without byte-order marks, at the start and where files were put one behind the other.
-fn without_marks(text: String) -> String {
-    if !text.contains('\u{feff}') {
-        return text;
-    }
-    text.trim_start_matches('\u{feff}').replace("\n\u{feff}", "\n")
+fn without_marks(mut text: String) -> String {
+    let marks = text.len() - text.trim_start_matches('\u{feff}').len();
+    text.drain(..marks);
+    if text.contains('\u{feff}') { text.replace("\n\u{feff}", "\n") } else { text }
 }
 
 /// Without the code fence that a text brings along from a chat or a README; its lines stay, empty,
@@ -165,11 +181,8 @@ fn without_fence(text: String) -> String {
     if !trimmed.starts_with("```") || !trimmed.ends_with("\n```") {
         return text;
     }
-    let blank =
-        |line: &str| if line.trim_start().starts_with("```") { "" } else { line }.to_owned();
-    let mut lines: Vec<String> = text.lines().map(blank).collect();
-    lines.push(String::new());
-    lines.join("\n")
+    let is_fence = |line: &str| line.trim_start().starts_with("```");
+    text.lines().flat_map(|line| [if is_fence(line) { "" } else { line }, "\n"]).collect()
 }
 
 #[cfg(test)]

@@ -28,6 +28,8 @@ pub use number::{ascii_digits, is_space, whole};
 pub use replace::replace;
 pub use shown::{odd_letter, shell_word, visible};
 pub use table::{Columns, Row, rows};
+#[doc(hidden)]
+pub use table::{Header, RowNotes, Table, column_key, stream_rows};
 
 use std::fmt;
 

@@ -103,6 +103,8 @@ fn scientific(
     if ROUNDED_PLACES.contains(&fraction.len()) {
         return Some(Err(()));
     }
+    // NumPy pads every number to 18 decimals.
+    let fraction = fraction.trim_end_matches('0');
     let zeros = exponent.checked_sub(fraction.len())?;
     format!("{whole}{fraction}{}", "0".repeat(zeros)).parse().ok().map(Ok)
 }
@@ -136,6 +138,7 @@ mod tests {
             ("12.0", 12),
             ("1E+00", 1),
             ("1.5e6", 1_500_000),
+            ("5.000000000000000000e+04", 50_000),
             ("007", 7),
             ("18446744073709551615", u64::MAX),
         ] {

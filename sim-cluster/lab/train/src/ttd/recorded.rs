@@ -47,9 +47,9 @@ fn parse(text: &str) -> Option<Paths> {
     let mut paths = Paths::new();
     let mut start_ms = None;
     let mut last_ms = 0;
-    for line in text.lines().skip(1).filter(|line| !line.is_empty()) {
+    for row in debal_text::stream_rows(text).skip(1) {
         let fields: Vec<u64> =
-            line.split(',').map(|field| field.trim().parse().ok()).collect::<Option<_>>()?;
+            row.ok()?.cells.iter().map(|cell| cell.parse().ok()).collect::<Option<_>>()?;
         let [unix_ms, channel_in, channel_out, in_msat, out_msat] = fields[..] else { return None };
         let at_ms = unix_ms.checked_sub(*start_ms.get_or_insert(unix_ms))?;
         if at_ms < last_ms || in_msat > 1 << 48 || out_msat > 1 << 48 {

@@ -2,12 +2,17 @@
 //!
 //! It must never shift a cell: a row keeps its line, an empty cell its place.
 
+mod notes;
+mod reader;
+mod records;
+
+pub use notes::RowNotes;
+pub use reader::{Header, Table};
+
+use crate::TextError;
+use records::Records;
 use std::borrow::Cow;
 
-use crate::{TextError, is_space};
-
-/// What separates cells, the likelier first: a comma may also stand inside a number.
-const SEPARATORS: [char; 4] = ['\t', ';', ',', '|'];
 /// Rows that are looked at for the separator and for the header.
 const SAMPLE: usize = 40;
 
@@ -32,89 +37,15 @@ impl Row<'_> {
 /// commas or bars, whichever most rows have, or by white space where there is none of these.
 ///
 /// # Errors
-/// A quote that does not close on its line.
+/// A quote that does not close, or a row that is wider than a spreadsheet.
 pub fn rows(text: &str) -> Result<Vec<Row<'_>>, TextError> {
-    let separator = separator(text);
-    let mut rows = Vec::new();
-    for (line, raw) in (1usize..).zip(text.split('\n')) {
-        let raw = raw.trim_matches(|c| is_space(c) && c != '\t');
-        if is_comment(raw) || (line == 1 && named_separator(raw).is_some()) {
-            continue;
-        }
-        let mut cells = cells(line, raw, separator)?;
-        if cells.len() == 1 && !raw.starts_with('"') {
-            cells = words(raw);
-        }
-        if let Some(comment) = cells.iter().position(|cell| is_comment(cell)) {
-            cells.truncate(comment);
-        }
-        while cells.last().is_some_and(|cell| cell.is_empty()) {
-            cells.pop();
-        }
-        if !cells.is_empty() {
-            rows.push(Row { line, cells });
-        }
-    }
-    Ok(rows)
+    stream_rows(text).collect()
 }
 
-/// A spreadsheet's errors begin like comments, and stand where a value is missing.
-fn is_comment(text: &str) -> bool {
-    let errors = ["#REF!", "#N/A", "#VALUE!", "#DIV/0!", "#NAME?", "#NUM!", "#NULL!"];
-    text.starts_with('#') && !errors.iter().any(|error| text.starts_with(error))
-}
-
-fn words(raw: &str) -> Vec<Cow<'_, str>> {
-    raw.split(is_space).filter(|word| !word.is_empty()).map(Cow::Borrowed).collect()
-}
-
-/// The separator that a first line such as `sep=;` names, as spreadsheets have it.
-fn named_separator(line: &str) -> Option<char> {
-    let mut named = line.strip_prefix("sep=")?.chars();
-    let separator = named.next().unwrap_or('\t');
-    named.next().is_none().then_some(separator)
-}
-
-fn separator(text: &str) -> Option<char> {
-    if let Some(named) = text.lines().next().and_then(named_separator) {
-        return Some(named);
-    }
-    let rows = text.split('\n').filter(|row| !row.trim().is_empty() && !row.starts_with('#'));
-    let sample: Vec<&str> = rows.take(SAMPLE).collect();
-    // What stands in quotes separates nothing.
-    let has = |row: &str, wanted: char| row.split('"').step_by(2).any(|part| part.contains(wanted));
-    let counted = SEPARATORS
-        .into_iter()
-        .rev()
-        .map(|separator| (sample.iter().filter(|row| has(row, separator)).count(), separator));
-    counted.max_by_key(|(count, _)| *count).filter(|(count, _)| *count > 0).map(|found| found.1)
-}
-
-fn cells(line: usize, raw: &str, separator: Option<char>) -> Result<Vec<Cow<'_, str>>, TextError> {
-    let Some(separator) = separator else { return Ok(words(raw)) };
-    if !raw.contains('"') {
-        return Ok(raw
-            .split(separator)
-            .map(|cell| Cow::Borrowed(cell.trim_matches(is_space)))
-            .collect());
-    }
-    let (mut cells, mut cell, mut inside) = (Vec::new(), String::new(), false);
-    let mut letters = raw.chars().peekable();
-    while let Some(letter) = letters.next() {
-        match letter {
-            // Two quotes inside of quotes are one.
-            '"' if inside && letters.peek() == Some(&'"') => cell.extend(letters.next()),
-            '"' => inside = !inside,
-            other if other == separator && !inside => cells.push(std::mem::take(&mut cell)),
-            other => cell.push(other),
-        }
-    }
-    if inside {
-        let fix = "close it on the same line, or remove it";
-        return Err(TextError::at(line, "unclosed quote", fix));
-    }
-    cells.push(cell);
-    Ok(cells.iter().map(|cell| Cow::Owned(cell.trim_matches(is_space).to_owned())).collect())
+/// The same rows, one at a time.
+pub fn stream_rows(text: &str) -> impl Iterator<Item = Result<Row<'_>, TextError>> {
+    Records::new(text)
+        .filter_map(|record| record.map(|record| record.without_comment(|_| false)).transpose())
 }
 
 /// Where a table has its columns.
@@ -140,7 +71,7 @@ impl Columns {
     #[must_use]
     pub fn find(rows: &[Row<'_>], wanted: &[&[&str]]) -> Option<Columns> {
         rows.iter().take(SAMPLE).enumerate().find_map(|(header, row)| {
-            let names: Vec<String> = row.cells.iter().map(|cell| plain(cell)).collect();
+            let names: Vec<String> = row.cells.iter().map(|cell| column_key(cell)).collect();
             let place = |wanted: &&[&str]| {
                 wanted.iter().find_map(|wanted| names.iter().position(|name| name == wanted))
             };
@@ -154,12 +85,7 @@ impl Columns {
     /// # Errors
     /// A row with more cells than there are columns.
     pub fn check(&self, row: &Row<'_>) -> Result<(), TextError> {
-        let (found, width) = (row.cells.len(), self.width);
-        if found <= width {
-            return Ok(());
-        }
-        let problem = format!("the row has {found} cells, but there are {width} columns");
-        Err(TextError::at(row.line, problem, "write numbers without separators, or in quotes"))
+        check_width(row, self.width)
     }
 
     /// The rows below the header, without a row of units under it and without the header again.
@@ -174,9 +100,20 @@ impl Columns {
     }
 }
 
-/// A column's name without case, spaces and signs.
-fn plain(name: &str) -> String {
-    name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
+fn check_width(row: &Row<'_>, width: usize) -> Result<(), TextError> {
+    let found = row.cells.len();
+    if found <= width {
+        return Ok(());
+    }
+    let problem = format!("the row has {found} cells, but there are {width} columns");
+    Err(TextError::at(row.line, problem, "put numbers and text that contain a separator in quotes"))
+}
+
+/// The start of a column's name without case, spaces and signs.
+#[must_use]
+pub fn column_key(name: &str) -> String {
+    let letters = name.chars().take(100).filter(|letter| letter.is_alphanumeric());
+    letters.flat_map(char::to_lowercase).collect()
 }
 
 #[cfg(test)]

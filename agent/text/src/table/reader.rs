@@ -1,0 +1,212 @@
+//! A table with a header, whose rows are read one at a time so that its size costs no memory.
+
+use super::records::{Record, Records, SEPARATORS};
+use super::{Row, SAMPLE, column_key};
+use crate::TextError;
+
+/// The names of a table's columns, and which of them a reader uses.
+pub struct Header<'a> {
+    row: Row<'a>,
+    keys: Vec<String>,
+    is_used: Vec<bool>,
+}
+
+impl<'a> Header<'a> {
+    /// A header none of whose columns is used yet.
+    #[must_use]
+    pub fn new(row: Row<'a>) -> Self {
+        let key = |column| match row.cell(column) {
+            comment if column > 0 && comment.starts_with('#') => String::new(),
+            name => column_key(name),
+        };
+        let width = row.cells.len();
+        Self { keys: (0..width).map(key).collect(), is_used: vec![false; width], row }
+    }
+
+    /// Its line, from 1.
+    #[must_use]
+    pub const fn line(&self) -> usize {
+        self.row.line
+    }
+
+    /// A column's name for a message.
+    #[must_use]
+    pub fn name(&self, column: usize) -> String {
+        let start: String = self.row.cell(column).chars().take(40).collect();
+        crate::visible(&start).into_owned()
+    }
+
+    /// The position of the first of `names` that it has. Case, spaces and signs do not count.
+    #[must_use]
+    pub fn find(&self, names: &[&str]) -> Option<usize> {
+        let mut wanted = names.iter().map(|name| column_key(name));
+        wanted.find_map(|wanted| self.keys.iter().position(|key| *key == wanted))
+    }
+
+    /// Finds a column, and marks it as used.
+    pub fn take(&mut self, names: &[&str]) -> Option<usize> {
+        self.find(names).inspect(|column| self.is_used[*column] = true)
+    }
+
+    /// The names of the columns that were not taken.
+    pub fn unused(&self) -> impl Iterator<Item = String> {
+        (0..self.keys.len())
+            .filter(|column| !self.is_used[*column] && !self.keys[*column].is_empty())
+            .map(|column| self.name(column))
+    }
+
+    /// A row that is too wide has an unquoted separator. That is harmless only in a remark that
+    /// follows all used columns.
+    fn check_width(&self, row: &Row<'_>) -> Result<(), TextError> {
+        let width = self.keys.len();
+        let remark = self.is_used.iter().rposition(|is_used| *is_used).map_or(0, |last| last + 1);
+        if remark + 1 == width && row.cell(remark).starts_with(char::is_alphabetic) {
+            return Ok(());
+        }
+        super::check_width(row, width)
+    }
+}
+
+/// A header and the unread text below it.
+pub struct Table<'a> {
+    /// Take the columns before reading the rows.
+    pub header: Header<'a>,
+    body: Records<'a>,
+}
+
+impl<'a> Table<'a> {
+    /// Finds the header below any title, and with it the separator.
+    pub fn find(text: &'a str, is_header: impl Fn(&mut Header<'_>) -> bool) -> Option<Self> {
+        let likely = Records::new(text);
+        let with_separator = |separator| {
+            let mut records = likely.clone();
+            records.separator = separator;
+            records.splits_words = false;
+            records
+        };
+        let separators = std::iter::once(likely.separator).chain(SEPARATORS);
+        let candidates =
+            separators.map(with_separator).chain([likely.clone(), with_separator(' ')]);
+
+        // NumPy writes its header as a comment, and spreadsheets call their first column `#`.
+        [false, true].into_iter().find_map(|in_comment| {
+            candidates.clone().find_map(|records| Self::search(records, in_comment, &is_header))
+        })
+    }
+
+    fn search(
+        mut body: Records<'a>,
+        in_comment: bool,
+        is_header: impl Fn(&mut Header<'_>) -> bool,
+    ) -> Option<Self> {
+        let splits_words = body.splits_words;
+        let records = body.by_ref().map_while(Result::ok);
+        let mut sample = records.filter(|record| in_comment || !record.is_comment()).take(SAMPLE);
+        let header = sample.find_map(|Record { mut row, .. }| {
+            if splits_words && row.cell(0) == "#" {
+                row.cells.remove(0);
+            }
+            let mut header = Header::new(row);
+            is_header(&mut header).then(|| Header::new(header.row))
+        })?;
+
+        body.splits_words = header.keys.len() > 1;
+        Some(Self { header, body })
+    }
+
+    /// The separator of its cells.
+    #[must_use]
+    pub const fn separator(&self) -> char {
+        self.body.separator
+    }
+
+    /// The rows, without comments and repeated headers.
+    pub fn rows(&self) -> impl Iterator<Item = Result<Row<'a>, TextError>> {
+        let header = &self.header;
+        let has_hash_ids = self.has_hash_ids();
+        let row = move |record: Record<'a>| {
+            // In a column that nobody reads, `#` begins an order number or a colour.
+            let fits = record.row.cells.len() <= header.keys.len();
+            let is_text =
+                |column: usize| fits && !header.is_used[column] && (column > 0 || has_hash_ids);
+            record.without_comment(is_text).filter(|row| row.cells != header.row.cells)
+        };
+
+        let rows = self.body.clone().filter_map(move |record| record.map(row).transpose());
+        rows.map(move |row| row.and_then(|row| header.check_width(&row).map(|()| row)))
+    }
+
+    /// The lines of the comments that are as wide as a row.
+    pub fn commented_lines(&self) -> impl Iterator<Item = usize> {
+        let has_comments = self.body.rest.contains('#') && !self.has_hash_ids();
+        let mut body = self.body.clone();
+        body.splits_words = false;
+        let width = self.header.is_used.iter().filter(|is_used| **is_used).count();
+        body.map_while(move |record| record.ok().filter(|_| has_comments))
+            .filter(move |record| record.is_comment() && record.row.cells.len() >= width)
+            .map(|record| record.row.line)
+    }
+
+    /// Whether every row begins like `#1001`.
+    fn has_hash_ids(&self) -> bool {
+        self.body.clone().map_while(Result::ok).all(|record| record.is_comment())
+    }
+
+    /// Counts the rows without storing them, and stops past the limit.
+    #[must_use]
+    pub fn has_more_rows_than(&self, limit: usize) -> bool {
+        self.body.rest.lines().nth(limit).is_some() && self.rows().nth(limit).is_some()
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    fn table(text: &str) -> Table<'_> {
+        Table::find(text, |header| header.find(&["amount_sat"]).is_some()).unwrap()
+    }
+
+    fn amounts(text: &str) -> Result<Vec<String>, TextError> {
+        let mut table = table(text);
+        let column = table.header.take(&["amount_sat"]).unwrap();
+        table.rows().map(|row| Ok(row?.cell(column).to_owned())).collect()
+    }
+
+    #[test]
+    fn other_columns_neither_shift_nor_hide_a_cell() {
+        for text in [
+            "Amount (sat)\n5\n7",
+            "\"amount_sat\"\n\"5\"\n\"7\"",
+            "memo,amount_sat\n\"two\nlines, \"\"quoted\"\"\",5\n3\" disk,7",
+            "id,colour,amount_sat\n1,#ff0000,5\n\"#2\",#00ff00,7",
+            "#,amount_sat\n#1001,5\n#1002,7",
+            "\"memo\" \"amount_sat\"\n\"green tea\" 5\n\"tea\" 7",
+            "# id amount_sat\n1 5\n2 7",
+            "amount_sat,memo\n5,coffee, large\n# a note, \"unclosed\namount_sat,memo\n7,\"tea\"",
+            "a;title\nroute,amount_sat\n1;2,5\n3;4,7",
+        ] {
+            assert_eq!(amounts(text).unwrap(), ["5", "7"], "{text}");
+        }
+    }
+
+    #[test]
+    fn a_damaged_row_is_refused_with_its_line() {
+        for (rows, message) in [
+            ("5,\"a\nb\"\n1,500,tea", "line 4: the row has 3 cells"),
+            ("5,\"open\n7,\"tea\"", "line 2: unclosed quote"),
+            (&",".repeat(20_000), "line 2: the row has more than 16384 cells"),
+        ] {
+            let error = amounts(&format!("amount_sat,memo\n{rows}")).unwrap_err().to_string();
+            assert!(error.starts_with(message), "{error}");
+        }
+    }
+
+    #[test]
+    fn only_rows_count_towards_the_limit() {
+        let table = table("title\namount_sat\n5\n\n#6\n7\n");
+        assert!(table.has_more_rows_than(1) && !table.has_more_rows_than(2));
+        assert!(table.commented_lines().eq([5]));
+    }
+}

@@ -1,0 +1,174 @@
+//! Splits a text into rows and cells, one row at a time. Every table is read through this.
+
+use super::{Row, SAMPLE};
+use crate::{TextError, is_space};
+use std::borrow::Cow;
+
+/// The likelier first: a comma may also stand inside a number.
+pub(super) const SEPARATORS: [char; 4] = ['\t', ';', ',', '|'];
+/// The width of a spreadsheet.
+const MAX_CELLS: usize = 16_384;
+
+/// A row that still has its comment.
+pub(super) struct Record<'a> {
+    pub(super) row: Row<'a>,
+    /// The positions of the cells that begin with an unquoted `#`.
+    pub(super) comments: Vec<usize>,
+}
+
+impl<'a> Record<'a> {
+    pub(super) fn is_comment(&self) -> bool {
+        self.comments.first() == Some(&0)
+    }
+
+    /// The row up to the first comment that is not in a column for which `is_text` holds.
+    pub(super) fn without_comment(mut self, is_text: impl Fn(usize) -> bool) -> Option<Row<'a>> {
+        if let Some(comment) = self.comments.iter().find(|column| !is_text(**column)) {
+            self.row.cells.truncate(*comment);
+        }
+        self.trim();
+        (!self.row.cells.is_empty()).then_some(self.row)
+    }
+
+    fn trim(&mut self) {
+        while self.row.cells.pop_if(|cell| cell.is_empty()).is_some() {}
+    }
+
+    fn push_unquoted(&mut self, cell: &'a str) {
+        if is_comment(cell) {
+            self.comments.push(self.row.cells.len());
+        }
+        self.row.cells.push(Cow::Borrowed(cell));
+    }
+}
+
+/// The records of a text that are not empty. An error is the last item.
+#[derive(Clone)]
+pub(super) struct Records<'a> {
+    pub(super) rest: &'a str,
+    line: usize,
+    pub(super) separator: char,
+    /// Whether white space separates the cells of a line that lacks the separator.
+    pub(super) splits_words: bool,
+}
+
+impl<'a> Records<'a> {
+    /// Uses the separator that the text names, or else the one that most of its first rows have.
+    pub(super) fn new(text: &'a str) -> Self {
+        let (first, rest) = split_line(text);
+        match named_separator(first.trim_end_matches(['\r', ' '])) {
+            Some(separator) => Self { rest, line: 2, separator, splits_words: true },
+            None => {
+                Self { rest: text, line: 1, separator: likely_separator(text), splits_words: true }
+            }
+        }
+    }
+
+    fn read(&mut self) -> Result<Record<'a>, TextError> {
+        let row = Row { line: self.line, cells: Vec::new() };
+        let mut record = Record { row, comments: Vec::new() };
+        let (line, rest) = split_line(self.rest);
+
+        let is_quoted = line.trim_start_matches(is_space).starts_with('"');
+        if self.splits_words && !is_quoted && !line.contains(self.separator) {
+            for word in line.split(is_space).filter(|word| !word.is_empty()).take(MAX_CELLS + 1) {
+                record.push_unquoted(word);
+            }
+            self.rest = rest;
+        } else {
+            while self.read_cell(&mut record)? && record.row.cells.len() <= MAX_CELLS {}
+        }
+        self.line += 1;
+
+        if record.row.cells.len() > MAX_CELLS {
+            let problem = format!("the row has more than {MAX_CELLS} cells");
+            return Err(TextError::at(record.row.line, problem, "write one row in each line"));
+        }
+        record.trim();
+        Ok(record)
+    }
+
+    /// Returns whether another cell follows in this row.
+    fn read_cell(&mut self, record: &mut Record<'a>) -> Result<bool, TextError> {
+        let ends = [self.separator, '\n'];
+        let start =
+            self.rest.trim_start_matches(|letter| is_space(letter) && !ends.contains(&letter));
+        let unclosed = || TextError::at(self.line, "unclosed quote", "close it, or remove it");
+        let quoted = match start.strip_prefix('"') {
+            None => None,
+            Some(inside) if record.comments.is_empty() => {
+                Some(until_closing_quote(inside).ok_or_else(unclosed)?)
+            }
+            // A quote in a comment need not close.
+            Some(inside) => until_closing_quote(split_line(inside).0),
+        };
+
+        let tail = quoted.map_or(start, |quoted| &start[quoted.len() + 2..]);
+        let (unquoted, rest) = tail.split_at(tail.find(ends).unwrap_or(tail.len()));
+        let unquoted = unquoted.trim_end_matches(is_space);
+        match quoted {
+            None => record.push_unquoted(unquoted),
+            // The quote that seems to close it opens a cell of a later row.
+            Some(quoted) if quoted.contains('\n') && !unquoted.is_empty() => return Err(unclosed()),
+            Some(quoted) => {
+                self.line += quoted.matches('\n').count();
+                let cell = quoted.replace("\"\"", "\"") + unquoted;
+                record.row.cells.push(Cow::Owned(cell.trim_matches(is_space).to_owned()));
+            }
+        }
+
+        self.rest = rest.strip_prefix(ends).unwrap_or(rest);
+        Ok(rest.starts_with(self.separator))
+    }
+}
+
+impl<'a> Iterator for Records<'a> {
+    type Item = Result<Record<'a>, TextError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        while !self.rest.is_empty() {
+            match self.read() {
+                Ok(record) if record.row.cells.is_empty() => {}
+                read => return Some(read.inspect_err(|_| self.rest = "")),
+            }
+        }
+        None
+    }
+}
+
+fn split_line(text: &str) -> (&str, &str) {
+    text.split_once('\n').unwrap_or((text, ""))
+}
+
+/// Two quotes inside of quotes stand for one.
+fn until_closing_quote(text: &str) -> Option<&str> {
+    let mut end = text.find('"')?;
+    while let Some(rest) = text[end..].strip_prefix("\"\"") {
+        end += 2 + rest.find('"')?;
+    }
+    Some(&text[..end])
+}
+
+/// A spreadsheet's errors begin like comments, and stand where a value is missing.
+fn is_comment(text: &str) -> bool {
+    let errors = ["#REF!", "#N/A", "#VALUE!", "#DIV/0!", "#NAME?", "#NUM!", "#NULL!"];
+    text.starts_with('#') && !errors.iter().any(|error| text.starts_with(error))
+}
+
+/// The separator that a first line such as `sep=;` names, as spreadsheets have it.
+fn named_separator(line: &str) -> Option<char> {
+    let mut named = line.strip_prefix("sep=")?.chars();
+    let separator = named.next().unwrap_or('\t');
+    named.next().is_none().then_some(separator)
+}
+
+fn likely_separator(text: &str) -> char {
+    let rows = text.split('\n').filter(|row| !row.trim().is_empty() && !row.starts_with('#'));
+    let sample: Vec<&str> = rows.take(SAMPLE).collect();
+
+    // Text in quotes separates nothing.
+    let has = |row: &str, wanted: char| row.split('"').step_by(2).any(|part| part.contains(wanted));
+    let count = |separator: &char| sample.iter().filter(|row| has(row, *separator)).count();
+    let present = SEPARATORS.into_iter().rev().filter(|separator| count(separator) > 0);
+    present.max_by_key(count).unwrap_or(',')
+}

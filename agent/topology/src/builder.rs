@@ -80,8 +80,7 @@ impl GraphBuilder {
             let fix = "extract a smaller subgraph first";
             return Err(self.refuse(place, format!("more than {MAX_NODES} nodes"), fix));
         }
-        let hex = pubkey.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b));
-        if pubkey.len() != 66 || !hex || !(pubkey.starts_with("02") || pubkey.starts_with("03")) {
+        if !is_public_key(pubkey) {
             let problem = format!("invalid public key {:?}", clip(pubkey, 70));
             let fix = "expected 66 lower-case hex digits that start with 02 or 03";
             return Err(self.refuse(place, problem, fix));
@@ -217,6 +216,12 @@ impl Graph {
             channels: self.channels.iter().filter_map(renumber).collect(),
         }
     }
+}
+
+pub(crate) fn is_public_key(text: &str) -> bool {
+    text.len() == 66
+        && (text.starts_with("02") || text.starts_with("03"))
+        && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
 }
 
 /// An alias made safe to print: no control, direction or zero-width characters, bounded length.

@@ -215,7 +215,10 @@ fn raw_policy(item: &PolicyItem) -> RawPolicy {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::json::parse;
+
+    fn parse(file: &str, text: &str) -> Result<Graph, InputError> {
+        Ok(crate::json::parse(file, text)?.graph)
+    }
 
     fn graph(edge: &str) -> String {
         let key = |n: u8| format!("02{n:064x}");

@@ -1,13 +1,15 @@
-//! Graphs as one JSON document: what lnd, Core Lightning, ln-service and networkx print, alone or
-//! inside of another object.
+//! Graphs as one JSON document: what lnd, Core Lightning, ln-service, SimLN and networkx print,
+//! alone or inside of another object.
 //!
 //! It must never take one format for another: what it knows and cannot use is refused by its name,
 //! with the command that prints what is wanted.
 
 use crate::describegraph::{EdgeItem, NodeItem};
 use crate::listchannels::ChannelItem;
-use crate::{Graph, GraphBuilder, InputError, describegraph, listchannels};
-use serde::de::{Deserialize, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use crate::{GraphBuilder, InputError, Topology, describegraph, listchannels, node_link, simln};
+use serde::de::{
+    Deserialize, DeserializeOwned, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor,
+};
 use std::fmt;
 
 /// What is found in a document under the names that graphs use.
@@ -16,6 +18,7 @@ pub(crate) struct Document {
     pub nodes: Option<Vec<NodeItem>>,
     edges: Option<Vec<EdgeItem>>,
     channels: Option<Vec<ChannelItem>>,
+    sim_network: Option<Vec<simln::ChannelItem>>,
     /// Neighbours by node, as lntopo writes them.
     adjacency: bool,
 }
@@ -42,6 +45,7 @@ impl<'de> Visitor<'de> for Members {
                 "nodes" => found.nodes = Some(map.next_value()?),
                 "edges" | "links" => found.edges = Some(map.next_value()?),
                 "channels" => found.channels = Some(map.next_value()?),
+                "sim_network" => found.sim_network = Some(map.next_value()?),
                 "adjacency" => {
                     map.next_value::<IgnoredAny>()?;
                     found.adjacency = true;
@@ -63,7 +67,7 @@ impl<'de> Visitor<'de> for Members {
 
 impl Document {
     fn is_graph(&self) -> bool {
-        self.edges.is_some() || self.channels.is_some()
+        self.edges.is_some() || self.channels.is_some() || self.sim_network.is_some()
     }
 }
 
@@ -119,20 +123,20 @@ impl<'de> Visitor<'de> for Inside {
     }
 }
 
-/// Parses a whole file.
-///
-/// # Errors
-/// [`InputError`] with line or entry and field.
-pub fn parse(file: &str, text: &str) -> Result<Graph, InputError> {
-    let builder = GraphBuilder::new(file);
+/// Deserializes a whole file. An error names line and field, and ends with `fix`.
+pub(crate) fn deserialize<T: DeserializeOwned>(
+    file: &str,
+    text: &str,
+    fix: &str,
+) -> Result<T, InputError> {
     let strict = |text: &str| {
         let mut json = serde_json::Deserializer::from_str(text);
-        let document: Document = serde_path_to_error::deserialize(&mut json)
+        let document: T = serde_path_to_error::deserialize(&mut json)
             .map_err(|error| (error.path().to_string(), error.into_inner()))?;
         json.end().map_err(|error| (".".to_owned(), error))?;
         Ok(document)
     };
-    let document = debal_text::json(text, strict).map_err(|refused| {
+    debal_text::json(text, strict).map_err(|refused| {
         let (path, error) = &refused.error;
         let field = if path == "." { String::new() } else { format!(", field {path}") };
         let (line, problem) = match refused.cause(error.line()) {
@@ -140,22 +144,49 @@ pub fn parse(file: &str, text: &str) -> Result<Graph, InputError> {
             None if error.is_eof() => (error.line(), format!("the file is truncated ({error})")),
             None => (error.line(), error.to_string()),
         };
-        let fix =
-            "use the complete output of `lncli describegraph` or `lightning-cli listchannels`";
-        builder.refuse(&format!("line {line}{field}"), problem, fix)
-    })?;
+        InputError::new(file, format!("line {line}{field}"), problem, fix)
+    })
+}
+
+/// Parses a whole file.
+///
+/// # Errors
+/// [`InputError`] with line or entry and field.
+pub fn parse(file: &str, text: &str) -> Result<Topology, InputError> {
+    let fix = "use the complete output of `lncli describegraph` or `lightning-cli listchannels`";
+    // A search of the text also recognises a document that is damaged.
+    let has = |key: &str| text.contains(&format!("\"{key}\""));
+    let document: Document = match deserialize(file, text, fix) {
+        Ok(document) => document,
+        Err(error) if has("sim_network") => {
+            return Err(InputError { fix: simln::FIX.to_owned(), ..error });
+        }
+        Err(_) if has("lightning") && has("bitcoin") && has("implementation") => {
+            let fix = "start the network, and save the output of `lncli describegraph`";
+            return Err(InputError::new(file, "the file", "Polar's exports are not read", fix));
+        }
+        Err(_) if has("source") && has("target") && !has("node1_policy") => {
+            return node_link::parse(file, text);
+        }
+        Err(error) => return Err(error),
+    };
+
+    let builder = GraphBuilder::new(file);
     let nodes = document.nodes.unwrap_or_default();
     if let Some(edges) = document.edges {
-        return describegraph::build(builder, nodes, edges, file);
+        return describegraph::build(builder, nodes, edges, file).map(Topology::from);
     }
     if let Some(channels) = document.channels {
-        return listchannels::build(builder, nodes, channels, file);
+        return listchannels::build(builder, nodes, channels, file).map(Topology::from);
     }
+    if let Some(channels) = document.sim_network {
+        return simln::build(builder, &channels, file);
+    }
+
     let usable = "use the output of `lncli describegraph` or `lightning-cli listchannels`";
     let (problem, fix) = if document.adjacency {
-        let problem =
-            "this is an adjacency list (lntopo, networkx adjacency data), which has no capacities";
-        (problem, usable)
+        let problem = "this is an adjacency list (lntopo, networkx adjacency data)";
+        (problem, "give its edges a capacity, and save it with networkx.node_link_data")
     } else if nodes.is_empty() {
         ("this is not a graph: it has neither edges nor channels", usable)
     } else {

@@ -15,13 +15,18 @@ pub mod generate;
 mod json;
 mod listchannels;
 pub mod lngraph;
+mod names;
+mod node_link;
 pub mod random;
+mod simln;
 mod source;
 mod table;
 
 pub use builder::{GraphBuilder, RawPolicy};
 pub use cut::cut;
 pub use error::InputError;
+#[doc(hidden)]
+pub use names::NodeNames;
 #[doc(hidden)]
 pub use source::load_topology;
 pub use source::{embedded, load, read_bounded, unpack};

@@ -203,8 +203,11 @@ fn join(
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
-    use crate::InboundFee;
-    use crate::json::parse;
+    use crate::{Graph, InboundFee, InputError};
+
+    fn parse(file: &str, text: &str) -> Result<Graph, InputError> {
+        Ok(crate::json::parse(file, text)?.graph)
+    }
 
     const ONE: &str = "020000000000000000000000000000000000000000000000000000000000000001";
     const TWO: &str = "030000000000000000000000000000000000000000000000000000000000000002";

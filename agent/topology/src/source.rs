@@ -22,7 +22,7 @@ pub fn embedded() -> Result<Graph, InputError> {
 }
 
 /// Reads a topology file, gzip or plain: lngraph, a table of channels, or the JSON of lnd, Core
-/// Lightning, ln-service or networkx.
+/// Lightning, ln-service, SimLN or networkx.
 ///
 /// # Errors
 /// [`InputError`] with file, place and fix for whatever is wrong with it.
@@ -65,16 +65,45 @@ fn parse(name: &str, text: &str) -> Result<Topology, InputError> {
         return lngraph::parse(name, text).map(Topology::from);
     }
     if first.trim_start().starts_with(['{', '/']) {
-        return json::parse(name, text).map(Topology::from);
+        return json::parse(name, text);
     }
     if let Some(topology) = table::parse(name, text)? {
         return Ok(topology);
+    }
+    if let Some(error) = needs_conversion(name, text.trim_start()) {
+        return Err(error);
     }
     let problem = format!("this is not a graph{}", what_else(text.trim_start()));
     let fix = "use lngraph (JSON lines), the output of `lncli describegraph` or of \
                `lightning-cli listchannels`, or a table with the columns node1, node2 and \
                capacity_sat, plain or gzip";
     Err(InputError::new(name, "line 1", problem, fix))
+}
+
+/// Says how to convert a graph in a format that has no reader.
+fn needs_conversion(name: &str, text: &str) -> Option<InputError> {
+    let first = text.lines().find(|line| !line.is_empty() && !line.starts_with('#'))?.trim_end();
+    let networkx = |reader: &str| {
+        format!(
+            "convert it with NetworkX: nx.to_pandas_edgelist(nx.{reader}(FILE)).to_csv(\"edges.csv\")"
+        )
+    };
+
+    let (format, fix) = if first.starts_with('<') {
+        ("XML (GraphML, GEXF) or a web page", networkx("read_graphml"))
+    } else if ["graph", "digraph", "Creator"].iter().any(|start| first.starts_with(start)) {
+        ("GML or DOT", networkx("read_gml"))
+    } else if first.contains(" {'") {
+        ("a NetworkX edge list", networkx("read_edgelist"))
+    } else if first == "---" || (first.ends_with(':') && !first.contains(' ')) {
+        ("YAML", "start the network, and save the output of `lncli describegraph`".to_owned())
+    } else if first.starts_with(char::is_numeric) {
+        ("a table without a header", "add a first line such as node1,node2,capacity_sat".to_owned())
+    } else {
+        return None;
+    };
+    let problem = format!("this is not a graph that can be read: it is {format}");
+    Some(InputError::new(name, "line 1", problem, fix))
 }
 
 /// What a text is that is in no known format, where that can be told.
@@ -87,10 +116,6 @@ fn what_else(text: &str) -> &'static str {
         ": it is an lncli error message"
     } else if text.starts_with('[') {
         ": it is a JSON array without the enclosing object"
-    } else if text.starts_with('<') {
-        " that can be read: it is XML (GraphML, GEXF) or a web page"
-    } else if text.starts_with("graph") || text.starts_with("digraph") {
-        " that can be read: it is GML or DOT"
     } else if text.lines().take(5).any(|line| line.starts_with('{')) {
         ": a prompt or a message precedes the JSON, remove it"
     } else {
@@ -139,6 +164,21 @@ mod tests {
         damaged[middle] ^= 0xff;
         let message = refused(&damaged);
         assert!(message.contains("gzip data is") || message.contains("UTF-8"), "{message}");
+    }
+
+    #[test]
+    fn a_format_without_a_reader_is_refused_with_its_conversion() {
+        for (text, advice) in [
+            ("<?xml version='1.0'?>\n<graphml>", "nx.read_graphml"),
+            ("graph [\n  edge [\n    source 0\n    target 1", "nx.read_gml"),
+            ("0 1 {'capacity': 5}", "nx.read_edgelist"),
+            ("nodes:\n  - name: tank", "YAML; start the network"),
+            ("0 1 50000", "add a first line"),
+            (r#"{"nodes": {"bitcoin": [], "lightning": [{"implementation": "LND"}]}}"#, "Polar"),
+        ] {
+            let message = refused(text.as_bytes());
+            assert!(message.contains(advice), "{message}");
+        }
     }
 
     #[test]

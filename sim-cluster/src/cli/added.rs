@@ -6,6 +6,7 @@ use super::experiment::{
 use super::options::{ChaosOptions, Command, RunOptions};
 use super::remote::{RemoteCommand, UP_DIRECTORY};
 use super::topology::{MemberCount, Overrides};
+use super::workload::WorkloadOptions;
 use crate::scenario::Scenario;
 use crate::v1;
 use clap::parser::ValueSource;
@@ -26,6 +27,8 @@ const MAINNET_OPTIONS: [&str; 9] = [
 
 #[derive(Debug, Args)]
 struct AddedToRun {
+    #[command(flatten)]
+    workload: WorkloadOptions,
     /// Network and workload [default: economy, or mainnet if another option describes either]
     #[arg(long, value_enum, display_order = 0)]
     scenario: Option<Scenario>,
@@ -53,6 +56,7 @@ pub(super) enum Invocation {
     /// Here `run` and `chaos` start a version 1 network.
     Released {
         command: Command,
+        workload: WorkloadOptions,
         swaps: bool,
     },
     Group(GroupCommand),
@@ -132,9 +136,11 @@ fn invocation(matches: &ArgMatches) -> Result<Invocation, clap::Error> {
         Some((name, _)) if RemoteCommand::has_subcommand(name) => {
             RemoteCommand::from_arg_matches(matches).map(Invocation::Remote)
         }
-        _ => {
-            Ok(Invocation::Released { command: Command::from_arg_matches(matches)?, swaps: false })
-        }
+        _ => Ok(Invocation::Released {
+            command: Command::from_arg_matches(matches)?,
+            workload: WorkloadOptions::default(),
+            swaps: false,
+        }),
     }
 }
 
@@ -145,7 +151,7 @@ fn network(purpose: Purpose, given: &ArgMatches) -> Result<Invocation, clap::Err
     let first_given = |ids: &[&str]| {
         ids.iter().find(|id| is_given(given, id)).map(|id| format!("--{}", id.replace('_', "-")))
     };
-    let AddedToRun { scenario, swaps, members } = AddedToRun::from_arg_matches(given)?;
+    let AddedToRun { workload, scenario, swaps, members } = AddedToRun::from_arg_matches(given)?;
     let run = RunOptions::from_arg_matches(given)?;
     let needs_group = match purpose {
         Purpose::Up(_) => Some("up".to_owned()),
@@ -179,13 +185,14 @@ fn network(purpose: Purpose, given: &ArgMatches) -> Result<Invocation, clap::Err
         (Some(old), Some(new)) => {
             conflict(format!("{new} is for a group, but {old} selects a version 1 network"))
         }
-        (Some(_), None) => Ok(Invocation::Released { command: Command::Run(run), swaps }),
+        (Some(_), None) => Ok(Invocation::Released { command: Command::Run(run), workload, swaps }),
         (None, _) => {
             let options = ExperimentOptions::from_arg_matches(given)?;
             Ok(Invocation::Group(GroupCommand {
                 purpose,
                 scenario,
                 run,
+                workload,
                 overrides: overrides(given),
                 options,
             }))

@@ -1,8 +1,9 @@
 //! The options of `run` and `up` for a group, and the experiment that follows from them.
 
 use super::options::{RunOptions, fraction};
-use super::run::plan_on;
+use super::run::{plan_on, plan_with};
 use super::topology::{self, Overrides};
+use super::workload::WorkloadOptions;
 use crate::balances::StartingBalances;
 use crate::error::ClusterError;
 use crate::fault::{Fault, ScheduledFault, find_member};
@@ -102,6 +103,7 @@ pub(super) struct GroupCommand {
     pub(super) purpose: Purpose,
     pub(super) scenario: Scenario,
     pub(super) run: RunOptions,
+    pub(super) workload: WorkloadOptions,
     pub(super) overrides: Overrides,
     pub(super) options: ExperimentOptions,
 }
@@ -148,7 +150,10 @@ impl GroupCommand {
             Scenario::Network => (network_plan(run)?, (0..network::NODES).collect()),
             Scenario::Mainnet => {
                 let network = topology::for_group(&run.network, self.overrides)?;
-                let (plan, settings) = plan_on(&run, network.graph)?;
+                // A replayed trace repeats after its own length.
+                let mut workload = self.workload;
+                workload.lap_ms = is_endless.then_some(LAP_S as u64 * 1_000);
+                let (plan, settings) = plan_with(&self.run, workload, network.graph)?;
                 ((RunPlan { first_msat: network.first_msat, ..plan }, settings), network.members)
             }
         };

@@ -15,6 +15,7 @@ mod report;
 pub(crate) mod run;
 mod topology;
 mod welcome;
+mod workload;
 
 pub use alone::AloneCommand;
 #[doc(hidden)]
@@ -59,7 +60,9 @@ pub fn main() -> ExitCode {
         }
     };
     exit_code(match invocation {
-        Invocation::Released { command, swaps } => return run_released(command, swaps),
+        Invocation::Released { command, workload, swaps } => {
+            return run_released(command, workload, swaps);
+        }
         Invocation::Group(command) => block_on(group::run(&command)),
         Invocation::GroupChaos { options, overrides } => {
             until_interrupted(chaos::run(&options, Some(overrides)))
@@ -68,13 +71,13 @@ pub fn main() -> ExitCode {
     })
 }
 
-fn run_released(command: Command, swaps: bool) -> ExitCode {
+fn run_released(command: Command, workload: workload::WorkloadOptions, swaps: bool) -> ExitCode {
     exit_code(match command {
         Command::Simulate { arguments } => {
             let texts = arguments.into_iter().map(|text| text.to_string_lossy().into_owned());
             return debal_simulator::cli::main_with(texts);
         }
-        Command::Run(options) => until_interrupted(run::run(&options, swaps)),
+        Command::Run(options) => until_interrupted(run::run(&options, workload, swaps)),
         Command::Chaos(options) => until_interrupted(chaos::run(&options, None)),
         Command::Rings(options) => until_interrupted(rings::run(&options)),
         Command::Models(options) => until_interrupted(models::run(&options)),
@@ -83,6 +86,11 @@ fn run_released(command: Command, swaps: bool) -> ExitCode {
         Command::Fairness(options) => fairness::run(&options),
         Command::Report(options) => report::report(&options),
     })
+}
+
+fn warn(text: &str) {
+    // There is nowhere else to report a failure.
+    drop(writeln!(debal_text::stderr(), "warning: {text}"));
 }
 
 fn exit_code(done: Result<(), ClusterError>) -> ExitCode {

@@ -59,8 +59,8 @@ pub enum Command {
 /// Which network, whatever is done with it.
 #[derive(Clone, Debug, Args)]
 pub struct NetworkOptions {
-    /// Topology file: a CSV of channels, lngraph or lnd describegraph JSON, gzip or plain [default:
-    /// a shipped 12-node subgraph of the mainnet graph of 2026-02-03]
+    /// Topology file: a CSV of channels, or JSON of lnd, Core Lightning, NetworkX or SimLN, gzip or
+    /// plain [default: a shipped 12-node subgraph of the mainnet graph of 2026-02-03]
     #[arg(long, value_name = "FILE")]
     pub topology: Option<PathBuf>,
     /// Use a connected subgraph of N nodes, chosen by the seed
@@ -109,11 +109,12 @@ pub struct RunOptions {
     /// The network.
     #[command(flatten)]
     pub network: NetworkOptions,
-    /// Payment amounts from a CSV file with a column amount_sat, in_msat, out_msat, eur or usd
-    /// [default: drawn from a distribution fitted to published Lightning amounts]
+    /// Payments from a CSV file with the columns sender, recipient, amount_sat and optionally
+    /// time_s, or with amounts only [default: random, with amounts fitted to published ones]
     #[arg(long, value_name = "FILE")]
     pub trace: Option<PathBuf>,
-    /// Seconds of payments per arm [default: 75, or ten epochs if that is longer]
+    /// Seconds of payments per arm [default: those of a replayed trace; else 75, or ten epochs if
+    /// that is longer]
     #[arg(long, value_name = "SECONDS", value_parser = duration)]
     pub duration: Option<f64>,
     /// Mean payments per second over the whole network; the default on lnd is 2
@@ -442,7 +443,7 @@ pub struct ReportOptions {
     pub json: bool,
 }
 
-fn bounded(text: &str, low: f64, high: f64) -> Result<f64, String> {
+pub(super) fn bounded(text: &str, low: f64, high: f64) -> Result<f64, String> {
     let value: f64 = text.parse().map_err(|_| format!("{text:?} is not a number"))?;
     let inside = (low..=high).contains(&value);
     if inside { Ok(value) } else { Err(format!("{value} is not between {low} and {high}")) }

@@ -3,8 +3,8 @@
 //! Whatever can be refused is refused before the first agent starts.
 
 use super::options::RunOptions;
+use super::workload::{Workload, WorkloadBuilder, WorkloadOptions};
 use super::{browser, topology};
-use crate::demand::{Amounts, DemandOptions, load_trace, schedule};
 use crate::error::ClusterError;
 use crate::launch::{Backend, ProcessStarter, Starter};
 use crate::report::{self, SettingsReport, Shown};
@@ -19,12 +19,19 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 /// # Errors
 /// A refused topology or trace, a demand that cannot be.
 pub fn plan(options: &RunOptions) -> Result<(RunPlan, SettingsReport), ClusterError> {
+    load_and_plan(options, WorkloadOptions::default())
+}
+
+fn load_and_plan(
+    options: &RunOptions,
+    workload: WorkloadOptions,
+) -> Result<(RunPlan, SettingsReport), ClusterError> {
     let graph = topology::load(&options.network)?.graph;
     if options.knowing_arm && Backend::named(&options.network.backend)? == Backend::Ledger {
         let text = "--knowing-arm: on the ledger, senders already use the summaries in every arm";
         return Err(ClusterError::Usage(text.to_owned()));
     }
-    plan_on(options, graph)
+    plan_with(options, workload, graph)
 }
 
 /// The same on a network that is there already.
@@ -35,30 +42,27 @@ pub fn plan_on(
     options: &RunOptions,
     graph: Graph,
 ) -> Result<(RunPlan, SettingsReport), ClusterError> {
+    plan_with(options, WorkloadOptions::default(), graph)
+}
+
+pub(super) fn plan_with(
+    options: &RunOptions,
+    workload: WorkloadOptions,
+    graph: Graph,
+) -> Result<(RunPlan, SettingsReport), ClusterError> {
     let net = &options.network;
-    let (amounts, amounts_name) = match &options.trace {
-        Some(path) => (Amounts::Trace(load_trace(path)?), path.display().to_string()),
-        None => (Amounts::Fitted, "fitted to published Lightning amounts".to_owned()),
-    };
     let epoch_ms = net.epoch_ms(graph.nodes.len());
-    let duration_ms = options.duration_ms(epoch_ms);
-    let demand = DemandOptions {
-        pattern: options.demand,
-        dag_share: options.dag_share,
-        load: options.load,
-        payments_per_second: options.payments_per_second,
-        duration_ms,
-        seed: net.seed,
-    };
-    let payments = schedule(&graph, &demand, &amounts).map_err(ClusterError::Usage)?;
+    let Workload { payments, duration_ms, payments_per_second, source } =
+        WorkloadBuilder::new(options, workload, &graph).build(|warning| super::warn(&warning))?;
+
     let settings = SettingsReport {
         backend: net.backend.clone(),
         balances: net.balances,
         demand: options.demand,
         dag_share: options.dag_share,
-        amounts: amounts_name,
+        amounts: source,
         load: options.load,
-        payments_per_second: options.payments_per_second,
+        payments_per_second,
         #[allow(clippy::cast_precision_loss)]
         duration_s: duration_ms as f64 / 1_000.0,
         attempts: options.attempts,
@@ -92,9 +96,13 @@ pub fn agents_directory(out: &std::path::Path) -> PathBuf {
 ///
 /// # Errors
 /// Whatever fails; the agents' directories then stay.
-pub(super) async fn run(options: &RunOptions, swaps: bool) -> Result<(), ClusterError> {
+pub(super) async fn run(
+    options: &RunOptions,
+    workload: WorkloadOptions,
+    swaps: bool,
+) -> Result<(), ClusterError> {
     let started = Instant::now();
-    let (plan, settings) = plan(options)?;
+    let (plan, settings) = load_and_plan(options, workload)?;
     let plan = RunPlan { swaps, ..plan };
     let starter: Arc<dyn Starter> = Arc::new(ProcessStarter::this_executable()?);
     let page = Page::new(&plan);
@@ -123,10 +131,11 @@ pub(super) async fn run(options: &RunOptions, swaps: bool) -> Result<(), Cluster
 
 pub(super) fn announce(plan: &RunPlan, progress: &Progress) {
     progress.stage(&format!(
-        "{} nodes, {} channels, {} payments per arm, seed {}",
+        "{} nodes, {} channels, {} payments per arm in {} s, seed {}",
         plan.graph.nodes.len(),
         plan.graph.channels.len(),
         plan.payments.len(),
+        plan.duration_ms.div_ceil(1_000),
         plan.seed
     ));
 }

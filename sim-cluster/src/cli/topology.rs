@@ -4,6 +4,7 @@ use super::options::NetworkOptions;
 use crate::error::{ClusterError, InputError};
 use crate::group::{default_count, draw_members};
 use crate::launch::Backend;
+use crate::report::number;
 use crate::topology::{self, Graph, Topology};
 use std::collections::BTreeSet;
 
@@ -25,8 +26,19 @@ pub(super) fn load(options: &NetworkOptions) -> Result<Topology, ClusterError> {
         None => topology::embedded()?.into(),
     };
     for note in &whole.notes {
-        eprintln!("warning: {note}");
+        super::warn(note);
     }
+    if let Some(path) = &options.topology {
+        let capacities = whole.channels.iter().map(|channel| u128::from(channel.capacity_sat));
+        eprintln!(
+            "{}: {} nodes, {} channels, total capacity {} sat",
+            path.display(),
+            number(whole.nodes.len()),
+            number(whole.channels.len()),
+            number(capacities.sum::<u128>())
+        );
+    }
+
     let graph = match options.nodes {
         Some(nodes) if nodes != whole.nodes.len() => {
             let refused = |e| ClusterError::Usage(format!("--nodes: {e}"));
@@ -111,7 +123,9 @@ pub(super) fn for_group(
             let [one, other] = channel.ends.map(|end| &graph.nodes[end].alias);
             let problem =
                 format!("a channel of {one} and {other} has only {} sat", channel.capacity_sat);
-            return Err(invalid(problem, "give capacities in sat, and quote numbers with commas"));
+            let fix =
+                "nodes need at least 1,000 sat; check the unit, and quote numbers with commas";
+            return Err(invalid(problem, fix));
         }
         if let Some(sat) = first_sat.get(&channel.id).filter(|_| !overrides.balances) {
             *msat = sat * 1_000;

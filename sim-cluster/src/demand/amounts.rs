@@ -93,10 +93,21 @@ fn fitted_msat(rng: &mut ChaCha8Rng) -> u64 {
 }
 
 /// An amount times `load` in whole satoshis; `None` above the bound or below one satoshi.
-fn scaled(raw_msat: u64, load: f64, bound_msat: u64) -> Option<u64> {
+pub(crate) fn scaled(raw_msat: u64, load: f64, bound_msat: u64) -> Option<u64> {
     #[allow(clippy::cast_precision_loss)]
     let amount = msat(raw_msat as f64 * load) / 1_000 * 1_000;
     (SMALLEST_MSAT..=bound_msat).contains(&amount).then_some(amount)
+}
+
+/// How [`scaled`] changes an amount, apart from the factor.
+pub(crate) fn change(raw_msat: u64, load: f64, bound_msat: u64) -> Option<&'static str> {
+    let exact_msat = msat(raw_msat as f64 * load);
+    match scaled(raw_msat, load, bound_msat) {
+        Some(sent_msat) if sent_msat == exact_msat => None,
+        Some(_) => Some("the amount is rounded down to whole sat"),
+        None if exact_msat < SMALLEST_MSAT => Some("skipped, because the amount is below 1 sat"),
+        None => Some("skipped, because the amount exceeds half the median capacity; see --load"),
+    }
 }
 
 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]

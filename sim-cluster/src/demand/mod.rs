@@ -5,9 +5,11 @@
 
 mod amounts;
 mod pairs;
-mod trace;
+pub(crate) mod replay;
+pub(crate) mod trace;
 
 pub use amounts::Amounts;
+pub(crate) use amounts::{change as amount_change, scaled as scaled_amount};
 pub use pairs::Pattern;
 pub use trace::load as load_trace;
 
@@ -59,8 +61,7 @@ pub fn schedule(
     amounts: &Amounts,
 ) -> Result<Vec<Payment>, String> {
     let pairs = Pairs::draw(graph, options.pattern, options.dag_share, options.seed)?;
-    let bound_msat = graph.median_capacity_sat().saturating_mul(500);
-    let mut amounts = amounts.under(bound_msat, options.load, options.seed)?;
+    let mut amounts = amounts.under(max_amount_msat(graph), options.load, options.seed)?;
     let mut ends = random::stream(options.seed, "ends", 0);
     let payment = |at_ms| {
         let (from, to) = pairs.next(&mut ends);
@@ -68,6 +69,11 @@ pub fn schedule(
     };
     let times = arrivals(options.payments_per_second, options.duration_ms, options.seed);
     Ok(times.map(payment).collect())
+}
+
+/// Half the median capacity.
+pub(crate) fn max_amount_msat(graph: &Graph) -> u64 {
+    graph.median_capacity_sat().saturating_mul(500)
 }
 
 /// The start times of payments in ms, as a Poisson process.

@@ -528,6 +528,9 @@ fn settings(
         name(serde_json::to_value(set.demand)),
         percent(set.dag_share)
     );
+    if set.is_replay() {
+        demand = "the senders and recipients of the trace".to_owned();
+    }
     if group.is_some_and(|group| group.group.scenario != Scenario::Mainnet) {
         balances = "set by the scenario".to_owned();
         demand.clone_from(&balances);

@@ -23,6 +23,7 @@ pub use data::{
     GossipReport, NodeDetail, Report, SettingsReport, TopologyReport,
 };
 pub use html::page;
+pub(crate) use table::number;
 pub use table::table;
 
 use crate::error::{ClusterError, InputError};

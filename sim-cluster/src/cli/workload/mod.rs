@@ -1,0 +1,173 @@
+//! The payments of a command: replayed from a trace, or drawn from the seed.
+
+use super::options::{RunOptions, bounded};
+use crate::demand::replay::{Replay, ReplayOptions, replay};
+use crate::demand::trace::{self, Trace};
+use crate::demand::{self, Amounts, DemandOptions, Payment};
+use crate::error::ClusterError;
+use crate::report::SettingsReport;
+use crate::topology::{Graph, NodeNames};
+use clap::{Args, ValueEnum};
+use debal_text::RowNotes;
+
+/// Ends the name of a replayed trace in a report, whose released settings cannot gain a field.
+const REPLAYED: &str = ", replayed";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum TraceMode {
+    Replay,
+    Amounts,
+}
+
+#[derive(Clone, Copy, Debug, Default, Args)]
+pub(super) struct WorkloadOptions {
+    /// Replay the trace without the rows that name unknown nodes, or use only its amounts
+    /// [default: replay if all its senders and recipients are nodes]
+    #[arg(long, value_enum, value_name = "MODE", requires = "trace")]
+    trace_mode: Option<TraceMode>,
+    /// Replay the trace this many times as fast [default: 1]
+    #[arg(long, value_name = "FACTOR", requires = "trace", value_parser = speed)]
+    trace_speed: Option<f64>,
+    /// The length of a drawn workload, instead of the default of `--duration`.
+    #[arg(skip)]
+    pub(super) lap_ms: Option<u64>,
+}
+
+fn speed(text: &str) -> Result<f64, String> {
+    bounded(text, 0.001, 10_000_000.0)
+}
+
+pub(super) struct Workload {
+    pub(super) payments: Vec<Payment>,
+    pub(super) duration_ms: u64,
+    pub(super) payments_per_second: f64,
+    /// For the report.
+    pub(super) source: String,
+}
+
+impl SettingsReport {
+    /// Whether a trace gave the senders and recipients, so that the demand pattern had no effect.
+    pub(crate) fn is_replay(&self) -> bool {
+        self.amounts.ends_with(REPLAYED)
+    }
+}
+
+pub(super) struct WorkloadBuilder<'a> {
+    run: &'a RunOptions,
+    options: WorkloadOptions,
+    graph: &'a Graph,
+    warnings: Vec<String>,
+    notes: RowNotes,
+}
+
+impl<'a> WorkloadBuilder<'a> {
+    pub(super) fn new(run: &'a RunOptions, options: WorkloadOptions, graph: &'a Graph) -> Self {
+        Self { run, options, graph, warnings: Vec::new(), notes: RowNotes::default() }
+    }
+
+    /// Also warns if it fails, because skipped rows explain an empty workload.
+    pub(super) fn build(mut self, warn: impl FnMut(String)) -> Result<Workload, ClusterError> {
+        let Some(path) = &self.run.trace else {
+            return self.draw(&Amounts::Fitted, "fitted to published Lightning amounts");
+        };
+        let file = path.display().to_string();
+        let text = trace::read_text(path)?;
+        let workload = self.use_trace(&Trace::new(&file, &text)?, &file);
+
+        let notes = self.notes.sentences("line").map(|note| format!("{file}, {note}"));
+        self.warnings.into_iter().chain(notes).for_each(warn);
+        workload
+    }
+
+    fn use_trace(&mut self, trace: &Trace<'_>, file: &str) -> Result<Workload, ClusterError> {
+        let names = NodeNames::new(self.graph);
+        let obstacle = match self.options.trace_mode {
+            Some(TraceMode::Replay) => return self.replay(trace, &names, file),
+            Some(TraceMode::Amounts) => None,
+            None => match trace.check_ends(&names) {
+                Ok(()) => return self.replay(trace, &names, file),
+                Err(error) => Some(error).filter(|_| !trace.has_only_amounts()),
+            },
+        };
+
+        let bound_msat = demand::max_amount_msat(self.graph);
+        let change = |msat| demand::amount_change(msat, self.run.load, bound_msat);
+        let amounts = trace.amounts_msat(&mut self.notes, change)?;
+        if let Some(obstacle) = obstacle {
+            self.warnings.push(format!(
+                "{obstacle}. Only the amounts are used, between random nodes at random times"
+            ));
+        }
+        if self.options.trace_speed.is_some() {
+            self.warnings.push("--trace-speed has no effect without a replay".to_owned());
+        }
+
+        let is_sent =
+            |msat: &&u64| demand::scaled_amount(**msat, self.run.load, bound_msat).is_some();
+        let usable = amounts.iter().filter(is_sent).count();
+        let workload = self.draw(&Amounts::Trace(amounts), file)?;
+        let sent = workload.payments.len();
+        if sent < usable {
+            self.warnings.push(format!(
+                "{file}: the run ends after {sent} of {usable} amounts; raise --duration for more"
+            ));
+        }
+        Ok(workload)
+    }
+
+    fn replay(
+        &mut self,
+        trace: &Trace<'_>,
+        names: &NodeNames,
+        file: &str,
+    ) -> Result<Workload, ClusterError> {
+        let rows = trace.payments(names, &mut self.notes)?;
+        let unused = trace.possible_time_columns().join(", ");
+        if !unused.is_empty() {
+            self.warnings.push(format!(
+                "{file}: ignored columns: {unused}; without time_s, --payments-per-second sets the times"
+            ));
+        }
+
+        let options = ReplayOptions {
+            load: self.run.load,
+            payments_per_second: self.run.payments_per_second,
+            speed: self.options.trace_speed.unwrap_or(1.0),
+            duration_ms: self.run.duration.map(|_| self.duration_ms()),
+        };
+        let Replay { payments, duration_ms } = replay(&rows, &options, &mut self.notes)
+            .map_err(|error| ClusterError::Usage(format!("{file}: {error}")))?;
+        Ok(Workload {
+            payments_per_second: (payments.len() as f64 * 1e6 / duration_ms as f64).round() / 1e3,
+            payments,
+            duration_ms,
+            source: format!("{file}{REPLAYED}"),
+        })
+    }
+
+    fn draw(&self, amounts: &Amounts, source: &str) -> Result<Workload, ClusterError> {
+        let options = DemandOptions {
+            pattern: self.run.demand,
+            dag_share: self.run.dag_share,
+            load: self.run.load,
+            payments_per_second: self.run.payments_per_second,
+            duration_ms: self.options.lap_ms.unwrap_or(self.duration_ms()),
+            seed: self.run.network.seed,
+        };
+        Ok(Workload {
+            payments: demand::schedule(self.graph, &options, amounts)
+                .map_err(ClusterError::Usage)?,
+            duration_ms: options.duration_ms,
+            payments_per_second: options.payments_per_second,
+            source: source.to_owned(),
+        })
+    }
+
+    fn duration_ms(&self) -> u64 {
+        self.run.duration_ms(self.run.network.epoch_ms(self.graph.nodes.len()))
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, clippy::panic)]
+mod tests;

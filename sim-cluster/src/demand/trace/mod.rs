@@ -1,0 +1,300 @@
+//! Reads a trace: a table of payments with their amounts, and optionally their ends and times.
+
+mod amount;
+mod time;
+
+use self::amount::AmountColumn;
+use self::time::TimeColumn;
+use crate::error::InputError;
+use crate::topology::{NodeNames, read_bounded, unpack};
+use debal_text::{Header, Row, RowNotes, Table};
+use std::path::Path;
+
+/// Largest trace file, in bytes.
+const MAX_FILE_BYTES: u64 = 64 << 20;
+/// Most rows read.
+const MAX_ROWS: usize = 5_000_000;
+
+const SENDER: &[&str] = &["sender", "payer", "source", "src", "from", "origin", "node1"];
+const RECIPIENT: &[&str] = &[
+    "recipient",
+    "receiver",
+    "payee",
+    "target",
+    "destination",
+    "dest",
+    "dst",
+    "trg",
+    "to",
+    "node2",
+];
+const NODE_SUFFIXES: &[&str] = &["", "id", "node", "node_id", "pubkey", "pub", "name", "alias"];
+
+/// Reads the amounts of a trace in msat, in file order; zero amounts are left out.
+///
+/// # Errors
+/// [`InputError`] naming line and column for anything that is not such a trace.
+pub fn load(path: &Path) -> Result<Vec<u64>, InputError> {
+    parse(&path.display().to_string(), &read_text(path)?)
+}
+
+pub(crate) fn read_text(path: &Path) -> Result<String, InputError> {
+    unpack(&path.display().to_string(), &read_bounded(path, MAX_FILE_BYTES)?)
+}
+
+fn parse(file: &str, text: &str) -> Result<Vec<u64>, InputError> {
+    Trace::new(file, text)?.amounts_msat(&mut RowNotes::default(), |_| None)
+}
+
+/// A row whose ends are nodes of the network.
+pub(crate) struct TracePayment {
+    pub(super) line: usize,
+    pub(super) time_ms: Option<f64>,
+    pub(super) from: usize,
+    pub(super) to: usize,
+    pub(super) amount_msat: u64,
+}
+
+/// A trace whose header has been read.
+pub(crate) struct Trace<'a> {
+    file: &'a str,
+    table: Table<'a>,
+    amount: AmountColumn,
+    ends: Option<[usize; 2]>,
+    time: Option<TimeColumn>,
+}
+
+impl<'a> Trace<'a> {
+    pub(crate) fn new(file: &'a str, text: &'a str) -> Result<Self, InputError> {
+        let fix = "name it amount_sat, amount_msat, amount_btc, eur or usd";
+        let has_amount = |header: &mut Header<'_>| {
+            AmountColumn::find_without_unit(header).is_some()
+                || AmountColumn::take(header).is_some()
+        };
+        let mut table = Table::find(text, has_amount).ok_or_else(|| {
+            InputError::new(file, "line 1", "no header has an amount column", fix)
+        })?;
+
+        let header = &mut table.header;
+        let amount = AmountColumn::take(header).ok_or_else(|| {
+            let name = AmountColumn::find_without_unit(header).map(|column| header.name(column));
+            let problem = format!("the column {} has no unit", name.unwrap_or_default());
+            InputError::new(file, format!("line {}", header.line()), problem, fix)
+        })?;
+        let ends = take_end(header, SENDER).zip(take_end(header, RECIPIENT)).map(Into::into);
+        let time = TimeColumn::take(header).or_else(|| TimeColumn::of_index(&table));
+
+        if table.has_more_rows_than(MAX_ROWS) {
+            let problem = format!("more than {MAX_ROWS} rows");
+            return Err(InputError::new(file, "the file", problem, "use a shorter trace"));
+        }
+        Ok(Self { file, table, amount, ends, time })
+    }
+
+    /// Whether nothing in it suggests a replay.
+    pub(crate) fn has_only_amounts(&self) -> bool {
+        self.amount.position == 0 && self.table.header.name(1).is_empty() && self.ends.is_none()
+    }
+
+    /// The columns that may be times under another name.
+    pub(crate) fn possible_time_columns(&self) -> Vec<String> {
+        self.table.header.unused().filter(|_| self.time.is_none()).collect()
+    }
+
+    /// The amounts in file order. Counts the rows for which `change` gives a reason.
+    pub(crate) fn amounts_msat(
+        &self,
+        notes: &mut RowNotes,
+        change: impl Fn(u64) -> Option<&'static str>,
+    ) -> Result<Vec<u64>, InputError> {
+        let mut amounts = Vec::new();
+        self.for_each_payment(notes, |row, msat, notes| {
+            if let Some(reason) = change(msat) {
+                notes.add(row.line, reason);
+            }
+            amounts.push(msat);
+            Ok(())
+        })?;
+        Ok(amounts)
+    }
+
+    /// Fails at the first payment with an end that is not exactly one node.
+    pub(crate) fn check_ends(&self, names: &NodeNames) -> Result<(), InputError> {
+        let columns = self.end_columns()?;
+        self.for_each_payment(&mut RowNotes::default(), |row, _, _| {
+            columns.iter().try_for_each(|column| self.node(row, *column, names).map(drop))
+        })
+    }
+
+    /// The payments between two nodes of the network, in file order.
+    pub(crate) fn payments(
+        &self,
+        names: &NodeNames,
+        notes: &mut RowNotes,
+    ) -> Result<Vec<TracePayment>, InputError> {
+        let columns = self.end_columns()?;
+        let mut payments = Vec::new();
+        self.for_each_payment(notes, |row, amount_msat, notes| {
+            let line = row.line;
+            match columns.map(|column| names.find(row.cell(column))) {
+                [[from], [to]] if from == to => {
+                    notes.add(line, "skipped, because the sender is the recipient")
+                }
+                [&[from], &[to]] => {
+                    let time_ms = self.time_ms(row, notes)?;
+                    payments.push(TracePayment { line, time_ms, from, to, amount_msat });
+                }
+                _ => notes.add(line, "skipped, because an end is not one node of the network"),
+            }
+            Ok(())
+        })?;
+        Ok(payments)
+    }
+
+    fn for_each_payment(
+        &self,
+        notes: &mut RowNotes,
+        mut visit: impl FnMut(&Row<'_>, u64, &mut RowNotes) -> Result<(), InputError>,
+    ) -> Result<(), InputError> {
+        let mut is_empty = true;
+        let mut rows = self.table.rows().peekable();
+        rows.next_if(|row| row.as_ref().is_ok_and(|row| self.amount.is_unit_row(row)));
+        while let Some(row) = rows.next() {
+            let row = row.map_err(|error| InputError::of_text(self.file, error))?;
+            if rows.peek().is_none() && self.is_total(&row) {
+                notes.add(row.line, "skipped as a total");
+                continue;
+            }
+
+            let msat =
+                self.amount.msat(&row, self.table.separator(), notes).map_err(|problem| {
+                    self.error(
+                        &row,
+                        self.amount.position,
+                        problem,
+                        "expected a non-negative number",
+                    )
+                })?;
+            if msat == 0 {
+                notes.add(row.line, "skipped, because the amount is 0");
+            } else {
+                is_empty = false;
+                visit(&row, msat, notes)?;
+            }
+        }
+
+        for line in self.table.commented_lines() {
+            notes.add(line, "skipped as a comment; quote a first cell that begins with #");
+        }
+        if is_empty {
+            let problem = "it has no amount above 0";
+            return Err(InputError::new(
+                self.file,
+                "the file",
+                problem,
+                "use a trace with payments",
+            ));
+        }
+        Ok(())
+    }
+
+    fn is_total(&self, row: &Row<'_>) -> bool {
+        let is_label = |cell: &str| {
+            ["total", "totals", "grandtotal", "sum"]
+                .contains(&debal_text::column_key(cell).as_str())
+        };
+        row.cells.iter().any(|cell| is_label(cell))
+            && self.ends.is_none_or(|ends| {
+                ends.iter().any(|end| row.cell(*end).is_empty() || is_label(row.cell(*end)))
+            })
+    }
+
+    fn end_columns(&self) -> Result<[usize; 2], InputError> {
+        self.ends.ok_or_else(|| {
+            let place = format!("line {}", self.table.header.line());
+            let fix = "a replay needs the columns sender and recipient";
+            InputError::new(self.file, place, "the payments do not have both ends", fix)
+        })
+    }
+
+    fn node(&self, row: &Row<'_>, column: usize, names: &NodeNames) -> Result<usize, InputError> {
+        let (problem, fix) = match names.find(row.cell(column)) {
+            [node] => return Ok(*node),
+            [] => (
+                "is not a node of the network",
+                "correct it, or skip such rows with --trace-mode replay",
+            ),
+            _ => ("is the name of several nodes", "write its public key"),
+        };
+        Err(self.error(row, column, format!("{} {problem}", quoted(row.cell(column))), fix))
+    }
+
+    fn time_ms(&self, row: &Row<'_>, notes: &mut RowNotes) -> Result<Option<f64>, InputError> {
+        let Some(column) = &self.time else { return Ok(None) };
+        column.ms(row, notes).map(Some).ok_or_else(|| {
+            let problem = format!("{} is not a time", quoted(row.cell(column.position)));
+            let fix = "write seconds or a date such as 2026-01-31 14:05:00, or remove the column";
+            self.error(row, column.position, problem, fix)
+        })
+    }
+
+    fn error(&self, row: &Row<'_>, column: usize, problem: String, fix: &str) -> InputError {
+        let place = format!("line {}, column {}", row.line, self.table.header.name(column));
+        InputError::new(self.file, place, problem, fix)
+    }
+}
+
+fn take_end(header: &mut Header<'_>, stems: &[&str]) -> Option<usize> {
+    stems.iter().find_map(|stem| {
+        NODE_SUFFIXES.iter().find_map(|suffix| header.take(&[&format!("{stem}{suffix}")]))
+    })
+}
+
+/// CLoTH's payments are in msat and ms, and its header does not say so.
+fn is_cloth(header: &Header<'_>) -> bool {
+    ["id", "sender_id", "receiver_id", "start_time"]
+        .iter()
+        .all(|name| header.find(&[name]).is_some())
+}
+
+/// Long enough for a public key.
+fn quoted(cell: &str) -> String {
+    format!("{:?}", cell.chars().take(70).collect::<String>())
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_known_column_is_converted_by_its_stated_rate() {
+        for (text, msat) in [
+            ("amount_sat\n17424\n", 17_424_000),
+            ("unix_ms,in_msat,out_msat\n1,49384049,49384000\n", 49_384_000),
+            ("in_msat\n7\n\n", 7),
+            ("transaction_id,amount_SAT\n0,7000\n", 7_000_000),
+            ("memo,items,amount_sat\n\"tea, green\",3,4000\n", 4_000_000),
+            ("item;EUR\ntea;2,50 €\n", 2_750_000),
+            ("eur\n2.00\n", 2_200_000),
+            ("seq,sender,receiver,usd\n0,410,810,0.5\n", 500_000),
+        ] {
+            assert_eq!(parse("t", text), Ok(vec![msat]), "{text}");
+        }
+    }
+
+    #[test]
+    fn what_is_no_trace_names_line_and_column() {
+        for (text, place) in [
+            ("", "line 1"),
+            ("amount\n5\n", "line 1"),
+            ("eur\n5\nx\n", "line 3, column eur"),
+            ("a,eur\n5\n", "line 2, column eur"),
+            ("eur\n-5\n", "line 2, column eur"),
+            ("eur\nNaN\n", "line 2, column eur"),
+            ("eur\n0\n", "the file"),
+        ] {
+            assert_eq!(parse("t", text).unwrap_err().place, place, "{text}");
+        }
+    }
+}

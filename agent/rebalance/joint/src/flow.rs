@@ -10,7 +10,7 @@ use crate::terms::{self, SkipReason};
 use crate::worth::{self, Ends, MIN_GAIN};
 use debal_cycles::Tiers;
 use debal_cycles::lending::LOAN_STEPS;
-use debal_cycles::limits::{HOPS, PLAN_CYCLES};
+use debal_cycles::limits::{BUCKETS, HOPS, PLAN_CYCLES};
 use debal_planner::simplex::{self, Problem};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -246,11 +246,15 @@ impl Circulation {
         (0..gaining).filter_map(|first| Some(self.shortest(first, 1, usize::MAX)?.len())).min()
     }
 
-    /// Whether one of its cycles would add enough worth, if no limit prevented it.
+    /// Whether one of its cycles would add enough worth, and is more than a remainder.
     pub(crate) fn adds_worth(mut self, market: &Market<'_>) -> bool {
-        (0..self.edges.len().min(PRICED))
-            .filter_map(|first| self.cut(first, market.least_sat))
-            .any(|(arcs, sat)| worth::is_enough(market, &arcs, sat))
+        let bucket_sat = |arc: u32| market.network.arc(arc).capacity_sat / u64::from(BUCKETS);
+        (0..self.edges.len().min(PRICED)).filter_map(|first| self.cut(first, market.least_sat)).any(
+            |(arcs, sat)| {
+                worth::is_enough(market, &arcs, sat)
+                    && arcs.iter().any(|arc| sat >= bucket_sat(*arc))
+            },
+        )
     }
 
     /// Takes a wide and short cycle through an edge out of the flow.

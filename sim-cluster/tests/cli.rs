@@ -116,8 +116,8 @@ fn a_small_cluster_of_real_agents_pays_and_loses_nothing() {
 #[test]
 fn a_small_cluster_pays_over_real_lightning_nodes_and_loses_nothing() {
     let directory = tempfile::tempdir().unwrap();
-    let line = ["run", "--nodes", "4", "--duration", "8", "--epoch-ms", "2000", "--knowing-arm"];
-    let more = ["--swaps", "--out", "o", "--json"];
+    let line = ["run", "--nodes", "4", "--duration", "4", "--epoch-ms", "2000", "--knowing-arm"];
+    let more = ["--swaps", "--payments-per-second", "4", "--out", "o", "--json"];
     let output = sim_cluster(directory.path(), &[&line[..], &more].concat());
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
@@ -147,6 +147,10 @@ fn a_group_is_compared_with_its_members_alone_and_with_no_rebalancing() {
     for arm in ["alone", "on"] {
         assert_eq!(report["arms"][arm]["demand_msat"], report["arms"]["off"]["demand_msat"]);
         assert!(report["arms"][arm]["succeeded"].as_u64().unwrap() > 0, "{report}");
+    }
+    for channel in report["detail"]["channels"].as_array().unwrap() {
+        let after_msat = channel["after_alone_msat"].as_u64().unwrap();
+        assert!(after_msat <= channel["capacity_msat"].as_u64().unwrap(), "{channel}");
     }
     for count in ["through_non_members", "scored_by_model"] {
         let cycles = &report["cycles"];

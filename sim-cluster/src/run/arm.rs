@@ -97,6 +97,8 @@ async fn pay_and_audit(testbed: &Testbed<'_>, sent: impl FnOnce()) -> Result<Gro
     };
     let faults = async {
         if *arm == Arm::Together {
+            // A fault at 0 s needs its epoch in the timeline.
+            follow::poll(testbed).await;
             Injector::new(testbed).run(&session.controls.faults).await?;
         }
         Ok(())

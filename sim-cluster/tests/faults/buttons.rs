@@ -93,6 +93,8 @@ impl Visitor<'_> {
 
     fn kills_the_leader(&mut self) -> Result<(), Overloaded> {
         self.sees("#timeline", "Certificate verified")?;
+        self.sees("#timeline", "30\u{a0}% on one side (theta)")?;
+        self.sees("#imbalance", "no cycle can remove (together)")?;
         self.press("kill-leader");
         let effect = self.sees("#faults li", "Killed the agent of the leader")?;
         self.sees(".nodes", "killed")?;

@@ -48,11 +48,21 @@ fn assert_a_cycle_rolls_back_and_a_later_one_commits(timeline: &Value) {
     assert!(cycles.any(|cycle| cycle["outcome"] == "committed"), "{timeline}");
 }
 
+fn assert_each_payment_has_one_attempt(arm: &Value) {
+    let [payments, succeeded, failed_attempts] =
+        ["payments", "succeeded", "failed_attempts"].map(|name| arm[name].as_u64().unwrap());
+    assert!(succeeded > 0 && failed_attempts > 0, "{arm}");
+    assert_eq!(succeeded + failed_attempts, payments, "{arm}");
+    assert!(arm["fees_msat"].as_u64().unwrap() > 0, "no payment was forwarded: {arm}");
+}
+
+/// Every node is a member. With a fee limit of 0, no cycle passes one whose summary is missing.
 #[test]
-fn a_group_outlives_its_leader_and_a_failed_hop() {
+fn a_group_outlives_its_leader_and_a_failed_hop_and_credits_no_known_balance_to_the_gnn() {
     let _turn = one_at_a_time();
     let directory = tempfile::tempdir().unwrap();
-    let line = "run --arms together --theta 0.3 --fault kill-leader@15 --fault fail-hop@25 --json";
+    let line = "run --scenario network --arms together --duration 25 --theta 0.3 --json \
+                --set caps.fee_max_ppm=0 --fault kill-leader@0 --fault fail-hop@0";
     let output = sim_cluster(directory.path(), &line.split(' ').collect::<Vec<_>>());
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
@@ -62,11 +72,20 @@ fn a_group_outlives_its_leader_and_a_failed_hop() {
     assert!(report["arms"]["off"].is_null());
     assert_another_member_leads_within_two_epochs(&report["group"]["timeline"]);
     assert_a_cycle_rolls_back_and_a_later_one_commits(&report["group"]["timeline"]);
+    assert_each_payment_has_one_attempt(&report["arms"]["on"]);
 
     let again = sim_cluster(directory.path(), &["report", "cluster-run", "--json"]);
     assert_eq!(again.stdout, output.stdout);
     let page = std::fs::read_to_string(directory.path().join("cluster-run/report.html")).unwrap();
     assert!(page.contains("✕ failed") && page.contains("Every balance is unchanged"));
+
+    assert_eq!(report["cycles"]["scored_by_model"], 0);
+    assert!(page.contains("all balances known") && page.contains("The goal is balance"));
+    let table = sim_cluster(directory.path(), &["report", "cluster-run"]).stdout;
+    for text in [page, String::from_utf8(table).unwrap()] {
+        assert!(text.contains("imbalance no cycle can remove"), "{text}");
+        assert!(!text.contains("GNN") && !text.contains("neural"), "{text}");
+    }
 }
 
 #[test]

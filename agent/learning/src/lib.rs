@@ -1,17 +1,15 @@
-//! What a node expects of its channels and what it asks for: forecasts, policies, model files.
+//! The agent's two learned models, and the rules that replace them when they fail.
 //!
-//! Pure: it must never read a clock or a file, draw randomness, or fail because of a model. All
-//! answers leave as integers (parts per million, seconds), so every consumer is deterministic.
+//! | model | predicts | used for |
+//! | --- | --- | --- |
+//! | [`arcs::balances`], a GNN | the balances that nobody publishes | routes and their amounts |
+//! | [`needs`], a policy | when to rebalance a channel, and by how much | a node's bids |
 //!
-//! | module | question |
-//! | --- | --- |
-//! | [`arcs`] | which arcs of the network carry an amount? |
-//! | [`forecast`] | when will this end run dry, or full, and how sure is that? |
-//! | [`policy`] | which balance does this end want, how urgently, what may it lend? |
-//! | [`needs`] | when does a channel ask the liquidity manager for liquidity, and for how much? |
-//! | [`model`] | which network decides, or why does the rule? |
-//! | [`rounds`] | which rules do few price rounds follow? |
-//! | [`net`] | what does a small network answer? |
+//! [`model`] reads their files, and [`net`] evaluates small dense networks. The models in
+//! [`forecast`], [`policy`], [`rounds`] and the rest of [`arcs`] serve version 1.
+//!
+//! This crate only runs models; `debal-train` trains them. It must never read a clock or a file,
+//! use randomness, or panic on a bad model.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 

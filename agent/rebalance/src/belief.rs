@@ -13,12 +13,15 @@ mod prior;
 mod scores;
 mod shape;
 mod shared;
+mod snapshot;
 mod stored;
 
 pub use bound::Bound;
 pub use prior::{ModelGraph, Prior};
 pub use scores::Calibration;
 pub use shared::{OwnFinding, Witness};
+#[doc(hidden)]
+pub use snapshot::{BalanceEstimate, Prediction};
 pub(crate) use stored::Stored;
 
 use bound::{Entry, Faded};

@@ -10,10 +10,8 @@ use std::cmp::Ordering;
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
-/// Most of the GNN's training graphs have at least so many nodes.
-const TRAINED_NODES: usize = 60;
-
-static MODEL: LazyLock<Option<BalanceModel>> = LazyLock::new(|| BalanceModel::shipped().ok());
+static SHIPPED_MODEL: LazyLock<Option<Arc<BalanceModel>>> =
+    LazyLock::new(|| BalanceModel::shipped().ok().map(Arc::new));
 
 /// The prior that estimates a balance between its bounds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -35,6 +33,7 @@ pub enum Prior {
 /// A graph as the GNN reads it. Build it once per graph.
 #[derive(Clone, Debug)]
 pub struct ModelGraph {
+    model: Option<Arc<BalanceModel>>,
     topology: Option<Topology>,
     positions: Arc<HashMap<u64, usize>>,
 }
@@ -70,21 +69,26 @@ impl ModelGraph {
         }
         let graph = Graph::new(u32::try_from(numbers.len()).unwrap_or(u32::MAX), channels);
         let topology = graph.ok().map(|graph| Topology::new(graph, &limits));
-        Self { topology, positions: Arc::new(positions) }
+        Self { model: SHIPPED_MODEL.clone(), topology, positions: Arc::new(positions) }
+    }
+
+    /// The same graph, read by another model than the shipped one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_model(self, model: BalanceModel) -> Self {
+        Self { model: Some(Arc::new(model)), ..self }
+    }
+
+    pub(super) fn channel(&self, id: u64) -> Option<&Channel> {
+        self.topology.as_ref()?.graph().channels().get(*self.positions.get(&id)?)
     }
 }
 
-/// A graph much smaller than those of the training is a test network, where mainnet's relation
-/// between fees and balances need not hold. The smaller it is, the more the fixed prior counts.
-fn temper(predicted: &mut [Distribution], nodes: usize) {
-    if nodes >= TRAINED_NODES {
-        return;
-    }
-    let weight = nodes as f64 / TRAINED_NODES as f64;
-    for distribution in predicted {
-        *distribution = Distribution::from_cdf(|share| {
-            weight * distribution.below(share) + (1.0 - weight) * Bimodal::EVEN.below(share)
-        });
+/// The fee rate of the first end, compared with that of the second.
+pub(super) fn compare_fee_rates(channel: &Channel) -> Ordering {
+    match channel.fees {
+        [Some(first), Some(second)] => first.ppm.cmp(&second.ppm),
+        _ => Ordering::Equal,
     }
 }
 
@@ -115,19 +119,14 @@ impl Estimates {
                     Some(Known::new(*graph.positions.get(&id)?, low as f32, high as f32))
                 });
                 let known: Vec<Known> = known.collect();
-                let Ok(mut predicted) = MODEL.as_ref()?.try_predict(topology, &known) else {
+                let Ok(predicted) = graph.model.as_ref()?.try_predict(topology, &known) else {
                     tracing::warn!("the GNN's scores are not finite; using the fixed prior");
                     return None;
                 };
-                temper(&mut predicted, topology.graph().nodes());
                 predicted
             }
         };
-        let compare = |channel: &Channel| match channel.fees {
-            [Some(first), Some(second)] => first.ppm.cmp(&second.ppm),
-            _ => Ordering::Equal,
-        };
-        let fee_rates = topology.graph().channels().iter().map(compare).collect();
+        let fee_rates = topology.graph().channels().iter().map(compare_fee_rates).collect();
         Some(Self { prior, positions: Arc::clone(&graph.positions), fee_rates, distributions })
     }
 

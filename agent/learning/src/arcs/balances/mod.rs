@@ -7,6 +7,8 @@
 mod distribution;
 mod inputs;
 mod rule;
+#[doc(hidden)]
+pub mod score;
 
 pub use distribution::{BINS, Distribution};
 pub use inputs::{Known, Topology};

@@ -4,15 +4,12 @@
 //! These balances are a test set. Nothing may be trained or tuned on them.
 
 use crate::Error;
+use debal_learn::arcs::balances::score::{TESTED_SHARES, log_loss};
 use debal_learn::arcs::balances::{BalanceModel, Bimodal, Known, Topology};
 use debal_learn::arcs::{Channel, Fee, Graph};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Each direction is asked whether it carries these shares of the capacity.
-const AMOUNTS: [f64; 4] = [0.05, 0.1, 0.25, 0.5];
-/// No answer counts as less likely than this, as in the agent's own scores.
-const UNLIKELY: f64 = 0.01;
 /// The limit that replaces a revealing one: lnd's default.
 const USUAL_LIMIT: f64 = 0.99;
 /// The other nodes' balances are known in as many buckets as a group's summaries have.
@@ -28,7 +25,7 @@ pub(crate) struct Scores {
     pub(crate) log_loss: LogLoss,
 }
 
-/// Means over channels, directions and [`AMOUNTS`], in nats.
+/// Means over channels and [`TESTED_SHARES`], in nats.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct LogLoss {
     pub(crate) gnn: f64,
@@ -59,7 +56,7 @@ struct Label {
 }
 
 /// The channels that the agent gives to the GNN.
-fn routable(graph: &debal_topology::Graph) -> Vec<&debal_topology::Channel> {
+pub(super) fn routable(graph: &debal_topology::Graph) -> Vec<&debal_topology::Channel> {
     let mut channels: Vec<_> = graph.channels.iter().collect();
     channels.retain(|channel| channel.policies.iter().any(|policy| !policy.disabled));
     let mut degrees = vec![0; graph.nodes.len()];
@@ -148,7 +145,7 @@ fn label(single: &Single, scales: &Scales) -> Option<Label> {
 }
 
 /// The model's inputs, without the limits of the `hidden` nodes.
-fn topology(
+pub(super) fn topology(
     nodes: usize,
     channels: &[&debal_topology::Channel],
     hidden: &Scales,
@@ -175,17 +172,10 @@ fn topology(
     Ok(Topology::new(graph, &limits))
 }
 
-/// The mean loss of a distribution of the first end's share, given as its CDF.
-fn log_loss(below: impl Fn(f64) -> f64, share: f64) -> f64 {
-    let loss = |chance: f64, carries: bool| {
-        let likelihood = if carries { chance } else { 1.0 - chance };
-        -likelihood.max(UNLIKELY).ln()
-    };
-    let both_directions = |amount: &f64| {
-        loss(1.0 - below(*amount), share >= *amount)
-            + loss(below(1.0 - amount), 1.0 - share >= *amount)
-    };
-    AMOUNTS.iter().map(both_directions).sum::<f64>() / (2 * AMOUNTS.len()) as f64
+/// A balance as a summary publishes it.
+pub(super) fn bucket(position: usize, share: f64) -> Known {
+    let low = (share * BUCKETS).floor().min(BUCKETS - 1.0) / BUCKETS;
+    Known::new(position, low as f32, (low + 1.0 / BUCKETS) as f32)
 }
 
 /// Predicts each revealing node's channels, with and without those of the other such nodes.
@@ -206,15 +196,13 @@ pub(crate) fn evaluate(
     let without_bounds = model.predict(&topology, &[]);
     let mut losses = LogLoss::default();
     for node in scales.keys() {
-        let bucket = |label: &Label| {
-            let low = (label.share * BUCKETS).floor().min(BUCKETS - 1.0) / BUCKETS;
-            Known::new(label.position, low as f32, (low + 1.0 / BUCKETS) as f32)
-        };
         let others = labels.iter().filter(|label| !label.ends.contains(node));
-        let with_bounds = model.predict(&topology, &others.map(bucket).collect::<Vec<_>>());
+        let known: Vec<Known> = others.map(|label| bucket(label.position, label.share)).collect();
+        let with_bounds = model.predict(&topology, &known);
         for label in labels.iter().filter(|label| label.revealed_by == *node) {
-            let part =
-                |below: &dyn Fn(f64) -> f64| log_loss(below, label.share) / labels.len() as f64;
+            let part = |below: &dyn Fn(f64) -> f64| {
+                log_loss(TESTED_SHARES.map(below), label.share) / labels.len() as f64
+            };
             let [first, second] = channels[label.position].policies.map(|policy| policy.ppm);
             let rule = Bimodal::dearer_side_empty(first.cmp(&second));
             losses.gnn += part(&|share| with_bounds[label.position].below(share));

@@ -8,6 +8,7 @@ pub(crate) mod announced;
 pub(crate) mod balances;
 pub mod history;
 pub mod module;
+pub(crate) mod pieces;
 pub mod score;
 pub mod training;
 

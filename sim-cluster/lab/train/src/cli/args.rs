@@ -109,7 +109,7 @@ pub struct Evaluate {
     /// Also evaluate on recorded forwards (`unix_ms,chan_in,chan_out,in_msat,out_msat`).
     #[arg(long, value_name = "FILE")]
     pub forwards: Option<PathBuf>,
-    /// Also evaluate on this graph file (`--what rounds`, or `--announced`).
+    /// Also evaluate on this graph file (`--what rounds`), or on pieces of it (`--what balances`).
     #[arg(long, value_name = "FILE")]
     pub graph: Option<PathBuf>,
     /// Score `--what balances` on the real balances that nodes of `--graph` reveal by `max_htlc`.

@@ -2,11 +2,12 @@
 
 use super::args::{Evaluate, Profile, Train, What};
 use super::files::{self, Made};
-use super::{Shown, teller};
+use super::{Shown, show, teller};
 use crate::Error;
 use crate::arcs::announced;
 use crate::arcs::balances::{self, LAYERS, STEPS};
 use crate::arcs::module;
+use crate::arcs::pieces::{self, Law};
 use crate::arcs::training::{CI, Effort, FULL};
 use crate::stats::Row;
 use debal_learn::arcs::balances::{BalanceModel, MODEL, NAME};
@@ -32,7 +33,7 @@ pub fn train(given: &Train, command: &str, err: &mut dyn Write) -> Result<Shown,
     let tensors = module::tensors(LAYERS, false, &found.best);
     let file = ModelFile { kind: Kind::Arcs, name: format!("{NAME}-{seed}"), version: 1, tensors };
     let (first, best) = (found.first_loss.unwrap_or(f64::NAN), found.best_loss.unwrap_or(f64::NAN));
-    let data = "a new generated graph, balance law and set of known bounds in each step";
+    let data = "new generated graphs of 5 to 300 nodes, balance laws and known bounds in each step";
     let figures = format!(
         "steps = {steps}\nloss_first = {first:.5} # cross-entropy of a balance's bin, on networks not trained on\nloss_best = {best:.5}\n"
     );
@@ -75,7 +76,7 @@ pub fn evaluate_announced(given: &Evaluate) -> Result<Shown, Error> {
     Ok(Shown { json: json!(scores), text })
 }
 
-pub fn evaluate(given: &Evaluate) -> Result<Vec<Row>, Error> {
+pub fn evaluate(given: &Evaluate) -> Result<Shown, Error> {
     let model = model(given)?;
     let mut rows = vec![Row::new("learned"), Row::new("best fixed histogram")];
     for seed in 0..given.seeds as u64 {
@@ -83,5 +84,14 @@ pub fn evaluate(given: &Evaluate) -> Result<Vec<Row>, Error> {
             row.push("log_loss", loss);
         }
     }
-    Ok(rows)
+    let mut text = show::table(&rows, &["log_loss"]);
+
+    if let Some(path) = &given.graph {
+        let graph = debal_topology::load(path).map_err(|error| Error::Usage(error.to_string()))?;
+        let pieces = pieces::evaluate(&model, &graph, given.seeds as u64)?;
+        text += "\nPieces of the graph with drawn balances. Log loss; lower is better:\n";
+        text += &show::table(&pieces, &Law::ALL.map(Law::metric));
+        rows.extend(pieces);
+    }
+    Ok(Shown { json: show::json(NAME, given.seeds, &rows), text })
 }

@@ -250,7 +250,7 @@ fn evaluate(given: &Evaluate, err: &mut dyn Write) -> Result<Shown, Error> {
         }
         What::Rounds => evaluate_rounds(given, &mut watch)?,
         What::Needs => evaluate_needs(given)?,
-        What::Balances => ("balances", balances::evaluate(given)?, vec!["log_loss"], String::new()),
+        What::Balances => return balances::evaluate(given),
         What::Arcs => {
             drop(watch);
             let rows = arcs::evaluate(given, err)?;

@@ -257,6 +257,7 @@ fn economy_plan(mut options: RunOptions) -> Result<(RunPlan, SettingsReport), Cl
     options.dag_share = 0.0;
     options.duration = options.duration.or(Some(economy::DURATION_S));
     let (mut plan, mut settings) = plan_on(&options, economy::graph())?;
+    plan.first_msat = economy::first_balances_msat(&plan.graph, plan.seed);
     plan.payments = economy::payments(options.payments_per_second, plan.duration_ms, plan.seed)
         .map_err(ClusterError::Usage)?;
     economy::AMOUNTS_NAME.clone_into(&mut settings.amounts);

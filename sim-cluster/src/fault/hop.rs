@@ -47,11 +47,13 @@ pub(super) async fn fail_next_cycle(testbed: &Testbed<'_>) -> Result<String, Clu
 }
 
 /// A hop near the middle, so that several HTLCs unwind. A member that fails its own hop would be
-/// penalized, so a non-member is preferred.
+/// penalized, so a non-member is preferred. Its peer should be a member, whose next summary
+/// corrects the leader: a hidden channel would count as empty for the rest of the run.
 fn choose_hop(route: &[Hop], members: &[usize]) -> Option<Hop> {
     let inner = route.iter().enumerate().take(route.len().saturating_sub(1)).skip(1);
-    let best = inner
-        .min_by_key(|(index, hop)| (members.contains(&hop.from), index.abs_diff(route.len() / 2)));
+    let best = inner.min_by_key(|(index, hop)| {
+        (members.contains(&hop.from), !members.contains(&hop.to), index.abs_diff(route.len() / 2))
+    });
     best.map(|(_, hop)| *hop)
 }
 
@@ -148,6 +150,7 @@ mod tests {
         };
         assert_eq!(sender(6, &[0, 2, 4]), Some(3));
         assert_eq!(sender(6, &[0, 2, 3, 4]), Some(1));
+        assert_eq!(sender(8, &[0, 2, 6]), Some(5));
         assert_eq!(sender(3, &[0, 1]), Some(1));
         assert_eq!(sender(2, &[0]), None);
     }

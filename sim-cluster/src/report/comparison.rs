@@ -237,7 +237,7 @@ impl GroupReport {
     pub(super) fn introduction(&self) -> String {
         match self.group.scenario {
             Scenario::Economy => format!(
-                "This is a constructed example, not a forecast for a real node. Three businesses \
+                "This is a constructed example, not a forecast for a real node. Businesses \
                  pay each other in a circle, through six members at {} ppm or a hub at {} ppm.",
                 economy::MEMBER_PPM,
                 number(economy::HUB_PPM),
@@ -265,18 +265,18 @@ impl GroupReport {
             count => format!("but the inbound capacity has a value too, and they sent {count}"),
         };
         let alone = format!(
-            "A circular payment costs {} ppm and would earn {} ppm, {sent}.",
+            "A circular payment costs at least {} ppm and would earn {} ppm, {sent}.",
             economy::LONE_COST_PPM,
             economy::MEMBER_PPM,
         );
-        let effect = match report.cycles.committed {
-            0 => "No cycle committed in this run",
-            _ => "They keep forwarding payments that would go through the hub",
+        let cost_ppm = self.figures(Arm::Together).and_then(|arm| {
+            let scaled_fees = arm.rebalancing.external_fees_msat.saturating_mul(1_000_000);
+            scaled_fees.checked_div(arm.rebalancing.rebalanced_msat)
+        });
+        let together = match cost_ppm.filter(|_| report.cycles.committed > 0) {
+            Some(ppm) => format!("Rebalancing cost {ppm} ppm, which the members of a cycle share."),
+            None => "No cycle committed in this run.".to_owned(),
         };
-        let together = format!(
-            "A shared cycle costs {} ppm and serves three members. {effect}.",
-            economy::SHARED_COST_PPM,
-        );
         let explained =
             Arm::ALL.into_iter().zip([off, alone, together]).filter(|(arm, _)| self.has(*arm));
         explained.map(|(arm, text)| Explanation { arm: arm.name(), text }).collect()

@@ -3,6 +3,7 @@
 
 import { picture } from "./cycle.js";
 import { drawElection } from "./election.js";
+import { showEstimates } from "./estimates.js";
 import { capitalized, counted, el, keep, number, sat, span } from "./words.js";
 
 /**
@@ -17,7 +18,7 @@ import { capitalized, counted, el, keep, number, sat, span } from "./words.js";
  * @typedef {{ epoch: number, cycle: Cycle, next_plan: { epoch: number, round: number, cycles: Cycle[] } | null }} Rollback
  * @typedef {{ epochs: Epoch[], faults: Fault[], rollback: Rollback | null }} Timeline
  * @typedef {{ kappa: number, theta: number, tau_s: number }} Thresholds
- * @typedef {{ nodes: { alias: string }[], members: number[], settings: Thresholds, timeline?: Timeline }} Cluster
+ * @typedef {import("./estimates.js").Network & { settings: Thresholds, timeline?: Timeline }} Cluster
  */
 
 /** @type {Record<string, (peer: string) => string>} */
@@ -193,6 +194,7 @@ export function show(current) {
   // An epoch that has just begun has nothing to read yet.
   const shown = pinned ?? epochs.slice(-2).findLast(record => record.cycles.length || record.empty_reason) ?? epochs[epochs.length - 1];
   showStrip(epochs, shown, faults);
+  showEstimates(cluster, shown);
   part("#follow").hidden = !pinned;
   const struck = faults.filter(fault => fault.epoch === shown.epoch);
   keep(part("#timeline .steps"), [

@@ -46,6 +46,7 @@ pub(super) fn page_with(
         if let Some(epoch) = &group.group.example_epoch {
             epoch.write_html(&mut page, report)?;
         }
+        super::estimates::write(&mut page, report, &group.group.timeline)?;
         TimelineWriter { page: &mut page, report }.write(&group.group.timeline)?;
         if group.finished_arms().next().is_some() {
             group_details(&mut page, report, group)?;

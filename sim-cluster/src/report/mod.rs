@@ -7,6 +7,7 @@ mod build;
 mod comparison;
 mod data;
 mod epoch;
+mod estimates;
 mod figures;
 pub(crate) mod group;
 mod html;

@@ -90,7 +90,7 @@ fn arrowhead([from, to]: [Point; 2]) -> [Point; 3] {
     [(x + dx, y + dy), (x - dx - dy, y - dy + dx), (x - dx + dy, y - dy - dx)]
 }
 
-fn draw_nodes(
+pub(super) fn draw_nodes(
     area: &DrawingArea<SVGBackend<'_>, Shift>,
     report: &Report,
     places: &[Point],
@@ -110,6 +110,6 @@ fn draw_nodes(
 }
 
 #[allow(clippy::cast_possible_truncation)]
-fn pixel((x, y): Point) -> (i32, i32) {
+pub(super) fn pixel((x, y): Point) -> (i32, i32) {
     (x.round() as i32, y.round() as i32)
 }

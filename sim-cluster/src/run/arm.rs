@@ -1,5 +1,6 @@
 //! One arm of an experiment: its payments and faults, the samples meanwhile, and the audit.
 
+use super::estimates::EstimateRecorder;
 use super::experiment::{Arm, ArmError, Session};
 use super::imbalance::Imbalance;
 use super::observe::{CycleOutcome, CycleSeen, EpochSeen, Observations, Observer};
@@ -152,6 +153,7 @@ struct Sampler<'a> {
     restored: Option<RestoredLiquidity>,
     seen: Observations,
     counters: Vec<BTreeMap<String, f64>>,
+    estimates: EstimateRecorder,
     has_warned: bool,
 }
 
@@ -168,6 +170,7 @@ impl<'a> Sampler<'a> {
             restored: (!testbed.session.experiment.is_endless).then_some(restored),
             seen: Observations::default(),
             counters: Vec::new(),
+            estimates: EstimateRecorder::default(),
             has_warned: false,
         }
     }
@@ -235,6 +238,7 @@ impl<'a> Sampler<'a> {
             testbed.session.timeline.borrow_mut().record_balances(balances);
             see_cycles(&mut self.seen, &follow::poll(testbed).await);
             self.seen.epochs = observer.read(|seen| self.epochs(seen));
+            self.estimates.poll(testbed, &first_msat).await;
         }
         self.show(sample, &first_msat);
         Ok(())

@@ -4,6 +4,7 @@
 //! The arms must never differ in anything but whether DEBAL is used.
 
 pub(crate) mod arm;
+pub(crate) mod estimates;
 pub(crate) mod experiment;
 mod follow;
 pub(crate) mod imbalance;

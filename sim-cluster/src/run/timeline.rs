@@ -1,5 +1,6 @@
 //! The protocol epoch by epoch, for the live page and the report. Nodes go by their numbers.
 
+use super::estimates::HiddenBalance;
 use crate::fault::Fault;
 use crate::group::{CycleRow, Outcome};
 use crate::nodes::{Balances, Hop};
@@ -38,6 +39,8 @@ pub(crate) struct EpochRecord {
     /// Why the leader's first plan had no cycle.
     pub(crate) empty_reason: Option<String>,
     pub(crate) cycles: Vec<CycleRecord>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) hidden_balances: Vec<HiddenBalance>,
 }
 
 /// A threshold that a member has crossed.

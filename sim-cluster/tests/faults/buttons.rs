@@ -110,6 +110,7 @@ impl Visitor<'_> {
         self.sees("#rollback", "fail on purpose")?;
         self.sees("#rollback", "Every balance is unchanged")?;
         self.sees("#rollback .items", "Committed")?;
+        self.sees("#estimates", "supplier → relay 1")?;
         self.shoot("cluster-rollback");
         Ok(())
     }

@@ -19,6 +19,7 @@
 //! | `explain` | for the operator: each hop's probability, and the bid that a need lacked |
 //! | `source` | for the operator: where each hop's probability comes from |
 //! | `empty` | for the operator: why a plan has no cycle |
+//! | `estimates` | for a test network: the hidden balances as a plan assumed them |
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
@@ -26,6 +27,7 @@ mod amounts;
 mod check;
 mod circle;
 mod empty;
+mod estimates;
 mod explain;
 mod failures;
 mod flow;

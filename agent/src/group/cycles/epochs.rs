@@ -1,7 +1,8 @@
 //! Runs the effects of the member's [`Epoch`] on the planner, the node and the liquidity manager.
 
 use super::bids::BidResult;
-use super::planning::Route;
+use super::plan::LeaderEstimates;
+use super::planning::{Planned, Route};
 use super::service::{Done, Reader, Result, Service};
 use super::{Handle, Pass, interceptor};
 use crate::clock;
@@ -155,9 +156,13 @@ impl Service<'_> {
             }
             EpochEffect::Plan(request) => {
                 let PlanRequest { epoch, round, .. } = request;
-                let cycles = planning.plan(request);
+                let planned = planning.plan(request);
                 self.spawn(async move {
-                    Done::Planned(Plan::new(epoch, round, cycles.await.unwrap_or_default()))
+                    let Planned { cycles, estimates } = planned.await.unwrap_or_default();
+                    if round == 0 {
+                        handle.state().estimates = Some(LeaderEstimates::new(epoch, estimates));
+                    }
+                    Done::Planned(Plan::new(epoch, round, cycles))
                 });
             }
             EpochEffect::Accept(plan) => {

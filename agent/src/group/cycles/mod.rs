@@ -70,6 +70,7 @@ struct State {
     empty_reason: Option<debal_joint::EmptyPlan>,
     /// The epoch of the last plan.
     plan_epoch: Option<u64>,
+    estimates: Option<plan::LeaderEstimates>,
     /// Each member's newest summary, for explanations.
     summaries: BTreeMap<NodeKey, Summary>,
     /// Each member's newest loans, including our own.
@@ -99,6 +100,7 @@ impl State {
             plan_was_empty: false,
             empty_reason: None,
             plan_epoch: None,
+            estimates: None,
             summaries: BTreeMap::new(),
             lending: BTreeMap::new(),
             bids: Vec::new(),

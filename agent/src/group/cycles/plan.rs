@@ -7,10 +7,27 @@ use crate::error::ApiError;
 use crate::group::link::MemberView;
 use debal_cycles::{Summary, Tier};
 use debal_joint::EmptyPlan;
-use debal_liquidity::status::BidSummary;
+use debal_liquidity::status::{BidSummary, Scid};
+use debal_rebalance::belief::BalanceEstimate;
 use debal_types::ChannelId;
+use serde::Serialize;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::time::Instant;
+
+/// The hidden balances as we estimated them for the first plan of the last epoch that we led.
+#[derive(Serialize)]
+pub(super) struct LeaderEstimates {
+    epoch: u64,
+    channels: BTreeMap<Scid, BalanceEstimate>,
+}
+
+impl LeaderEstimates {
+    pub(super) fn new(epoch: u64, estimates: BTreeMap<ChannelId, BalanceEstimate>) -> Self {
+        let channels = estimates.into_iter().map(|(id, estimate)| (Scid(id.0), estimate));
+        Self { epoch, channels: channels.collect() }
+    }
+}
 
 /// The totals of a member's bids and asks.
 fn offers(summary: &Summary) -> Value {
@@ -64,6 +81,7 @@ impl Handle {
             "leader_alias": view.leader.map(|leader| member_name(Some(&view), leader)),
             "planned": planned,
             "empty_reason": state.empty_reason.filter(|_| planned).map(explained),
+            "estimates": state.estimates,
             "members": view.members.iter().map(member).collect::<Vec<_>>(),
             "cycles": cycles.collect::<Vec<_>>(),
             "bids": state.bids.iter().map(BidResult::to_json).collect::<Vec<_>>(),

@@ -6,6 +6,7 @@ use debal_cycles::{
     Cycle, CycleId, NodeKey, Observation, Outcome, Plan, PlanRequest, RefusedChannels, Summary,
 };
 use debal_joint::{Calibration, EmptyPlan, HopSource, Planner};
+use debal_rebalance::belief::BalanceEstimate;
 use debal_rebalance::map::Hop;
 use debal_rebalance::node::Graph;
 use debal_types::ChannelId;
@@ -33,6 +34,13 @@ pub(super) struct Route {
     pub(super) hops: Option<Vec<Hop>>,
     /// The channel at which it fails them.
     pub(super) refused_channel: Option<ChannelId>,
+}
+
+#[derive(Default)]
+pub(super) struct Planned {
+    pub(super) cycles: Vec<Cycle>,
+    /// The balances between non-members, as the plan assumed them.
+    pub(super) estimates: BTreeMap<ChannelId, BalanceEstimate>,
 }
 
 pub(super) struct Planning(mpsc::Sender<Job>);
@@ -103,11 +111,13 @@ impl Planning {
         })
     }
 
-    pub(super) fn plan(&self, request: PlanRequest) -> oneshot::Receiver<Vec<Cycle>> {
+    pub(super) fn plan(&self, request: PlanRequest) -> oneshot::Receiver<Planned> {
         self.query(move |worker, now_s| {
             // Without randomness amounts may repeat, which members refuse.
             let entropy = getrandom::u64().unwrap_or(now_s);
-            worker.planner.plan_request(&request, entropy, now_s)
+            let cycles = worker.planner.plan_request(&request, entropy, now_s);
+            let members = request.offers.keys().copied().collect();
+            Planned { cycles, estimates: worker.planner.hidden_balances(&members, now_s) }
         })
     }
 

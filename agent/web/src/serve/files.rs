@@ -34,6 +34,7 @@ pub fn file(name: &str) -> Option<File> {
         "imbalance.js" => (SCRIPT, include_str!("../../page/imbalance.js")),
         "election.js" => (SCRIPT, include_str!("../../page/election.js")),
         "faults.js" => (SCRIPT, include_str!("../../page/faults.js")),
+        "estimates.js" => (SCRIPT, include_str!("../../page/estimates.js")),
         "timeline.js" => (SCRIPT, include_str!("../../page/timeline.js")),
         "cluster.css" => (STYLE, include_str!("../../page/cluster.css")),
         "cluster.js" => (SCRIPT, include_str!("../../page/cluster.js")),

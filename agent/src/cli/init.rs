@@ -2,7 +2,7 @@
 
 use super::{DATA_DIR, Failure, Shown};
 use crate::init;
-use debal_access::lnd_conf::LndConf;
+use debal_access::lnd_conf::{self, LndConf};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 
@@ -71,7 +71,9 @@ fn lnd_settings(directory: &Path) -> Result<Vec<Setting>, Failure> {
     let directory = std::path::absolute(debal_access::expand_home(directory));
     let directory = directory.map_err(|error| invalid(&error))?;
     std::fs::read_dir(&directory).map_err(|error| invalid(&error))?;
-    let in_conf = |error| invalid(&format!("lnd.conf: {error}"));
+    let conf_file = lnd_conf::file_in(&directory);
+    let conf_name = conf_file.file_name().unwrap_or_default().display();
+    let in_conf = |error| invalid(&format!("{conf_name}: {error}"));
     let conf = LndConf::in_directory(&directory).map_err(in_conf)?;
     let cert = conf.moved_certificate(&directory);
     if cert.is_none() && !may_exist(&directory.join("tls.cert")) {

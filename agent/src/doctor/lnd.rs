@@ -2,7 +2,7 @@
 
 use super::{Check, Doctor, Finding, Severity};
 use crate::node::{self, Requirements, missing_lnd_methods};
-use debal_access::lnd_conf::LndConf;
+use debal_access::lnd_conf::{self, LndConf};
 use debal_lnd::{Error, Grant, Macaroon, Place, Prefer, Version};
 use debal_settle::lnd::hold_expiry_delta;
 use debal_settle::permission::Task;
@@ -109,7 +109,7 @@ fn member_limitations(grants: &[Grant]) -> Option<String> {
 
 fn conf_file(doctor: &Doctor, place: &Place, version: Version) -> Vec<Finding> {
     let home = || PathBuf::from(std::env::var_os("HOME").unwrap_or_default()).join(".lnd");
-    let usual = || place.directory.clone().unwrap_or_else(home).join("lnd.conf");
+    let usual = || lnd_conf::file_in(&place.directory.clone().unwrap_or_else(home));
     let path = doctor.lnd_conf.clone().unwrap_or_else(usual);
     let shown = path.display();
     match LndConf::read(&path).and_then(|conf| settings(doctor, &conf, version)) {

@@ -45,7 +45,7 @@ impl LndConf {
 
     /// The file in lnd's directory. lnd runs without one, so a missing file is an empty one.
     pub fn in_directory(directory: &Path) -> Result<Self, TextError> {
-        let path = directory.join("lnd.conf");
+        let path = file_in(directory);
         if matches!(path.try_exists(), Ok(false)) { Ok(Self::default()) } else { Self::read(&path) }
     }
 
@@ -176,6 +176,13 @@ impl LndConf {
     }
 }
 
+/// The configuration file in lnd's directory, which need not exist. Umbrel starts lnd with a file
+/// that it generates from its own settings and `lnd.conf`.
+pub fn file_in(directory: &Path) -> PathBuf {
+    let umbrel = directory.join("umbrel-lnd.conf");
+    if umbrel.exists() { umbrel } else { directory.join("lnd.conf") }
+}
+
 /// The first path that exists, or else one that we may not look at, or else the first.
 fn first_existing(paths: impl Iterator<Item = PathBuf>) -> PathBuf {
     let rank = |path: &PathBuf| match path.try_exists() {
@@ -251,6 +258,16 @@ mod tests {
             "invoices.holdexpirydelta=72 ; blocks",
         ] {
             assert!(!delta(text).unwrap_err().to_string().contains("secret"), "{text}");
+        }
+    }
+
+    #[test]
+    fn umbrels_generated_file_comes_before_lnd_conf() {
+        let directory = tempfile::tempdir().unwrap();
+        for (name, rejects) in [("lnd.conf", false), ("umbrel-lnd.conf", true)] {
+            std::fs::write(directory.path().join(name), format!("rejecthtlc={rejects}")).unwrap();
+            let conf = LndConf::in_directory(directory.path()).unwrap();
+            assert_eq!(conf.switch("rejecthtlc").unwrap(), rejects);
         }
     }
 

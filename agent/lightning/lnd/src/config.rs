@@ -64,7 +64,8 @@ impl Address {
     /// [`Error::Invalid`] if it is neither a name nor an address, or asks for plain HTTP.
     pub fn parse(text: &str, default_port: u16) -> Result<Self, Error> {
         let shown = crate::redacted(text);
-        let invalid = || Error::Invalid(format!("{shown:?} is not an address; expected host:port"));
+        let invalid =
+            || Error::Invalid(format!("{shown:?} is not an address; {}", address_advice(text)));
         let rest = text.trim().trim_end_matches('/');
         let rest = rest.strip_prefix("https://").unwrap_or(rest);
         let (host, port) = match rest.strip_prefix('[') {
@@ -87,6 +88,17 @@ impl Address {
             return Err(invalid());
         }
         Ok(Self { host: host.to_owned(), port })
+    }
+}
+
+fn address_advice(text: &str) -> &'static str {
+    let location = text.split_once("://").map_or(text, |(_, location)| location);
+    let parts = location.trim().split_once('/');
+    if parts.is_some_and(|(host, path)| !host.is_empty() && !path.is_empty()) {
+        "expected host:port. REST below a path, as on BTCPay Server, is not supported; use lnd's \
+         gRPC address with --grpc or lightning.grpc"
+    } else {
+        "expected host:port"
     }
 }
 
@@ -166,5 +178,18 @@ mod tests {
             assert!(read(bad).is_err(), "{bad}");
         }
         assert!("localhost".parse::<Address>().is_err());
+    }
+
+    #[test]
+    fn an_address_with_a_path_is_referred_to_grpc() {
+        let error = |text| Address::parse(text, 8_080).unwrap_err().to_string();
+        for text in [
+            "https://pay.example/lnd-rest/btc/",
+            "pay.example:443/lnd-rest/btc",
+            "type=lnd-rest;server=https://pay.example/lnd-rest/btc/;macaroon=0201036c6e6402ff",
+        ] {
+            assert!(error(text).contains("--grpc") && !error(text).contains("02ff"), "{text}");
+        }
+        assert!(!error("http://a:1/").contains("--grpc"));
     }
 }

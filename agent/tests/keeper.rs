@@ -16,6 +16,8 @@ mod fee_pass;
 mod health;
 #[path = "keeper/moves.rs"]
 mod moves;
+#[path = "keeper/precedence.rs"]
+mod precedence;
 #[path = "keeper/real.rs"]
 mod real;
 #[path = "keeper/todo.rs"]

@@ -128,7 +128,8 @@ impl Launch {
     fn read(args: Args) -> Result<Self, Failure> {
         let file = if args.init { Some(initialize(&args)?) } else { args.config };
         let mut sources = sources(file.clone(), args.set);
-        if !args.check {
+        // A check turns to an installed agent only if none would start here.
+        if !args.check || locate::variables_describe_agent() {
             sources.file = file.clone().or_else(locate::agent_config);
         }
         if file.is_none() {

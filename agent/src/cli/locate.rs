@@ -1,14 +1,26 @@
 //! Finds the configuration and the data directory that a command line does not name.
+//!
+//! The order is the table in `docs/guide/agent.md`.
 
-use super::args::data_dir_from_environment;
+use super::args::{Target, data_dir_from_environment};
 use super::{DATA_DIR, SYSTEM_DIR};
 use crate::config::volume::data_dir_in;
-use crate::config::{AgentConfig, Sources};
+use crate::config::{AgentConfig, NodeAccess, Sources, table};
 use crate::store::{CONFIG_NAME, DataDir, SOCKET_NAME};
 use std::path::{Path, PathBuf};
 
 /// The directory of the tutorial.
 const HOME_DIR: &str = "~/debal";
+/// With one of these keys, `debal agent` needs no file.
+const NODE_KEYS: [&str; 7] = [
+    "lightning.lnddir",
+    "lightning.grpc",
+    "lightning.rest",
+    "lightning.cln_rpc",
+    "lightning.lightning_dir",
+    "lightning.ldk",
+    "genesis",
+];
 
 fn nearby() -> [PathBuf; 2] {
     ["", DATA_DIR].map(PathBuf::from)
@@ -39,15 +51,49 @@ pub(super) fn agent_config() -> Option<PathBuf> {
 /// The same, or else that of an installed agent, unless another agent is meant.
 pub(super) fn config() -> Option<PathBuf> {
     let is_other_meant = data_dir_from_environment().is_some() || first_used(nearby()).is_some();
-    agent_config().or_else(|| first_config(installed()).filter(|_| !is_other_meant))
+    agent_config().or_else(|| {
+        first_config(installed()).filter(|file| !is_other_meant && !variables_replace_node(file))
+    })
+}
+
+/// Whether `DEBAL_*` variables name an agent's node or network.
+pub(super) fn variables_describe_agent() -> bool {
+    let mut knobs = NODE_KEYS.into_iter().filter_map(table::find);
+    knobs.any(|knob| std::env::var_os(knob.variable()).is_some_and(|value| !value.is_empty()))
+}
+
+fn variables_replace_node(file: &Path) -> bool {
+    variables_describe_agent()
+        && node_in(file).is_some_and(|own| node_with(file, std::env::vars().collect()) != Some(own))
+}
+
+/// The node that a configuration file names by itself.
+pub(super) fn node_in(file: &Path) -> Option<NodeAccess> {
+    node_with(file, Vec::new())
+}
+
+fn node_with(file: &Path, environment: Vec<(String, String)>) -> Option<NodeAccess> {
+    let sources = Sources { file: Some(file.to_owned()), environment, flags: Vec::new() };
+    Some(AgentConfig::load(sources).ok()?.lightning?.node)
+}
+
+fn first_data_dir(directories: [PathBuf; 2]) -> Option<PathBuf> {
+    first_config(directories.clone())
+        .map(|file| directory_of(&file))
+        .or_else(|| first_used(directories))
 }
 
 pub(super) fn data_dir() -> Option<PathBuf> {
-    [nearby(), installed()].into_iter().find_map(|directories| {
-        first_config(directories.clone())
-            .map(|file| directory_of(&file))
-            .or_else(|| first_used(directories))
-    })
+    first_data_dir(nearby()).or_else(|| first_data_dir(installed()))
+}
+
+/// The directory of an installed agent, if neither `target` nor the working directory selects one.
+pub(super) fn installed_data_dir(target: &Target) -> Option<PathBuf> {
+    let is_named = target.data_dir.is_some() || target.socket.is_some() || target.config.is_some();
+    if is_named || first_data_dir(nearby()).is_some() {
+        return None;
+    }
+    first_data_dir(installed())
 }
 
 /// The data directory of a configuration file, which may name another than its own.

@@ -29,6 +29,7 @@ mod leaving;
 mod locate;
 mod log;
 mod manual;
+mod named_node;
 mod node_books;
 mod paid;
 mod permissions;

@@ -3,6 +3,7 @@
 //! The books are the agent's if there is one for that node, and otherwise in the state directory.
 
 use super::args::Target;
+use super::named_node::{named_node, overrides_installed_agent, parse_access};
 use super::show::thousands;
 use super::{Failure, client, locate, paid};
 use crate::books::update::{NewForwards, Update, Updated};
@@ -12,9 +13,7 @@ use crate::config::{AgentConfig, NodeAccess, Sources};
 use crate::node::{Identity, NodeClient, RecordError, Records};
 use crate::store::reader::{HistoryReader, Selection};
 use crate::store::{DataDir, manual};
-use clap::{Args, FromArgMatches};
 use debal_access::Access;
-use debal_access::lnd_conf::find_macaroon;
 use debal_fees_history::FeeHistory;
 use debal_lnd::Prefer;
 use debal_rebalance::run::usual_state;
@@ -25,9 +24,11 @@ use std::path::{Path, PathBuf};
 /// The options that locate a node and its books.
 #[derive(Clone, Copy)]
 pub(super) struct Location<'a> {
-    pub(super) target: &'a Target,
-    pub(super) access: &'a Access,
-    pub(super) state_dir: Option<&'a Path>,
+    target: &'a Target,
+    access: &'a Access,
+    state_dir: Option<&'a Path>,
+    /// Whether `access` takes precedence over an agent's node.
+    is_node_named: bool,
 }
 
 /// A node that has answered.
@@ -61,25 +62,6 @@ pub(super) fn progress(text: &str) {
     }
 }
 
-fn named_node(access: &Access) -> Option<NodeAccess> {
-    if let Some(socket) = access.cln_socket() {
-        return Some(NodeAccess::Cln { socket });
-    }
-    let mut place = access.names_lnd().then(|| access.lnd())?;
-    if access.macaroon_path.is_none() && access.lnddir.is_some() {
-        // It allows all that is read here, and nothing else.
-        let file = find_macaroon(&place, "readonly");
-        place.macaroon = file.filter(|file| std::fs::File::open(file).is_ok()).or(place.macaroon);
-    }
-    Some(NodeAccess::Lnd(place))
-}
-
-/// Connection options, with the `LND_*` variables for those that are missing.
-fn parse_access(words: &[String]) -> Option<Access> {
-    let command = Access::augment_args(clap::Command::new("").no_binary_name(true));
-    Access::from_arg_matches(&command.try_get_matches_from(words).ok()?).ok()
-}
-
 /// The node of a running agent, which may have it from `--set`.
 fn running_node(target: &Target) -> Option<NodeAccess> {
     let words = super::fees::running_node_options(target)?;
@@ -88,9 +70,31 @@ fn running_node(target: &Target) -> Option<NodeAccess> {
     named_node(&access)
 }
 
-impl Location<'_> {
+impl<'a> Location<'a> {
+    pub(super) async fn resolve(
+        target: &'a Target,
+        access: &'a Access,
+        state_dir: Option<&'a Path>,
+    ) -> Self {
+        let mut location = Self { target, access, state_dir, is_node_named: false };
+        location.is_node_named = named_node(&location.flags()).is_some()
+            || overrides_installed_agent(access, target).await;
+        location
+    }
+
+    /// The configuration for a node. An installed agent's does not apply to another node.
+    pub(super) fn config_for(self, node: Option<&Identity>) -> Sources {
+        let installed = locate::installed_data_dir(self.target).filter(|_| self.is_node_named);
+        let owner = installed.and_then(|directory| DataDir::new(directory).fee_history_owner());
+        let is_foreign = owner.is_some_and(|owner| node.is_none_or(|node| node.key != owner));
+
+        let mut sources = self.config_sources();
+        sources.file.take_if(|_| is_foreign);
+        sources
+    }
+
     /// The agent's configuration file, which need not exist.
-    pub(super) fn config_sources(self) -> Sources {
+    fn config_sources(self) -> Sources {
         let beside_books = || locate::config_in(client::directory_of(self.target).ok()?);
         let file = self.target.config.clone().or_else(beside_books);
         Sources { file, environment: std::env::vars().collect(), flags: Vec::new() }
@@ -107,13 +111,9 @@ impl Location<'_> {
         flags
     }
 
-    fn flags_name_node(self) -> bool {
-        named_node(&self.flags()).is_some()
-    }
-
-    /// The node of the flags, or else the agent's, or else that of the environment.
+    /// The named node, or else the agent's, or else that of the environment.
     fn node(self) -> Result<NodeClient, RecordError> {
-        let directory = client::directory_of(self.target).ok().filter(|_| !self.flags_name_node());
+        let directory = client::directory_of(self.target).ok().filter(|_| !self.is_node_named);
         let Some(directory) = directory.map(DataDir::new) else {
             let access = named_node(self.access).ok_or(RecordError::Unsupported)?;
             if let NodeAccess::Lnd(place) = &access
@@ -155,10 +155,11 @@ impl Location<'_> {
     /// The stored books, if the node does not answer. Its `error` is the result without them.
     pub(super) fn stored(self, error: &RecordError) -> Result<NodeBooks, Failure> {
         let reader = match (paid::open(self.target, self.state_dir), error) {
-            (Ok(reader), _) if !self.flags_name_node() => reader,
+            (Ok(reader), _) if !self.is_node_named => reader,
             (Err(_), RecordError::Unsupported) if client::directory_of(self.target).is_err() => {
                 return Err(no_node());
             }
+            (_, RecordError::Unsupported) if self.is_node_named => return Err(no_node()),
             (Err(failure), RecordError::Unsupported) => return Err(failure),
             _ => return Err(Failure::failed(error.to_string())),
         };

@@ -3,7 +3,9 @@
 //! Both cases run `debal_rebalance::cli`. Only an agent on the embedded ledger pays by itself.
 
 use super::args::Target;
-use super::{Failure, client};
+use super::named_node::{overrides_installed_agent, parse_access};
+use super::node_books::block_on;
+use super::{Failure, client, locate};
 use crate::api::Extension;
 use crate::config::{LiquidityConfig, Sources};
 use crate::init::CONFIG_NAME;
@@ -62,12 +64,12 @@ pub(super) fn run(mut words: Vec<String>) -> Option<Result<ExitCode, Failure>> {
     }
     let data_dir = data_dir.or_else(super::args::data_dir_from_environment);
     let target = Target { data_dir, socket, config };
+    match uses_variables(&target, &words) {
+        Ok(true) => return Some(Ok(pay(&words, &Settings::default()).into())),
+        Ok(false) => {}
+        Err(failure) => return Some(Err(failure)),
+    }
     if !client::runs(&target).unwrap_or(false) {
-        // An agent that is only down keeps its settings and budget, so there must be none at all.
-        let no_agent = target.config.is_none() && client::socket_of(&target).is_err();
-        if no_agent && debal_access::environment_names_node() {
-            return Some(Ok(pay(&words, &Settings::default()).into()));
-        }
         let line = std::iter::once("debal rebalance").chain(words.iter().map(String::as_str));
         if let Err(error) = command().try_get_matches_from(line) {
             let _ = error.print();
@@ -81,6 +83,26 @@ pub(super) fn run(mut words: Vec<String>) -> Option<Result<ExitCode, Failure>> {
         Err(failure) if matches!(failure.kind.as_str(), "unsupported" | "bad_request") => None,
         result => Some(result),
     }
+}
+
+/// Whether the `LND_*` variables select the node, rather than an agent.
+fn uses_variables(target: &Target, words: &[String]) -> Result<bool, Failure> {
+    if !debal_access::environment_names_node() {
+        return Ok(false);
+    }
+    // An agent that is only down keeps its settings and budget, so there must be none at all.
+    if target.config.is_none() && client::socket_of(target).is_err() {
+        return Ok(true);
+    }
+
+    let Some(mut access) = parse_access(&[]) else {
+        // The command's own parser names the invalid variable.
+        return Ok(locate::installed_data_dir(target).is_some());
+    };
+    if let Some(network) = take(&mut words.to_vec(), "--network") {
+        access.network = network;
+    }
+    block_on(async { Ok(overrides_installed_agent(&access, target).await) })
 }
 
 fn settings(file: Option<PathBuf>) -> Result<Settings, Failure> {

@@ -101,10 +101,12 @@ pub(super) fn run(args: &Args) -> Result<Shown, Failure> {
 
 async fn report(args: &Args) -> Result<Report, Failure> {
     let Args { target, access, state_dir, .. } = args;
-    let location = Location { target, access, state_dir: state_dir.as_deref() };
+    let location = Location::resolve(target, access, state_dir.as_deref()).await;
+    let connection = location.connect().await;
+    let identity = connection.as_ref().ok().map(|connection| &connection.identity);
     // A file that cannot be read may exclude channels.
-    let mut settings = LiquidityConfig::load(&location.config_sources())?.settings;
-    let connection = location.connect().await.map_err(|error| match error {
+    let mut settings = LiquidityConfig::load(&location.config_for(identity))?.settings;
+    let connection = connection.map_err(|error| match error {
         RecordError::Unsupported => no_node(),
         error => Failure::failed(error.to_string()),
     })?;

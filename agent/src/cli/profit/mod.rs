@@ -65,9 +65,8 @@ pub(super) fn run(args: &Args) -> Result<Shown, Failure> {
     if requested.is_empty() || requested.start > clock::unix_ms() {
         return Err(Failure::usage("--since is after --until, or in the future"));
     }
-    let location =
-        Location { target: &since.target, access, state_dir: since.state_dir.as_deref() };
     let NodeBooks { books, updated } = block_on(async {
+        let location = Location::resolve(&since.target, access, since.state_dir.as_deref()).await;
         match location.connect().await {
             Ok(connection) => location.update(&connection).await,
             Err(error) => location.stored(&error),

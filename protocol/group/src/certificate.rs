@@ -98,7 +98,7 @@ fn verify_roster(crypto: &Crypto, stored: StoredRoster) -> Option<Roster> {
     (roster.council.decisions.len() == length).then_some(roster)
 }
 
-fn verify_tally(
+pub(crate) fn verify_tally(
     crypto: &Crypto,
     roster: &Roster,
     &Tally { epoch, round, leader, ticket, ref counted }: &Tally,

@@ -29,6 +29,10 @@ impl Admitted {
     pub(crate) const fn identity(&self) -> NodeId {
         self.admission.profile.identity
     }
+
+    pub(crate) const fn promotion(&self) -> Change {
+        Change::Promote(self.digest)
+    }
 }
 
 #[derive(Clone)]
@@ -229,7 +233,7 @@ impl Council {
         // Competing promotions can add seats faster than the branches meet, until the voters whom
         // they share are a minority on both. Removals get no such benefit: a departure approves one
         // on every base, so a single voter could sign it.
-        let is_promotion = |decision: &Decision| matches!(decision.change, Change::Promote(_));
+        let is_promotion = |decision: &Decision| decision.change.is_promotion();
         let only_promotes = other.decisions.iter().skip(fork).all(is_promotion);
         let is_provisional = !had_sole_voter && only_promotes && fork >= final_height;
         let credible = fork == self.ids.len()
@@ -293,7 +297,7 @@ impl Council {
     /// is a majority already, and the second seat can only end that.
     pub(crate) fn promotes_by_default(&self, guest: &Admission) -> bool {
         let had_seat = |it: &Admission| it.profile.overlaps(&guest.profile);
-        let returning = self.decisions.iter().filter_map(Decision::admission).any(had_seat);
-        self.seats.len() == 1 || (!returning && self.bloc_has_room(&guest.inviter))
+        let is_returning = || self.decisions.iter().filter_map(Decision::admission).any(had_seat);
+        self.seats.len() == 1 || (self.bloc_has_room(&guest.inviter) && !is_returning())
     }
 }

@@ -14,6 +14,12 @@ pub const LINKS: usize = 3;
 pub const DECISIONS: usize = 1_024;
 /// Pending motions that are kept of one voter.
 pub const MOTIONS_PER_VOTER: usize = 32;
+/// Motions for promotions that all voters together sign on one head, unless they disagree.
+pub(crate) const PROMOTIONS_PER_HEAD: usize = 2 * MOTIONS_PER_VOTER;
+/// The wait for a decision, before a voter signs further promotions.
+pub(crate) const PROMOTION_WAIT_MS: u64 = 5_000;
+/// Waits until an allowance that doubles with each has reached [`MOTIONS_PER_VOTER`].
+pub(crate) const PROMOTION_WAITS: u8 = 5;
 /// Unexpired invitations of one member.
 pub const INVITATIONS: usize = 256;
 /// Bytes of a group's name or a node's alias.

@@ -1,6 +1,6 @@
 //! Approvals that have not yet become a decision.
 
-use crate::council::{Admitted, has_approved_by, is_majority};
+use crate::council::{Admitted, Council, has_approved_by, is_majority};
 use crate::limits::{DECISIONS, MOTIONS_PER_VOTER};
 use crate::records::{Change, Decision, Evidence, Motion};
 use crate::roster::Roster;
@@ -12,6 +12,20 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 /// gossip can overtake the last approval of that base.
 #[derive(Default)]
 pub(crate) struct Motions(BTreeMap<NodeId, VecDeque<Motion>>);
+
+/// The voters' motions for promotions on the head of the chain.
+#[derive(Default)]
+pub(crate) struct PromotionTally {
+    votes: BTreeMap<Change, usize>,
+    /// Voters that have signed at least one.
+    pub(crate) signers: usize,
+}
+
+impl PromotionTally {
+    pub(crate) fn votes(&self, change: Change) -> usize {
+        self.votes.get(&change).copied().unwrap_or(0)
+    }
+}
 
 impl Motions {
     pub(crate) fn of(&self, voter: &NodeId, base: Digest) -> impl Iterator<Item = &Motion> {
@@ -58,6 +72,20 @@ impl Motions {
             Some((number, motion.map(|it| it.signature).or(departure.map(|it| it.signature))?))
         };
         (0..=u8::MAX).zip(&roster.council.seats).filter_map(approval).collect()
+    }
+
+    pub(crate) fn promotion_tally(&self, council: &Council) -> PromotionTally {
+        let mut tally = PromotionTally::default();
+        for voter in council.seats.iter().map(Admitted::identity) {
+            let changes = self.of(&voter, council.head()).map(|motion| motion.change);
+            let mut promotions = changes.filter(|change| change.is_promotion()).peekable();
+            tally.signers = tally.signers.saturating_add(promotions.peek().is_some().into());
+            for change in promotions {
+                let votes = tally.votes.entry(change).or_default();
+                *votes = votes.saturating_add(1);
+            }
+        }
+        tally
     }
 
     /// A change that has a majority.

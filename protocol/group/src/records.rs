@@ -269,6 +269,12 @@ pub(crate) enum Change {
     Replace(Digest),
 }
 
+impl Change {
+    pub(crate) const fn is_promotion(self) -> bool {
+        matches!(self, Self::Promote(_))
+    }
+}
+
 /// One voter's approval of a change. It holds only on top of the decision `base`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Motion {

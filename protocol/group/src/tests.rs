@@ -4,6 +4,7 @@
 mod capabilities;
 mod dishonest;
 mod forks;
+mod promotions;
 mod released;
 mod replacement;
 
@@ -11,6 +12,7 @@ use crate::certificate::{self, CertificateError};
 use crate::invitation::with_checksum;
 use crate::limits::{GOSSIP_BYTES_PER_EPOCH, GUESTS_PER_VOTER};
 use crate::message::Message;
+use crate::records::Record;
 use crate::*;
 use debal_crypto::{Digest, Domain, Identity, NodeId, RealSuite, Signature};
 use debal_types::Now;
@@ -45,6 +47,8 @@ struct World {
     skew_ms: BTreeMap<u8, i64>,
     elapsed_ms: u64,
     secrets: u8,
+    /// Motions that were gossiped.
+    motions: usize,
 }
 
 impl World {
@@ -97,6 +101,11 @@ impl World {
         while std::mem::take(&mut busy) {
             for (from, effect) in self.effects() {
                 busy = true;
+                if let Effect::Publish(bytes) = &effect
+                    && let Some(Message::Record(Record::Motion(_))) = Message::decode(bytes)
+                {
+                    self.motions += 1;
+                }
                 let sender = self.id(from);
                 for to in online.iter().filter(|to| **to != from && online.contains(&from)) {
                     self.at(*to, |group, now| match &effect {
@@ -408,6 +417,7 @@ fn a_certificate_names_who_was_counted_and_no_changed_file_verifies() {
     (0..3).for_each(|_| world.next_epoch());
     let (_, file) = world.groups[&1].certificate(None).unwrap();
     let verified = certificate::verify(&crypto(9), &file).unwrap();
+    assert_eq!(world.groups[&1].verify_election().as_ref(), Some(&verified));
     assert_eq!(
         (Some(verified.leader), verified.group),
         (world.leader(), world.groups[&1].group_id())

@@ -1,6 +1,7 @@
 //! The claims and votes of the current election, for display.
 
 use super::Group;
+use crate::certificate::{VerifiedCertificate, verify_tally};
 use debal_crypto::NodeId;
 use debal_cycles::NodeKey;
 
@@ -17,6 +18,14 @@ pub struct Ballot {
 }
 
 impl Group {
+    /// Verifies the ticket and the votes of the current epoch's certificate, but not its roster.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn verify_election(&self) -> Option<VerifiedCertificate> {
+        let (tally, roster) = self.election.result(Some(self.epoch()))?;
+        verify_tally(&self.crypto, roster, tally, &self.profile.identity)
+    }
+
     /// One entry for each member that the current election counts.
     #[doc(hidden)]
     #[must_use]

@@ -2,12 +2,11 @@
 
 use super::replacing::ReplacementObstacle;
 use super::{Effect, Group};
-use crate::council::Admitted;
 use crate::crypto::{Crypto, checksum};
 use crate::error::{GroupError, JoinRefusal};
 use crate::finality::Finality;
 use crate::invitation::Invitation;
-use crate::limits::{INVITATIONS, MEMBERS, MOTIONS_PER_VOTER, NAME_BYTES};
+use crate::limits::{INVITATIONS, MEMBERS, NAME_BYTES};
 use crate::message::Message;
 use crate::records::{
     self, Addresses, Admission, Change, Charter, Contact, Decision, Departure, Evidence, Motion,
@@ -131,7 +130,7 @@ impl Group {
         invitation.map_or(&[], |own| &own.addresses)
     }
 
-    fn is_voter(&self) -> bool {
+    pub(super) fn is_voter(&self) -> bool {
         self.roster.member(&self.profile.identity).is_some_and(|me| me.voter)
     }
 
@@ -266,7 +265,7 @@ impl Group {
         }
     }
 
-    fn announce(&mut self, record: Record, now: Now) {
+    pub(super) fn announce(&mut self, record: Record, now: Now) {
         self.publish(&Message::Record(record.clone()));
         self.merge(record, now);
     }
@@ -291,12 +290,16 @@ impl Group {
     /// # Errors
     /// This node has no vote, or `node` is no guest.
     pub fn promote(&mut self, node: NodeKey, now: Now) -> Result<(), GroupError> {
-        let member = self.subject(node)?;
-        if member.voter {
-            return Err(GroupError::AlreadyVoter);
-        }
-        self.wish(Change::Promote(member.admitted.digest), now);
+        let change = self.promotion_of(node)?;
+        // The other operators should see this vote at once.
+        self.promotion_timer.skip_first_wait();
+        self.wish(change, now);
         Ok(())
+    }
+
+    pub(crate) fn promotion_of(&self, node: NodeKey) -> Result<Change, GroupError> {
+        let member = self.subject(node)?;
+        if member.voter { Err(GroupError::AlreadyVoter) } else { Ok(member.admitted.promotion()) }
     }
 
     /// Votes to remove a member. A voter's guests go with it.
@@ -332,51 +335,5 @@ impl Group {
         let page = Message::Page { decisions: Bounded::new(), records, more: false };
         self.neighbours.clone().into_iter().for_each(|peer| self.send(peer, &page));
         self.merge(record, now);
-    }
-
-    /// Votes for this voter's motions, and applies those with a majority.
-    pub(super) fn advance_motions(&mut self, now: Now) {
-        while std::mem::take(&mut self.motions_changed) {
-            if let Some(decision) = self.motions.decision(&self.roster) {
-                Arc::make_mut(&mut self.roster).decide(decision);
-                self.roster_changed(now);
-                continue;
-            }
-            let (me, head) = (self.profile.identity, self.roster.council.head());
-            let room = MOTIONS_PER_VOTER.saturating_sub(self.motions.of(&me, head).count());
-            let mut wanted = if self.is_voter() { self.wanted_changes(now) } else { Vec::new() };
-            wanted.retain(|change| !self.motions.has(&me, head, *change));
-            for change in wanted.into_iter().take(room) {
-                self.announce(Record::Motion(Motion::new(&self.crypto, head, change)), now);
-            }
-        }
-    }
-
-    /// The operator's votes, the replacements, and one default change. Voters with the same state
-    /// choose the same default, so decisions seldom compete.
-    fn wanted_changes(&self, now: Now) -> Vec<Change> {
-        let council = &self.roster.council;
-        let members = || self.roster.members().iter();
-        let guests = || members().filter(|it| !it.voter && council.may_promote(&it.admitted));
-        let is_open = |wish: &&Change| match wish {
-            Change::Promote(digest) => guests().any(|it| it.admitted.digest == *digest),
-            Change::Remove(id) => members().any(|it| it.admitted.id == *id),
-            Change::Replace(_) => false,
-        };
-        let mut wanted: Vec<_> = self.wishes.iter().filter(is_open).copied().collect();
-        let deserves_seat = |guest: &&Admitted| {
-            self.is_online(&guest.identity())
-                && !self.wishes.contains(&Change::Remove(guest.id))
-                && council.promotes_by_default(&guest.admission)
-        };
-        let guests = guests().map(|guest| &guest.admitted).filter(deserves_seat);
-        let promotion = guests.min_by_key(|it| (it.admission.admitted_ms, it.id));
-        let vacated =
-            || council.seats.iter().find(|seat| self.roster.departure(&seat.id).is_some());
-        let default = promotion.map(|guest| Change::Promote(guest.digest));
-        let default = default.or_else(|| vacated().map(|seat| Change::Remove(seat.id)));
-        wanted.extend(default.filter(|change| !self.wishes.contains(change)));
-        wanted.extend(self.approved_replacements(now));
-        wanted
     }
 }

@@ -7,6 +7,7 @@ mod receive;
 mod replacing;
 mod storage;
 mod sync;
+mod voting;
 
 use crate::announcements::Announcements;
 use crate::budgets::Budgets;
@@ -28,9 +29,11 @@ use membership::{Issued, OwnInvitation};
 use replacing::Rejoining;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use sync::ChangeNotice;
+use voting::PromotionTimer;
 
-/// Longest wait before neighbours are notified of a change, and before a first ticket is repeated
-/// for a neighbour that had not yet subscribed.
+/// Longest wait before neighbours are notified of the last change, and before a first ticket is
+/// repeated for a neighbour that had not yet subscribed.
 const SETTLE_MS: u64 = 2_000;
 
 /// An action for the caller of a [`Group`], to run after storing the snapshot if requested.
@@ -96,7 +99,7 @@ pub struct MemberStatus {
     pub lapsed: bool,
     /// Whether the last leader was elected without it, because it keeps elections from succeeding.
     pub bypassed: bool,
-    /// Voters who approve its promotion.
+    /// Voters who approve its promotion. The votes that others have queued are unknown (G28).
     pub promotion_votes: usize,
     /// Voters who approve its removal.
     pub removal_votes: usize,
@@ -117,6 +120,7 @@ pub struct Group {
     roster: Arc<Roster>,
     finality: Finality,
     motions: Motions,
+    promotion_timer: PromotionTimer,
     election: Election,
     clock: Clock,
     announcements: Announcements,
@@ -141,6 +145,7 @@ pub struct Group {
     /// Whole round lengths since the epoch began.
     rounds_passed: u8,
     hello_at: Option<u64>,
+    change_notice: Option<ChangeNotice>,
     ticket_at: Option<u64>,
     nonce: u64,
     unsaved: bool,
@@ -156,6 +161,7 @@ impl Group {
             announcements: Announcements::new(profile.identity),
             profile,
             finality: Finality::new(roster.council.ids.len()),
+            promotion_timer: PromotionTimer::new(roster.council.head()),
             roster,
             motions: Motions::default(),
             election: Election::default(),
@@ -174,6 +180,7 @@ impl Group {
             started: false,
             rounds_passed: 0,
             hello_at: None,
+            change_notice: None,
             ticket_at: None,
             nonce: 0,
             unsaved: false,
@@ -185,11 +192,14 @@ impl Group {
     /// [`Group::next_tick_ms`].
     pub fn tick(&mut self, now: Now) {
         self.correct_clock(now);
+        self.motions_changed |= self.promotion_timer.tick(now);
         self.advance(now);
         if self.ticket_at.take_if(|at| *at <= now.tick_ms).is_some() {
             self.publish_ticket(now);
         }
-        if self.hello_at.take_if(|at| *at <= now.tick_ms).is_some() {
+        if self.greeting_at().is_some_and(|at| at <= now.tick_ms) {
+            self.hello_at = None;
+            self.change_notice = None;
             self.neighbours.clone().into_iter().for_each(|peer| self.greet(peer, now));
         }
     }
@@ -201,7 +211,8 @@ impl Group {
         let round = next_round.saturating_mul(self.charter().round_ms());
         let round =
             (self.rounds_passed < ROUNDS).then(|| round.saturating_sub(self.elapsed_ms(now)));
-        let timers = [self.hello_at, self.ticket_at].into_iter().flatten();
+        let timers =
+            [self.greeting_at(), self.ticket_at, self.promotion_timer.due_at].into_iter().flatten();
         let timers = timers.map(|at| at.saturating_sub(now.tick_ms));
         timers.chain(round).fold(self.epoch_remaining_ms(now), u64::min)
     }
@@ -227,8 +238,17 @@ impl Group {
         self.clock.time_ms(now).saturating_sub(self.charter().start_ms(self.epoch()))
     }
 
+    fn greeting_at(&self) -> Option<u64> {
+        let after_changes = self.change_notice.as_ref().map(|notice| notice.due_at);
+        self.hello_at.into_iter().chain(after_changes).min()
+    }
+
+    fn settle_ms(&self) -> u64 {
+        (self.charter().round_ms() / 2).min(SETTLE_MS)
+    }
+
     fn soon(&self, now: Now) -> u64 {
-        now.tick_ms.saturating_add((self.charter().round_ms() / 2).min(SETTLE_MS))
+        now.tick_ms.saturating_add(self.settle_ms())
     }
 
     /// Follows the clock into the current epoch and round.
@@ -430,6 +450,8 @@ impl Group {
         let barred = barred_voters(&self.roster, self.epoch());
         let status = |member: &Member| {
             let contact = self.roster.contact(&member.admitted.id);
+            let promotion = member.admitted.promotion();
+            let is_queued = !member.voter && self.is_queued(promotion);
             MemberStatus {
                 node: member.node(),
                 identity: member.identity(),
@@ -441,7 +463,7 @@ impl Group {
                 online: self.is_online(&member.identity()),
                 lapsed: self.election.has_lapsed(&member.identity()),
                 bypassed: self.election.bypassed.contains(&member.identity()),
-                promotion_votes: votes(Change::Promote(member.admitted.digest)),
+                promotion_votes: votes(promotion).saturating_add(is_queued.into()),
                 removal_votes: votes(Change::Remove(member.admitted.id)),
                 capabilities: self.announcements.capabilities(&member.identity()),
                 barred: barred.contains(&member.identity()),

@@ -18,6 +18,15 @@ use std::sync::Arc;
 /// The newest decisions of a superseded agent that may have been rolled back.
 const FORK_DEPTH: usize = 8;
 
+/// The longest delay of a [`ChangeNotice`], as a multiple of the shortest.
+const NOTICE_DELAYS: u64 = 4;
+
+/// The greeting that follows changes of the roster or the motions.
+pub(super) struct ChangeNotice {
+    pub(super) due_at: u64,
+    latest_at: u64,
+}
+
 /// One quarter of an id. The quarter changes with the epoch, so no collision lasts.
 fn short(id: &Digest, word: u8) -> u64 {
     let (words, _) = id.0.as_chunks::<8>();
@@ -80,6 +89,17 @@ impl Group {
 
     pub(super) fn greet_soon(&mut self, now: Now) {
         self.hello_at = self.hello_at.or(Some(self.soon(now)));
+    }
+
+    /// Waits for a pause in the changes. While gossip is in flight all neighbours differ, and would
+    /// exchange records that are about to arrive anyway.
+    fn greet_after_changes(&mut self, now: Now) {
+        let longest_ms = self.settle_ms().saturating_mul(NOTICE_DELAYS);
+        let pending = self.change_notice.as_ref();
+        let latest_at =
+            pending.map_or(now.tick_ms.saturating_add(longest_ms), |notice| notice.latest_at);
+        self.change_notice =
+            Some(ChangeNotice { due_at: self.soon(now).min(latest_at), latest_at });
     }
 
     pub(super) fn greet(&mut self, peer: NodeId, now: Now) {
@@ -206,17 +226,18 @@ impl Group {
         // Nobody would cast it again if its voter is offline when all the others restart.
         self.unsaved |= matches!(change, Change::Remove(_));
         (self.inventory, self.motions_changed) = (None, true);
-        self.greet_soon(now);
+        self.greet_after_changes(now);
         Merged::New
     }
 
     pub(super) fn roster_changed(&mut self, now: Now) {
         self.finality.observe(self.roster.council.ids.len(), now);
         self.motions.prune(&self.roster);
+        self.promotion_timer.follow(self.roster.council.head());
         self.pass_on_removal_votes();
         (self.inventory, self.former) = (None, None);
         (self.unsaved, self.motions_changed) = (true, true);
-        self.greet_soon(now);
+        self.greet_after_changes(now);
     }
 
     fn former(&mut self) -> Arc<BTreeMap<NodeId, (NodeKey, usize)>> {

@@ -2,12 +2,13 @@
 
 use super::node::verify_certificate;
 use super::status::name_of;
+use debal_crypto::Digest;
 use debal_group::{Ballot, Group, MemberStatus};
 use debal_liquidity::status::{CertificateCheck, Claim, ElectionStatus};
 use std::sync::{Mutex, PoisonError};
 
-/// Builds the status. It verifies each epoch's certificate only once, because that checks every
-/// signature of the roster.
+/// Builds the status. It verifies each epoch's election once, and each roster once: a roster's
+/// signatures grow with the square of its voters.
 #[derive(Default)]
 pub(super) struct ElectionReporter {
     verified: Mutex<Option<Verified>>,
@@ -15,6 +16,8 @@ pub(super) struct ElectionReporter {
 
 struct Verified {
     epoch: u64,
+    /// Of a valid certificate.
+    roster: Option<Digest>,
     check: CertificateCheck,
 }
 
@@ -36,8 +39,21 @@ impl ElectionReporter {
         if let Some(last) = verified.as_ref().filter(|last| last.epoch == group.epoch()) {
             return Some(last.check.clone());
         }
-        let (epoch, file) = group.certificate(Some(group.epoch()))?;
-        let check = match verify_certificate(file.as_bytes()) {
+
+        let epoch = group.epoch();
+        let on_same_roster = verified.as_ref().and_then(|last| {
+            group.verify_election().filter(|election| Some(election.roster) == last.roster)
+        });
+        let result = match on_same_roster {
+            Some(election) => Ok(election),
+            None => {
+                let (_, file) = group.certificate(Some(epoch))?;
+                verify_certificate(file.as_bytes())
+            }
+        };
+
+        let roster = result.as_ref().ok().map(|certificate| certificate.roster);
+        let check = match result {
             Ok(certificate) => CertificateCheck {
                 valid: true,
                 votes: certificate.votes.len(),
@@ -46,7 +62,7 @@ impl ElectionReporter {
             },
             Err(error) => CertificateCheck { error: Some(error.to_string()), ..Default::default() },
         };
-        *verified = Some(Verified { epoch, check: check.clone() });
+        *verified = Some(Verified { epoch, roster, check: check.clone() });
         Some(check)
     }
 }

@@ -103,6 +103,30 @@ impl SessionHandle {
     }
 }
 
+/// The part of the group's state that the rest of the agent must follow at once.
+#[derive(Default, PartialEq)]
+struct Observed {
+    epoch: u64,
+    leader: Option<NodeKey>,
+    members: Vec<MemberStatus>,
+}
+
+impl Observed {
+    fn of(group: &Group) -> Self {
+        let mut members = group.members();
+        // Only the status shows the votes, and it reads the group itself.
+        for member in &mut members {
+            member.promotion_votes = 0;
+            member.removal_votes = 0;
+        }
+        Self { epoch: group.epoch(), leader: group.leader(), members }
+    }
+
+    fn voters(&self) -> impl Iterator<Item = NodeId> {
+        self.members.iter().filter(|member| member.voter).map(|member| member.identity)
+    }
+}
+
 pub(super) struct Session {
     pub(super) group: Group,
     pub(super) net: NetHandle,
@@ -125,6 +149,8 @@ pub(super) struct Session {
     peers: watch::Sender<Vec<Peer>>,
     recipients: mpsc::Sender<NodeId>,
     pub(super) last_dial: watch::Receiver<LastDial>,
+    /// As of the last flush.
+    observed: Observed,
     unsaved: bool,
     saved_at: Instant,
     /// The error of the last save, if it failed.
@@ -203,6 +229,7 @@ impl Session {
             peers,
             recipients,
             last_dial,
+            observed: Observed::default(),
             unsaved: false,
             saved_at: Instant::now(),
             save_error: None,
@@ -233,9 +260,7 @@ impl Session {
                         supervisor.fail(Task::GroupSession, "its network task has ended");
                         self.stopping = true;
                     }
-                    let mut must_save = false;
-                    batch.drain(..).for_each(|event| must_save |= self.on_event(event));
-                    self.flush(must_save);
+                    self.on_events(&mut batch);
                 }
                 Some(message) = self.link.outbound.recv() => self.send(message),
                 call = calls.recv() => match call {
@@ -293,6 +318,23 @@ impl Session {
             .filter(overstays)
             .for_each(|(peer, _)| self.net.disconnect(PeerKey(peer.0)));
         self.flush(false);
+    }
+
+    fn on_events(&mut self, batch: &mut Vec<NetEvent>) {
+        let mut must_save = false;
+        let mut only_messages = true;
+        for event in batch.drain(..) {
+            only_messages &= matches!(event, NetEvent::Gossip { .. } | NetEvent::Direct { .. });
+            must_save |= self.on_event(event);
+        }
+
+        // Most messages change nothing that is urgent, and the next tick flushes in any case.
+        let may_wait = only_messages && !must_save && self.invitation.is_none();
+        if may_wait && Observed::of(&self.group) == self.observed {
+            self.execute();
+        } else {
+            self.flush(must_save);
+        }
     }
 
     /// Returns whether the state must be saved before anything is sent.
@@ -366,20 +408,21 @@ impl Session {
         self.unsaved |= self.group.take_unsaved();
         let has_joined =
             self.group.standing() == Standing::Member && self.invitation.take().is_some();
+        let observed = Observed::of(&self.group);
         // Nobody accepts a second version of a sole voter's decision (G6), so a crash must not lose
         // the first. It leaves two seats.
-        let is_final = self.group.majority() == 2;
+        let is_final = self.group.majority() == 2 && observed.voters().ne(self.observed.voters());
         if must_save || has_joined || is_final || self.saved_at.elapsed() >= SAVE_EVERY {
             self.save();
         }
-        let members = self.group.members();
-        self.update_network(&members);
+        self.update_network(&observed.members);
         let is_member = self.group.standing() == Standing::Member;
         if is_member {
-            self.alerts.observe(&self.group, &members, now);
+            self.alerts.observe(&self.group, &observed.members, now);
         }
-        let view = is_member.then(|| self.view(&members));
+        let view = is_member.then(|| self.view(&observed.members));
         self.link.view.send_if_modified(|shown| std::mem::replace(shown, view) != *shown);
+        self.observed = observed;
         self.execute();
     }
 

@@ -17,8 +17,9 @@ pub(crate) use setup::{Links, Setup, Tuning};
 
 use crate::control::ControlError;
 use crate::error::ClusterError;
-use crate::launch::Agent;
-use futures::future::try_join_all;
+use crate::launch::{Agent, READ_LIMIT};
+use futures::future::{join_all, try_join_all};
+use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +28,11 @@ use tokio::time::{Instant, sleep};
 /// Time for all members to see each other online, and for each promotion, besides three epochs.
 const FORM_LIMIT: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(250);
+/// Members that the launcher makes voters. The others take part in cycles as guests, which spares
+/// one machine the verification of their votes by every agent.
+const MAX_VOTERS: usize = 20;
+/// An inviter accepts 16 unknown nodes at a time.
+const CONCURRENT_JOINS: usize = 8;
 
 /// Names the agent in the error of its call.
 pub(crate) fn failed(agent: &Agent) -> impl Fn(ControlError) -> ClusterError {
@@ -36,44 +42,89 @@ pub(crate) fn failed(agent: &Agent) -> impl Fn(ControlError) -> ClusterError {
 
 /// The first agent founds a group and invites the others. Returns once all see each other online.
 pub(crate) async fn form(agents: &[Arc<Agent>], epoch_ms: u64) -> Result<(), ClusterError> {
-    let Some((founder, others)) = agents.split_first() else { return Ok(()) };
+    let Some(founder) = agents.first() else { return Ok(()) };
     founder.create_group(epoch_ms).await.map_err(failed(founder))?;
-    for agent in others {
-        let invitation = founder.invite().await.map_err(failed(founder))?;
-        agent.join(&invitation).await.map_err(failed(agent))?;
-    }
     let limit = FORM_LIMIT + 3 * Duration::from_millis(epoch_ms);
-    all_online(agents, limit).await?;
-    promote_all(agents, limit).await
+    let (voters, guests) = agents.split_at(agents.len().min(MAX_VOTERS));
+
+    admit(founder, &voters[1..]).await?;
+    promote(voters, limit).await?;
+    admit(founder, guests).await?;
+    all_online(agents, limit).await
 }
 
-/// Has the voters approve all guests, so that every member can lead. The roster changes by one
-/// member at a time, so `patience` is the limit for each change.
-async fn promote_all(agents: &[Arc<Agent>], patience: Duration) -> Result<(), ClusterError> {
-    let mut approved = vec![BTreeSet::new(); agents.len()];
-    let mut fewest_guests = usize::MAX;
-    let mut last_change = Instant::now();
-    while last_change.elapsed() < patience {
-        let mut guests = 0;
-        for (agent, approved) in agents.iter().zip(&mut approved) {
-            for guest in agent.group_status().await.map_err(failed(agent))?.guests() {
-                guests += 1;
-                // An agent that is still a guest itself refuses.
-                if !approved.contains(guest) && agent.promote(guest).await.is_ok() {
-                    approved.insert(guest.to_owned());
-                }
+async fn admit(inviter: &Agent, newcomers: &[Arc<Agent>]) -> Result<(), ClusterError> {
+    for batch in newcomers.chunks(CONCURRENT_JOINS) {
+        try_join_all(batch.iter().map(|newcomer| invite_and_join(inviter, newcomer))).await?;
+    }
+    Ok(())
+}
+
+async fn invite_and_join(inviter: &Agent, newcomer: &Agent) -> Result<(), ClusterError> {
+    let invitation = inviter.invite().await.map_err(failed(inviter))?;
+    newcomer.join(&invitation).await.map_err(failed(newcomer))
+}
+
+/// An agent that is to become a voter.
+struct Nominee<'a> {
+    agent: &'a Agent,
+    key: String,
+    /// The guests that it has voted for.
+    approved: BTreeSet<String>,
+}
+
+impl<'a> Nominee<'a> {
+    async fn new(agent: &'a Agent) -> Result<Self, ClusterError> {
+        #[derive(Deserialize)]
+        struct Status {
+            me: String,
+        }
+
+        let status: Status =
+            agent.call("group_status", (), READ_LIMIT).await.map_err(failed(agent))?;
+        Ok(Self { agent, key: status.me, approved: BTreeSet::new() })
+    }
+
+    /// It refuses while it has not learned of its own seat, and for a guest that has got one since.
+    async fn vote_for(&mut self, guests: &[&str]) {
+        for guest in guests {
+            if !self.approved.contains(*guest) && self.agent.promote(guest).await.is_ok() {
+                self.approved.insert((*guest).to_owned());
             }
         }
-        if guests == 0 {
-            return Ok(());
-        }
-        if guests < fewest_guests {
-            fewest_guests = guests;
-            last_change = Instant::now();
-        }
-        sleep(POLL).await;
     }
-    Err(ClusterError::Failed("some members did not become voters".to_owned()))
+}
+
+/// Makes all `agents` voters: each votes for the others once it has a seat. The roster changes by
+/// one member at a time, so `patience` is the limit for each change.
+async fn promote(agents: &[Arc<Agent>], patience: Duration) -> Result<(), ClusterError> {
+    let mut nominees = try_join_all(agents.iter().map(|agent| Nominee::new(agent))).await?;
+    let keys: BTreeSet<String> = nominees.iter().map(|nominee| nominee.key.clone()).collect();
+
+    // A status is costly in a large group, so one agent is polled at a time.
+    for witness in agents {
+        let mut fewest_guests = usize::MAX;
+        let mut last_change = Instant::now();
+        loop {
+            let status = witness.group_status().await.map_err(failed(witness))?;
+            let guests: Vec<&str> = status.guests().filter(|guest| keys.contains(*guest)).collect();
+            if guests.is_empty() {
+                break;
+            }
+            if guests.len() < fewest_guests {
+                fewest_guests = guests.len();
+                last_change = Instant::now();
+            } else if last_change.elapsed() > patience {
+                return Err(ClusterError::Failed("some members did not become voters".to_owned()));
+            }
+
+            let seated =
+                nominees.iter_mut().filter(|nominee| !guests.contains(&nominee.key.as_str()));
+            join_all(seated.map(|voter| voter.vote_for(&guests))).await;
+            sleep(POLL).await;
+        }
+    }
+    Ok(())
 }
 
 /// Waits until every member sees all others online.

@@ -68,6 +68,15 @@ impl GroupReport {
                 "Payments and epochs ran {slowdown} times slower than normal, in every arm."
             ));
         }
+        for arm in Arm::ALL {
+            if self.figures(arm).is_some_and(|figures| figures.was_overloaded) {
+                remarks.push(format!(
+                    "The machine could not keep up in the arm {}, which distorts its results; \
+                     raise --slowdown.",
+                    arm.name()
+                ));
+            }
+        }
         let mut reasons = BTreeMap::<&str, usize>::new();
         for reason in
             self.group.timeline.epochs.iter().filter_map(|epoch| epoch.empty_reason.as_ref())

@@ -104,6 +104,9 @@ pub(super) struct MemberFigures {
     /// Routing fees earned, less all costs of rebalancing.
     pub(super) net_earnings_msat: i64,
     pub(super) lost_msat: i64,
+    /// Whether payments queued for the CPU.
+    #[serde(default)]
+    pub(super) was_overloaded: bool,
     /// From before the first payment until everything had settled. Earlier reports lack it.
     #[serde(default)]
     pub(super) imbalance_over_time: Vec<Imbalance>,
@@ -120,6 +123,7 @@ impl MemberFigures {
             net_earnings_msat: arm.net_earnings_msat,
             lost_msat: arm.outcome.audit.lost_msat,
             imbalance_over_time: arm.imbalance.clone(),
+            was_overloaded: arm.was_overloaded,
             rebalancing: arm.rebalancing.clone(),
         }
     }

@@ -104,9 +104,9 @@ fn group_summary(
     }
     write!(
         page,
-        "<p class=\"verdict\">{introduction}</p><p>{nodes} Lightning nodes ran with {channels} \
-         channels, {count} of them with an agent: {members}. Each arm sent the same {payments} \
-         payments from the same balances: {arms}.</p>",
+        "<p class=\"verdict\">{introduction}</p><p>{channels} channels connected {nodes} \
+         Lightning nodes, {count} of them with an agent: {members}. Each arm sent the same \
+         {payments} payments from the same balances: {arms}.</p>",
         arms = arms.join("; "),
         introduction = group.introduction(),
         nodes = report.topology.nodes,

@@ -43,6 +43,8 @@ pub(crate) struct GroupArm {
     pub(crate) net_earnings_msat: i64,
     /// From before the first payment until everything has settled.
     pub(crate) imbalance: Vec<Imbalance>,
+    /// Whether payments queued for the CPU.
+    pub(crate) was_overloaded: bool,
     pub(crate) cycles: Vec<CycleRow>,
     pub(crate) settled: Vec<SettledCycle>,
 }
@@ -353,6 +355,7 @@ impl<'a> Sampler<'a> {
             restored_msat: self.restored.map(|restored| restored.msat),
             net_earnings_msat,
             imbalance: self.imbalance,
+            was_overloaded: self.has_warned,
             cycles,
             settled: accounts.settled_cycles(keys),
             outcome: ArmOutcome {

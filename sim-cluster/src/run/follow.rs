@@ -19,7 +19,10 @@ pub(super) async fn poll(testbed: &Testbed<'_>) -> Vec<CycleRow> {
             testbed.replace_witness(witness.index());
             continue;
         };
-        if let Some(reason) = plan.empty_reason {
+        // The first epoch began while the launcher still kept the members paused and untrusted.
+        let is_first =
+            timeline.borrow().epochs.first().is_none_or(|first| first.epoch >= plan.epoch);
+        if let Some(reason) = plan.empty_reason.filter(|_| !is_first) {
             timeline.borrow_mut().epoch_mut(plan.epoch).empty_reason.get_or_insert(reason);
         }
         cycles.extend(plan.cycles);

@@ -5,7 +5,7 @@ import { line } from "./map.js";
 import { draw, el, keep, percent } from "./words.js";
 
 /**
- * @typedef {{ channel: number, true_sat: number, quantiles_sat: number[], is_by_gnn: boolean }} HiddenBalance
+ * @typedef {{ position: number, true_sat: number, quantiles_sat: number[], is_by_gnn: boolean }} HiddenBalance
  * @typedef {{ ends: number[], offset: number, capacity_msat: number }} Channel
  * @typedef {{ side: number, nodes: { alias: string, at: number[] }[], channels: Channel[], members: number[] }} Network
  */
@@ -34,7 +34,7 @@ function drawChannel({ nodes }, { ends, offset, capacity_msat }, balance) {
 /** @param {Network} network @param {HiddenBalance[]} balances */
 function drawMap(network, balances) {
   const { side, nodes, channels, members } = network;
-  const lines = channels.map((channel, index) => drawChannel(network, channel, balances.find(balance => balance.channel === index)));
+  const lines = channels.map((channel, index) => drawChannel(network, channel, balances.find(balance => balance.position === index)));
   const dots = nodes.map(({ alias, at: [x, y] }, index) => draw("g", {},
     draw("circle", { cx: x, cy: y, r: 8, class: members.includes(index) ? "node own" : "node" }, draw("title", {}, alias)),
     draw("text", { x, y: y - 16, "text-anchor": "middle" }, nodes.length <= NAMED_MAX ? [...alias].slice(0, 13).join("") : "")));
@@ -45,8 +45,8 @@ function drawMap(network, balances) {
 /** @param {Network} network @param {HiddenBalance[]} balances */
 function table({ nodes, channels }, balances) {
   const heads = ["Outbound, %", "True", "Estimate", "80 % interval"].map((head, index) => el("th", { scope: "col", class: index > 0 && "number" }, head));
-  const rows = balances.map(({ channel, true_sat, quantiles_sat }) => {
-    const { ends, capacity_msat } = channels[channel];
+  const rows = balances.map(({ position, true_sat, quantiles_sat }) => {
+    const { ends, capacity_msat } = channels[position];
     const [truth, low, median, high] = [true_sat, ...quantiles_sat].map(sat => percent(sat * 1000, capacity_msat));
     const cells = [truth, median, `${low}–${high}`].map(cell => el("td", { class: "number" }, cell));
     return el("tr", {}, el("td", {}, ends.map(end => nodes[end].alias).join(" → ")), ...cells);

@@ -93,7 +93,7 @@ fn write_balances(page: &mut String, report: &Report, hidden: &[HiddenBalance]) 
          <th>80 % interval</th></tr></thead><tbody>",
     );
     for balance in hidden {
-        let Some(channel) = detail.channels.get(balance.channel) else { continue };
+        let Some(channel) = detail.channels.get(balance.position) else { continue };
         let [Some(from), Some(to)] = channel.ends.map(alias) else { continue };
         let percent = |sat| 100.0 * ratio(sat, channel.capacity_msat / 1_000);
         let [low, median, high] = balance.quantiles_sat.map(percent);
@@ -117,7 +117,7 @@ fn map(report: &Report, hidden: &[HiddenBalance]) -> Result<String, DrawingError
     for (position, (channel, offset)) in channels.iter().zip(parallel_offsets(&ends)).enumerate() {
         let [Some(from), Some(to)] = channel.ends.map(|end| places.get(end)) else { continue };
         let (from, to) = shifted(*from, *to, offset);
-        let balance = hidden.iter().find(|balance| balance.channel == position);
+        let balance = hidden.iter().find(|balance| balance.position == position);
         let ink = INK.mix(if balance.is_some() { 0.5 } else { 0.12 });
         area.draw(&PathElement::new([from, to].map(pixel), ink.stroke_width(2)))?;
 

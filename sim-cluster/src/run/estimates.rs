@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct HiddenBalance {
     /// Its position in the graph. All amounts are those of its first end.
-    pub(crate) channel: usize,
+    pub(crate) position: usize,
     pub(crate) true_sat: u64,
     /// The leader's quantiles of 10, 50 and 90 %.
     pub(crate) quantiles_sat: [u64; 3],
@@ -59,7 +59,7 @@ impl HiddenBalance {
         let true_share = ratio(convert(true_sat), channel.capacity_sat);
         let loss = |prediction: Prediction| (1e3 * prediction.log_loss(true_share)).round() as u32;
         Self {
-            channel: position,
+            position,
             true_sat,
             quantiles_sat,
             is_by_gnn: estimate.is_by_gnn,

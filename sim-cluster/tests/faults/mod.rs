@@ -58,31 +58,35 @@ fn assert_each_payment_has_one_attempt(arm: &Value) {
 }
 
 /// Six nodes in overlapping triangles at 90/10, one of which is left whichever member is killed and
-/// whichever hop fails. Of each two payments, one fits its route of two hops and the other cannot.
+/// whichever hop fails. Of each two probes, one fits its route of two hops and the other cannot.
+/// Payments between the probes drain the channels again, so that later plans have work.
 fn write_network_and_payments(directory: &Path) {
     let mut network = "node1,node2,capacity_sat,balance1_sat,fee_ppm\n".to_owned();
-    let mut payments = "sender,recipient,amount_sat\n".to_owned();
+    let mut probes = String::new();
+    let mut drains = String::new();
     for node in 0..6 {
         let [next, second, opposite] = [1, 2, 3].map(|step| (node + step) % 6);
         network +=
             &format!("{node},{next},4000000,3600000,10\n{node},{second},4000000,400000,10\n");
-        payments += &format!("{node},{opposite},10000\n{node},{opposite},3900000\n");
+        drains += &format!("{next},{node},1200000\n{node},{second},1200000\n");
+        probes += &format!("{node},{opposite},10000\n{node},{opposite},3900000\n");
     }
+
+    let payments = format!("sender,recipient,amount_sat\n{probes}{drains}{probes}");
     std::fs::write(directory.join("network.csv"), network).unwrap();
     std::fs::write(directory.join("payments.csv"), payments).unwrap();
 }
 
-/// Small cycles leave work for later plans. With a fee limit of 0, none passes a member whose
-/// summary is missing, so the leader knows every balance.
+/// With a fee limit of 0, no cycle passes a member whose summary is missing, so the leader knows
+/// every balance.
 #[test]
 fn a_group_outlives_its_leader_and_a_failed_hop_and_credits_no_known_balance_to_the_gnn() {
     let _turn = one_at_a_time();
     let directory = tempfile::tempdir().unwrap();
     write_network_and_payments(directory.path());
     let line = "run --topology network.csv --members all --arms together --theta 0.3 --json \
-                --trace payments.csv --payments-per-second 0.5 --senders fixed \
-                --set caps.cycle_max_sat=200000 --set caps.fee_max_ppm=0 \
-                --fault kill-leader@0 --fault fail-hop@0";
+                --trace payments.csv --payments-per-second 1.5 --senders fixed \
+                --set caps.fee_max_ppm=0 --fault kill-leader@0 --fault fail-hop@0";
     let output = sim_cluster(directory.path(), &line.split(' ').collect::<Vec<_>>());
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();

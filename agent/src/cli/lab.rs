@@ -8,8 +8,8 @@ use std::process::{Command, ExitCode};
 /// The program.
 const LAB: &str = "debal-lab";
 
-/// Runs `debal-lab WORDS`: the one beside this program, or the one on the path. Under `cargo run` it
-/// is built first; otherwise the command that builds a missing one is named.
+/// Runs `debal-lab WORDS`: the one beside this program, or the one on the path. Under `cargo run`
+/// it is built first; otherwise the command that builds a missing one is named.
 #[must_use]
 pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
     let own = std::env::current_exe().unwrap_or_default();

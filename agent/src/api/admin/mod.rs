@@ -78,6 +78,10 @@ impl Admin {
         if !has_password && self.needs_password(&action)? {
             return Err(ApiError::new(NEEDS_PASSWORD, "this change needs the password"));
         }
+        self.execute(action).await
+    }
+
+    async fn execute(self: Arc<Self>, action: AdminAction) -> Result {
         match action {
             AdminAction::SaveSettings { changes, fees } => {
                 blocking(move || self.save_settings(changes, fees.as_deref())).await

@@ -242,11 +242,8 @@ async fn decide(
     let Fees { policies: fees, mut curves } = advisers.fees(rules, &inputs.state, &costs);
     use_new_policies(&mut inputs.state, &fees);
     use_current_ids(&mut inputs, &mut curves, &channel_ids);
-    if let Some(group) = &mut inputs.group
-        && (inputs.own_records.is_pending || payback::stops_cycles(&book, &policy, node.now_s))
-    {
-        group.public.clear();
-    }
+    withhold_offers_if_unsafe(&mut inputs, &book, &policy);
+
     let stuck = inputs.stuck_htlcs.iter().map(|htlc| htlc.channel).collect();
     let mut survey = Survey::new(terms, policy, node, (rules, &inputs.state), book, stuck)
         .with_history(inputs.demand, &curves);
@@ -301,6 +298,15 @@ async fn decide(
     let capacity = survey.read_capacity(&mut memory.offline_since_s);
     let preview = prospect.map(|group| group.preview(survey, &mut memory.preview_bidding, &needs));
     Ok((decision, Explanation { verdicts, grounds, requests, capacity, cycles_expected, preview }))
+}
+
+/// Nothing is offered while the payback limit is unknown, or overdrawn by rebates.
+fn withhold_offers_if_unsafe(inputs: &mut Inputs<'_>, book: &Book, policy: &Policy) {
+    if let Some(group) = &mut inputs.group
+        && (inputs.own_records.is_pending || payback::stops_cycles(book, policy, inputs.node.now_s))
+    {
+        group.public.clear();
+    }
 }
 
 /// The channels whose needs wait for the loans of trusted members.

@@ -94,17 +94,19 @@ fn hold_a_cycle(harness: &Harness, target: f64) -> usize {
         let is_ours = |cycle: &Value| cycle["outcome"] == "pending" && cycle["role"] == "opener";
         cycles(harness, *node).iter().any(is_ours)
     };
-    let opener = harness.until("a cycle of both members", || PAIR.into_iter().find(opens));
     // A smaller HTLC is the rebate for the previous cycle.
     let is_cycle = |htlc: &Value| htlc["incoming"] == false && number(&htlc["amount"]) > 10_000;
-    harness.until("its HTLC to leave", || {
-        let channels = channels(harness, opener);
+    let has_sent = |node: &usize| {
+        let channels = channels(harness, *node);
         channels
             .iter()
             .flat_map(|channel| channel["pending_htlcs"].as_array().unwrap())
             .any(is_cycle)
-    });
-    opener
+    };
+    // A cycle can be refused while a member reloads its settings, and the other open the next one.
+    harness.until("the HTLC of a cycle of both members to leave", || {
+        PAIR.into_iter().find(|node| opens(node) && has_sent(node))
+    })
 }
 
 /// Holds the next cycle at a non-member, kills the agent that has `role` in it, and lets it go on.

@@ -20,6 +20,9 @@ pub use debal_liquidity::Goal;
 #[doc(inline)]
 pub use debal_liquidity::status::todo::{Priority, Remedy, TodoItem, TodoKind, TodoPeer};
 pub use debal_liquidity::{Mode, Request};
+// The estimates in the answer to `group_plan`, which `sim-cluster` reads.
+#[doc(hidden)]
+pub use debal_rebalance::belief::{BalanceEstimate, Prediction};
 pub use debal_types::ChannelId;
 pub use error::Error;
 pub use events::{Event, EventKind, Events};

@@ -5,8 +5,8 @@ use super::timeline::EpochRecord;
 use crate::launch::READ_LIMIT;
 use crate::measure::ratio;
 use crate::topology::Channel;
+use debal::daemon::{BalanceEstimate, Prediction};
 use debal_liquidity::status::Scid;
-use debal_rebalance::belief::{BalanceEstimate, Prediction};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

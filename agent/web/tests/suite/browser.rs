@@ -483,7 +483,7 @@ fn whole_network(browser: &mut Browser, runtime: &Runtime) {
     let page = browser.open(&door.link(None).unwrap(), PHONE, false);
     browser.until(&page, "document.querySelector('#cluster g.drained')");
     let shown = browser.eval(&page, "document.body.innerText").to_string();
-    for words in ["87.5 %", "ada leads epoch 3", "5 % outbound · 1 of 1 drained", HOSTILE] {
+    for words in ["87.5\u{a0}%", "ada leads epoch 3", "5 % outbound · 1 of 1 drained", HOSTILE] {
         assert!(shown.contains(words), "{words}: {shown}");
     }
     only_what_is_told(&shown);

@@ -385,7 +385,7 @@ mod tests {
     fn generated_balances_have_the_aggregate_figures_of_mainnet() {
         let mut dearer_empty = Vec::new();
         let mut smaller_shares = Vec::new();
-        for index in 0..400 {
+        for index in 0..1_200 {
             let rng = &mut stream(1, "aggregates", index);
             let size = if index % 2 == 0 { Size::Small } else { Size::Large };
             let graph = graph(size, rng).unwrap();

@@ -29,3 +29,18 @@ fn every_package_selects_the_features_of_the_workspace() {
     }
     assert_none("built twice; enable the features in tests/support/Cargo.toml", &offenders);
 }
+
+/// Cargo gives a macro's dependency other LTO flags if a program links it too. Every user of that
+/// macro is then a different unit.
+#[test]
+fn the_first_run_links_every_crate_that_its_macros_share_with_the_tests() {
+    let linked_by_tests =
+        crates(&["--workspace", "--exclude=debal-test-macros", "--edges=normal,dev,no-proc-macro"]);
+    for package in ["debal", "sim-cluster", "debal-test-support"] {
+        let built = crates(&["--package", package, "--edges=normal,build"]);
+        let linked = crates(&["--package", package, "--edges=normal,no-proc-macro"]);
+        let shared = built.difference(&linked).filter(|line| linked_by_tests.contains(*line));
+        let offenders: Vec<String> = shared.cloned().collect();
+        assert_none(&format!("built twice; make it a dependency of {package}"), &offenders);
+    }
+}

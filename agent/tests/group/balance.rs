@@ -39,7 +39,8 @@ fn a_balanced_channel_is_lent_only_once_the_latecomer_is_trusted() {
         [channel(0, 1, 500_000, 100), channel(1, 2, 900_000, 100), channel(2, 0, 900_000, 100)];
     let mut harness = Harness::new(MEMBERS.len(), &channels);
     for node in MEMBERS {
-        harness.configure(node, "group", "");
+        // A member without a summary is a hop like any other, and a request would pay its fee.
+        harness.configure(node, "group", "[caps]\nfee_max_ppm = 0\n");
         harness.start(node);
     }
     let before = percents(&harness);

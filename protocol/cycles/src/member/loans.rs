@@ -4,10 +4,10 @@ use super::Member;
 use crate::key::NodeKey;
 use crate::lending::{Band, Lending, LendingLimits, Loan, REQUEST_EPOCHS};
 use crate::node::ChannelState;
-use crate::plan::Cycle;
+use crate::plan::{Cycle, CycleId};
 use crate::report::Refusal;
 use crate::state::Attempt;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The loans of one epoch.
 #[derive(Clone, Debug)]
@@ -16,6 +16,8 @@ pub(super) struct Loans {
     made_ms: u64,
     limits: LendingLimits,
     by_peer: BTreeMap<NodeKey, Loan>,
+    /// The cycles that were open already. The published amounts leave room for them.
+    deducted: BTreeSet<CycleId>,
 }
 
 /// The amounts that cycles move on the channels with one peer.
@@ -58,7 +60,8 @@ impl Member {
             .collect();
 
         let lending = Lending::new(epoch, has_request, &limits.trusted, by_peer.values().copied());
-        self.loans = Some(Loans { epoch, made_ms: now_ms, limits, by_peer });
+        let deducted = self.in_flight().map(|attempt| attempt.id).collect();
+        self.loans = Some(Loans { epoch, made_ms: now_ms, limits, by_peer, deducted });
         lending
     }
 
@@ -109,14 +112,21 @@ impl Member {
             return None;
         }
 
-        let committed = Moved::by(self.committed_since(loans.made_ms), peer);
-        loan.sent(committed.sent_msat);
-        loan.received(committed.received_msat);
+        let attempts = self.committed_since(loans.made_ms).chain(self.in_flight());
+        let used =
+            Moved::by(attempts.filter(|attempt| !loans.deducted.contains(&attempt.id)), peer);
+        loan.sent(used.sent_msat);
+        loan.received(used.received_msat);
 
         let local_sat = self.sum_with(peer, |channel| channel.local_sat);
-        loan.send_sat = loan.send_sat.min(local_sat.saturating_sub(band.floor_sat));
-        loan.receive_sat = loan.receive_sat.min(band.ceiling_sat.saturating_sub(local_sat));
-        Some(self.unreserved(loan, peer))
+        let mut room = loan;
+        room.send_sat = local_sat.saturating_sub(band.floor_sat);
+        room.receive_sat = band.ceiling_sat.saturating_sub(local_sat);
+        let room = self.unreserved(room, peer);
+
+        loan.send_sat = loan.send_sat.min(room.send_sat);
+        loan.receive_sat = loan.receive_sat.min(room.receive_sat);
+        Some(loan)
     }
 
     /// Whether a cycle may use our loans. The leader counts, because it can put any node on the

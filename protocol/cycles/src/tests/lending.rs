@@ -57,6 +57,18 @@ fn the_cycles_of_a_plan_stay_within_the_published_loan() {
 }
 
 #[test]
+fn an_old_open_cycle_reduces_a_loan_only_once() {
+    let mut lender = lender(A);
+    let plan = Plan::new(1, 0, [loan(A, 700_000, 0)]);
+    let _ = lender.handle(Input::Plan(plan, BTreeMap::new()), NOW);
+
+    let published = lender.lend(3, limits(true), NOW);
+    assert_eq!(published.loans()[1].send_sat, 680_000);
+    assert_eq!(accepted(lender.clone(), 3, &[loan(A, 680_000, 0)]), 2);
+    assert_eq!(accepted(lender, 3, &[loan(A, 680_001, 0)]), 1);
+}
+
+#[test]
 fn no_loan_goes_below_the_floor_after_customers_have_moved_the_balance() {
     let mut node = Pair::new().node_b;
     node.channels[1].local_sat = 1_000_000;

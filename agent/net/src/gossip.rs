@@ -108,14 +108,18 @@ fn settings(names: &Names, limits: &NetLimits) -> ConfigBuilder {
     settings
 }
 
-/// A closed network: fewer announcements, and the signer is part of a message's id,
-/// so nobody can take over another's message, and the consumer can rely on its `source`.
+/// A closed network: the signer is part of a message's id, so nobody can take over another's
+/// message, and the consumer can rely on its `source`.
+///
+/// Announcements go to twelve neighbours outside the mesh, which is usually all. Those may have no
+/// other neighbour, and a member that misses a plan blocks its cycles until their consents lapse.
 fn close(settings: &mut ConfigBuilder) {
     settings
         .message_id_fn(|message| {
             let signer = message.source.map(|signer| signer.to_base58()).unwrap_or_default();
             content_id(&(signer + message.topic.as_str()), &message.data)
         })
+        .gossip_lazy(12)
         .history_gossip(2);
 }
 

@@ -181,7 +181,8 @@ impl Dialer {
         loop {
             wanted.extend(std::iter::from_fn(|| recipients.try_recv().ok()));
             let current = peers.borrow_and_update().clone();
-            let due = policy.due(&current, &wanted, Instant::now());
+            let mut due = policy.due(&current, &wanted, Instant::now());
+            due.retain(|peer| self.can_dial(peer));
             if !due.is_empty() && dials.len() < MAX {
                 let near = self.near().await;
                 for (peer, attempt) in
@@ -201,6 +202,12 @@ impl Dialer {
                 () = tokio::time::sleep(TICK) => {}
             }
         }
+    }
+
+    /// A newcomer's addresses follow its admission. A dial without them would count as pending.
+    fn can_dial(&self, peer: &Peer) -> bool {
+        let KnownAddresses { announced, invited } = &peer.addresses;
+        self.node.is_some() || !announced.is_empty() || !invited.is_empty()
     }
 
     async fn near(&self) -> BTreeSet<NodeKey> {

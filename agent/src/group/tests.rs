@@ -311,6 +311,33 @@ async fn a_line_of_nodes_elects_and_relays_while_a_stranger_floods_it() {
     assert_eq!(wires.lock().unwrap().bytes_to.get(&9), None, "the stranger gets no answer");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_plan_reaches_members_whose_only_neighbour_is_a_hub() {
+    const COUNT: u8 = 10;
+    let connected = (1..COUNT).map(|spoke| pair(0, spoke)).collect();
+    let wires = Arc::new(Mutex::new(Wires { connected, ..Wires::default() }));
+    let mut spokes = Member::founders(COUNT, 600_000, &wires).await;
+    let hub = spokes.remove(0);
+    let plan = |number: u8| Inbound { from: node(0), payload: vec![number] };
+
+    // Identical payloads travel only once, so each attempt differs.
+    let mut attempt = 0_u32;
+    wait_for_async("every spoke's subscription", LIMIT, async || {
+        attempt += 1;
+        hub.link.publish(Topic::Summaries, attempt.to_be_bytes().to_vec());
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        spokes.iter().all(|spoke| !spoke.inbound.is_empty())
+    })
+    .await;
+
+    for number in 0..3 {
+        hub.link.publish(Topic::Plans, plan(number).payload);
+        for spoke in &mut spokes {
+            spoke.receives(plan(number), || {}).await;
+        }
+    }
+}
+
 /// Each epoch: a summary of 600 bytes from everybody, a plan and outcomes of 200 bytes a member,
 /// and two direct messages of 600 bytes from everybody. Lightning's own framing is counted.
 #[debal_test_support::needs(DEBAL_GROUP_TRAFFIC)]

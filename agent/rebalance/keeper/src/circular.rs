@@ -85,9 +85,13 @@ impl Keeper<'_> {
                 Done { why: Some(reason.to_string()), ..Done::default() }
             }
         };
-        self.last.memory.partner_hops.note_payment(done.moved_msat / 1_000);
+
+        let moved_sat = done.moved_msat / 1_000;
+        self.last.memory.partner_hops.note_payment(moved_sat);
+        self.last.memory.unfinished_requests.note_payment(&proposal.need, moved_sat, now_s);
+
         let mut moved = proposal.clone();
-        moved.quote.amount_sat = done.moved_msat / 1_000;
+        moved.quote.amount_sat = moved_sat;
         match &done.why {
             Some(why) => {
                 self.report("refill_failed", format!("{}: failed, {why}", proposal.what()))

@@ -211,6 +211,8 @@ pub(crate) struct Survey<'a> {
     pub(crate) requests: BTreeSet<Request>,
     /// Those that only the node's own payments cause. They are reported, and pay for nothing.
     pub(crate) own_requests: BTreeSet<Request>,
+    /// See [`crate::requests::UnfinishedRequests`].
+    pub(crate) unfinished_requests: BTreeSet<u64>,
     /// See [`crate::StateSource::sales_sat`].
     pub(crate) sales_sat: BTreeMap<u64, u64>,
     /// See [`crate::pass::OwnRecords::is_pending`].
@@ -251,6 +253,7 @@ impl<'a> Survey<'a> {
             inbound,
             requests,
             own_requests: BTreeSet::new(),
+            unfinished_requests: BTreeSet::new(),
             sales_sat: BTreeMap::new(),
             awaits_records: false,
             partner_hops: PartnerHops::default(),

@@ -4,11 +4,11 @@
 use crate::judge::{Survey, Verdict, percent};
 use debal_fees::worth::Demand;
 use debal_fees_learn::traffic::OwnDemand;
-use debal_liquidity::{ChannelState, Method, Proposal, Reason, Request};
+use debal_liquidity::{ChannelState, Method, Need, Proposal, Reason, Request};
 use debal_rebalance::node::Channel;
 use debal_types::ChannelId;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// A request, and the last pass's answer to it.
@@ -40,6 +40,37 @@ impl AnsweredRequest {
             Request::NodeOutbound => self.clone(),
             _ => Self { answer: "rebalancing is paused".to_owned(), ..self.clone() },
         }
+    }
+}
+
+/// The channels that an own payment has filled only in part.
+///
+/// Such a payment can lift a channel just above theta, which would end its request far from half.
+#[derive(Debug, Default)]
+pub(crate) struct UnfinishedRequests {
+    paid_s: BTreeMap<u64, u64>,
+    /// The channels that were below theta in the last pass.
+    requesting: BTreeSet<u64>,
+}
+
+impl UnfinishedRequests {
+    const LIFETIME_S: u64 = 600;
+
+    pub(crate) fn note_payment(&mut self, need: &Need, moved_sat: u64, now_s: u64) {
+        if moved_sat >= need.amount_sat {
+            self.paid_s.remove(&need.channel);
+        } else if moved_sat > 0 && self.requesting.contains(&need.channel) {
+            self.paid_s.insert(need.channel, now_s);
+        }
+    }
+
+    /// Takes a pass's requests, and returns the channels whose earlier request is still open.
+    pub(crate) fn update(&mut self, requests: &BTreeSet<Request>, now_s: u64) -> BTreeSet<u64> {
+        let outbound = requests.iter().filter(|request| matches!(request, Request::Outbound(_)));
+        self.requesting = outbound.filter_map(|request| Some(request.channel()?.0)).collect();
+
+        self.paid_s.retain(|_, paid_s| now_s.abs_diff(*paid_s) < Self::LIFETIME_S);
+        self.paid_s.keys().copied().collect()
     }
 }
 
@@ -136,6 +167,7 @@ impl Survey<'_> {
         (self.requests.contains(&Request::Outbound(id))
             && !self.is_covered(channel, |own| own.local_sat))
             || self.requests.contains(&Request::Depletion(id))
+            || (self.seeks_balance() && self.unfinished_requests.contains(&channel))
     }
 
     /// Whether the policy pays for inbound capacity in this channel.

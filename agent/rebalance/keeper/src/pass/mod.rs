@@ -20,7 +20,7 @@ use crate::lending::{PartnerHops, Partners};
 use crate::payback;
 use crate::preview::{OfferPreview, ProspectiveGroup};
 use crate::quote::RouteSearch;
-use crate::requests::{AnsweredRequest, Decisions};
+use crate::requests::{AnsweredRequest, Decisions, UnfinishedRequests};
 use crate::terms::Terms;
 use crate::value::purchases_since_s;
 use crate::{ApprovalQueue, Event, KeeperError, NodeSnapshot, PassSummary};
@@ -135,6 +135,7 @@ pub struct Memory {
     offline_since_s: BTreeMap<u64, u64>,
     /// A payment searches for its route again, within the same limits as its quote.
     pub(crate) partner_hops: PartnerHops,
+    pub(crate) unfinished_requests: UnfinishedRequests,
 }
 
 /// The result of a pass. Nothing of it has been executed.
@@ -251,6 +252,7 @@ async fn decide(
     survey.awaits_records = inputs.own_records.is_pending;
     survey.sales_sat = inputs.sales_sat;
     survey.find_requests(&inputs.times_to_depletion);
+    survey.unfinished_requests = memory.unfinished_requests.update(&survey.requests, node.now_s);
     let assess = |channel| {
         let (assessment, need) = survey.assess(channel);
         Assessed { channel, assessment, need }

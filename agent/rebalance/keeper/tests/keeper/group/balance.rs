@@ -131,3 +131,23 @@ async fn a_payment_that_meets_another_nodes_correction_is_failed_back_and_tried_
     *world.rival.lock().unwrap() = crate::Rival::Absent;
     assert!(keeper.pay_circular(&proposal, NOW).await.unwrap().moved_msat > 0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_request_stays_open_for_ten_minutes_after_a_partial_payment() {
+    let world = World::new(&[]);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    let mut past = Past { world: &world, provided: BTreeSet::new() };
+    choose_goal(&keeper, 200_000);
+    let mut partial = keeper.plan(&mut past, NOW).await.unwrap().remove(0);
+    partial.quote.amount_sat /= 4;
+    partial.quote.max_cost_msat /= 4;
+    assert!(keeper.pay_circular(&partial, NOW).await.unwrap().moved_msat > 0);
+
+    // No channel is below this threshold.
+    choose_goal(&keeper, 0);
+    let proposals = keeper.plan(&mut past, NOW + 599).await.unwrap();
+    let targets: Vec<u64> = proposals.iter().map(|proposal| proposal.need.channel).collect();
+    assert_eq!(targets, [partial.need.channel]);
+    assert!(keeper.plan(&mut past, NOW + 600).await.unwrap().is_empty());
+}

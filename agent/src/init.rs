@@ -1,4 +1,4 @@
-//! A new agent's data directory: identity and configuration file.
+//! Legacy export: creates a new agent's data directory, identity and configuration file.
 //!
 //! Nothing that exists is ever overwritten.
 

@@ -1,4 +1,4 @@
-//! DEBAL keeps the channels of a Lightning node liquid, alone or in a group.
+//! DEBAL's agents keep the channels of a Lightning network balanced. Each also works alone.
 //!
 //! [`Daemon`] is the agent of `debal agent` as a library. It runs beside lnd or Core Lightning:
 //!
@@ -30,9 +30,30 @@
 //! The module [`daemon`] has its builder, status and events, and `examples/group.rs` is a complete
 //! program. [`cli`] is the `debal` command.
 //!
-//! The other modules are kept for programs that were written for earlier releases. Of these,
-//! [`manager`], [`agent`], [`driver`], [`legs`], [`lightning`], [`payments`] and [`steering`] serve
-//! only version 1 networks.
+//! # Components
+//!
+//! The daemon connects five components. The paths are those of the repository.
+//!
+//! | component | code |
+//! | --- | --- |
+//! | node state and DRL | `agent/liquidity/src/request.rs`, `agent/learning/src/needs.rs` |
+//! | leader election | `protocol/group/src/election.rs` |
+//! | graph neural network (GNN) | `agent/learning/src/arcs/balances` |
+//! | engine | `agent/rebalance/joint`, `protocol/cycles/src/member`, `agent/rebalance/src/pay.rs` |
+//! | scheduler | `protocol/cycles/src/epoch.rs`, `agent/liquidity/src/trigger.rs` |
+//!
+//! Thresholds and a policy from deep reinforcement learning (DRL) decide which channels need
+//! liquidity. The elected leader estimates hidden balances with the GNN. The engine plans cycles,
+//! checks each member's part and pays them, and the scheduler decides when.
+//!
+//! # Other modules
+//!
+//! New programs need only [`daemon`] and [`cli`]. The other modules are public for programs that
+//! were written for earlier releases, and their summaries begin with a label:
+//!
+//! - *Legacy export*: a part of today's agent. Use it through [`Daemon`].
+//! - *Legacy*: an earlier name of such a part.
+//! - *Version 1*: serves only networks of the protocol that preceded groups.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 

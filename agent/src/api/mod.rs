@@ -1,4 +1,5 @@
-//! The control API: a Unix socket in the data directory that only the owner can open.
+//! Legacy export: the control API, a Unix socket in the data directory that only the owner can
+//! open.
 //!
 //! Everything a client can do goes through [`Op`]; nothing here may reach around it.
 

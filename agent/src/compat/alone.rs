@@ -1,4 +1,4 @@
-//! [`Daemon`] under its released names.
+//! Legacy: [`Daemon`] under its earlier names.
 
 use super::keeping::{Keeping, Setup};
 use crate::Daemon;

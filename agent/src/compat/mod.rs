@@ -11,7 +11,7 @@ pub mod kept;
 mod op;
 pub(crate) mod start_error;
 
-/// A bounded log that many readers follow at their own pace, each with a cursor.
+/// Legacy: a bounded log that many readers follow at their own pace, each with a cursor.
 pub mod ring {
     pub use crate::events::{Page, Ring};
 }

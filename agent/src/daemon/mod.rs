@@ -55,6 +55,7 @@ use tokio::task::JoinHandle;
 ///
 /// End it with [`Daemon::stop`]. Dropping it does not wait for a payment that is under way, which
 /// is then resolved at the next start.
+#[doc(alias("DRL", "election", "GNN", "engine", "scheduler"))]
 pub struct Daemon {
     api: Arc<DaemonApi>,
     group: Arc<Membership>,

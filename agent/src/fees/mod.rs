@@ -1,5 +1,5 @@
-//! Fee rules in the agent: approvals, reports, and reverting a change. The liquidity manager runs
-//! the rules.
+//! Legacy export: fee approvals, reports, and reverting a change. The liquidity manager runs the
+//! rules.
 
 mod approvals;
 mod keys;

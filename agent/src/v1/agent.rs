@@ -1,4 +1,4 @@
-//! The agent put together: disk, node, network, driver, payer, control socket, metrics, history.
+//! Version 1: starts an agent and connects its parts.
 //!
 //! It only connects parts. What stops it is named, with the exit code an operator's script needs.
 

@@ -1,5 +1,4 @@
-//! The Lightning node beside the agent: found, checked against the founding file, and kept in touch
-//! with by [`crate::v1::legs`].
+//! Version 1: connects to the Lightning node, and checks it against the genesis file.
 //!
 //! An agent whose node does not answer waits for it: without the node it could neither claim nor
 //! give back, and nothing may begin before that.

@@ -1,4 +1,4 @@
-//! The library facade of version 1 networks. For a lone agent or a group, use [`crate::Daemon`].
+//! Version 1: the library interface. For a lone agent or a group, use [`crate::Daemon`].
 //!
 //! It is the agent of `debal agent` with a runtime of its own, so it may be used from any thread of
 //! a program without one. It must not be used inside a tokio runtime: its calls wait.

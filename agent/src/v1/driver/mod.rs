@@ -1,4 +1,4 @@
-//! The driver: one thread that owns the node and its journal.
+//! Version 1: the thread that owns the protocol's state machine and its journal.
 //!
 //! It carries inputs in and effects out and knows nothing of the protocol: a branch on balances
 //! here is a bug. Its one rule is journal before send: an effect leaves only when the position it

@@ -1,4 +1,4 @@
-//! Carries the core's requests to the Lightning node, and what the node says back.
+//! Version 1: passes the core's requests to the Lightning node, and returns the results.
 //!
 //! It must never decide: which leg to hold, pay, claim or give back is the core's word, and no fact
 //! may be made out of a lost answer. A payment is handed over once; everything else is tried again

@@ -1,5 +1,4 @@
-//! What the agent works out for its channel ends: forecasts always, and what each end asks for,
-//! by the policy that decides, or by the fee rules where those are set.
+//! Version 1: each channel's forecast and target, from the policy or the fee rules.
 //!
 //! One task is the only sender of [`ChannelTarget`]s. It must never take a cycle for traffic, and
 //! until it has watched for a while it leaves forecast and decision to the core.

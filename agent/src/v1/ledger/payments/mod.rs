@@ -1,4 +1,4 @@
-//! Payments and circular payments over the backend: find a route, send along it, learn the outcome.
+//! Version 1: routes and sends payments and circular payments over the backend.
 //!
 //! On the ledger a payment waits for the driver twice: for the graph, and to send. It must never
 //! send again while an outcome is unknown.

@@ -14,40 +14,55 @@ pub(super) const KEY: &str = "capacity ";
 
 /// A warning or its all-clear.
 pub(super) struct Announcement {
-    pub(super) id: String,
+    direction: Direction,
+    /// `None` for an all-clear.
+    pub(super) key: Option<String>,
     pub(super) said: Said,
     /// The weight that must reach `tell.floor`. An all-clear has that of its warning.
     pub(super) reach: Weight,
     pub(super) data: Data,
 }
 
-/// The changes since the announcements in `sent`, which it brings up to date.
-pub(super) fn changes(status: &Status, sent: &mut BTreeSet<String>) -> Vec<Announcement> {
-    let mut notifications = Vec::new();
-    for direction in Direction::ALL {
-        let start = |weight: Weight| format!("{KEY}{} {} ", direction.name(), weight.name());
-        let shortage = status.capacity_warnings.iter().find(|low| low.direction == direction);
-        let mut announced = None;
-        for weight in [Weight::Warning, Weight::Alarm] {
-            let Some(id) = sent.iter().find_map(|key| key.strip_prefix(&start(weight))) else {
-                continue;
-            };
-            if shortage.is_some_and(|shortage| shortage.id == id) {
-                announced = Some(weight);
-            } else if let Some(available_msat) = status.available_msat(direction) {
-                let id = id.to_owned();
-                sent.remove(&(start(weight) + &id));
-                notifications.push(all_clear(id, direction, available_msat, weight));
-            }
-        }
-        let Some(warning) = shortage.map(|shortage| warning(status, shortage)) else { continue };
-        if announced < Some(warning.reach) {
-            sent.remove(&(start(Weight::Warning) + &warning.id));
-            sent.insert(start(warning.reach) + &warning.id);
-            notifications.push(warning);
-        }
+impl Announcement {
+    /// Records its delivery, in place of the earlier announcement of its direction.
+    pub(super) fn record(self, sent: &mut BTreeSet<String>) {
+        forget(self.direction, sent);
+        sent.extend(self.key);
     }
-    notifications
+}
+
+fn key(direction: Direction, weight: Weight, id: &str) -> String {
+    format!("{KEY}{} {} {id}", direction.name(), weight.name())
+}
+
+fn forget(direction: Direction, sent: &mut BTreeSet<String>) {
+    let start = format!("{KEY}{} ", direction.name());
+    sent.retain(|key| !key.starts_with(&start));
+}
+
+/// The announcement that a service lacks, if it has received those in `sent`.
+pub(super) fn due(
+    status: &Status,
+    direction: Direction,
+    sent: &mut BTreeSet<String>,
+) -> Option<Announcement> {
+    // Figures from before a restart or an outage could set off a needless swap.
+    let available_msat = status.available_msat(direction).filter(|_| !status.stale)?;
+    if let Some(shortage) = status.capacity_warnings.iter().find(|low| low.direction == direction) {
+        let warning = warning(status, shortage);
+        let was_sent = |weight| sent.contains(&key(direction, weight, &shortage.id));
+        return (!was_sent(warning.reach) && !was_sent(Weight::Alarm)).then_some(warning);
+    }
+
+    let (id, weight) = [Weight::Alarm, Weight::Warning].into_iter().find_map(|weight| {
+        let start = key(direction, weight, "");
+        Some((sent.iter().find_map(|key| key.strip_prefix(&start))?.to_owned(), weight))
+    })?;
+    if status.withdrawn_warnings.contains(&id) {
+        forget(direction, sent);
+        return None;
+    }
+    Some(all_clear(&id, direction, available_msat, weight))
 }
 
 fn data(kind: &str, fields: Value) -> Data {
@@ -61,7 +76,8 @@ fn warning(status: &Status, shortage: &Shortage) -> Announcement {
     let item = status.todo.iter().find(|item| item.id == shortage.id);
     let remedy = item.map_or(&shortage.remedy, |item| &item.detail);
     Announcement {
-        id: shortage.id.clone(),
+        direction: shortage.direction,
+        key: Some(key(shortage.direction, weight, &shortage.id)),
         said: Said { weight, text: line(&format!("{}. {remedy}", shortage.state)) },
         reach: weight,
         data: data("capacity_low", json!(shortage)),
@@ -69,7 +85,7 @@ fn warning(status: &Status, shortage: &Shortage) -> Announcement {
 }
 
 /// Its amount is zero, so that a program that ignores `kind` swaps nothing.
-fn all_clear(id: String, direction: Direction, available_msat: u64, reach: Weight) -> Announcement {
+fn all_clear(id: &str, direction: Direction, available_msat: u64, reach: Weight) -> Announcement {
     let text = format!("All clear: the node can {} {}", direction.name(), sat(available_msat));
     let fields = json!({
         "id": id,
@@ -80,7 +96,7 @@ fn all_clear(id: String, direction: Direction, available_msat: u64, reach: Weigh
         "exhausted": false,
     });
     let said = Said { weight: Weight::Warning, text };
-    Announcement { id, said, reach, data: data("capacity_restored", fields) }
+    Announcement { direction, key: None, said, reach, data: data("capacity_restored", fields) }
 }
 
 #[cfg(test)]
@@ -89,8 +105,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_warning_is_sent_once_again_when_exhausted_and_cleared_also_across_restarts() {
-        let directory = tempfile::tempdir().unwrap();
+    fn a_warning_is_sent_once_again_when_exhausted_and_cleared_only_by_a_rise() {
+        let mut watch = Watch::default();
         let low = |id: &str, exhausted: bool| {
             json!({ "can_receive_msat": 1_000, "capacity_warnings": [{ "id": id,
                 "direction": "receive", "available_sat": 1, "amount_sat": 7, "channels": ["1x2x3"],
@@ -104,17 +120,23 @@ mod tests {
             (json!({}), json!([])),
             (low("a", true), json!([["capacity_low", "a", 7]])),
             (low("a", true), json!([])),
-            (low("b", false), json!([["capacity_restored", "a", 0], ["capacity_low", "b", 7]])),
+            (low("a", false), json!([])),
+            (low("b", false), json!([["capacity_low", "b", 7]])),
             (well.clone(), json!([["capacity_restored", "b", 0]])),
+            (low("c", false), json!([["capacity_low", "c", 7]])),
+            (json!({ "can_receive_msat": 1_000, "withdrawn_warnings": ["c"] }), json!([])),
             (well, json!([])),
         ] {
-            let mut watch = Watch::open(Some(directory.path().join("notified.json")));
             assert_eq!(watch.look(&Ok(status.clone())), []);
-            let notifications = watch.capacity(&serde_json::from_value(status).unwrap());
+            let status = serde_json::from_value(status).unwrap();
+            let notifications = due(&status, Direction::Receive, &mut watch.told);
             let fields = |new: &Announcement| {
                 json!(["kind", "id", "amount_sat"].map(|name| &new.data[name]))
             };
             assert_eq!(notifications.iter().map(fields).collect::<Value>(), expected);
+            if let Some(delivered) = notifications {
+                delivered.record(&mut watch.told);
+            }
         }
     }
 }

@@ -9,39 +9,27 @@ mod format;
 mod mail;
 mod outbox;
 mod post;
+mod recipient;
 mod retry;
+mod state;
 mod watch;
 mod way;
 
 pub use config::{Mail, Ntfy, Quiet, Security, Telegram, Telling, Webhook};
 
-use crate::source::{Ask, Source};
-use crate::words::{self, Names, Weight};
-use capacity::Announcement;
-use debal_liquidity::status::Status;
-use outbox::Outbox;
+use crate::source::Source;
+use crate::words::{self, Weight};
+use recipient::Recipient;
 use retry::Pauses;
-use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use state::StateFile;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tokio::sync::Semaphore;
-use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::sleep;
-use watch::Watch;
+use tokio::task::JoinSet;
 
 /// A service may take so long.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// A message that did not get through is tried again after these times.
-const AGAIN: [Duration; 3] =
-    [Duration::from_secs(5), Duration::from_secs(60), Duration::from_secs(600)];
-/// Messages that may wait for one service; further ones are dropped.
-const QUEUED: usize = 256;
-/// The status and what waits are looked at so often.
-const LOOK_S: u64 = 30;
-/// Events are asked for no more often than this.
-const PAUSE: Duration = Duration::from_secs(1);
 
 /// Fields for programs, beside the text.
 type Data = Map<String, Value>;
@@ -82,12 +70,6 @@ pub struct Notifier {
     node: Arc<Mutex<Option<Node>>>,
 }
 
-/// An [`Announcement`] on its way to one service.
-struct Delivery {
-    id: String,
-    task: AbortHandle,
-}
-
 /// The node that every notification names.
 #[derive(Clone, Debug)]
 struct Node {
@@ -110,7 +92,7 @@ impl Notifier {
         })
     }
 
-    /// Keeps the lasting conditions that it has reported in `file`, so that a restart repeats none.
+    /// Keeps its state in `file`, so that a restart neither repeats nor loses a notification.
     #[must_use]
     pub fn with_state_file(self, file: PathBuf) -> Self {
         Self { state_file: Some(file), ..self }
@@ -159,7 +141,7 @@ impl Notifier {
         results
     }
 
-    /// The same as the answer to [`Ask::TestMessage`].
+    /// The same as the answer to [`crate::Ask::TestMessage`].
     ///
     /// # Errors
     /// The error of each service that failed.
@@ -233,121 +215,14 @@ impl Notifier {
 
     /// Follows the agent's events and tells of them, until the task is dropped.
     pub async fn run(self, source: Arc<dyn Source>) {
-        let mut outbox = Outbox::new(self.telling.floor, self.telling.quiet);
-        let mut watch = Watch::open(self.state_file.clone());
-        let mut names = Names::default();
-        // What happened before is no news.
-        let mut since_ms = now_s().saturating_mul(1_000);
-        let (mut cursor, mut looked_s) = (0, 0);
-        let mut week = watch::week(now_s());
-        let queue = |service| (service, Arc::new(Semaphore::new(QUEUED)));
-        let queues: Vec<_> = self.services().into_iter().map(queue).collect();
-        let mut deliveries = Vec::new();
-        loop {
-            if let Ok(page) = source.ask(Ask::Events { after: cursor }).await {
-                cursor = page["cursor"].as_u64().unwrap_or(cursor);
-                for event in page["events"].as_array().into_iter().flatten() {
-                    let is_new =
-                        event["at_unix_ms"].as_u64().is_some_and(|at_ms| at_ms >= since_ms);
-                    match event["kind"].as_str() {
-                        // The status has its figures.
-                        Some("capacity_changed") => looked_s = 0,
-                        // A failing agent uses `send_alarm`.
-                        Some("agent_failed") => {}
-                        _ if is_new => outbox.hear(words::event(event, &names), now_s()),
-                        _ => {}
-                    }
-                }
-            }
-            // The clock may have been set back.
-            if now_s().saturating_mul(1_000) < since_ms {
-                since_ms = 0;
-            }
-            if now_s().abs_diff(looked_s) >= LOOK_S || self.node().is_none() {
-                looked_s = now_s();
-                let status = crate::status::ask(&*source).await;
-                let typed =
-                    status.as_ref().ok().and_then(|answer| Status::deserialize(answer).ok());
-                if let Some(Status { node: Some(key), alias, .. }) = &typed {
-                    self.set_node(key, alias.as_deref().unwrap_or_default());
-                }
-                for news in typed.map(|status| watch.capacity(&status)).unwrap_or_default() {
-                    self.announce(news, &mut outbox, &mut deliveries);
-                }
-                names = status.as_ref().map(Names::of).unwrap_or(names);
-                let changes = source.ask(Ask::FeeChanges).await;
-                let rollbacks = changes.map(|all| watch.rollbacks(&all)).unwrap_or_default();
-                for said in watch.look(&status).into_iter().chain(rollbacks) {
-                    outbox.hear(said, now_s());
-                }
-            }
-            if week < watch::week(now_s()) {
-                week = watch::week(now_s());
-                let money = source.ask(Ask::Money { days: 30 }).await.unwrap_or_default();
-                if let Some(said) = watch::earnings(&money) {
-                    outbox.hear(said, now_s());
-                }
-            }
-            if let Some(message) = outbox.due(now_s()) {
-                queues.iter().for_each(|(service, queue)| self.send(service, queue, &message));
-            }
-            sleep(PAUSE).await;
+        let file = Arc::new(StateFile::open(self.state_file.clone(), &self.services()));
+        let mut recipients = JoinSet::new();
+        for service in self.services() {
+            let recipient = Recipient::new(self.clone(), service, Arc::clone(&file));
+            recipients.spawn(recipient.run(Arc::clone(&source)));
         }
-    }
-
-    /// Sends at once. In quiet hours only the webhook does, unless payments are failing.
-    fn announce(&self, news: Announcement, outbox: &mut Outbox, deliveries: &mut Vec<Delivery>) {
-        // A late retry of an outdated warning could set off a needless swap.
-        for delivery in deliveries.iter().filter(|delivery| delivery.id == news.id) {
-            delivery.task.abort();
-        }
-        deliveries.retain(|delivery| !delivery.task.is_finished());
-        if news.reach < self.telling.floor {
-            return;
-        }
-        let mut services = self.services();
-        let is_quiet = self.telling.quiet.is_some_and(|quiet| quiet.is_at(now_s()));
-        if is_quiet && news.reach < Weight::Alarm && services != ["webhook"] {
-            services.retain(|service| *service == "webhook");
-            outbox.hear(news.said.clone(), now_s());
-        }
-        let words::Said { weight, text } = news.said;
-        let message = Message { weight, title: format!("DEBAL: {}", weight.name()), text };
-        for service in services {
-            let notifier = self.clone();
-            let message = message.clone();
-            let data = news.data.clone();
-            let task =
-                tokio::spawn(async move { notifier.deliver(service, &message, &data).await });
-            deliveries.push(Delivery { id: news.id.clone(), task: task.abort_handle() });
-        }
-    }
-
-    /// Sends to one service in the background.
-    fn send(&self, service: &'static str, queue: &Arc<Semaphore>, message: &Message) {
-        let Ok(place) = Arc::clone(queue).try_acquire_owned() else {
-            return tracing::warn!(service, "notification dropped: too many are waiting");
-        };
-        let (notifier, message) = (self.clone(), message.clone());
-        tokio::spawn(async move {
-            notifier.deliver(service, &message, &Data::new()).await;
-            drop(place);
-        });
-    }
-
-    async fn deliver(&self, service: &'static str, message: &Message, data: &Data) {
-        let mut waits = AGAIN.into_iter();
-        loop {
-            while let Some(left) = self.pauses.left(service) {
-                sleep(left).await;
-            }
-            let Err(fault) = self.send_by(service, message, data).await else { return };
-            let Some(wait) = waits.next() else {
-                return tracing::warn!(service, %fault, "notification dropped after all retries");
-            };
-            tracing::info!(service, %fault, "notification failed, will retry");
-            sleep(wait).await;
-        }
+        // It passes a panic on.
+        recipients.join_all().await;
     }
 }
 

@@ -3,8 +3,11 @@
 //!
 //! It reads no clock and sends nothing.
 
+use super::retry::Backoff;
 use super::{Message, Quiet};
-use crate::words::{Said, Weight};
+use crate::words::{Said, Weight, span};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// So long is waited for more of the same, and at least between two alarms, seconds.
 const GATHER_S: u64 = 5;
@@ -15,74 +18,149 @@ const LINES_MAX: usize = 20;
 /// Lines that wait; more are only counted.
 const WAITING_MAX: usize = 200;
 
-/// What waits to be told.
-#[derive(Debug)]
+/// An older line states its age.
+const LATE_S: u64 = 600;
+
+/// A line that has not been delivered yet.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Line {
+    weight: Weight,
+    text: String,
+    /// That of its lasting condition; `None` for an event.
+    key: Option<String>,
+    times: u64,
+    /// The last of those times, in Unix seconds.
+    at_s: u64,
+    /// Whether a delivery has failed.
+    is_delayed: bool,
+}
+
+impl Line {
+    fn shown(&self, now_s: u64) -> String {
+        let mut text = self.text.clone();
+        if self.times > 1 {
+            text += &format!(" ({} times)", self.times);
+        }
+        let age_s = now_s.saturating_sub(self.at_s);
+        if self.is_delayed && age_s >= LATE_S {
+            text += &format!(" ({} ago)", span(age_s));
+        }
+        text
+    }
+}
+
+/// The lines for one service. They stay until it has accepted them.
+#[derive(Debug, Default)]
 pub struct Outbox {
     floor: Weight,
     quiet: Option<Quiet>,
-    /// Each with how often it happened.
-    waiting: Vec<(Said, u64)>,
+    waiting: Vec<Line>,
     more: u64,
     first_s: u64,
     sent_s: u64,
+    backoff: Backoff,
 }
 
 impl Outbox {
-    pub const fn new(floor: Weight, quiet: Option<Quiet>) -> Self {
-        Self { floor, quiet, waiting: Vec::new(), more: 0, first_s: 0, sent_s: 0 }
+    /// `waiting` is left from an earlier run.
+    pub fn new(floor: Weight, quiet: Option<Quiet>, mut waiting: Vec<Line>) -> Self {
+        waiting.retain(|line| line.weight >= floor);
+        waiting.iter_mut().for_each(|line| line.is_delayed = true);
+        Self { floor, quiet, waiting, ..Self::default() }
+    }
+
+    pub fn waiting(&self) -> &[Line] {
+        &self.waiting
     }
 
     /// Takes in what happened.
     pub fn hear(&mut self, said: Said, now_s: u64) {
-        if said.weight < self.floor {
+        self.add(None, said, now_s);
+    }
+
+    pub fn add(&mut self, key: Option<String>, Said { weight, text }: Said, now_s: u64) {
+        if weight < self.floor {
             return;
         }
         if self.waiting.is_empty() {
             self.first_s = now_s;
         }
-        let room = self.waiting.len() < WAITING_MAX;
-        match self.waiting.iter_mut().find(|(known, _)| *known == said) {
-            Some((_, times)) => *times = times.saturating_add(1),
-            None if room => self.waiting.push((said, 1)),
-            None => self.more = self.more.saturating_add(1),
+
+        // A repeat moves to the end, so that a second outage follows the all-clear of the first.
+        let same = self.waiting.iter().position(|line| line.weight == weight && line.text == text);
+        let times = same.map_or(0, |index| self.waiting.remove(index).times).saturating_add(1);
+        if weight == Weight::Alarm && same.is_none() {
+            self.backoff = Backoff::default();
         }
+        self.waiting.push(Line { weight, text, key, times, at_s: now_s, is_delayed: false });
+        self.more = self.more.saturating_add(keep_most_important(&mut self.waiting, WAITING_MAX));
     }
 
-    /// What is to be sent now.
+    /// Stops retrying the conditions that have ended.
+    pub fn retain_conditions(&mut self, lasting: &BTreeSet<String>) {
+        self.waiting.retain(|line| {
+            !line.is_delayed || line.key.as_ref().is_none_or(|key| lasting.contains(key))
+        });
+    }
+
+    /// The message to send now. Report its outcome before adding a line.
     pub fn due(&mut self, now_s: u64) -> Option<Message> {
         // The clock may have been set back.
         self.first_s = self.first_s.min(now_s);
         self.sent_s = self.sent_s.min(now_s);
-        let weight = self.waiting.iter().map(|(said, _)| said.weight).max()?;
+        let weight = self.waiting.iter().map(|line| line.weight).max()?;
         let alarm = weight == Weight::Alarm;
         let rest_s = if alarm { GATHER_S } else { BETWEEN_S };
         let quiet = self.quiet.is_some_and(|quiet| quiet.is_at(now_s));
         let gathered = now_s >= self.first_s.saturating_add(GATHER_S);
         let rested = self.sent_s == 0 || now_s >= self.sent_s.saturating_add(rest_s);
-        if !rested || !alarm && (quiet || !gathered) {
+        if !rested || !self.backoff.is_over(now_s) || !alarm && (quiet || !gathered) {
             return None;
         }
-        self.sent_s = now_s;
+
+        let mut lines = self.waiting.clone();
+        let more = keep_most_important(&mut lines, LINES_MAX).saturating_add(self.more);
         // What matters most comes first; of the same weight, what happened first.
-        self.waiting.sort_by_key(|(said, _)| std::cmp::Reverse(said.weight));
-        let lines = self.waiting.iter().take(LINES_MAX).map(|(said, times)| match times {
-            1 => said.text.clone(),
-            _ => format!("{} ({times} times)", said.text),
-        });
-        let mut text = lines.collect::<Vec<_>>().join("\n");
-        let hidden = self.waiting.len().saturating_sub(LINES_MAX) as u64;
-        let more = hidden.saturating_add(self.more);
+        lines.sort_by_key(|line| std::cmp::Reverse(line.weight));
+        let mut text = lines.iter().map(|line| line.shown(now_s)).collect::<Vec<_>>().join("\n");
         if more > 0 {
             text = format!("{text}\nand {more} more");
         }
-        (self.more, self.waiting) = (0, Vec::new());
         Some(Message { weight, title: format!("DEBAL: {}", weight.name()), text })
     }
+
+    pub fn delivered(&mut self, now_s: u64) {
+        *self = Self { sent_s: now_s, ..Self::new(self.floor, self.quiet, Vec::new()) };
+    }
+
+    pub fn failed(&mut self, now_s: u64) {
+        self.backoff.fail(now_s);
+        self.waiting.iter_mut().for_each(|line| line.is_delayed = true);
+    }
+}
+
+/// Keeps the most severe lines and, of those, the newest. Returns the number of the others.
+fn keep_most_important(lines: &mut Vec<Line>, limit: usize) -> u64 {
+    let excess = lines.len().saturating_sub(limit);
+    for _ in 0..excess {
+        // Lines of the same second come from the to-do list, with the most valuable first.
+        let least = lines.iter().enumerate().rev().min_by_key(|(_, line)| (line.weight, line.at_s));
+        if let Some((index, _)) = least {
+            lines.remove(index);
+        }
+    }
+    excess as u64
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    impl Outbox {
+        fn take(&mut self, now_s: u64) -> Option<Message> {
+            self.due(now_s).inspect(|_| self.delivered(now_s))
+        }
+    }
 
     fn said(weight: Weight, text: &str) -> Said {
         Said { weight, text: text.to_owned() }
@@ -90,53 +168,72 @@ mod tests {
 
     #[test]
     fn a_corrected_clock_delays_a_message_by_one_pause_at_most() {
-        let mut outbox = Outbox::new(Weight::Notice, None);
+        let mut outbox = Outbox::new(Weight::Notice, None, Vec::new());
         outbox.hear(said(Weight::Alarm, "sent"), 9_000_000);
-        assert!(outbox.due(9_000_000).is_some());
+        assert!(outbox.take(9_000_000).is_some());
         outbox.hear(said(Weight::Warning, "waits"), 9_000_001);
-        assert_eq!(outbox.due(1_000), None);
-        assert_eq!(outbox.due(1_000 + BETWEEN_S).unwrap().text, "waits");
+        assert_eq!(outbox.take(1_000), None);
+        assert_eq!(outbox.take(1_000 + BETWEEN_S).unwrap().text, "waits");
     }
 
     #[test]
     fn lines_are_gathered_and_repeats_are_counted() {
-        let mut outbox = Outbox::new(Weight::Notice, None);
+        let mut outbox = Outbox::new(Weight::Notice, None, Vec::new());
         outbox.hear(said(Weight::Info, "led"), 100);
-        assert_eq!(outbox.due(200), None, "below the floor");
+        assert_eq!(outbox.take(200), None, "below the floor");
         outbox.hear(said(Weight::Notice, "moved"), 200);
         outbox.hear(said(Weight::Warning, "away"), 201);
         outbox.hear(said(Weight::Notice, "moved"), 202);
-        assert_eq!(outbox.due(204), None);
-        let message = outbox.due(205).unwrap();
+        assert_eq!(outbox.take(204), None);
+        let message = outbox.take(205).unwrap();
         assert_eq!(message.text, "away\nmoved (2 times)");
         assert_eq!(message.title, "DEBAL: warning");
         outbox.hear(said(Weight::Warning, "again"), 206);
-        assert_eq!(outbox.due(264), None, "a message a minute");
-        assert!(outbox.due(265).is_some());
+        assert_eq!(outbox.take(264), None, "a message a minute");
+        assert!(outbox.take(265).is_some());
     }
 
     #[test]
     fn at_night_only_alarms_ring_and_the_rest_is_told_in_the_morning() {
         let quiet = Quiet::try_from("22:00-06:30".to_owned()).unwrap();
-        let mut outbox = Outbox::new(Weight::Notice, Some(quiet));
+        let mut outbox = Outbox::new(Weight::Notice, Some(quiet), Vec::new());
         let (night_s, morning_s) = (23 * 3_600, 86_400 + 6 * 3_600 + 1_800);
         outbox.hear(said(Weight::Warning, "away"), night_s);
-        assert_eq!(outbox.due(night_s + 60), None);
-        assert_eq!(outbox.due(morning_s - 1), None);
-        assert_eq!(outbox.due(morning_s).unwrap().text, "away");
+        assert_eq!(outbox.take(night_s + 60), None);
+        assert_eq!(outbox.take(morning_s - 1), None);
+        assert_eq!(outbox.take(morning_s).unwrap().text, "away");
         outbox.hear(said(Weight::Alarm, "frozen"), night_s + 86_400);
-        assert_eq!(outbox.due(night_s + 86_405).unwrap().weight, Weight::Alarm);
+        assert_eq!(outbox.take(night_s + 86_405).unwrap().weight, Weight::Alarm);
     }
 
     #[test]
     fn a_flood_becomes_one_message_of_bounded_length() {
-        let mut outbox = Outbox::new(Weight::Notice, None);
+        let mut outbox = Outbox::new(Weight::Notice, None, Vec::new());
         for index in 0..1_000 {
             outbox.hear(said(Weight::Notice, &format!("line {index}")), 100);
         }
-        let message = outbox.due(200).unwrap();
+        let message = outbox.take(200).unwrap();
         assert_eq!(message.text.lines().count(), LINES_MAX + 1);
         assert!(message.text.ends_with("and 980 more"), "{}", message.text);
-        assert_eq!(outbox.due(900), None);
+        assert_eq!(outbox.take(900), None);
+    }
+
+    #[test]
+    fn a_failed_message_is_retried_in_order_without_the_conditions_that_have_ended() {
+        let mut outbox = Outbox::new(Weight::Notice, None, Vec::new());
+        for text in ["offline", "online", "offline"] {
+            outbox.hear(said(Weight::Warning, text), 0);
+        }
+        for key in ["ended", "lasts"] {
+            outbox.add(Some(key.to_owned()), said(Weight::Warning, key), 0);
+        }
+        let attempts_s: Vec<u64> = (0..1_000)
+            .filter(|now_s| outbox.due(*now_s).inspect(|_| outbox.failed(*now_s)).is_some())
+            .collect();
+        assert_eq!(attempts_s, [5, 10, 20, 40, 80, 160, 320, 620, 920]);
+
+        outbox.retain_conditions(&["lasts".to_owned()].into());
+        let text = "online (5 h ago)\noffline (2 times) (5 h ago)\nlasts (5 h ago)";
+        assert_eq!(outbox.take(5 * 3_600).unwrap().text, text);
     }
 }

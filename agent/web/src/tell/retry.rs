@@ -1,4 +1,4 @@
-//! Rate limits: a service's retry delay pauses all messages to it.
+//! When to try again: a back-off after a failure, and the pause that a service requests.
 
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -23,6 +23,28 @@ pub(super) fn requested(header: Option<&str>, body: &[u8], now_s: u64) -> Option
 fn until(text: &str, now_s: u64) -> Option<f64> {
     let date = httpdate::parse_http_date(text).ok()?.duration_since(UNIX_EPOCH).ok()?;
     Some(date.as_secs().saturating_sub(now_s) as f64)
+}
+
+/// A wait that doubles with each failure.
+#[derive(Debug, Default)]
+pub(super) struct Backoff {
+    failed_s: u64,
+    wait_s: u64,
+}
+
+impl Backoff {
+    const FIRST_S: u64 = 5;
+    const MAX_S: u64 = 300;
+
+    /// The clock may have been set back.
+    pub(super) const fn is_over(&self, now_s: u64) -> bool {
+        now_s.abs_diff(self.failed_s) >= self.wait_s
+    }
+
+    pub(super) fn fail(&mut self, now_s: u64) {
+        self.failed_s = now_s;
+        self.wait_s = (2 * self.wait_s).clamp(Self::FIRST_S, Self::MAX_S);
+    }
 }
 
 /// Until when each service wants no request.

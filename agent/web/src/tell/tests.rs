@@ -1,6 +1,7 @@
 //! Every service, with a server of our own on this machine in its place.
 
 use super::*;
+use crate::Ask;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -73,7 +74,8 @@ struct FullShop;
 #[async_trait::async_trait]
 impl Source for FullShop {
     async fn ask(&self, _: Ask) -> crate::Answer {
-        Ok(json!({ "node": "02ab", "alias": "shop\r\n", "capacity_warnings": [{ "id": "w1",
+        Ok(json!({ "node": "02ab", "alias": "shop\r\n", "can_receive_msat": 1_000,
+            "capacity_warnings": [{ "id": "w1",
             "direction": "receive", "available_sat": 1, "amount_sat": 7, "channels": ["1x2x3"],
             "exhausted": false, "state": "Low", "remedy": "Swap" }] }))
     }
@@ -266,4 +268,46 @@ async fn what_happens_is_told_and_what_happened_before_is_not() {
     running.abort();
     let text = "Channel 2x2x2 is frozen: the peer signed two states";
     assert_eq!((&body["message"], &body["weight"]), (&json!(text), &json!("alarm")));
+}
+
+/// Starts a recipient from its file for one step, and returns the message that its server got.
+async fn after_restart(
+    file: &std::path::Path,
+    service: &'static str,
+    response: &'static str,
+    source: &dyn Source,
+) -> Option<String> {
+    let (url, heard) = server(response).await;
+    let to = json!({ "url": format!("{url}/topic") });
+    let notifier = Notifier::new(telling(json!({ "ntfy": to, "webhook": to }))).unwrap();
+    let file = StateFile::open(Some(file.to_owned()), &notifier.services());
+    Recipient::new(notifier, service, Arc::new(file)).step(source).await;
+    // On this single thread, a server that has responded has also finished.
+    heard.abort();
+    heard.await.ok().map(|(_, body)| body["message"].as_str().unwrap().to_owned())
+}
+
+#[tokio::test]
+async fn a_warning_is_repeated_after_restarts_until_each_service_has_accepted_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("notified.json");
+    for (service, response, is_sent) in [
+        ("webhook", "503 Down", true),
+        ("ntfy", "200 OK", true),
+        ("ntfy", "200 OK", false),
+        ("webhook", "200 OK", true),
+        ("webhook", "200 OK", false),
+    ] {
+        assert_eq!(after_restart(&file, service, response, &FullShop).await.is_some(), is_sent);
+    }
+}
+
+#[tokio::test]
+async fn an_undelivered_event_outlasts_a_restart_and_an_upgrade_repeats_no_warning() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("notified.json");
+    std::fs::write(&file, r#"["capacity receive warning w1"]"#).unwrap();
+    let refused = after_restart(&file, "webhook", "503 Down", &Happening).await.unwrap();
+    assert_eq!(after_restart(&file, "webhook", "200 OK", &FullShop).await, Some(refused));
+    assert_eq!(after_restart(&file, "webhook", "200 OK", &FullShop).await, None);
 }

@@ -4,7 +4,7 @@
 //!
 //! Each is told once, also across restarts.
 
-use super::capacity::{self, Announcement};
+use super::capacity;
 use crate::money::Sums;
 use crate::source::Refusal;
 use crate::words::{Said, Weight, line, plain, sat, span};
@@ -14,7 +14,6 @@ use debal_liquidity::status::{Status, TodoItem};
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 
 /// So many blocks before an agent must have been back, its operator should know: six hours.
 const NEAR_BLOCKS: u64 = 36;
@@ -33,31 +32,18 @@ const DRY_KEY: &str = "dry ";
 /// Remembers what was told.
 #[derive(Debug, Default)]
 pub struct Watch {
-    told: BTreeSet<String>,
+    pub(super) told: BTreeSet<String>,
     /// Fee changes up to this number are no news; unknown before the first look.
     newest_change: Option<i64>,
-    /// Where `told` is kept between runs.
-    file: Option<PathBuf>,
 }
 
 impl Watch {
-    /// A file that cannot be read or written only makes warnings repeat.
-    pub fn open(file: Option<PathBuf>) -> Self {
-        let stored = file.as_ref().and_then(|file| std::fs::read(file).ok());
-        let told = stored.and_then(|bytes| serde_json::from_slice(&bytes).ok());
-        Self { told: told.unwrap_or_default(), newest_change: None, file }
+    pub const fn new(told: BTreeSet<String>) -> Self {
+        Self { told, newest_change: None }
     }
 
-    fn save(&self) {
-        if let Some(file) = &self.file
-            && let Err(error) = std::fs::write(file, serde_json::json!(self.told).to_string())
-        {
-            tracing::debug!(%error, "the sent warnings were not saved");
-        }
-    }
-
-    /// What is new, worth a message, and not an event.
-    pub fn look(&mut self, answer: &Result<Value, Refusal>) -> Vec<Said> {
+    /// What is new, worth a message, and not an event; each with its key.
+    pub fn look(&mut self, answer: &Result<Value, Refusal>) -> Vec<(String, Said)> {
         let mut found: Vec<(String, Said)> = Vec::new();
         let mut status = Status::default();
         match answer {
@@ -83,19 +69,8 @@ impl Watch {
         };
         keys.extend(self.told.iter().filter(is_unknown).cloned());
         let told = std::mem::replace(&mut self.told, keys);
-        if told != self.told {
-            self.save();
-        }
-        found.into_iter().filter(|(key, _)| !told.contains(key)).map(|(_, said)| said).collect()
-    }
-
-    /// The warnings on the node's totals that have begun, worsened or ended.
-    pub(super) fn capacity(&mut self, status: &Status) -> Vec<Announcement> {
-        let notifications = capacity::changes(status, &mut self.told);
-        if !notifications.is_empty() {
-            self.save();
-        }
-        notifications
+        found.retain(|(key, _)| !told.contains(key));
+        found
     }
 
     /// Fees that were set back since the last look, by the guard or by hand.
@@ -227,8 +202,8 @@ mod tests {
         Ok(status)
     }
 
-    fn texts(said: Vec<Said>) -> Vec<String> {
-        said.into_iter().map(|said| said.text).collect()
+    fn texts(said: Vec<(String, Said)>) -> Vec<String> {
+        said.into_iter().map(|(_, said)| said.text).collect()
     }
 
     #[test]
@@ -248,13 +223,13 @@ mod tests {
 
     #[test]
     fn a_restart_repeats_no_warning() {
-        let directory = tempfile::tempdir().unwrap();
+        let mut watch = Watch::default();
         let status = json!({ "fees_day_msat": 9_000, "budget_day_msat": 9_000 });
         let mut polled = status.clone();
         polled["channels"] = json!([{ "channel": "1x2x3", "depletion_ms": 3_600_000 }]);
         let waiting = json!({ "approvals": [{ "id": "r7", "what": "Move 5 sat" }] });
-        let run = || {
-            let mut watch = Watch::open(Some(directory.path().join("notified.json")));
+        let mut run = || {
+            watch = Watch::new(watch.told.clone());
             [&status, &polled].map(|status| watch.look(&with_todo(status.clone(), &waiting)).len())
         };
         assert_eq!([run(), run()], [[2, 1], [0, 0]]);
@@ -292,7 +267,10 @@ mod tests {
         let all = [change(3, "rollback"), change(2, "rules"), change(1, "rollback")];
         let all = json!({ "changes": all });
         let text = "The fee of channel 1x2x3 was reverted from 620 to 500 ppm: it earned less";
-        assert_eq!(texts(watch.rollbacks(&all)), [text]);
+        assert_eq!(
+            watch.rollbacks(&all),
+            [Said { weight: Weight::Warning, text: text.to_owned() }]
+        );
         assert_eq!(watch.rollbacks(&all), []);
     }
 
@@ -305,12 +283,12 @@ mod tests {
         let mut watch = Watch::default();
         assert_eq!(watch.look(&at(900)), []);
         let near = watch.look(&at(964));
-        assert_eq!(near[0].weight, Weight::Warning);
+        assert_eq!(near[0].1.weight, Weight::Warning);
         assert!(
-            near[0].text.starts_with("5,000 sat on channel 1x2x3 must be claimed by block 1000")
+            near[0].1.text.starts_with("5,000 sat on channel 1x2x3 must be claimed by block 1000")
         );
         assert_eq!(watch.look(&at(965)), []);
-        assert_eq!(watch.look(&at(994))[0].weight, Weight::Alarm);
+        assert_eq!(watch.look(&at(994))[0].1.weight, Weight::Alarm);
     }
 
     #[test]

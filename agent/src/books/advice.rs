@@ -9,7 +9,7 @@ use super::{Books, DAY_MS, Part, Result};
 use debal_fees_history::books::{ChannelRow, Forwards};
 use debal_liquidity::Settings;
 use debal_liquidity::status::Scid;
-use debal_liquidity::status::todo::IdleChannel;
+use debal_liquidity::status::todo::{IdleChannel, STAKE_DAYS};
 use debal_rebalance::map::Key;
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
@@ -111,26 +111,26 @@ impl Advice {
     /// The closes and reviews, for the to-do list.
     pub(crate) fn idle_channels(&self, commands: &Commands) -> Vec<IdleChannel> {
         let mean_ppm = self.mean_yield_ppm.unwrap_or(0);
-        let percent = |ppm: i64| format!("{:.2} %", ppm as f64 / 10_000.0);
         let idle = |advice: &ChannelAdvice| {
             let own_ppm = advice.recent.yield_ppm().unwrap_or(0);
             let evidence = match advice.verdict {
                 Verdict::Keep(_) => return None,
                 Verdict::Close => format!("No forward, rebalance or payment in {IDLE_DAYS} days"),
+                // A ratio, because a channel's yield is not comparable with the node's.
                 Verdict::Review(_) => format!(
-                    "It yields {} a year, and your channels {}",
-                    percent(own_ppm),
-                    percent(mean_ppm)
+                    "For its balance, it earns {} % as much as your average channel",
+                    own_ppm.saturating_mul(100).checked_div(mean_ppm).unwrap_or(0)
                 ),
             };
             // These yields credit each fee to two channels.
             let yearly_ppm = u64::try_from(mean_ppm.saturating_sub(own_ppm)).unwrap_or(0) / 2;
+            let yearly_msat = (advice.row.local_msat / 1_000_000).saturating_mul(yearly_ppm);
             let is_close = advice.verdict == Verdict::Close;
             Some(IdleChannel {
                 channel: Scid(advice.channel.id),
                 close_command: is_close.then(|| commands.close(&advice.channel)),
                 evidence,
-                gain_msat: (advice.row.local_msat / 1_000_000).saturating_mul(yearly_ppm) / 12,
+                gain_msat: yearly_msat.saturating_mul(STAKE_DAYS) / 365,
             })
         };
         self.channels.iter().filter_map(idle).collect()

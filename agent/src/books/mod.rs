@@ -12,6 +12,7 @@ pub(crate) mod payback;
 pub(crate) mod peers;
 mod rebalances;
 pub(crate) mod returns;
+pub(crate) mod swaps;
 mod timeline;
 pub(crate) mod totals;
 pub(crate) mod update;
@@ -95,6 +96,7 @@ pub(crate) struct Books {
     channels: BTreeMap<u64, ChannelRow>,
     read_ms: BTreeMap<Part, u64>,
     starts_ms: BTreeMap<LateStart, u64>,
+    has_swap_providers: bool,
 }
 
 impl Books {
@@ -107,8 +109,10 @@ impl Books {
         let mut channels = BTreeMap::new();
         let mut read_ms = BTreeMap::new();
         let mut starts_ms = BTreeMap::new();
+        let mut has_swap_providers = false;
         if let Some((history, tables)) = reader.fee_history().zip(reader.tables()?) {
             channels = tables.channels()?;
+            has_swap_providers = tables.has_swap_tables()? && tables.swap_providers()?.is_some();
             let mark_ms = |name: &str| -> Result<Option<u64>> {
                 Ok(history.mark(name)?.map(|at_s| at_s.unsigned_abs().saturating_mul(1_000)))
             };
@@ -121,7 +125,7 @@ impl Books {
                 forwards_unread_before_ms(&reader)?.map(|at_ms| (LateStart::Unread, at_ms)),
             );
         }
-        Ok(Self { reader, channels, read_ms, starts_ms })
+        Ok(Self { reader, channels, read_ms, starts_ms, has_swap_providers })
     }
 
     pub(crate) const fn reader(&self) -> &HistoryReader {
@@ -136,6 +140,11 @@ impl Books {
     /// When a part was last read from the node; `None` if it never was.
     pub(crate) fn read_ms(&self, part: Part) -> Option<u64> {
         self.read_ms.get(&part).copied()
+    }
+
+    /// Whether the node's records were searched for swaps. Only lnd's are.
+    pub(crate) fn knows_swaps(&self) -> bool {
+        self.has_swap_providers && Part::ALL.iter().all(|part| self.read_ms.contains_key(part))
     }
 
     /// The day since 1970 of the first forward on record.

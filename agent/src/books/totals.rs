@@ -1,9 +1,11 @@
 //! Sums of earnings and costs. A forward earns for its outgoing channel, and a rebalance costs its
 //! target channel.
 
+use super::swaps::{self, Swap};
 use super::{Books, Result, at_ms};
 use crate::store::reader::{ON_CHAIN, net_msat, signed};
 use debal_fees_history::books::{Entry, EntryKind};
+use debal_liquidity::capacity::Direction;
 use debal_store::history::{MoveKind, MoveRow};
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
@@ -30,6 +32,12 @@ pub(crate) struct Totals {
     pub(crate) wallet: i64,
     /// The routing fees of payments to other nodes. They are no part of the net.
     pub(crate) payment_fees: i64,
+    /// The whole cost of swaps, as far as it is known. It is no part of the net.
+    pub(crate) swaps: i64,
+    /// The part of that which `wallet` has too.
+    pub(crate) swap_funding: i64,
+    /// The number of swaps whose cost is unknown.
+    pub(crate) unknown_swaps: i64,
     /// Whether `closing` lacks a fee that may be ours.
     pub(crate) is_closing_incomplete: bool,
 }
@@ -60,6 +68,10 @@ impl Totals {
         self.income().saturating_sub(self.costs())
     }
 
+    pub(crate) fn net_after_swaps(&self) -> i64 {
+        sum([self.net(), self.swap_funding]).saturating_sub(self.swaps)
+    }
+
     pub(crate) fn add(&mut self, other: &Self) {
         *self = Self {
             forwarded: sum([self.forwarded, other.forwarded]),
@@ -73,6 +85,9 @@ impl Totals {
             closing: sum([self.closing, other.closing]),
             wallet: sum([self.wallet, other.wallet]),
             payment_fees: sum([self.payment_fees, other.payment_fees]),
+            swaps: sum([self.swaps, other.swaps]),
+            swap_funding: sum([self.swap_funding, other.swap_funding]),
+            unknown_swaps: sum([self.unknown_swaps, other.unknown_swaps]),
             is_closing_incomplete: self.is_closing_incomplete || other.is_closing_incomplete,
         };
     }
@@ -86,6 +101,17 @@ impl Totals {
             totals.rebalanced = signed(row.in_msat);
         }
         totals
+    }
+
+    fn of_swap(swap: &Swap) -> Self {
+        let Some(swaps) = swap.cost_msat else {
+            return Self { unknown_swaps: 1, ..Self::default() };
+        };
+        let swap_funding = match swap.direction {
+            Direction::Receive => signed(swap.fee_msat),
+            Direction::Send => 0,
+        };
+        Self { swaps, swap_funding, ..Self::default() }
     }
 
     fn of_entry(entry: &Entry) -> Self {
@@ -146,6 +172,38 @@ impl Books {
                 statement.book(channel, at_ms(&entry), &totals);
             }
         }
+        for swap in self.reader.tables()?.map(swaps::read).transpose()?.unwrap_or_default() {
+            let started_ms = swap.started_s.saturating_mul(1_000);
+            if period.contains(&started_ms) && swap.cost_msat != Some(0) {
+                statement.book(ON_CHAIN.to_owned(), started_ms, &Totals::of_swap(&swap));
+            }
+        }
         Ok(statement)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_swap_leaves_the_released_net_alone_and_its_funding_fee_counts_once() {
+        let swap = Swap {
+            id: String::new(),
+            direction: Direction::Receive,
+            outcome: swaps::Outcome::Succeeded,
+            is_own: true,
+            hashes: Vec::new(),
+            amount_msat: 1_000_000,
+            fee_msat: 300,
+            cost_msat: Some(2_300),
+            started_s: 0,
+            ended_s: 0,
+        };
+        let mut totals = Totals { wallet: 300, ..Totals::default() };
+        totals.add(&Totals::of_swap(&swap));
+        totals.add(&Totals::of_swap(&Swap { cost_msat: None, ..swap }));
+        assert_eq!([totals.net(), totals.net_after_swaps()], [-300, -2_300]);
+        assert_eq!(totals.unknown_swaps, 1);
     }
 }

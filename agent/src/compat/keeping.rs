@@ -1,4 +1,4 @@
-//! The liquidity manager under its released names.
+//! Legacy: the liquidity manager under its earlier names.
 
 use crate::config::{
     AgentConfig, ConfigError, KeepingConfig, LiquidityConfig, NodeAccess, Sources,
@@ -112,6 +112,7 @@ impl Keeping {
             ..Requirements::default()
         };
         let config = ManagerConfig {
+            doctor: None,
             liquidity: LiquidityConfig::load(&Sources::default())?,
             keeping: setup.config,
             rules: setup.rules,

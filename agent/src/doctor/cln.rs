@@ -33,6 +33,9 @@ pub(super) async fn examine(doctor: &Doctor, socket: &Path) -> Vec<Finding> {
     if doctor.needs.tasks().contains(&Task::Settle) {
         findings.push(match node.holders().await {
             Ok(()) => Finding::ok(Check::Permissions, "Both hold plugins are running"),
+            Err(error @ debal_cln::Error::Unavailable { .. }) => {
+                Finding::unreachable(&error, "Check that lightningd is running")
+            }
             Err(error) => Finding::new(
                 Check::Permissions,
                 Severity::Error,

@@ -1,7 +1,7 @@
 //! `debal doctor`: whether the Lightning node meets the requirements of the configuration.
 //!
-//! It only reads. At the agent's start its findings are logged and never stop the agent, which
-//! may have HTLCs to claim.
+//! It only reads. The agent logs its findings and lists its errors, but never stops for them,
+//! because it may have HTLCs to claim.
 
 mod cln;
 mod lnd;
@@ -97,6 +97,11 @@ impl Doctor {
             directory: DataDir::new(&config.data_dir),
             lnd_conf: None,
         })
+    }
+
+    /// For settings that have changed since the start.
+    pub(crate) fn with_needs(self, needs: Requirements) -> Self {
+        Self { needs, ..self }
     }
 
     /// An error if the data directory has the history of another Lightning node than `key`.

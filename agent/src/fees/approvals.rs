@@ -2,8 +2,10 @@
 
 use super::report;
 use crate::store::DataDir;
+use debal_fees::worth::Demand;
 use debal_fees_manager::{ChannelRun, Outcome, Pass, Proposal};
 use debal_keeper::{ApprovalQueue, Mode};
+use debal_liquidity::status::todo::STAKE_DAYS;
 use debal_liquidity::status::{Change, FeeProposal, Proposed, Scid};
 use debal_liquidity::{FeeChange, FeeChangeState};
 use serde::Deserialize;
@@ -158,19 +160,21 @@ impl Approvals {
 
     /// The undecided changes.
     pub fn listed(&self, now_s: u64) -> Vec<Proposed> {
-        let daily_msat: Option<BTreeMap<u64, u64>> = self.desk.picture(|pass| {
+        let sales_msat: Option<BTreeMap<u64, u64>> = self.desk.picture(|pass| {
             let channels = pass.channels.iter();
             channels
-                .map(|(channel, verdict)| (channel.id, verdict.demand.out_msat_per_day))
+                .map(|(channel, verdict)| {
+                    (channel.id, sellable_msat(channel.local_sat, verdict.demand))
+                })
                 .collect()
         });
-        let daily_msat = daily_msat.unwrap_or_default();
+        let sales_msat = sales_msat.unwrap_or_default();
         let proposed = |change: &FeeChange, channel: u64| {
             let mut fee = FeeProposal::deserialize(&change.proposal).ok()?;
-            let weekly_msat = daily_msat.get(&channel).map_or(0, |msat| msat.saturating_mul(7));
+            let sold_msat = sales_msat.get(&channel).copied().unwrap_or(0);
             fee.channel = Scid(channel);
             fee.stake_msat =
-                weekly_msat.saturating_mul(fee.new.fee_ppm.abs_diff(fee.old.fee_ppm)) / 1_000_000;
+                sold_msat.saturating_mul(fee.new.fee_ppm.abs_diff(fee.old.fee_ppm)) / 1_000_000;
             Some(Proposed {
                 id: change.id.clone(),
                 what: change.what.clone(),
@@ -185,6 +189,13 @@ impl Approvals {
             waiting.filter_map(|change| proposed(change, ids.current(change.channel))).collect()
         })
     }
+}
+
+/// The demand of [`STAKE_DAYS`], as far as the balance and the inflow can serve it.
+fn sellable_msat(local_sat: u64, demand: Demand) -> u64 {
+    let inflow_msat = demand.in_msat_per_day.saturating_mul(STAKE_DAYS);
+    let supply_msat = local_sat.saturating_mul(1_000).saturating_add(inflow_msat);
+    demand.out_msat_per_day.saturating_mul(STAKE_DAYS).min(supply_msat)
 }
 
 #[cfg(test)]
@@ -234,5 +245,12 @@ mod tests {
         assert_eq!(open(Mode::Observe).approved("rules", 1), Some(Vec::new()));
         let next = open(Mode::Suggest).desk.update(|it| it.propose_fee_change(<_>::default(), 0));
         assert_eq!(next.unwrap(), "f8");
+    }
+
+    #[test]
+    fn a_stake_counts_no_more_than_the_channel_can_sell() {
+        let demand = Demand { out_msat_per_day: 1_000_000, in_msat_per_day: 1_000 };
+        assert_eq!(sellable_msat(12_000, demand), 12_090_000);
+        assert_eq!(sellable_msat(5_000_000, demand), 90_000_000);
     }
 }

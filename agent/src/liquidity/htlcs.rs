@@ -1,7 +1,8 @@
 //! The node's pending HTLCs, for `status` and the dashboard.
 
 use debal_liquidity::status::{Htlc, Scid, Side};
-use debal_rebalance::node::Channel;
+use debal_rebalance::node::{Channel, OpenHtlc};
+use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
 /// A status lists those that expire first.
@@ -9,7 +10,11 @@ const LISTED_MAX: usize = 200;
 
 /// As of the last reading of the channels, by a pass or between passes.
 #[derive(Default)]
-pub(super) struct PendingHtlcs(Mutex<Vec<Htlc>>);
+pub(super) struct PendingHtlcs {
+    listed: Mutex<Vec<Htlc>>,
+    /// Those of swaps, as of the last pass.
+    of_swaps: Mutex<Vec<OpenHtlc>>,
+}
 
 impl PendingHtlcs {
     pub(super) fn update(&self, channels: &[Channel]) {
@@ -24,10 +29,21 @@ impl PendingHtlcs {
         }
         htlcs.sort_by_key(|htlc| htlc.expiry);
         htlcs.truncate(LISTED_MAX);
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = htlcs;
+        *self.listed.lock().unwrap_or_else(PoisonError::into_inner) = htlcs;
     }
 
     pub(super) fn list(&self) -> Vec<Htlc> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.listed.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(super) fn follow_swaps(&self, by_channel: &BTreeMap<u64, BTreeMap<OpenHtlc, u64>>) {
+        let htlcs = by_channel.values().flat_map(BTreeMap::keys).copied().collect();
+        *self.of_swaps.lock().unwrap_or_else(PoisonError::into_inner) = htlcs;
+    }
+
+    /// The number of those that are still in these channels.
+    pub(super) fn count_swaps<'a>(&self, channels: impl Iterator<Item = &'a Channel>) -> usize {
+        let of_swaps = self.of_swaps.lock().unwrap_or_else(PoisonError::into_inner);
+        channels.flat_map(|channel| &channel.open).filter(|htlc| of_swaps.contains(htlc)).count()
     }
 }

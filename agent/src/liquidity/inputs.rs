@@ -130,6 +130,7 @@ impl StateSource for Inputs<'_> {
     fn times_to_depletion(&mut self, channels: &[Channel]) -> BTreeMap<u64, Duration> {
         self.forwards = self.fees.as_mut().map(FeeRules::forwards).unwrap_or_default();
         self.shared.htlcs.update(channels);
+        self.shared.outage.observe_channels(channels);
         // The views need not wait for the simulation.
         let mut forecasts = self.shared.forecasts().clone();
         forecasts.update(&self.demand().unwrap_or_default(), channels, super::now_s());

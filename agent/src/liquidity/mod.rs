@@ -4,6 +4,7 @@
 //! payments itself, and knows every other way to rebalance as a [`Method`]. Nothing here decides
 //! what a rebalance is worth.
 
+mod connectivity;
 mod fee_rates;
 mod fee_rules;
 mod forecasts;
@@ -14,6 +15,7 @@ mod idle;
 mod inputs;
 pub(crate) mod manual;
 mod method;
+mod node_setup;
 mod outage;
 mod own_payments;
 mod policy;
@@ -29,10 +31,12 @@ mod worker;
 pub use forecasts::{DepletionForecast, Forecasts};
 pub(crate) use heartbeat::{overdue_message, wait_for_queue};
 pub(crate) use method::{Method, MethodError, MethodKind, reserve_for_cycles};
+pub(crate) use outage::full_disk;
 pub(crate) use preview::group_terms;
 
 use crate::clock;
 use crate::config::{AgentConfig, ConfigError, FeeOptions, KeepingConfig, LiquidityConfig};
+use crate::doctor::Doctor;
 use crate::error::ApiError;
 use crate::events::Feed;
 use crate::fees::Approvals;
@@ -42,6 +46,7 @@ use crate::store::Store;
 use crate::supervisor::{Supervisor, Task};
 use debal_fees_manager::FeeMetrics;
 use debal_keeper::{ApprovalQueue, ChannelIds, Mode};
+use debal_liquidity::status::todo::PaymentFindings;
 use debal_rebalance::node::Node;
 use debal_types::ChannelId;
 use manual::Manual;
@@ -85,6 +90,8 @@ pub(crate) struct ManagerConfig {
     pub(crate) watches_requests: bool,
     /// As they were at the start.
     pub(crate) requirements: Requirements,
+    /// `None` in a version 1 network.
+    pub(crate) doctor: Option<Doctor>,
 }
 
 impl ManagerConfig {
@@ -95,6 +102,7 @@ impl ManagerConfig {
     ) -> Self {
         Self {
             requirements: Requirements::of(config, &liquidity),
+            doctor: Doctor::new(config, &liquidity).filter(|_| !config.is_version_1()),
             liquidity,
             keeping,
             rules: config.fees.as_ref().map(|fees| fees.rules.clone()),
@@ -177,6 +185,7 @@ impl ManagerBuilder {
             idle_capital: Mutex::default(),
             fee_metrics: FeeMetrics::default(),
             last_round: watch::Sender::new(None),
+            payment_findings: watch::Sender::default(),
             unread_payments: watch::Sender::new(None),
         });
         shared.warn_of_permissions();
@@ -207,6 +216,7 @@ struct Shared {
     idle_capital: Mutex<Option<idle::IdleCapital>>,
     fee_metrics: FeeMetrics,
     last_round: watch::Sender<Option<RoundEnd>>,
+    payment_findings: watch::Sender<PaymentFindings>,
     unread_payments: watch::Sender<Option<String>>,
     reloaded: watch::Sender<Reloaded>,
     fee_metrics_registered: Once,

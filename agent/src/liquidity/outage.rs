@@ -1,8 +1,11 @@
 //! Reports an outage: one warning for each of its causes, and an all-clear at its end.
 
-use super::Shared;
+use super::connectivity::Connectivity;
+use super::{Shared, now_s};
 use crate::events::{Feed, report};
 use crate::node::{Cause, Fault, Probe};
+use debal_keeper::keeper::News;
+use debal_rebalance::node::Channel;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -20,6 +23,7 @@ struct State {
     reported: BTreeSet<Cause>,
     /// Whether the probe still finds a fault, which a pass may not notice.
     is_node_faulty: bool,
+    connectivity: Connectivity,
 }
 
 pub(super) struct Outage {
@@ -40,8 +44,19 @@ impl Outage {
         self.state().fault.clone()
     }
 
+    pub(super) fn offline_peers(&self) -> Option<String> {
+        self.state().connectivity.outage()
+    }
+
+    pub(super) fn observe_channels(&self, channels: &[Channel]) {
+        if let Some(News { kind, text }) = self.state().connectivity.observe(channels, now_s()) {
+            report(&self.feed, kind, text);
+        }
+    }
+
     fn raise(&self, fault: Fault) {
         let mut state = self.state();
+        state.connectivity.restart_timers();
         // Every remedy takes the node through a restart, and a pass can fail in its last moment.
         let is_passing = matches!(fault.cause, Cause::Unreachable | Cause::Other);
         let is_news = state.reported.is_empty() || !is_passing;
@@ -66,6 +81,7 @@ impl Outage {
 pub(super) async fn pass_failed(shared: &Shared, probe: &Probe, why: &str) {
     shared.approvals.failed(why);
     let of_node = probe.fault().await;
+    shared.heartbeat.pass_failed(of_node.is_some());
     let was_faulty =
         std::mem::replace(&mut shared.outage.state().is_node_faulty, of_node.is_some());
     if was_faulty && of_node.is_some() {
@@ -105,7 +121,7 @@ pub(super) async fn watch(shared: &Shared, probe: &Probe) {
 }
 
 /// SQLite reports a full disk as an I/O error.
-fn full_disk(directory: &Path) -> Option<Fault> {
+pub(crate) fn full_disk(directory: &Path) -> Option<Fault> {
     let disk = rustix::fs::statvfs(directory).ok()?;
     (disk.f_bavail.saturating_mul(disk.f_frsize) < DISK_FULL_BYTES).then(|| Fault {
         cause: Cause::DiskFull,

@@ -85,6 +85,9 @@ impl<'a> RequestWatcher<'a> {
         let mut pause = read_pause(channels.unwrap_or(0), Duration::ZERO);
         let mut next_read = Instant::now() + pause;
         let capacity = self.shared.approvals.capacity();
+        let swap_htlcs = self.shared.approvals.picture(|last| {
+            self.shared.htlcs.count_swaps(last.channels.iter().map(|(channel, _)| channel))
+        });
         let mut has_total_moved = false;
         loop {
             // Failed forwards need no reading, so they are answered as quickly on any node.
@@ -99,9 +102,13 @@ impl<'a> RequestWatcher<'a> {
                 // The next pass reports a node that does not respond.
                 let Ok(channels) = read else { continue };
                 self.shared.htlcs.update(&channels);
+                self.shared.outage.observe_channels(&channels);
                 requests = self.requests(&channels);
                 has_total_moved =
                     capacity.as_ref().is_some_and(|last| last.is_outdated_by(&channels));
+                // A swap has ended, and a failure is to be reported at once.
+                has_total_moved |=
+                    Some(self.shared.htlcs.count_swaps(channels.iter())) < swap_htlcs;
             }
             let now_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
             if let Some(cause) = self.trigger.borrow_mut().poll(&requests, now_ms) {

@@ -1,8 +1,11 @@
 //! The manager's part of the status, of a channel's explanation and of the to-do list.
 
+use super::warnings::Topic;
 use super::{LiquidityManager, now_s};
+use crate::config::NodeAccess;
 use crate::node::Cause;
 use debal_keeper::Mode;
+use debal_liquidity::Reason;
 use debal_liquidity::status::todo::Findings;
 use debal_liquidity::status::{ChannelStatus, Explanation, Forecast, Proposals, Status};
 use debal_types::ChannelId;
@@ -34,7 +37,8 @@ impl LiquidityManager {
         if let Some(capacity) = self.capacity() {
             status.set_capacity(&capacity);
         }
-        status.capacity_warnings = self.capacity_warnings().iter().map(Into::into).collect();
+        let is_lnd = matches!(self.shared.context.node.access, NodeAccess::Lnd(_));
+        self.approvals().book(|book| status.set_capacity_warnings(&book.read().capacity, is_lnd));
         status.unread_payments =
             self.unread_payments().filter(|why| !status.warnings.contains(why));
         status.pending_htlcs = self.shared.htlcs.list();
@@ -61,7 +65,11 @@ impl LiquidityManager {
             idle: self.idle_channels(),
             needs_setup: reloaded.mode.is_none()
                 || self.manual().settings_file().has_provisional_mode(),
+            proposed_role: self.approvals().capacity().and_then(|report| report.proposed_role),
             has_fee_rules: reloaded.rules.is_some(),
+            payments: self.shared.payment_findings.borrow().clone(),
+            setup_errors: self.shared.warnings.of(Topic::NodeSetup),
+            offline_peers: self.shared.outage.offline_peers(),
             dismissed: self.shared.context.store.directory.dismissed(now_s()).into_keys().collect(),
         }
     }
@@ -75,6 +83,7 @@ impl LiquidityManager {
         let Some(forecast) = self.forecast(channel) else { return Some(explained) };
         if explained.channel.depletion_ms > Some(0)
             && explained.reason == "no_demand"
+            && explained.explanation != Reason::ParallelChannel.to_string()
             && explained.own.sent_sat_per_day == 0
         {
             explained.explanation += ". Its traffic will probably deplete it, but is not steady \

@@ -17,13 +17,14 @@ pub(super) enum Topic {
     PrivateRates,
     /// The node's own payments cannot be read.
     OwnPayments,
-    UnmarkedPayments,
     /// An estimate is infinite or not a number.
     NotFinite,
     /// A member's node rejects all forwards.
     CannotForward,
     /// The status has a field of its own for these.
     Permissions,
+    /// The errors of `debal doctor`. The to-do list has an item of its own for these.
+    NodeSetup,
 }
 
 impl Topic {
@@ -32,9 +33,10 @@ impl Topic {
             Self::OtherAgent => "other_agent",
             Self::ConfigFile | Self::UnknownChannels => "settings_problem",
             Self::FeeKeys | Self::PrivateRates | Self::NotFinite => "fee_fault",
-            Self::OwnPayments | Self::UnmarkedPayments => "payments_unknown",
+            Self::OwnPayments => "payments_unknown",
             Self::CannotForward => "cannot_forward",
             Self::Permissions => "permission_missing",
+            Self::NodeSetup => "node_setup",
         }
     }
 }
@@ -62,9 +64,15 @@ impl Warnings {
         }
     }
 
+    pub(super) fn of(&self, topic: Topic) -> Vec<String> {
+        self.current().get(&topic).cloned().unwrap_or_default()
+    }
+
     pub(super) fn list(&self) -> Vec<String> {
         let current = self.current();
-        let listed = current.iter().filter(|(topic, _)| **topic != Topic::Permissions);
+        let listed = current
+            .iter()
+            .filter(|(topic, _)| !matches!(topic, Topic::Permissions | Topic::NodeSetup));
         listed.flat_map(|(_, texts)| texts.clone()).collect()
     }
 }

@@ -5,7 +5,7 @@ use super::inputs::Inputs;
 use super::own_payments::OwnPayments;
 use super::requests::RequestWatcher;
 use super::rounds::Rounds;
-use super::{FeeAccess, RoundEnd, Shared, outage, reload};
+use super::{FeeAccess, RoundEnd, Shared, node_setup, outage, reload};
 use crate::events::report;
 use crate::node::Probe;
 use debal_fees_manager::{FIRST_PAUSE, FeeNode, Listener, listen};
@@ -28,6 +28,7 @@ pub(super) async fn run(shared: &Shared, node: &dyn Node, stopping: watch::Recei
     tokio::select! {
         () = manage(shared, node, &probe, stopping) => {}
         () = outage::watch(shared, &probe) => {}
+        () = node_setup::watch(shared) => {}
         () = reload::watch(shared) => {}
     }
 }

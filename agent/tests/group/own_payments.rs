@@ -96,7 +96,7 @@ fn an_unmarked_circular_payment_causes_only_a_warning() {
 
     harness.configure(0, "group", ACT);
     harness.start(0);
-    let is_told = |status: &Value| status["warnings"].to_string().contains("does not count");
+    let is_told = |status: &Value| status["todo"].to_string().contains("does not count");
     let status = harness.agents[0].until("status", is_told);
     assert_eq!(status["payback"]["unrecovered_msat"], 0);
 }

@@ -133,3 +133,22 @@ async fn a_channel_that_sold_only_on_one_day_long_ago_gets_one_small_trial() {
     let why = agent.until("why alias-peer2", |why| why["channel"]["local_msat"] == 155_000_000);
     assert_eq!(why["reason"], "no_demand");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_missing_hold_plugin_is_an_alert_while_the_mode_needs_it() {
+    let user = Agent::new();
+    let fake = debal_cln_fake::Fake::start(debal_cln_fake::sample());
+    let configure = |mode: &str| {
+        let node = format!("[lightning]\ncln_rpc = \"{}\"", fake.socket().display());
+        user.write("debal.toml", &format!("{node}\n[rebalancing]\nmode = \"{mode}\"\n"));
+    };
+    configure("suggest");
+    let daemon = Daemon::builder().config_file(user.path("debal.toml")).start().await.unwrap();
+    let alert = async || first(&daemon, TodoKind::NodeSetup).await;
+    wait_for_async("the alert", LIMIT, async || alert().await.is_some()).await;
+    assert!(alert().await.unwrap().detail.contains("debal-hold-1"));
+
+    configure("observe");
+    wait_for_async("its end", LIMIT, async || alert().await.is_none()).await;
+    daemon.stop().await;
+}

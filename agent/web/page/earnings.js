@@ -68,13 +68,12 @@ function showNet(money, returns, groupStatement) {
   put(byId("now").querySelector(".missing"), missing.length ? `Not counted, because the node's records could not be read yet: ${missing.join(", ")}.` : "");
 }
 
-function showBest(money, returns, open, names) {
+function showBest(money, open, names) {
   const best = (money?.channels ?? []).filter(one => open.has(one.channel) && net(one) > 0).sort((a, b) => net(b) - net(a)).slice(0, BEST);
   byId("earners").hidden = best.length === 0;
-  fillTable(byId("earners").querySelector("table"), ["Peer", "Net, sat", "Yield", "Local"], best.map(one => {
+  fillTable(byId("earners").querySelector("table"), ["Peer", "Net, sat", "Local"], best.map(one => {
     const { local_msat, capacity_msat } = open.get(one.channel);
-    const yieldPpm = returns?.channels.find(({ channel }) => channel === one.channel)?.yield_ppm;
-    return [el("a", { href: `#/channels/${one.channel}` }, names(one.channel)), number(net(one) / 1000), yieldPpm == null ? "–" : yearly(yieldPpm), `${percent(local_msat, capacity_msat)} %`];
+    return [el("a", { href: `#/channels/${one.channel}` }, names(one.channel)), number(net(one) / 1000), `${percent(local_msat, capacity_msat)} %`];
   }));
 }
 
@@ -86,5 +85,5 @@ export function show({ money, returns, groupStatement }, status, open, names) {
   if (money) showNet(money, returns, groupStatement);
   showChart(money ?? {});
   byId("money").querySelector(".budgets").replaceChildren(...budgets);
-  showBest(money, returns, open, names);
+  showBest(money, open, names);
 }

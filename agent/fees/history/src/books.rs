@@ -4,8 +4,10 @@
 //! can therefore add them beside a running agent of an earlier release, which ignores them.
 
 mod payments;
+mod swaps;
 
 pub use payments::{Cursor, LabelledRebalance, List, ListedRecord};
+pub use swaps::{PaymentState, ProviderPayment, SwapStep, SwapTransaction};
 
 use crate::flows::{FORWARD_COLUMNS, SECOND_NS, forward_row};
 use crate::rows::id;
@@ -155,15 +157,19 @@ impl<'a> Tables<'a> {
             tables.write(|transaction| transaction.execute_batch(TABLES))?;
         }
         tables.create_payment_tables()?;
+        tables.create_swap_tables()?;
         Ok(tables)
     }
 
     /// The tables, if they have been created.
     pub fn existing(history: &'a FeeHistory) -> Result<Option<Self>> {
-        let sql = "SELECT 1 FROM sqlite_master WHERE name = 'book_entries'";
         let tables = Self(history);
-        let found: Vec<()> = tables.query(sql, [], |_| Ok(()))?;
-        Ok(found.first().map(|()| tables))
+        Ok(tables.has_table("book_entries")?.then_some(tables))
+    }
+
+    fn has_table(self, name: &str) -> Result<bool> {
+        let sql = "SELECT 1 FROM sqlite_master WHERE name = ?1";
+        Ok(!self.query::<(), Vec<()>>(sql, [name], |_| Ok(()))?.is_empty())
     }
 
     fn query<T, C: FromIterator<T>>(
@@ -205,6 +211,12 @@ impl<'a> Tables<'a> {
     pub fn has_reference(self, reference: &str) -> Result<bool> {
         let sql = "SELECT 1 FROM book_entries WHERE reference = ?1 LIMIT 1";
         Ok(!self.query::<(), Vec<()>>(sql, [reference], |_| Ok(()))?.is_empty())
+    }
+
+    /// The entries whose reference begins with these hex digits.
+    pub fn entries_of(self, prefix: &str) -> Result<Vec<Entry>> {
+        let sql = "SELECT * FROM book_entries WHERE reference >= ?1 AND reference < ?1 || 'g'";
+        self.query(sql, [prefix], entry)
     }
 
     /// Replaces all channels.

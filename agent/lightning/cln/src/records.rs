@@ -3,8 +3,10 @@
 //! This client only reads.
 
 mod events;
+mod pending;
 
 pub use events::{Event, EventQuery, MoveList, Tag};
+pub use pending::PendingPayment;
 
 use crate::client::{ALIAS, Cln, Identity};
 use crate::error::Result;
@@ -22,8 +24,9 @@ const LIST_CLOSED_CHANNELS: &str = "listclosedchannels";
 const LIST_ACCOUNT_EVENTS: &str = "bkpr-listaccountevents";
 const LIST_CHAIN_MOVES: &str = "listchainmoves";
 const LIST_CHANNEL_MOVES: &str = "listchannelmoves";
+const LIST_SEND_PAYS: &str = "listsendpays";
 
-static METHODS: [Method; 8] = [
+static METHODS: [Method; 9] = [
     read(GET_INFO, MIB, 1),
     read(LIST_PEER_CHANNELS, 128 * MIB, 4),
     read(LIST_CLOSED_CHANNELS, 64 * MIB, 4),
@@ -32,6 +35,7 @@ static METHODS: [Method; 8] = [
     read(LIST_ACCOUNT_EVENTS, 128 * MIB, 12),
     read(LIST_CHAIN_MOVES, 16 * MIB, 4),
     read(LIST_CHANNEL_MOVES, 16 * MIB, 4),
+    read(LIST_SEND_PAYS, 16 * MIB, 1),
 ];
 
 /// The names of the methods that [`Records`] may call.

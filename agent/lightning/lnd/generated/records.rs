@@ -242,6 +242,10 @@ pub struct Payments {
 pub struct Payment {
     #[prost(string, tag = "1")]
     pub payment_hash: ::prost::alloc::string::String,
+    #[prost(int64, tag = "8")]
+    pub value_msat: i64,
+    #[prost(string, tag = "9")]
+    pub payment_request: ::prost::alloc::string::String,
     #[prost(enumeration = "super::lnrpc::payment::PaymentStatus", tag = "10")]
     pub status: i32,
     #[prost(int64, tag = "13")]

@@ -9,6 +9,8 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 pub mod cln;
+#[doc(hidden)]
+pub mod invoice;
 pub mod lnd;
 pub mod peers;
 pub mod permission;

@@ -87,8 +87,8 @@ pub struct FeeProposal {
     pub old: FeePolicy,
     /// The proposed policy.
     pub new: FeePolicy,
-    /// The difference that the rate makes to a week of the channel's demand. Only the to-do list
-    /// has it, because it drifts, and a proposal does not.
+    /// The difference that the rate makes to the sales of [`super::todo::STAKE_DAYS`]. Only the
+    /// to-do list has it, because it drifts, and a proposal does not.
     #[serde(skip_serializing)]
     pub stake_msat: u64,
 }

@@ -208,6 +208,7 @@ impl Keeper<'_> {
         let stuck_htlcs = self.watch(&node, &own_records)?;
         let mut inputs = Inputs {
             node: &node,
+            is_graph_syncing: self.last.graph.is_syncing(),
             rules: &rules,
             state,
             demand: source.demand(),
@@ -257,20 +258,17 @@ impl Keeper<'_> {
 
     /// Finds HTLCs that hang, and says each once.
     fn watch(&mut self, look: &Look, own: &OwnRecords) -> Result<Vec<Pending>, BookError> {
-        let since_s = look.now_s;
         let open = look.channels.iter().flat_map(|channel| {
-            let pending = move |htlc: &debal_rebalance::node::OpenHtlc| Pending {
-                channel: channel.id,
-                incoming: htlc.incoming,
-                sat: htlc.sat,
-                expiry: htlc.expiry,
-                since_s,
-                told: false,
-            };
-            // lnd cancels a hold invoice before its HTLC expires.
-            let held = own.held.get(&channel.id);
-            let open = channel.open.iter();
-            open.filter(move |htlc| held.is_none_or(|held| !held.contains(htlc))).map(pending)
+            channel.open.iter().filter_map(move |htlc| {
+                Some(Pending {
+                    channel: channel.id,
+                    incoming: htlc.incoming,
+                    sat: htlc.sat,
+                    expiry: htlc.expiry,
+                    since_s: own.pending_since_s(channel.id, htlc, look.info.height, look.now_s)?,
+                    told: false,
+                })
+            })
         });
         let open = open.collect();
         let (new, all) = self.desk.book(|book| {

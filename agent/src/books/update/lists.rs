@@ -4,7 +4,7 @@ use super::Result;
 use crate::books::DAY_S;
 use debal_fees_history::books::{Cursor, List, ListedRecord, Tables};
 use debal_lnd::records::{ListQuery, Selection};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 /// The longest time for which a payment can be pending: 2,016 blocks.
@@ -28,10 +28,30 @@ pub(super) struct ListReader<'a, S> {
     pub(super) progress: &'a dyn Fn(&str, u64),
 }
 
+/// The unfinished records that have not been found at their indexes.
+struct Missing {
+    records: BTreeMap<u64, Cursor>,
+    /// Whether another record has the index of one of them.
+    is_any_replaced: bool,
+}
+
+impl Missing {
+    /// Whether `found` is one of them, which is then no longer missing.
+    fn take(&mut self, found: &Cursor) -> bool {
+        let Some(expected) = self.records.get(&found.index) else { return false };
+        if expected.hash.is_empty() || expected.hash == found.hash {
+            self.records.remove(&found.index);
+            return true;
+        }
+        self.is_any_replaced = true;
+        false
+    }
+}
+
 /// Groups consecutive indexes.
-fn runs(indexes: &BTreeSet<u64>) -> Vec<RangeInclusive<u64>> {
+fn runs(records: &BTreeMap<u64, Cursor>) -> Vec<RangeInclusive<u64>> {
     let mut runs: Vec<RangeInclusive<u64>> = Vec::new();
-    for &index in indexes {
+    for &index in records.keys() {
         match runs.last_mut() {
             Some(run) if run.end() + 1 == index => *run = *run.start()..=index,
             _ => runs.push(index..=index),
@@ -43,14 +63,26 @@ fn runs(indexes: &BTreeSet<u64>) -> Vec<RangeInclusive<u64>> {
 impl<S: ListSource> ListReader<'_, S> {
     /// Each page is stored with its progress, so this can be cancelled at any time.
     pub(super) async fn update(&self) -> Result {
-        self.read_unfinished().await?;
+        let missing = self.read_unfinished().await?;
         let newest = ListQuery { is_reversed: true, limit: Some(1), ..ListQuery::default() };
-        let Some(newest) = self.page(newest).await?.pop() else { return Ok(()) };
-        let mut cursor = match self.tables.cursor(self.list)? {
-            Some(cursor) if cursor == newest.cursor => return Ok(()),
-            Some(cursor) => self.locate(cursor).await?,
-            None => Cursor::default(),
+        let Some(newest) = self.page(newest).await?.pop() else {
+            return self.forget(missing, None);
         };
+
+        let mut cursor = self.tables.cursor(self.list)?.unwrap_or_default();
+        let is_in_place = cursor == newest.cursor || self.is_in_place(&cursor).await?;
+        if is_in_place && !missing.is_any_replaced {
+            self.forget(missing, None)?;
+        } else {
+            // A database migration renumbers the list, so the missing records may still exist.
+            let times_s = missing.records.values().map(|record| record.created_s);
+            cursor = self.newest_before(times_s.fold(cursor.created_s, u64::min)).await?;
+            self.forget(missing, Some(&cursor))?;
+        }
+        if cursor == newest.cursor {
+            return Ok(());
+        }
+
         let mut query = ListQuery::default();
         // A node may have millions of failed payments. They are listed together with pending ones,
         // so both are left out where none can be pending.
@@ -90,13 +122,17 @@ impl<S: ListSource> ListReader<'_, S> {
         }
     }
 
-    /// The record after which to read on. If that of the cursor has been deleted, or the list has
-    /// been renumbered, it is the newest one that is older.
-    async fn locate(&self, cursor: Cursor) -> Result<Cursor> {
-        let Some(offset) = cursor.index.checked_sub(1) else { return Ok(cursor) };
+    /// False if its record has been deleted, or the list has been renumbered.
+    async fn is_in_place(&self, cursor: &Cursor) -> Result<bool> {
+        let Some(offset) = cursor.index.checked_sub(1) else { return Ok(true) };
         let found = self.page(ListQuery { offset, limit: Some(1), ..ListQuery::default() }).await?;
-        if found.first().is_some_and(|record| record.cursor == cursor) {
-            return Ok(cursor);
+        Ok(found.first().is_some_and(|record| record.cursor == *cursor))
+    }
+
+    /// The newest record that is older, or else the start of the list.
+    async fn newest_before(&self, created_s: u64) -> Result<Cursor> {
+        if created_s == 0 {
+            return Ok(Cursor::default());
         }
         let mut query =
             ListQuery { is_reversed: true, limit: Some(BACKWARD_PAGE), ..ListQuery::default() };
@@ -105,34 +141,36 @@ impl<S: ListSource> ListReader<'_, S> {
             let Some(first) = records.first() else { return Ok(Cursor::default()) };
             query.offset = first.cursor.index;
             let mut cursors = records.into_iter().map(|record| record.cursor);
-            if let Some(older) = cursors.rfind(|other| other.created_s < cursor.created_s) {
-                // It may be the newest record, in which case nothing else would store it.
-                self.tables.store_records(self.list, &[], Some(&older))?;
+            if let Some(older) = cursors.rfind(|other| other.created_s < created_s) {
                 return Ok(older);
             }
         }
     }
 
-    async fn read_unfinished(&self) -> Result {
-        let mut unread = self.tables.unfinished(self.list)?;
-        let all_runs = runs(&unread);
+    async fn read_unfinished(&self) -> Result<Missing> {
+        let records = self.tables.unfinished(self.list)?;
+        let all_runs = runs(&records);
+        let mut unread = Missing { records, is_any_replaced: false };
         if self.list == List::Invoices
             && let Some((first, last)) = all_runs.get(DIRECT_RUNS).zip(all_runs.last())
         {
             let indexes = *first.start()..=*last.end();
             self.read_again(indexes, Selection::PendingInvoices, &mut unread).await?;
         }
-        for run in runs(&unread) {
+        for run in runs(&unread.records) {
             self.read_again(run, Selection::All, &mut unread).await?;
         }
-        if unread.is_empty() {
+        Ok(unread)
+    }
+
+    /// Stops looking for records at their indexes, and moves the cursor in the same transaction.
+    fn forget(&self, missing: Missing, cursor: Option<&Cursor>) -> Result {
+        if missing.records.is_empty() && cursor.is_none() {
             return Ok(());
         }
-        let deleted = unread.into_iter().map(|index| ListedRecord {
-            cursor: Cursor { index, ..Cursor::default() },
-            ..ListedRecord::default()
-        });
-        Ok(self.tables.store_records(self.list, &deleted.collect::<Vec<_>>(), None)?)
+        let finished = |cursor| ListedRecord { cursor, ..ListedRecord::default() };
+        let records: Vec<_> = missing.records.into_values().map(finished).collect();
+        Ok(self.tables.store_records(self.list, &records, cursor)?)
     }
 
     /// Stores the records of `unread` within `indexes`, and removes them from it.
@@ -140,7 +178,7 @@ impl<S: ListSource> ListReader<'_, S> {
         &self,
         indexes: RangeInclusive<u64>,
         selection: Selection,
-        unread: &mut BTreeSet<u64>,
+        unread: &mut Missing,
     ) -> Result {
         let mut offset = indexes.start().saturating_sub(1);
         while offset < *indexes.end() {
@@ -149,7 +187,7 @@ impl<S: ListSource> ListReader<'_, S> {
             let mut records = self.page(query).await?;
             let Some(last) = records.last() else { break };
             offset = last.cursor.index;
-            records.retain(|record| unread.remove(&record.cursor.index));
+            records.retain(|record| unread.take(&record.cursor));
             self.tables.store_records(self.list, &records, None)?;
         }
         Ok(())
@@ -313,5 +351,40 @@ mod tests {
         assert!(node.listed.get() < 10, "{:?}", node.listed);
         node.settle(1_001);
         assert_eq!(node.update().await, 3);
+    }
+
+    #[tokio::test]
+    async fn unfinished_records_are_followed_through_a_renumbering() {
+        for list in [List::Invoices, List::Payments] {
+            // Their old indexes are then those of each other, of later records, or of none.
+            for deleted in [1, 5, 200] {
+                let mut node = Node::new(list);
+                node.add(deleted, State::Failed);
+                node.add(2, State::Pending);
+                node.add(70, State::Settled);
+                node.records.drain(..deleted);
+                assert_eq!(node.update().await, 70);
+
+                node.records.iter_mut().for_each(|record| record.cursor.index -= deleted as u64);
+                node.settle(0);
+                assert_eq!(node.update().await, 71);
+                node.settle(1);
+                assert_eq!(node.update().await, 72);
+                assert_eq!(node.listed.get(), 2);
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_new_swap_provider_has_the_payments_read_again() {
+        let mut node = Node::new(List::Payments);
+        node.add(9, State::Settled);
+        node.update().await;
+        for (keys, is_read_again) in [("a b", true), ("a b", false), ("a", false), ("c", true)] {
+            let providers = keys.split(' ').map(str::to_owned).collect();
+            Tables::create(&node.history).unwrap().set_swap_providers(&providers).unwrap();
+            assert_eq!(node.update().await, 9);
+            assert_eq!(node.listed.get() > 1, is_read_again, "{keys}");
+        }
     }
 }

@@ -1,9 +1,11 @@
 //! Reads lnd's channels, payments, invoices and wallet.
 
 use super::closes::LastBalance;
+use super::swaps::store_transactions;
 use super::{Channels, OpenChannel, Result, Update, Updated, funding_height};
 use crate::books::{DAY_S, Part};
-use debal_fees_history::books::{Entry, EntryKind, Forwards, List};
+use debal_fees::ids::IdMap;
+use debal_fees_history::books::{Entry, EntryKind, Forwards, List, Tables};
 use debal_lnd::onchain::Purpose;
 use debal_lnd::records::{Chain, Fee, Records};
 use std::collections::BTreeMap;
@@ -75,7 +77,8 @@ impl Update<'_> {
         for closed in &chain.closed {
             channels.row(closed.id, &closed.aliases);
         }
-        self.tables()?.add_entries(&self.lnd_fees(chain, channels)?)?;
+        store_fees(self.tables()?, self.lnd_fees(chain, channels)?, &channels.ids)?;
+        store_transactions(self.tables()?, &chain.labelled)?;
         for closed in &chain.closed {
             if channels.row(closed.id, &[]).is_final {
                 continue;
@@ -160,5 +163,60 @@ impl Update<'_> {
             }
         })?;
         Ok(sums)
+    }
+}
+
+/// Stores the fees of transactions, except where the books know more than the node does now. lnd
+/// lists no channel while it is closing, and forgets the closed ones in a restore from its seed.
+fn store_fees(tables: Tables<'_>, fees: Vec<Entry>, ids: &IdMap) -> Result {
+    let mut by_txid = BTreeMap::<String, Vec<Entry>>::new();
+    for fee in fees {
+        by_txid.entry(fee.reference.clone()).or_default().push(fee);
+    }
+
+    let mut entries = Vec::new();
+    for (txid, shares) in by_txid {
+        let is_forgotten = |stored: &Entry| {
+            let is_same = |share: &Entry| {
+                share.kind == stored.kind
+                    && ids.current(share.channel) == ids.current(stored.channel)
+            };
+            matches!(stored.kind, EntryKind::Opening | EntryKind::Closing)
+                && !shares.iter().any(is_same)
+        };
+        if !tables.entries_of(&txid)?.iter().any(is_forgotten) {
+            entries.extend(shares);
+        }
+    }
+    Ok(tables.add_entries(&entries)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use debal_fees_history::FeeHistory;
+
+    #[test]
+    fn a_fee_gains_a_purpose_and_never_loses_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let history = FeeHistory::open(&directory.path().join("fees.sqlite")).unwrap();
+        let tables = Tables::create(&history).unwrap();
+        let channels_after = |kind, channels: &[u64]| -> Vec<u64> {
+            let share = |channel: &u64| Entry {
+                reference: "ab".to_owned(),
+                kind,
+                at_s: 1,
+                channel: *channel,
+                source: 0,
+                amount_msat: 0,
+                fee_msat: 500,
+            };
+            store_fees(tables, channels.iter().map(share).collect(), &IdMap::default()).unwrap();
+            tables.entries(0..2).unwrap().iter().map(|entry| entry.channel).collect()
+        };
+        assert_eq!(channels_after(EntryKind::Wallet, &[0]), [0]);
+        assert_eq!(channels_after(EntryKind::Opening, &[1, 2]), [1, 2]);
+        assert_eq!(channels_after(EntryKind::Opening, &[2]), [1, 2]);
+        assert_eq!(channels_after(EntryKind::Wallet, &[0]), [1, 2]);
     }
 }

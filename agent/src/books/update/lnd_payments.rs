@@ -1,12 +1,13 @@
 //! Turns lnd's payments and invoices into entries of the books.
 
 use super::lists::{ListReader, ListSource};
-use super::{Result, Update};
+use super::swaps::Providers;
+use super::{InFlight, Result, Unsettled, Update};
 use crate::books::DAY_S;
 use crate::store::reader::signed;
 use debal_fees_history::books::{Cursor, Entry, EntryKind, List, ListedRecord};
 use debal_lnd::records::{
-    Held, LIST_INVOICES, LIST_PAYMENTS, ListQuery, OpenRecord, Payment, Receipt, Records, Settled,
+    LIST_INVOICES, LIST_PAYMENTS, ListQuery, OpenRecord, Payment, Receipt, Records, Settled,
 };
 use debal_rebalance::lnd::INVOICE_MEMO;
 use std::cell::RefCell;
@@ -18,28 +19,33 @@ struct LndLists<'a> {
     now_s: u64,
     /// Only a circular payment needs them.
     channels: OnceCell<Vec<OpenRecord>>,
-    held: RefCell<Vec<Held>>,
+    providers: Providers,
+    unsettled: RefCell<Unsettled>,
 }
 
 impl Update<'_> {
-    /// Stores the news of a list, and returns the HTLCs that the operator's hold invoices hold.
-    pub(super) async fn lnd_list(&self, lnd: &Records, list: List) -> Result<Vec<Held>> {
+    /// Stores the news of a list, and returns its pending HTLCs.
+    pub(super) async fn lnd_list(&self, lnd: &Records, list: List) -> Result<Unsettled> {
         // Without the payments, a rebalance would be taken for a received payment.
         self.node.check_permission(LIST_PAYMENTS)?;
         if list == List::Invoices {
             self.node.check_permission(LIST_INVOICES)?;
         }
         let _reading = self.node.lock_payments().await;
+        let tables = self.tables()?;
         let source = LndLists {
             lnd,
             own_key: &self.identity.key,
             now_s: self.now_s,
             channels: OnceCell::new(),
-            held: RefCell::default(),
+            providers: Providers::load(tables)?,
+            unsettled: RefCell::default(),
         };
-        let tables = self.tables()?;
         ListReader { list, source: &source, tables, progress: self.progress }.update().await?;
-        Ok(source.held.take())
+        if list == List::Payments && source.providers.had_pending_payments() {
+            tables.end_deleted_provider_payments()?;
+        }
+        Ok(source.unsettled.take())
     }
 }
 
@@ -51,20 +57,40 @@ impl ListSource for LndLists<'_> {
         }
         let mut records = Vec::new();
         for payment in self.lnd.payments(query).await?.items {
-            let Payment { index, hash, created_s, is_pending, htlcs } = payment;
-            let mut entries = Vec::new();
+            let Payment { index, created_s, .. } = payment;
+            let mut record = ListedRecord {
+                cursor: Cursor { index, hash: payment.hash.clone(), created_s },
+                is_unfinished: payment.is_pending,
+                ..ListedRecord::default()
+            };
             // A search backwards needs only the identities.
-            for htlc in htlcs.iter().filter(|_| !query.is_reversed) {
-                entries.push(self.sent(&hash, htlc).await?);
+            if !query.is_reversed {
+                for htlc in &payment.htlcs {
+                    record.entries.push(self.sent(&payment.hash, htlc).await?);
+                }
+                record.to_provider = self.providers.recognise(&payment, self.now_s);
+                self.note_in_flight(payment);
             }
-            let cursor = Cursor { index, hash, created_s };
-            records.push(ListedRecord { cursor, is_unfinished: is_pending, entries, label: None });
+            records.push(record);
         }
         Ok(records)
     }
 }
 
 impl LndLists<'_> {
+    fn note_in_flight(&self, payment: Payment) {
+        let Payment { hash, created_s, payee, in_flight: htlcs, .. } = payment;
+        let payments = &mut self.unsettled.borrow_mut().payments;
+        // One update can list a payment twice.
+        payments.remove(&hash);
+        if htlcs.is_empty() || payee.is_some_and(|payee| payee.to_string() == self.own_key) {
+            return;
+        }
+
+        let amount_msat = htlcs.iter().map(|htlc| htlc.amount_msat).fold(0, u64::saturating_add);
+        payments.insert(hash, InFlight { amount_msat, created_s, htlcs });
+    }
+
     async fn sent(&self, hash: &str, htlc: &Settled) -> Result<Entry> {
         let mut entry = Entry {
             reference: hash.to_owned(),
@@ -92,7 +118,7 @@ impl LndLists<'_> {
         let Receipt { index, hash, memo, created_s, htlcs, held, .. } = invoice;
         let is_rebalance = memo.starts_with(INVOICE_MEMO);
         if !is_rebalance {
-            self.held.borrow_mut().extend(held);
+            self.unsettled.borrow_mut().held.extend(held);
         }
         let entries = htlcs.into_iter().map(|htlc| Entry {
             reference: htlc.set_id.unwrap_or_else(|| hash.clone()),
@@ -110,6 +136,7 @@ impl LndLists<'_> {
             cursor: Cursor { index, hash, created_s },
             is_unfinished: invoice.is_pending || is_reusable,
             label: (is_rebalance && !entries.is_empty()).then_some(memo),
+            to_provider: None,
             entries,
         }
     }

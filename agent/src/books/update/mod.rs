@@ -10,8 +10,10 @@ mod lists;
 mod lnd;
 mod lnd_payments;
 mod payments;
+mod swaps;
 
 pub(crate) use forwards::NewForwards;
+pub(crate) use payments::{InFlight, Unsettled};
 
 use super::Part;
 use crate::node::{Identity, NodeClient, RecordError, Records};

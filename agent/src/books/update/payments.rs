@@ -3,28 +3,61 @@
 use super::{Result, Update};
 use crate::books::Part;
 use crate::node::Records;
+use debal_cln::records::PendingPayment;
 use debal_fees_history::books::List;
 use debal_liquidity::payback::TRIAL_S;
 use debal_lnd::records::Held;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A pending payment to another node.
+#[derive(Debug)]
+pub(crate) struct InFlight {
+    pub(crate) amount_msat: u64,
+    pub(crate) created_s: u64,
+    /// Only lnd lists them.
+    pub(crate) htlcs: Vec<Held>,
+}
+
+/// The operator's payments and receipts that are in flight.
+#[derive(Debug, Default)]
+pub(crate) struct Unsettled {
+    /// The HTLCs that hold invoices have accepted.
+    pub(crate) held: Vec<Held>,
+    /// By hash.
+    pub(crate) payments: BTreeMap<String, InFlight>,
+}
 
 impl Update<'_> {
-    /// Returns the HTLCs that the operator's hold invoices hold. It can be cancelled at any time.
-    pub(crate) async fn payments(&mut self) -> Result<Vec<Held>> {
+    /// It can be cancelled at any time.
+    pub(crate) async fn payments(&mut self, swap_providers: &[[u8; 33]]) -> Result<Unsettled> {
         match self.records {
             Records::Lnd(lnd) => {
-                self.lnd_list(lnd, List::Payments).await?;
+                self.set_swap_providers(swap_providers).await?;
+                let Unsettled { payments, .. } = self.lnd_list(lnd, List::Payments).await?;
                 self.set_mark(Part::Payments.mark(), self.now_s)?;
-                let held = self.lnd_list(lnd, List::Invoices).await?;
+                let Unsettled { held, .. } = self.lnd_list(lnd, List::Invoices).await?;
                 self.set_mark(Part::Invoices.mark(), self.now_s)?;
-                Ok(held)
+                self.recent_swap_transactions(lnd).await?;
+                Ok(Unsettled { held, payments })
             }
             Records::Cln(cln) => {
                 self.cln_payments(cln).await?;
                 self.cln_labels().await?;
-                Ok(Vec::new())
+                Ok(self.cln_unsettled(cln).await)
             }
         }
+    }
+
+    /// They only reduce a remedy, so a failure must not hide the settled payments from the pass.
+    async fn cln_unsettled(&self, cln: &debal_cln::records::Records) -> Unsettled {
+        let pending = cln.pending_payments(&self.identity.key).await.unwrap_or_else(|error| {
+            tracing::debug!(%error, "the payments in flight were not read");
+            BTreeMap::new()
+        });
+        let in_flight = |(hash, PendingPayment { amount_msat, created_s })| {
+            (hash, InFlight { amount_msat, created_s, htlcs: Vec::new() })
+        };
+        Unsettled { held: Vec::new(), payments: pending.into_iter().map(in_flight).collect() }
     }
 
     /// The bookkeeper has no labels, so each recent circular payment is looked up once.

@@ -197,6 +197,13 @@ impl Report {
                 "Not counted: a fee of closing {ids}: the node has no full record of it"
             ));
         }
+        if let count @ 1.. = self.statement.node.unknown_swaps {
+            let noun = if count == 1 { "swap" } else { "swaps" };
+            gaps.push(format!(
+                "The cost of {count} {noun} is unknown: under way, paid out to another wallet, or \
+                 no longer in the node's records"
+            ));
+        }
         if self.returns.start_ms > self.period.start {
             let day = clock::date(self.returns.start_ms);
             gaps.push(format!("Yield and payback begin on {day}, because of history.keep_days"));

@@ -54,8 +54,14 @@ impl Report {
         ]
     }
 
-    fn payment_fees_record(&self, totals: &Totals) -> Record {
-        vec![("payment fees msat", self.known(Part::Payments, totals.payment_fees))]
+    fn beside_net_record(&self, totals: &Totals) -> Record {
+        let of_swaps = |value: i64| json!(self.books.knows_swaps().then_some(value));
+        vec![
+            ("payment fees msat", self.known(Part::Payments, totals.payment_fees)),
+            ("swap cost msat", of_swaps(totals.swaps)),
+            ("swaps of unknown cost", of_swaps(totals.unknown_swaps)),
+            ("net after swaps msat", of_swaps(totals.net_after_swaps())),
+        ]
     }
 
     fn paybacks_record(&self, paybacks: &Paybacks) -> Record {
@@ -76,14 +82,14 @@ impl Report {
         ];
         let channel = vec![("channel", json!(line.channel))];
         let paybacks = self.paybacks_record(&line.returns.paybacks);
-        let payment_fees = self.payment_fees_record(&line.totals);
-        [channel, self.totals_record(&line.totals), returns, paybacks, payment_fees].concat()
+        let beside_net = self.beside_net_record(&line.totals);
+        [channel, self.totals_record(&line.totals), returns, paybacks, beside_net].concat()
     }
 
     pub(super) fn month_record(&self, month: &str, totals: &Totals) -> Record {
         let mut record = [vec![("month", json!(month))], self.totals_record(totals)].concat();
         record.retain(|(name, _)| *name != "paid back in days");
-        record.extend(self.payment_fees_record(totals));
+        record.extend(self.beside_net_record(totals));
         record
     }
 
@@ -100,7 +106,7 @@ impl Report {
         let totals = self.totals_record(&self.statement.node);
         let paybacks = self.paybacks_record(&self.returns.paybacks);
         let missing = vec![("missing", json!(self.gaps()))];
-        let payment_fees = self.payment_fees_record(&self.statement.node);
-        [period, totals, returns, paybacks, missing, payment_fees].concat()
+        let beside_net = self.beside_net_record(&self.statement.node);
+        [period, totals, returns, paybacks, missing, beside_net].concat()
     }
 }

@@ -83,6 +83,12 @@ impl Report {
                 "Beside the net: {fees} sat in routing fees for payments to other nodes.\n"
             );
         }
+        if node.swaps != 0 {
+            let [cost, net] = [node.swaps, node.net_after_swaps()].map(whole_sat);
+            text += &paragraph(&format!(
+                "Swaps cost {cost} sat with all their fees; the net after them is {net} sat."
+            ));
+        }
         text + "Never counted: payments to and from other nodes, and pending transactions.\n"
     }
 

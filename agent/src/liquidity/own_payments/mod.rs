@@ -2,27 +2,29 @@
 //! from there for the demand model and the payback limit.
 
 mod purchases;
+mod swaps;
 mod traffic;
 
 use super::warnings::Topic;
 use super::{LiquidityManager, Shared};
 use crate::books::Books;
-use crate::books::update::{Update, UpdateError};
+use crate::books::update::{Unsettled, Update, UpdateError};
 use crate::node::RecordError;
 use crate::store::reader::ReadError;
 use debal_fees_history::FeeHistory;
 use debal_fees_history::books::Tables;
 use debal_fees_learn::traffic::NodeDemand;
 use debal_keeper::pass::OwnRecords;
-use debal_liquidity::capacity::{CapacityWarning, NodeCapacity, OwnFlows};
+use debal_liquidity::Mode;
+use debal_liquidity::capacity::{NodeCapacity, OwnFlows};
 use debal_liquidity::payback::{Scope, TRIAL_S};
-use debal_liquidity::{Mode, fee_text};
 use debal_lnd::payments::PaymentHash;
 use debal_lnd::records::Held;
 use debal_rebalance::node::OpenHtlc;
 use debal_types::ChannelId;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use swaps::SwapTracker;
 use traffic::TrafficReader;
 
 /// A longer reading is left to the books' own thread, so that fees are still set meanwhile.
@@ -36,8 +38,8 @@ const SLOW_ATTEMPTS_EXPECTED: u32 = 6;
 const REBATE_LABEL: &str = "rebate";
 /// The mark of the second at which this data directory was first allowed to pay.
 const PAYING_FROM: &str = "payback_paying_from_s";
-/// The warning of unmarked payments stands for this long.
-const UNMARKED_WARNING_S: u64 = 86_400;
+/// The note on unmarked payments stands for this long.
+const UNMARKED_NOTE_S: u64 = 86_400;
 
 /// Why a pass lacks the newest payments.
 #[derive(Debug, thiserror::Error)]
@@ -91,12 +93,13 @@ pub(super) struct OwnPayments {
     /// That of the last reading.
     failure: Option<Failure>,
     traffic: TrafficReader,
+    swaps: SwapTracker,
     /// Whether a reading has been completed since the start.
     has_been_read: bool,
     unmarked_fees_msat: Option<u64>,
 }
 
-async fn update_books(shared: &Shared, now_s: u64) -> Result<Vec<Held>, UpdateError> {
+async fn update_books(shared: &Shared, now_s: u64) -> Result<Unsettled, UpdateError> {
     let node = &shared.context.node;
     let records = node.records()?;
     let mut update = Update {
@@ -107,7 +110,7 @@ async fn update_books(shared: &Shared, now_s: u64) -> Result<Vec<Held>, UpdateEr
         now_s,
         progress: &|_, _| {},
     };
-    update.payments().await
+    update.payments(&shared.approvals.policy().swap_providers).await
 }
 
 impl OwnPayments {
@@ -119,7 +122,10 @@ impl OwnPayments {
         }
         let count = self.failure.take().map_or(0, |failure| failure.count).saturating_add(1);
         let cause = match tokio::time::timeout(READ_WITHIN, update_books(shared, now_s)).await {
-            Ok(Ok(held)) => return Some(held),
+            Ok(Ok(Unsettled { held, payments })) => {
+                self.swaps.in_flight = payments;
+                return Some(held);
+            }
             Ok(Err(error)) => Unread::Failed(error),
             Err(_) => Unread::Slow,
         };
@@ -160,20 +166,31 @@ impl OwnPayments {
             return Ok(OwnRecords { is_pending: true, ..OwnRecords::default() });
         }
 
+        if self.swaps.update(tables)? {
+            self.traffic = TrafficReader::default();
+        }
+        self.swaps.report(shared, &history, now_s)?;
+
         let ids = shared.approvals.book(|book| book.channel_ids().clone());
         let answers = shared.approvals.book(|book| book.read().capacity.answers().clone());
-        let tally = self.traffic.read(tables, &ids, &answers, demand.window_days(), now_s)?;
+        let policy = shared.approvals.policy();
+        let traffic =
+            self.traffic.read(tables, &ids, &answers, &policy, demand.window_days(), now_s)?;
         // The fee learner keeps its own reference, and so never sees them.
-        Arc::make_mut(demand).add_own_payments(&tally, now_s.cast_signed());
+        Arc::make_mut(demand).add_own_payments(&traffic.tally, now_s.cast_signed());
 
         let mut records = purchases::read(&history, &shared.approvals, now_s)?;
+        records.uncounted_sent_sat = traffic.uncounted_sent_sat;
+        purchases::add_closed_channels(&mut records, &shared.context.node).await;
+        self.swaps.add_to(&mut records, &ids, now_s);
+        shared.htlcs.follow_swaps(&records.swap_htlcs);
         let Some(held) = held else {
             // The missing payments will be older than those that it has read.
             self.traffic = TrafficReader::default();
             return Ok(records);
         };
         self.has_been_read = true;
-        self.warn_of_unmarked(shared, &history, now_s)?;
+        self.note_unmarked(shared, &history, now_s)?;
         for Held { channel, amount_msat, expiry } in held {
             let htlc = OpenHtlc { incoming: true, sat: amount_msat / 1_000, expiry };
             records.held.entry(ids.current(channel)).or_default().insert(htlc);
@@ -195,7 +212,7 @@ impl OwnPayments {
     }
 
     /// They may be an earlier release's, from a data directory that is lost.
-    fn warn_of_unmarked(
+    fn note_unmarked(
         &mut self,
         shared: &Shared,
         history: &FeeHistory,
@@ -208,7 +225,7 @@ impl OwnPayments {
         let is_limited = shared.approvals.policy().payback.scope != Scope::Off;
         let mut fees_msat = 0;
         if let Some(from_s) = from_s
-            && from_s.abs_diff(now_s) < UNMARKED_WARNING_S
+            && from_s.abs_diff(now_s) < UNMARKED_NOTE_S
             && is_limited
         {
             fees_msat = match self.unmarked_fees_msat {
@@ -217,14 +234,7 @@ impl OwnPayments {
             };
             self.unmarked_fees_msat = Some(fees_msat);
         }
-        let warning = (fees_msat >= 1_000).then(|| {
-            format!(
-                "The node recently paid {} for circular payments that the payback limit does not \
-                 count: those of another tool, or of an earlier DEBAL whose records are lost",
-                fee_text(fees_msat)
-            )
-        });
-        shared.warnings.set(Topic::UnmarkedPayments, warning);
+        shared.payment_findings.send_modify(|findings| findings.uncounted_fees_msat = fees_msat);
         Ok(())
     }
 }
@@ -253,10 +263,6 @@ impl LiquidityManager {
     /// The amounts that the node could send and receive at the last pass.
     pub(crate) fn capacity(&self) -> Option<NodeCapacity> {
         Some(self.approvals().capacity()?.totals.clone())
-    }
-
-    pub(crate) fn capacity_warnings(&self) -> Vec<CapacityWarning> {
-        self.approvals().book(|book| book.read().capacity.warnings().cloned().collect())
     }
 
     /// A sentence on why the last pass could not read the node's own payments.

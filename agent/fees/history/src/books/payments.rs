@@ -1,8 +1,9 @@
 //! How far the node's payments and invoices have been read, and which of them are DEBAL's own.
 
+use super::swaps::{ProviderPayment, store_payment};
 use super::{Entry, Result, Tables, entry, replace_entries, signed, unsigned};
-use rusqlite::params;
-use std::collections::BTreeSet;
+use rusqlite::{Transaction, params};
+use std::collections::BTreeMap;
 
 const TABLES: &str = "
 CREATE TABLE IF NOT EXISTS book_cursors (
@@ -16,10 +17,18 @@ CREATE TABLE IF NOT EXISTS book_unfinished (
     position INTEGER NOT NULL,
     PRIMARY KEY (list, position)
 ) WITHOUT ROWID;
+-- Release 0.1.3 could not write to book_unfinished if that had these columns.
+CREATE TABLE IF NOT EXISTS book_unfinished_ids (
+    list      TEXT NOT NULL,
+    position  INTEGER NOT NULL,
+    hash      TEXT NOT NULL,
+    created_s INTEGER NOT NULL,
+    PRIMARY KEY (list, position)
+) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS book_labels (reference TEXT PRIMARY KEY, label TEXT NOT NULL);
 CREATE INDEX IF NOT EXISTS book_rebalances ON book_entries (at_s) WHERE kind = 'rebalance';
 ";
-const ADD_LABEL: &str = "INSERT OR IGNORE INTO book_labels VALUES (?1, ?2)";
+pub(super) const ADD_LABEL: &str = "INSERT OR IGNORE INTO book_labels VALUES (?1, ?2)";
 
 /// One of lnd's numbered lists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,6 +72,8 @@ pub struct ListedRecord {
     pub entries: Vec<Entry>,
     /// Its memo, if that is one of DEBAL's.
     pub label: Option<String>,
+    /// Set for a payment to a swap provider.
+    pub to_provider: Option<ProviderPayment>,
 }
 
 /// An HTLC of a circular payment.
@@ -76,9 +87,7 @@ pub struct LabelledRebalance {
 
 impl Tables<'_> {
     pub(super) fn create_payment_tables(self) -> Result<()> {
-        let sql = "SELECT 1 FROM sqlite_master WHERE name = 'book_labels'";
-        let found: Vec<()> = self.query(sql, [], |_| Ok(()))?;
-        if found.is_empty() {
+        if !self.has_table("book_unfinished_ids")? {
             self.write(|transaction| transaction.execute_batch(TABLES))?;
         }
         Ok(())
@@ -93,10 +102,16 @@ impl Tables<'_> {
         Ok(found.pop())
     }
 
-    /// The indexes of the records that have to be read again.
-    pub fn unfinished(self, list: List) -> Result<BTreeSet<u64>> {
-        let sql = "SELECT position FROM book_unfinished WHERE list = ?1";
-        self.query(sql, [list.name()], |row| unsigned(row, 0))
+    /// The records that have to be read again, by index. One that release 0.1.3 has stored has
+    /// neither a hash nor a time.
+    pub fn unfinished(self, list: List) -> Result<BTreeMap<u64, Cursor>> {
+        let sql = "SELECT position, coalesce(hash, ''), coalesce(created_s, 0) \
+                   FROM book_unfinished LEFT JOIN book_unfinished_ids USING (list, position) \
+                   WHERE list = ?1";
+        self.query(sql, [list.name()], |row| {
+            let index = unsigned(row, 0)?;
+            Ok((index, Cursor { index, hash: row.get(1)?, created_s: unsigned(row, 2)? }))
+        })
     }
 
     /// Stores records, and moves the cursor in the same transaction.
@@ -108,7 +123,7 @@ impl Tables<'_> {
     ) -> Result<()> {
         self.write(|transaction| {
             for record in records {
-                let Cursor { index, hash, .. } = &record.cursor;
+                let hash = &record.cursor.hash;
                 // 0.1.2 stored the payments of an AMP invoice under the invoice's hash.
                 if record.entries.iter().any(|entry| entry.reference != *hash) {
                     let sql = "DELETE FROM book_entries WHERE reference = ?1 AND kind = 'received'";
@@ -118,12 +133,10 @@ impl Tables<'_> {
                 if let Some(label) = &record.label {
                     transaction.prepare_cached(ADD_LABEL)?.execute([hash, label])?;
                 }
-                let sql = if record.is_unfinished {
-                    "INSERT OR IGNORE INTO book_unfinished VALUES (?1, ?2)"
-                } else {
-                    "DELETE FROM book_unfinished WHERE list = ?1 AND position = ?2"
-                };
-                transaction.prepare_cached(sql)?.execute(params![list.name(), signed(*index)])?;
+                if let Some(payment) = &record.to_provider {
+                    store_payment(transaction, payment)?;
+                }
+                store_progress(transaction, list, record)?;
             }
             if let Some(Cursor { index, hash, created_s }) = cursor {
                 let sql = "INSERT OR REPLACE INTO book_cursors VALUES (?1, ?2, ?3, ?4)";
@@ -156,7 +169,7 @@ impl Tables<'_> {
     }
 
     /// Passes the HTLCs of the operator's own payments and receipts since a Unix second to `visit`,
-    /// oldest first. Rebalances and rebates are left out.
+    /// oldest first. Rebalances, rebates and swaps are left out.
     pub fn visit_own_payments(self, since_s: u64, visit: &mut dyn FnMut(Entry)) -> Result<()> {
         let sql = "SELECT * FROM book_entries WHERE at_s >= ?1 AND kind IN ('sent', 'received') \
                    AND NOT EXISTS \
@@ -164,4 +177,30 @@ impl Tables<'_> {
                    ORDER BY at_s";
         self.query(sql, [signed(since_s)], |row| entry(row).map(&mut *visit))
     }
+}
+
+/// Notes whether a record has to be read again.
+fn store_progress(
+    transaction: &Transaction<'_>,
+    list: List,
+    record: &ListedRecord,
+) -> rusqlite::Result<()> {
+    let Cursor { index, hash, created_s } = &record.cursor;
+    let place = params![list.name(), signed(*index)];
+    if record.is_unfinished {
+        let sql = "INSERT OR IGNORE INTO book_unfinished VALUES (?1, ?2)";
+        transaction.prepare_cached(sql)?.execute(place)?;
+
+        let sql = "INSERT INTO book_unfinished_ids VALUES (?1, ?2, ?3, ?4) \
+                   ON CONFLICT DO UPDATE SET hash = ?3, created_s = ?4 WHERE hash != ?3";
+        let identity = params![list.name(), signed(*index), hash, signed(*created_s)];
+        transaction.prepare_cached(sql)?.execute(identity)?;
+    } else {
+        let sql = "DELETE FROM book_unfinished WHERE list = ?1 AND position = ?2";
+        if transaction.prepare_cached(sql)?.execute(place)? > 0 {
+            let sql = "DELETE FROM book_unfinished_ids WHERE list = ?1 AND position = ?2";
+            transaction.prepare_cached(sql)?.execute(place)?;
+        }
+    }
+    Ok(())
 }

@@ -3,6 +3,7 @@
 //! lnd reports a fee only if the wallet owns all inputs. That of a close or a sweep is worked out
 //! here, from the channel's capacity and the outputs of earlier transactions.
 
+use super::labels::{LabelledTransaction, labelled};
 use crate::client::Lnd;
 use crate::error::Result;
 use crate::onchain::Purpose;
@@ -78,6 +79,8 @@ pub struct Chain {
     pub fees: Vec<ChainFee>,
     /// The Unix second of each block that has a transaction of the wallet.
     pub block_times_s: BTreeMap<u32, u64>,
+    /// The transactions that have a label.
+    pub labelled: Vec<LabelledTransaction>,
 }
 
 impl Lnd {
@@ -96,7 +99,7 @@ impl Lnd {
         }
         let fees = index.fees();
         let closed = closes.channels.iter().filter_map(closed_record).collect();
-        Ok(Chain { closed, fees, block_times_s: index.block_times_s })
+        Ok(Chain { closed, fees, block_times_s: index.block_times_s, labelled: labelled(&wallet) })
     }
 }
 

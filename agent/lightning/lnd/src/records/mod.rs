@@ -4,9 +4,11 @@
 
 mod assets;
 mod chain;
+mod labels;
 mod payments;
 
 pub use chain::{Chain, ChainFee, ClosedRecord, Fee};
+pub use labels::LabelledTransaction;
 pub use payments::{Held, ListQuery, Page, Payment, Receipt, Received, Selection, Settled};
 
 use crate::client::Lnd;
@@ -26,6 +28,8 @@ use crate::types::{ChannelPoint, Identity, NodeKey};
 pub const LIST_PAYMENTS: &str = "/lnrpc.Lightning/ListPayments";
 /// The method that lists invoices.
 pub const LIST_INVOICES: &str = "/lnrpc.Lightning/ListInvoices";
+/// The method that lists the wallet's transactions.
+pub const LIST_TRANSACTIONS: &str = GET_TRANSACTIONS;
 
 const fn list(name: &'static str, path: &'static str, permission: Permission) -> Method {
     recorded(large(read(name, Get(path), permission, "the books"), 64 * MIB, 4))

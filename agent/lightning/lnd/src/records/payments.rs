@@ -14,6 +14,8 @@ use crate::types::NodeKey;
 const PAYMENTS_PER_PAGE: u64 = 250;
 const INVOICES_PER_PAGE: u64 = 1_000;
 const MEMO_MAX_CHARS: usize = 300;
+/// lnd pays no longer invoice.
+const INVOICE_MAX_CHARS: usize = 7_089;
 const SECOND_NS: u64 = 1_000_000_000;
 
 /// A part of a list.
@@ -71,6 +73,14 @@ pub struct Payment {
     pub is_pending: bool,
     /// Its settled HTLCs.
     pub htlcs: Vec<Settled>,
+    /// Its HTLCs in flight, as they are in the node's own channels.
+    pub in_flight: Vec<Held>,
+    /// The amount for the payee.
+    pub amount_msat: u64,
+    /// `None` without an attempt. lnd deletes those of a payment that has failed.
+    pub payee: Option<NodeKey>,
+    /// Its BOLT 11 invoice; empty if it has none.
+    pub invoice: String,
 }
 
 /// A settled HTLC of a payment.
@@ -132,10 +142,10 @@ pub struct Receipt {
     pub held: Vec<Held>,
 }
 
-/// An HTLC that a hold invoice has accepted.
+/// A pending HTLC of a hold invoice or of a payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Held {
-    /// The incoming channel.
+    /// The node's channel.
     pub channel: u64,
     /// Its amount.
     pub amount_msat: u64,
@@ -156,6 +166,15 @@ pub struct Received {
     pub amount_msat: u64,
 }
 
+fn first_htlc(attempt: &records::Attempt) -> Option<Held> {
+    let route = attempt.route.as_ref()?;
+    Some(Held {
+        channel: route.hops.first()?.chan_id,
+        amount_msat: route.total_amt_msat.try_into().ok()?,
+        expiry: route.total_time_lock,
+    })
+}
+
 fn payment(raw: records::Payment) -> Payment {
     let created_s = raw.creation_time_ns.unsigned_abs() / SECOND_NS;
     let settled = raw.htlcs.iter().filter(|htlc| htlc.status() == HtlcStatus::Succeeded);
@@ -163,12 +182,18 @@ fn payment(raw: records::Payment) -> Payment {
         let resolved_s = htlc.resolve_time_ns.max(0).unsigned_abs() / SECOND_NS;
         Settled::read(htlc.route.as_ref()?, resolved_s.max(created_s))
     };
+    let in_flight = raw.htlcs.iter().filter(|htlc| htlc.status() == HtlcStatus::InFlight);
+    let last_hop = raw.htlcs.iter().find_map(|htlc| htlc.route.as_ref()?.hops.last());
     Payment {
         index: raw.payment_index,
         hash: text(&raw.payment_hash, 64),
         created_s,
         is_pending: !matches!(raw.status(), PaymentStatus::Succeeded | PaymentStatus::Failed),
         htlcs: settled.filter_map(read).collect(),
+        in_flight: in_flight.filter_map(first_htlc).collect(),
+        amount_msat: raw.value_msat.unsigned_abs(),
+        payee: last_hop.and_then(|hop| hop.pub_key.parse().ok()),
+        invoice: text(&raw.payment_request, INVOICE_MAX_CHARS),
     }
 }
 

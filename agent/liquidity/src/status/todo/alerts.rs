@@ -1,10 +1,8 @@
 //! The items about things that are broken or that cannot wait.
 
 use super::{MODE_KEY, Priority, Remedy, Rules, TodoItem, TodoKind, counted, sat};
-use crate::capacity::Direction;
 use crate::fee_text;
-use crate::status::{Htlc, Scid, Shortage, UnverifiedRebate};
-use debal_types::ChannelId;
+use crate::status::{Htlc, Scid, UnverifiedRebate};
 use std::collections::BTreeMap;
 
 fn alert(kind: TodoKind, id: &str, title: &str, detail: String) -> TodoItem {
@@ -31,6 +29,7 @@ impl Rules<'_> {
             let title = "The Lightning node cannot be managed";
             alerts.push(alert(TodoKind::Outage, "outage", title, detail));
         } else {
+            alerts.extend(self.node_problems());
             // Without the node there are no messages, elections or cycles either.
             alerts.extend(self.group_problem());
         }
@@ -51,6 +50,21 @@ impl Rules<'_> {
         {
             let title = format!("Rebates of {} are disputed", fee_text(disputed_msat));
             alerts.push(alert(TodoKind::GroupProblem, "disputed", &title, String::new()));
+        }
+        alerts
+    }
+
+    fn node_problems(&self) -> Vec<TodoItem> {
+        let mut alerts = Vec::new();
+        if let Some(outage) = self.findings.offline_peers.clone() {
+            alerts.push(alert(TodoKind::Outage, "peers", "Channels are offline", outage));
+        }
+        if !self.findings.setup_errors.is_empty() {
+            let errors = self.findings.setup_errors.join(". ");
+            alerts.push(TodoItem {
+                command: Some("debal doctor".to_owned()),
+                ..alert(TodoKind::NodeSetup, "doctor", "The node's setup has an error", errors)
+            });
         }
         alerts
     }
@@ -94,34 +108,8 @@ impl Rules<'_> {
         by_channel.into_iter().map(item).collect()
     }
 
-    fn shortage(&self, shortage: &Shortage) -> TodoItem {
-        let amount_sat = shortage.amount_sat;
-        let channels = shortage.channels.iter().map(|id| ChannelId(id.0)).collect();
-        let peer = shortage.channels.first().and_then(|id| self.peer(*id));
-        let mut detail = shortage.remedy.clone();
-        if let Some(peer) = &peer {
-            detail += &format!(". A swap helps most in the channel with {}", peer.alias);
-        }
-        let kind =
-            if shortage.exhausted { TodoKind::CapacityExhausted } else { TodoKind::LowCapacity };
-        TodoItem {
-            priority: Priority::Urgent,
-            peer,
-            remedy: match shortage.direction {
-                Direction::Receive => Remedy::AddInbound { amount_sat, channels },
-                Direction::Send => Remedy::AddOutbound { amount_sat, channels },
-            },
-            detail,
-            reason: "No rebalance changes the node's total, and the agent makes no swap; \
-                     docs/guide/payments.md has the commands"
-                .to_owned(),
-            ..TodoItem::new(kind, &shortage.id, &shortage.state)
-        }
-    }
-
     pub(super) fn urgent(&self) -> Vec<TodoItem> {
-        let shortages = self.status.capacity_warnings.iter();
-        let mut items: Vec<TodoItem> = shortages.map(|shortage| self.shortage(shortage)).collect();
+        let mut items = Vec::new();
         if self.status.is_paused() {
             items.push(TodoItem {
                 priority: Priority::Urgent,

@@ -1,7 +1,7 @@
 //! The items that would raise the node's income: proposals, limits and idle capital.
 
 use super::{HeldBack, IdleChannel, MODE_KEY, Remedy, Rules, TodoItem, TodoKind, TodoPeer};
-use super::{counted, gain_text, sat};
+use super::{STAKE_DAYS, counted, gain_text, sat};
 use crate::amount::{rate_ppm, sat_up};
 use crate::payback::Level;
 use crate::status::{Change, FeeProposal, Obstacle, Proposed, RebalanceProposal};
@@ -78,7 +78,10 @@ impl Rules<'_> {
         });
         let mut details: Vec<String> = others.collect();
         if change.stake_msat >= 1_000 {
-            details.insert(0, format!("Up to {} a week at stake", sat(change.stake_msat)));
+            details.insert(
+                0,
+                format!("Up to {} at stake in {STAKE_DAYS} days", sat(change.stake_msat)),
+            );
         }
         TodoItem {
             peer,
@@ -230,7 +233,8 @@ impl Rules<'_> {
             stake_msat: idle.gain_msat,
             dismissible: true,
             detail: format!(
-                "{}. Elsewhere it could earn up to {} more a month, before on-chain fees",
+                "{}. Elsewhere it could earn up to {} more in {STAKE_DAYS} days, before on-chain \
+                 fees",
                 idle.evidence,
                 fee_text(idle.gain_msat)
             ),

@@ -16,7 +16,7 @@ pub struct TodoItem {
     pub priority: Priority,
     /// `None` if it concerns the whole node.
     pub peer: Option<TodoPeer>,
-    /// An estimate of the fee income that depends on it; zero if there is none.
+    /// An estimate of the fee income of 90 days that depends on it; zero if there is none.
     pub stake_msat: u64,
     /// The action that resolves it.
     pub remedy: Remedy,
@@ -39,7 +39,7 @@ pub struct TodoItem {
 pub enum TodoKind {
     /// A pass is overdue, or a core task has ended.
     Unhealthy,
-    /// The node cannot be managed.
+    /// The node cannot be managed, or most of its channels are offline.
     Outage,
     /// The macaroon does not allow something that the settings need.
     MissingPermission,
@@ -82,6 +82,20 @@ pub enum TodoKind {
     /// The goal is `balance`, and the operator has not confirmed a member.
     // `Warning` must stay last for serde, and keep its released number.
     UntrustedMember = 22,
+    /// The node has paid for rebalances that the payback limit does not count.
+    OtherRebalances = 23,
+    /// A swap is under way.
+    SwapUnderWay = 24,
+    /// A swap has failed.
+    SwapFailed = 25,
+    /// `debal doctor` finds an error in the node's setup.
+    NodeSetup = 26,
+    /// The node has payments of its own, and no declared role.
+    Role = 30,
+    /// Swaps have failed twice, so a low total is reported again only after an approval.
+    SwapRetry = 31,
+    /// Autoloop could keep a total from running low.
+    Autoloop = 32,
     /// Any other lasting problem, such as an invalid configuration file.
     #[serde(other)]
     Warning = 21,
@@ -186,6 +200,12 @@ pub enum Remedy {
         /// Its node's key, in hex.
         key: String,
     },
+    /// Approve or decline a new id for a warning whose swaps have failed.
+    #[non_exhaustive]
+    ApproveSwapRetry {
+        /// The warning's present id.
+        warning: String,
+    },
     /// Look into it; there is no single action.
     #[serde(other)]
     Inspect,
@@ -216,6 +236,7 @@ impl TodoItem {
             Remedy::ApproveRebalance { .. }
                 | Remedy::ApproveFee { .. }
                 | Remedy::ApproveRebates { .. }
+                | Remedy::ApproveSwapRetry { .. }
         )
     }
 }

@@ -1,8 +1,10 @@
 //! Builds and ranks the one to-do list. Every view only presents it.
 
 mod alerts;
+mod capacity;
 mod gains;
 mod item;
+mod payments;
 mod trust;
 mod voters;
 
@@ -10,14 +12,18 @@ mod voters;
 mod tests;
 
 pub use item::{Priority, Remedy, TodoItem, TodoKind, TodoPeer};
+pub use payments::{PaymentFindings, RecentSwap};
 pub use voters::third_voter_item;
 
 use super::{ChannelStatus, GroupStatus, Obstacle, Proposals, Scid, Status};
+use crate::capacity::RoleProposal;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The days for which a dismissed item is hidden.
 pub const DISMISSED_DAYS: u64 = 30;
+/// The period of every stake, so that they can be ranked.
+pub const STAKE_DAYS: u64 = 90;
 const MODE_KEY: &str = "rebalancing.mode";
 
 /// The inputs of the list that the status does not have.
@@ -31,8 +37,16 @@ pub struct Findings {
     pub idle: Vec<IdleChannel>,
     /// Whether the operator has yet to choose a mode.
     pub needs_setup: bool,
+    /// The role to propose, until the operator has declared one.
+    pub proposed_role: Option<RoleProposal>,
     /// Whether fees follow a rule file.
     pub has_fee_rules: bool,
+    /// Swaps, and the rebalances of other tools.
+    pub payments: PaymentFindings,
+    /// The errors of `debal doctor`, each with its fix.
+    pub setup_errors: Vec<String>,
+    /// A sentence on a long outage of the node's connections.
+    pub offline_peers: Option<String>,
     /// The ids of the dismissed items.
     pub dismissed: BTreeSet<String>,
 }
@@ -59,7 +73,7 @@ pub struct IdleChannel {
     pub close_command: Option<String>,
     /// The evidence, as a sentence without a full stop.
     pub evidence: String,
-    /// The additional income of its balance in 30 days, at the node's mean yield.
+    /// The additional income of its balance in [`STAKE_DAYS`], at the node's mean yield.
     pub gain_msat: u64,
 }
 
@@ -83,7 +97,9 @@ impl Status {
         let rules = Rules { status: self, findings, channels };
         let mut observed = rules.observed();
         let mut items = rules.alerts();
+        items.extend(rules.capacity());
         items.extend(rules.urgent());
+        items.extend(findings.payments.items());
         items.extend(rules.approvals());
         items.extend(rules.mode(&observed));
         items.extend(rules.limits());
@@ -127,5 +143,5 @@ fn sat(msat: u64) -> String {
 /// two thirds within 90 days.
 #[must_use]
 pub fn gain_text(gain_msat: u64) -> String {
-    format!("up to {} within 90 days", crate::fee_text(gain_msat))
+    format!("up to {} within {STAKE_DAYS} days", crate::fee_text(gain_msat))
 }

@@ -134,7 +134,7 @@ fn a_fee_change_names_its_peer_and_every_changed_value() {
         "new": { "fee_ppm": 2_780, "base_fee_msat": 0, "disabled": false } });
     let item = only(json!({}), &proposing(json!({ "approvals": [change] })));
     assert_eq!(item.title, "Raise the fee for ada from 1,983 to 2,780 ppm");
-    assert_eq!(item.detail, "Up to 9 sat a week at stake; base fee msat from 1000 to 0");
+    assert_eq!(item.detail, "Up to 9 sat at stake in 90 days; base fee msat from 1000 to 0");
     assert_eq!(item.remedy, Remedy::ApproveFee { old_ppm: 1_983, new_ppm: 2_780 });
 }
 
@@ -225,4 +225,16 @@ fn one_of_two_voters_is_asked_for_a_third_if_there_is_a_guest() {
     ] {
         assert_eq!(list(fields, &Findings::default()), []);
     }
+}
+
+#[test]
+fn the_doctors_errors_precede_proposals_and_another_tools_rebalances_follow_them() {
+    let mut findings = proposing(json!({ "approvals": [rebalance("r1", "0x0x1", 30)] }));
+    findings.setup_errors = vec!["debal-hold-1 is not running".to_owned()];
+    findings.offline_peers = Some("All channels are offline".to_owned());
+    findings.payments.uncounted_fees_msat = 37_000;
+    assert_eq!(ids(&list(json!({}), &findings)), ["peers", "doctor", "r1", "other-rebalances"]);
+
+    findings.dismissed.insert("other-rebalances".to_owned());
+    assert_eq!(ids(&list(json!({ "trouble": "down" }), &findings)), ["outage", "r1"]);
 }

@@ -1,9 +1,16 @@
 //! The node's own payments and invoices, as input to a pass.
 
 use debal_fees::state::Forward;
+use debal_liquidity::capacity::Transfers;
 use debal_liquidity::payback::MarkedPayment;
+use debal_rebalance::map::Key;
 use debal_rebalance::node::OpenHtlc;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// Loop waits up to half an hour, and then for confirmations.
+const SWAP_PATIENCE_S: u64 = 6 * 3_600;
+/// This leaves the operator about four hours before a force close.
+const SWAP_EXPIRY_MARGIN_BLOCKS: u32 = 24;
 
 /// A settled HTLC of a payment by the node, to itself or to another.
 #[derive(Clone, Copy, Debug)]
@@ -21,12 +28,59 @@ pub struct SentHtlc {
 pub struct OwnRecords {
     /// Whether their first reading is still under way. Nothing is bought or offered meanwhile.
     pub is_pending: bool,
+    /// The payments that are no demand only because no role is declared.
+    pub uncounted_sent_sat: u64,
+    /// The payments in flight, and the failed swaps.
+    pub transfers: Transfers,
     /// The automatic rebalances within the period of the payback limit.
     pub marked: Vec<MarkedPayment>,
     /// The payments that can have taken bought balance.
     pub sent: Vec<SentHtlc>,
     /// The forwards of a longer time than the state has, if the book lacks a purchase.
     pub forwards: Option<Vec<Forward>>,
+    /// The peers of channels that may have closed since their last sale was credited.
+    pub former_peers: BTreeMap<u64, Key>,
     /// By channel: the HTLCs that the operator's hold invoices have accepted.
     pub held: BTreeMap<u64, BTreeSet<OpenHtlc>>,
+    /// By channel: the HTLCs to swap providers, each with the Unix second at which it was sent.
+    pub swap_htlcs: BTreeMap<u64, BTreeMap<OpenHtlc, u64>>,
+}
+
+impl OwnRecords {
+    /// The latest time since which an HTLC is pending; `None` if it is held on purpose.
+    pub(crate) fn pending_since_s(
+        &self,
+        channel: u64,
+        htlc: &OpenHtlc,
+        height: u32,
+        now_s: u64,
+    ) -> Option<u64> {
+        // lnd cancels a hold invoice before its HTLC expires.
+        if self.held.get(&channel).is_some_and(|held| held.contains(htlc)) {
+            return None;
+        }
+        let Some(&sent_s) = self.swap_htlcs.get(&channel).and_then(|htlcs| htlcs.get(htlc)) else {
+            return Some(now_s);
+        };
+
+        let is_overdue = now_s.saturating_sub(sent_s) > SWAP_PATIENCE_S;
+        let expires_soon = htlc.expiry.saturating_sub(height) <= SWAP_EXPIRY_MARGIN_BLOCKS;
+        (is_overdue || expires_soon).then_some(sent_s.min(now_s))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_swap_is_stuck_only_after_hours_or_near_its_expiry() {
+        let swap = OpenHtlc { incoming: false, sat: 900_000, expiry: 500 };
+        let mut own = OwnRecords::default();
+        own.swap_htlcs.entry(7).or_default().insert(swap, 100);
+        assert_eq!(own.pending_since_s(7, &swap, 400, 5 * 3_600), None);
+        assert_eq!(own.pending_since_s(7, &swap, 400, 7 * 3_600), Some(100));
+        assert_eq!(own.pending_since_s(7, &swap, 476, 900), Some(100));
+        assert_eq!(own.pending_since_s(7, &OpenHtlc { sat: 5, ..swap }, 400, 900), Some(900));
+    }
 }

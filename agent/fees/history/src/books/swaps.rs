@@ -1,0 +1,249 @@
+//! The node's records of swaps: its payments to providers, and Loop's transactions.
+//!
+//! They have tables of their own, because earlier releases refuse an entry of an unknown kind.
+
+use super::payments::ADD_LABEL;
+use super::{Result, Tables, signed, unsigned};
+use rusqlite::{Row, Transaction, params};
+use std::collections::BTreeSet;
+
+const TABLES: &str = "
+CREATE TABLE IF NOT EXISTS book_swap_providers (keys TEXT NOT NULL);
+CREATE TABLE IF NOT EXISTS book_swap_payments (
+    hash        TEXT PRIMARY KEY,
+    provider    TEXT NOT NULL,
+    state       INTEGER NOT NULL,
+    created_s   INTEGER NOT NULL,
+    ended_s     INTEGER NOT NULL,
+    amount_msat INTEGER NOT NULL,
+    fee_msat    INTEGER NOT NULL
+);
+CREATE TABLE IF NOT EXISTS book_swap_transactions (
+    txid         TEXT PRIMARY KEY,
+    step         INTEGER NOT NULL,
+    hash_prefix  TEXT NOT NULL,
+    at_s         INTEGER NOT NULL,
+    is_confirmed INTEGER NOT NULL,
+    amount_msat  INTEGER NOT NULL,
+    fee_msat     INTEGER NOT NULL,
+    inputs       INTEGER NOT NULL
+);
+";
+/// In `book_labels`. No memo is stored under this text.
+const SWAP_LABEL: &str = "part of a swap";
+
+/// The state of a [`ProviderPayment`]. The numbers are stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PaymentState {
+    /// It is in flight.
+    Pending = 0,
+    /// It has succeeded.
+    Settled = 1,
+    /// It has failed.
+    Failed = 2,
+    /// The node deleted it before its outcome was read.
+    Deleted = 3,
+}
+
+/// A payment to a swap provider.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProviderPayment {
+    /// In hex.
+    pub hash: String,
+    /// The payee's key, in hex.
+    pub provider: String,
+    /// Its state.
+    pub state: PaymentState,
+    /// Unix seconds.
+    pub created_s: u64,
+    /// When it reached that state, in Unix seconds.
+    pub ended_s: u64,
+    /// The amount for the payee.
+    pub amount_msat: u64,
+    /// The routing fee that was paid.
+    pub fee_msat: u64,
+}
+
+/// The purpose of a [`SwapTransaction`]. The numbers are stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SwapStep {
+    /// It claims the on-chain funds of one swap out for each input.
+    Sweep = 0,
+    /// It pays the on-chain HTLC of a swap in.
+    Funding = 1,
+    /// It takes that back after its expiry.
+    Refund = 2,
+}
+
+/// A transaction of a swap.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SwapTransaction {
+    /// Its id.
+    pub txid: String,
+    /// Its purpose.
+    pub step: SwapStep,
+    /// The first hex digits of the swap's payment hash; empty if its label has none.
+    pub hash_prefix: String,
+    /// Unix seconds.
+    pub at_s: u64,
+    /// Whether it is in a block.
+    pub is_confirmed: bool,
+    /// The amount that the wallet has gained or, including the fee, spent.
+    pub amount_msat: u64,
+    /// The fee, if the wallet has paid it.
+    pub fee_msat: u64,
+    /// The number of its inputs.
+    pub inputs: u16,
+}
+
+impl Tables<'_> {
+    pub(super) fn create_swap_tables(self) -> Result<()> {
+        if !self.has_swap_tables()? {
+            self.write(|transaction| transaction.execute_batch(TABLES))?;
+        }
+        Ok(())
+    }
+
+    /// False in the books of an earlier release that are only read.
+    pub fn has_swap_tables(self) -> Result<bool> {
+        self.has_table("book_swap_transactions")
+    }
+
+    /// The keys, in hex, for which the payments were read; `None` before the first reading.
+    pub fn swap_providers(self) -> Result<Option<BTreeSet<String>>> {
+        let sql = "SELECT keys FROM book_swap_providers";
+        let rows: Vec<String> = self.query(sql, [], |row| row.get(0))?;
+        Ok(rows.first().map(|keys| keys.split_whitespace().map(str::to_owned).collect()))
+    }
+
+    /// Replaces them. Entries have no payee, so a new key has the payments read again.
+    pub fn set_swap_providers(self, providers: &BTreeSet<String>) -> Result<()> {
+        let before = self.swap_providers()?;
+        if before.as_ref() == Some(providers) {
+            return Ok(());
+        }
+
+        let keys = providers.iter().cloned().collect::<Vec<_>>().join(" ");
+        self.write(|transaction| {
+            transaction.execute("DELETE FROM book_swap_providers", [])?;
+            transaction.execute("INSERT INTO book_swap_providers VALUES (?1)", [keys])?;
+            if !providers.is_subset(&before.unwrap_or_default()) {
+                let sql = "DELETE FROM book_cursors WHERE list = 'payments' \
+                           AND EXISTS (SELECT 1 FROM book_entries WHERE kind = 'sent')";
+                transaction.execute(sql, [])?;
+            }
+            Ok(())
+        })
+    }
+
+    /// The payments to the present providers, oldest first.
+    pub fn provider_payments(self) -> Result<Vec<ProviderPayment>> {
+        let sql = "SELECT book_swap_payments.* FROM book_swap_payments, book_swap_providers \
+                   WHERE instr(keys, provider) ORDER BY created_s, book_swap_payments.rowid";
+        self.query(sql, [], payment)
+    }
+
+    /// Gives up on the pending payments that the node no longer lists.
+    pub fn end_deleted_provider_payments(self) -> Result<()> {
+        let sql = "UPDATE book_swap_payments SET state = ?1 WHERE state = ?2 AND hash NOT IN \
+                   (SELECT hash FROM book_unfinished_ids WHERE list = 'payments')";
+        let states = [PaymentState::Deleted as u8, PaymentState::Pending as u8];
+        self.write(|transaction| transaction.execute(sql, states).map(drop))
+    }
+
+    /// All transactions of swaps, oldest first.
+    pub fn swap_transactions(self) -> Result<Vec<SwapTransaction>> {
+        self.query("SELECT * FROM book_swap_transactions ORDER BY at_s, txid", [], swap_transaction)
+    }
+
+    /// Stores transactions. Earlier unconfirmed ones may have been replaced, and are dropped.
+    pub fn add_swap_transactions(self, listed: &[SwapTransaction]) -> Result<()> {
+        self.write(|transaction| {
+            transaction.execute("DELETE FROM book_swap_transactions WHERE NOT is_confirmed", [])?;
+            let sql = "INSERT OR IGNORE INTO book_swap_transactions \
+                       VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)";
+            for row in listed {
+                transaction.prepare_cached(sql)?.execute(params![
+                    row.txid,
+                    row.step as u8,
+                    row.hash_prefix,
+                    signed(row.at_s),
+                    row.is_confirmed,
+                    signed(row.amount_msat),
+                    signed(row.fee_msat),
+                    row.inputs,
+                ])?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Labels exactly these payments and receipts as parts of swaps.
+    pub fn set_swap_labels(self, hashes: &BTreeSet<String>) -> Result<()> {
+        self.write(|transaction| {
+            transaction.execute("DELETE FROM book_labels WHERE label = ?1", [SWAP_LABEL])?;
+            for hash in hashes {
+                transaction.prepare_cached(ADD_LABEL)?.execute([hash.as_str(), SWAP_LABEL])?;
+            }
+            Ok(())
+        })
+    }
+}
+
+/// The first reading of a state stands, so that the time of a failure never changes.
+pub(super) fn store_payment(
+    transaction: &Transaction<'_>,
+    payment: &ProviderPayment,
+) -> rusqlite::Result<()> {
+    let sql = "INSERT INTO book_swap_payments VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7) \
+               ON CONFLICT DO UPDATE SET state = ?3, ended_s = ?5, amount_msat = ?6, fee_msat = ?7 \
+               WHERE state != ?3";
+    transaction.prepare_cached(sql)?.execute(params![
+        payment.hash,
+        payment.provider,
+        payment.state as u8,
+        signed(payment.created_s),
+        signed(payment.ended_s),
+        signed(payment.amount_msat),
+        signed(payment.fee_msat),
+    ])?;
+    Ok(())
+}
+
+fn payment(row: &Row<'_>) -> rusqlite::Result<ProviderPayment> {
+    let state = match row.get(2)? {
+        0 => PaymentState::Pending,
+        1 => PaymentState::Settled,
+        2 => PaymentState::Failed,
+        3 => PaymentState::Deleted,
+        other => return Err(rusqlite::Error::IntegralValueOutOfRange(2, other)),
+    };
+    Ok(ProviderPayment {
+        hash: row.get(0)?,
+        provider: row.get(1)?,
+        state,
+        created_s: unsigned(row, 3)?,
+        ended_s: unsigned(row, 4)?,
+        amount_msat: unsigned(row, 5)?,
+        fee_msat: unsigned(row, 6)?,
+    })
+}
+
+fn swap_transaction(row: &Row<'_>) -> rusqlite::Result<SwapTransaction> {
+    let step = match row.get(1)? {
+        0 => SwapStep::Sweep,
+        1 => SwapStep::Funding,
+        2 => SwapStep::Refund,
+        other => return Err(rusqlite::Error::IntegralValueOutOfRange(1, other)),
+    };
+    Ok(SwapTransaction {
+        txid: row.get(0)?,
+        step,
+        hash_prefix: row.get(2)?,
+        at_s: unsigned(row, 3)?,
+        is_confirmed: row.get(4)?,
+        amount_msat: unsigned(row, 5)?,
+        fee_msat: unsigned(row, 6)?,
+        inputs: row.get(7)?,
+    })
+}

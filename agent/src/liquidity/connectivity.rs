@@ -1,0 +1,132 @@
+//! Notices that a running node has lost its peers, as when Tor fails.
+
+use debal_keeper::keeper::News;
+use debal_rebalance::node::Channel;
+use std::collections::BTreeMap;
+
+/// Peers reconnect within minutes of a restart.
+const ALL_OFFLINE_S: u64 = 15 * 60;
+/// That can be the maintenance of one large peer.
+const MOST_OFFLINE_S: u64 = 3_600;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Extent {
+    /// More than half of the capacity.
+    Most,
+    All,
+}
+
+impl Extent {
+    fn of(channels: &[Channel]) -> Option<Self> {
+        let capacity_sat = |is_usable: bool| {
+            let selected = channels.iter().filter(|channel| channel.usable == is_usable);
+            selected.map(|channel| channel.capacity_sat).fold(0, u64::saturating_add)
+        };
+        let online_sat = capacity_sat(true);
+        (capacity_sat(false) > online_sat).then_some(if online_sat == 0 {
+            Self::All
+        } else {
+            Self::Most
+        })
+    }
+
+    fn text(self) -> String {
+        let state = match self {
+            Self::Most => "Over half of the node's capacity has been offline",
+            Self::All => "All channels have been offline",
+        };
+        let minutes = self.patience_s() / 60;
+        format!(
+            "{state} for at least {minutes} minutes, so payments may be failing. Check the node's \
+             network connection, Tor and peers"
+        )
+    }
+
+    const fn patience_s(self) -> u64 {
+        match self {
+            Self::Most => MOST_OFFLINE_S,
+            Self::All => ALL_OFFLINE_S,
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Connectivity {
+    /// The Unix second since which the outage has had at least each extent.
+    since_s: BTreeMap<Extent, u64>,
+    /// The largest extent that has lasted, and still applies.
+    lasting: Option<Extent>,
+    reported: Option<Extent>,
+}
+
+impl Connectivity {
+    pub(super) fn outage(&self) -> Option<String> {
+        self.lasting.map(Extent::text)
+    }
+
+    /// The time for which the node itself is down does not count.
+    pub(super) fn restart_timers(&mut self) {
+        self.since_s.clear();
+    }
+
+    /// Returns a warning when an outage has lasted or has grown, and an all-clear at its end.
+    pub(super) fn observe(&mut self, channels: &[Channel], now_s: u64) -> Option<News> {
+        let Some(present) = Extent::of(channels) else {
+            let text = "Most of the node's capacity is online again".to_owned();
+            return std::mem::take(self).reported.map(|_| News { kind: "peers_online", text });
+        };
+
+        self.since_s.retain(|extent, since_s| *extent <= present && *since_s <= now_s);
+        self.lasting = None;
+        for extent in [Extent::Most, present] {
+            if now_s - *self.since_s.entry(extent).or_insert(now_s) >= extent.patience_s() {
+                self.lasting = Some(extent);
+            }
+        }
+        if self.lasting <= self.reported {
+            return None;
+        }
+
+        self.reported = self.lasting;
+        self.outage().map(|text| News { kind: "peers_offline", text })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_long_and_wide_outage_is_reported_and_then_its_end() {
+        let mut connectivity = Connectivity::default();
+        for (minute, offline, expected) in [
+            (0, 3, None),
+            (14, 3, None),
+            (15, 1, None),
+            (500, 1, None),
+            (500, 2, None),
+            (559, 2, None),
+            (560, 3, Some("peers_offline")),
+            (574, 3, None),
+            (575, 3, Some("peers_offline")),
+            (900, 2, None),
+            (901, 1, Some("peers_online")),
+            (902, 0, None),
+        ] {
+            let channels = [0, 1, 2].map(|id| Channel {
+                id,
+                peer: [2; 33],
+                name: String::new(),
+                capacity_sat: 1_000,
+                local_sat: 0,
+                can_send_sat: 0,
+                can_receive_sat: 0,
+                usable: id >= offline,
+                open: Vec::new(),
+            });
+            let news = connectivity.observe(&channels, minute * 60);
+            assert_eq!(news.map(|news| news.kind), expected, "minute {minute}");
+            assert_eq!(connectivity.outage().is_some(), (560..=900).contains(&minute));
+        }
+    }
+}

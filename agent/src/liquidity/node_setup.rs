@@ -1,0 +1,50 @@
+//! Keeps the errors of `debal doctor` on the to-do list.
+
+use super::Shared;
+use super::warnings::Topic;
+use crate::doctor::{Check, Finding, Severity};
+use std::time::{Duration, Instant};
+
+/// While there is an error, the node is checked after every round instead.
+const CHECK_EVERY: Duration = Duration::from_secs(600);
+
+/// Checks the node after successful rounds. It never returns.
+pub(super) async fn watch(shared: &Shared) {
+    let mut rounds = shared.last_round.subscribe();
+    let mut checked_tasks = Vec::new();
+    let mut due = Instant::now();
+    while let Some(doctor) = &shared.config.doctor
+        && rounds.changed().await.is_ok()
+    {
+        let has_failed = rounds.borrow().as_ref().is_none_or(|round| round.error.is_some());
+        let needs = shared.requirements();
+        if has_failed || (Instant::now() < due && needs.tasks() == checked_tasks) {
+            continue;
+        }
+
+        let findings = doctor.clone().with_needs(needs).examine().await;
+        let has_permission_alert = shared.missing_permissions().warnings().next().is_some();
+        if let Some(errors) = errors(findings, has_permission_alert) {
+            checked_tasks = needs.tasks();
+            due = Instant::now() + if errors.is_empty() { CHECK_EVERY } else { Duration::ZERO };
+            shared.warnings.set(Topic::NodeSetup, errors);
+        }
+    }
+    std::future::pending().await
+}
+
+/// The errors that no other alert reports; `None` if the node did not respond.
+fn errors(findings: Vec<Finding>, has_permission_alert: bool) -> Option<Vec<String>> {
+    let mut errors = Vec::new();
+    for finding in findings.into_iter().filter(|finding| finding.severity == Severity::Error) {
+        match finding.check {
+            Check::Connection => return None,
+            Check::Sync => {}
+            Check::Permissions if has_permission_alert => {}
+            Check::Permissions | Check::Version | Check::Settings => {
+                errors.push(format!("{}. {}", finding.text, finding.fix.unwrap_or_default()));
+            }
+        }
+    }
+    Some(errors)
+}

@@ -1,7 +1,7 @@
 //! The operator's modes, targets and limits.
 
 use crate::budget::Limits;
-use crate::capacity::ByDirection;
+use crate::capacity::{ByDirection, Role};
 use crate::payback::{PaybackLimits, Scope};
 use crate::quote::{Method, Quote};
 use crate::request::Thresholds;
@@ -111,6 +111,12 @@ pub struct Policy {
     /// The totals below which the operator is warned, where the operator has set them.
     #[doc(hidden)]
     pub least_capacity_sat: ByDirection<Option<u64>>,
+    /// The node's own payments, if the operator has declared them.
+    #[doc(hidden)]
+    pub role: Option<Role>,
+    /// The nodes that swaps out are paid to.
+    #[doc(hidden)]
+    pub swap_providers: Vec<[u8; 33]>,
     /// See [`Self::set_goal`].
     #[doc(hidden)]
     pub goal: Goal,

@@ -38,6 +38,7 @@ pub struct LndPayer {
     may_query: AtomicBool,
     /// The same for single channels of the graph.
     may_read_edges: AtomicBool,
+    is_graph_syncing: AtomicBool,
 }
 
 /// The ids of one of our channels, which differ for private and zero-conf channels.
@@ -66,6 +67,7 @@ impl LndPayer {
             may_delete: [true, true].map(AtomicBool::new),
             may_read_edges: AtomicBool::new(true),
             may_query: AtomicBool::new(true),
+            is_graph_syncing: AtomicBool::new(false),
         }
     }
 
@@ -221,7 +223,12 @@ fn failed(failure: &RouteFailure) -> End {
 impl Node for LndPayer {
     async fn info(&self) -> Result<Info> {
         let info = self.lnd.get_info().await?;
+        self.is_graph_syncing.store(!info.synced_to_graph, Ordering::Relaxed);
         Ok(Info { key: info.node.0, name: info.alias, height: info.block_height })
+    }
+
+    fn is_graph_syncing(&self) -> bool {
+        self.is_graph_syncing.load(Ordering::Relaxed)
     }
 
     async fn ready(&self) -> Result<()> {
@@ -243,8 +250,8 @@ impl Node for LndPayer {
                 name: channel.peer_alias.clone().unwrap_or_default(),
                 capacity_sat: channel.balance.capacity_sat,
                 local_sat: channel.balance.local_sat,
-                can_send_sat: open.spendable_msat() / 1_000,
-                can_receive_sat: open.receivable_msat() / 1_000,
+                can_send_sat: open.room_msat(false) / 1_000,
+                can_receive_sat: open.room_msat(true) / 1_000,
                 usable: channel.active,
                 open: pending.collect(),
             }

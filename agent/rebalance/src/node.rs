@@ -55,9 +55,9 @@ pub struct Channel {
     pub capacity_sat: u64,
     /// Ours.
     pub local_sat: u64,
-    /// The most that can leave, in one HTLC or several.
+    /// The most that can leave while it is `usable`, in one HTLC or several.
     pub can_send_sat: u64,
-    /// The most that can arrive, in one HTLC or several.
+    /// The most that can arrive while it is `usable`, in one HTLC or several.
     pub can_receive_sat: u64,
     /// The peer is there.
     pub usable: bool,
@@ -249,6 +249,11 @@ pub trait Node: Send + Sync {
     /// keeps no such record, or refuses to show it, has none.
     async fn hop_results(&self) -> Vec<HopResult> {
         Vec::new()
+    }
+    /// Whether the node was still downloading its graph at the last call of [`Self::info`].
+    #[doc(hidden)]
+    fn is_graph_syncing(&self) -> bool {
+        false
     }
     /// Whether its graph has inbound fees. Only lnd reads them from gossip.
     fn sees_inbound_fees(&self) -> bool {

@@ -7,7 +7,7 @@ use crate::group::{Membership, cycles};
 use crate::liquidity::{LiquidityManager, now_s};
 use crate::store::DataDir;
 use async_trait::async_trait;
-use debal_liquidity::status::todo::{DISMISSED_DAYS, third_voter_item};
+use debal_liquidity::status::todo::{DISMISSED_DAYS, Remedy, TodoItem, third_voter_item};
 use debal_liquidity::status::{Explanation, GroupStatus, Status};
 use debal_web::Door;
 use debal_web::tell::Teller;
@@ -141,6 +141,14 @@ impl DaemonApi {
                 let text = format!("Dismissed for {DISMISSED_DAYS} days: {}", item.title);
                 events::report(&self.feed, "dismissed", text);
                 json!({ "id": id, "kind": "advice", "what": item.title, "approved": false })
+            }
+            Some(TodoItem { remedy: Remedy::ApproveSwapRetry { warning, .. }, title, .. }) => {
+                let approvals = self.manager.approvals();
+                approvals
+                    .update(|book| book.capacity.approve_retry(warning))
+                    .map_err(ApiError::failed)?;
+                approvals.wake();
+                json!({ "id": id, "kind": "swap_retry", "what": title, "approved": true })
             }
             Some(item)
                 if self.cycles.as_ref().is_some_and(|cycles| cycles.decide_rebate(id, approve)) =>

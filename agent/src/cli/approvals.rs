@@ -53,6 +53,8 @@ pub fn decide(target: &Target, id: String, yes: bool) -> Result<Shown, Failure> 
         let label = if yes { "approved:" } else { "declined:" };
         let outcome = if yes { "`debal events` shows the payment" } else { "They are disputed" };
         indented(9, label, &format!("{what}. {outcome}"))
+    } else if answer["kind"] == "swap_retry" {
+        indented(9, "approved:", &format!("{what}. The warning is sent under a new id"))
     } else if yes && answer["kind"] == "fee" {
         indented(9, "approved:", &format!("{what}. `debal events` shows when it is applied"))
     } else if yes {

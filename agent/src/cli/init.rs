@@ -51,6 +51,8 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
         "identity  {node}\n\
          config    {0}\n\n\
          {next}:\n\n  {bake}debal doctor --config {0}\n  debal agent --web --config {0}\n\n\
+         Does the node make or receive payments of its own? Answer with\n\
+         `debal set role router`, `receiver`, `payer` or `both`.\n\n\
          To rebalance together with other nodes, see `debal group --help`.\n",
         config.display(),
     );

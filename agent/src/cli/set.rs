@@ -16,9 +16,9 @@ const TRUST_NOTE: &str = "Changing the goal to balance lets your group's present
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// `mode`, `goal`, `budget` or a key of docs/configuration.md, and its value. Several pairs are
-    /// saved together or not at all. The value - is read from standard input, and is not shown.
-    /// Without arguments, the values are listed.
+    /// `mode`, `goal`, `role`, `budget` or a key of docs/configuration.md, and its value. Several
+    /// pairs are saved together or not at all. The value - is read from standard input, and is not
+    /// shown. Without arguments, the values are listed.
     #[arg(value_name = "KEY VALUE")]
     #[arg(allow_negative_numbers = true)]
     pairs: Vec<String>,

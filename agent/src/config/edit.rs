@@ -12,6 +12,7 @@ use super::{AgentConfig, Sources};
 use super::{LiquidityConfig, table, telling};
 use debal_htlc::LightningKey;
 use debal_liquidity::Mode;
+use debal_liquidity::capacity::Role;
 use debal_types::ChannelId;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -142,8 +143,8 @@ impl SettingsFile {
             && !self.without_file().written().is_ok_and(|values| values.contains_key(MODE))
     }
 
-    /// Replaces the short names `mode`, `goal` and `budget`. A budget also raises the daily limit
-    /// of routing fees, which would otherwise override it.
+    /// Replaces the short names `mode`, `goal`, `role` and `budget`. A budget also raises the
+    /// daily limit of routing fees, which would otherwise override it.
     pub(crate) fn expand(&self, mut changes: Changes) -> Result<Changes, EditError> {
         if let Some(mode) = changes.remove("mode") {
             let mode = mode.map(|mode| mode.trim().to_lowercase());
@@ -160,6 +161,9 @@ impl SettingsFile {
         }
         if let Some(goal) = changes.remove("goal") {
             changes.insert(GOAL.to_owned(), goal.map(|goal| goal.trim().to_lowercase()));
+        }
+        if let Some(role) = changes.remove("role") {
+            changes.insert(Role::KEY.to_owned(), role.map(|role| role.trim().to_lowercase()));
         }
         if let Some(budget) = changes.remove("budget") {
             let sat = |text: Option<&str>| debal_text::amount::sat(text?).ok();

@@ -77,9 +77,10 @@ const AGENT: &[Knob] = &[
         Kind::Switch,
         "",
         "",
-        "Set to true when the other agents run on this machine too; otherwise they will not find \
-        each other. Not set: true if every address in `listen` is local. Set to false behind a Tor \
-        service.",
+        "Set to true if other agents run on this machine or on a local network; otherwise they \
+         may not find each other. Not set: true if every address in `listen` is local, but a \
+         group that connects only through its nodes must set it. Set to false behind a Tor \
+         service.",
     ),
     knob(
         "bootstrap",
@@ -128,6 +129,21 @@ const AGENT: &[Knob] = &[
          time.",
     ),
     knob(
+        "policy.role",
+        Kind::Text,
+        "",
+        "",
+        "The node's own payments: `router` (none), `receiver`, `payer` or `both`. It decides the \
+         capacity warnings and the liquidity that is kept. Not set: inferred from the records.",
+    ),
+    knob(
+        "policy.swap_providers",
+        Kind::List,
+        "",
+        "[\"03fb2a0ca79c005f493f1faa83071d3a937cf220d4051dc48b8fe3a087879cf14a\"]",
+        "Keys of the nodes that swaps out are paid to. Default: Loop's.",
+    ),
+    knob(
         "policy.min_send_sat",
         SAT,
         "sat",
@@ -168,7 +184,9 @@ const AGENT: &[Knob] = &[
         whole(0, 1_000_000),
         "ppm",
         "0",
-        "Fee rate that other members pay for using this node's liquidity.",
+        "Minimum price at which members of a group buy liquidity below a channel's target. It \
+         applies neither to the surplus above the target nor to loans under the goal `balance`. \
+         In networks of the older protocol, the fee rate for using this node's liquidity.",
     ),
     knob(
         "policy.summary_bits",

@@ -1,9 +1,11 @@
 //! The liquidity manager's configuration beyond [`AgentConfig`], which cannot gain fields.
 
 use super::keeping::{self, KeepingConfig};
-use super::raw::ConfigError;
+use super::raw::{ConfigError, Value};
 use super::reader::Reader;
 use super::{AgentConfig, FeeOptions, GOAL, Sources};
+use debal_htlc::LightningKey;
+use debal_liquidity::capacity::Role;
 use debal_liquidity::payback::{PaybackLimits, Scope};
 use debal_liquidity::{Goal, Mode, Policy, Settings, Thresholds};
 use std::path::PathBuf;
@@ -28,10 +30,33 @@ pub(crate) struct LiquidityConfig {
     pub(crate) learned: bool,
     pub(crate) fee_options: FeeOptions,
     pub(crate) goal: Goal,
+    role: Option<Role>,
+    pub(crate) swap_providers: Vec<[u8; 33]>,
     payback: Scope,
     /// The configuration sources, for reloading.
     pub(crate) sources: Sources,
     read: Reader,
+}
+
+fn role(read: &Reader) -> Result<Option<Role>, ConfigError> {
+    let name = read.text(Role::KEY);
+    match Role::named(&name) {
+        None if !name.is_empty() => Err(read.wrong(Role::KEY, "router, receiver, payer or both")),
+        role => Ok(role),
+    }
+}
+
+fn swap_providers(read: &Reader) -> Result<Vec<[u8; 33]>, ConfigError> {
+    const KEY: &str = "policy.swap_providers";
+    let Some(Value::List(texts)) = read.value(KEY) else { return Ok(Vec::new()) };
+    let parse = |text: &String| match text.trim().parse() {
+        Ok(LightningKey(key)) => Ok(key),
+        Err(_) => Err(ConfigError::Invalid(format!(
+            "{KEY} must list node keys of 66 hex digits, found {:?}",
+            debal_lnd::redacted(text)
+        ))),
+    };
+    texts.iter().map(parse).collect()
 }
 
 impl LiquidityConfig {
@@ -60,6 +85,8 @@ impl LiquidityConfig {
             swaps: SwapBudget::default(),
             learned: learned && goal == Goal::Earnings,
             goal,
+            role: role(&read)?,
+            swap_providers: swap_providers(&read)?,
             fee_options,
             payback,
             sources: sources.clone(),
@@ -144,6 +171,8 @@ impl LiquidityConfig {
             self.read.sat("rebalancing.payback_node_sat").0,
         );
         policy.set_goal(self.goal);
+        policy.role = self.role;
+        policy.swap_providers.clone_from(&self.swap_providers);
         let least_sat = |key| self.read.is_set(key).then(|| self.read.sat(key).0 / 1_000);
         policy.least_capacity_sat.send = least_sat("policy.min_send_sat");
         policy.least_capacity_sat.receive = least_sat("policy.min_receive_sat");
@@ -154,5 +183,23 @@ impl LiquidityConfig {
             _ => limits.routing_day_msat.saturating_add(limits.swap_day_msat),
         };
         policy
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn load(flag: &str) -> Result<LiquidityConfig, ConfigError> {
+        LiquidityConfig::load(&Sources { flags: vec![flag.to_owned()], ..Sources::default() })
+    }
+
+    #[test]
+    fn the_role_and_the_providers_are_checked_and_loop_is_the_default() {
+        let config = load("policy.role=Receiver").unwrap();
+        assert_eq!(config.role, Some(Role::Receiver));
+        assert_eq!(config.swap_providers, [debal_liquidity::capacity::LOOP_KEY]);
+        assert!(load("policy.role=shop").is_err());
+        assert!(load("policy.swap_providers=03fb").is_err());
     }
 }

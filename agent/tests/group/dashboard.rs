@@ -110,6 +110,7 @@ fn first_visit(operator: &mut Operator, harness: &Harness) {
     let untouched = config();
     operator.sees("#setup .choice:has(:checked)", "Observe");
     operator.click("#setup [value=suggest]");
+    operator.click("#setup [value=router]");
     operator.click("#setup [value=next]");
     operator.sees("#setup", "Suggested: ");
     operator.fill("#setup [data-unit]", "1k");
@@ -124,6 +125,7 @@ fn first_visit(operator: &mut Operator, harness: &Harness) {
     operator.confirm("Mode: observe → suggest.", PASSWORD);
     operator.sees("#mode", "Suggest mode");
     let saved = config();
+    assert!(saved.contains("role = \"router\""), "{saved}");
     assert!(
         untouched.lines().all(|line| saved.contains(line) != line.starts_with("mode = ")),
         "{saved}"
@@ -238,6 +240,21 @@ fn join_and_see_a_cycle(operator: &mut Operator, harness: &mut Harness) {
     operator.shoot("lnd-group");
     let data_dir = harness.agents[0].path("data").display().to_string();
     println!("{}", harness.text(0, &["group", "status", "--data-dir", &data_dir]));
+}
+
+/// A lower limit would also lower the price that other members pay below a target.
+fn a_members_fee_limits_need_the_password(operator: &mut Operator) {
+    let lower = |key: &str| {
+        let changes = json!({ key: "0" });
+        json!({ "op": "set_channel_settings", "channel": "1x1x1", "changes": changes })
+    };
+    for action in [
+        json!({ "op": "save_settings", "changes": { "caps.fee_max_ppm": "0" } }),
+        lower("fee_max_ppm"),
+        lower("fee_ratio"),
+    ] {
+        assert_eq!(operator.error_of(&action, None)["kind"], "needs_password", "{action}");
+    }
 }
 
 fn rules_skip_the_fee_until_it_is_released(operator: &mut Operator, harness: &Harness) {
@@ -358,6 +375,7 @@ fn an_app_store_node_gets_from_an_empty_volume_to_a_group_in_the_browser() {
     approve_and_set_a_fee(&mut operator, &harness);
     only_a_stricter_channel_setting_goes_without_the_password(&mut operator);
     join_and_see_a_cycle(&mut operator, &mut harness);
+    a_members_fee_limits_need_the_password(&mut operator);
 
     operator.click("#pause");
     operator.sees("#mode", "Suggest mode, paused");

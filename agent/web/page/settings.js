@@ -18,9 +18,17 @@ const GOALS = [
   ["earnings", "Earnings", "Liquidity is bought where fees pay for it, and sold at its value."],
   ["balance", "Balance", "Depleted channels are rebalanced within the limits. Choosing this lets your group's present members borrow free of charge."],
 ];
+const ROLE = "policy.role";
+const ROLES = [
+  ["router", "It only routes", "No liquidity is kept for payments of its own."],
+  ["receiver", "It receives payments", "Inbound capacity is kept for them, and you are warned before it runs out."],
+  ["payer", "It makes payments", "Local balance is kept for them, and you are warned before it runs out."],
+  ["both", "It does both", "Both sides are kept and watched."],
+];
 const LABELS = {
   [MODE]: "Mode",
   [GOAL]: "Goal",
+  [ROLE]: "Role",
   [BUDGET]: "Budget for 24 hours (sat)",
   "caps.fee_max_ppm": "Fee limit of a rebalance (ppm)",
   "caps.fees_hour_sat": "Budget for one hour (sat)",
@@ -60,6 +68,8 @@ function choiceField(key, choices, chosen) {
   const options = choices.map(([value, title, note]) => choice(key, value, title, note, { checked: value === chosen }));
   return el("fieldset", { disabled: Boolean(values[key].fixed_by), "aria-label": LABELS[key] }, ...options, fixedNote(values[key]));
 }
+
+const roleFields = () => [el("h2", {}, "What does this node do?"), choiceField(ROLE, ROLES, values[ROLE].value?.toLowerCase())];
 
 function numberField(key, value = values[key].value) {
   const { fixed_by, note } = values[key];
@@ -116,7 +126,7 @@ async function save(inputs, source) {
 onSubmit(limits, () => save(editedLimits()));
 
 function buildLimits() {
-  const [, , , feeLimit, ...more] = Object.keys(LABELS);
+  const [, , , , feeLimit, ...more] = Object.keys(LABELS);
   // A save in another window must not discard what is being typed in this one.
   const edited = built ? editedLimits() : [];
   const focused = document.activeElement;
@@ -124,6 +134,7 @@ function buildLimits() {
   limits.querySelector(".fields").replaceChildren(el("fieldset", { disabled: !isEditable },
     el("h2", {}, "Mode"), choiceField(MODE, MODES, values[MODE].value),
     el("h2", {}, "Goal"), choiceField(GOAL, GOALS, values[GOAL].value.toLowerCase()),
+    ...roleFields(),
     el("h2", {}, "Limits"), budgetField(budgetInForce()), numberField(feeLimit),
     el("details", { open: wasOpen }, el("summary", {}, "More limits"), ...more.map(key => numberField(key)))));
   for (const input of edited) {
@@ -154,7 +165,7 @@ function showStep(next) {
 
 function buildSetup() {
   const [mode, budget, fees] = setup.querySelectorAll(".step");
-  mode.replaceChildren(choiceField(MODE, MODES, values[MODE].value || "observe"));
+  mode.replaceChildren(choiceField(MODE, MODES, values[MODE].value || "observe"), ...roleFields());
   budget.replaceChildren();
   fillChooser(fees, values["fees.rules"]);
   showStep(0);

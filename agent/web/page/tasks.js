@@ -38,6 +38,8 @@ function remedies({ id, kind, peer, remedy }) {
     case "approve_fee":
     case "approve_rebates":
       return [["Approve", sending({ op: "approve", id }, "Approved.")], ["Decline", sending({ op: "decline", id }, "Declined.")]];
+    case "approve_swap_retry":
+      return [["Approve", sending({ op: "approve", id }, "Approved.")]];
     case "resume":
       return [["Resume", sending({ op: "set_rebalancing", enabled: true }, "Rebalancing resumed.")]];
     case "change_setting":

@@ -2,22 +2,29 @@
 //!
 //! No circular payment changes these totals, so the agent only warns, and names the amount.
 
+mod answer;
+mod episode;
+mod levels;
+mod role;
+mod supply;
+mod swap;
 #[cfg(test)]
 mod tests;
+mod warning;
 mod watch;
 
-pub use watch::{Answer, CapacityWarning, CapacityWatch, Usage};
+pub use answer::Answer;
+pub use role::{Doubt, Role, RoleProposal, Usage};
+pub use supply::PeerTerms;
+pub use swap::{FailedSwap, LOOP_KEY, Transfer, Transfers};
+pub use warning::CapacityWarning;
+pub use watch::CapacityWatch;
 
 use crate::amount::thousands;
 use crate::need::ChannelState;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::fmt;
-
-/// Wallets pay about 5,000 ppm for a whole route.
-const PROHIBITIVE_PPM: u64 = 4_000;
-const SMALL_HTLC_SAT: u64 = 100_000;
 
 /// The direction of the node's own payments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -60,7 +67,13 @@ pub struct ByDirection<T> {
 }
 
 impl<T: Copy> ByDirection<T> {
-    const fn get(&self, direction: Direction) -> T {
+    /// Computes both values.
+    pub fn from_fn(value: impl Fn(Direction) -> T) -> Self {
+        Self { send: value(Direction::Send), receive: value(Direction::Receive) }
+    }
+
+    /// The value of one direction.
+    pub const fn get(&self, direction: Direction) -> T {
         match direction {
             Direction::Send => self.send,
             Direction::Receive => self.receive,
@@ -98,14 +111,49 @@ pub struct Access {
     pub pending_sat: ByDirection<u64>,
     /// Whether the peer has been offline for longer than a restart takes.
     pub is_long_offline: bool,
-    /// The peer's fee rate towards us; zero if it is unknown.
-    pub peer_fee_ppm: u64,
-    /// The peer's `max_htlc` towards us, if it is known.
-    pub peer_max_htlc_sat: Option<u64>,
+    /// The id in the node's list of channels, which differs for a zero-conf channel.
+    pub listed_id: u64,
+    /// Whether it is unannounced.
+    pub is_private: bool,
+    /// The peer's policy, if it is known. Its inbound fee applies to sending.
+    pub peer_terms: Option<ByDirection<PeerTerms>>,
+    /// The largest HTLC that the policies and the limits on the amount in flight allow, if known.
+    pub max_htlc_sat: ByDirection<Option<u64>>,
     /// The capacity of the peer's public channels with other nodes.
     pub onward_sat: u64,
     /// Whether a good part of the node's own payments use it, whatever the graph suggests.
     pub is_used: ByDirection<bool>,
+}
+
+/// The inputs of the totals and their warnings.
+#[derive(Clone, Debug, Default)]
+pub struct Reading {
+    /// The open channels.
+    pub channels: Vec<Access>,
+    /// Whether the node's graph may still lack channels and policies.
+    pub is_graph_syncing: bool,
+    /// The settled payments.
+    pub usage: ByDirection<Usage>,
+    /// The payments in flight, and the failed swaps.
+    pub transfers: Transfers,
+    /// The declared role.
+    pub role: Option<Role>,
+    /// The operator's own thresholds.
+    pub least_sat: ByDirection<Option<u64>>,
+    /// Unix seconds.
+    pub now_s: u64,
+}
+
+impl Reading {
+    /// Whether the operator wants warnings in this direction; `None` leaves that to the records.
+    fn declares(&self, direction: Direction) -> Option<bool> {
+        let by_role = self.role.map(|role| role.includes(direction));
+        self.least_sat.get(direction).map(|sat| sat > 0).or(by_role)
+    }
+
+    fn is_outage(&self) -> bool {
+        !self.channels.is_empty() && self.channels.iter().all(|access| !access.channel.online)
+    }
 }
 
 /// The reason why a channel's capacity does not count.
@@ -116,7 +164,7 @@ pub enum UnusableCause {
     Offline,
     /// Few payers accept the peer's rate.
     FeeRate {
-        /// That rate.
+        /// That rate, with the base fee of a usual payment.
         fee_ppm: u64,
     },
     /// The peer forwards only small HTLCs.
@@ -129,6 +177,18 @@ pub enum UnusableCause {
         /// Their capacity.
         onward_sat: u64,
     },
+    /// The peer has disabled its side.
+    Disabled,
+    /// The peer forwards only large HTLCs.
+    MinHtlc {
+        /// Its limit.
+        min_htlc_sat: u64,
+    },
+    /// Few payers accept the peer's CLTV delta.
+    CltvDelta {
+        /// That delta.
+        blocks: u64,
+    },
 }
 
 impl fmt::Display for UnusableCause {
@@ -139,6 +199,11 @@ impl fmt::Display for UnusableCause {
             Self::MaxHtlc { max_htlc_sat } => {
                 write!(f, "the peer's max_htlc is {} sat", thousands(max_htlc_sat))
             }
+            Self::Disabled => f.write_str("the peer has disabled its side"),
+            Self::MinHtlc { min_htlc_sat } => {
+                write!(f, "the peer's min_htlc is {} sat", thousands(min_htlc_sat))
+            }
+            Self::CltvDelta { blocks } => write!(f, "the peer's CLTV delta is {blocks} blocks"),
             Self::DeadEnd { onward_sat: 0 } => f.write_str("the peer has no other public channel"),
             Self::DeadEnd { onward_sat } => {
                 write!(f, "the peer's other channels hold only {} sat", thousands(onward_sat))
@@ -175,79 +240,19 @@ pub struct NodeCapacity {
     pub has_own_payments: bool,
 }
 
-/// A channel's part in one direction's total, while its peer is online.
-struct Share<'a> {
-    access: &'a Access,
-    /// Its balance in that direction.
-    balance_sat: u64,
-    /// The most of a balance that would count.
-    limit_sat: u64,
-    cause: Option<UnusableCause>,
-}
-
-impl Share<'_> {
-    fn usable_sat(&self) -> u64 {
-        if self.access.channel.online { self.balance_sat.min(self.limit_sat) } else { 0 }
-    }
-}
-
-impl Access {
-    /// All that can move in it, in either direction.
-    fn liquidity_sat(&self) -> u64 {
-        let ChannelState { can_send_sat, can_receive_sat, pending_sat, .. } = self.channel;
-        can_send_sat.saturating_add(can_receive_sat).saturating_add(pending_sat)
-    }
-
-    fn policy_obstacle(&self) -> Option<UnusableCause> {
-        if self.peer_fee_ppm >= PROHIBITIVE_PPM {
-            return Some(UnusableCause::FeeRate { fee_ppm: self.peer_fee_ppm });
-        }
-        // Some peers lower the limit with their balance, which makes nothing unusable.
-        let small_sat = SMALL_HTLC_SAT.min(self.channel.can_receive_sat / 4);
-        let max_htlc_sat = self.peer_max_htlc_sat.filter(|sat| *sat < small_sat)?;
-        Some(UnusableCause::MaxHtlc { max_htlc_sat })
-    }
-}
-
-fn shares(channels: &[Access], direction: Direction) -> Vec<Share<'_>> {
-    // Without any peer in the public graph, the node is reached by route hints.
-    let has_public_peer = channels.iter().any(|access| access.onward_sat > 0);
-    // Parallel channels share their peer's other channels, half of whose capacity faces each way.
-    let mut onward_left_sat = BTreeMap::new();
-    let mut shares = Vec::with_capacity(channels.len());
-    for access in channels {
-        let Access { channel, onward_sat, .. } = access;
-        let balances = ByDirection { send: channel.can_send_sat, receive: channel.can_receive_sat };
-        let mut share = Share {
-            access,
-            balance_sat: balances.get(direction),
-            limit_sat: access.liquidity_sat(),
-            cause: access.policy_obstacle().filter(|_| direction == Direction::Receive),
-        };
-        if share.cause.is_some() {
-            share.limit_sat = 0;
-        } else if has_public_peer && !access.is_used.get(direction) {
-            let left_sat = onward_left_sat.entry(channel.peer).or_insert(onward_sat / 2);
-            share.limit_sat = share.limit_sat.min(*left_sat);
-            share.cause = Some(UnusableCause::DeadEnd { onward_sat: *onward_sat });
-            *left_sat -= share.usable_sat();
-        }
-        shares.push(share);
-    }
-    shares
-}
-
 impl NodeCapacity {
-    /// The totals of these channels.
+    /// The totals of a reading.
     #[must_use]
-    pub fn new(channels: &[Access], usage: &ByDirection<Usage>) -> Self {
+    pub fn new(reading: &Reading) -> Self {
         let mut unusable = Vec::new();
         let [can_send_sat, can_receive_sat] = Direction::ALL.map(|direction| {
             let mut total_sat = 0_u64;
-            for share in shares(channels, direction) {
+            for share in supply::shares(reading, direction) {
                 let channel = &share.access.channel;
-                total_sat = total_sat.saturating_add(share.usable_sat());
-                let amount_sat = share.balance_sat - share.usable_sat();
+                let balance_sat = share.access.balance_sat(direction);
+                let usable_sat = if channel.online { balance_sat.min(share.limit_sat) } else { 0 };
+                total_sat = total_sat.saturating_add(usable_sat);
+                let amount_sat = balance_sat - usable_sat;
                 let cause = if channel.online { share.cause } else { Some(UnusableCause::Offline) };
                 if let Some(cause) = cause.filter(|_| amount_sat > 0) {
                     unusable.push(UnusableCapacity {
@@ -263,8 +268,8 @@ impl NodeCapacity {
         });
         unusable.sort_by_key(|capacity| Reverse(capacity.amount_sat));
         let total_sat = can_send_sat.saturating_add(can_receive_sat);
-        let has_own_payments = usage.send.matters(can_send_sat, total_sat)
-            || usage.receive.matters(can_receive_sat, total_sat);
+        let has_own_payments = reading.usage.send.matters(can_send_sat, total_sat)
+            || reading.usage.receive.matters(can_receive_sat, total_sat);
         Self { can_send_sat, can_receive_sat, unusable, has_own_payments }
     }
 }

@@ -1,7 +1,7 @@
 //! The node's totals and their warnings, as the status has them.
 
 use super::{Scid, Status};
-use crate::capacity::{CapacityWarning, Direction, NodeCapacity, UnusableCause};
+use crate::capacity::{CapacityWarning, CapacityWatch, Direction, NodeCapacity, UnusableCause};
 use crate::thousands;
 use serde::{Deserialize, Serialize};
 
@@ -23,26 +23,39 @@ pub struct Unusable {
 /// A total that is low. A webhook receives these fields.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Shortage {
-    /// The same until the all-clear.
+    /// Each id calls for one remedy.
     pub id: String,
     /// The total.
     pub direction: Direction,
     /// Its amount.
     pub available_sat: u64,
-    /// The amount that restores its target.
+    /// The amount that restores its target; zero if payments in flight will end the warning.
     pub amount_sat: u64,
     /// The channels for a swap, best first.
     pub channels: Vec<Scid>,
-    /// Whether the total has been too small for a usual payment.
+    /// Whether the total is too small for a usual payment.
     pub exhausted: bool,
     /// The state, for people.
     pub state: String,
     /// The operator's action, for people.
     pub remedy: String,
+    /// The payments in flight, which `amount_sat` leaves out.
+    #[serde(default)]
+    pub in_flight_sat: u64,
+    /// On lnd, the `loop` commands that together end the warning.
+    #[serde(default)]
+    pub commands: Vec<String>,
+    /// On lnd, the commands that set Autoloop's rules.
+    #[serde(default)]
+    pub autoloop: Vec<String>,
+    /// Whether a new id needs the operator's approval, because swaps have failed.
+    #[serde(default)]
+    pub awaits_approval: bool,
 }
 
-impl From<&CapacityWarning> for Shortage {
-    fn from(warning: &CapacityWarning) -> Self {
+impl Shortage {
+    fn new(warning: &CapacityWarning, is_lnd: bool) -> Self {
+        let for_loop = |commands: &[String]| if is_lnd { commands.to_vec() } else { Vec::new() };
         Self {
             id: warning.id.clone(),
             direction: warning.direction,
@@ -52,11 +65,22 @@ impl From<&CapacityWarning> for Shortage {
             exhausted: warning.is_exhausted,
             state: warning.to_string(),
             remedy: warning.remedy(),
+            in_flight_sat: warning.in_flight_sat,
+            commands: for_loop(&warning.commands),
+            autoloop: for_loop(&warning.autoloop),
+            awaits_approval: warning.awaits_approval,
         }
     }
 }
 
 impl Status {
+    /// Fills in the warnings. Loop runs only beside lnd, so other nodes get no commands.
+    pub fn set_capacity_warnings(&mut self, watch: &CapacityWatch, is_lnd: bool) {
+        self.capacity_warnings =
+            watch.warnings().map(|warning| Shortage::new(warning, is_lnd)).collect();
+        self.withdrawn_warnings = watch.withdrawn().cloned().collect();
+    }
+
     /// Fills in the node's totals.
     pub fn set_capacity(&mut self, capacity: &NodeCapacity) {
         self.can_send_msat = Some(capacity.can_send_sat.saturating_mul(1_000));

@@ -77,6 +77,8 @@ pub struct Status {
     pub unusable: Vec<Unusable>,
     /// The totals that are low.
     pub capacity_warnings: Vec<Shortage>,
+    /// The ids of such warnings that a change of the settings has ended.
+    pub withdrawn_warnings: Vec<String>,
     /// Whether the node pays or receives more than dust.
     pub has_own_payments: bool,
     /// Why the agent cannot see those payments, unless a warning says so.

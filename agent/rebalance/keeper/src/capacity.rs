@@ -2,12 +2,15 @@
 
 use crate::Event;
 use crate::judge::{Survey, channel_state};
+use crate::outages::{Link, Outages};
+use crate::pass::OwnRecords;
 use debal_fees_learn::traffic::{OwnDemand, OwnFlow};
 use debal_liquidity::capacity::{
-    Access, ByDirection, CapacityWatch, NodeCapacity, OwnFlows, Usage,
+    Access, ByDirection, CapacityWatch, Direction, Doubt, NodeCapacity, OwnFlows, PeerTerms,
+    Reading, RoleProposal, Usage,
 };
-use debal_liquidity::{Book, ChannelState, Policy};
-use debal_rebalance::map::Key;
+use debal_liquidity::{Book, ChannelState};
+use debal_rebalance::map::{Edge, Key};
 use debal_rebalance::node::Channel;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,8 +20,8 @@ const RESERVE_STEPS: u64 = 10;
 const DUST_SAT: u64 = 10_000;
 /// A channel with this share of the node's own volume is known to work.
 const USED_SHARE: f64 = 0.05;
-/// A peer that is offline for less may only be restarting.
-const RESTART_S: u64 = 600;
+/// Uncounted payments of this part of the node's total raise the question of its role.
+const DOUBTFUL_PART: u64 = 10;
 
 /// The node's totals and own flows, as of one pass.
 #[derive(Clone, Debug, Default)]
@@ -27,6 +30,12 @@ pub struct CapacityReport {
     pub totals: NodeCapacity,
     /// By channel, where there are any.
     pub flows: BTreeMap<u64, OwnFlows>,
+    /// The role that the records suggest, unless one is declared.
+    pub proposed_role: Option<RoleProposal>,
+    /// The channels whose peers were offline.
+    offline: BTreeSet<u64>,
+    /// While a warning is open: the outgoing HTLCs beyond the incoming ones.
+    sending_sat: Option<u64>,
     /// The sum of the local balances.
     local_sat: u64,
     pending_sat: u64,
@@ -38,57 +47,95 @@ fn sum(amounts: impl Iterator<Item = u64>) -> u64 {
     amounts.fold(0, u64::saturating_add)
 }
 
+fn pending_sat(channel: &Channel) -> ByDirection<u64> {
+    ByDirection::from_fn(|direction| {
+        let is_incoming = direction == Direction::Receive;
+        sum(channel.open.iter().filter(|htlc| htlc.incoming == is_incoming).map(|htlc| htlc.sat))
+    })
+}
+
+/// A forward has an HTLC in each direction, so the rest are own payments.
+fn sending_sat(pending: impl Iterator<Item = ByDirection<u64>> + Clone) -> u64 {
+    sum(pending.clone().map(|sat| sat.send)).saturating_sub(sum(pending.map(|sat| sat.receive)))
+}
+
 impl CapacityReport {
-    /// Whether own payments have moved the node's total since. A new pending HTLC does not, as it
-    /// may end on either side.
+    /// Whether own payments have moved the node's total since, a remedy has started or failed, or
+    /// an outage has ended. Another pending HTLC changes nothing, as it may end on either side.
     #[must_use]
     pub fn is_outdated_by(&self, channels: &[Channel]) -> bool {
+        let now_sending_sat = sending_sat(channels.iter().map(pending_sat));
+        let remedy_sat = self.sending_sat.map_or(0, |sat| sat.abs_diff(now_sending_sat));
+        // Two passes that each fall into a short outage would otherwise see one long one.
+        let returned =
+            channels.iter().filter(|channel| channel.usable && self.offline.contains(&channel.id));
+        let returned_sat = sum(returned.map(|channel| channel.capacity_sat));
+
         let local_sat = sum(channels.iter().map(|channel| channel.local_sat));
         let htlcs = channels.iter().flat_map(|channel| &channel.open);
         let pending_sat = sum(htlcs.map(|htlc| htlc.sat));
         let gained_sat = local_sat.saturating_sub(self.local_sat);
         let lost_sat = (self.local_sat.saturating_add(self.pending_sat))
             .saturating_sub(local_sat.saturating_add(pending_sat));
-        gained_sat.max(lost_sat) > self.tolerance_sat
+        gained_sat.max(lost_sat).max(remedy_sat).max(returned_sat) > self.tolerance_sat
     }
 }
 
 /// The inputs of the totals and their warnings.
 pub(crate) struct CapacityReading {
-    channels: Vec<Access>,
-    usage: ByDirection<Usage>,
+    reading: Reading,
     flows: BTreeMap<u64, OwnFlows>,
+    offline: BTreeSet<u64>,
+    receipts_refill_forwards: bool,
+    uncounted_sent_sat: u64,
     is_complete: bool,
 }
 
 impl CapacityReading {
     /// Updates the warnings in the book, and adds an event for each change.
-    pub(crate) fn record(
-        self,
-        book: &mut Book,
-        policy: &Policy,
-        now_s: u64,
-        events: &mut Vec<Event>,
-    ) -> CapacityReport {
-        let Self { channels, usage, flows, is_complete } = self;
+    pub(crate) fn record(self, book: &mut Book, events: &mut Vec<Event>) -> CapacityReport {
         let mut distance_sat = u64::MAX;
-        if is_complete {
+        if self.is_complete {
             let before = book.capacity.clone();
-            distance_sat =
-                book.capacity.update(&channels, &usage, &policy.least_capacity_sat, now_s);
+            distance_sat = book.capacity.update(&self.reading);
             let texts = changes(&before, &book.capacity).into_iter();
             events.extend(texts.map(|text| Event { kind: "capacity_changed", text }));
         }
+
+        let channels = &self.reading.channels;
         let total =
             |of: fn(&ChannelState) -> u64| sum(channels.iter().map(|access| of(&access.channel)));
         let capacity_sat = total(|channel| channel.capacity_sat);
+        let totals = NodeCapacity::new(&self.reading);
+        let is_low = book.capacity.warnings().next().is_some();
         CapacityReport {
-            totals: NodeCapacity::new(&channels, &usage),
-            flows,
+            proposed_role: self.proposed_role(&totals),
+            totals,
+            flows: self.flows,
+            offline: self.offline,
+            sending_sat: is_low
+                .then(|| sending_sat(channels.iter().map(|access| access.pending_sat))),
             local_sat: total(|channel| channel.local_sat),
             pending_sat: total(|channel| channel.pending_sat),
             tolerance_sat: distance_sat.clamp(capacity_sat / 100, capacity_sat / 20).max(DUST_SAT),
         }
+    }
+
+    fn proposed_role(&self, totals: &NodeCapacity) -> Option<RoleProposal> {
+        let Reading { role: None, usage, .. } = &self.reading else { return None };
+        let total_sat = totals.can_send_sat.saturating_add(totals.can_receive_sat);
+        let is_used = ByDirection {
+            send: usage.send.matters(totals.can_send_sat, total_sat),
+            receive: usage.receive.matters(totals.can_receive_sat, total_sat),
+        };
+
+        let doubt = if is_used.receive && self.receipts_refill_forwards {
+            Some(Doubt::ReceiptsMayBeRebalances)
+        } else {
+            (self.uncounted_sent_sat > total_sat / DOUBTFUL_PART)
+                .then_some(Doubt::PaymentsMayBeSwaps)
+        };
+        RoleProposal::new(is_used, doubt)
     }
 }
 
@@ -96,21 +143,54 @@ fn changes(before: &CapacityWatch, after: &CapacityWatch) -> Vec<String> {
     let mut texts = Vec::new();
     for warning in after.warnings() {
         let earlier = before.warnings().find(|earlier| earlier.id == warning.id);
-        if earlier.is_none_or(|earlier| earlier.is_exhausted != warning.is_exhausted) {
+        if earlier.is_none_or(|earlier| warning.is_exhausted && !earlier.is_exhausted) {
             texts.push(format!("{warning}. {}", warning.remedy()));
         }
     }
     for earlier in before.warnings() {
-        if after.warnings().all(|warning| warning.id != earlier.id) {
-            texts.push(format!("The node can {} enough again", earlier.direction.name()));
+        let verb = earlier.direction.name();
+        if after.withdrawn().any(|id| *id == earlier.id) {
+            texts.push(format!("The new settings end the warning on the amount to {verb}"));
+        } else if after.warnings().all(|warning| warning.direction != earlier.direction) {
+            texts.push(format!("The node can {verb} enough again"));
         }
     }
     texts
 }
 
+fn peer_terms(policy: debal_fees::state::Policy) -> ByDirection<PeerTerms> {
+    let positive = |value: i64| value.max(0).unsigned_abs();
+    ByDirection {
+        send: PeerTerms {
+            base_fee_msat: positive(policy.inbound_base_fee_msat),
+            fee_ppm: positive(policy.inbound_fee_ppm),
+            ..PeerTerms::default()
+        },
+        receive: PeerTerms {
+            is_disabled: policy.disabled,
+            base_fee_msat: positive(policy.base_fee_msat),
+            fee_ppm: positive(policy.fee_ppm),
+            min_htlc_sat: positive(policy.min_htlc_msat) / 1_000,
+            max_htlc_sat: (policy.max_htlc_msat > 0)
+                .then(|| positive(policy.max_htlc_msat) / 1_000),
+            cltv_delta: positive(policy.time_lock_delta),
+        },
+    }
+}
+
+fn max_htlc_sat(edge: &Edge, peer: &Key) -> ByDirection<Option<u64>> {
+    ByDirection::from_fn(|direction| {
+        let mut sides = edge.ends.iter().zip(edge.policies);
+        let (_, policy) =
+            sides.find(|(end, _)| (*end == peer) == (direction == Direction::Receive))?;
+        Some(policy?.max_msat / 1_000)
+    })
+}
+
 fn usage(flow: OwnFlow) -> Usage {
     Usage {
         volume_sat: flow.volume_sat as u64,
+        sat_per_day: flow.steady_sat_per_day as u64,
         payment_sat: flow.payment_sat as u64,
         payments: flow.payments,
     }
@@ -124,9 +204,11 @@ impl Survey<'_> {
     /// The two directions are not set against each other: the payments may come first.
     pub(crate) fn own_flows(&self, channel: &ChannelState) -> OwnFlows {
         let OwnDemand { sent, received } = self.own_demand(channel.id);
+        // The goal `balance` is the operator's choice, so it yields only to another such choice.
+        let is_overridden = self.seeks_balance() && self.policy.role.is_none();
         let reserved_sat = |flow: OwnFlow| {
             let needed_sat = flow.needed_sat(f64::from(self.terms.horizon_h) / 24.0) as u64;
-            if needed_sat < DUST_SAT || self.has_target(channel) || self.seeks_balance() {
+            if needed_sat < DUST_SAT || self.has_target(channel) || is_overridden {
                 return 0;
             }
             let step_sat = channel.capacity_sat.div_ceil(RESERVE_STEPS).max(1);
@@ -158,47 +240,89 @@ impl Survey<'_> {
         onward_sat
     }
 
-    /// `offline_since_s` is kept from pass to pass, by channel.
-    pub(crate) fn read_capacity(
-        &self,
-        offline_since_s: &mut BTreeMap<u64, u64>,
-    ) -> CapacityReading {
-        let now_s = self.node.now_s;
-        let offline = self.node.channels.iter().filter(|channel| !channel.usable);
-        let since = |id: u64| (id, offline_since_s.get(&id).copied().unwrap_or(now_s));
-        *offline_since_s = offline.map(|channel| since(channel.id)).collect();
+    /// Whether most receipts only replace the balance that forwards take from their channels.
+    fn receipts_refill_forwards(&self) -> bool {
+        let refills = self.node.channels.iter().map(|channel| {
+            let forwards = self.expected_demand(channel.id);
+            let drained_msat = forwards.out_msat_per_day.saturating_sub(forwards.in_msat_per_day);
+            self.own_demand(channel.id).received.steady_sat_per_day.min(drained_msat as f64 / 1e3)
+        });
+        refills.sum::<f64>() > self.demand().own.received.steady_sat_per_day / 2.0
+    }
+
+    fn link(&self, channel: &Channel) -> Link {
+        match self.peer_policy(channel.id) {
+            _ if !channel.usable => Link::Offline,
+            Some(policy) if policy.disabled => Link::Disabled,
+            _ => Link::Up,
+        }
+    }
+
+    fn accesses(&self, outages: &Outages) -> Vec<Access> {
+        let node = self.node;
         let onward_sat = self.onward_capacities_sat();
+        let own_edges = node.graph.edges.iter().filter(|edge| edge.ends.contains(&node.info.key));
+        let own_edges: BTreeMap<u64, &Edge> = own_edges.map(|edge| (edge.id, edge)).collect();
         let whole = self.demand().own;
+
         let access = |channel: &Channel| {
-            let own = self.own_demand(channel.id);
-            let policy = self.peer_policy(channel.id).unwrap_or_default();
-            let pending_sat = |incoming: bool| {
-                let htlcs = channel.open.iter().filter(|htlc| htlc.incoming == incoming);
-                sum(htlcs.map(|htlc| htlc.sat))
-            };
+            let Channel { id, peer, .. } = *channel;
+            let own = self.own_demand(id);
+            let is_awaited = outages.is_short(id, node.now_s);
+            let mut state = channel_state(channel, node.info.height, &BTreeSet::new());
+            // An outage lasts until the peer has enabled its side again.
+            state.online &= !is_awaited;
             Access {
-                channel: channel_state(channel, self.node.info.height, &BTreeSet::new()),
-                pending_sat: ByDirection { send: pending_sat(false), receive: pending_sat(true) },
-                is_long_offline: (offline_since_s.get(&channel.id))
-                    .is_some_and(|since_s| since_s.abs_diff(now_s) >= RESTART_S),
-                peer_fee_ppm: policy.fee_ppm.unsigned_abs(),
-                peer_max_htlc_sat: (policy.max_htlc_msat > 0)
-                    .then_some(policy.max_htlc_msat.unsigned_abs() / 1_000),
-                onward_sat: onward_sat.get(&channel.peer).copied().unwrap_or(0),
+                channel: state,
+                pending_sat: pending_sat(channel),
+                is_long_offline: !channel.usable && !is_awaited,
+                listed_id: self.demand().channel(id).map_or(id, |demand| demand.state.id),
+                is_private: self.is_private(id),
+                peer_terms: self.peer_policy(id).map(peer_terms),
+                max_htlc_sat: own_edges
+                    .get(&id)
+                    .map(|edge| max_htlc_sat(edge, &peer))
+                    .unwrap_or_default(),
+                onward_sat: onward_sat.get(&peer).copied().unwrap_or(0),
                 is_used: ByDirection {
                     send: own.sent.volume_sat > USED_SHARE * whole.sent.volume_sat,
                     receive: own.received.volume_sat > USED_SHARE * whole.received.volume_sat,
                 },
             }
         };
-        let channels: Vec<Access> = self.node.channels.iter().map(access).collect();
+        node.channels.iter().map(access).collect()
+    }
+
+    /// `outages` is kept from pass to pass.
+    pub(crate) fn read_capacity(
+        &self,
+        records: &OwnRecords,
+        is_graph_syncing: bool,
+        outages: &mut Outages,
+    ) -> CapacityReading {
+        let now_s = self.node.now_s;
+        let listed = || self.node.channels.iter();
+        outages.update(&listed().map(|channel| (channel.id, self.link(channel))).collect(), now_s);
+
+        let channels = self.accesses(outages);
+        let whole = self.demand().own;
         let flows =
             channels.iter().map(|access| (access.channel.id, self.own_flows(&access.channel)));
         CapacityReading {
             flows: flows.filter(|(_, flows)| *flows != OwnFlows::default()).collect(),
-            channels,
-            usage: ByDirection { send: usage(whole.sent), receive: usage(whole.received) },
+            offline: listed().filter(|channel| !channel.usable).map(|channel| channel.id).collect(),
+            receipts_refill_forwards: whole.has_traffic() && self.receipts_refill_forwards(),
+            uncounted_sent_sat: records.uncounted_sent_sat,
             is_complete: !self.awaits_records,
+            reading: Reading {
+                channels,
+                is_graph_syncing,
+                usage: ByDirection { send: usage(whole.sent), receive: usage(whole.received) },
+                transfers: records.transfers.clone(),
+                role: self.policy.role,
+                least_sat: self.policy.least_capacity_sat,
+                now_s,
+            },
         }
     }
 }

@@ -106,6 +106,7 @@ impl Assessment {
                 | Reason::NoForwards { .. }
                 | Reason::Disabled
                 | Reason::FilledByReceipts
+                | Reason::ParallelChannel
                 | Reason::IrregularDemand { .. }
                 | Reason::Sufficient { .. }
                 | Reason::NotRequested { .. }
@@ -313,6 +314,10 @@ impl<'a> Survey<'a> {
         self.fee_channels.get(&id).map(|channel| channel.local_policy.fee_ppm)
     }
 
+    pub(crate) fn is_private(&self, id: u64) -> bool {
+        self.fee_channels.get(&id).is_some_and(|listed| listed.private)
+    }
+
     pub(crate) fn peer_policy(&self, id: u64) -> Option<state::Policy> {
         self.fee_channels.get(&id)?.remote_policy
     }
@@ -368,8 +373,8 @@ impl<'a> Survey<'a> {
     fn is_shared(&self, channel: &Channel) -> bool {
         let mut parallel = self.node.channels.iter().filter(|other| other.peer == channel.peer);
         parallel.all(|other| {
-            let is_private = self.fee_channels.get(&other.id).is_some_and(|listed| listed.private);
-            !is_private && self.policy.settings.channel(other.id, &other.peer).share != Some(false)
+            !self.is_private(other.id)
+                && self.policy.settings.channel(other.id, &other.peer).share != Some(false)
         })
     }
 

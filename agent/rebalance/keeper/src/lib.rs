@@ -35,6 +35,8 @@ pub mod keeper;
 pub mod lending;
 pub mod look;
 mod need;
+mod outages;
+mod parallel;
 #[doc(hidden)]
 pub mod pass;
 #[doc(hidden)]

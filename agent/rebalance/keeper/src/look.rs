@@ -49,6 +49,7 @@ impl Look {
         now_s: u64,
     ) -> Result<Self> {
         let info = node.info().await?;
+        cache.set_syncing(node.is_graph_syncing());
         let channels = node.channels().await?;
         let graph = cache.read(node, &info.key, &channels, Purpose::Pass, now_s).await?;
         let mut snapshot = Self { info, channels, graph, now_s };

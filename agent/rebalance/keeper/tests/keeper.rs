@@ -13,6 +13,8 @@ mod group;
 mod learned;
 #[path = "keeper/neighbour.rs"]
 mod neighbour;
+#[path = "keeper/parallel.rs"]
+mod parallel;
 #[path = "keeper/payback.rs"]
 mod payback;
 #[path = "keeper/recovery.rs"]
@@ -136,6 +138,9 @@ impl Node for World {
             }
         }
         Ok(channels)
+    }
+    fn is_graph_syncing(&self) -> bool {
+        self.gossip.lock().unwrap().is_syncing
     }
     async fn graph(&self) -> Result<Graph> {
         self.graph_reads.fetch_add(1, Ordering::Relaxed);

@@ -6,6 +6,7 @@ use crate::config::{BUDGET, Changes, GOAL, MODE, SettingsFile, telling};
 use crate::error::ApiError;
 use debal_fees::learned::LearningStart;
 use debal_liquidity::Mode;
+use debal_liquidity::capacity::Role;
 use debal_types::ChannelId;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -22,7 +23,7 @@ const LIMITS: [&str; 8] = [
     "rebalancing.payback_node_sat",
     "policy.lend_band",
 ];
-const OTHER_KEYS: [&str; 3] = [MODE, GOAL, "policy.price_ppm"];
+const OTHER_KEYS: [&str; 4] = [MODE, GOAL, Role::KEY, "policy.price_ppm"];
 /// These explain the terms of a group.
 const READ_ONLY_KEYS: [&str; 5] = [
     RULES,
@@ -162,7 +163,11 @@ mod tests {
 
     #[test]
     fn every_key_of_the_dashboard_is_a_number_or_a_choice() {
-        for key in LIMITS.into_iter().chain(OTHER_KEYS).filter(|key| ![MODE, GOAL].contains(key)) {
+        for key in LIMITS
+            .into_iter()
+            .chain(OTHER_KEYS)
+            .filter(|key| ![MODE, GOAL, Role::KEY].contains(key))
+        {
             let kind = table::find(key).unwrap().kind;
             assert!(matches!(kind, Kind::Whole { .. } | Kind::Share { .. }), "{key}");
         }

@@ -39,7 +39,8 @@ pub(super) const KNOBS: &[Knob] = &[
         Kind::Path,
         "",
         "",
-        "lnd's directory, with tls.cert and macaroons. Not set: .lnd in the home directory.",
+        "lnd's directory, with tls.cert and macaroons. Not set: .lnd in the home directory if \
+         lightning.grpc or lightning.rest is set; otherwise lnd is not used.",
     ),
     knob(
         "lightning.network",

@@ -4,23 +4,49 @@ use debal_fees_history::HistoryError;
 use debal_fees_history::books::{EntryKind, Tables};
 use debal_fees_learn::traffic::{OwnPayment, OwnTally};
 use debal_keeper::ChannelIds;
-use debal_liquidity::capacity::{Answer, Direction};
+use debal_liquidity::Policy;
+use debal_liquidity::capacity::{Answer, Direction, Role};
 use std::collections::BTreeMap;
 
 const DAY_S: u64 = 86_400;
 /// Newer records are read again in each pass, because the books may still add to them.
 const SETTLED_AFTER_S: u64 = 3_600;
+/// Without a declared role, fewer outgoing payments of a size may be swaps or transfers. With the
+/// half-life of the volume, one each week stays below this number for ever.
+const REGULAR_PAYMENTS: u8 = 7;
+
+/// Decides which payments are demand.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Filter {
+    role: Option<Role>,
+    /// Without a role, a larger outgoing payment does not count.
+    max_sent_sat: u64,
+}
+
+/// The node's own demand.
+pub(super) struct Traffic {
+    pub(super) tally: OwnTally,
+    /// The outgoing payments that a declared role would add.
+    pub(super) uncounted_sent_sat: u64,
+}
 
 #[derive(Clone, Default)]
 struct Sums {
     tally: OwnTally,
     /// The amount that has answered each warning, by its id.
     answered_sat: BTreeMap<String, u64>,
+    /// The largest outgoing payments, in descending order.
+    largest_sent_sat: Vec<u64>,
+    uncounted_sent_sat: u64,
 }
 
 impl Sums {
-    fn add(&mut self, payment: &OwnPayment, answers: &BTreeMap<String, Answer>) {
+    fn add(&mut self, payment: &OwnPayment, answers: &BTreeMap<String, Answer>, filter: Filter) {
         let direction = if payment.is_receipt { Direction::Receive } else { Direction::Send };
+        if filter.role.is_some_and(|role| !role.includes(direction)) {
+            return;
+        }
+
         let sat = payment.amount_msat() / 1_000;
         let at_s = payment.at_s.unsigned_abs();
         let candidates = answers.iter().rev();
@@ -31,7 +57,25 @@ impl Sums {
                 return;
             }
         }
+
+        if filter.role.is_none() && direction == Direction::Send {
+            let rank = self.largest_sent_sat.partition_point(|larger_sat| *larger_sat >= sat);
+            self.largest_sent_sat.insert(rank, sat);
+            self.largest_sent_sat.truncate(REGULAR_PAYMENTS.into());
+            if sat > filter.max_sent_sat {
+                self.uncounted_sent_sat = self.uncounted_sent_sat.saturating_add(sat);
+                return;
+            }
+        }
         self.tally.add(payment);
+    }
+
+    /// Two to four times the largest regular payment. It is rounded, because each change costs a
+    /// reading of the whole window.
+    fn max_sent_sat(&self) -> u64 {
+        let regular_sat = self.largest_sent_sat.get(usize::from(REGULAR_PAYMENTS) - 1);
+        regular_sat
+            .map_or(0, |sat| sat.saturating_mul(2).checked_next_power_of_two().unwrap_or(u64::MAX))
     }
 }
 
@@ -43,6 +87,7 @@ pub(super) struct TrafficReader {
     from_s: u64,
     until_s: u64,
     ids: ChannelIds,
+    filter: Filter,
 }
 
 impl TrafficReader {
@@ -51,26 +96,60 @@ impl TrafficReader {
         tables: Tables<'_>,
         ids: &ChannelIds,
         answers: &BTreeMap<String, Answer>,
+        policy: &Policy,
         window_days: u32,
         now_s: u64,
-    ) -> Result<OwnTally, HistoryError> {
+    ) -> Result<Traffic, HistoryError> {
+        let role = policy.role;
         let from_s = now_s.saturating_sub(u64::from(window_days) * DAY_S);
+        let anew = |filter| Self {
+            settled: Sums::default(),
+            from_s,
+            until_s: from_s,
+            ids: ids.clone(),
+            filter,
+        };
         // It starts anew each day, so that records leave the window.
-        if from_s.abs_diff(self.from_s) > DAY_S || self.until_s > now_s || self.ids != *ids {
-            *self = Self { settled: Sums::default(), from_s, until_s: from_s, ids: ids.clone() };
+        let is_outdated = from_s.abs_diff(self.from_s) > DAY_S || self.until_s > now_s;
+        if is_outdated || self.ids != *ids || self.filter.role != role {
+            *self = anew(Filter { role, ..self.filter });
         }
+
+        let mut sums = self.read_on(tables, answers, now_s)?;
+        let filter = Filter { role, max_sent_sat: sums.max_sent_sat() };
+        if filter != self.filter {
+            *self = anew(filter);
+            sums = self.read_on(tables, answers, now_s)?;
+        }
+
+        let Sums { mut tally, mut uncounted_sent_sat, .. } = sums;
+        let sent = tally.of_node(now_s.cast_signed()).sent;
+        let is_regular = sent.volume_sat >= sent.payment_sat * f64::from(REGULAR_PAYMENTS);
+        if role.is_none() && (!is_regular || policy.least_capacity_sat.send == Some(0)) {
+            tally.forget_sent();
+            uncounted_sent_sat = uncounted_sent_sat.saturating_add(sent.volume_sat as u64);
+        }
+        Ok(Traffic { tally, uncounted_sent_sat })
+    }
+
+    fn read_on(
+        &mut self,
+        tables: Tables<'_>,
+        answers: &BTreeMap<String, Answer>,
+        now_s: u64,
+    ) -> Result<Sums, HistoryError> {
         let until_s = now_s.saturating_sub(SETTLED_AFTER_S).max(self.until_s);
         let mut sums = self.settled.clone();
         let mut settled = None;
-        visit_payments(tables, ids, self.until_s, &mut |payment| {
+        visit_payments(tables, &self.ids, self.until_s, &mut |payment| {
             if payment.at_s.unsigned_abs() >= until_s {
                 settled.get_or_insert_with(|| sums.clone());
             }
-            sums.add(payment, answers);
+            sums.add(payment, answers, self.filter);
         })?;
         self.settled = settled.unwrap_or_else(|| sums.clone());
         self.until_s = until_s;
-        Ok(sums.tally)
+        Ok(sums)
     }
 }
 
@@ -106,7 +185,7 @@ mod tests {
     use super::*;
     use debal_fees_history::FeeHistory;
     use debal_fees_history::books::Entry;
-    use debal_fees_learn::traffic::NodeDemand;
+    use debal_fees_learn::traffic::OwnDemand;
 
     #[test]
     fn each_payment_counts_once_and_rebalances_and_rebates_do_not() {
@@ -133,10 +212,63 @@ mod tests {
             ];
             tables.add_entries(&entries).unwrap();
             tables.add_label(&format!("rebate{count}"), "rebate").unwrap();
-            let tally = reader.read(tables, &ChannelIds::default(), &BTreeMap::new(), 90, now_s);
-            let mut demand = NodeDemand::default();
-            demand.add_own_payments(&tally.unwrap(), now_s.cast_signed());
-            assert_eq!([demand.own.received.payments, demand.own.sent.payments], [count, 0]);
+            let own = demand(&mut reader, tables, Some(Role::Both), now_s);
+            assert_eq!([own.received.payments, own.sent.payments], [count, 0]);
         }
+    }
+
+    fn demand(
+        reader: &mut TrafficReader,
+        tables: Tables<'_>,
+        role: Option<Role>,
+        now_s: u64,
+    ) -> OwnDemand {
+        let mut policy = Policy::default();
+        policy.role = role;
+        let traffic =
+            reader.read(tables, &ChannelIds::default(), &BTreeMap::new(), &policy, 90, now_s);
+        traffic.unwrap().tally.of_node(now_s.cast_signed())
+    }
+
+    /// The number that count without a role, and for a router, a receiver and a payer.
+    fn counted(kind: EntryKind, amounts_sat: &[u64], every_s: u64) -> [u64; 4] {
+        let directory = tempfile::tempdir().unwrap();
+        let history = FeeHistory::open(&directory.path().join("fees.sqlite")).unwrap();
+        let tables = Tables::create(&history).unwrap();
+        let mut now_s = 100 * DAY_S;
+        for sat in amounts_sat {
+            now_s += every_s;
+            let entry = Entry {
+                reference: now_s.to_string(),
+                kind,
+                at_s: now_s,
+                channel: 1,
+                source: 0,
+                amount_msat: sat * 1_000,
+                fee_msat: 0,
+            };
+            tables.add_entries(&[entry]).unwrap();
+        }
+
+        let mut reader = TrafficReader::default();
+        [None, Some(Role::Router), Some(Role::Receiver), Some(Role::Payer)].map(|role| {
+            let own = demand(&mut reader, tables, role, now_s);
+            own.sent.payments + own.received.payments
+        })
+    }
+
+    #[test]
+    fn the_role_selects_the_payments_that_are_demand() {
+        assert_eq!(counted(EntryKind::Received, &[500_000; 3], DAY_S), [3, 0, 3, 0]);
+        assert_eq!(counted(EntryKind::Sent, &[150_000; 8], DAY_S), [8, 0, 0, 8]);
+    }
+
+    #[test]
+    fn a_few_large_payments_count_only_for_a_declared_payer_and_hide_no_others() {
+        let swaps = [30_000, 3_000_000, 30_000, 3_000_000];
+        assert_eq!(counted(EntryKind::Sent, &swaps, DAY_S), [0, 0, 0, 4]);
+        assert_eq!(counted(EntryKind::Sent, &[1_000_000; 12], 7 * DAY_S), [0, 0, 0, 12]);
+        let mixed = [[20_000; 10].as_slice(), &swaps].concat();
+        assert_eq!(counted(EntryKind::Sent, &mixed, 3_600), [12, 0, 0, 14]);
     }
 }

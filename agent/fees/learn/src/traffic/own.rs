@@ -39,6 +39,8 @@ impl OwnPayment {
 pub struct OwnFlow {
     /// The mean amount.
     pub sat_per_day: f64,
+    /// The same over the long half-life alone, which one payment changes little.
+    pub steady_sat_per_day: f64,
     /// The amount of the payment that a random sat was part of.
     pub payment_sat: f64,
     /// The past amount, with a half-life of 30 days.
@@ -128,8 +130,10 @@ impl Stream {
         };
         let long = mean(self.long_sat, LONG_HALF_LIFE_DAYS);
         let short = mean(self.short_sat, SHORT_HALF_LIFE_DAYS);
+        let most = self.long_sat * self.bursts / BURST_DAYS;
         OwnFlow {
-            sat_per_day: long.max(short).min(self.long_sat * self.bursts / BURST_DAYS),
+            sat_per_day: long.max(short).min(most),
+            steady_sat_per_day: long.min(most),
             payment_sat: self.long_squares / self.long_sat.max(1.0),
             volume_sat: self.long_sat,
             payments: self.payments,
@@ -176,7 +180,16 @@ impl OwnTally {
         }
     }
 
-    pub(super) fn of_node(&self, now_s: i64) -> OwnDemand {
+    /// Leaves only the receipts.
+    pub fn forget_sent(&mut self) {
+        for streams in self.channels.values_mut().chain([&mut self.node]) {
+            streams.sent = Stream::default();
+        }
+    }
+
+    /// The estimate for all channels together.
+    #[must_use]
+    pub fn of_node(&self, now_s: i64) -> OwnDemand {
         self.estimate(&self.node, now_s)
     }
 

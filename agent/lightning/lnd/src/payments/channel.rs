@@ -94,15 +94,25 @@ impl OpenChannel {
     /// The total that can be sent in successive HTLCs.
     #[must_use]
     pub fn spendable_msat(&self) -> u64 {
-        let (own, limits) = (self.channel.balance.local_sat, self.channel.local_limits);
-        self.room(own, limits, self.channel.initiator)
+        if self.channel.active { self.room_msat(false) } else { 0 }
     }
 
     /// The total that can be received in successive HTLCs.
     #[must_use]
     pub fn receivable_msat(&self) -> u64 {
-        let (theirs, limits) = (self.channel.balance.remote_sat, self.channel.remote_limits);
-        self.room(theirs, limits, !self.channel.initiator)
+        if self.channel.active { self.room_msat(true) } else { 0 }
+    }
+
+    /// The total that can move in one direction whenever the peer is online.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn room_msat(&self, incoming: bool) -> u64 {
+        let channel = &self.channel;
+        if incoming {
+            self.room(channel.balance.remote_sat, channel.remote_limits, !channel.initiator)
+        } else {
+            self.room(channel.balance.local_sat, channel.local_limits, channel.initiator)
+        }
     }
 
     /// The amount that the channel's in-flight limits still allow in one direction.
@@ -121,9 +131,6 @@ impl OpenChannel {
 
     /// The amount that the side with this balance can still offer the other.
     fn room(&self, balance_sat: u64, limits: HtlcLimits, pays_fees: bool) -> u64 {
-        if !self.channel.active {
-            return 0;
-        }
         // LND keeps twice the fee of a commitment with two more HTLCs; what it pays now is in
         // nobody's balance.
         let weight = self.commit_weight.saturating_add(2 * HTLC_WEIGHT);
@@ -180,6 +187,7 @@ mod tests {
         let mut away = channel(true);
         away.channel.active = false;
         assert_eq!((away.can_send_msat(), away.can_receive_msat()), (0, 0));
+        assert_eq!(away.room_msat(true), 390_000_000, "its room remains");
         let mut full = channel(true);
         full.channel.local_limits.max_htlcs = 0;
         assert_eq!(full.can_send_msat(), 0);

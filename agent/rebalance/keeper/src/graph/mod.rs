@@ -55,6 +55,7 @@ struct State {
     max_age_s: u64,
     group: Option<PlanningGroup>,
     changes: u64,
+    is_syncing: bool,
 }
 
 /// Differs whenever the planner needs the graph again.
@@ -100,6 +101,18 @@ impl GraphCache {
 
     pub(crate) fn set_max_age(&self, max_age_s: u64) {
         self.state().max_age_s = max_age_s;
+    }
+
+    /// A graph that was read during the node's sync is dropped when that ends.
+    pub(crate) fn set_syncing(&self, is_syncing: bool) {
+        let mut state = self.state();
+        if std::mem::replace(&mut state.is_syncing, is_syncing) && !is_syncing {
+            state.cached = None;
+        }
+    }
+
+    pub(crate) fn is_syncing(&self) -> bool {
+        self.state().is_syncing
     }
 
     pub(crate) fn version(&self, now_s: u64) -> GraphVersion {

@@ -17,6 +17,7 @@ use crate::group::{Bidding, GroupOffers, GroupTerms};
 use crate::identity::ChannelIds;
 use crate::judge::{Assessment, Grounds, Survey, Verdict, rename};
 use crate::lending::{PartnerHops, Partners};
+use crate::outages::Outages;
 use crate::payback;
 use crate::preview::{OfferPreview, ProspectiveGroup};
 use crate::quote::RouteSearch;
@@ -44,6 +45,8 @@ use std::time::Duration;
 pub struct Inputs<'a> {
     /// The balances, the public graph and the time. Without a graph, no route is searched for.
     pub node: &'a NodeSnapshot,
+    /// Whether that graph may be incomplete.
+    pub(crate) is_graph_syncing: bool,
     /// The fee rules.
     pub rules: &'a Rules,
     /// The policies, and the recent settled and failed forwards.
@@ -80,6 +83,7 @@ impl<'a> Inputs<'a> {
     pub fn new(node: &'a NodeSnapshot, rules: &'a Rules, state: NodeState) -> Self {
         Self {
             node,
+            is_graph_syncing: false,
             rules,
             state,
             demand: None,
@@ -131,8 +135,7 @@ pub struct Memory {
     bidding: Bidding,
     /// The same for the preview, which must leave no trace in a later membership.
     preview_bidding: Bidding,
-    /// When each channel that is offline was first seen so.
-    offline_since_s: BTreeMap<u64, u64>,
+    outages: Outages,
     /// A payment searches for its route again, within the same limits as its quote.
     pub(crate) partner_hops: PartnerHops,
     pub(crate) unfinished_requests: UnfinishedRequests,
@@ -219,7 +222,7 @@ impl ApprovalQueue {
         let snapshot = PassSummary { info: info.clone(), channels: verdicts, hanging, at_s: now_s };
         events
             .extend(self.update(|book| payback::take_events(book, &policy, &snapshot, &grounds))?);
-        self.set_capacity(self.update(|book| capacity.record(book, &policy, now_s, &mut events))?);
+        self.set_capacity(self.update(|book| capacity.record(book, &mut events))?);
         decision.events = events;
         self.publish(snapshot, decision.proposals.clone(), grounds, requests)?;
         Ok(decision)
@@ -253,11 +256,7 @@ async fn decide(
     survey.sales_sat = inputs.sales_sat;
     survey.find_requests(&inputs.times_to_depletion);
     survey.unfinished_requests = memory.unfinished_requests.update(&survey.requests, node.now_s);
-    let assess = |channel| {
-        let (assessment, need) = survey.assess(channel);
-        Assessed { channel, assessment, need }
-    };
-    let mut assessed: Vec<Assessed<'_>> = node.channels.iter().map(assess).collect();
+    let mut assessed = assess_all(&survey);
     let offered = assessed.iter().filter(|entry| !survey.only_takes_surplus(entry.channel));
     let needs: BTreeMap<u64, Need> =
         offered.filter_map(|entry| Some((entry.channel.id, entry.need.clone()?))).collect();
@@ -297,9 +296,27 @@ async fn decide(
     let requests =
         survey.answer_requests(&Decisions { channels: &verdicts, proposals: &proposals, asks_ppm });
     let decision = Decision { fees, proposals, offers, events: Vec::new() };
-    let capacity = survey.read_capacity(&mut memory.offline_since_s);
+    let capacity =
+        survey.read_capacity(&inputs.own_records, inputs.is_graph_syncing, &mut memory.outages);
     let preview = prospect.map(|group| group.preview(survey, &mut memory.preview_bidding, &needs));
     Ok((decision, Explanation { verdicts, grounds, requests, capacity, cycles_expected, preview }))
+}
+
+/// Assesses every channel, and leaves one need for each peer.
+fn assess_all<'a>(survey: &Survey<'a>) -> Vec<Assessed<'a>> {
+    let assess = |channel| {
+        let (assessment, need) = survey.assess(channel);
+        Assessed { channel, assessment, need }
+    };
+    let mut assessed: Vec<Assessed<'_>> = survey.node.channels.iter().map(assess).collect();
+
+    let duplicates = survey.duplicate_needs(assessed.iter().flat_map(|entry| &entry.need));
+    for entry in assessed.iter_mut().filter(|entry| duplicates.contains(&entry.channel.id)) {
+        entry.need = None;
+        entry.assessment.verdict.wish = None;
+        entry.assessment.reject(&[Reason::ParallelChannel]);
+    }
+    assessed
 }
 
 /// Nothing is offered while the payback limit is unknown, or overdrawn by rebates.

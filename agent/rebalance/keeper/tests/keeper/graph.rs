@@ -11,6 +11,7 @@ use std::sync::atomic::Ordering;
 pub(super) struct Gossip {
     reads_singly: bool,
     fails_whole: bool,
+    pub(super) is_syncing: bool,
     /// The rate that single reads show for every channel.
     new_ppm: Option<u64>,
     pub(super) next_failure: Option<End>,
@@ -128,4 +129,17 @@ async fn a_reused_route_search_quotes_what_a_new_one_does() {
         passes.push([before, after]);
     }
     assert_eq!(passes[0], passes[1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_graph_is_read_again_when_its_sync_ends() {
+    let world = world();
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
+    keeper.graph_s = 3_600;
+    for (is_syncing, reads) in [(true, 1), (true, 1), (false, 2), (false, 2)] {
+        world.gossip.lock().unwrap().is_syncing = is_syncing;
+        pass(&mut keeper, &world, NOW).await;
+        assert_eq!(world.graph_reads.load(Ordering::Relaxed), reads);
+    }
 }

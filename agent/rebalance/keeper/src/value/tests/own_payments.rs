@@ -2,7 +2,7 @@
 
 use super::*;
 use debal_fees_learn::traffic::{OwnPayment, OwnTally};
-use debal_liquidity::capacity::Direction;
+use debal_liquidity::capacity::{Direction, Role};
 
 const DRAINING: TestChannel =
     TestChannel { local_sat: 300_000, fee_ppm: 1_000, outgoing: 18, ..QUIET };
@@ -45,6 +45,16 @@ fn inbound_capacity_that_sales_need_is_not_offered_unless_a_target_says_so() {
     assert_eq!(shop.first_offer().receive.total_sat(), 0);
     shop.policy.enforce_target = true;
     assert!(shop.first_offer().receive.total_sat() >= 1_900_000);
+}
+
+#[test]
+fn under_the_goal_balance_only_a_declared_role_keeps_liquidity() {
+    let node = TestNode::new(&[TestChannel { local_sat: 600_000, ..QUIET }]);
+    let mut shop = node.with_own(Direction::Receive, 250_000);
+    shop.policy.set_goal(debal_liquidity::Goal::Balance);
+    assert!(shop.first_offer().receive.total_sat() > 0);
+    shop.policy.role = Some(Role::Receiver);
+    assert_eq!(shop.first_offer().receive.total_sat(), 0);
 }
 
 #[test]

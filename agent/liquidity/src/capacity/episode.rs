@@ -1,0 +1,178 @@
+//! One warning from its start to its all-clear. Scripts swap once for each id, so this decides when
+//! another remedy is due.
+
+use super::levels::Levels;
+use super::supply::Supply;
+use super::swap::SWAP_WITHIN_S;
+use super::{Direction, Reading};
+use serde::{Deserialize, Serialize};
+
+/// A failed swap can cost its prepayment, so the next one waits this long.
+const RETRY_AFTER_S: u64 = 86_400;
+/// After this many, it waits for the operator.
+const MAX_FAILURES: usize = 2;
+/// Balances and payments are not read at one instant, so a payment that has settled can be missing
+/// from both. It counts as ended once it has been missing for this long.
+const ENDED_AFTER_S: u64 = 300;
+/// A rise by this much, or by a twentieth of the target, is a remedy. The smallest swap is larger.
+const REMEDY_SAT: u64 = 200_000;
+
+/// The events since the current id was issued.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Phase {
+    /// The id has named the whole remedy.
+    Reported,
+    /// It has named less because of payments in flight. If they fail, the rest needs a new id.
+    Reduced,
+    /// A partial remedy has raised the total. The loss of half that rise is a new shortage.
+    Relieved { peak_sat: u64 },
+    /// A swap has failed.
+    Failed,
+}
+
+/// A period with payments in flight.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Flight {
+    since_s: u64,
+    missing_since_s: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Episode {
+    pub(super) levels: Levels,
+    /// The operator's threshold when the levels were fixed.
+    pub(super) least_sat: Option<u64>,
+    /// The payments in flight that reduce the remedy.
+    pub(super) in_flight_sat: u64,
+    phase: Phase,
+    /// The lowest total under the current id.
+    lowest_sat: u64,
+    flight: Option<Flight>,
+    /// The failed swaps since the start, or since the operator's approval.
+    failures: usize,
+    /// The time of the last one, or else of the start.
+    failed_s: u64,
+}
+
+impl Episode {
+    pub(super) const fn new(levels: Levels, least_sat: Option<u64>, now_s: u64) -> Self {
+        Self {
+            levels,
+            least_sat,
+            in_flight_sat: 0,
+            phase: Phase::Reported,
+            lowest_sat: u64::MAX,
+            flight: None,
+            failures: 0,
+            failed_s: now_s,
+        }
+    }
+
+    pub(super) const fn awaits_approval(&self) -> bool {
+        self.failures >= MAX_FAILURES
+    }
+
+    pub(super) const fn approve(&mut self) {
+        self.failures = 0;
+    }
+
+    /// Notes that a new id has been issued.
+    pub(super) const fn report(&mut self, supply: &Supply<'_>) {
+        self.phase = if self.in_flight_sat > 0 { Phase::Reduced } else { Phase::Reported };
+        self.lowest_sat = supply.expected_sat;
+    }
+
+    /// Takes a reading, and returns whether a new id is due.
+    pub(super) fn advance(
+        &mut self,
+        direction: Direction,
+        supply: &Supply<'_>,
+        reading: &Reading,
+    ) -> bool {
+        let now_s = reading.now_s;
+        let is_in_flight = self.follow_flight(direction, supply, reading);
+        self.follow_total(direction, supply, reading);
+        self.count_failures(direction, reading);
+
+        let is_due = match self.phase {
+            Phase::Reported => false,
+            Phase::Reduced => !is_in_flight,
+            Phase::Relieved { peak_sat } => {
+                let level_sat = self.lowest_sat.midpoint(peak_sat).min(self.levels.threshold_sat);
+                supply.expected_sat < level_sat
+            }
+            Phase::Failed => {
+                let has_waited = now_s.saturating_sub(self.failed_s) >= RETRY_AFTER_S;
+                self.failures == 0 || (has_waited && !self.awaits_approval())
+            }
+        };
+        is_due && supply.expected_sat.saturating_add(self.in_flight_sat) < self.levels.all_clear_sat
+    }
+
+    fn least_remedy_sat(&self) -> u64 {
+        (self.levels.target_sat / 20).clamp(1, REMEDY_SAT)
+    }
+
+    /// Returns whether payments in flight may still raise the total.
+    fn follow_flight(
+        &mut self,
+        direction: Direction,
+        supply: &Supply<'_>,
+        reading: &Reading,
+    ) -> bool {
+        let now_s = reading.now_s;
+        let mut arriving_sat = reading.transfers.arriving_sat(direction, now_s);
+        if direction == Direction::Receive {
+            // A payment through an unusable channel adds nothing.
+            let pending = supply.rooms.iter().map(|room| room.access.pending_sat.send);
+            arriving_sat = arriving_sat.min(pending.fold(0, u64::saturating_add));
+        }
+
+        if arriving_sat >= self.least_remedy_sat() {
+            let since_s = self.flight.map_or(now_s, |flight| flight.since_s);
+            self.flight = Some(Flight { since_s, missing_since_s: None });
+        } else {
+            arriving_sat = 0;
+            self.flight.take_if(|flight| {
+                flight.missing_since_s.get_or_insert(now_s).abs_diff(now_s) >= ENDED_AFTER_S
+            });
+        }
+
+        // A customer could otherwise postpone the remedy for ever, with one payment after another.
+        let is_awaited =
+            self.flight.is_some_and(|flight| flight.since_s.abs_diff(now_s) < SWAP_WITHIN_S);
+        self.in_flight_sat = if is_awaited { arriving_sat } else { 0 };
+        is_awaited
+    }
+
+    fn follow_total(&mut self, direction: Direction, supply: &Supply<'_>, reading: &Reading) {
+        match &mut self.phase {
+            Phase::Relieved { peak_sat } => *peak_sat = supply.certain_sat.max(*peak_sat),
+            Phase::Failed => {}
+            Phase::Reported | Phase::Reduced => {
+                // Ordinary payments the other way are no remedy. Earlier swaps that were not
+                // recognised inflate their size, hence the limit.
+                let usual_sat = reading.usage.get(direction.opposite()).payment_sat;
+                let noise_sat = usual_sat.saturating_mul(4).min(self.levels.target_sat / 20);
+
+                self.lowest_sat = self.lowest_sat.min(supply.expected_sat);
+                let rise_sat = supply.certain_sat.saturating_sub(self.lowest_sat);
+                if rise_sat >= self.least_remedy_sat().max(noise_sat) {
+                    self.phase = Phase::Relieved { peak_sat: supply.certain_sat };
+                }
+            }
+        }
+    }
+
+    fn count_failures(&mut self, direction: Direction, reading: &Reading) {
+        let counted_s = self.failed_s;
+        for swap in &reading.transfers.failed {
+            if swap.direction != direction && swap.at_s > counted_s {
+                self.failures = self.failures.saturating_add(1);
+                self.failed_s = self.failed_s.max(swap.at_s);
+                self.phase = Phase::Failed;
+            }
+        }
+    }
+}

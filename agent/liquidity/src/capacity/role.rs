@@ -1,0 +1,126 @@
+//! What the node does besides routing: the operator's declaration, and the recorded use.
+
+use super::{ByDirection, Direction};
+use crate::amount::scale;
+
+/// Fewer payments show no use.
+const LEAST_PAYMENTS: u64 = 3;
+pub(super) const DUST_SAT: u64 = 1_000;
+const DUST_VOLUME_SAT: u64 = 20_000;
+/// A volume below this percentage of the total matters only once the rest lasts for no more than
+/// [`VOLUMES_LEFT`] times as much. A large router that buys a coffee is still a router.
+const LEAST_VOLUME_PERCENT: u64 = 2;
+const VOLUMES_LEFT: u64 = 3;
+/// The usual payment of a node that has made too few.
+const ASSUMED_PAYMENT_SAT: u64 = 100_000;
+
+/// The directions in which the node has payments of its own. Any node may also route.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Role {
+    /// Neither.
+    Router,
+    /// It is paid, as a shop is.
+    Receiver,
+    /// It pays.
+    Payer,
+    /// It pays and is paid, as a wallet service does.
+    Both,
+}
+
+impl Role {
+    /// Its configuration key.
+    pub const KEY: &str = "policy.role";
+
+    /// The role of that name, in any letter case.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        let all = [Self::Router, Self::Receiver, Self::Payer, Self::Both];
+        all.into_iter().find(|role| role.name().eq_ignore_ascii_case(name.trim()))
+    }
+
+    /// Its value in the configuration.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Router => "router",
+            Self::Receiver => "receiver",
+            Self::Payer => "payer",
+            Self::Both => "both",
+        }
+    }
+
+    /// Whether payments in this direction are demand.
+    #[must_use]
+    pub const fn includes(self, direction: Direction) -> bool {
+        match direction {
+            Direction::Send => matches!(self, Self::Payer | Self::Both),
+            Direction::Receive => matches!(self, Self::Receiver | Self::Both),
+        }
+    }
+}
+
+/// Something that the node's records cannot tell.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Doubt {
+    /// Receipts refill the channels that forwards drain. So do rebalances, which leave only their
+    /// invoices once the node's payments have been deleted.
+    ReceiptsMayBeRebalances,
+    /// A few large payments were not counted.
+    PaymentsMayBeSwaps,
+}
+
+/// The role that the records suggest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RoleProposal {
+    /// That role.
+    pub role: Role,
+    /// The reason why it may be wrong.
+    pub doubt: Option<Doubt>,
+}
+
+impl RoleProposal {
+    /// `None` for a node that evidently only routes.
+    #[must_use]
+    pub fn new(is_used: ByDirection<bool>, doubt: Option<Doubt>) -> Option<Self> {
+        let receives = is_used.receive && doubt != Some(Doubt::ReceiptsMayBeRebalances);
+        let role = match (is_used.send, receives) {
+            (true, true) => Role::Both,
+            (true, false) => Role::Payer,
+            (false, true) => Role::Receiver,
+            (false, false) => Role::Router,
+        };
+        (role != Role::Router || doubt.is_some()).then_some(Self { role, doubt })
+    }
+}
+
+/// The node's own payments in one direction.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// Their amount, with a half-life of 30 days.
+    pub volume_sat: u64,
+    /// Their mean rate, with the same half-life.
+    pub sat_per_day: u64,
+    /// The amount of a usual one.
+    pub payment_sat: u64,
+    /// Their number.
+    pub payments: u64,
+}
+
+impl Usage {
+    pub(super) const fn usual_payment_sat(&self) -> u64 {
+        if self.payments >= LEAST_PAYMENTS { self.payment_sat } else { ASSUMED_PAYMENT_SAT }
+    }
+
+    /// Whether they are enough to take the node for more than a router.
+    #[must_use]
+    pub fn matters(&self, available_sat: u64, total_sat: u64) -> bool {
+        let is_established = self.payments >= LEAST_PAYMENTS && self.volume_sat >= DUST_VOLUME_SAT;
+        let is_large = self.volume_sat >= scale(total_sat, LEAST_VOLUME_PERCENT, 100);
+        let runs_out = self.payment_sat >= DUST_SAT
+            && available_sat < self.volume_sat.saturating_mul(VOLUMES_LEFT);
+        is_established && (is_large || runs_out)
+    }
+}

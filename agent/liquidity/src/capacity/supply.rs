@@ -1,0 +1,171 @@
+//! The capacity that the node's own payments can use in one direction.
+
+use super::role::DUST_SAT;
+use super::{Access, Direction, Reading, UnusableCause};
+use crate::amount::scale;
+use std::collections::BTreeMap;
+
+/// Wallets pay about 5,000 ppm for a whole route.
+const PROHIBITIVE_PPM: u64 = 4_000;
+/// They pay as much for a smaller payment as for one of this amount.
+const SMALL_PAYMENT_SAT: u64 = 10_000;
+/// LDK's default limit for a whole route, and half of lnd's.
+const PROHIBITIVE_CLTV_DELTA: u64 = 1_008;
+
+/// The peer's terms for one direction of a channel. The default lets every payment through.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PeerTerms {
+    /// Whether the peer has disabled it.
+    pub is_disabled: bool,
+    /// The base fee.
+    pub base_fee_msat: u64,
+    /// The fee rate.
+    pub fee_ppm: u64,
+    /// The smallest HTLC.
+    pub min_htlc_sat: u64,
+    /// The largest HTLC, if there is a limit.
+    pub max_htlc_sat: Option<u64>,
+    /// The CLTV delta, in blocks.
+    pub cltv_delta: u64,
+}
+
+impl Access {
+    /// The part of the peer's policy that stops a payment of this amount.
+    pub(super) fn obstacle(&self, direction: Direction, payment_sat: u64) -> Option<UnusableCause> {
+        let terms = self.peer_terms?.get(direction);
+        let base_ppm = scale(terms.base_fee_msat, 1_000, payment_sat.max(SMALL_PAYMENT_SAT));
+        let fee_ppm = terms.fee_ppm.saturating_add(base_ppm);
+
+        // Peers disable a channel because it is offline, and that has a grace period.
+        if terms.is_disabled && self.channel.online {
+            Some(UnusableCause::Disabled)
+        } else if fee_ppm >= PROHIBITIVE_PPM {
+            Some(UnusableCause::FeeRate { fee_ppm })
+        } else if terms.min_htlc_sat > payment_sat.max(DUST_SAT) {
+            Some(UnusableCause::MinHtlc { min_htlc_sat: terms.min_htlc_sat })
+        } else if terms.cltv_delta >= PROHIBITIVE_CLTV_DELTA {
+            Some(UnusableCause::CltvDelta { blocks: terms.cltv_delta })
+        } else {
+            // Some peers lower the limit with their balance, which makes nothing unusable.
+            let needed_sat = payment_sat.min(self.balance_sat(direction) / 4);
+            let max_htlc_sat = terms.max_htlc_sat.filter(|sat| *sat < needed_sat)?;
+            Some(UnusableCause::MaxHtlc { max_htlc_sat })
+        }
+    }
+
+    pub(super) const fn balance_sat(&self, direction: Direction) -> u64 {
+        match direction {
+            Direction::Send => self.channel.can_send_sat,
+            Direction::Receive => self.channel.can_receive_sat,
+        }
+    }
+
+    /// All that can move in it, in either direction.
+    const fn liquidity_sat(&self) -> u64 {
+        let channel = &self.channel;
+        let balances_sat = channel.can_send_sat.saturating_add(channel.can_receive_sat);
+        balances_sat.saturating_add(channel.pending_sat)
+    }
+}
+
+/// A channel's part in one direction's total, while its peer is online.
+pub(super) struct Share<'a> {
+    pub(super) access: &'a Access,
+    /// The most of a balance that would count.
+    pub(super) limit_sat: u64,
+    /// The part of that limit that holds whatever an incomplete graph still lacks.
+    certain_limit_sat: u64,
+    pub(super) cause: Option<UnusableCause>,
+}
+
+pub(super) fn shares(reading: &Reading, direction: Direction) -> Vec<Share<'_>> {
+    let Reading { channels, is_graph_syncing, .. } = reading;
+    let payment_sat = reading.usage.get(direction).usual_payment_sat();
+    // Without any peer in the public graph, the node is reached by route hints.
+    let has_dead_ends = *is_graph_syncing || channels.iter().any(|access| access.onward_sat > 0);
+    // Parallel channels share their peer's other channels, half of whose capacity faces each way.
+    let mut onward_left_sat = BTreeMap::new();
+
+    let mut shares = Vec::with_capacity(channels.len());
+    for access in channels {
+        let mut cause = access.obstacle(direction, payment_sat);
+        let mut limit_sat = if cause.is_some() { 0 } else { access.liquidity_sat() };
+        let mut certain_limit_sat = limit_sat;
+
+        if *is_graph_syncing && access.peer_terms.is_none() {
+            certain_limit_sat = 0;
+        } else if cause.is_none() && has_dead_ends && !access.is_used.get(direction) {
+            let onward_sat = access.onward_sat;
+            let left_sat = onward_left_sat.entry(access.channel.peer).or_insert(onward_sat / 2);
+            certain_limit_sat = limit_sat.min(*left_sat);
+            if !access.is_long_offline {
+                *left_sat -= access.balance_sat(direction).min(certain_limit_sat);
+            }
+            if !is_graph_syncing {
+                limit_sat = certain_limit_sat;
+                cause = Some(UnusableCause::DeadEnd { onward_sat });
+            }
+        }
+        shares.push(Share { access, limit_sat, certain_limit_sat, cause });
+    }
+    shares
+}
+
+/// The amount that a swap could add to a total through one channel.
+#[derive(Clone, Copy)]
+pub(super) struct Room<'a> {
+    pub(super) access: &'a Access,
+    pub(super) sat: u64,
+}
+
+/// The bounds of one total. Only a fall of the upper bound raises a warning, and only a rise of the
+/// lower one ends it, so that a passing uncertainty does neither.
+#[derive(Default)]
+pub(super) struct Supply<'a> {
+    /// The amount that can be used now.
+    pub(super) certain_sat: u64,
+    /// With pending HTLCs, peers that have only just gone, and those that the graph lacks so far.
+    pub(super) expected_sat: u64,
+    /// The most that swaps could make of it.
+    pub(super) total_sat: u64,
+    /// The amount that a long outage has taken away.
+    pub(super) offline_sat: u64,
+    /// The usable channels that can carry a swap, best first.
+    pub(super) rooms: Vec<Room<'a>>,
+}
+
+impl<'a> Supply<'a> {
+    pub(super) fn new(reading: &'a Reading, direction: Direction) -> Self {
+        let add = |sum_sat: &mut u64, sat: u64| *sum_sat = sum_sat.saturating_add(sat);
+        let mut supply = Self::default();
+
+        for Share { access, limit_sat, certain_limit_sat, .. } in shares(reading, direction) {
+            let balance_sat = access.balance_sat(direction);
+            let expected_sat =
+                balance_sat.saturating_add(access.pending_sat.get(direction)).min(limit_sat);
+            if access.is_long_offline {
+                add(&mut supply.offline_sat, expected_sat);
+                continue;
+            }
+
+            add(&mut supply.expected_sat, expected_sat);
+            add(&mut supply.total_sat, certain_limit_sat);
+            if access.channel.online {
+                add(&mut supply.certain_sat, balance_sat.min(certain_limit_sat));
+            }
+
+            let opposite = direction.opposite();
+            if certain_limit_sat > 0 && access.obstacle(opposite, super::swap::MIN_SAT).is_none() {
+                let room_sat = certain_limit_sat.saturating_sub(expected_sat);
+                supply.rooms.push(Room { access, sat: room_sat.min(access.balance_sat(opposite)) });
+            }
+        }
+
+        supply.rooms.sort_by_key(|room| std::cmp::Reverse((room.access.channel.online, room.sat)));
+        supply
+    }
+
+    pub(super) fn room_sat(&self) -> u64 {
+        self.rooms.iter().map(|room| room.sat).fold(0, u64::saturating_add)
+    }
+}

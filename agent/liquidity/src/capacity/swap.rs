@@ -1,0 +1,161 @@
+//! The operator's swaps: those under way, and the `loop` commands for new ones.
+//!
+//! A command consists of numbers and keys, and never of text that a peer has chosen.
+
+use super::supply::Room;
+use super::{ByDirection, Direction};
+use crate::amount::{hex, part};
+use std::collections::BTreeSet;
+
+/// The node that Loop's swaps out are paid to.
+pub const LOOP_KEY: [u8; 33] = [
+    0x03, 0xfb, 0x2a, 0x0c, 0xa7, 0x9c, 0x00, 0x5f, 0x49, 0x3f, 0x1f, 0xaa, 0x83, 0x07, 0x1d, 0x3a,
+    0x93, 0x7c, 0xf2, 0x20, 0xd4, 0x05, 0x1d, 0xc4, 0x8b, 0x8f, 0xe3, 0xa0, 0x87, 0x87, 0x9c, 0xf1,
+    0x4a,
+];
+/// The assumed limits of one swap. `loop terms` shows those in force.
+pub(super) const MIN_SAT: u64 = 250_000;
+const MAX_SAT: u64 = 10_000_000;
+/// Loop's own default is 20,000 ppm.
+const ROUTING_LIMIT_PPM: u64 = 5_000;
+/// The rest of a channel's room is left for the swap's fee and the routing fee.
+const USED_ROOM_PPM: u64 = 980_000;
+/// Half of Loop's prepayment, which can take either channel of a pair.
+const PREPAYMENT_MARGIN_SAT: u64 = 15_000;
+const MAX_COMMANDS: usize = 10;
+/// A transfer that is pending for longer is no longer expected to succeed.
+pub(super) const SWAP_WITHIN_S: u64 = 6 * 3_600;
+const PAYMENT_WITHIN_S: u64 = 2 * 3_600;
+
+/// An own payment in flight, or a swap in that has not been paid yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Transfer {
+    /// `Send` for a payment or a swap out.
+    pub direction: Direction,
+    /// The pending amount.
+    pub amount_sat: u64,
+    /// Unix seconds.
+    pub started_s: u64,
+    /// Whether it is recognised as a swap.
+    pub is_swap: bool,
+}
+
+/// A recognised swap that has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FailedSwap {
+    /// `Send` for a swap out.
+    pub direction: Direction,
+    /// The Unix second of the failure.
+    pub at_s: u64,
+}
+
+/// The attempts that may be remedies.
+#[derive(Clone, Debug, Default)]
+pub struct Transfers {
+    /// Those that have not ended.
+    pub in_flight: Vec<Transfer>,
+    /// The recent failures.
+    pub failed: Vec<FailedSwap>,
+}
+
+impl Transfers {
+    /// The amount that they are expected to add to the total of `direction`.
+    pub(super) fn arriving_sat(&self, direction: Direction, now_s: u64) -> u64 {
+        let arriving = self.in_flight.iter().filter(|transfer| {
+            let limit_s = if transfer.is_swap { SWAP_WITHIN_S } else { PAYMENT_WITHIN_S };
+            transfer.direction != direction && transfer.started_s.abs_diff(now_s) < limit_s
+        });
+        arriving.map(|transfer| transfer.amount_sat).fold(0, u64::saturating_add)
+    }
+}
+
+/// The swaps that add up to `amount_sat` to a total; none unless `least_sat` of that fits.
+pub(super) fn commands(
+    direction: Direction,
+    rooms: &[Room<'_>],
+    amount_sat: u64,
+    least_sat: u64,
+) -> Vec<String> {
+    let mut rooms = rooms.to_vec();
+    for room in &mut rooms {
+        let limit_sat = room.access.max_htlc_sat.get(direction.opposite()).unwrap_or(u64::MAX);
+        let free_sat = part(room.sat.min(limit_sat), USED_ROOM_PPM);
+        room.sat = free_sat.saturating_sub(PREPAYMENT_MARGIN_SAT) / 1_000 * 1_000;
+    }
+
+    let mut commands = Vec::new();
+    let mut swapped_sat = 0;
+    while commands.len() < MAX_COMMANDS {
+        let left_sat = amount_sat.saturating_sub(swapped_sat);
+        if left_sat < MIN_SAT && swapped_sat >= least_sat {
+            break;
+        }
+        let wanted_sat = left_sat.clamp(MIN_SAT, MAX_SAT);
+
+        rooms.sort_by_key(|room| {
+            std::cmp::Reverse((room.access.channel.online && room.sat >= MIN_SAT, room.sat))
+        });
+        // lnd splits a payment by halving it, and Loop allows it five parts. Two halves always fit
+        // two channels, while more channels can need more parts.
+        let is_pair = direction == Direction::Receive
+            && matches!(rooms.as_slice(), [first, second, ..]
+                if first.sat < wanted_sat && second.sat > first.sat / 2);
+        let Some(used) = rooms.get_mut(..=usize::from(is_pair)) else { break };
+        let parts = 1 + u64::from(is_pair);
+        let part_sat = used.iter().map(|room| room.sat).fold(wanted_sat.div_ceil(parts), u64::min);
+        let swap_sat = part_sat * parts;
+        if swap_sat < MIN_SAT {
+            break;
+        }
+
+        commands.push(command(direction, swap_sat, used));
+        swapped_sat += swap_sat;
+        for room in used {
+            // lnd decides how much each channel of a pair carries, so its rest is unknown.
+            room.sat = if is_pair { 0 } else { room.sat - part_sat };
+        }
+    }
+    if swapped_sat >= least_sat { commands } else { Vec::new() }
+}
+
+fn command(direction: Direction, sat: u64, rooms: &[Room<'_>]) -> String {
+    if let (Direction::Send, [Room { access, .. }]) = (direction, rooms) {
+        let hints = if access.is_private { " --private" } else { "" };
+        return format!("loop in --amt {sat} --last_hop {}{hints}", hex(&access.channel.peer));
+    }
+
+    // loopd finds a zero-conf channel by its listed id, and lnd's router by that of the graph.
+    let ids: BTreeSet<u64> =
+        rooms.iter().flat_map(|room| [room.access.channel.id, room.access.listed_id]).collect();
+    let ids: Vec<String> = ids.iter().map(u64::to_string).collect();
+    let limit_sat = part(sat, ROUTING_LIMIT_PPM);
+    format!("loop out --amt {sat} --channel {} --max_swap_routing_fee {limit_sat}", ids.join(","))
+}
+
+/// The Autoloop rules that keep these percentages of each usable peer's capacity.
+pub(super) fn autoloop_rules(
+    direction: Direction,
+    rooms: &[Room<'_>],
+    percent: ByDirection<u64>,
+) -> Vec<String> {
+    let ByDirection { send, receive } = percent;
+    // Loop refuses thresholds that leave no room between them.
+    if send.saturating_add(receive) >= 100 {
+        return Vec::new();
+    }
+
+    let kind = match direction {
+        Direction::Send => "in",
+        Direction::Receive => "out",
+    };
+    let mut seen = BTreeSet::new();
+    let peers = rooms.iter().map(|room| room.access.channel.peer).filter(|peer| seen.insert(*peer));
+    let rule = |peer| {
+        format!(
+            "loop setrule --type={kind} --incoming_threshold={receive} \
+             --outgoing_threshold={send} {}",
+            hex(&peer)
+        )
+    };
+    peers.take(MAX_COMMANDS).map(rule).collect()
+}

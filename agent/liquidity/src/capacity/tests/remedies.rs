@@ -1,0 +1,126 @@
+//! The commands of a warning, and swaps that are under way or have failed.
+
+use super::*;
+
+const HOUR_S: u64 = 3_600;
+
+impl Node {
+    /// A pass of a shop with 6,000,000 sat, of which it is sending some.
+    fn sending(&mut self, amount_sat: u64, started_s: u64) -> CapacityWarning {
+        let direction = Direction::Send;
+        let mut channel = access(1, 6_000_000);
+        hold(&mut channel, direction, amount_sat);
+        self.reading.transfers.in_flight =
+            vec![Transfer { direction, amount_sat, started_s, is_swap: false }];
+        self.read(channel).unwrap()
+    }
+
+    fn fail_swap(&mut self) {
+        let at_s = self.reading.now_s + 1;
+        self.reading.transfers.failed.push(FailedSwap { direction: Direction::Send, at_s });
+    }
+
+    fn after(&mut self, hours: u64) -> CapacityWarning {
+        self.reading.now_s += hours * HOUR_S;
+        self.pass().unwrap()
+    }
+}
+
+#[test]
+fn six_channels_are_swapped_in_pairs_without_the_unusable_one() {
+    let mut shop = Node::new(SHOP);
+    shop.reading.channels = (1..=6).map(|id| sized(id, 4_000_000, 2_400_000)).collect();
+    shop.reading.channels.push(with_terms(7, PeerTerms { fee_ppm: 5_000, ..PeerTerms::default() }));
+    let warning = shop.pass().unwrap();
+    let expected = [
+        "loop out --amt 4674000 --channel 1,2 --max_swap_routing_fee 23370",
+        "loop out --amt 4674000 --channel 3,4 --max_swap_routing_fee 23370",
+        "loop out --amt 1452000 --channel 5 --max_swap_routing_fee 7260",
+    ];
+    assert_eq!(warning.commands, expected);
+
+    let rule = "loop setrule --type=out --incoming_threshold=52 --outgoing_threshold=0";
+    let rules: Vec<_> =
+        (1..=6).map(|id| format!("{rule} {}", format!("0{id}").repeat(33))).collect();
+    assert_eq!(warning.autoloop, rules);
+}
+
+#[test]
+fn a_private_zero_conf_channel_gets_route_hints_and_both_its_ids() {
+    let commands = |local_sat| {
+        let channel = Access { listed_id: 77, is_private: true, ..access(1, local_sat) };
+        Node::new(ByDirection { send: BUSY, receive: BUSY }).read(channel).unwrap().commands
+    };
+    assert_eq!(
+        commands(0),
+        [format!("loop in --amt 5000000 --last_hop {} --private", "01".repeat(33))]
+    );
+    assert_eq!(
+        commands(10_000_000),
+        ["loop out --amt 5000000 --channel 1,77 --max_swap_routing_fee 25000"]
+    );
+}
+
+#[test]
+fn an_amount_below_the_smallest_swap_is_rounded_up_or_needs_a_channel() {
+    let mut shop = Node::new(SHOP);
+    shop.reading.least_sat.receive = Some(100_000);
+    assert_eq!(shop.at(9_950_000).unwrap().amount_sat, 250_000);
+    let small = shop.read(sized(1, 200_000, 150_000)).unwrap();
+    assert_eq!(small.remedy(), "Get an inbound channel of 150,000 sat");
+    assert!(small.commands.is_empty());
+}
+
+#[test]
+fn a_payment_in_flight_reduces_the_remedy_for_two_hours() {
+    let mut shop = Node::new(SHOP);
+    let first = shop.sending(0, 0);
+    assert_eq!([first.amount_sat, shop.sending(500_000, 0).amount_sat], [4_500_000, 4_000_000]);
+    let covered = shop.sending(4_500_000, 0);
+    assert_eq!(covered.remedy(), "Wait: the 4,500,000 sat in flight will be enough");
+    assert!(covered.commands.is_empty());
+
+    let overdue = shop.after(2);
+    assert!(overdue.amount_sat > 0 && overdue.id == first.id);
+}
+
+#[test]
+fn held_withdrawals_do_not_cancel_the_remedy() {
+    let mut shop = Node::new(SHOP);
+    let first = shop.sending(1_200_000, 0);
+    assert_eq!(first.amount_sat, 0);
+
+    let mut failing = shop.clone();
+    assert_eq!(failing.sending(0, 0).id, first.id, "it may have settled during this reading");
+    assert_ne!(failing.sending(0, 0).id, first.id);
+
+    let passes = (1..50).find(|_| shop.sending(1_200_000, shop.reading.now_s).id != first.id);
+    assert_eq!(passes, Some(36), "one after another, they count for six hours");
+}
+
+#[test]
+fn a_failed_swap_is_retried_after_a_day_and_a_second_one_after_an_approval() {
+    let mut shop = Node::new(SHOP);
+    let first = shop.at(6_000_000).unwrap();
+    shop.fail_swap();
+    assert_eq!(shop.after(23).id, first.id);
+    let second = shop.after(1);
+    assert_ne!(second.id, first.id);
+    assert_eq!(shop.after(48), second);
+
+    shop.fail_swap();
+    let waiting = shop.after(100);
+    assert!(waiting.awaits_approval && waiting.id == second.id);
+    shop.watch.approve_retry(&second.id);
+    let third = shop.after(0);
+    assert!(!third.awaits_approval && third.id != second.id);
+    assert_eq!(shop.after(48), third);
+}
+
+#[test]
+fn earlier_swaps_among_the_receipts_do_not_hide_a_partial_remedy() {
+    let swaps = Usage { payment_sat: 3_000_000, ..BUSY };
+    let mut payer = Node::new(ByDirection { send: BUSY, receive: swaps });
+    let [first, relieved, second] = [0, 300_000, 0].map(|sat| payer.at(sat).unwrap().id);
+    assert!(first == relieved && first != second);
+}

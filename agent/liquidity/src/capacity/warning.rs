@@ -1,0 +1,139 @@
+//! An open warning as the operator sees it, with the remedy that ends it.
+
+use super::episode::Episode;
+use super::levels::{Levels, opposite_least_sat};
+use super::supply::Supply;
+use super::{ByDirection, Direction, Reading, swap};
+use crate::amount::{scale, thousands};
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+const CHANNELS_NAMED: usize = 10;
+
+/// One of the node's totals is low.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CapacityWarning {
+    /// Each id calls for one remedy.
+    pub id: String,
+    /// The total that is low.
+    pub direction: Direction,
+    /// That total.
+    pub available_sat: u64,
+    /// The amount that restores its target; zero if payments in flight will end the warning.
+    pub amount_sat: u64,
+    /// The channels in which a swap makes most room, best first. Without any, no swap helps.
+    pub channels: Vec<u64>,
+    /// Whether the total is too small for a usual payment.
+    pub is_exhausted: bool,
+    /// The payments in flight, which `amount_sat` leaves out.
+    #[serde(default)]
+    pub in_flight_sat: u64,
+    /// The amount that the total lacks because of long outages.
+    #[serde(default)]
+    pub offline_sat: u64,
+    /// The `loop` commands that together end the warning.
+    #[serde(default)]
+    pub commands: Vec<String>,
+    /// The `loop` commands with which Autoloop swaps before a warning is due.
+    #[serde(default)]
+    pub autoloop: Vec<String>,
+    /// Whether swaps have failed so often that only the operator can allow a new id.
+    #[serde(default)]
+    pub awaits_approval: bool,
+}
+
+impl CapacityWarning {
+    pub(super) fn new(
+        id: String,
+        direction: Direction,
+        episode: &Episode,
+        supply: &Supply<'_>,
+        reading: &Reading,
+    ) -> Self {
+        let levels = &episode.levels;
+        let mut warning = Self {
+            id,
+            direction,
+            available_sat: supply.expected_sat,
+            amount_sat: 0,
+            channels: Vec::new(),
+            is_exhausted: supply.expected_sat < levels.exhausted_sat,
+            in_flight_sat: episode.in_flight_sat,
+            offline_sat: supply.offline_sat,
+            commands: Vec::new(),
+            autoloop: autoloop_rules(direction, levels, supply, reading),
+            awaits_approval: episode.awaits_approval(),
+        };
+
+        let awaited_sat = supply.expected_sat.saturating_add(episode.in_flight_sat);
+        let least_sat = levels.all_clear_sat.saturating_sub(awaited_sat);
+        if least_sat == 0 {
+            return warning;
+        }
+        let rounded = |sat: u64| sat / 1_000 * 1_000;
+        warning.amount_sat = rounded(levels.target_sat.saturating_sub(awaited_sat)).max(least_sat);
+
+        let room_sat = supply.room_sat().saturating_sub(opposite_least_sat(reading, direction));
+        let swap_sat = warning.amount_sat.max(swap::MIN_SAT).min(rounded(room_sat));
+        if swap_sat >= least_sat.max(swap::MIN_SAT) {
+            let rooms = supply.rooms.iter().filter(|room| room.sat > 0).take(CHANNELS_NAMED);
+            warning.amount_sat = swap_sat;
+            warning.channels = rooms.map(|room| room.access.channel.id).collect();
+            warning.commands = swap::commands(direction, &supply.rooms, swap_sat, least_sat);
+        }
+        warning
+    }
+
+    /// The operator's action, as a sentence without its full stop.
+    #[must_use]
+    pub fn remedy(&self) -> String {
+        let in_flight = thousands(self.in_flight_sat);
+        if self.amount_sat == 0 {
+            return format!("Wait: the {in_flight} sat in flight will be enough");
+        }
+
+        let sat = thousands(self.amount_sat);
+        let action = match (self.direction, self.channels.is_empty()) {
+            (Direction::Receive, false) => format!("Swap out {sat} sat, or get an inbound channel"),
+            (Direction::Receive, true) => format!("Get an inbound channel of {sat} sat"),
+            (Direction::Send, false) => format!("Open a channel of {sat} sat, or swap that in"),
+            (Direction::Send, true) => format!("Open a channel of {sat} sat"),
+        };
+        match self.in_flight_sat {
+            0 => action,
+            _ => format!("{action}, besides the {in_flight} sat in flight"),
+        }
+    }
+}
+
+/// Autoloop must start at the all-clear level, so that its swap is done before the threshold.
+fn autoloop_rules(
+    direction: Direction,
+    levels: &Levels,
+    supply: &Supply<'_>,
+    reading: &Reading,
+) -> Vec<String> {
+    let percent = ByDirection::from_fn(|side| {
+        let kept = if side == direction {
+            Some(*levels)
+        } else {
+            Levels::new(reading, side, &Supply::new(reading, side))
+        };
+        kept.map_or(0, |kept| scale(kept.all_clear_sat, 100, supply.total_sat).saturating_add(1))
+    });
+    swap::autoloop_rules(direction, &supply.rooms, percent)
+}
+
+impl fmt::Display for CapacityWarning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let sat = thousands(self.available_sat);
+        write!(f, "The node can {} only {sat} sat", self.direction.name())?;
+        if self.offline_sat > 0 {
+            write!(f, " while channels with {} sat are offline", thousands(self.offline_sat))?;
+        }
+        if self.is_exhausted {
+            f.write_str(", so payments may be failing")?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,97 @@
+//! Tells a peer that is restarting from one whose capacity is lost.
+
+use std::collections::BTreeMap;
+
+/// A peer that is offline for less may only be restarting.
+const RESTART_S: u64 = 600;
+/// lnd enables a channel 19 minutes after the reconnection.
+const ENABLED_WITHIN_S: u64 = 1_800;
+
+/// A channel as one pass sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Link {
+    Up,
+    /// The peer is connected, and has disabled its side.
+    Disabled,
+    Offline,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Outage {
+    first_seen_s: u64,
+    last_seen_s: u64,
+}
+
+/// The last outage of each channel that has not been up since.
+#[derive(Debug, Default)]
+pub(crate) struct Outages {
+    channels: BTreeMap<u64, Outage>,
+    /// Whether the last pass saw no connection at all.
+    was_isolated: bool,
+}
+
+impl Outages {
+    pub(crate) fn update(&mut self, links: &BTreeMap<u64, Link>, now_s: u64) {
+        let new = Outage { first_seen_s: now_s, last_seen_s: now_s };
+        self.channels.retain(|id, _| links.get(id).is_some_and(|link| *link != Link::Up));
+
+        // After an outage of our own, peers return one by one, so their time starts with the first.
+        let is_isolated = links.values().all(|link| *link == Link::Offline);
+        if std::mem::replace(&mut self.was_isolated, is_isolated) {
+            for outage in self.channels.values_mut() {
+                *outage = new;
+            }
+        }
+
+        // If every peer has disabled us, our node has probably been down.
+        let was_down = links.len() > 1 && links.values().all(|link| *link != Link::Up);
+        for (id, link) in links {
+            if *link == Link::Offline {
+                self.channels.entry(*id).or_insert(new).last_seen_s = now_s;
+            } else if was_down {
+                self.channels.entry(*id).or_insert(new);
+            }
+        }
+    }
+
+    /// Whether a channel that is not up is expected back soon.
+    pub(crate) fn is_short(&self, id: u64, now_s: u64) -> bool {
+        self.channels.get(&id).is_some_and(|outage| {
+            outage.first_seen_s.abs_diff(outage.last_seen_s) < RESTART_S
+                && outage.last_seen_s.abs_diff(now_s) < ENABLED_WITHIN_S
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Link::{Disabled, Offline, Up};
+    use super::*;
+
+    /// Whether the first of two channels is expected back, after passes ten minutes apart.
+    fn is_short(passes: &[[Link; 2]]) -> bool {
+        let mut outages = Outages::default();
+        let mut now_s = 0;
+        for links in passes {
+            now_s += 600;
+            outages.update(&(0..).zip(*links).collect(), now_s);
+        }
+        outages.is_short(0, now_s)
+    }
+
+    #[test]
+    fn a_peer_has_ten_minutes_which_an_outage_of_our_own_does_not_use_up() {
+        assert!(is_short(&[[Offline, Up]]));
+        assert!(!is_short(&[[Offline, Up]; 2]));
+        assert!(is_short(&[[Offline, Up], [Up, Up], [Offline, Up]]));
+        assert!(is_short(&[[Offline; 2], [Offline; 2], [Offline, Up]]));
+    }
+
+    #[test]
+    fn a_disabled_side_is_awaited_only_after_an_outage() {
+        assert!(!is_short(&[[Disabled, Up]]));
+        assert!(is_short(&[[Offline; 2], [Disabled, Up], [Disabled, Up]]));
+        assert!(is_short(&[[Disabled; 2]; 3]));
+        assert!(!is_short(&[[Disabled; 2]; 4]));
+    }
+}

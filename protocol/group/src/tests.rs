@@ -7,6 +7,7 @@ mod forks;
 mod promotions;
 mod released;
 mod replacement;
+mod suite;
 
 use crate::certificate::{self, CertificateError};
 use crate::invitation::with_checksum;
@@ -18,13 +19,14 @@ use debal_crypto::{Digest, Domain, Identity, NodeId, RealSuite, Signature};
 use debal_types::Now;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use suite::CachingSuite;
 
 const EPOCH_MS: u64 = 600_000;
 const START_MS: u64 = 1_800_000_000_000;
 const SIGNED: &str = "signed by the node";
 
 fn crypto(member: u8) -> Crypto {
-    let suite = RealSuite::new(Identity::from_seed(&[member; 32]).unwrap());
+    let suite = CachingSuite(RealSuite::new(Identity::from_seed(&[member; 32]).unwrap()));
     Crypto::new(Arc::new(suite), |_, profile| profile.node_signature == SIGNED)
 }
 

@@ -51,6 +51,10 @@ pub enum Reason {
     #[doc(hidden)]
     #[error("payments to this node are filling the channel, and need its inbound capacity")]
     FilledByReceipts,
+    /// The node forwards over any of its channels with a peer.
+    #[doc(hidden)]
+    #[error("another channel with this peer has the balance, or is rebalanced first")]
+    ParallelChannel,
     /// The forwards may have been chance.
     #[error("local balance is {local_percent} %, but there are too few forwards to predict demand")]
     IrregularDemand {
@@ -186,6 +190,7 @@ impl Reason {
             Self::NoForwards { .. }
             | Self::Disabled
             | Self::FilledByReceipts
+            | Self::ParallelChannel
             | Self::IrregularDemand { .. }
             | Self::Sufficient { .. }
             | Self::NotRequested { .. } => "no_demand",

@@ -82,6 +82,13 @@ impl Survey<'_> {
         })
     }
 
+    /// The net amount that customers are expected to take from a channel within the horizon.
+    pub(crate) fn expected_outflow_sat(&self, id: u64) -> u64 {
+        let demand = self.expected_demand(id);
+        let daily_msat = demand.out_msat_per_day.saturating_sub(demand.in_msat_per_day);
+        daily_msat.saturating_mul(self.terms.horizon_h.into()).div_ceil(24_000)
+    }
+
     /// The amount by which the node's own receipts fill a channel, beyond its own payments. It
     /// lowers a need; a net outflow raises none.
     pub(crate) fn net_receipts_sat_per_day(&self, id: u64) -> f64 {

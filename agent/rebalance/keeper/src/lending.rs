@@ -99,7 +99,7 @@ impl Survey<'_> {
         }
     }
 
-    fn channels_with(&self, peer: Key) -> impl Iterator<Item = ChannelState> {
+    pub(crate) fn channels_with(&self, peer: Key) -> impl Iterator<Item = ChannelState> {
         let channels = self.node.channels.iter().filter(move |channel| channel.peer == peer);
         channels.map(|channel| self.state_of(channel))
     }

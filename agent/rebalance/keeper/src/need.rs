@@ -37,7 +37,7 @@ impl Survey<'_> {
         if matches!(self.value(channel), Err(Reason::NotFinite)) {
             return Err(Reason::NotFinite);
         }
-        let deficit = self.deficit(channel)?;
+        let deficit = self.uncovered(channel, self.deficit(channel)?)?;
         if self.awaits_records {
             let text = "the node's payments and invoices are still being read".to_owned();
             return Err(Reason::Unavailable { method: Method::Circular, text });

@@ -99,10 +99,8 @@ impl Survey<'_> {
     fn sources(&self, need: &Need) -> BTreeMap<u64, u64> {
         let target = need.channel;
         let only_full = self.node.channel(target).is_some_and(|own| self.only_takes_surplus(own));
-        let others = self.node.channels.iter().filter(|other| other.id != target);
+        let others = self.possible_sources(target);
         let others = others.filter(|other| !only_full || self.sheds_surplus(other.id));
-        let peer = self.node.channel(target).map(|own| own.peer).filter(|_| self.seeks_balance());
-        let others = others.filter(|other| Some(other.peer) != peer);
         let spare = others.map(|other| (other.id, self.spare_for(need, &self.state_of(other))));
         spare.filter(|(_, sat)| *sat >= self.policy.min_payment_sat()).collect()
     }
@@ -203,7 +201,7 @@ impl Survey<'_> {
         let mut floorless = Policy::clone(&self.policy);
         floorless.floor_ppm = 0;
         let (least_sat, floor) = (self.policy.min_payment_sat(), self.policy.floor_ppm / 10_000);
-        let others = self.node.channels.iter().filter(|other| other.id != target);
+        let others = self.possible_sources(target);
         let able =
             others.map(|it| self.state_of(it)).filter(|it| floorless.spare_sat(it) > least_sat);
         let floors = able.map(|it| (percent(it.local_sat - least_sat, it.capacity_sat), it.alias));

@@ -149,13 +149,10 @@ impl Survey<'_> {
             return Err(Reason::NotFinite);
         }
         let target_sat = self.target_sat(channel);
-        let demand = self.expected_demand(id);
+        let outflow_sat = self.expected_outflow_sat(id);
         let horizon_h = u64::from(self.terms.horizon_h);
-        let within_horizon_sat =
-            |msat_per_day: u64| msat_per_day.saturating_mul(horizon_h).div_ceil(24_000);
-        let outflow_sat =
-            within_horizon_sat(demand.out_msat_per_day.saturating_sub(demand.in_msat_per_day));
-        let inflow_sat = within_horizon_sat(self.inbound.daily_inflow_msat(id));
+        let inflow_sat =
+            self.inbound.daily_inflow_msat(id).saturating_mul(horizon_h).div_ceil(24_000);
         let mut claims = Claims::default();
 
         // Customers are expected to buy this much, each sat at the fee that applies by then.

@@ -319,7 +319,8 @@ fn a_young_channel_offers_a_tenth_and_nothing_past_its_target() {
 
 #[test]
 fn parallel_channels_do_not_sell_below_what_one_of_them_bids_or_paid() {
-    let draining = TestChannel { local_sat: 0, outgoing: 20, ..QUIET };
+    // Its demand exceeds the balance of the other channel.
+    let draining = TestChannel { local_sat: 0, outgoing: 60, ..QUIET };
     let mut node = TestNode::new(&[draining, TestChannel { local_sat: 2_500_000, ..QUIET }]);
     node.parallel = true;
     let offer = node.first_offer();

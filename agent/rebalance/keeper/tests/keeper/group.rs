@@ -163,6 +163,10 @@ async fn a_need_beside_an_excluded_parallel_channel_goes_to_the_lone_path() {
         (Policy::clone(&keeper.desk.policy()), ChannelSettings::default());
     settings.never_target = Some(true);
     policy.settings.insert_channel(parallel[1].id, settings);
+    // Otherwise the full channel would cover its need.
+    let mut own_target = ChannelSettings::default();
+    own_target.target_ppm = Some(500_000);
+    policy.settings.insert_channel(parallel[0].id, own_target);
     policy.enforce_target = true;
     keeper.desk.set_policy(policy);
 

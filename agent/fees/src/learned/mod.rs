@@ -4,6 +4,7 @@
 //! the benchmarks differ only in where they keep these.
 
 mod explain;
+mod resume;
 mod start;
 #[cfg(test)]
 mod tests;
@@ -229,9 +230,12 @@ impl LearnedFees {
             let channels = by_peer.entry(&enrolled.channel.remote_pubkey).or_default();
             channels.push(Learning { enrolled, demand, start, is_new: earlier.is_none() });
         }
-        let by_peer: Vec<PeerChannels<'_>> = by_peer.into_values().map(PeerChannels).collect();
-        let peers: Vec<Peer<'_>> = by_peer.iter().map(|channels| channels.peer(costs)).collect();
-        for (channels, curve) in by_peer.iter().zip(rate_curves(&peers, demand, tuning)) {
+        let mut by_peer: Vec<PeerChannels<'_>> = by_peer.into_values().map(PeerChannels).collect();
+        let curves = learned.fit_starts(&mut by_peer, state, |by_peer| {
+            let peers: Vec<_> = by_peer.iter().map(|channels| channels.peer(costs)).collect();
+            rate_curves(&peers, demand, tuning)
+        });
+        for (channels, curve) in by_peer.iter().zip(curves) {
             let Ok(curve) = curve else {
                 learned.keep_rates(channels);
                 continue;

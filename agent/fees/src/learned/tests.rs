@@ -446,3 +446,29 @@ fn a_market_start_waits_for_the_graph_and_outlasts_another_section() {
         assert_eq!(node.rates(), [expected_ppm], "{}", node.why);
     }
 }
+
+#[test]
+fn a_new_data_directory_does_not_raise_a_rate_again_for_the_same_sales() {
+    let mut node = TestNode::new(SHIPPED, &[TestChannel("a", 4_900_000, 300)]);
+    for _ in 0..12 {
+        node.pay(400_000, 5_000);
+        node.state.node.now += 8 * HOUR_S;
+    }
+    node.idle(2);
+    let learned_ppm = node.rates()[0];
+    assert!(learned_ppm > 450, "{}", node.why);
+
+    node.memory = Memory::default();
+    node.pass(|_| {});
+    assert_eq!(node.rates(), [learned_ppm], "{}", node.why);
+}
+
+#[test]
+fn a_rate_that_the_operator_raised_before_the_start_does_not_return_to_that_of_its_sales() {
+    let mut node = TestNode::new(SHIPPED, &[TestChannel("a", 2_500_000, 100)]);
+    node.pay(400_000, 5_000);
+    node.state.node.now += HOUR_S;
+    node.state.channels[0].local_policy.fee_ppm = 900;
+    node.idle(1);
+    assert_eq!(node.rates(), [900], "{}", node.why);
+}

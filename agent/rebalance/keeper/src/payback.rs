@@ -68,7 +68,11 @@ pub(crate) fn reconcile(book: &mut Book, inputs: &Inputs<'_>, ids: &ChannelIds) 
             peers.entry(channel.chan_id).or_insert(peer);
         }
     }
-    let peer_of = |channel: u64| peers.get(&ids.current(channel)).copied();
+    let peer_of = |channel: u64| {
+        let current = ids.current(channel);
+        let former = || [current, channel].iter().find_map(|id| own.former_peers.get(id));
+        peers.get(&current).copied().or_else(former)
+    };
     let sales = own.forwards.as_ref().unwrap_or(forwards).iter().filter_map(|forward| {
         Some(Outflow {
             peer: peer_of(forward.chan_id_out)?,

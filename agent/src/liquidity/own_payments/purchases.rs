@@ -1,11 +1,14 @@
 //! Reads from the books what the payback limit needs of the node's own payments.
 
+use crate::node::{NodeClient, Records};
 use debal_fees::state::Forward;
 use debal_fees_history::books::{Entry, EntryKind, Forwards, LabelledRebalance, Tables};
 use debal_fees_history::{FeeHistory, HistoryError};
+use debal_htlc::LightningKey;
 use debal_keeper::ApprovalQueue;
 use debal_keeper::pass::{OwnRecords, SentHtlc};
 use debal_liquidity::payback::{Mark, MarkedPayment, TRIAL_S};
+use debal_rebalance::map::Key;
 
 const DAY_S: u64 = 86_400;
 const SECOND_NS: i64 = 1_000_000_000;
@@ -45,8 +48,41 @@ pub(super) fn read(
     }
     if let Some(since_s) = since_s {
         tables.visit_sent(since_s, &mut |entry| records.sent.extend(sent(&entry)))?;
+
+        // While a channel is closing, lnd lists it nowhere, and only a mark names its peer.
+        let of_marks = (rebalances.iter())
+            .filter_map(|rebalance| Some((rebalance.entry.channel, self::marked(rebalance)?)))
+            .map(|(channel, payment)| (channel, payment.mark.peer));
+        let of_books = tables.channels()?.into_iter().map(|(channel, row)| (channel, row.peer));
+        records.former_peers = (of_marks.chain(of_books))
+            .filter_map(|(channel, peer)| Some((channel, peer_key(&peer)?)))
+            .collect();
     }
     Ok(records)
+}
+
+fn peer_key(hex: &str) -> Option<Key> {
+    hex.parse().ok().map(|LightningKey(key)| key)
+}
+
+/// A new data directory rebuilds its accounts before the books have read the closed channels. If
+/// the node does not list them, some sales stay uncredited, which only makes the limit stricter.
+pub(super) async fn add_closed_channels(records: &mut OwnRecords, node: &NodeClient) {
+    if records.forwards.is_none() {
+        return;
+    }
+
+    if let Ok(Records::Cln(cln)) = node.records() {
+        for channel in cln.closed_channels().await.unwrap_or_default() {
+            let ids = [channel.id, channel.alias_id].into_iter();
+            records.former_peers.extend(ids.filter_map(|id| id.zip(peer_key(&channel.peer))));
+        }
+    } else {
+        for channel in node.closed_channels().await.unwrap_or_default() {
+            let ids = channel.confirmed_id.into_iter().chain([channel.channel_id]);
+            records.former_peers.extend(ids.map(|id| (id, channel.peer.0)));
+        }
+    }
 }
 
 fn forwards_since(history: &FeeHistory, since_s: u64) -> Result<Vec<Forward>, HistoryError> {

@@ -13,6 +13,7 @@ pub(crate) use group_terms::Term;
 
 use super::history::{Result, blocking};
 use super::{channel_id, find_invitation};
+use crate::config::Changes;
 use crate::error::ApiError;
 use crate::events::{Feed, report};
 use crate::group::{self, Membership, cycles};
@@ -52,14 +53,21 @@ impl Admin {
             (Access::Session, _) => false,
             (Access::Password, _) => true,
             (_, AdminAction::SaveSettings { changes, fees: None }) => {
-                !self.only_restricts(changes)?
+                self.changes_ask(changes) || !self.only_restricts(changes)?
             }
             (_, AdminAction::SetChannelSettings { channel, changes }) => {
-                !self.only_restricts_channel(channel, changes)?
+                self.changes_ask(changes) || !self.only_restricts_channel(channel, changes)?
             }
             (_, AdminAction::RunRebalance { dry_run, .. }) => !dry_run,
             (Access::PasswordToLoosen, _) => true,
         })
+    }
+
+    /// Below a target, the fee limit is also the price at which members buy the node's balance.
+    fn changes_ask(&self, changes: &Changes) -> bool {
+        const FEE_LIMITS: [&str; 3] = ["caps.fee_max_ppm", "fee_max_ppm", "fee_ratio"];
+        self.store.directory.group_state().exists()
+            && changes.keys().any(|key| FEE_LIMITS.contains(&key.as_str()))
     }
 
     fn log(&self, text: &str) {

@@ -1,4 +1,4 @@
-//! Starts every long-lived task and thread, and reports the one that panics or ends early.
+//! Starts every long-lived task and thread, and reports the one that panics, hangs or ends early.
 //!
 //! No task is restarted: a panic may have left shared state half changed, and a new process
 //! recovers from the journals.
@@ -7,11 +7,17 @@ use crate::events::{AGENT_FAILED, Feed, TASK_FAILED, report};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+
+/// A task that has not returned to its runtime for this long hangs: on a lock, on the disk, or in a
+/// loop. Its waits for the node and the network have timeouts of their own.
+const HANGS_AFTER: Duration = Duration::from_secs(600);
 
 /// A long-lived task or thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -104,9 +110,11 @@ struct Shared {
     stops_agent: bool,
     is_stopping: AtomicBool,
     failures: watch::Sender<Vec<TaskFailure>>,
+    /// The tasks that are executing now, each with the time at which it was resumed.
+    heartbeats: Mutex<BTreeMap<Task, Instant>>,
     /// Each task that has started, with the signal that makes it panic.
     #[cfg(test)]
-    started: std::sync::Mutex<std::collections::BTreeMap<Task, Arc<tokio::sync::Notify>>>,
+    started: Mutex<BTreeMap<Task, Arc<tokio::sync::Notify>>>,
 }
 
 #[derive(Clone)]
@@ -129,8 +137,9 @@ impl Supervisor {
             stops_agent,
             is_stopping: AtomicBool::new(false),
             failures: watch::Sender::default(),
+            heartbeats: Mutex::default(),
             #[cfg(test)]
-            started: std::sync::Mutex::default(),
+            started: Mutex::default(),
         }))
     }
 
@@ -168,13 +177,41 @@ impl Supervisor {
     async fn run(self, task: Task, work: impl Future<Output = ()>) {
         #[cfg(test)]
         let work = self.with_injected_panic(task, work);
-        let result = AssertUnwindSafe(work).catch_unwind().await;
+        let result = self.with_heartbeat(task, AssertUnwindSafe(work).catch_unwind()).await;
         let must_run = self.0.stops_agent && !self.0.is_stopping.load(Ordering::SeqCst);
         match result {
             Err(panic) => self.fail(task, panic_message(&*panic)),
             Ok(()) if must_run && !task.may_finish() => self.fail(task, "it ended unexpectedly"),
             Ok(()) => {}
         }
+    }
+
+    fn heartbeats(&self) -> MutexGuard<'_, BTreeMap<Task, Instant>> {
+        self.0.heartbeats.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn with_heartbeat<T>(&self, task: Task, work: impl Future<Output = T>) -> T {
+        let mut work = std::pin::pin!(work);
+        std::future::poll_fn(|context| {
+            self.heartbeats().insert(task, Instant::now());
+            let progress = work.as_mut().poll(context);
+            self.heartbeats().remove(&task);
+            progress
+        })
+        .await
+    }
+
+    /// The message about a core task that hangs. The manager's passes have their own deadline.
+    pub(crate) fn hanging_task(&self) -> Option<String> {
+        self.hanging_task_at(Instant::now())
+    }
+
+    fn hanging_task_at(&self, now: Instant) -> Option<String> {
+        let heartbeats = self.heartbeats();
+        let (task, _) = heartbeats.iter().find(|(task, resumed)| {
+            task.is_core() && **task != Task::Manager && now.duration_since(**resumed) > HANGS_AFTER
+        })?;
+        Some(format!("The {} hangs. Check the disk, and restart the agent", task.name()))
     }
 
     /// Reports a task that cannot go on. Only its first failure counts.
@@ -255,6 +292,25 @@ impl Supervisor {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_task_hangs_while_it_blocks_but_not_while_it_waits_for_work() {
+        let supervisor = Supervisor::new(Feed::new(8));
+        let (release, released) = std::sync::mpsc::channel();
+        let work = async move || {
+            let () = released.recv().unwrap();
+            std::future::pending::<()>().await;
+        };
+        supervisor.spawn_thread(Task::Planner, work).unwrap();
+
+        let later = || supervisor.hanging_task_at(Instant::now() + 2 * HANGS_AFTER);
+        let message = debal_test_support::wait_for("the hang", HANGS_AFTER, later);
+        assert!(message.starts_with("The planner hangs"), "{message}");
+        assert_eq!(supervisor.hanging_task(), None);
+
+        release.send(()).unwrap();
+        debal_test_support::wait_for("its end", HANGS_AFTER, || later().is_none());
+    }
 
     #[tokio::test]
     async fn a_task_may_end_only_with_its_job_or_at_a_shutdown() {

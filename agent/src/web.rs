@@ -1,4 +1,4 @@
-//! The page and the messages: both look at the agent through its control socket, like everybody.
+//! Legacy export: starts the dashboard and notifications, which use the agent's control socket.
 
 use crate::config::{AgentConfig, ConfigError, Sources, telling};
 use crate::error::StartError;
@@ -72,7 +72,10 @@ pub(crate) async fn open_dashboard(
     Ok(Some(web))
 }
 
-fn teller(file: Option<&Path>, directory: &DataDir) -> Result<Option<Teller>, ConfigError> {
+pub(crate) fn teller(
+    file: Option<&Path>,
+    directory: &DataDir,
+) -> Result<Option<Teller>, ConfigError> {
     let telling = file.map(telling::read).transpose()?.flatten();
     Ok(telling.and_then(Teller::new).map(|teller| {
         tracing::info!(services = teller.services().join(", "), "notifications enabled");

@@ -10,6 +10,7 @@ use crate::config::{AgentConfig, ConfigError, LiquidityConfig, NodeAccess, Sourc
 use crate::daemon::{Daemon, configured_node};
 use crate::error::StartError;
 use crate::fees::keys_not_in_force;
+use crate::liquidity::full_disk;
 use crate::store::{CONFIG_NAME, DataDir};
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -17,6 +18,7 @@ use std::time::Duration;
 
 /// Threads of the agent's runtime beside the driver's: the network and the control socket.
 const WORKERS: usize = 2;
+const DISK_POLL: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct Args {
@@ -215,8 +217,34 @@ impl Launch {
         if !DataDir::new(&self.config.data_dir).has_identity() {
             configured_node(&self.config).map_err(|error| Failure::failed(error.to_string()))?;
         }
-        let daemon = Daemon::start_with(self.config.clone(), self.liquidity.clone()).await?;
-        daemon.run().await.map_err(|error| Failure::failed(error.to_string()))
+
+        let directory = DataDir::new(&self.config.data_dir);
+        let started = Daemon::start_with(self.config.clone(), self.liquidity.clone()).await;
+        if started.is_ok() {
+            // There usually is none.
+            let _ = std::fs::remove_file(directory.full_disk_marker());
+        } else if let Some(fault) = full_disk(directory.path()) {
+            self.report_full_disk(&directory, &fault.text).await;
+        }
+        started?.run().await.map_err(|error| Failure::failed(error.to_string()))
+    }
+
+    /// Sends one alarm, although a service manager repeats the start every few seconds.
+    async fn report_full_disk(&self, directory: &DataDir, cause: &str) {
+        let file = self.liquidity.sources.file.as_deref();
+        let Ok(Some(notifier)) = crate::web::teller(file, directory) else { return };
+        if directory.full_disk_marker().exists() {
+            return;
+        }
+        notifier.send_alarm(format!("The agent cannot start: {cause}")).await;
+
+        // An empty file needs no block on most file systems. On the others, only staying alive
+        // keeps the alarm from being repeated.
+        while std::fs::write(directory.full_disk_marker(), "").is_err()
+            && full_disk(directory.path()).is_some()
+        {
+            tokio::time::sleep(DISK_POLL).await;
+        }
     }
 }
 

@@ -55,3 +55,22 @@ async fn a_pass_that_hangs_shows_everywhere_and_a_pause_is_still_stored() {
     wait_for_async("/health to pass", LIMIT, async || operator.is_healthy().await).await;
     daemon.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn passes_that_keep_failing_beside_a_working_node_are_unhealthy() {
+    let fake = Fake::start(sample());
+    fake.intercept(|method, _| (method == "listpeerchannels").then(|| "unreadable".into()));
+    let operator = Operator::new().await;
+    let builder = operator.builder().core_lightning(fake.socket());
+    let daemon = builder.set("rebalancing.interval_s", 1).start().await.unwrap();
+    wait_for_async("the failures to count", LIMIT, async || {
+        let problem = daemon.api().manager.status().unhealthy;
+        problem.is_some_and(|text| text.starts_with("Every pass has failed"))
+    })
+    .await;
+    assert_eq!(operator.run("status --check"), ExitCode::FAILURE);
+
+    fake.intercept(|_, _| None);
+    wait_for_async("a pass to succeed", LIMIT, async || daemon.api().manager.is_healthy()).await;
+    daemon.stop().await;
+}

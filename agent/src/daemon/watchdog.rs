@@ -21,7 +21,7 @@ pub(super) struct Watchdog {
 }
 
 impl Watchdog {
-    /// Reports an overdue pass once, and again when passes resume.
+    /// Reports an overdue pass once, and again when passes resume; and a task that hangs.
     pub(super) async fn watch_passes(self, metrics: Arc<Metrics>) {
         let overdue_seconds: Gauge = Gauge::default();
         let failed_tasks: Gauge = Gauge::default();
@@ -31,6 +31,7 @@ impl Watchdog {
             registry.register("failed_tasks", "Tasks that have ended early", failed_tasks.clone());
         });
         let mut was_overdue = false;
+        let mut was_hanging = false;
         loop {
             tokio::time::sleep(CHECK_EVERY).await;
             let overdue = self.api.manager.overdue();
@@ -44,6 +45,13 @@ impl Watchdog {
                 _ => {}
             }
             was_overdue = overdue.is_some();
+
+            let hanging = self.supervisor.hanging_task();
+            let is_reported = std::mem::replace(&mut was_hanging, hanging.is_some());
+            if let Some(message) = hanging.filter(|_| !is_reported) {
+                tracing::error!("{message}");
+                self.send_alarm(message).await;
+            }
         }
     }
 
@@ -52,10 +60,14 @@ impl Watchdog {
         let failure = self.supervisor.core_failure().await;
         self.is_unhealthy.store(true, Ordering::Relaxed);
         self.api.manager.request_stop();
-        // The usual path needs two tasks, and either may be the one that has ended.
+        self.send_alarm(self.supervisor.describe(&failure)).await;
+    }
+
+    /// The usual path needs two tasks, and either may be the one that has failed.
+    async fn send_alarm(&self, text: String) {
         let notifier = self.api.teller.borrow().clone();
         if let Some(notifier) = notifier {
-            notifier.send_alarm(self.supervisor.describe(&failure)).await;
+            notifier.send_alarm(text).await;
         }
     }
 }

@@ -1,10 +1,12 @@
 //! Shows other threads whether the manager makes progress.
 //!
-//! A pass that fails is progress too, so an offline node never makes one overdue.
+//! A pass that fails is never overdue. Passes that keep failing make the agent unhealthy, unless
+//! the node is the cause.
 
 use super::LiquidityManager;
 use crate::error::ApiError;
 use debal_keeper::ApprovalQueue;
+use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -20,12 +22,14 @@ pub(super) struct Heartbeat {
     pass_time: Duration,
     /// The time at which the current or the next pass is due to start.
     due: Mutex<Instant>,
+    /// From the first to the last of the passes that have failed in a row beside a working node.
+    failing: Mutex<Option<Range<Instant>>>,
 }
 
 impl Heartbeat {
     pub(super) fn new(interval: Duration) -> Self {
         let pass_time = interval.saturating_mul(2).max(MIN_PASS_TIME);
-        Self { pass_time, due: Mutex::new(Instant::now()) }
+        Self { pass_time, due: Mutex::new(Instant::now()), failing: Mutex::default() }
     }
 
     fn due(&self) -> MutexGuard<'_, Instant> {
@@ -41,6 +45,32 @@ impl Heartbeat {
     pub(super) fn node_is_offline(&self) {
         let mut due = self.due();
         *due = Instant::now().max(*due);
+    }
+
+    fn failing(&self) -> MutexGuard<'_, Option<Range<Instant>>> {
+        self.failing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn pass_succeeded(&self) {
+        *self.failing() = None;
+    }
+
+    pub(super) fn pass_failed(&self, is_node_faulty: bool) {
+        let now = Instant::now();
+        let mut failing = self.failing();
+        let since = failing.as_ref().map_or(now, |period| period.start);
+        *failing = (!is_node_faulty).then_some(since..now);
+    }
+
+    fn lasting_failure(&self) -> Option<String> {
+        let duration = self.failing().as_ref().map(|period| period.end - period.start)?;
+        (duration > self.pass_time).then(|| {
+            format!(
+                "Every pass has failed for {} min although the node responds, so fees and \
+                 balances are not being managed",
+                duration.as_secs() / 60
+            )
+        })
     }
 
     fn overdue(&self) -> Option<Duration> {
@@ -60,7 +90,7 @@ impl LiquidityManager {
         self.shared.context.store.held_fees.lock().await
     }
 
-    /// Whether passes run and no core task has ended, in any state of the node.
+    /// Whether passes work and no core task has ended or hangs, in any state of the node.
     pub(crate) fn is_healthy(&self) -> bool {
         self.health_problem().is_none()
     }
@@ -69,7 +99,9 @@ impl LiquidityManager {
         let supervisor = &self.shared.context.supervisor;
         match supervisor.failures().iter().find(|failure| failure.task.is_core()) {
             Some(failure) => Some(supervisor.describe(failure)),
-            None => self.overdue().map(overdue_message),
+            None => (self.overdue().map(overdue_message))
+                .or_else(|| supervisor.hanging_task())
+                .or_else(|| self.shared.heartbeat.lasting_failure()),
         }
     }
 }

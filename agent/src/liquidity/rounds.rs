@@ -103,6 +103,7 @@ impl<'a> Rounds<'a> {
                     outage::pass_failed(self.shared, probe, &why).await;
                 }
             } else {
+                self.shared.heartbeat.pass_succeeded();
                 self.shared.outage.pass_succeeded();
             }
             let is_unfinished = outcome.is_err() || self.shared.manual.open_payments() > 0;

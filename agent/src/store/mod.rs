@@ -57,6 +57,11 @@ impl DataDir {
         self.0.join("history.sqlite")
     }
 
+    /// Exists from the alarm about a start on a full disk until a start succeeds.
+    pub(crate) fn full_disk_marker(&self) -> PathBuf {
+        self.path().join("disk-full")
+    }
+
     pub(crate) fn fee_history(&self) -> PathBuf {
         self.0.join(FEE_HISTORY_NAME)
     }

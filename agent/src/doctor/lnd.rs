@@ -11,6 +11,8 @@ use std::path::PathBuf;
 
 /// The releases that the tests on real nodes run on.
 const TESTED: std::ops::Range<Version> = Version::new(0, 20, 0)..Version::new(0, 22, 0);
+/// Fixed by lnd's pull request 8854.
+const SKIPS_INVOICES: std::ops::Range<Version> = Version::new(0, 18, 0)..Version::new(0, 18, 3);
 /// lnd force-closes this many blocks after its default deadline for cancelling a held invoice.
 const FORCE_CLOSE_AFTER: u32 = 2;
 /// With more than this, the last leg of a cycle (60 blocks) leaves no time for a safe claim.
@@ -64,7 +66,10 @@ fn version(version: Version) -> Finding {
         return Finding::ok(Check::Version, format!("lnd {version}"));
     }
     let fix = if version < TESTED.start { "Upgrade lnd" } else { "Upgrade DEBAL" };
-    let text = format!("lnd {version} is untested; DEBAL is tested on 0.20 and 0.21");
+    let mut text = format!("lnd {version} is untested; DEBAL is tested on 0.20 and 0.21");
+    if SKIPS_INVOICES.contains(&version) {
+        text += ". With native SQL it skips invoices in long lists, so receipts may be missing";
+    }
     Finding::new(Check::Version, Severity::Warning, text, fix)
 }
 

@@ -20,6 +20,8 @@ mod moves;
 mod precedence;
 #[path = "keeper/real.rs"]
 mod real;
+#[path = "keeper/soak/mod.rs"]
+mod soak;
 #[path = "keeper/todo.rs"]
 mod todo;
 #[path = "keeper/unattended.rs"]

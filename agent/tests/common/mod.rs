@@ -3,6 +3,7 @@
 // Each test program uses a part of this module.
 #![allow(dead_code)]
 
+pub mod plugins;
 pub mod released;
 pub mod v1;
 

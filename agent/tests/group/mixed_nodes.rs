@@ -5,14 +5,14 @@
 //! it, and repeats each of its payments on the same route, so real nodes check every fee.
 
 use crate::common::free_address;
+use crate::common::plugins::hold_plugins;
 use crate::cycles::{cycles, number, total};
 use crate::harness::{Harness, ring};
-use debal_cln_fake::{Fake, Network, Node, OpenChannel, Plugin, sample};
-use debal_hold::Program;
+use debal_cln_fake::{Fake, Network, Node, OpenChannel, sample};
 use debal_protocol::ChannelId;
 use debal_test_support::needs;
 use serde_json::{Value, json};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::mpsc;
 
 const LND: usize = 0;
@@ -20,24 +20,6 @@ const NON_MEMBER: usize = 1;
 const CLN: usize = 2;
 const PPM: u32 = 150;
 const DISCOUNT_PPM: i64 = -50;
-
-struct HoldPlugin(Program);
-
-impl Plugin for HoldPlugin {
-    fn handle(&mut self, message: &Value) -> Vec<Value> {
-        self.0.handle(message).unwrap()
-    }
-}
-
-fn hold_plugins(directory: &Path) -> Vec<(String, Box<dyn Plugin>)> {
-    let start = |number: u8| {
-        let mut plugin = HoldPlugin(Program::new(number));
-        let params = json!({ "options": {}, "configuration": { "lightning-dir": directory } });
-        plugin.handle(&json!({ "id": 0, "method": "init", "params": params }));
-        (format!("debal-hold-{number}"), Box::new(plugin) as Box<dyn Plugin>)
-    };
-    [1, 2].map(start).into()
-}
 
 fn unsigned(value: &Value) -> u64 {
     number(value).unsigned_abs()

@@ -28,7 +28,7 @@ fn real(lab: &lab::Lab, place: &Path, tasks: &[Task]) -> String {
 }
 
 /// A ring of three nodes in which node 0 charges 2,000 ppm.
-fn ring() -> lab::Lab {
+pub fn ring() -> lab::Lab {
     let lab = lab::Lab::ring(&lab::programs().unwrap(), 3);
     let fees = ["updatechanpolicy", "--base_fee_msat=0", "--fee_rate_ppm=2000"];
     lab.try_cli(0, &[&fees[..], &["--time_lock_delta=80"]].concat()).unwrap();
@@ -36,7 +36,7 @@ fn ring() -> lab::Lab {
 }
 
 /// Node 2 pays node 1 through node 0, which drains node 0's channel to node 1.
-fn forward(lab: &lab::Lab, sat: u64) {
+pub fn forward(lab: &lab::Lab, sat: u64) {
     let info = lab.try_cli(1, &["getinfo"]).unwrap();
     let to = format!("--dest={}", info["identity_pubkey"].as_str().unwrap());
     let amount = format!("--amt={sat}");
@@ -57,10 +57,8 @@ fn touched(lab: &lab::Lab) -> usize {
         + count(&["listinvoices"], "invoices")
 }
 
-/// Rebalances with `lncli`, after the stopped agent has made a rebalance of its own.
-fn profit_counts_another_tools_rebalance(lab: &lab::Lab, agent: &Agent) {
-    assert!(agent.text("profit").contains("ListPayments"));
-    assert_eq!(agent.json("profit")[0]["other_rebalances_msat"], Value::Null);
+/// Moves 20,000 sat into node 0's channel with node 1, and returns the fee in msat.
+pub fn rebalance_with_lncli(lab: &lab::Lab) -> u64 {
     let invoice = lab.try_cli(0, &["addinvoice", "--amt=20000"]).unwrap();
     let request = invoice["payment_request"].as_str().unwrap();
     let pay = ["payinvoice", "--force", "--json", "--allow_self_payment", "--fee_limit=500"];
@@ -71,15 +69,26 @@ fn profit_counts_another_tools_rebalance(lab: &lab::Lab, agent: &Agent) {
         format!("--outgoing_chan_id={}", source.unwrap()["scid"].as_str().unwrap()),
         format!("--last_hop={}", last_hop.as_str().unwrap()),
     ];
-    let paid = lab.try_cli(0, &[&pay[..], &[&route[0], &route[1], request]].concat()).unwrap();
-    let fee_msat: u64 = paid["fee_msat"].as_str().unwrap().parse().unwrap();
+    // Node 0 may not know the channel between its peers yet.
+    let paid = wait_for("a circular route", Duration::from_secs(90), || {
+        let paid = lab.try_cli(0, &[&pay[..], &[&route[0], &route[1], request]].concat());
+        paid.filter(|paid| paid["status"] == "SUCCEEDED")
+    });
+    paid["fee_msat"].as_str().unwrap().parse().unwrap()
+}
+
+/// Rebalances with `lncli`, after the stopped agent has made a rebalance of its own.
+fn profit_counts_another_tools_rebalance(lab: &lab::Lab, agent: &Agent) {
+    assert!(agent.text("profit").contains("ListPayments"));
+    assert_eq!(agent.json("profit")[0]["other_rebalances_msat"], Value::Null);
+    let fee_msat = rebalance_with_lncli(lab);
     let config = agent.read("debal.toml").replace("macaroon_path", "# macaroon_path");
     agent.write("debal.toml", &config);
     let profit = agent.json("profit");
     let total = |field: &str| -> u64 {
         profit.as_array().unwrap().iter().map(|row| row[field].as_u64().unwrap()).sum()
     };
-    assert!(fee_msat > 0 && total("opening_fee_msat") > 0, "{paid} {profit}");
+    assert!(fee_msat > 0 && total("opening_fee_msat") > 0, "{fee_msat} {profit}");
     assert_eq!(total("other_rebalances_msat"), fee_msat);
     lab.try_cli(0, &["deletepayments", "--all", "--include_non_failed"]);
     assert_eq!(lab.try_cli(0, &["listpayments"]).unwrap()["payments"][0], Value::Null);

@@ -14,7 +14,7 @@ const LND_BUILD_SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../lnd/b
 
 /// Marks a test as ignored, with the reason, unless all its requirements are met.
 ///
-/// A requirement is `lnd`, `chromium`, or the name of an environment variable that must be set.
+/// A requirement is `lnd`, `chromium`, `faketime`, or an environment variable that must be set.
 #[proc_macro_attribute]
 pub fn needs(requirements: TokenStream, test: TokenStream) -> TokenStream {
     let mut missing = Vec::new();
@@ -24,6 +24,7 @@ pub fn needs(requirements: TokenStream, test: TokenStream) -> TokenStream {
         let (is_met, description, variable) = match requirement {
             "lnd" => (has_lnd(), "lnd from tests/lnd/build.sh", Some("DEBAL_LND_BIN")),
             "chromium" => (has_browser(), "Chromium", None),
+            "faketime" => (has_faketime(), "libfaketime", None),
             name if name.starts_with("DEBAL_") => (var_os(name).is_some(), name, Some(name)),
             other => panic!("unknown requirement `{other}`"),
         };
@@ -55,6 +56,11 @@ fn has_lnd() -> bool {
     let cache = path("XDG_CACHE_HOME").or_else(|| Some(path("HOME")?.join(".cache")));
     let directory = path("DEBAL_LND_BIN").or_else(|| Some(cache?.join("debal-lnd")));
     directory.is_some_and(|directory| directory.join("lnd").is_file())
+}
+
+fn has_faketime() -> bool {
+    let directory = PathBuf::from(format!("/usr/lib/{}-linux-gnu", std::env::consts::ARCH));
+    directory.join("faketime/libfaketimeMT.so.1").is_file()
 }
 
 fn has_browser() -> bool {

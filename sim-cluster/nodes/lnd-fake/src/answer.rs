@@ -7,7 +7,7 @@ use crate::Inner;
 use crate::fault::{Fault, Recorded, Wire};
 use crate::model::{Node, Wallet};
 use crate::proto::{lnrpc, routerrpc, walletrpc};
-use crate::{pay, policy};
+use crate::{lists, pay, policy};
 use prost::Message;
 
 /// An error as LND answers it.
@@ -69,8 +69,11 @@ fn admitted(inner: &Inner, wire: Wire, method: &str) -> Option<Fault> {
 
 /// Whether the node serves this method to this macaroon now.
 fn authorised(inner: &Inner, method: &str, macaroon: &[&[u8]]) -> Result<(), Refusal> {
+    let has_lists = inner.lists.lock().unwrap().is_some();
+    let lists = lists::SERVED.iter().filter(|_| has_lists);
     let node = inner.node.lock().unwrap();
-    let served = SERVED.iter().chain(&pay::SERVED).find(|(name, _, _)| *name == method);
+    let served =
+        SERVED.iter().chain(&pay::SERVED).chain(lists).find(|(name, _, _)| *name == method);
     let served = served.filter(|(_, _, since)| node.version() >= (0, *since));
     let Some((_, permission, _)) = served else {
         let message = format!("unknown method or service {method}");
@@ -141,6 +144,11 @@ pub(crate) async fn unary(
         {
             return Ok(closed_asset_channel(id));
         }
+        if let Some(lists) = inner.lists.lock().unwrap().as_ref()
+            && let Some(answer) = lists.answer(method, request)
+        {
+            return answer;
+        }
         match method {
             "/lnrpc.Lightning/CheckMacaroonPermissions" => {
                 let request: lnrpc::CheckMacPermRequest = read(request)?;
@@ -190,7 +198,7 @@ pub(crate) async fn subscribe(
     })
 }
 
-fn read<M: Message + Default>(request: &[u8]) -> Result<M, Refusal> {
+pub(crate) fn read<M: Message + Default>(request: &[u8]) -> Result<M, Refusal> {
     M::decode(request).map_err(|error| invalid(&error.to_string()))
 }
 

@@ -14,6 +14,7 @@ mod certificate;
 mod fault;
 mod grpc;
 mod json;
+mod lists;
 mod macaroon;
 mod model;
 mod pay;
@@ -35,6 +36,10 @@ pub mod proto {
     pub mod invoicesrpc {
         include!("../../../../agent/lightning/lnd/generated/invoicesrpc.rs");
     }
+    #[doc(hidden)]
+    pub mod records {
+        include!("../../../../agent/lightning/lnd/generated/records.rs");
+    }
     pub mod walletrpc {
         include!("../../../../agent/lightning/lnd/generated/walletrpc.rs");
     }
@@ -42,6 +47,8 @@ pub mod proto {
 
 pub use certificate::Shape;
 pub use fault::{Door, Fault, Recorded, Wire};
+#[doc(hidden)]
+pub use lists::Lists;
 pub use macaroon::LEAST;
 pub use model::{Node, OpenChannel, Wallet};
 pub use pay::{Network, pair};
@@ -59,6 +66,7 @@ pub(crate) struct Inner {
     credentials: Mutex<Credentials>,
     faults: Mutex<Faults>,
     closed_asset_channel: Mutex<Option<u64>>,
+    lists: Mutex<Option<Lists>>,
     calls: Mutex<Vec<Recorded>>,
     doors: [watch::Sender<Door>; 2],
     live: broadcast::Sender<proto::routerrpc::HtlcEvent>,
@@ -90,6 +98,12 @@ impl Fake {
         *self.inner.closed_asset_channel.lock().unwrap() = Some(id);
     }
 
+    /// Reads or changes its payments and invoices. It lists them from then on, over gRPC.
+    #[doc(hidden)]
+    pub fn lists<T>(&self, change: impl FnOnce(&mut Lists) -> T) -> T {
+        change(self.inner.lists.lock().unwrap().get_or_insert_default())
+    }
+
     /// Starts a node with a certificate of another shape.
     pub async fn start_with(node: Node, shape: Shape) -> Self {
         Self::start_as(&Network::default(), node, shape).await
@@ -102,6 +116,7 @@ impl Fake {
             credentials: Mutex::default(),
             faults: Mutex::default(),
             calls: Mutex::default(),
+            lists: Mutex::default(),
             closed_asset_channel: Mutex::default(),
             doors: [watch::Sender::new(Door::Open), watch::Sender::new(Door::Open)],
             live: broadcast::Sender::new(1_000),

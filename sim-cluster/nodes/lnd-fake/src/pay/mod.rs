@@ -16,6 +16,7 @@ use crate::answer::{Refusal, invalid};
 use crate::proto::{invoicesrpc, lnrpc, routerrpc};
 use futures::Stream;
 use prost::Message;
+use sha2::{Digest as _, Sha256};
 use std::sync::Arc;
 use tokio::sync::Notify;
 
@@ -102,6 +103,7 @@ pub(crate) fn dispatch(
         "/invoicesrpc.Invoices/SettleInvoice" => {
             read(request).and_then(|asked: invoicesrpc::SettleInvoiceMsg| {
                 network.settle(&key, hash(&asked.preimage)?)?;
+                list_circular(inner, &key, Sha256::digest(&asked.preimage).into());
                 Ok(invoicesrpc::SettleInvoiceResp {}.encode_to_vec())
             })
         }
@@ -122,6 +124,21 @@ pub(crate) fn dispatch(
         }),
         _ => return None,
     })
+}
+
+/// Adds a settled payment of the node to itself to its lists, if it has any.
+fn list_circular(inner: &Inner, key: &str, hash: [u8; 32]) {
+    let route = inner.network.ended(key, hash).and_then(|attempt| attempt.route);
+    let Some((route, invoice)) = route.zip(inner.network.invoice(key, hash).ok()) else { return };
+    let at_s = inner.node.lock().unwrap().clock_s.into();
+    if let Some(lists) = inner.lists.lock().unwrap().as_mut()
+        && lists.invoices.iter().all(|listed| listed.r_hash != hash)
+    {
+        let htlc = &invoice.htlcs[0];
+        lists.add_invoice(hash, at_s, &invoice.memo, htlc.chan_id, htlc.amt_msat);
+        lists.add_payment(hash, at_s, route.clone());
+        lists.new_circular.push(route);
+    }
 }
 
 /// Starts a payment; its hash is what to wait for.

@@ -1,0 +1,195 @@
+//! The operator's machine: the `debal` process, its data directory, its node and its clock.
+
+use super::cln::Cln;
+use super::clock::{self, Clock};
+use super::lnd::Lnd;
+use super::webhook::Webhook;
+use super::world::{Backend, Business, World};
+use crate::common::Agent;
+use rustix::process::Signal;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::PathBuf;
+
+/// Longer than each pause within a round, and shorter than each timeout.
+const TICK_S: u64 = 4;
+/// The notifier polls the status within this time.
+const NOTIFIED_WITHIN_S: u64 = 31;
+const TICKS_MAX: usize = 400;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Implementation {
+    Lnd,
+    Cln,
+}
+
+pub type Backup = BTreeMap<PathBuf, Vec<u8>>;
+
+pub struct Machine {
+    pub agent: Agent,
+    pub world: World,
+    pub node: Box<dyn Backend>,
+    pub webhook: Webhook,
+    clock: Clock,
+}
+
+impl Machine {
+    pub fn new(implementation: Implementation, world: World) -> Self {
+        let clock = Clock::new();
+        let node = clock.runtime.block_on(async {
+            match implementation {
+                Implementation::Lnd => Box::new(Lnd::start().await) as Box<dyn Backend>,
+                Implementation::Cln => Box::new(Cln::start()),
+            }
+        });
+        let webhook = clock.runtime.block_on(Webhook::start());
+        let mut agent = Agent::new();
+        if let Some(program) = std::env::var_os("DEBAL_SOAK_BIN") {
+            agent.program = program.into();
+        }
+
+        let machine = Self { agent, world, node, webhook, clock };
+        machine.install();
+        machine
+    }
+
+    /// The files of the data directory, without the test's log.
+    fn files(&self) -> Vec<PathBuf> {
+        let mut files = Vec::new();
+        let mut directories = vec![self.agent.directory().to_owned()];
+        while let Some(directory) = directories.pop() {
+            for path in directory.read_dir().unwrap().map(|entry| entry.unwrap().path()) {
+                if path.is_dir() {
+                    directories.push(path);
+                } else if path.is_file() && !path.ends_with("log") {
+                    files.push(path);
+                }
+            }
+        }
+        files
+    }
+
+    fn erase(&self) {
+        self.files().iter().for_each(|path| std::fs::remove_file(path).unwrap());
+    }
+
+    /// Replaces the data directory with that of `debal init`.
+    pub fn install(&self) {
+        self.erase();
+        self.agent.text("init --data-dir .");
+        let settings = match self.world.business {
+            Business::Router => "set rebalancing.mode act fees.rules learned-fees.conf",
+            Business::LosingRouter => "set rebalancing.mode act rebalancing.enforce_target true",
+            Business::Shop | Business::Payer => "set rebalancing.mode observe",
+        };
+        let node = self.node.settings();
+        let arguments: Vec<&str> =
+            settings.split(' ').chain(node.iter().map(String::as_str)).collect();
+        self.agent.text(&arguments);
+
+        let webhook = format!("\n[tell.webhook]\nurl = {:?}\n", self.webhook.url);
+        self.agent.write("debal.toml", &(self.agent.read("debal.toml") + &webhook));
+    }
+
+    pub fn backup(&self) -> Backup {
+        let with_content = |path: PathBuf| (path.clone(), std::fs::read(path).unwrap());
+        self.files().into_iter().map(with_content).collect()
+    }
+
+    pub fn restore(&self, backup: &Backup) {
+        self.erase();
+        for (path, content) in backup {
+            std::fs::write(path, content).unwrap();
+            std::fs::set_permissions(path, Permissions::from_mode(0o600)).unwrap();
+        }
+    }
+
+    pub fn start(&mut self) {
+        self.node.publish(&self.world);
+        self.tick(0);
+        let mut command = self.agent.command();
+        self.clock.control(command.arg("agent"));
+        self.agent.spawn(command);
+        self.clock.wait_until_idle(self.agent.pid());
+        self.finish_round();
+    }
+
+    pub fn stop(&mut self) {
+        self.agent.signal(Signal::TERM);
+        (0..4).for_each(|_| self.tick(TICK_S));
+        assert!(self.agent.wait_for_exit().success());
+    }
+
+    /// The node is down for a minute.
+    pub fn restart_node(&mut self) {
+        let runtime = self.clock.runtime.handle().clone();
+        let _context = runtime.enter();
+        self.node.set_running(false);
+        (0..3).for_each(|_| self.tick(20));
+        self.node.set_running(true);
+    }
+
+    fn tick(&mut self, seconds: u64) {
+        self.world.now_s += seconds;
+        self.node.set_time(self.world.now_s);
+        self.clock.set(self.world.now_s, self.agent.is_started().then(|| self.agent.pid()));
+        self.node.collect(&mut self.world);
+    }
+
+    /// Shows the changed world, whose time must have advanced by at least the agent's interval.
+    pub fn run_round(&mut self) {
+        self.node.publish(&self.world);
+        self.finish_round();
+    }
+
+    /// Moves the clock until a pass has read the world, and neither a pass nor a payment follows.
+    fn finish_round(&mut self) {
+        let since_ms = 1_000 * self.world.now_s;
+        let mut is_notified = false;
+        self.tick(0);
+        for _ in 0..TICKS_MAX {
+            let before_ms = 1_000 * self.world.now_s;
+            self.tick(TICK_S);
+            let passed_ms = self.status()["looked_unix_ms"].as_u64().unwrap_or(0);
+            let is_paying =
+                self.agent.request(json!({ "op": "audit" }))["open_transfers"] != json!([]);
+            if is_paying || !(since_ms..=before_ms).contains(&passed_ms) {
+                continue;
+            }
+            if std::mem::replace(&mut is_notified, true) {
+                return;
+            }
+            self.tick(NOTIFIED_WITHIN_S);
+        }
+        panic!("the round does not end: {}", self.status());
+    }
+
+    pub fn status(&self) -> Value {
+        self.agent.request(json!({ "op": "status" }))
+    }
+
+    /// The books of the node's whole life.
+    pub fn profit(&self) -> Value {
+        let mut command = self.agent.command();
+        clock::start_at(&mut command, self.world.now_s);
+        let output =
+            command.args("profit --days 1000 --by node --json".split(' ')).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        serde_json::from_slice::<Value>(&output.stdout).unwrap()[0].take()
+    }
+
+    /// The agent's memory, its CPU time since its start, and the size of its directory.
+    pub fn resources(&self) -> String {
+        let process = self.agent.pid().as_raw_nonzero();
+        let read = |name| std::fs::read_to_string(format!("/proc/{process}/{name}")).unwrap();
+        let status = read("status");
+        let memory = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap().trim();
+        // The times in user and in kernel mode, in hundredths of a second.
+        let cpu: u64 = read("stat").split(' ').skip(13).take(2).flat_map(str::parse::<u64>).sum();
+        let bytes: u64 =
+            self.files().iter().flat_map(std::fs::metadata).map(|file| file.len()).sum();
+        format!("{memory} of memory, {} ms of CPU, {} kB of files", 10 * cpu, bytes / 1_024)
+    }
+}

@@ -111,6 +111,7 @@ fn first_visit(operator: &mut Operator, harness: &Harness) {
     operator.sees("#setup .choice:has(:checked)", "Observe");
     operator.click("#setup [value=suggest]");
     operator.click("#setup [value=router]");
+    operator.shoot("lnd-setup");
     operator.click("#setup [value=next]");
     operator.sees("#setup", "Suggested: ");
     operator.fill("#setup [data-unit]", "1k");

@@ -339,7 +339,7 @@ impl Read {
         let Some(arc) = place.arc else { return 0 };
         let alike: Vec<u64> =
             self.map.alike(arc).filter_map(|arc| self.map.arc(arc).map(|arc| arc.id)).collect();
-        let others = places.iter().filter(|other| other.role != Role::To);
+        let others = places.iter().filter(|other| other.role != Role::To && other.channel.usable);
         let others = others.filter(|other| alike.contains(&other.channel.id));
         others.map(|other| other.channel.can_receive_sat.saturating_add(1)).max().unwrap_or(0)
     }

@@ -180,6 +180,7 @@ impl Run {
             _ => {}
         }
         if matches!(event, Event::Restore | Event::Reinstall) {
+            self.machine.declare_role();
             self.oracle.data_was_lost(&self.machine.world);
         }
 

@@ -5,13 +5,13 @@ use super::clock::{self, Clock};
 use super::lnd::Lnd;
 use super::webhook::Webhook;
 use super::world::{Backend, Business, World};
-use crate::common::Agent;
+use crate::common::{Agent, CURRENT_PROGRAM};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Longer than each pause within a round, and shorter than each timeout.
 const TICK_S: u64 = 4;
@@ -91,6 +91,17 @@ impl Machine {
 
         let webhook = format!("\n[tell.webhook]\nurl = {:?}\n", self.webhook.url);
         self.agent.write("debal.toml", &(self.agent.read("debal.toml") + &webhook));
+    }
+
+    /// Without its records, the agent takes the swaps that it cannot recognise for demand.
+    pub fn declare_role(&self) {
+        let output = self.agent.run(match self.world.business {
+            Business::Shop => "set policy.role receiver",
+            Business::Payer => "set policy.role payer",
+            Business::Router | Business::LosingRouter => return,
+        });
+        // An earlier release lacks this setting.
+        assert!(output.status.success() || self.agent.program != Path::new(CURRENT_PROGRAM));
     }
 
     pub fn backup(&self) -> Backup {

@@ -21,6 +21,7 @@ use debal_fees_manager::{
 use debal_keeper::Mode;
 use debal_keeper::keeper::SALES_DAYS;
 use debal_keeper::pass::Fees;
+use debal_liquidity::capacity::Direction;
 use debal_liquidity::payback::INCOME_DAYS;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -390,7 +391,19 @@ impl<'a> FeeRules<'a> {
         let mut needs = rules.needs();
         needs.forwards_s = needs.forwards_s.max(self.demand_s());
         needs.failed_s = needs.failed_s.max(self.demand_s());
+        // Core Lightning takes one query for each channel, which a router is spared.
+        needs.peer_switches |= self.may_warn_of_inbound();
         needs
+    }
+
+    /// Whether a side that a peer has disabled could matter to the capacity warning.
+    fn may_warn_of_inbound(&self) -> bool {
+        let approvals = &self.shared.approvals;
+        let policy = approvals.policy();
+        policy.least_capacity_sat.receive.is_some()
+            || policy.role.is_some_and(|role| role.includes(Direction::Receive))
+            || approvals.capacity().is_none_or(|last| last.totals.has_own_payments)
+            || approvals.book(|book| book.read().capacity.warnings().next().is_some())
     }
 
     fn read_sales(&mut self, history: &FeeHistory, now_s: i64) -> Result<(), HistoryError> {

@@ -67,7 +67,7 @@ fn a_payer_is_warned_of_every_shortage_and_of_no_other() {
 #[needs(faketime)]
 #[test]
 fn a_shop_gets_the_same_true_warnings_on_lnd_and_core_lightning() {
-    soak(Business::Shop, 3, |mut scenario| {
+    soak(Business::Shop, 6, |mut scenario| {
         scenario.events.retain(|event| !event.depends_on_implementation());
         let mut oracle = scenario.run(Lnd);
         oracle.compare(scenario.run(Cln));

@@ -11,7 +11,7 @@ const NONE = "none";
 /** The starts of learned fees, in the order of their choices. */
 const STARTS = {
   my_rates: { title: "my rates", note: "The safer choice. The agent starts from your present rates, and adjusts them by balances and forwards. Begin in suggest mode." },
-  market_rates: { title: "market rates", note: "Replaces your rates, and follows the balance more steeply. In simulation this earned more on busy nodes, only by about the noise where competitors reacted, and less on quiet ones, where it can halve the income." },
+  market_rates: { title: "market rates", note: "Replaces your rates, and follows the balance more steeply. Consider it only if your rates were never tuned. In simulation it gained where rates were far too low, but it can halve the income of a well-priced node." },
 };
 const rules = byId("rules").querySelector("form");
 const feeForm = byId("fee").querySelector("form");

@@ -89,6 +89,15 @@ impl GroupReport {
         {
             remarks.push(format!("The leaders planned no cycle. Most often, {reason}."));
         }
+
+        let without = self.figures(Arm::Off).and_then(|arm| arm.imbalance_over_time.last());
+        if without.is_some_and(Imbalance::is_mostly_irreducible) {
+            remarks.push(
+                "Even without rebalancing, cycles could remove under a tenth of the final \
+                 imbalance. The rest lies in the nodes' totals, and takes swaps or channels."
+                    .to_owned(),
+            );
+        }
         remarks
     }
 

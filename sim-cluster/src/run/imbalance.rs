@@ -52,6 +52,11 @@ impl Imbalance {
         ratio(self.msat, self.max_msat)
     }
 
+    /// Whether the channels are far from half, and cycles could remove under a tenth of that.
+    pub(crate) fn is_mostly_irreducible(&self) -> bool {
+        self.ratio() > 0.2 && self.irreducible_ratio() > 0.9 * self.ratio()
+    }
+
     pub(crate) fn irreducible_ratio(&self) -> f64 {
         ratio(self.irreducible_msat, self.max_msat)
     }
@@ -94,6 +99,16 @@ mod tests {
         assert_eq!(of_triangle([90, 90, 90], &[0, 1, 2]), [120, 0]);
         assert_eq!(of_triangle([90, 90, 50], &[0, 1, 2]), [80, 40]);
         assert_eq!(of_triangle([50, 50, 10], &[0, 1, 2]), [40, 40]);
+    }
+
+    #[test]
+    fn only_a_large_imbalance_is_called_irreducible() {
+        let is_irreducible = |msat, irreducible_msat| {
+            Imbalance { at_ms: 0, msat, irreducible_msat, max_msat: 100 }.is_mostly_irreducible()
+        };
+        assert!(is_irreducible(50, 47));
+        assert!(!is_irreducible(50, 40));
+        assert!(!is_irreducible(5, 5));
     }
 
     #[test]

@@ -133,8 +133,8 @@ impl Estimates {
         Some(Self { prior, positions: Arc::clone(&graph.positions), fee_rates, distributions })
     }
 
-    /// Mixes the fixed prior in, the more the smaller the graph is. A search for the cheapest routes
-    /// would otherwise pay more to avoid channels that only their fees make look empty.
+    /// Mixes the fixed prior in, the more the smaller the graph is. A search for the cheapest
+    /// routes would otherwise pay more to avoid channels that only their fees make look empty.
     pub(super) fn hedge(&mut self, graph: &ModelGraph) {
         let nodes = graph.topology.as_ref().map_or(0, |topology| topology.graph().nodes());
         if nodes >= PUBLIC_GRAPH_NODES {

@@ -46,7 +46,8 @@ pub(super) struct Episode {
     /// The payments in flight that reduce the remedy.
     pub(super) in_flight_sat: u64,
     phase: Phase,
-    /// The lowest total under the current id.
+    /// The lowest total under the current id. Like the peak, it includes offline channels, so that
+    /// a peer's return is no remedy.
     lowest_sat: u64,
     flight: Option<Flight>,
     /// The failed swaps since the start, or since the operator's approval.
@@ -80,7 +81,7 @@ impl Episode {
     /// Notes that a new id has been issued.
     pub(super) const fn report(&mut self, supply: &Supply<'_>) {
         self.phase = if self.in_flight_sat > 0 { Phase::Reduced } else { Phase::Reported };
-        self.lowest_sat = supply.expected_sat;
+        self.lowest_sat = supply.expected_sat.saturating_add(supply.offline_sat);
     }
 
     /// Takes a reading, and returns whether a new id is due.
@@ -99,15 +100,20 @@ impl Episode {
             Phase::Reported => false,
             Phase::Reduced => !is_in_flight,
             Phase::Relieved { peak_sat } => {
-                let level_sat = self.lowest_sat.midpoint(peak_sat).min(self.levels.threshold_sat);
-                supply.expected_sat < level_sat
+                let level_sat =
+                    self.lowest_sat.midpoint(peak_sat).saturating_sub(supply.offline_sat);
+                supply.expected_sat < level_sat.min(self.levels.threshold_sat)
             }
             Phase::Failed => {
                 let has_waited = now_s.saturating_sub(self.failed_s) >= RETRY_AFTER_S;
                 self.failures == 0 || (has_waited && !self.awaits_approval())
             }
         };
-        is_due && supply.expected_sat.saturating_add(self.in_flight_sat) < self.levels.all_clear_sat
+        let may_have_settled =
+            self.flight.is_some_and(|flight| flight.missing_since_s == Some(now_s));
+        is_due
+            && !may_have_settled
+            && supply.expected_sat.saturating_add(self.in_flight_sat) < self.levels.all_clear_sat
     }
 
     fn least_remedy_sat(&self) -> u64 {
@@ -147,8 +153,10 @@ impl Episode {
     }
 
     fn follow_total(&mut self, direction: Direction, supply: &Supply<'_>, reading: &Reading) {
+        let certain_sat = supply.certain_sat.saturating_add(supply.offline_sat);
+        let expected_sat = supply.expected_sat.saturating_add(supply.offline_sat);
         match &mut self.phase {
-            Phase::Relieved { peak_sat } => *peak_sat = supply.certain_sat.max(*peak_sat),
+            Phase::Relieved { peak_sat } => *peak_sat = certain_sat.max(*peak_sat),
             Phase::Failed => {}
             Phase::Reported | Phase::Reduced => {
                 // Ordinary payments the other way are no remedy. Earlier swaps that were not
@@ -156,10 +164,10 @@ impl Episode {
                 let usual_sat = reading.usage.get(direction.opposite()).payment_sat;
                 let noise_sat = usual_sat.saturating_mul(4).min(self.levels.target_sat / 20);
 
-                self.lowest_sat = self.lowest_sat.min(supply.expected_sat);
-                let rise_sat = supply.certain_sat.saturating_sub(self.lowest_sat);
+                self.lowest_sat = self.lowest_sat.min(expected_sat);
+                let rise_sat = certain_sat.saturating_sub(self.lowest_sat);
                 if rise_sat >= self.least_remedy_sat().max(noise_sat) {
-                    self.phase = Phase::Relieved { peak_sat: supply.certain_sat };
+                    self.phase = Phase::Relieved { peak_sat: certain_sat };
                 }
             }
         }

@@ -149,9 +149,13 @@ impl<'a> Supply<'a> {
             }
 
             add(&mut supply.expected_sat, expected_sat);
-            add(&mut supply.total_sat, certain_limit_sat);
             if access.channel.online {
+                add(&mut supply.total_sat, certain_limit_sat);
                 add(&mut supply.certain_sat, balance_sat.min(certain_limit_sat));
+            } else {
+                // After our restart, a peer that is gone for good looks the same. Its other side
+                // must not raise the threshold.
+                add(&mut supply.total_sat, expected_sat.min(certain_limit_sat));
             }
 
             let opposite = direction.opposite();

@@ -99,12 +99,14 @@ pub(super) fn commands(
         // two channels, while more channels can need more parts.
         let is_pair = direction == Direction::Receive
             && matches!(rooms.as_slice(), [first, second, ..]
-                if first.sat < wanted_sat && second.sat > first.sat / 2);
+                if first.sat < wanted_sat && second.sat > first.sat / 2
+                    && second.access.channel.online);
         let Some(used) = rooms.get_mut(..=usize::from(is_pair)) else { break };
         let parts = 1 + u64::from(is_pair);
         let part_sat = used.iter().map(|room| room.sat).fold(wanted_sat.div_ceil(parts), u64::min);
         let swap_sat = part_sat * parts;
-        if swap_sat < MIN_SAT {
+        let is_online = used.iter().all(|room| room.access.channel.online);
+        if swap_sat < MIN_SAT || (!is_online && swapped_sat >= least_sat) {
             break;
         }
 

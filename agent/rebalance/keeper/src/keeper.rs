@@ -199,6 +199,9 @@ impl Keeper<'_> {
         self.last.graph.set_max_age(self.graph_s);
         let node = Look::with_cache(self.node, &self.last.graph, now_s).await;
         let version = self.last.graph.version(now_s);
+        if node.is_err() {
+            self.last.memory.outages.note_node_down();
+        }
         let node = node.map_err(|error| KeeperError::Node(error.to_string()))?;
         self.close_interrupted(&node.info.key, now_s)?;
         self.follow_channels(&node.channels.iter().map(|channel| channel.id).collect()).await?;

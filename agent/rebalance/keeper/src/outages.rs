@@ -31,13 +31,19 @@ pub(crate) struct Outages {
 }
 
 impl Outages {
+    /// Notes a pass that could not reach the node.
+    pub(crate) const fn note_node_down(&mut self) {
+        self.was_isolated = true;
+    }
+
     pub(crate) fn update(&mut self, links: &BTreeMap<u64, Link>, now_s: u64) {
         let new = Outage { first_seen_s: now_s, last_seen_s: now_s };
         self.channels.retain(|id, _| links.get(id).is_some_and(|link| *link != Link::Up));
 
         // After an outage of our own, peers return one by one, so their time starts with the first.
         let is_isolated = links.values().all(|link| *link == Link::Offline);
-        if std::mem::replace(&mut self.was_isolated, is_isolated) {
+        let was_isolated = std::mem::replace(&mut self.was_isolated, is_isolated);
+        if was_isolated {
             for outage in self.channels.values_mut() {
                 *outage = new;
             }
@@ -48,7 +54,7 @@ impl Outages {
         for (id, link) in links {
             if *link == Link::Offline {
                 self.channels.entry(*id).or_insert(new).last_seen_s = now_s;
-            } else if was_down {
+            } else if *link == Link::Disabled && (was_down || was_isolated) {
                 self.channels.entry(*id).or_insert(new);
             }
         }
@@ -93,5 +99,10 @@ mod tests {
         assert!(is_short(&[[Offline; 2], [Disabled, Up], [Disabled, Up]]));
         assert!(is_short(&[[Disabled; 2]; 3]));
         assert!(!is_short(&[[Disabled; 2]; 4]));
+
+        let mut outages = Outages::default();
+        outages.note_node_down();
+        outages.update(&[(0, Disabled), (1, Up)].into(), 0);
+        assert_eq!([0, 1].map(|id| outages.is_short(id, 0)), [true, false]);
     }
 }

@@ -124,3 +124,37 @@ fn earlier_swaps_among_the_receipts_do_not_hide_a_partial_remedy() {
     let [first, relieved, second] = [0, 300_000, 0].map(|sat| payer.at(sat).unwrap().id);
     assert!(first == relieved && first != second);
 }
+
+#[test]
+fn a_dead_peer_raises_no_warning_after_a_restart_and_enters_no_command() {
+    let mut dead = access(2, 10_000_000);
+    dead.channel.online = false;
+    let mut shop = Node::new(SHOP);
+    shop.reading.channels = vec![access(1, 4_000_000), dead.clone()];
+    assert_eq!(shop.pass(), None);
+    shop.reading.channels = vec![access(1, 6_000_000), dead];
+    let expected = "loop out --amt 4500000 --channel 1 --max_swap_routing_fee 22500";
+    assert_eq!(shop.pass().unwrap().commands, [expected]);
+}
+
+#[test]
+fn a_peer_that_comes_and_goes_causes_no_new_id() {
+    let mut shop = Node::new(SHOP);
+    let ids = [true, false, true, false].map(|is_online| {
+        let mut flapping = Access { is_long_offline: !is_online, ..access(2, 6_000_000) };
+        flapping.channel.online = is_online;
+        shop.reading.channels = vec![access(1, 6_000_000), flapping];
+        shop.pass().unwrap().id
+    });
+    assert_eq!(ids, ["600-receive"; 4]);
+}
+
+#[test]
+fn a_swap_that_settles_during_a_reading_is_not_requested_again() {
+    let mut shop = Node::new(SHOP);
+    let first = shop.at(6_000_000).unwrap();
+    shop.at(5_500_000);
+    assert_eq!(shop.sending(4_000_000, 0).id, first.id);
+    shop.reading.transfers.in_flight.clear();
+    assert_eq!(shop.pass().unwrap().id, first.id);
+}

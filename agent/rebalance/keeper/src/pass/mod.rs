@@ -135,7 +135,7 @@ pub struct Memory {
     bidding: Bidding,
     /// The same for the preview, which must leave no trace in a later membership.
     preview_bidding: Bidding,
-    outages: Outages,
+    pub(crate) outages: Outages,
     /// A payment searches for its route again, within the same limits as its quote.
     pub(crate) partner_hops: PartnerHops,
     pub(crate) unfinished_requests: UnfinishedRequests,

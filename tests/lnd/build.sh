@@ -24,9 +24,11 @@ if [ -z "$(go env GOTOOLCHAIN)" ]; then
   PATH="$GOROOT/bin:$PATH"
 fi
 mkdir -p "$out"
+was_missing=false
+[ -f "$out/lnd" ] || was_missing=true
 go build -modfile="$module" -o "$out/" github.com/btcsuite/btcd github.com/btcsuite/btcd/cmd/btcctl
 go build -modfile="$module" -tags "chainrpc invoicesrpc kvdb_sqlite peersrpc routerrpc signrpc walletrpc" -o "$out/" \
   ./cmd/lnd github.com/lightningnetwork/lnd/cmd/lncli
 # The tests that were ignored for lack of lnd are compiled again when this file changes.
-touch -c build.sh 2>/dev/null || true
+if "$was_missing"; then touch -c build.sh 2>/dev/null || true; fi
 echo "lnd $version for the tests: $out"

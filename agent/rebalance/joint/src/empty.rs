@@ -138,15 +138,30 @@ impl Planner {
             return EmptyPlan::Untrusted;
         };
 
-        // Trust is the reason only if there would be a cycle with it.
-        let members = request.lending.iter().map(|(member, lending)| (*member, lending)).collect();
         let reason = self.explain_circle(&circle, request, now_s);
-        if reason == EmptyPlan::NoImprovement
-            && self.explain_circle(&Circle { members }, request, now_s) == EmptyPlan::LoanLimits
-        {
-            return EmptyPlan::Untrusted;
+        if reason != EmptyPlan::NoImprovement {
+            return reason;
         }
-        reason
+
+        let members = request.lending.iter().map(|(member, lending)| (*member, lending)).collect();
+        let trust_may_help = self.withholds_loans(request)
+            || self.explain_circle(&Circle { members }, request, now_s) == EmptyPlan::LoanLimits;
+        if trust_may_help { EmptyPlan::Untrusted } else { reason }
+    }
+
+    /// Whether a lender has a channel with another that it does not trust. It publishes no loan
+    /// there, so the loans cannot show the cycles that trust would allow.
+    fn withholds_loans(&self, request: &PlanRequest) -> bool {
+        let are_peers = |one: NodeKey, other: NodeKey| {
+            let nodes = self.network.node(one).zip(self.network.node(other));
+            nodes.is_some_and(|(one, other)| {
+                self.network.leaving[one as usize].iter().any(|link| link.other == other)
+            })
+        };
+        request.lending.iter().any(|(member, lending)| {
+            let mut untrusted = request.lending.keys().filter(|other| !lending.trusts(**other));
+            untrusted.any(|other| are_peers(*member, *other))
+        })
     }
 
     fn explain_circle(&self, circle: &Circle<'_>, request: &PlanRequest, now_s: u64) -> EmptyPlan {

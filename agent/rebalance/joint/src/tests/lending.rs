@@ -149,6 +149,20 @@ fn only_the_bidder_pays_a_non_member_while_its_partner_lends() {
 }
 
 #[test]
+fn an_empty_plan_names_trust_although_channels_with_a_guest_have_no_loans() {
+    let mut world = ring(&[50, 90, 90]);
+    world.members = (1..=3).map(|node| (node, 0, 100)).collect();
+    let mut request = world.request(&[3]);
+    let trusted = BTreeSet::from([key(1), key(2)]);
+    for member in &trusted {
+        let mut loans = request.lending[member].loans().to_vec();
+        loans.retain(|loan| loan.channel.0 == world.edges[0].id);
+        request.lending.insert(*member, Lending::new(1, true, &trusted, loans));
+    }
+    assert_eq!(world.empty_reason(&request), EmptyPlan::Untrusted);
+}
+
+#[test]
 fn an_empty_plan_names_the_limit_that_prevents_a_cycle() {
     let long = ring(&[90; 13]);
     let mut request = long.request(&[]);

@@ -55,7 +55,16 @@ fn build_under_cargo(build: &str, own: &Path) -> std::io::Result<()> {
         return Ok(());
     }
 
-    let status = Command::new(cargo).args(build.split(' ')).current_dir(source).status()?;
+    // Build scripts watch these variables. Inherited, they would rebuild ring and all its users.
+    let mut command = Command::new(cargo);
+    for (name, _) in std::env::vars_os() {
+        let prefixes = ["CARGO_MANIFEST_", "CARGO_PKG_", "OUT_DIR"];
+        if prefixes.iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
+            command.env_remove(name);
+        }
+    }
+
+    let status = command.args(build.split(' ')).current_dir(source).status()?;
     if !status.success() {
         return Err(std::io::Error::other(format!("`cargo {build}` failed")));
     }

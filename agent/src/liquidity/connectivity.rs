@@ -124,8 +124,8 @@ mod tests {
                 usable: id >= offline,
                 open: Vec::new(),
             });
-            let news = connectivity.observe(&channels, minute * 60);
-            assert_eq!(news.map(|news| news.kind), expected, "minute {minute}");
+            let event = connectivity.observe(&channels, minute * 60);
+            assert_eq!(event.map(|event| event.kind), expected, "minute {minute}");
             assert_eq!(connectivity.outage().is_some(), (560..=900).contains(&minute));
         }
     }

@@ -45,7 +45,7 @@ pub fn rows(text: &str) -> Result<Vec<Row<'_>>, TextError> {
 /// The same rows, one at a time.
 pub fn stream_rows(text: &str) -> impl Iterator<Item = Result<Row<'_>, TextError>> {
     Records::new(text)
-        .filter_map(|record| record.map(|record| record.without_comment(|_| false)).transpose())
+        .filter_map(|record| record.map(|record| record.without_comment(|_, _| false)).transpose())
 }
 
 /// Where a table has its columns.

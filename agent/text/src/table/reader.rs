@@ -4,11 +4,20 @@ use super::records::{Record, Records, SEPARATORS};
 use super::{Row, SAMPLE, column_key};
 use crate::TextError;
 
+/// How a reader uses a column.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Usage {
+    Unused,
+    Value,
+    /// A node's name or an id, which may begin with `#`.
+    Name,
+}
+
 /// The names of a table's columns, and which of them a reader uses.
 pub struct Header<'a> {
     row: Row<'a>,
     keys: Vec<String>,
-    is_used: Vec<bool>,
+    usages: Vec<Usage>,
 }
 
 impl<'a> Header<'a> {
@@ -20,7 +29,7 @@ impl<'a> Header<'a> {
             name => column_key(name),
         };
         let width = row.cells.len();
-        Self { keys: (0..width).map(key).collect(), is_used: vec![false; width], row }
+        Self { keys: (0..width).map(key).collect(), usages: vec![Usage::Unused; width], row }
     }
 
     /// Its line, from 1.
@@ -45,13 +54,41 @@ impl<'a> Header<'a> {
 
     /// Finds a column, and marks it as used.
     pub fn take(&mut self, names: &[&str]) -> Option<usize> {
-        self.find(names).inspect(|column| self.is_used[*column] = true)
+        self.find(names).inspect(|column| self.usages[*column] = Usage::Value)
+    }
+
+    /// The same for a column of names or ids.
+    pub fn take_names(&mut self, names: &[&str]) -> Option<usize> {
+        self.find(names).inspect(|column| self.usages[*column] = Usage::Name)
+    }
+
+    fn used(&self) -> impl Iterator<Item = usize> {
+        (0..self.usages.len()).filter(|column| self.usages[*column] != Usage::Unused)
+    }
+
+    /// Whether a cell that begins with `#` belongs to its row, and is no comment.
+    fn is_cell(&self, row: &Row<'_>, column: usize) -> bool {
+        let width = row.cells.len();
+        if width > self.keys.len() {
+            return false;
+        }
+
+        let is_one_word = row.cell(column)[1..].starts_with(|next| !crate::is_space(next));
+        match self.usages[column] {
+            // An order number or a colour.
+            Usage::Unused => true,
+            Usage::Name => is_one_word,
+            // A wrong value, such as a spreadsheet's `####`, must not hide the cells after it.
+            Usage::Value => is_one_word && width == self.keys.len() && column + 1 < width,
+        }
     }
 
     /// The names of the columns that were not taken.
     pub fn unused(&self) -> impl Iterator<Item = String> {
         (0..self.keys.len())
-            .filter(|column| !self.is_used[*column] && !self.keys[*column].is_empty())
+            .filter(|column| {
+                self.usages[*column] == Usage::Unused && !self.keys[*column].is_empty()
+            })
             .map(|column| self.name(column))
     }
 
@@ -59,7 +96,7 @@ impl<'a> Header<'a> {
     /// follows all used columns.
     fn check_width(&self, row: &Row<'_>) -> Result<(), TextError> {
         let width = self.keys.len();
-        let remark = self.is_used.iter().rposition(|is_used| *is_used).map_or(0, |last| last + 1);
+        let remark = self.used().last().map_or(0, |last| last + 1);
         if remark + 1 == width && row.cell(remark).starts_with(char::is_alphabetic) {
             return Ok(());
         }
@@ -125,11 +162,9 @@ impl<'a> Table<'a> {
         let header = &self.header;
         let has_hash_ids = self.has_hash_ids();
         let row = move |record: Record<'a>| {
-            // In a column that nobody reads, `#` begins an order number or a colour.
-            let fits = record.row.cells.len() <= header.keys.len();
-            let is_text =
-                |column: usize| fits && !header.is_used[column] && (column > 0 || has_hash_ids);
-            record.without_comment(is_text).filter(|row| row.cells != header.row.cells)
+            let is_cell =
+                |row: &Row<'_>, column| (column > 0 || has_hash_ids) && header.is_cell(row, column);
+            record.without_comment(is_cell).filter(|row| row.cells != header.row.cells)
         };
 
         let rows = self.body.clone().filter_map(move |record| record.map(row).transpose());
@@ -141,7 +176,7 @@ impl<'a> Table<'a> {
         let has_comments = self.body.rest.contains('#') && !self.has_hash_ids();
         let mut body = self.body.clone();
         body.splits_words = false;
-        let width = self.header.is_used.iter().filter(|is_used| **is_used).count();
+        let width = self.header.used().count();
         body.map_while(move |record| record.ok().filter(|_| has_comments))
             .filter(move |record| record.is_comment() && record.row.cells.len() >= width)
             .map(|record| record.row.line)
@@ -189,6 +224,19 @@ mod tests {
         ] {
             assert_eq!(amounts(text).unwrap(), ["5", "7"], "{text}");
         }
+    }
+
+    #[test]
+    fn a_name_or_a_wrong_value_that_begins_like_a_comment_hides_no_cell() {
+        let rows = "5,#7,1,#shop\n5,7,####,shop\n5,7,#note\n5,# a note, on,two";
+        let text = format!("amount_sat,id,fee,node\n{rows}");
+        let mut table = table(&text);
+        table.header.take(&["fee"]);
+        table.header.take_names(&["id"]);
+        table.header.take_names(&["node"]);
+
+        let cells: Vec<_> = table.rows().map(|row| row.unwrap().cells.join(" ")).collect();
+        assert_eq!(cells, ["5 #7 1 #shop", "5 7 #### shop", "5 7", "5"]);
     }
 
     #[test]

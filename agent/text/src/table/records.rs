@@ -21,9 +21,12 @@ impl<'a> Record<'a> {
         self.comments.first() == Some(&0)
     }
 
-    /// The row up to the first comment that is not in a column for which `is_text` holds.
-    pub(super) fn without_comment(mut self, is_text: impl Fn(usize) -> bool) -> Option<Row<'a>> {
-        if let Some(comment) = self.comments.iter().find(|column| !is_text(**column)) {
+    /// The row up to the first `#` that is not in a column for which `is_cell` holds.
+    pub(super) fn without_comment(
+        mut self,
+        is_cell: impl Fn(&Row<'_>, usize) -> bool,
+    ) -> Option<Row<'a>> {
+        if let Some(comment) = self.comments.iter().find(|column| !is_cell(&self.row, **column)) {
             self.row.cells.truncate(*comment);
         }
         self.trim();

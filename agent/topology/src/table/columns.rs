@@ -160,9 +160,9 @@ impl Layout {
         let layout = Self {
             ends,
             capacity,
-            channel_id: header.take(CHANNEL_ID),
-            id: header.take(&["id", "edge_id"]),
-            reverse_id: header.take(&["counter_edge_id", "reverse_edge_id", "reverse_id"]),
+            channel_id: header.take_names(CHANNEL_ID),
+            id: header.take_names(&["id", "edge_id"]),
+            reverse_id: header.take_names(&["counter_edge_id", "reverse_edge_id", "reverse_id"]),
             min_htlc: header.take(MIN_HTLC),
             cltv: header.take(CLTV),
             disabled: header.take(&["disabled"]),
@@ -205,7 +205,7 @@ pub(super) fn take_nodes(header: &mut Header<'_>) -> Option<[usize; 2]> {
 fn take_pair(header: &mut Header<'_>, pairs: &[[&str; 2]]) -> Option<[usize; 2]> {
     let [first, second] =
         pairs.iter().find(|pair| pair.iter().all(|name| header.find(&[name]).is_some()))?;
-    Some([header.take(&[first])?, header.take(&[second])?])
+    Some([header.take_names(&[first])?, header.take_names(&[second])?])
 }
 
 /// Prefers a name in sat to a bare one, and that to one in another unit.

@@ -246,7 +246,7 @@ impl<'a> Trace<'a> {
 
 fn take_end(header: &mut Header<'_>, stems: &[&str]) -> Option<usize> {
     stems.iter().find_map(|stem| {
-        NODE_SUFFIXES.iter().find_map(|suffix| header.take(&[&format!("{stem}{suffix}")]))
+        NODE_SUFFIXES.iter().find_map(|suffix| header.take_names(&[&format!("{stem}{suffix}")]))
     })
 }
 

@@ -1,5 +1,8 @@
 //! One warning from its start to its all-clear. Scripts swap once for each id, so this decides when
 //! another remedy is due.
+//!
+//! A customer's failed withdrawal can look exactly like a failed swap. A failure therefore holds
+//! back only the repetition of a whole remedy, and only while no remedy has worked.
 
 use super::levels::Levels;
 use super::supply::Supply;
@@ -27,8 +30,6 @@ enum Phase {
     Reduced,
     /// A partial remedy has raised the total. The loss of half that rise is a new shortage.
     Relieved { peak_sat: u64 },
-    /// A swap has failed.
-    Failed,
 }
 
 /// A period with payments in flight.
@@ -49,6 +50,12 @@ pub(super) struct Episode {
     /// The lowest total under the current id. Like the peak, it includes offline channels, so that
     /// a peer's return is no remedy.
     lowest_sat: u64,
+    /// The total at the last reading.
+    previous_sat: u64,
+    /// Whether it has risen in one step under the current id, as by a swap or a new channel.
+    has_remedy_worked: bool,
+    /// Whether a swap has failed under the current id.
+    has_swap_failed: bool,
     flight: Option<Flight>,
     /// The failed swaps since the start, or since the operator's approval.
     failures: usize,
@@ -64,6 +71,9 @@ impl Episode {
             in_flight_sat: 0,
             phase: Phase::Reported,
             lowest_sat: u64::MAX,
+            previous_sat: u64::MAX,
+            has_remedy_worked: false,
+            has_swap_failed: false,
             flight: None,
             failures: 0,
             failed_s: now_s,
@@ -71,7 +81,7 @@ impl Episode {
     }
 
     pub(super) const fn awaits_approval(&self) -> bool {
-        self.failures >= MAX_FAILURES
+        self.has_swap_failed && self.failures >= MAX_FAILURES
     }
 
     pub(super) const fn approve(&mut self) {
@@ -82,6 +92,8 @@ impl Episode {
     pub(super) const fn report(&mut self, supply: &Supply<'_>) {
         self.phase = if self.in_flight_sat > 0 { Phase::Reduced } else { Phase::Reported };
         self.lowest_sat = supply.expected_sat.saturating_add(supply.offline_sat);
+        self.has_remedy_worked = false;
+        self.has_swap_failed = false;
     }
 
     /// Takes a reading, and returns whether a new id is due.
@@ -96,24 +108,30 @@ impl Episode {
         self.follow_total(direction, supply, reading);
         self.count_failures(direction, reading);
 
-        let is_due = match self.phase {
+        let is_new_shortage = match self.phase {
             Phase::Reported => false,
             Phase::Reduced => !is_in_flight,
+            // Ordinary payments the other way must not restart a script whose swaps fail.
+            Phase::Relieved { .. } if self.has_swap_failed && !self.has_remedy_worked => false,
             Phase::Relieved { peak_sat } => {
                 let level_sat =
                     self.lowest_sat.midpoint(peak_sat).saturating_sub(supply.offline_sat);
                 supply.expected_sat < level_sat.min(self.levels.threshold_sat)
             }
-            Phase::Failed => {
-                let has_waited = now_s.saturating_sub(self.failed_s) >= RETRY_AFTER_S;
-                self.failures == 0 || (has_waited && !self.awaits_approval())
-            }
         };
+        let is_due = is_new_shortage || self.is_retry_due(is_in_flight, now_s);
         let may_have_settled =
             self.flight.is_some_and(|flight| flight.missing_since_s == Some(now_s));
         is_due
             && !may_have_settled
             && supply.expected_sat.saturating_add(self.in_flight_sat) < self.levels.all_clear_sat
+    }
+
+    /// A retry waits for payments in flight, because a reduced id could be followed by another.
+    fn is_retry_due(&self, is_in_flight: bool, now_s: u64) -> bool {
+        let is_approved = self.failures == 0;
+        let has_waited = now_s.saturating_sub(self.failed_s) >= RETRY_AFTER_S && !is_in_flight;
+        self.has_swap_failed && (is_approved || (has_waited && !self.awaits_approval()))
     }
 
     fn least_remedy_sat(&self) -> u64 {
@@ -155,21 +173,29 @@ impl Episode {
     fn follow_total(&mut self, direction: Direction, supply: &Supply<'_>, reading: &Reading) {
         let certain_sat = supply.certain_sat.saturating_add(supply.offline_sat);
         let expected_sat = supply.expected_sat.saturating_add(supply.offline_sat);
-        match &mut self.phase {
-            Phase::Relieved { peak_sat } => *peak_sat = certain_sat.max(*peak_sat),
-            Phase::Failed => {}
-            Phase::Reported | Phase::Reduced => {
-                // Ordinary payments the other way are no remedy. Earlier swaps that were not
-                // recognised inflate their size, hence the limit.
-                let usual_sat = reading.usage.get(direction.opposite()).payment_sat;
-                let noise_sat = usual_sat.saturating_mul(4).min(self.levels.target_sat / 20);
 
-                self.lowest_sat = self.lowest_sat.min(expected_sat);
-                let rise_sat = certain_sat.saturating_sub(self.lowest_sat);
-                if rise_sat >= self.least_remedy_sat().max(noise_sat) {
-                    self.phase = Phase::Relieved { peak_sat: certain_sat };
-                }
-            }
+        // Ordinary payments the other way are no remedy. Earlier swaps that were not recognised
+        // inflate their size, hence the limit.
+        let usual_sat = reading.usage.get(direction.opposite()).payment_sat;
+        let noise_sat = usual_sat.saturating_mul(4).min(self.levels.target_sat / 20);
+        let remedy_sat = self.least_remedy_sat().max(noise_sat);
+
+        // A syncing graph raises the upper bound for a while.
+        if !reading.is_graph_syncing {
+            self.has_remedy_worked |= expected_sat.saturating_sub(self.previous_sat) >= remedy_sat;
+            self.previous_sat = expected_sat;
+        }
+
+        if let Phase::Relieved { peak_sat } = &mut self.phase {
+            *peak_sat = certain_sat.max(*peak_sat);
+            return;
+        }
+
+        self.lowest_sat = self.lowest_sat.min(expected_sat);
+        let has_risen = certain_sat.saturating_sub(self.lowest_sat) >= remedy_sat;
+        // A slow rise does not replace the part that a reduced id has left out.
+        if has_risen && (self.has_remedy_worked || self.phase == Phase::Reported) {
+            self.phase = Phase::Relieved { peak_sat: certain_sat };
         }
     }
 
@@ -179,7 +205,7 @@ impl Episode {
             if swap.direction != direction && swap.at_s > counted_s {
                 self.failures = self.failures.saturating_add(1);
                 self.failed_s = self.failed_s.max(swap.at_s);
-                self.phase = Phase::Failed;
+                self.has_swap_failed = true;
             }
         }
     }

@@ -67,6 +67,13 @@ impl Node {
         self.watch.warnings().next().cloned()
     }
 
+    /// Records a failed swap for the open warning, or a customer's withdrawal that looks like one.
+    fn fail_swap(&mut self) {
+        let direction = self.watch.warnings().next().unwrap().direction.opposite();
+        let at_s = self.reading.now_s + 1;
+        self.reading.transfers.failed.push(FailedSwap { direction, at_s });
+    }
+
     fn id(&self) -> Option<String> {
         self.watch.warnings().next().map(|warning| warning.id.clone())
     }

@@ -3,8 +3,9 @@
 //! `tests/properties.rs` checks that:
 //! 1. a short outage, a restart, a pending HTLC or a syncing graph raises none and ends none;
 //! 2. the levels are fixed at the start, so the named remedy ends a warning, and only a rise does;
-//! 3. each new shortage has a new id, also after a partial remedy;
-//! 4. a total that lasts for months raises none.
+//! 3. each new shortage has a new id, also after a partial remedy, and whatever swaps have failed;
+//! 4. a total that lasts for months raises none;
+//! 5. a script whose swaps all fail gets a second id after a day, and no third one.
 
 use super::episode::Episode;
 use super::levels::Levels;

@@ -175,6 +175,58 @@ fn each_shortage_after_a_remedy_of_any_size_has_a_new_id() {
 }
 
 #[test]
+fn failed_withdrawals_that_imitate_swaps_delay_no_id_after_a_remedy() {
+    check(|mut business, percent| {
+        let warning = business.next_warning();
+        let swapped_sat = (warning.amount_sat / 100 * percent).max(250_000);
+
+        let [undisturbed, disturbed] = [0, 3].map(|failures| {
+            let mut business = business.clone();
+            (0..failures).for_each(|_| business.node.fail_swap());
+            business.node.pass();
+
+            business.pay(business.direction.opposite(), swapped_sat);
+            if business.node.pass().is_some() {
+                (0..failures).for_each(|_| business.node.fail_swap());
+            }
+            business.next_warning()
+        });
+        assert_eq!(disturbed, undisturbed);
+    });
+}
+
+#[test]
+fn a_script_whose_swaps_fail_loses_two_prepayments_whatever_ordinary_payments_do() {
+    check(|mut business, percent| {
+        let first = business.next_warning();
+        business.pay(business.direction, u64::MAX);
+        business.node.fail_swap();
+        let mut answered = first.id.clone();
+        let mut answered_s = vec![business.node.reading.now_s];
+
+        // For three days the total rises slowly, to below the threshold, and falls again.
+        let rising_passes = 6 + percent / 10;
+        let step_sat = (first.available_sat / 20).min(150_000);
+        for pass in 0..3 * 24 {
+            business.node.reading.now_s += 3_000;
+            let is_rising = pass / rising_passes % 2 == 0;
+            let direction = business.direction;
+            business.pay(if is_rising { direction.opposite() } else { direction }, step_sat);
+
+            let warning = business.node.pass().unwrap();
+            if warning.id != answered {
+                answered = warning.id;
+                answered_s.push(business.node.reading.now_s);
+                business.node.fail_swap();
+            }
+        }
+
+        assert!(matches!(answered_s[..], [first_s, second_s] if second_s - first_s > 86_400));
+        assert!(business.node.pass().unwrap().awaits_approval);
+    });
+}
+
+#[test]
 fn a_warning_and_its_amount_are_in_proportion_to_use() {
     check(|mut business, _| {
         let sat_per_day = business.node.reading.usage.get(business.direction).sat_per_day;

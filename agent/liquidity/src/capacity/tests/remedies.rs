@@ -15,11 +15,6 @@ impl Node {
         self.read(channel).unwrap()
     }
 
-    fn fail_swap(&mut self) {
-        let at_s = self.reading.now_s + 1;
-        self.reading.transfers.failed.push(FailedSwap { direction: Direction::Send, at_s });
-    }
-
     fn after(&mut self, hours: u64) -> CapacityWarning {
         self.reading.now_s += hours * HOUR_S;
         self.pass().unwrap()
@@ -115,6 +110,29 @@ fn a_failed_swap_is_retried_after_a_day_and_a_second_one_after_an_approval() {
     let third = shop.after(0);
     assert!(!third.awaits_approval && third.id != second.id);
     assert_eq!(shop.after(48), third);
+}
+
+#[test]
+fn withdrawals_that_imitate_swaps_do_not_withhold_the_whole_remedy() {
+    let mut shop = Node::new(SHOP);
+    let first = shop.sending(1_200_000, 0);
+    assert_eq!(first.amount_sat, 0);
+
+    shop.fail_swap();
+    shop.fail_swap();
+    shop.sending(0, 0);
+    let whole = shop.sending(0, 0);
+    assert_ne!(whole.id, first.id);
+    assert_eq!((whole.amount_sat, whole.awaits_approval), (4_500_000, false));
+}
+
+#[test]
+fn a_swap_that_fails_beside_one_that_works_is_retried_after_a_day() {
+    let mut shop = Node::new(SHOP);
+    let first = shop.at(7_000_000).unwrap();
+    shop.fail_swap();
+    assert_eq!(shop.at(6_500_000).unwrap().id, first.id);
+    assert_ne!(shop.after(24).id, first.id);
 }
 
 #[test]

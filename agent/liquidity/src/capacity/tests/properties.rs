@@ -209,7 +209,7 @@ fn a_script_whose_swaps_fail_loses_two_prepayments_whatever_ordinary_payments_do
         let step_sat = (first.available_sat / 20).min(150_000);
         for pass in 0..3 * 24 {
             business.node.reading.now_s += 3_000;
-            let is_rising = pass / rising_passes % 2 == 0;
+            let is_rising = (pass / rising_passes).is_multiple_of(2);
             let direction = business.direction;
             business.pay(if is_rising { direction.opposite() } else { direction }, step_sat);
 

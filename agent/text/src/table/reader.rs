@@ -73,12 +73,15 @@ impl<'a> Header<'a> {
             return false;
         }
 
-        let is_one_word = row.cell(column)[1..].starts_with(|next| !crate::is_space(next));
+        let cell = row.cell(column);
+        let is_one_word = cell[1..].starts_with(|next| !crate::is_space(next));
         match self.usages[column] {
             // An order number or a colour.
             Usage::Unused => true,
             Usage::Name => is_one_word,
-            // A wrong value, such as a spreadsheet's `####`, must not hide the cells after it.
+            // A spreadsheet shows this for a number that is wider than its column.
+            Usage::Value if column > 0 && cell.starts_with("###") && !cell.contains(' ') => true,
+            // A wrong value must not hide the cells after it.
             Usage::Value => is_one_word && width == self.keys.len() && column + 1 < width,
         }
     }
@@ -228,7 +231,7 @@ mod tests {
 
     #[test]
     fn a_name_or_a_wrong_value_that_begins_like_a_comment_hides_no_cell() {
-        let rows = "5,#7,1,#shop\n5,7,####,shop\n5,7,#note\n5,# a note, on,two";
+        let rows = "5,#7,1,#shop\n5,7,####,shop\n5,7,####\n5,7,#note\n5,# a note, on,two";
         let text = format!("amount_sat,id,fee,node\n{rows}");
         let mut table = table(&text);
         table.header.take(&["fee"]);
@@ -236,7 +239,7 @@ mod tests {
         table.header.take_names(&["node"]);
 
         let cells: Vec<_> = table.rows().map(|row| row.unwrap().cells.join(" ")).collect();
-        assert_eq!(cells, ["5 #7 1 #shop", "5 7 #### shop", "5 7", "5"]);
+        assert_eq!(cells, ["5 #7 1 #shop", "5 7 #### shop", "5 7 ####", "5 7", "5"]);
     }
 
     #[test]

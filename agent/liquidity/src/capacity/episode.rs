@@ -2,7 +2,7 @@
 //! another remedy is due.
 //!
 //! A customer's failed withdrawal can look exactly like a failed swap. A failure therefore holds
-//! back only the repetition of a whole remedy, and only while no remedy has worked.
+//! back only the repetition of a whole remedy, and only while no swap has succeeded.
 
 use super::levels::Levels;
 use super::supply::Supply;
@@ -50,10 +50,10 @@ pub(super) struct Episode {
     /// The lowest total under the current id. Like the peak, it includes offline channels, so that
     /// a peer's return is no remedy.
     lowest_sat: u64,
-    /// The total at the last reading.
-    previous_sat: u64,
-    /// Whether it has risen in one step under the current id, as by a swap or a new channel.
-    has_remedy_worked: bool,
+    /// When that id was issued.
+    reported_s: u64,
+    /// Whether it named the whole remedy then.
+    was_whole: bool,
     /// Whether a swap has failed under the current id.
     has_swap_failed: bool,
     flight: Option<Flight>,
@@ -71,8 +71,8 @@ impl Episode {
             in_flight_sat: 0,
             phase: Phase::Reported,
             lowest_sat: u64::MAX,
-            previous_sat: u64::MAX,
-            has_remedy_worked: false,
+            reported_s: now_s,
+            was_whole: true,
             has_swap_failed: false,
             flight: None,
             failures: 0,
@@ -89,10 +89,11 @@ impl Episode {
     }
 
     /// Notes that a new id has been issued.
-    pub(super) const fn report(&mut self, supply: &Supply<'_>) {
-        self.phase = if self.in_flight_sat > 0 { Phase::Reduced } else { Phase::Reported };
+    pub(super) const fn report(&mut self, supply: &Supply<'_>, now_s: u64) {
+        self.was_whole = self.in_flight_sat == 0;
+        self.phase = if self.was_whole { Phase::Reported } else { Phase::Reduced };
         self.lowest_sat = supply.expected_sat.saturating_add(supply.offline_sat);
-        self.has_remedy_worked = false;
+        self.reported_s = now_s;
         self.has_swap_failed = false;
     }
 
@@ -108,11 +109,16 @@ impl Episode {
         self.follow_total(direction, supply, reading);
         self.count_failures(direction, reading);
 
+        // A rise proves no swap: a customer or a peer can cause one at will.
+        let mut successes = reading.transfers.succeeded.iter();
+        let is_failing = self.has_swap_failed
+            && !successes.any(|swap| swap.direction != direction && swap.at_s >= self.reported_s);
+
         let is_new_shortage = match self.phase {
             Phase::Reported => false,
             Phase::Reduced => !is_in_flight,
-            // Ordinary payments the other way must not restart a script whose swaps fail.
-            Phase::Relieved { .. } if self.has_swap_failed && !self.has_remedy_worked => false,
+            // With payments in flight, the next id would be reduced, and allow yet another.
+            Phase::Relieved { .. } if is_failing && (self.was_whole || is_in_flight) => false,
             Phase::Relieved { peak_sat } => {
                 let level_sat =
                     self.lowest_sat.midpoint(peak_sat).saturating_sub(supply.offline_sat);
@@ -173,29 +179,20 @@ impl Episode {
     fn follow_total(&mut self, direction: Direction, supply: &Supply<'_>, reading: &Reading) {
         let certain_sat = supply.certain_sat.saturating_add(supply.offline_sat);
         let expected_sat = supply.expected_sat.saturating_add(supply.offline_sat);
+        match &mut self.phase {
+            Phase::Relieved { peak_sat } => *peak_sat = certain_sat.max(*peak_sat),
+            Phase::Reported | Phase::Reduced => {
+                // Ordinary payments the other way are no remedy. Earlier swaps that were not
+                // recognised inflate their size, hence the limit.
+                let usual_sat = reading.usage.get(direction.opposite()).payment_sat;
+                let noise_sat = usual_sat.saturating_mul(4).min(self.levels.target_sat / 20);
 
-        // Ordinary payments the other way are no remedy. Earlier swaps that were not recognised
-        // inflate their size, hence the limit.
-        let usual_sat = reading.usage.get(direction.opposite()).payment_sat;
-        let noise_sat = usual_sat.saturating_mul(4).min(self.levels.target_sat / 20);
-        let remedy_sat = self.least_remedy_sat().max(noise_sat);
-
-        // A syncing graph raises the upper bound for a while.
-        if !reading.is_graph_syncing {
-            self.has_remedy_worked |= expected_sat.saturating_sub(self.previous_sat) >= remedy_sat;
-            self.previous_sat = expected_sat;
-        }
-
-        if let Phase::Relieved { peak_sat } = &mut self.phase {
-            *peak_sat = certain_sat.max(*peak_sat);
-            return;
-        }
-
-        self.lowest_sat = self.lowest_sat.min(expected_sat);
-        let has_risen = certain_sat.saturating_sub(self.lowest_sat) >= remedy_sat;
-        // A slow rise does not replace the part that a reduced id has left out.
-        if has_risen && (self.has_remedy_worked || self.phase == Phase::Reported) {
-            self.phase = Phase::Relieved { peak_sat: certain_sat };
+                self.lowest_sat = self.lowest_sat.min(expected_sat);
+                let rise_sat = certain_sat.saturating_sub(self.lowest_sat);
+                if rise_sat >= self.least_remedy_sat().max(noise_sat) {
+                    self.phase = Phase::Relieved { peak_sat: certain_sat };
+                }
+            }
         }
     }
 

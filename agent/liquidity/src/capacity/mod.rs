@@ -16,7 +16,7 @@ mod watch;
 pub use answer::Answer;
 pub use role::{Doubt, Role, RoleProposal, Usage};
 pub use supply::PeerTerms;
-pub use swap::{FailedSwap, LOOP_KEY, Transfer, Transfers};
+pub use swap::{EndedSwap, LOOP_KEY, Transfer, Transfers};
 pub use warning::CapacityWarning;
 pub use watch::CapacityWatch;
 

@@ -40,12 +40,12 @@ pub struct Transfer {
     pub is_swap: bool,
 }
 
-/// A recognised swap that has failed.
+/// A recognised swap that has succeeded or failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FailedSwap {
+pub struct EndedSwap {
     /// `Send` for a swap out.
     pub direction: Direction,
-    /// The Unix second of the failure.
+    /// The Unix second of its end.
     pub at_s: u64,
 }
 
@@ -55,7 +55,9 @@ pub struct Transfers {
     /// Those that have not ended.
     pub in_flight: Vec<Transfer>,
     /// The recent failures.
-    pub failed: Vec<FailedSwap>,
+    pub failed: Vec<EndedSwap>,
+    /// The recent successes.
+    pub succeeded: Vec<EndedSwap>,
 }
 
 impl Transfers {

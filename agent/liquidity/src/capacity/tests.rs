@@ -69,9 +69,13 @@ impl Node {
 
     /// Records a failed swap for the open warning, or a customer's withdrawal that looks like one.
     fn fail_swap(&mut self) {
+        let swap = self.ended_swap();
+        self.reading.transfers.failed.push(swap);
+    }
+
+    fn ended_swap(&self) -> EndedSwap {
         let direction = self.watch.warnings().next().unwrap().direction.opposite();
-        let at_s = self.reading.now_s + 1;
-        self.reading.transfers.failed.push(FailedSwap { direction, at_s });
+        EndedSwap { direction, at_s: self.reading.now_s + 1 }
     }
 
     fn id(&self) -> Option<String> {

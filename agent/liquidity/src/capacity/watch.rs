@@ -3,7 +3,8 @@
 //! `tests/properties.rs` checks that:
 //! 1. a short outage, a restart, a pending HTLC or a syncing graph raises none and ends none;
 //! 2. the levels are fixed at the start, so the named remedy ends a warning, and only a rise does;
-//! 3. each new shortage has a new id, also after a partial remedy, and whatever swaps have failed;
+//! 3. each new shortage has a new id, also after a partial remedy; no failure delays it after a
+//!    swap that has succeeded;
 //! 4. a total that lasts for months raises none;
 //! 5. a script whose swaps all fail gets a second id after a day, and no third one.
 
@@ -174,7 +175,7 @@ impl CapacityWatch {
     ) {
         let mut ids = (reading.now_s..=u64::MAX).map(|at_s| format!("{at_s}-{}", direction.name()));
         let id = ids.find(|id| !self.answers.contains_key(id)).unwrap_or_default();
-        episode.report(supply);
+        episode.report(supply, reading.now_s);
         self.store(id, direction, episode, supply, reading);
     }
 

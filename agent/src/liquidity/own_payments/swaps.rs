@@ -8,7 +8,7 @@ use debal_fees_history::books::Tables;
 use debal_fees_history::{FeeHistory, HistoryError};
 use debal_keeper::ChannelIds;
 use debal_keeper::pass::OwnRecords;
-use debal_liquidity::capacity::{Direction, FailedSwap, Transfer};
+use debal_liquidity::capacity::{Direction, EndedSwap, Transfer};
 use debal_liquidity::status::todo::RecentSwap;
 use debal_lnd::records::Held;
 use debal_rebalance::node::OpenHtlc;
@@ -17,8 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const DAY_S: u64 = 86_400;
 /// A failure stays on the to-do list for this long.
 const FAILURE_LISTED_S: u64 = 3 * DAY_S;
-/// The capacity warning counts it for this long.
-const FAILURE_COUNTED_S: u64 = 30 * DAY_S;
+/// The capacity warning counts a failure or a success for this long.
+const END_COUNTED_S: u64 = 30 * DAY_S;
 
 #[derive(Default)]
 pub(super) struct SwapTracker {
@@ -34,8 +34,8 @@ fn is_under_way(swap: &Swap, now_s: u64) -> bool {
 }
 
 /// A customer's failed withdrawal must not hold the next warning back.
-fn has_failed_within(swap: &Swap, period_s: u64, now_s: u64) -> bool {
-    swap.is_own && swap.outcome == Outcome::Failed && now_s.saturating_sub(swap.ended_s) < period_s
+fn has_ended_within(swap: &Swap, outcome: Outcome, period_s: u64, now_s: u64) -> bool {
+    swap.is_own && swap.outcome == outcome && now_s.saturating_sub(swap.ended_s) < period_s
 }
 
 impl SwapTracker {
@@ -55,7 +55,8 @@ impl SwapTracker {
 
     fn recent(&self, now_s: u64) -> Vec<RecentSwap> {
         let is_listed = |swap: &&Swap| {
-            is_under_way(swap, now_s) || has_failed_within(swap, FAILURE_LISTED_S, now_s)
+            is_under_way(swap, now_s)
+                || has_ended_within(swap, Outcome::Failed, FAILURE_LISTED_S, now_s)
         };
         let listed = self.swaps.iter().filter(is_listed).map(|swap| RecentSwap {
             id: swap.id.clone(),
@@ -113,8 +114,11 @@ impl SwapTracker {
                 let transfer = Transfer { direction, amount_sat, started_s, is_swap: true };
                 records.transfers.in_flight.push(transfer);
             }
-            if has_failed_within(swap, FAILURE_COUNTED_S, now_s) {
-                records.transfers.failed.push(FailedSwap { direction, at_s: swap.ended_s });
+            if has_ended_within(swap, Outcome::Failed, END_COUNTED_S, now_s) {
+                records.transfers.failed.push(EndedSwap { direction, at_s: swap.ended_s });
+            }
+            if has_ended_within(swap, Outcome::Succeeded, END_COUNTED_S, now_s) {
+                records.transfers.succeeded.push(EndedSwap { direction, at_s: swap.ended_s });
             }
         }
     }
@@ -145,6 +149,8 @@ mod tests {
             swap("a", Outcome::UnderWay, true),
             swap("b", Outcome::Failed, true),
             swap("withdrawal", Outcome::Failed, false),
+            swap("c", Outcome::Succeeded, true),
+            swap("paid withdrawal", Outcome::Succeeded, false),
         ];
         let mut tracker = SwapTracker { swaps, ..SwapTracker::default() };
         for (channel, hash) in [(1, "a"), (2, "purchase")] {
@@ -158,6 +164,7 @@ mod tests {
         let in_flight = records.transfers.in_flight.iter();
         assert_eq!(in_flight.map(|transfer| transfer.is_swap).collect::<Vec<_>>(), [true, false]);
         assert_eq!(records.transfers.failed.len(), 1);
+        assert_eq!(records.transfers.succeeded.len(), 1);
         assert_eq!(records.swap_htlcs.into_keys().collect::<Vec<_>>(), [1]);
 
         let titles: Vec<_> = tracker.recent(60).iter().map(|swap| swap.item().title).collect();

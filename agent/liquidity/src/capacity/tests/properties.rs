@@ -175,7 +175,7 @@ fn each_shortage_after_a_remedy_of_any_size_has_a_new_id() {
 }
 
 #[test]
-fn failed_withdrawals_that_imitate_swaps_delay_no_id_after_a_remedy() {
+fn failed_withdrawals_that_imitate_swaps_delay_no_id_after_a_swap_that_worked() {
     check(|mut business, percent| {
         let warning = business.next_warning();
         let swapped_sat = (warning.amount_sat / 100 * percent).max(250_000);
@@ -185,6 +185,8 @@ fn failed_withdrawals_that_imitate_swaps_delay_no_id_after_a_remedy() {
             (0..failures).for_each(|_| business.node.fail_swap());
             business.node.pass();
 
+            let swap = business.node.ended_swap();
+            business.node.reading.transfers.succeeded.push(swap);
             business.pay(business.direction.opposite(), swapped_sat);
             if business.node.pass().is_some() {
                 (0..failures).for_each(|_| business.node.fail_swap());

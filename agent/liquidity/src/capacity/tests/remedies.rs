@@ -127,6 +127,46 @@ fn withdrawals_that_imitate_swaps_do_not_withhold_the_whole_remedy() {
 }
 
 #[test]
+fn neither_a_peer_nor_a_large_withdrawal_restarts_a_script_whose_swaps_fail() {
+    let beside = |is_disabled| {
+        let mut small = sized(2, 400_000, 0);
+        let receive = PeerTerms { is_disabled, ..PeerTerms::default() };
+        small.peer_terms = Some(ByDirection { send: PeerTerms::default(), receive });
+        vec![access(1, 8_000_000), small]
+    };
+    let toggled = [beside(true), beside(false)];
+    let withdrawn = [vec![access(1, 8_000_000)], vec![access(1, 7_500_000)]];
+
+    for states in [toggled, withdrawn] {
+        let mut shop = Node::new(SHOP);
+        let mut answered = Vec::new();
+        for channels in states.iter().cycle().take(20) {
+            shop.reading.channels.clone_from(channels);
+            let id = shop.pass().unwrap().id;
+            if !answered.contains(&id) {
+                answered.push(id);
+                shop.fail_swap();
+            }
+        }
+        assert_eq!(answered.len(), 1);
+    }
+}
+
+#[test]
+fn a_reduced_id_is_followed_by_a_whole_one_after_a_rise_and_imitated_failures() {
+    let mut shop = Node::new(SHOP);
+    let first = shop.sending(1_200_000, 0);
+    shop.reading.transfers.in_flight.clear();
+    shop.at(5_700_000);
+    shop.fail_swap();
+    shop.fail_swap();
+
+    let whole = shop.at(6_000_000).unwrap();
+    assert_ne!(whole.id, first.id);
+    assert_eq!(whole.amount_sat, 4_500_000);
+}
+
+#[test]
 fn a_swap_that_fails_beside_one_that_works_is_retried_after_a_day() {
     let mut shop = Node::new(SHOP);
     let first = shop.at(7_000_000).unwrap();

@@ -117,10 +117,6 @@ impl Beliefs {
             unaided.estimate(graph, Prior::Model, own, now_s);
             unaided.estimates
         });
-
-        for estimates in self.estimates.iter_mut().chain(&mut self.unaided_estimates) {
-            Arc::make_mut(estimates).hedge(graph);
-        }
     }
 
     /// The beliefs that the node would have without a group; `None` if these are the same.

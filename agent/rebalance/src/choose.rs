@@ -24,8 +24,8 @@ const PRICE_OF_ALL: f64 = 0.005;
 const PATIENCE: f64 = 30.0;
 /// Ways looked at together; the cheapest are kept.
 const POOL: usize = 400;
-/// If no payment passes at the full [`Weights::spoiled`], this share of it is tried next.
-const RELAXED: f64 = 0.25;
+/// The shares of [`Weights::spoiled`] that are tried in turn, until a payment passes.
+const STRICTNESS: [f64; 3] = [1.0, 0.25, 0.0625];
 
 /// What counts how much. The usual figures were tuned on 200 random networks.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -52,7 +52,7 @@ impl Default for Weights {
         Self {
             drawn: 96,
             worth: 3.0,
-            spoiled: 48.0,
+            spoiled: 192.0,
             price: 0.01,
             price_most: 0.05,
             price_least: 1_000.0,
@@ -265,8 +265,9 @@ impl<'a> Board<'a> {
         };
         // Competing routes can all fail the strict test. Relaxing it in steps keeps the cheap ones
         // ahead, because the last step ranks by amount alone.
-        pick(self.weights.spoiled)
-            .or_else(|| pick(self.weights.spoiled * RELAXED))
+        STRICTNESS
+            .into_iter()
+            .find_map(|share| pick(self.weights.spoiled * share))
             // Where no other way is worth an HTLC, nothing is left to be spoiled.
             .or_else(|| if self.busy.is_empty() { pick(0.0) } else { None })
     }

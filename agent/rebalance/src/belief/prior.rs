@@ -10,9 +10,6 @@ use std::cmp::Ordering;
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
-/// A graph with fewer nodes is a test network or a private one, whose fees may say nothing.
-const PUBLIC_GRAPH_NODES: usize = 60;
-
 static SHIPPED_MODEL: LazyLock<Option<Arc<BalanceModel>>> =
     LazyLock::new(|| BalanceModel::shipped().ok().map(Arc::new));
 
@@ -96,7 +93,7 @@ pub(super) fn compare_fee_rates(channel: &Channel) -> Ordering {
 }
 
 /// The priors of each channel of a [`ModelGraph`].
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
 pub(super) struct Estimates {
     pub(super) prior: Prior,
     positions: Arc<HashMap<u64, usize>>,
@@ -131,22 +128,6 @@ impl Estimates {
         };
         let fee_rates = topology.graph().channels().iter().map(compare_fee_rates).collect();
         Some(Self { prior, positions: Arc::clone(&graph.positions), fee_rates, distributions })
-    }
-
-    /// Mixes the fixed prior in, the more the smaller the graph is. A search for the cheapest
-    /// routes would otherwise pay more to avoid channels that only their fees make look empty.
-    pub(super) fn hedge(&mut self, graph: &ModelGraph) {
-        let nodes = graph.topology.as_ref().map_or(0, |topology| topology.graph().nodes());
-        if nodes >= PUBLIC_GRAPH_NODES {
-            return;
-        }
-
-        let weight = nodes as f64 / PUBLIC_GRAPH_NODES as f64;
-        for distribution in &mut self.distributions {
-            *distribution = Distribution::from_cdf(|share| {
-                weight * distribution.below(share) + (1.0 - weight) * Bimodal::EVEN.below(share)
-            });
-        }
     }
 
     /// The prior that scores routes.

@@ -16,6 +16,9 @@ async fn failures_on_cheap_routes_do_not_divert_the_amount_to_expensive_ones() {
     let network = Network::new(&lines);
     let best = optimum(&network, 1_000).await;
     let report = run(&network, &half(1_000), &Terms::default()).await;
+
+    let first_paid = report.payments.iter().find(|payment| payment.outcome == "paid");
+    assert_eq!(first_paid.map(|payment| payment.ppm), Some(25), "{report:?}");
     assert!(report.ppm as f64 <= 1.1 * best.ppm, "{best:?}: {report:?}");
     assert!(report.moved_sat as f64 >= 0.93 * best.sat, "{best:?}: {report:?}");
 }

@@ -6,6 +6,7 @@
 use super::{Books, Result, STUCK_MAX_MS, at_ms, channel_id};
 use debal_fees_history::books::{Entry, EntryKind};
 use debal_store::history::{MoveKind, MoveRow};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -29,12 +30,17 @@ impl Books {
     }
 }
 
+/// How many of a payment's two channels are those of a record.
+fn shared_channels(entry: &Entry, row: &MoveRow) -> usize {
+    usize::from(channel_id(&row.channel_out) == Some(entry.source))
+        + usize::from(channel_id(&row.channel_in) == Some(entry.channel))
+}
+
 /// Whether a payment has the channels of a record. A peer may return it on a parallel channel.
 fn has_channels(entry: &Entry, row: &MoveRow) -> bool {
-    let same = [(entry.source, &row.channel_out), (entry.channel, &row.channel_in)]
-        .map(|(id, text)| channel_id(text) == Some(id));
     // A cycle's record has no fee to compare, as it is net of rebates.
-    if row.kind == MoveKind::Cycle { same == [true; 2] } else { same.contains(&true) }
+    let needed = if row.kind == MoveKind::Cycle { 2 } else { 1 };
+    shared_channels(entry, row) >= needed
 }
 
 const fn fee_msat(row: &MoveRow) -> u64 {
@@ -73,10 +79,14 @@ fn remove_own(entries: &mut Vec<Entry>, own: &[MoveRow]) {
         // A record is written after its last payment; the clocks may differ by a little.
         let end =
             entries.partition_point(|entry| at_ms(entry) <= row.done_ms.saturating_add(60_000));
-        for (entry, is_own) in entries[..end].iter().zip(&mut is_own[..end]).rev() {
-            if at_ms(entry).saturating_add(PARTS_MAX_MS) < row.done_ms {
-                break;
-            }
+        let newest_first = entries[..end].iter().zip(&mut is_own[..end]).rev();
+        let mut candidates: Vec<_> = newest_first
+            .take_while(|(entry, _)| at_ms(entry).saturating_add(PARTS_MAX_MS) >= row.done_ms)
+            .collect();
+        // Another tool's payment often has the same source, and must not displace a true part.
+        candidates.sort_by_key(|(entry, _)| Reverse(shared_channels(entry, row)));
+
+        for (entry, is_own) in candidates {
             if entry.kind == EntryKind::Rebalance
                 && !*is_own
                 && has_channels(entry, row)

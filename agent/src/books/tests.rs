@@ -129,6 +129,20 @@ fn every_circular_payment_counts_once() {
 }
 
 #[test]
+fn another_tools_payment_from_the_same_source_is_no_part_of_an_own_rebalance() {
+    let mut node = Node::new(&[0, 0, 0]);
+    let done_ms = ago_ms(1);
+    node.listed(done_ms - 9_000, 450_000, 45);
+    node.listed(done_ms - 6_000, 50_000, 5);
+    node.listed(done_ms - 3_000, 300_000, 20);
+    node.entries[2].channel = id(3);
+    node.recorded(MoveKind::Rebalance, done_ms, 500_000, 50);
+
+    let totals = node.books().statement(&ALWAYS).unwrap().node;
+    assert_eq!([totals.spent, totals.other_rebalances], [50, 20]);
+}
+
+#[test]
 fn the_yield_credits_both_channels_and_the_nodes_counts_each_fee_once() {
     // Halfway through the period, a million sat went from channel 2 to channel 1.
     let mut node = Node::new(&[2 * MILLION_SAT, MILLION_SAT]);

@@ -79,7 +79,7 @@ impl RebalanceHistory {
         let (from, to, done_ms) =
             (proposal.quote.source_id(), proposal.need.channel, clock::unix_ms());
         self.history.insert(&MoveRow {
-            transfer_id: format!("refill-{done_ms}-{from}-{to}"),
+            transfer_id: format!("refill-{done_ms}-{from}-{to}-{}", done.moved_msat),
             kind: MoveKind::Rebalance,
             channel_in: ChannelId(to).to_string(),
             in_msat: done.moved_msat,

@@ -97,6 +97,16 @@ impl Episode {
         self.has_swap_failed = false;
     }
 
+    /// Takes the amount that has answered the current id. No reading shows its rise if that was
+    /// used up while the agent was down, or before a backup was restored.
+    pub(super) fn follow_answers(&mut self, answered_sat: u64, supply: &Supply<'_>) {
+        if self.phase == Phase::Reported && answered_sat >= self.least_remedy_sat() {
+            let peak_sat = supply.certain_sat.saturating_add(supply.offline_sat).max(answered_sat);
+            self.lowest_sat = peak_sat.saturating_sub(answered_sat);
+            self.phase = Phase::Relieved { peak_sat };
+        }
+    }
+
     /// Takes a reading, and returns whether a new id is due.
     pub(super) fn advance(
         &mut self,

@@ -5,7 +5,7 @@
 use super::supply::Room;
 use super::{ByDirection, Direction};
 use crate::amount::{hex, part};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The node that Loop's swaps out are paid to.
 pub const LOOP_KEY: [u8; 33] = [
@@ -58,6 +58,9 @@ pub struct Transfers {
     pub failed: Vec<EndedSwap>,
     /// The recent successes.
     pub succeeded: Vec<EndedSwap>,
+    /// The amount that has answered each warning, by its id. It leaves out the last hour, whose
+    /// payments the balances may not show yet.
+    pub answered_sat: BTreeMap<String, u64>,
 }
 
 impl Transfers {

@@ -151,6 +151,10 @@ impl CapacityWatch {
             is_wanted &= supply.certain_sat < episode.levels.threshold_sat;
         }
 
+        if let Some(answered_sat) = reading.transfers.answered_sat.get(&id) {
+            episode.follow_answers(*answered_sat, supply);
+        }
+
         if !is_wanted {
             self.end(direction, now_s.saturating_add(ANSWER_WITHIN_S));
             self.withdrawn.insert(direction, id);

@@ -181,6 +181,8 @@ impl OwnPayments {
 
         let mut records = purchases::read(&history, &shared.approvals, now_s)?;
         records.uncounted_sent_sat = traffic.uncounted_sent_sat;
+        records.transfers.answered_sat = traffic.answered_sat;
+        self.swaps.add_answers(&mut records.transfers, &answers, now_s);
         purchases::add_closed_channels(&mut records, &shared.context.node).await;
         self.swaps.add_to(&mut records, &ids, now_s);
         shared.htlcs.follow_swaps(&records.swap_htlcs);

@@ -1,5 +1,6 @@
 //! Gives a pass the swaps of the books and the payments in flight, and reports failed swaps.
 
+use super::traffic::SETTLED_AFTER_S;
 use crate::books::swaps::{self, LONGEST_S, Outcome, Swap};
 use crate::books::update::InFlight;
 use crate::events::report;
@@ -8,7 +9,7 @@ use debal_fees_history::books::Tables;
 use debal_fees_history::{FeeHistory, HistoryError};
 use debal_keeper::ChannelIds;
 use debal_keeper::pass::OwnRecords;
-use debal_liquidity::capacity::{Direction, EndedSwap, Transfer};
+use debal_liquidity::capacity::{Answer, Direction, EndedSwap, Transfer, Transfers};
 use debal_liquidity::status::todo::RecentSwap;
 use debal_lnd::records::Held;
 use debal_rebalance::node::OpenHtlc;
@@ -89,6 +90,29 @@ impl SwapTracker {
         Ok(())
     }
 
+    /// Credits each swap that has succeeded to the newest warning that it can have answered.
+    pub(super) fn add_answers(
+        &self,
+        transfers: &mut Transfers,
+        answers: &BTreeMap<String, Answer>,
+        now_s: u64,
+    ) {
+        let is_settled = |swap: &&Swap| {
+            has_ended_within(swap, Outcome::Succeeded, END_COUNTED_S, now_s)
+                && now_s.saturating_sub(swap.ended_s) > SETTLED_AFTER_S
+        };
+        for swap in self.swaps.iter().filter(is_settled) {
+            let sat = swap.amount_msat / 1_000;
+            let answer = answers
+                .iter()
+                .rfind(|(_, answer)| answer.fits(swap.direction, swap.started_s, sat));
+            if let Some((id, _)) = answer {
+                let answered_sat = transfers.answered_sat.entry(id.clone()).or_default();
+                *answered_sat = answered_sat.saturating_add(sat);
+            }
+        }
+    }
+
     pub(super) fn add_to(&self, records: &mut OwnRecords, ids: &ChannelIds, now_s: u64) {
         for (hash, payment) in &self.in_flight {
             let swap = self.swaps.iter().rfind(|swap| swap.hashes.contains(hash));
@@ -141,6 +165,27 @@ mod tests {
             started_s: 0,
             ended_s: 0,
         }
+    }
+
+    #[test]
+    fn only_own_swaps_that_succeeded_over_an_hour_ago_have_answered_a_warning() {
+        let swaps = vec![
+            swap("a", Outcome::Succeeded, true),
+            swap("b", Outcome::Failed, true),
+            swap("withdrawal", Outcome::Succeeded, false),
+        ];
+        let tracker = SwapTracker { swaps, ..SwapTracker::default() };
+        let answers = serde_json::from_value(serde_json::json!({ "0-receive": {
+            "direction": "send", "from_s": 0, "least_sat": 100_000, "amount_sat": 2_000_000,
+        }}));
+        let answers = answers.unwrap();
+
+        let answered_sat = |now_s| {
+            let mut transfers = Transfers::default();
+            tracker.add_answers(&mut transfers, &answers, now_s);
+            transfers.answered_sat.remove("0-receive")
+        };
+        assert_eq!([3_600, 3_601].map(answered_sat), [None, Some(900_000)]);
     }
 
     #[test]

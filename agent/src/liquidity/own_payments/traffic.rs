@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 const DAY_S: u64 = 86_400;
 /// Newer records are read again in each pass, because the books may still add to them.
-const SETTLED_AFTER_S: u64 = 3_600;
+pub(super) const SETTLED_AFTER_S: u64 = 3_600;
 /// Without a declared role, fewer outgoing payments of a size may be swaps or transfers. With the
 /// half-life of the volume, one each week stays below this number for ever.
 const REGULAR_PAYMENTS: u8 = 7;
@@ -28,6 +28,8 @@ pub(super) struct Traffic {
     pub(super) tally: OwnTally,
     /// The outgoing payments that a declared role would add.
     pub(super) uncounted_sent_sat: u64,
+    /// The amount that has answered each warning, up to [`SETTLED_AFTER_S`] ago.
+    pub(super) answered_sat: BTreeMap<String, u64>,
 }
 
 #[derive(Clone, Default)]
@@ -43,10 +45,6 @@ struct Sums {
 impl Sums {
     fn add(&mut self, payment: &OwnPayment, answers: &BTreeMap<String, Answer>, filter: Filter) {
         let direction = if payment.is_receipt { Direction::Receive } else { Direction::Send };
-        if filter.role.is_some_and(|role| !role.includes(direction)) {
-            return;
-        }
-
         let sat = payment.amount_msat() / 1_000;
         let at_s = payment.at_s.unsigned_abs();
         let candidates = answers.iter().rev();
@@ -56,6 +54,10 @@ impl Sums {
                 *answered_sat = answered_sat.saturating_add(sat);
                 return;
             }
+        }
+
+        if filter.role.is_some_and(|role| !role.includes(direction)) {
+            return;
         }
 
         if filter.role.is_none() && direction == Direction::Send {
@@ -129,7 +131,7 @@ impl TrafficReader {
             tally.forget_sent();
             uncounted_sent_sat = uncounted_sent_sat.saturating_add(sent.volume_sat as u64);
         }
-        Ok(Traffic { tally, uncounted_sent_sat })
+        Ok(Traffic { tally, uncounted_sent_sat, answered_sat: self.settled.answered_sat.clone() })
     }
 
     fn read_on(

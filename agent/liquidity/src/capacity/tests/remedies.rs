@@ -216,3 +216,27 @@ fn a_swap_that_settles_during_a_reading_is_not_requested_again() {
     shop.reading.transfers.in_flight.clear();
     assert_eq!(shop.pass().unwrap().id, first.id);
 }
+
+#[test]
+fn a_remedy_that_no_reading_has_seen_allows_one_new_id_when_half_of_it_is_used() {
+    let answered = || {
+        let mut shop = Node::new(SHOP);
+        let id = shop.at(7_000_000).unwrap().id;
+        shop.reading.transfers.answered_sat.insert(id.clone(), 2_000_000);
+        (shop, id)
+    };
+
+    let (mut shop, first) = answered();
+    assert_eq!(shop.at(7_000_000).unwrap().id, first);
+    assert_eq!(shop.at(8_000_000).unwrap().id, first);
+    let second = shop.at(8_100_000).unwrap().id;
+    assert_ne!(second, first);
+    assert_eq!(shop.at(10_000_000).unwrap().id, second);
+
+    let (mut shop, first) = answered();
+    assert_ne!(shop.at(10_000_000).unwrap().id, first, "all of it is used already");
+
+    let (mut shop, first) = answered();
+    shop.fail_swap();
+    assert_eq!(shop.at(10_000_000).unwrap().id, first, "failing swaps still wait");
+}

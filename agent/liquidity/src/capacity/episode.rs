@@ -99,8 +99,15 @@ impl Episode {
 
     /// Takes the amount that has answered the current id. No reading shows its rise if that was
     /// used up while the agent was down, or before a backup was restored.
-    pub(super) fn follow_answers(&mut self, answered_sat: u64, supply: &Supply<'_>) {
-        if self.phase == Phase::Reported && answered_sat >= self.least_remedy_sat() {
+    pub(super) fn follow_answers(
+        &mut self,
+        answered_sat: u64,
+        direction: Direction,
+        supply: &Supply<'_>,
+        reading: &Reading,
+    ) {
+        if self.phase == Phase::Reported && answered_sat >= self.least_rise_sat(direction, reading)
+        {
             let peak_sat = supply.certain_sat.saturating_add(supply.offline_sat).max(answered_sat);
             self.lowest_sat = peak_sat.saturating_sub(answered_sat);
             self.phase = Phase::Relieved { peak_sat };
@@ -154,6 +161,14 @@ impl Episode {
         (self.levels.target_sat / 20).clamp(1, REMEDY_SAT)
     }
 
+    /// Ordinary payments the other way are no remedy. Earlier swaps that were not recognised inflate
+    /// their size, hence the limit.
+    fn least_rise_sat(&self, direction: Direction, reading: &Reading) -> u64 {
+        let usual_sat = reading.usage.get(direction.opposite()).payment_sat;
+        let noise_sat = usual_sat.saturating_mul(4).min(self.levels.target_sat / 20);
+        self.least_remedy_sat().max(noise_sat)
+    }
+
     /// Returns whether payments in flight may still raise the total.
     fn follow_flight(
         &mut self,
@@ -192,14 +207,9 @@ impl Episode {
         match &mut self.phase {
             Phase::Relieved { peak_sat } => *peak_sat = certain_sat.max(*peak_sat),
             Phase::Reported | Phase::Reduced => {
-                // Ordinary payments the other way are no remedy. Earlier swaps that were not
-                // recognised inflate their size, hence the limit.
-                let usual_sat = reading.usage.get(direction.opposite()).payment_sat;
-                let noise_sat = usual_sat.saturating_mul(4).min(self.levels.target_sat / 20);
-
                 self.lowest_sat = self.lowest_sat.min(expected_sat);
                 let rise_sat = certain_sat.saturating_sub(self.lowest_sat);
-                if rise_sat >= self.least_remedy_sat().max(noise_sat) {
+                if rise_sat >= self.least_rise_sat(direction, reading) {
                     self.phase = Phase::Relieved { peak_sat: certain_sat };
                 }
             }

@@ -152,7 +152,7 @@ impl CapacityWatch {
         }
 
         if let Some(answered_sat) = reading.transfers.answered_sat.get(&id) {
-            episode.follow_answers(*answered_sat, supply);
+            episode.follow_answers(*answered_sat, direction, supply, reading);
         }
 
         if !is_wanted {

@@ -219,6 +219,39 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_receivers_payment_answers_its_warning_after_an_hour() {
+        let directory = tempfile::tempdir().unwrap();
+        let history = FeeHistory::open(&directory.path().join("fees.sqlite")).unwrap();
+        let tables = Tables::create(&history).unwrap();
+        let at_s = 100 * DAY_S;
+        let swap = Entry {
+            reference: "swap".to_owned(),
+            kind: EntryKind::Sent,
+            at_s,
+            channel: 1,
+            source: 0,
+            amount_msat: 900_000_000,
+            fee_msat: 0,
+        };
+        tables.add_entries(&[swap]).unwrap();
+
+        let answers = serde_json::json!({ "0-receive": {
+            "direction": "send", "from_s": 0, "least_sat": 100_000, "amount_sat": 2_000_000,
+        }});
+        let answers = serde_json::from_value(answers).unwrap();
+        let mut policy = Policy::default();
+        policy.role = Some(Role::Receiver);
+
+        let mut reader = TrafficReader::default();
+        let answered_sat = [3_600, 3_601].map(|age_s| {
+            let ids = ChannelIds::default();
+            let traffic = reader.read(tables, &ids, &answers, &policy, 90, at_s + age_s);
+            traffic.unwrap().answered_sat.remove("0-receive")
+        });
+        assert_eq!(answered_sat, [None, Some(900_000)]);
+    }
+
     fn demand(
         reader: &mut TrafficReader,
         tables: Tables<'_>,

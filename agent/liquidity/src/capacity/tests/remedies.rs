@@ -240,3 +240,16 @@ fn a_remedy_that_no_reading_has_seen_allows_one_new_id_when_half_of_it_is_used()
     shop.fail_swap();
     assert_eq!(shop.at(10_000_000).unwrap().id, first, "failing swaps still wait");
 }
+
+#[test]
+fn an_ordinary_withdrawal_in_the_books_is_no_remedy() {
+    let usage = Usage { payment_sat: 100_000, ..BUSY };
+    let gets_new_id = |answered_sat| {
+        let mut wallet = Node::new(ByDirection { send: usage, receive: usage });
+        let id = wallet.at(8_000_000).unwrap().id;
+        wallet.reading.transfers.answered_sat.insert(id.clone(), answered_sat);
+        wallet.pass();
+        wallet.at(9_000_000).unwrap().id != id
+    };
+    assert_eq!([220_000, 250_000].map(gets_new_id), [false, true]);
+}

@@ -180,7 +180,7 @@ impl Run {
             _ => {}
         }
         if matches!(event, Event::Restore | Event::Reinstall) {
-            self.machine.declare_role(self.oracle.deleted_until_s > 0);
+            self.machine.declare_role();
             self.oracle.data_was_lost(&self.machine.world);
         }
 

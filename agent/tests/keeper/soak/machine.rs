@@ -93,15 +93,11 @@ impl Machine {
         self.agent.write("debal.toml", &(self.agent.read("debal.toml") + &webhook));
     }
 
-    /// Without its records, the agent takes the swaps that it cannot recognise for demand. If the
-    /// node lacks its payments too, another tool's rebalances look like sales.
-    pub fn declare_role(&self, are_payments_deleted: bool) {
+    /// Without its records, the agent takes the swaps that it cannot recognise for demand.
+    pub fn declare_role(&self) {
         let output = self.agent.run(match self.world.business {
             Business::Shop => "set policy.role receiver",
             Business::Payer => "set policy.role payer",
-            Business::Router | Business::LosingRouter if are_payments_deleted => {
-                "set policy.role router"
-            }
             Business::Router | Business::LosingRouter => return,
         });
         // An earlier release lacks this setting.

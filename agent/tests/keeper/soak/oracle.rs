@@ -128,8 +128,20 @@ impl Oracle {
         }
         self.check_payback(&machine.world, &status);
         for warning in std::mem::take(&mut machine.webhook.inbox().unread) {
-            self.receive(&machine.world, warning);
+            if !self.is_in_doubt(&machine.world, &warning, &status) {
+                self.receive(&machine.world, warning);
+            }
         }
+    }
+
+    /// Without the payments, another tool's rebalances look like sales. The agent must then ask
+    /// for the role.
+    fn is_in_doubt(&self, world: &World, warning: &Warning, status: &Value) -> bool {
+        let mut items = status["todo"].as_array().into_iter().flatten();
+        world.business.direction().is_none()
+            && warning.direction == Direction::Receive
+            && self.lost_until_s > 0
+            && items.any(|item| item["id"] == "role")
     }
 
     fn check_payback(&mut self, world: &World, status: &Value) {

@@ -161,8 +161,8 @@ impl Episode {
         (self.levels.target_sat / 20).clamp(1, REMEDY_SAT)
     }
 
-    /// Ordinary payments the other way are no remedy. Earlier swaps that were not recognised inflate
-    /// their size, hence the limit.
+    /// Ordinary payments the other way are no remedy. Earlier swaps that were not recognised
+    /// inflate their size, hence the limit.
     fn least_rise_sat(&self, direction: Direction, reading: &Reading) -> u64 {
         let usual_sat = reading.usage.get(direction.opposite()).payment_sat;
         let noise_sat = usual_sat.saturating_mul(4).min(self.levels.target_sat / 20);

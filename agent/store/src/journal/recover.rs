@@ -262,13 +262,22 @@ impl Window {
             if bytes.is_empty() {
                 return Ok(None);
             }
-            match bytes.iter().position(|byte| *byte != 0) {
+            match first_nonzero(bytes) {
                 Some(index) => return Ok(Some(at + index as u64)),
                 None => at += bytes.len() as u64,
             }
         }
         Ok(None)
     }
+}
+
+/// Most of a segment is preallocated. Comparing whole blocks is fast even without optimisation.
+fn first_nonzero(bytes: &[u8]) -> Option<usize> {
+    const ZEROS: [u8; 4_096] = [0; 4_096];
+
+    let blocks = bytes.chunks(ZEROS.len());
+    let (number, block) = blocks.enumerate().find(|(_, block)| !ZEROS.starts_with(block))?;
+    Some(number * ZEROS.len() + block.iter().position(|byte| *byte != 0)?)
 }
 
 fn read_error(name: &str, error: io::Error) -> JournalError {

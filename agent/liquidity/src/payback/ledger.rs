@@ -246,7 +246,8 @@ impl Ledger {
             for trial in trials.iter_mut().rev().filter(|trial| trial.is_open(now_s)) {
                 trial.limit_to(balance, now_s);
                 if !buying.contains(peer) {
-                    trial.raise_base(balance.spendable_sat.saturating_sub(recent_sat));
+                    let local_sat = balance.spendable_sat.saturating_add(balance.outgoing_sat);
+                    trial.raise_base(local_sat.saturating_sub(recent_sat));
                 }
                 balance.spendable_sat = balance.spendable_sat.saturating_sub(trial.unsold_sat);
             }

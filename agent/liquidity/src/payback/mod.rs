@@ -104,6 +104,8 @@ pub struct PeerBalance {
     pub spendable_sat: u64,
     /// Pending HTLCs in both directions, any of which may end on our side.
     pub pending_sat: u64,
+    /// The outgoing ones among them, which are local balance until they settle.
+    pub outgoing_sat: u64,
 }
 
 /// The node's records and balances, as a pass has read them. Passes read overlapping periods.

@@ -86,7 +86,7 @@ impl Node {
             fee_msat: Some(*fee_msat),
         });
         // Balances limit nothing here; `stock` has those tests.
-        let ample = PeerBalance { spendable_sat: 0, pending_sat: u64::MAX };
+        let ample = PeerBalance { pending_sat: u64::MAX, ..PeerBalance::default() };
         let balances = (0..5).map(|peer| (crate::amount::hex(&key(peer)), ample)).collect();
         let activity = Activity { outflows: sales.collect(), marked: &[], balances, income_msat };
         self.book.limit_times(self.now_s);

@@ -38,10 +38,14 @@ fn peer_balances(inputs: &Inputs<'_>) -> BTreeMap<String, PeerBalance> {
     for channel in &inputs.node.channels {
         let reserve_sat = reserves_sat.get(&channel.id).copied().unwrap_or(0);
         let spendable_sat = channel.local_sat.saturating_sub(reserve_sat);
-        let pending = channel.open.iter().map(|htlc| htlc.sat);
         let balance = balances.entry(hex(&channel.peer)).or_default();
         balance.spendable_sat = balance.spendable_sat.saturating_add(spendable_sat);
-        balance.pending_sat = pending.fold(balance.pending_sat, u64::saturating_add);
+        for htlc in &channel.open {
+            balance.pending_sat = balance.pending_sat.saturating_add(htlc.sat);
+            if !htlc.incoming {
+                balance.outgoing_sat = balance.outgoing_sat.saturating_add(htlc.sat);
+            }
+        }
     }
     balances
 }

@@ -13,6 +13,8 @@ static KEYS: [[u8; 33]; PEERS] = [[0; 33], [1; 33], [2; 33], [3; 33]];
 struct Peer {
     balance_sat: u64,
     bought_sat: u64,
+    /// The part of the balance that is in outgoing HTLCs.
+    held_sat: u64,
 }
 
 struct World {
@@ -40,7 +42,7 @@ impl World {
     fn new() -> Self {
         Self {
             node: Node::new(Scope::All),
-            peers: [Peer { balance_sat: 300_000, bought_sat: 0 }; PEERS],
+            peers: [Peer { balance_sat: 300_000, ..Peer::default() }; PEERS],
             outflows: Vec::new(),
             marked: Vec::new(),
             spent_msat: 0,
@@ -51,7 +53,11 @@ impl World {
     /// A pass, some minutes after the last event and before the next.
     fn pass(&mut self) {
         self.node.now_s += 300;
-        let balance = |peer: Peer| PeerBalance { spendable_sat: peer.balance_sat, pending_sat: 0 };
+        let balance = |peer: Peer| PeerBalance {
+            spendable_sat: peer.balance_sat - peer.held_sat,
+            pending_sat: peer.held_sat,
+            outgoing_sat: peer.held_sat,
+        };
         let activity = Activity {
             outflows: self.outflows.clone(),
             marked: &self.marked,
@@ -134,6 +140,21 @@ fn other_income_does_not_recover_what_the_nodes_own_payments_have_taken() {
         let remedy = world.account(1).remedy();
         assert!(remedy.starts_with("1,000,000 sat of the bought balance left by"), "{remedy}");
         assert!(remedy.contains("rebalancing.payback = \"demand\""), "{remedy}");
+    }
+}
+
+#[test]
+fn a_held_htlc_neither_hides_a_loss_of_stock_nor_causes_one() {
+    for lost_sat in [0, 150_000] {
+        let mut world = World::new();
+        world.peers[1].held_sat = 200_000;
+        world.buy(1, 500, Method::Circular);
+        world.send(1, lost_sat, Exit::Unrecorded);
+        world.pass();
+
+        world.peers[1].held_sat = 0;
+        world.pass();
+        assert_eq!(world.account(1).unsold_sat, 1_000_000 - lost_sat);
     }
 }
 

@@ -163,6 +163,8 @@ impl Run {
         let index = world.open_channels().map(|(index, _)| index).max_by_key(cost_msat).unwrap();
         self.note(&format!("channel {index} closes"));
         self.change(|world| world.close(index));
+        // A close has no dated record, so a running agent must see it before the next customer.
+        self.run_interval();
     }
 
     fn restart(&mut self, event: Event) {
@@ -184,8 +186,10 @@ impl Run {
             self.oracle.data_was_lost(&self.machine.world);
         }
 
+        let before = self.machine.world.clone();
         self.machine.start();
         self.check();
+        self.oracle.check_rates(&before, &self.machine.world);
         self.oracle.check_books(&self.machine);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::machine::Machine;
 use super::webhook::Warning;
-use super::world::{DAY_S, Direction, Kind, START_S, World};
+use super::world::{Channel, DAY_S, Direction, Flow, Kind, PREPAYMENT_MSAT, START_S, World};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,12 +13,16 @@ const DAILY_BUDGET_MSAT: u64 = 5_000_000;
 const PAYBACK_TOLERANCE_MSAT: u64 = 5_000;
 /// The agent ignores an outage for this long.
 const GRACE_S: u64 = 600;
+/// Without a role, this many recent payments make a node a payer.
+const REGULAR_PAYMENTS: usize = 8;
+const DEMAND_PERIOD_S: u64 = 90 * DAY_S;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Violation {
     Unhealthy,
     WrongBooks,
     WrongPayback,
+    FeeJump,
     LimitExceeded,
     WorseThanUnmanaged,
     RebalanceWithinPeer,
@@ -50,6 +54,8 @@ pub struct Oracle {
     lacks_purchases: BTreeSet<u64>,
     /// The same without some sales.
     lacks_sales: BTreeSet<u64>,
+    /// The last loss of data. The agent does not know when earlier closes took their balance.
+    rebuilt_s: u64,
     /// How often purchases were lost, each time renewing up to one limit.
     renewals: u64,
 }
@@ -64,9 +70,11 @@ struct Account {
     ends_s: u64,
 }
 
-fn open_accounts(world: &World) -> BTreeMap<u64, Account> {
+/// Closes up to `closes_after_s` take no stock.
+fn open_accounts(world: &World, closes_after_s: u64) -> BTreeMap<u64, Account> {
+    let is_known = |flow: &&Flow| flow.kind != Kind::Close || flow.at_s > closes_after_s;
     let mut accounts = BTreeMap::<u64, Account>::new();
-    for flow in &world.flows {
+    for flow in world.flows.iter().filter(is_known) {
         if let Some(index) = flow.outgoing {
             let account = accounts.entry(world.channels[index].peer).or_default();
             let taken_msat = account.stock_msat.min(flow.debit_msat());
@@ -98,6 +106,13 @@ fn total_sat(world: &World, direction: Direction, at_s: u64) -> u64 {
     usable.map(|channel| channel.room_msat(direction) / 1_000).sum()
 }
 
+/// The swaps within the agent's period of demand, without their prepayments.
+fn recent_swaps(world: &World) -> usize {
+    let is_recent = |flow: &&Flow| flow.at_s + DEMAND_PERIOD_S > world.now_s;
+    let recent = world.flows_of(Kind::Swap).filter(is_recent);
+    recent.filter(|flow| flow.amount_msat > PREPAYMENT_MSAT).count()
+}
+
 fn capacity_sat(world: &World) -> u64 {
     world.open_channels().map(|(_, channel)| channel.capacity_msat / 1_000).sum()
 }
@@ -110,6 +125,7 @@ impl Oracle {
 
     /// Notes the exceptions that SECURITY.md names for a restored or new data directory.
     pub fn data_was_lost(&mut self, world: &World) {
+        self.rebuilt_s = world.now_s;
         self.lost_until_s = self.deleted_until_s;
         let until_s = self.lost_until_s.max(world.now_s - PAYBACK_PERIOD_S);
         let lost = world.flows_of(Kind::AgentRebalance).filter(|flow| flow.at_s <= until_s);
@@ -134,24 +150,44 @@ impl Oracle {
         }
     }
 
-    /// Without the payments, another tool's rebalances look like sales. The agent must then ask
+    /// Whether a router's records look like those of a shop or a payer. The agent must then ask
     /// for the role.
     fn is_in_doubt(&self, world: &World, warning: &Warning, status: &Value) -> bool {
+        let looks_like_demand = match warning.direction {
+            // Without the payments, another tool's rebalances look like sales.
+            Direction::Receive => self.lost_until_s > 0,
+            Direction::Send => recent_swaps(world) >= REGULAR_PAYMENTS,
+        };
         let mut items = status["todo"].as_array().into_iter().flatten();
         world.business.direction().is_none()
-            && warning.direction == Direction::Receive
-            && self.lost_until_s > 0
+            && looks_like_demand
             && items.any(|item| item["id"] == "role")
     }
 
+    /// A start, with whatever data, may at most double or halve a rate of the same peer.
+    pub fn check_rates(&mut self, before: &World, after: &World) {
+        for (index, channel) in after.open_channels() {
+            let is_near = |(_, old): (usize, &Channel)| {
+                old.peer == channel.peer
+                    && (old.fee_ppm / 2..=2 * old.fee_ppm).contains(&channel.fee_ppm)
+            };
+            if !before.open_channels().any(is_near) {
+                let old_ppm = before.channels[index].fee_ppm;
+                let text = format!("channel {index}: {old_ppm} to {} ppm", channel.fee_ppm);
+                self.report(Violation::FeeJump, &text);
+            }
+        }
+    }
+
     fn check_payback(&mut self, world: &World, status: &Value) {
-        let accounts = open_accounts(world);
+        let accounts = open_accounts(world, 0);
+        let rebuilt_accounts = open_accounts(world, self.rebuilt_s);
         let mut least_msat = 0;
         let mut most_msat = 0;
         for (peer, account) in &accounts {
             let lacks_purchases = self.lacks_purchases.contains(peer);
             let is_exact = !lacks_purchases && !self.lacks_sales.contains(peer);
-            least_msat += if lacks_purchases { 0 } else { account.unrecovered_msat };
+            least_msat += if lacks_purchases { 0 } else { rebuilt_accounts[peer].unrecovered_msat };
             most_msat += if is_exact { account.unrecovered_msat } else { account.cost_msat };
         }
         let shown_msat = status["payback"]["unrecovered_msat"].as_u64().unwrap_or(0);

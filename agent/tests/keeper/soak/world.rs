@@ -12,6 +12,7 @@ pub const START_S: u64 = 1_800_000_000;
 /// Nodes are numbered, and the peers follow these two.
 pub const OWN_NODE: u64 = 0;
 pub const HUB: u64 = 1;
+pub const PREPAYMENT_MSAT: u64 = 30_000_000;
 
 pub fn hex(bytes: &[u8]) -> String {
     data_encoding::HEXLOWER.encode(bytes)
@@ -267,7 +268,10 @@ impl World {
     }
 
     pub fn close(&mut self, index: usize) {
-        let flow = Flow::new(Kind::Close, self.channels[index].local_msat, 0);
+        // The reserve could never be sold, so it is no bought balance.
+        let channel = &self.channels[index];
+        let spendable_msat = channel.local_msat.saturating_sub(channel.reserve_msat());
+        let flow = Flow::new(Kind::Close, spendable_msat, 0);
         self.flows.push(Flow { at_s: self.now_s, outgoing: Some(index), ..flow });
         self.channels[index].close_height = Some(self.height());
     }
@@ -381,7 +385,8 @@ impl World {
                 return;
             }
 
-            let prepaid_msat = if used == Direction::Send { part_msat.min(30_000_000) } else { 0 };
+            let prepaid_msat =
+                if used == Direction::Send { part_msat.min(PREPAYMENT_MSAT) } else { 0 };
             for amount_msat in [prepaid_msat, part_msat - prepaid_msat] {
                 self.settle(Flow::new(Kind::Swap, amount_msat, 0).through(used, channel));
             }

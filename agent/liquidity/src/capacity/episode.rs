@@ -2,7 +2,8 @@
 //! another remedy is due.
 //!
 //! A customer's failed withdrawal can look exactly like a failed swap. A failure therefore holds
-//! back only the repetition of a whole remedy, and only while no swap has succeeded.
+//! back only the repetition of a whole remedy, and only while no swap has succeeded. It holds back
+//! no message: a new shortage is then a reminder under the old id.
 
 use super::levels::Levels;
 use super::supply::Supply;
@@ -30,6 +31,8 @@ enum Phase {
     Reduced,
     /// A partial remedy has raised the total. The loss of half that rise is a new shortage.
     Relieved { peak_sat: u64 },
+    /// That shortage has come while swaps fail, and was reported without a new id.
+    Reminded,
 }
 
 /// A period with payments in flight.
@@ -46,6 +49,12 @@ pub(super) struct Episode {
     pub(super) least_sat: Option<u64>,
     /// The payments in flight that reduce the remedy.
     pub(super) in_flight_sat: u64,
+    /// Whether payments in flight, or ones that have only just ended, may still raise the total.
+    #[serde(default)]
+    pub(super) awaits_payments: bool,
+    /// The further shortages under the current id.
+    #[serde(default)]
+    pub(super) reminders: u32,
     phase: Phase,
     /// The lowest total under the current id. Like the peak, it includes offline channels, so that
     /// a peer's return is no remedy.
@@ -69,6 +78,8 @@ impl Episode {
             levels,
             least_sat,
             in_flight_sat: 0,
+            awaits_payments: false,
+            reminders: 0,
             phase: Phase::Reported,
             lowest_sat: u64::MAX,
             reported_s: now_s,
@@ -95,6 +106,13 @@ impl Episode {
         self.lowest_sat = supply.expected_sat.saturating_add(supply.offline_sat);
         self.reported_s = now_s;
         self.has_swap_failed = false;
+        self.reminders = 0;
+    }
+
+    const fn remind(&mut self, supply: &Supply<'_>) {
+        self.phase = Phase::Reminded;
+        self.lowest_sat = supply.expected_sat.saturating_add(supply.offline_sat);
+        self.reminders = self.reminders.saturating_add(1);
     }
 
     /// Takes the amount that has answered the current id. No reading shows its rise if that was
@@ -122,38 +140,51 @@ impl Episode {
         reading: &Reading,
     ) -> bool {
         let now_s = reading.now_s;
-        let is_in_flight = self.follow_flight(direction, supply, reading);
+        self.follow_flight(direction, supply, reading);
         self.follow_total(direction, supply, reading);
         self.count_failures(direction, reading);
+
+        let may_have_settled =
+            self.flight.is_some_and(|flight| flight.missing_since_s == Some(now_s));
+        let awaited_sat = supply.expected_sat.saturating_add(self.in_flight_sat);
+        if may_have_settled || awaited_sat >= self.levels.all_clear_sat {
+            return false;
+        }
 
         // A rise proves no swap: a customer or a peer can cause one at will.
         let mut successes = reading.transfers.succeeded.iter();
         let is_failing = self.has_swap_failed
             && !successes.any(|swap| swap.direction != direction && swap.at_s >= self.reported_s);
 
-        let is_new_shortage = match self.phase {
+        let is_due = match self.phase {
             Phase::Reported => false,
-            Phase::Reduced => !is_in_flight,
+            Phase::Reduced => !self.awaits_payments,
+            Phase::Relieved { peak_sat } if !self.is_short_again(peak_sat, supply) => false,
+            Phase::Relieved { .. } if is_failing && self.was_whole => {
+                self.remind(supply);
+                false
+            }
             // With payments in flight, the next id would be reduced, and allow yet another.
-            Phase::Relieved { .. } if is_failing && (self.was_whole || is_in_flight) => false,
-            Phase::Relieved { peak_sat } => {
-                let level_sat =
-                    self.lowest_sat.midpoint(peak_sat).saturating_sub(supply.offline_sat);
-                supply.expected_sat < level_sat.min(self.levels.threshold_sat)
+            Phase::Relieved { .. } => !(is_failing && self.awaits_payments),
+            Phase::Reminded => {
+                !is_failing
+                    && !self.awaits_payments
+                    && supply.expected_sat < self.levels.threshold_sat
             }
         };
-        let is_due = is_new_shortage || self.is_retry_due(is_in_flight, now_s);
-        let may_have_settled =
-            self.flight.is_some_and(|flight| flight.missing_since_s == Some(now_s));
-        is_due
-            && !may_have_settled
-            && supply.expected_sat.saturating_add(self.in_flight_sat) < self.levels.all_clear_sat
+        is_due || self.is_retry_due(now_s)
+    }
+
+    fn is_short_again(&self, peak_sat: u64, supply: &Supply<'_>) -> bool {
+        let level_sat = self.lowest_sat.midpoint(peak_sat).saturating_sub(supply.offline_sat);
+        supply.expected_sat < level_sat.min(self.levels.threshold_sat)
     }
 
     /// A retry waits for payments in flight, because a reduced id could be followed by another.
-    fn is_retry_due(&self, is_in_flight: bool, now_s: u64) -> bool {
+    fn is_retry_due(&self, now_s: u64) -> bool {
         let is_approved = self.failures == 0;
-        let has_waited = now_s.saturating_sub(self.failed_s) >= RETRY_AFTER_S && !is_in_flight;
+        let has_waited =
+            now_s.saturating_sub(self.failed_s) >= RETRY_AFTER_S && !self.awaits_payments;
         self.has_swap_failed && (is_approved || (has_waited && !self.awaits_approval()))
     }
 
@@ -169,13 +200,7 @@ impl Episode {
         self.least_remedy_sat().max(noise_sat)
     }
 
-    /// Returns whether payments in flight may still raise the total.
-    fn follow_flight(
-        &mut self,
-        direction: Direction,
-        supply: &Supply<'_>,
-        reading: &Reading,
-    ) -> bool {
+    fn follow_flight(&mut self, direction: Direction, supply: &Supply<'_>, reading: &Reading) {
         let now_s = reading.now_s;
         let mut arriving_sat = reading.transfers.arriving_sat(direction, now_s);
         if direction == Direction::Receive {
@@ -195,10 +220,9 @@ impl Episode {
         }
 
         // A customer could otherwise postpone the remedy for ever, with one payment after another.
-        let is_awaited =
+        self.awaits_payments =
             self.flight.is_some_and(|flight| flight.since_s.abs_diff(now_s) < SWAP_WITHIN_S);
-        self.in_flight_sat = if is_awaited { arriving_sat } else { 0 };
-        is_awaited
+        self.in_flight_sat = if self.awaits_payments { arriving_sat } else { 0 };
     }
 
     fn follow_total(&mut self, direction: Direction, supply: &Supply<'_>, reading: &Reading) {
@@ -206,7 +230,7 @@ impl Episode {
         let expected_sat = supply.expected_sat.saturating_add(supply.offline_sat);
         match &mut self.phase {
             Phase::Relieved { peak_sat } => *peak_sat = certain_sat.max(*peak_sat),
-            Phase::Reported | Phase::Reduced => {
+            Phase::Reported | Phase::Reduced | Phase::Reminded => {
                 self.lowest_sat = self.lowest_sat.min(expected_sat);
                 let rise_sat = certain_sat.saturating_sub(self.lowest_sat);
                 if rise_sat >= self.least_rise_sat(direction, reading) {

@@ -40,6 +40,12 @@ pub struct CapacityWarning {
     /// Whether swaps have failed so often that only the operator can allow a new id.
     #[serde(default)]
     pub awaits_approval: bool,
+    /// Whether payments in flight, or ones that have only just ended, may still raise the total.
+    #[serde(default)]
+    pub awaits_payments: bool,
+    /// The further shortages under this id. They get none of their own while swaps fail.
+    #[serde(default)]
+    pub reminders: u32,
 }
 
 impl CapacityWarning {
@@ -63,6 +69,8 @@ impl CapacityWarning {
             commands: Vec::new(),
             autoloop: autoloop_rules(direction, levels, supply, reading),
             awaits_approval: episode.awaits_approval(),
+            awaits_payments: episode.awaits_payments,
+            reminders: episode.reminders,
         };
 
         let awaited_sat = supply.expected_sat.saturating_add(episode.in_flight_sat);

@@ -3,8 +3,8 @@
 //! `tests/properties.rs` checks that:
 //! 1. a short outage, a restart, a pending HTLC or a syncing graph raises none and ends none;
 //! 2. the levels are fixed at the start, so the named remedy ends a warning, and only a rise does;
-//! 3. each new shortage has a new id, also after a partial remedy; no failure delays it after a
-//!    swap that has succeeded;
+//! 3. each new shortage is reported at once, also after a partial remedy: under a new id, or as a
+//!    reminder if swaps have failed and none has succeeded;
 //! 4. a total that lasts for months raises none;
 //! 5. a script whose swaps all fail gets a second id after a day, and no third one.
 

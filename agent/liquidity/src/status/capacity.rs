@@ -51,6 +51,12 @@ pub struct Shortage {
     /// Whether a new id needs the operator's approval, because swaps have failed.
     #[serde(default)]
     pub awaits_approval: bool,
+    /// Whether payments in flight, or ones that have only just ended, may still raise the total.
+    #[serde(default)]
+    pub awaits_payments: bool,
+    /// The further shortages under this id. They get none of their own while swaps fail.
+    #[serde(default)]
+    pub reminders: u32,
 }
 
 impl Shortage {
@@ -69,6 +75,8 @@ impl Shortage {
             commands: for_loop(&warning.commands),
             autoloop: for_loop(&warning.autoloop),
             awaits_approval: warning.awaits_approval,
+            awaits_payments: warning.awaits_payments,
+            reminders: warning.reminders,
         }
     }
 }

@@ -142,7 +142,9 @@ impl CapacityReading {
 fn changes(before: &CapacityWatch, after: &CapacityWatch) -> Vec<String> {
     let mut texts = Vec::new();
     for warning in after.warnings() {
-        let earlier = before.warnings().find(|earlier| earlier.id == warning.id);
+        let earlier = before
+            .warnings()
+            .find(|earlier| earlier.id == warning.id && earlier.reminders == warning.reminders);
         if earlier.is_none_or(|earlier| warning.is_exhausted && !earlier.is_exhausted) {
             texts.push(format!("{warning}. {}", warning.remedy()));
         }

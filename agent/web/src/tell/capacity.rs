@@ -1,4 +1,4 @@
-//! Announces the warnings on the node's totals: once, again if a total runs out, and their end.
+//! Announces the warnings on the node's totals: each shortage, its alarm, and its end.
 //!
 //! A program may answer each with a swap, so each is a message of its own, and waits for no other.
 
@@ -9,7 +9,7 @@ use debal_liquidity::status::{Shortage, Status};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// The start of these warnings' keys among the sent ones: `capacity DIRECTION WEIGHT ID`.
+/// The start of these warnings' keys among the sent ones.
 pub(super) const KEY: &str = "capacity ";
 
 /// A warning or its all-clear.
@@ -31,8 +31,53 @@ impl Announcement {
     }
 }
 
-fn key(direction: Direction, weight: Weight, id: &str) -> String {
-    format!("{KEY}{} {} {id}", direction.name(), weight.name())
+/// A warning as one service receives it.
+struct Delivery {
+    weight: Weight,
+    id: String,
+    reminders: u32,
+    /// Payments in flight can reduce the amount to nothing.
+    has_amount: bool,
+}
+
+impl Delivery {
+    fn new(shortage: &Shortage) -> Self {
+        Self {
+            weight: if shortage.exhausted { Weight::Alarm } else { Weight::Warning },
+            id: shortage.id.clone(),
+            reminders: shortage.reminders,
+            has_amount: shortage.amount_sat > 0,
+        }
+    }
+
+    fn key(&self, direction: Direction) -> String {
+        let Self { weight, id, reminders, has_amount } = self;
+        format!("{KEY}{} {} {id} {reminders} {has_amount}", direction.name(), weight.name())
+    }
+
+    /// The keys of release 0.1.3 end with the id.
+    fn last(direction: Direction, sent: &BTreeSet<String>) -> Option<Self> {
+        [Weight::Alarm, Weight::Warning].into_iter().find_map(|weight| {
+            let start = format!("{KEY}{} {} ", direction.name(), weight.name());
+            let mut fields = sent.iter().find_map(|key| key.strip_prefix(&start))?.split(' ');
+            Some(Self {
+                weight,
+                id: fields.next()?.to_owned(),
+                reminders: fields.next().and_then(|field| field.parse().ok()).unwrap_or(0),
+                has_amount: fields.next() != Some("false"),
+            })
+        })
+    }
+
+    fn is_outdated_by(&self, shortage: &Shortage) -> bool {
+        let present = Self::new(shortage);
+        // The amount also returns for a moment while a payment settles.
+        let lacks_amount = !self.has_amount && present.has_amount && !shortage.awaits_payments;
+        present.id != self.id
+            || present.reminders > self.reminders
+            || present.weight > self.weight
+            || lacks_amount
+    }
 }
 
 fn forget(direction: Direction, sent: &mut BTreeSet<String>) {
@@ -48,16 +93,13 @@ pub(super) fn due(
 ) -> Option<Announcement> {
     // Figures from before a restart or an outage could set off a needless swap.
     let available_msat = status.available_msat(direction).filter(|_| !status.stale)?;
+    let last = Delivery::last(direction, sent);
     if let Some(shortage) = status.capacity_warnings.iter().find(|low| low.direction == direction) {
-        let warning = warning(status, shortage);
-        let was_sent = |weight| sent.contains(&key(direction, weight, &shortage.id));
-        return (!was_sent(warning.reach) && !was_sent(Weight::Alarm)).then_some(warning);
+        let is_due = last.is_none_or(|last| last.is_outdated_by(shortage));
+        return is_due.then(|| warning(status, shortage));
     }
 
-    let (id, weight) = [Weight::Alarm, Weight::Warning].into_iter().find_map(|weight| {
-        let start = key(direction, weight, "");
-        Some((sent.iter().find_map(|key| key.strip_prefix(&start))?.to_owned(), weight))
-    })?;
+    let Delivery { id, weight, .. } = last?;
     if status.withdrawn_warnings.contains(&id) {
         forget(direction, sent);
         return None;
@@ -72,13 +114,20 @@ fn data(kind: &str, fields: Value) -> Data {
 }
 
 fn warning(status: &Status, shortage: &Shortage) -> Announcement {
-    let weight = if shortage.exhausted { Weight::Alarm } else { Weight::Warning };
+    let delivery = Delivery::new(shortage);
+    let weight = delivery.weight;
+
     let item = status.todo.iter().find(|item| item.id == shortage.id);
     let remedy = item.map_or(&shortage.remedy, |item| &item.detail);
+    let mut text = format!("{}. {remedy}", shortage.state);
+    if shortage.reminders > 0 {
+        text += ". A swap has failed, so this warning keeps its id";
+    }
+
     Announcement {
         direction: shortage.direction,
-        key: Some(key(shortage.direction, weight, &shortage.id)),
-        said: Said { weight, text: line(&format!("{}. {remedy}", shortage.state)) },
+        key: Some(delivery.key(shortage.direction)),
+        said: Said { weight, text: line(&text) },
         reach: weight,
         data: data("capacity_low", json!(shortage)),
     }
@@ -138,5 +187,38 @@ mod tests {
                 delivered.record(&mut watch.told);
             }
         }
+    }
+
+    /// Delivers the due message about an exhausted total, and returns its text.
+    fn deliver(fields: &Value, sent: &mut BTreeSet<String>) -> Option<String> {
+        let mut shortage = json!({ "id": "a", "direction": "receive", "available_sat": 1,
+            "amount_sat": 7, "channels": [], "exhausted": true, "state": "Low", "remedy": "Swap" });
+        shortage.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+        let status = json!({ "can_receive_msat": 1_000, "capacity_warnings": [shortage] });
+
+        let announcement = due(&serde_json::from_value(status).unwrap(), Direction::Receive, sent)?;
+        let text = announcement.said.text.clone();
+        announcement.record(sent);
+        Some(text)
+    }
+
+    #[test]
+    fn a_reminder_is_sent_once_also_after_an_alarm_of_the_last_release() {
+        let mut sent = BTreeSet::from(["capacity receive alarm a".to_owned()]);
+        let texts = [0, 1, 1].map(|count| deliver(&json!({ "reminders": count }), &mut sent));
+        let reminder = "Low. Swap. A swap has failed, so this warning keeps its id";
+        assert_eq!(texts, [None, Some(reminder.to_owned()), None]);
+    }
+
+    #[test]
+    fn a_service_that_was_told_to_wait_gets_the_amount_once_the_payments_have_failed() {
+        let in_flight = json!({ "amount_sat": 0, "awaits_payments": true });
+        let ended = json!({ "awaits_payments": true });
+        let failed = json!({});
+
+        let mut sent = BTreeSet::new();
+        let states = [&in_flight, &ended, &failed, &in_flight, &failed];
+        let is_sent = states.map(|fields| deliver(fields, &mut sent).is_some());
+        assert_eq!(is_sent, [true, false, true, false, false]);
     }
 }

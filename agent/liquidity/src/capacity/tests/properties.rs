@@ -24,15 +24,16 @@ impl Business {
         }
     }
 
-    /// Uses up a hundredth of the capacity in each pass, until there is a new id.
+    /// Uses up a hundredth of the capacity in each pass, until there is a new id or a reminder.
     fn next_warning(&mut self) -> CapacityWarning {
-        let known = self.node.id();
+        let message = |warning: &CapacityWarning| (warning.id.clone(), warning.reminders);
+        let known = self.node.watch.warnings().next().map(message);
         let channels = self.node.reading.channels.iter();
         let step_sat = channels.map(|access| access.channel.capacity_sat).sum::<u64>() / 100;
         loop {
-            assert!(self.available_sat() > 0, "it has run out without a new id");
+            assert!(self.available_sat() > 0, "it has run out without a message");
             self.pay(self.direction, step_sat);
-            if let Some(warning) = self.node.pass().filter(|new| Some(&new.id) != known.as_ref()) {
+            if let Some(warning) = self.node.pass().filter(|new| Some(message(new)) != known) {
                 return warning;
             }
         }
@@ -162,6 +163,7 @@ fn each_shortage_after_a_remedy_of_any_size_has_a_new_id() {
     check(|mut business, percent| {
         for turn in 0..4 {
             let warning = business.next_warning();
+            assert_eq!(warning.reminders, 0);
             if turn % 2 == 1 {
                 business.pay(business.direction, u64::MAX);
                 assert!(business.node.pass().unwrap().is_exhausted);
@@ -192,6 +194,27 @@ fn failed_withdrawals_that_imitate_swaps_delay_no_id_after_a_swap_that_worked() 
                 (0..failures).for_each(|_| business.node.fail_swap());
             }
             business.next_warning()
+        });
+        assert_eq!(disturbed, undisturbed);
+    });
+}
+
+#[test]
+fn failed_withdrawals_that_imitate_swaps_delay_no_message_after_any_other_remedy() {
+    check(|mut business, percent| {
+        let first = business.next_warning();
+        business.pay(business.direction, u64::MAX);
+        let remedy_sat = (first.available_sat / 100 * percent).max(250_000);
+
+        let [undisturbed, disturbed] = [0, 2].map(|failures| {
+            let mut business = business.clone();
+            [(); 3].map(|()| {
+                (0..failures).for_each(|_| business.node.fail_swap());
+                business.node.pass();
+                business.pay(business.direction.opposite(), remedy_sat);
+                business.node.pass();
+                business.next_warning().available_sat
+            })
         });
         assert_eq!(disturbed, undisturbed);
     });

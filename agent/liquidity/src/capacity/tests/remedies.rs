@@ -153,6 +153,30 @@ fn neither_a_peer_nor_a_large_withdrawal_restarts_a_script_whose_swaps_fail() {
 }
 
 #[test]
+fn a_shortage_while_swaps_fail_is_one_reminder_and_gets_its_id_after_a_success() {
+    let mut shop = Node::new(SHOP);
+    let id = shop.at(10_000_000).unwrap().id;
+    shop.fail_swap();
+    shop.reading.transfers.answered_sat.insert(id.clone(), 2_000_000);
+
+    let locals_sat = [8_000_000, 9_000_000, 9_100_000, 10_000_000, 10_000_000];
+    assert_eq!(locals_sat.map(|sat| shop.at(sat).unwrap().reminders), [0, 0, 1, 1, 1]);
+    assert_eq!(shop.id().unwrap(), id);
+
+    let swap = shop.ended_swap();
+    shop.reading.transfers.succeeded.push(swap);
+    let second = shop.pass().unwrap();
+    assert!(second.id != id && second.reminders == 0);
+}
+
+#[test]
+fn a_payment_is_awaited_for_one_more_reading_after_its_end() {
+    let mut shop = Node::new(SHOP);
+    let awaited = [0, 4_500_000, 0, 0].map(|sat| shop.sending(sat, 0).awaits_payments);
+    assert_eq!(awaited, [false, true, true, false]);
+}
+
+#[test]
 fn a_reduced_id_is_followed_by_a_whole_one_after_a_rise_and_imitated_failures() {
     let mut shop = Node::new(SHOP);
     let first = shop.sending(1_200_000, 0);

@@ -136,6 +136,17 @@ fn nothing_is_left_open_in_the_code() {
 }
 
 #[test]
+fn no_check_is_a_debug_assertion() {
+    let macros = ["assert", "assert_eq", "assert_ne"].map(|name| format!("debug_{name}!"));
+    let offenders: Vec<String> = files("rs")
+        .into_iter()
+        .filter(|(_, text)| macros.iter().any(|name| text.contains(name)))
+        .map(|(path, _)| path)
+        .collect();
+    assert_none("no profile enables debug assertions in our crates", &offenders);
+}
+
+#[test]
 fn no_tracked_text_names_a_path_of_one_machine() {
     let places = ["/wo\u{72}k/", "/ro\u{6f}t/", "/ho\u{6d}e/"];
     let mut offenders = Vec::new();

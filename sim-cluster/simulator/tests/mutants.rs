@@ -64,8 +64,8 @@ fn a_planted_bug_of_each_kind_is_found_within_500_seeds() {
     hunt_all(|name| SHORT.contains(&name));
 }
 
+#[debal_test_support::needs(DEBAL_ALL_MUTANTS)]
 #[test]
-#[cfg_attr(debug_assertions, ignore = "needs --release")]
 fn every_planted_bug_is_found_within_500_seeds() {
     assert!(ALL.len() >= 24);
     hunt_all(|name| !SHORT.contains(&name));

@@ -31,7 +31,7 @@ use common::{Agent, unix_time};
 use debal::manager::{ChannelId, Manager, Msat, RebalanceError};
 use debal_lnd_fake::{Fake, chan_id, lopsided};
 use debal_settle::permission::{Task, bake_macaroon};
-use debal_test_support::wait_for;
+use debal_test_support::{run_concurrently, wait_for};
 use debal_web::{Activity, Ask, Request, Socket, Source};
 use serde_json::Value;
 use std::path::Path;
@@ -106,6 +106,17 @@ fn only_read(fake: &Fake) {
     for call in calls {
         assert!(reads.contains(&call.method.as_str()), "{}", call.method);
     }
+}
+
+/// Each of these waits for 15 to 20 seconds.
+#[test]
+fn a_node_or_agent_that_fails_is_reported_after_its_timeout() {
+    run_concurrently(&[
+        unattended::each_cause_of_an_outage_is_reported_once_and_an_all_clear_follows,
+        unattended::an_unsynced_node_is_one_warning,
+        unattended::a_failed_attempt_is_explained_by_its_cooldown,
+        health::a_pause_is_stored_even_if_the_agent_does_not_respond,
+    ]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -53,6 +53,7 @@ async fn two_arms_over_the_same_payments_make_a_full_report() {
     assert_eq!((report.audit.lost_msat, report.audit.violations), (0, 0));
     assert_eq!(report.audit.invariants_checked, 2 * (12 * 17 + 21 * 3));
     assert!((report.memory_mib_per_agent - 20.0).abs() < 1e-9);
+    assert_the_contract_is_kept(&report);
 
     let files = report::write(&report, directory.path()).unwrap();
     assert_eq!(report::read(directory.path()).unwrap(), report);
@@ -76,8 +77,7 @@ async fn missing_msat_are_counted_and_named() {
     assert_eq!(arm.audit.violations.len(), 2, "{:?}", arm.audit.violations);
 }
 
-#[test]
-fn the_contract_of_the_report_is_kept() {
+fn assert_the_contract_is_kept(report: &Report) {
     let contract = [
         "topology/source",
         "topology/nodes",
@@ -115,10 +115,6 @@ fn the_contract_of_the_report_is_kept() {
         "memory_mib_per_agent",
         "wall_s",
     ];
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    let directory = tempfile::tempdir().unwrap();
-    let more = ["--duration", "1", "--payments-per-second", "20"];
-    let report = runtime.block_on(reported(directory.path(), &more));
     let json = serde_json::to_value(report).unwrap();
     for path in contract {
         assert!(json.pointer(&format!("/{path}")).is_some_and(|v| !v.is_null()), "{path}");

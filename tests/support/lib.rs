@@ -121,6 +121,22 @@ fn timed_out(what: &str, limit: Duration, state: &str) -> ! {
     panic!("timed out after {limit:?} waiting for {what}\n{state}")
 }
 
+/// Runs each check on a thread of its own.
+///
+/// The test harness runs one test for each core, even if that only waits for one of the product's
+/// fixed timeouts. Such checks share a test, and so their wait.
+///
+/// # Panics
+/// A check has panicked.
+#[doc(hidden)]
+pub fn run_concurrently(checks: &[fn()]) {
+    std::thread::scope(|scope| {
+        for check in checks {
+            scope.spawn(check);
+        }
+    });
+}
+
 /// Returns `DEBAL_TEST_SEED`, or a new seed, and prints it so that a failed run can be repeated.
 ///
 /// # Panics

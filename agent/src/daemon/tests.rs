@@ -6,6 +6,7 @@ use debal_cln_fake::{Fake, sample};
 use debal_lnd_lab::Lab;
 use debal_test_support::{needs, wait_for_async};
 use debal_web::{Ask, Socket, Source as _};
+use futures::future::join_all;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -81,7 +82,7 @@ impl Operator {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_panic_of_each_task_is_notified_and_that_of_a_core_task_ends_the_daemon() {
     use Task::*;
-    for task in [
+    let tasks = [
         Manager,
         Watchdog,
         Marker,
@@ -97,7 +98,8 @@ async fn the_panic_of_each_task_is_notified_and_that_of_a_core_task_ends_the_dae
         Pruning,
         Metrics,
         Discovery,
-    ] {
+    ];
+    join_all(tasks.map(async |task| {
         let fake = Fake::start(sample());
         let operator = Operator::new().await;
         let builder = operator.builder().mode(Mode::Act).set("lightning.find_peers", true);
@@ -109,7 +111,8 @@ async fn the_panic_of_each_task_is_notified_and_that_of_a_core_task_ends_the_dae
             _ => builder.core_lightning(fake.socket()),
         };
         operator.make_panic(builder.start().await.unwrap(), task).await;
-    }
+    }))
+    .await;
 }
 
 #[needs(lnd)]

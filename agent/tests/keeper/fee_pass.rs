@@ -5,7 +5,7 @@ use crate::common::Agent;
 use debal_fees_history::{ChangeState, FeeHistory, Intent, Origin, Policy};
 use debal_lnd_fake::{Fake, Fault, OWN_KEY, chan_id, lopsided};
 use debal_settle::permission::Task;
-use debal_test_support::wait_for;
+use debal_test_support::{run_concurrently, wait_for};
 use serde_json::json;
 use std::time::Duration;
 
@@ -109,27 +109,33 @@ async fn the_fee_daemon_and_the_agent_revert_a_change_that_cost_revenue_and_do_n
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rules_that_are_replaced_during_a_pass_set_no_fee() {
-    const FORWARDS: &str = "/lnrpc.Lightning/ForwardingHistory";
-    for first_mode in ["observe", "act"] {
-        let mut operator = Operator::new().await;
-        operator.agent.write("rules.conf", "[default]\nstrategy = static\nfee_ppm = 1\n");
-        operator.agent.write("other.conf", "[default]\nstrategy = static\nfee_ppm = 900\n");
-        operator.configure(first_mode, "");
-        operator.lnd.forget_calls();
-        // A save takes up to two seconds to come into force.
-        operator.lnd.fail(FORWARDS, 1, Fault::Slow(Duration::from_secs(8)));
-        operator.agent.spawn_agent(&[]);
-        let limit = operator.agent.limit;
-        wait_for("the first reading", limit, || operator.lnd.count(FORWARDS) > 0);
+#[test]
+fn rules_that_are_replaced_during_a_pass_set_no_fee() {
+    run_concurrently(&[
+        || replace_rules_during_a_pass("observe"),
+        || replace_rules_during_a_pass("act"),
+    ]);
+}
 
-        let config = operator.agent.read("debal.toml");
-        let config = config.replace("rules.conf", "other.conf").replace("\"observe\"", "\"act\"");
-        operator.agent.write("debal.toml", &config);
-        wait_for("a fee change", limit, || operator.fee_ppm() != 2_000);
-        assert_eq!(operator.fee_ppm(), 900, "after {first_mode} mode");
-    }
+#[tokio::main(flavor = "multi_thread", worker_threads = 2)]
+async fn replace_rules_during_a_pass(first_mode: &str) {
+    const FORWARDS: &str = "/lnrpc.Lightning/ForwardingHistory";
+    let mut operator = Operator::new().await;
+    operator.agent.write("rules.conf", "[default]\nstrategy = static\nfee_ppm = 1\n");
+    operator.agent.write("other.conf", "[default]\nstrategy = static\nfee_ppm = 900\n");
+    operator.configure(first_mode, "");
+    operator.lnd.forget_calls();
+    // A save takes up to two seconds to come into force.
+    operator.lnd.fail(FORWARDS, 1, Fault::Slow(Duration::from_secs(8)));
+    operator.agent.spawn_agent(&[]);
+    let limit = operator.agent.limit;
+    wait_for("the first reading", limit, || operator.lnd.count(FORWARDS) > 0);
+
+    let config = operator.agent.read("debal.toml");
+    let config = config.replace("rules.conf", "other.conf").replace("\"observe\"", "\"act\"");
+    operator.agent.write("debal.toml", &config);
+    wait_for("a fee change", limit, || operator.fee_ppm() != 2_000);
+    assert_eq!(operator.fee_ppm(), 900, "after {first_mode} mode");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -36,8 +36,8 @@ async fn an_agent_without_a_log_works_and_is_healthy_while_its_node_is_offline()
     checked.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_pause_is_stored_even_if_the_agent_does_not_respond() {
+#[tokio::main(flavor = "multi_thread", worker_threads = 2)]
+pub(super) async fn a_pause_is_stored_even_if_the_agent_does_not_respond() {
     let fake = Fake::start(sample());
     let mut agent = start(&table(&fake), "");
     agent.signal(Signal::STOP);

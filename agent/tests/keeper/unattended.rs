@@ -84,8 +84,8 @@ async fn only_one_of_two_agents_pays() {
     events(&second, "refill", 1);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_cause_of_an_outage_is_reported_once_and_an_all_clear_follows() {
+#[tokio::main(flavor = "multi_thread", worker_threads = 2)]
+pub(super) async fn each_cause_of_an_outage_is_reported_once_and_an_all_clear_follows() {
     let node = Node::start().await;
     let macaroon = node.place.path().join("debal.macaroon");
     let aside = node.place.path().join("aside");
@@ -109,8 +109,8 @@ async fn each_cause_of_an_outage_is_reported_once_and_an_all_clear_follows() {
     assert!(agent.log().lines().any(|line| line.contains("WARN") && line.contains("locked")));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_unsynced_node_is_one_warning() {
+#[tokio::main(flavor = "multi_thread", worker_threads = 2)]
+pub(super) async fn an_unsynced_node_is_one_warning() {
     let node = Node::start().await;
     node.fake.with(|lnd| lnd.behind_answers = u32::MAX);
     let agent = start(&node.table, "mode = \"act\"");
@@ -194,8 +194,8 @@ async fn fee_commands_use_the_agents_node_and_history_and_a_foreign_change_is_re
     assert_eq!(rate(), before);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_failed_attempt_is_explained_by_its_cooldown() {
+#[tokio::main(flavor = "multi_thread", worker_threads = 2)]
+pub(super) async fn a_failed_attempt_is_explained_by_its_cooldown() {
     let node = Node::start().await;
     node.fake.fail("/routerrpc.Router/SendToRouteV2", 1, Fault::Refuse("no route"));
     let agent = start(&node.table, "mode = \"act\"");

@@ -4,6 +4,9 @@ use super::{assert_none, root};
 use std::collections::BTreeSet;
 use std::process::Command;
 
+/// Each call of `cargo tree` resolves the whole workspace.
+const THREADS: usize = 4;
+
 /// The lines of `cargo tree`: each names a crate and its features.
 fn crates(arguments: &[&str]) -> BTreeSet<String> {
     let output = Command::new(env!("CARGO"))
@@ -22,11 +25,22 @@ fn every_package_selects_the_features_of_the_workspace() {
     let shared = crates(&["--workspace"]);
     let members = crates(&["--workspace", "--depth=0"]);
     assert!(members.len() > 40, "{members:?}");
-    let mut offenders = Vec::new();
-    for package in members.iter().filter_map(|line| line.split_whitespace().next()) {
-        let own = crates(&["--package", package]);
-        offenders.extend(own.difference(&shared).map(|line| format!("{package}: {line}")));
-    }
+    let packages: Vec<&str> =
+        members.iter().filter_map(|line| line.split_whitespace().next()).collect();
+
+    let built_twice = |packages: &[&str]| {
+        let mut offenders = Vec::new();
+        for package in packages {
+            let own = crates(&["--package", package]);
+            offenders.extend(own.difference(&shared).map(|line| format!("{package}: {line}")));
+        }
+        offenders
+    };
+    let offenders: Vec<String> = std::thread::scope(|scope| {
+        let batches = packages.chunks(packages.len().div_ceil(THREADS));
+        let workers: Vec<_> = batches.map(|batch| scope.spawn(|| built_twice(batch))).collect();
+        workers.into_iter().flat_map(|worker| worker.join().unwrap()).collect()
+    });
     assert_none("built twice; enable the features in tests/support/Cargo.toml", &offenders);
 }
 

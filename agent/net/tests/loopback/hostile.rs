@@ -188,8 +188,8 @@ async fn two_hundred_slow_sockets_do_not_keep_a_newcomer_out() {
     drop(sockets);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sockets_that_never_finish_their_handshake_give_their_slots_back() {
+#[tokio::main(flavor = "multi_thread", worker_threads = 2)]
+pub(super) async fn sockets_that_never_finish_their_handshake_give_their_slots_back() {
     let bob = Node::start(config(62)).await;
     let cap = NetLimits::default().inbound_per_prefix;
     let mut sockets = Vec::new();
@@ -210,8 +210,8 @@ async fn sockets_that_never_finish_their_handshake_give_their_slots_back() {
     assert_eq!(&answer, greeting);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stream_that_dribbles_is_cut() {
+#[tokio::main(flavor = "multi_thread", worker_threads = 2)]
+pub(super) async fn a_stream_that_dribbles_is_cut() {
     let [mut alice, mut bob] = pair(64).await;
     let rogue = Rogue::against(bob.key, &bob.address).await;
     (0..10).for_each(|_| rogue.strike(Stroke::Dribble));
@@ -247,8 +247,8 @@ async fn a_consumer_that_stops_reading_costs_messages_by_name_but_no_control_eve
     assert_eq!(bob.handle.counters().events_lost, 0);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_peer_that_never_identifies_itself_is_disconnected() {
+#[tokio::main(flavor = "multi_thread", worker_threads = 2)]
+pub(super) async fn a_peer_that_never_identifies_itself_is_disconnected() {
     let bob = Node::start(config(69)).await;
     let mut mute = SwarmBuilder::with_new_identity()
         .with_tokio()

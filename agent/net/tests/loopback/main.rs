@@ -12,3 +12,14 @@ mod node;
 mod reach;
 mod refusals;
 mod rogue;
+
+/// Each of these waits for 12 to 20 seconds.
+#[test]
+fn a_connection_that_stalls_ends_at_its_deadline() {
+    debal_test_support::run_concurrently(&[
+        hostile::sockets_that_never_finish_their_handshake_give_their_slots_back,
+        hostile::a_stream_that_dribbles_is_cut,
+        hostile::a_peer_that_never_identifies_itself_is_disconnected,
+        reach::an_agent_that_returns_before_its_old_connection_has_ended_can_publish,
+    ]);
+}

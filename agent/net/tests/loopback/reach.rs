@@ -100,8 +100,8 @@ async fn an_agent_that_was_killed_on_lightning_and_returns_over_tcp_can_publish(
     warm_up(&mut alice, &mut bob, Topic::Receipts).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_agent_that_returns_before_its_old_connection_has_ended_can_publish() {
+#[tokio::main(flavor = "multi_thread", worker_threads = 2)]
+pub(super) async fn an_agent_that_returns_before_its_old_connection_has_ended_can_publish() {
     let line = Line::default();
     let mut alice = line.agent(0).await;
     let mut bob = line.agent(1).await;

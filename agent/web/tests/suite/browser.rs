@@ -61,24 +61,43 @@ fn is_clean(browser: &mut Browser, page: &Page, door: &Door) {
     assert_eq!(elsewhere.collect::<Vec<_>>(), Vec::<&String>::new());
 }
 
-#[needs(chromium)]
-#[test]
-fn the_page_works_in_a_real_browser() {
+/// Runs checks in a browser that they share.
+fn in_browser(checks: &[fn(&mut Browser, &Runtime)]) {
     let mut browser = Browser::start().expect("Chromium starts");
     let runtime = Runtime::new().unwrap();
-    locked(&mut browser, &runtime);
-    first_start(&mut browser, &runtime);
-    bare(&mut browser, &runtime);
-    paused(&mut browser, &runtime);
-    observing(&mut browser, &runtime);
-    deciding(&mut browser, &runtime);
-    member(&mut browser, &runtime);
-    daily_look(&mut browser, &runtime);
-    phone(&mut browser, &runtime);
-    shop(&mut browser, &runtime);
-    whole_network(&mut browser, &runtime);
-    elsewhere(&mut browser, &runtime);
-    many_channels(&mut browser, &runtime);
+    for check in checks {
+        check(&mut browser, &runtime);
+    }
+}
+
+#[needs(chromium)]
+#[test]
+fn a_member_uses_every_view() {
+    in_browser(&[member, daily_look]);
+}
+
+#[needs(chromium)]
+#[test]
+fn an_operator_observes_and_decides() {
+    in_browser(&[observing, deciding, paused]);
+}
+
+#[needs(chromium)]
+#[test]
+fn the_page_fits_a_phone() {
+    in_browser(&[phone, shop]);
+}
+
+#[needs(chromium)]
+#[test]
+fn the_page_shows_a_node_or_network_of_any_size() {
+    in_browser(&[first_start, bare, whole_network, many_channels]);
+}
+
+#[needs(chromium)]
+#[test]
+fn strangers_and_other_sites_learn_nothing() {
+    in_browser(&[locked, elsewhere]);
 }
 
 fn locked(browser: &mut Browser, runtime: &Runtime) {
@@ -526,23 +545,18 @@ async fn any_site() -> SocketAddr {
     address
 }
 
-/// Every channel gets a row. Prints the time from data to screen, as the best of three windows.
+/// Every channel gets a row. Prints the time from data to screen.
 fn many_channels(browser: &mut Browser, runtime: &Runtime) {
     for channels in [100, 2_000] {
         let door = serve(runtime, &Arc::new(Fake::with_channels(channels)));
-        let mut best_ms = f64::INFINITY;
-        for window in 1..=3 {
-            let page = enter(browser, &door, WIDE, false);
-            browser.go(&page, &format!("http://{}/index.html#/channels", door.address()));
-            browser.shows(&page, "#totals", "Outbound");
-            let measured = "performance.getEntriesByName('channels shown')[0].duration";
-            best_ms = best_ms.min(browser.eval(&page, measured).as_f64().unwrap());
-            assert_eq!(browser.eval(&page, "document.querySelectorAll('.row').length"), channels);
-            if window == 3 {
-                browser.shoot(&page, &format!("channels-{channels}"));
-            }
-            browser.close(page);
-        }
-        println!("{channels} channels shown in {best_ms:.0} ms");
+        let page = enter(browser, &door, WIDE, false);
+        browser.go(&page, &format!("http://{}/index.html#/channels", door.address()));
+        browser.shows(&page, "#totals", "Outbound");
+        let measured = "performance.getEntriesByName('channels shown')[0].duration";
+        let shown_ms = browser.eval(&page, measured).as_f64().unwrap();
+        assert_eq!(browser.eval(&page, "document.querySelectorAll('.row').length"), channels);
+        browser.shoot(&page, &format!("channels-{channels}"));
+        browser.close(page);
+        println!("{channels} channels shown in {shown_ms:.0} ms");
     }
 }

@@ -160,7 +160,7 @@ async fn failures_name_the_next_step_and_have_their_exit_codes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_in_the_middle_of_an_update_the_next_run_finishes_and_nothing_stays_open() {
     for takes_effect in [false, true] {
-        for nth in [1, 2, 3] {
+        let kill_at = async |nth: u32| {
             let operator = Operator::new();
             if takes_effect {
                 operator.fake.hang_after("setchannel", nth);
@@ -181,7 +181,8 @@ async fn killed_in_the_middle_of_an_update_the_next_run_finishes_and_nothing_sta
             assert_eq!((code, operator.rates()), (0, vec![777; 3]), "{takes_effect} {nth}: {next}");
             let (_, status) = operator.json(&["status", "--json"]).await;
             assert_eq!(status["open_changes"], serde_json::json!([]));
-        }
+        };
+        tokio::join!(kill_at(1), kill_at(2), kill_at(3));
     }
 }
 

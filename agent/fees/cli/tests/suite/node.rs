@@ -155,7 +155,7 @@ async fn one_pass_of_the_daemon_does_what_apply_does_and_a_second_writer_is_refu
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_in_the_middle_of_an_update_the_next_run_finishes_and_nothing_stays_open() {
     for fault in [Fault::Hang, Fault::Slow(std::time::Duration::from_secs(600))] {
-        for nth in [1, 2, 3] {
+        let kill_at = async |nth: u32| {
             let operator = Operator::new().await;
             operator.fake.fail(UPDATE, nth, fault);
             let mut running = operator.command(&["apply", "-c", "rules.conf"]).spawn().unwrap();
@@ -173,7 +173,8 @@ async fn killed_in_the_middle_of_an_update_the_next_run_finishes_and_nothing_sta
                 let fees = (0..3).map(|index| node.policy(chan_id(index)).fee_rate_milli_msat);
                 assert_eq!(fees.collect::<Vec<_>>(), [777; 3]);
             });
-        }
+        };
+        tokio::join!(kill_at(1), kill_at(2), kill_at(3));
     }
 }
 

@@ -5,6 +5,7 @@ use crate::{BOTH, LIMIT, both, config, impatient, limits, other, usual, wire};
 use debal_lnd::{Certificate, CertificateProblem, Config, Error, Limits, Lnd, Transport};
 use debal_lnd_fake::{Door, Fake, Fault, Sample, Shape, chan_id, sample};
 use debal_test_support::wait_for_async;
+use futures::future::join_all;
 use std::time::Duration;
 
 fn used(fake: &Fake, transport: Transport) -> usize {
@@ -40,7 +41,7 @@ async fn a_closed_interface_sends_reads_and_writes_to_the_other_and_back() {
 
 #[tokio::test]
 async fn a_hung_interface_is_left_for_the_other() {
-    for first in BOTH {
+    join_all(BOTH.map(async |first| {
         let fake = usual().await;
         fake.door(wire(first), Door::Hang);
         let lnd = both(&fake, first, Limits { connect: impatient().connect, ..limits() });
@@ -48,7 +49,8 @@ async fn a_hung_interface_is_left_for_the_other() {
         wait_for_async("a response", LIMIT, async || lnd.get_info().await).await;
         assert_eq!(used(&fake, first), 0);
         assert_eq!(lnd.transport(), other(first));
-    }
+    }))
+    .await;
 }
 
 #[tokio::test]

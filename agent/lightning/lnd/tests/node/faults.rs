@@ -6,6 +6,7 @@ use debal_lnd::{Config, Error, ReadBack, StatusAction};
 use debal_lnd_fake::{Door, Fault, chan_id};
 use debal_test_support::wait_for_async;
 use futures::StreamExt as _;
+use futures::future::join_all;
 use std::time::Duration;
 
 const UPDATE: &str = "/lnrpc.Lightning/UpdateChannelPolicy";
@@ -75,7 +76,7 @@ async fn a_write_into_a_dead_connection_is_sent_once_on_a_new_one() {
 
 #[tokio::test]
 async fn a_slow_node_times_out_and_answers_later_calls() {
-    for transport in BOTH {
+    join_all(BOTH.map(async |transport| {
         let fake = usual().await;
         let config = Config { limits: impatient(), ..config(&fake, fake.least_macaroon()) };
         let lnd = only_with(&fake, transport, config);
@@ -87,19 +88,21 @@ async fn a_slow_node_times_out_and_answers_later_calls() {
         wait_for_async("a response", LIMIT, async || lnd.get_info().await).await;
         let result = lnd.update_channel_policy(&update(0)).await;
         assert!(ambiguous(&result), "{transport}: {result:?}");
-    }
+    }))
+    .await;
 }
 
 #[tokio::test]
 async fn a_node_that_accepts_and_says_nothing_is_unavailable() {
-    for transport in BOTH {
+    join_all(BOTH.map(async |transport| {
         let fake = usual().await;
         fake.door(wire(transport), Door::Hang);
         let config = Config { limits: impatient(), ..config(&fake, fake.least_macaroon()) };
         let lnd = only_with(&fake, transport, config);
         assert!(matches!(lnd.get_info().await, Err(Error::Unavailable { .. })));
         assert!(fake.calls().is_empty());
-    }
+    }))
+    .await;
 }
 
 #[tokio::test]
@@ -168,7 +171,7 @@ async fn a_write_that_falls_back_and_is_lost_there_is_ambiguous() {
 #[tokio::test]
 async fn a_stream_that_is_silent_from_the_start_is_open_all_the_same() {
     // A server that sends its head with its first event, as old nodes do.
-    for transport in BOTH {
+    join_all(BOTH.map(async |transport| {
         let fake = usual().await;
         let config = Config { limits: impatient(), ..config(&fake, fake.least_macaroon()) };
         let lnd = only_with(&fake, transport, config);
@@ -179,7 +182,8 @@ async fn a_stream_that_is_silent_from_the_start_is_open_all_the_same() {
         let mut events = wait_for_async("a connection", LIMIT, subscribe).await;
         assert!(events.next().await.unwrap().is_ok(), "{transport}");
         assert_eq!(fake.count(name), 1, "{transport}");
-    }
+    }))
+    .await;
 }
 
 #[tokio::test]

@@ -9,6 +9,7 @@ use debal_protocol::htlc::Height;
 use debal_protocol::{ChannelId, Msat, Secret};
 use debal_settle::{LndNode, permission::Task};
 use debal_test_support::wait_for_async;
+use futures::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -87,9 +88,10 @@ impl Lab for Scripted {
 
 #[tokio::test]
 async fn lnd_keeps_the_rules_of_the_port_over_both_transports() {
-    for wire in [Wire::Grpc, Wire::Rest] {
+    join_all([Wire::Grpc, Wire::Rest].map(async |wire| {
         super::conforms(&Scripted::start(wire).await).await;
-    }
+    }))
+    .await;
 }
 
 #[tokio::test]

@@ -152,15 +152,19 @@ impl Shell {
         }
     }
 
+    fn apply_queued_verdicts(&mut self) {
+        while let Ok((token, verdict)) = self.inbox.verdicts.try_recv() {
+            self.judged(&token, verdict);
+        }
+    }
+
     /// Sends a message, after everything that was asked for before it: the three queues of the
     /// handle keep, between them, the order in which one caller spoke.
     fn send(&mut self, outgoing: Outgoing) {
         while let Ok(control) = self.inbox.control.try_recv() {
             self.control(control);
         }
-        while let Ok((token, verdict)) = self.inbox.verdicts.try_recv() {
-            self.judged(&token, verdict);
-        }
+        self.apply_queued_verdicts();
         match outgoing {
             Outgoing::Direct { to, parcel } => self.send_direct(to, parcel),
             Outgoing::Public { to, parcel } => self.send_or_relay(to, parcel),

@@ -34,6 +34,9 @@ impl Shell {
         else {
             return MessageAcceptance::Reject;
         };
+
+        // The verdict that makes this signer known may still be queued.
+        self.apply_queued_verdicts();
         if message.data.len() > if self.closed { CLOSED_RELAY_MAX_BYTES } else { RELAY_MAX_BYTES }
             || !self.judge.knows(&signer)
             || !self.relay_rates.take(signer, Instant::now())

@@ -7,14 +7,12 @@ mod faults;
 mod released;
 
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_sim-cluster");
 
 fn sim_cluster(directory: &Path, arguments: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_sim-cluster"))
-        .current_dir(directory)
-        .args(arguments)
-        .output()
-        .unwrap()
+    debal_test_support::command(PROGRAM, directory).args(arguments).output().unwrap()
 }
 
 fn refused(arguments: &[&str], code: i32, words: &str) {
@@ -54,8 +52,7 @@ fn invalid_input_is_exit_code_three_with_file_place_and_fix() {
 fn a_run_without_lnd_names_the_command_that_makes_it() {
     let directory = tempfile::tempdir().unwrap();
     for command in ["run", "rings"] {
-        let output = Command::new(env!("CARGO_BIN_EXE_sim-cluster"))
-            .current_dir(directory.path())
+        let output = debal_test_support::command(PROGRAM, directory.path())
             .env("DEBAL_LND_BIN", directory.path())
             .args([command, "--backend", "lnd"])
             .output()

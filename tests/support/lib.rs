@@ -1,6 +1,8 @@
-//! Helpers that the tests of all crates share: polling, seeds and visible skips.
+//! Helpers that the tests of all crates share: polling, seeds, isolation and visible skips.
 
 #![allow(clippy::expect_used, clippy::panic)]
+
+mod isolation;
 
 use std::fmt::Display;
 use std::hash::{BuildHasher, RandomState};
@@ -8,6 +10,8 @@ use std::io::Write;
 use std::time::{Duration, Instant};
 
 pub use debal_test_macros::needs;
+#[doc(hidden)]
+pub use isolation::{command, system_directory};
 
 /// The pause between two polls doubles up to the maximum, because a poll may start a process.
 const FIRST_PAUSE: Duration = Duration::from_millis(5);

@@ -10,6 +10,8 @@ mod agent_layers;
 mod docs;
 #[path = "tidy/features.rs"]
 mod features;
+#[path = "tidy/isolation.rs"]
+mod isolation;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -20,9 +22,45 @@ const FILE_MAX_LINES: usize = 800;
 const FUNCTION_MAX_LINES: usize = 70;
 /// Columns of a source line.
 const LINE_MAX_COLUMNS: usize = 100;
+/// The project's directories and text files. `--out` can leave anything else beside them.
+const TOP_LEVEL: [&str; 17] = [
+    "ARCHITECTURE.md",
+    "CHANGELOG.md",
+    "CONTRIBUTING.md",
+    "Cargo.toml",
+    "README.md",
+    "SECURITY.md",
+    "agent",
+    "contrib",
+    "crypto",
+    "deny.toml",
+    "docs",
+    "fuzz",
+    "packaging",
+    "protocol",
+    "rustfmt.toml",
+    "sim-cluster",
+    "tests",
+];
+/// Directories that tools, clusters and agents create wherever they are started.
+const SKIPPED_PREFIXES: [&str; 4] = [".", "target", "cluster-", "debal-data"];
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_path_buf()
+}
+
+/// The project's own files in a clone, without what a user's run has left there.
+fn sources(root: &Path) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for name in TOP_LEVEL {
+        let path = root.join(name);
+        if path.is_dir() {
+            walk(&path, &mut found);
+        } else if path.exists() {
+            found.push(path);
+        }
+    }
+    found
 }
 
 fn walk(directory: &Path, found: &mut Vec<PathBuf>) {
@@ -31,7 +69,9 @@ fn walk(directory: &Path, found: &mut Vec<PathBuf>) {
         let name = path.file_name().unwrap().to_string_lossy().into_owned();
         if path.is_dir() {
             // What a program wrote is checked by tests/protos.rs.
-            if !name.starts_with('.') && !name.starts_with("target") && name != "generated" {
+            let is_skipped = name == "generated"
+                || SKIPPED_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+            if !is_skipped {
                 walk(&path, found);
             }
         } else {
@@ -42,8 +82,7 @@ fn walk(directory: &Path, found: &mut Vec<PathBuf>) {
 
 fn files(extension: &str) -> Vec<(String, String)> {
     let root = root();
-    let mut found = Vec::new();
-    walk(&root, &mut found);
+    let mut found = sources(&root);
     found.retain(|path| path.extension().is_some_and(|e| e == extension));
     found.sort();
     let read = |path: PathBuf| {
@@ -55,6 +94,27 @@ fn files(extension: &str) -> Vec<(String, String)> {
 
 fn assert_none(rule: &str, offenders: &[String]) {
     assert!(offenders.is_empty(), "{rule}:\n  {}", offenders.join("\n  "));
+}
+
+#[test]
+fn files_that_a_run_leaves_in_the_clone_are_ignored() {
+    let clone = tempfile::tempdir().unwrap();
+    let source = clone.path().join("agent/Cargo.toml");
+    let left = [
+        "debal.toml",
+        "my-run/report.json",
+        "cluster-run/node-1/debal.toml",
+        "debal-data/trusted.json",
+        "agent/debal-data/debal.toml",
+        "sim-cluster/cluster-up/node-1/debal.toml",
+    ];
+    for path in left.iter().map(|name| clone.path().join(name)).chain([source.clone()]) {
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, "").unwrap();
+    }
+
+    assert_eq!(sources(clone.path()), [source]);
+    assert!(TOP_LEVEL.iter().all(|name| root().join(name).exists()));
 }
 
 #[test]

@@ -16,7 +16,7 @@ use debal_rebalance::run::{Terms, rebalance};
 use debal_settle::permission::{Task, create_rune};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 /// A holding program as lightningd runs it.
 struct Held(Program);
@@ -263,12 +263,15 @@ fn sigterm_while_an_htlc_arrives_leaves_nothing_held() {
     let lab = runtime.block_on(async { Lab::start(true) });
     let state = tempfile::tempdir().unwrap();
     let (started, pid) = std::sync::mpsc::channel::<u32>();
+    let home = state.path().to_owned();
     lab.network.tamper(move |_| {
         if let Ok(pid) = pid.recv() {
-            Command::new("sh").args(["-c", &format!("kill -TERM {pid}")]).status().unwrap();
+            let mut shell = debal_test_support::command("sh", &home);
+            shell.args(["-c", &format!("kill -TERM {pid}")]).status().unwrap();
         }
     });
-    let mut command = Command::new(env!("CARGO_BIN_EXE_debal-rebalance"));
+    let mut command =
+        debal_test_support::command(env!("CARGO_BIN_EXE_debal-rebalance"), state.path());
     command.args(["--to-half", "--max-ppm", "300", "--json", "--cln-rpc"]).arg(lab.fake.socket());
     let child =
         command.arg("--state-dir").arg(state.path()).stdout(Stdio::piped()).spawn().unwrap();

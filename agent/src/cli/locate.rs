@@ -2,13 +2,17 @@
 //!
 //! The order is the table in `docs/guide/agent.md`.
 
+use super::DATA_DIR;
 use super::args::{Target, data_dir_from_environment};
-use super::{DATA_DIR, SYSTEM_DIR};
 use crate::config::volume::data_dir_in;
 use crate::config::{AgentConfig, NodeAccess, Sources, table};
 use crate::store::{CONFIG_NAME, DataDir, SOCKET_NAME};
 use std::path::{Path, PathBuf};
 
+/// The directory of a package's agent. Only root and the agent's user can read it.
+const SYSTEM_DIR: &str = "/var/lib/debal";
+/// Replaces [`SYSTEM_DIR`], so that no test reaches the agent of its machine.
+const SYSTEM_DIR_VARIABLE: &str = "DEBAL_SYSTEM_DIR";
 /// The directory of the tutorial.
 const HOME_DIR: &str = "~/debal";
 /// With one of these keys, `debal agent` needs no file.
@@ -26,8 +30,13 @@ fn nearby() -> [PathBuf; 2] {
     ["", DATA_DIR].map(PathBuf::from)
 }
 
+fn system_dir() -> PathBuf {
+    let replacement = std::env::var_os(SYSTEM_DIR_VARIABLE).filter(|value| !value.is_empty());
+    replacement.map_or_else(|| SYSTEM_DIR.into(), PathBuf::from)
+}
+
 fn installed() -> [PathBuf; 2] {
-    [SYSTEM_DIR.into(), debal_access::expand_home(HOME_DIR.as_ref())]
+    [system_dir(), debal_access::expand_home(HOME_DIR.as_ref())]
 }
 
 fn first_config(directories: [PathBuf; 2]) -> Option<PathBuf> {
@@ -106,6 +115,6 @@ fn directory_of(file: &Path) -> PathBuf {
 }
 
 pub(super) fn socket() -> Option<PathBuf> {
-    let directories = nearby().into_iter().chain(data_dir()).chain([SYSTEM_DIR.into()]);
+    let directories = nearby().into_iter().chain(data_dir()).chain([system_dir()]);
     directories.map(|directory| directory.join(SOCKET_NAME)).find(|socket| socket.exists())
 }

@@ -57,8 +57,6 @@ use std::sync::Arc;
 
 pub(crate) use crate::store::DEFAULT_DIRECTORY as DATA_DIR;
 
-/// Where the agent of a package lives. Only root and its own user can look there.
-const SYSTEM_DIR: &str = "/var/lib/debal";
 /// A certificate file is smaller; a larger file is refused after this much.
 const CERTIFICATE_MAX_BYTES: u64 = debal_group::certificate::FILE_MAX_BYTES as u64;
 

@@ -8,7 +8,7 @@
 use debal_store::{DirLock, LockError};
 use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 const CHILD_DIR: &str = "DEBAL_STORE_TEST_LOCK_DIR";
@@ -35,13 +35,14 @@ fn alone() -> MutexGuard<'static, ()> {
 
 /// Starts a child on `dir` and returns it with the line it printed.
 fn start_child(dir: &Path) -> (Child, String) {
-    let mut child = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "child", "--nocapture", "--test-threads=1"])
-        .env(CHILD_DIR, dir)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
+    let mut child =
+        debal_test_support::command(std::env::current_exe().unwrap(), &std::env::temp_dir())
+            .args(["--exact", "child", "--nocapture", "--test-threads=1"])
+            .env(CHILD_DIR, dir)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
     let lines = BufReader::new(child.stdout.take().unwrap()).lines();
     // The test harness prints the test's name on the same line.
     let line = lines.map(Result::unwrap).find(|line| line.contains("child: ")).unwrap();

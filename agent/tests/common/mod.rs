@@ -131,9 +131,8 @@ impl Agent {
 
     /// `debal`, isolated from the user's own agent, node and settings.
     pub fn command(&self) -> Command {
-        let mut command = Command::new(&self.program);
-        command.current_dir(self.directory()).stdin(Stdio::null()).env_clear();
-        command.env("HOME", self.directory()).env("DEBAL_DATA_DIR", self.directory());
+        let mut command = debal_test_support::command(&self.program, self.directory());
+        command.stdin(Stdio::null()).env("DEBAL_DATA_DIR", self.directory());
         command
     }
 

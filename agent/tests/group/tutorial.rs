@@ -30,7 +30,6 @@ impl Reader {
         symlink(lnd, home.join(".lnd")).unwrap();
         symlink(debal, home.join("bin/debal")).unwrap();
         let environment = vec![
-            ("HOME", home.display().to_string()),
             ("PATH", format!("{}/bin:{}", home.display(), std::env::var("PATH").unwrap())),
             ("DEBAL_STATE_DIR", home.join("state").display().to_string()),
             ("DEBAL_LIGHTNING_GRPC", grpc),
@@ -44,7 +43,7 @@ impl Reader {
 
     fn shell(&self, script: &str) -> Command {
         let directory = Some(self.home.join("debal")).filter(|it| it.exists());
-        let mut shell = Command::new("sh");
+        let mut shell = debal_test_support::command("sh", &self.home);
         shell.args(["-ec", script]).envs(self.environment.clone()).stdin(Stdio::null());
         shell.current_dir(directory.as_ref().unwrap_or(&self.home));
         shell

@@ -4,7 +4,9 @@ use crate::common::{Agent, free_address};
 use crate::{found, now_s};
 use debal_lnd_fake::{Fake, lopsided};
 use debal_settle::permission::Task;
+use debal_test_support::system_directory;
 use std::collections::BTreeMap;
+use std::path::Path;
 
 /// Commands that use a running agent or its history.
 const AGENT_COMMANDS: &[&str] = &[
@@ -141,10 +143,21 @@ fn an_option_precedes_the_variable_the_working_directory_and_the_installed_agent
     };
 
     assert_chosen(&shell, "debal", "");
+    assert_chosen(&shell, system_directory(Path::new("")).to_str().unwrap(), "");
     assert_chosen(&shell, "debal-data", "");
     shell.export("DEBAL_DATA_DIR", "variable");
     assert_chosen(&shell, "variable", "");
     assert_chosen(&shell, "option", "--data-dir option");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_test_that_names_no_address_does_not_reach_lnds_default_port() {
+    let mut shell = Shell::new();
+    let node = shell.start_node("lnd", None).await;
+    shell.assert_all_print(&["fees snapshot", "profit"], "--lnddir lnd", "127.0.0.1:0");
+
+    shell.export("DEBAL_DEFAULT_GRPC", node.grpc());
+    assert!(shell.reads("fees snapshot --lnddir lnd", &node));
 }
 
 #[test]

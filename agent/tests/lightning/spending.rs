@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 /// Approves the proposals of one method until `done`, and returns the last.
 pub fn approve_until(agent: &Agent, method: &str, done: impl Fn() -> bool) -> Value {
@@ -94,13 +94,13 @@ fn pay_for_a_cycle(ring: &mut Ring, (from, to): (&str, &str)) {
 
 /// Waits until `debal top` has `text` on its screen. util-linux's `script` gives it a terminal.
 fn top_shows(directory: &Path, text: &str) {
-    let version = Command::new("script").arg("--version").output();
+    let version = debal_test_support::command("script", directory).arg("--version").output();
     if !version.is_ok_and(|it| String::from_utf8_lossy(&it.stdout).contains("util-linux")) {
         return report_skipped("the check of `debal top`, which needs util-linux's script");
     }
     let line =
         format!("stty rows 24 cols 160; timeout --foreground {} \"$DEBAL\" top", LIMIT.as_secs());
-    let mut script = Command::new("script");
+    let mut script = debal_test_support::command("script", directory);
     script.args(["-qc", &line, "/dev/null"]).env("SHELL", "/bin/sh");
     script.env("DEBAL", CURRENT_PROGRAM).env("DEBAL_DATA_DIR", directory);
     let mut top = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();

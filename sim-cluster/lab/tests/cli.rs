@@ -4,10 +4,12 @@
 //! `sim-cluster bench` would start a second build to get `debal-lab`.
 #![allow(clippy::unwrap_used)]
 
-use std::process::{Command, Output};
+use std::process::Output;
 
 fn bench(arguments: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_debal-lab")).arg("bench").args(arguments).output().unwrap()
+    let home = tempfile::tempdir().unwrap();
+    let mut command = debal_test_support::command(env!("CARGO_BIN_EXE_debal-lab"), home.path());
+    command.arg("bench").args(arguments).output().unwrap()
 }
 
 #[test]

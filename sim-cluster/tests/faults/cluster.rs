@@ -1,12 +1,12 @@
 //! A `sim-cluster` that runs beside the test, in a temporary directory.
 
-use crate::sim_cluster;
+use crate::{PROGRAM, sim_cluster};
 use debal_test_support::wait_for;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::fs::{self, File};
 use std::path::PathBuf;
-use std::process::{Child, Command};
+use std::process::Child;
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -24,8 +24,7 @@ impl Cluster {
     pub fn start(arguments: &[&str], ready: &str) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let log = File::create(directory.path().join("log")).unwrap();
-        let launcher = Command::new(env!("CARGO_BIN_EXE_sim-cluster"))
-            .current_dir(directory.path())
+        let launcher = debal_test_support::command(PROGRAM, directory.path())
             .args(arguments)
             .args(["--out", OUT])
             .stdout(log.try_clone().unwrap())

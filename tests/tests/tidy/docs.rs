@@ -1,6 +1,6 @@
 //! Rules for the documentation: references resolve, and version 1 stays in its own pages.
 
-use super::{assert_none, files, root, walk};
+use super::{assert_none, files, root, sources};
 use std::path::Path;
 
 /// Mentions of version 1 in all pages that describe the current product.
@@ -85,11 +85,9 @@ fn a_missing_page_or_heading_is_a_broken_link() {
 
 #[test]
 fn pages_named_in_source_exist() {
-    let mut paths = Vec::new();
-    walk(&root(), &mut paths);
     let mut checked = 0;
     let mut missing = Vec::new();
-    for path in paths {
+    for path in sources(&root()) {
         // Images and other binary files name no page.
         let Ok(text) = std::fs::read_to_string(&path) else { continue };
         for page in named_pages(&text) {

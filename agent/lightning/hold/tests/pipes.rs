@@ -2,9 +2,10 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+use debal_test_support::command;
 use serde_json::{Value, json};
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 #[test]
 fn two_copies_answer_under_their_own_names() {
@@ -14,7 +15,8 @@ fn two_copies_answer_under_their_own_names() {
         // A copy cannot run while another test's child still has it open for writing.
         std::fs::hard_link(env!("CARGO_BIN_EXE_debal-hold"), &file).unwrap();
         let pipes = || Stdio::piped();
-        let mut child = Command::new(file).stdin(pipes()).stdout(pipes()).spawn().unwrap();
+        let mut child =
+            command(file, directory.path()).stdin(pipes()).stdout(pipes()).spawn().unwrap();
         let mut to = child.stdin.take().unwrap();
         let mut from = BufReader::new(child.stdout.take().unwrap());
         // As lightningd writes: over several lines, ended by an empty one.
@@ -39,7 +41,8 @@ fn two_copies_answer_under_their_own_names() {
 
 #[test]
 fn under_another_name_it_says_how_to_install_it() {
-    let done = Command::new(env!("CARGO_BIN_EXE_debal-hold")).output().unwrap();
+    let home = tempfile::tempdir().unwrap();
+    let done = command(env!("CARGO_BIN_EXE_debal-hold"), home.path()).output().unwrap();
     assert!(!done.status.success());
     assert!(String::from_utf8(done.stderr).unwrap().contains("important-plugin"));
 }

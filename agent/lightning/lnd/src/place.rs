@@ -9,6 +9,8 @@ use std::path::PathBuf;
 
 /// The default gRPC address.
 const GRPC: &str = "localhost:10009";
+/// Replaces the default without naming a node, so that no test reaches the lnd of its machine.
+const GRPC_VARIABLE: &str = "DEBAL_DEFAULT_GRPC";
 
 /// Connection settings for an lnd node; unset fields use lnd's defaults. Its `Debug` form shows no
 /// macaroon.
@@ -95,7 +97,8 @@ impl LndConfig {
             Address::parse(text, transport.default_port()).map_err(PlaceError::Address)
         };
         let certificate = self.load_certificate(awaits_files)?;
-        let grpc = self.grpc.as_deref().or(self.rest.is_none().then_some(GRPC));
+        let default_grpc = default_grpc();
+        let grpc = self.grpc.as_deref().or(self.rest.is_none().then_some(&default_grpc));
         Ok(Config {
             grpc: grpc.map(|text| address(text, Transport::Grpc)).transpose()?,
             rest: self.rest.as_deref().map(|text| address(text, Transport::Rest)).transpose()?,
@@ -156,6 +159,11 @@ impl LndConfig {
         }
         source.read().map_err(PlaceError::Macaroon)
     }
+}
+
+fn default_grpc() -> String {
+    let replacement = std::env::var(GRPC_VARIABLE).ok().filter(|address| !address.is_empty());
+    replacement.unwrap_or_else(|| GRPC.to_owned())
 }
 
 #[cfg(test)]

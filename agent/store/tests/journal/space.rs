@@ -193,7 +193,7 @@ fn child_on_a_small_disk() {
 fn a_real_full_disk_is_met_by_the_allocation_and_loses_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let script = "mount -t tmpfs -o size=64k tmpfs \"$1\" || exit 77; shift; exec \"$@\"";
-    let output = std::process::Command::new("unshare")
+    let output = debal_test_support::command("unshare", dir.path())
         .args(["--user", "--map-root-user", "--mount", "sh", "-c", script, "sh"])
         .arg(dir.path())
         .arg(std::env::current_exe().unwrap())

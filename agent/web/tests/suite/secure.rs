@@ -5,7 +5,6 @@
 
 use debal_web::tell::{Notifier, Telling};
 use serde_json::json;
-use std::process::Command;
 use std::sync::Arc;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -32,9 +31,10 @@ async fn sender() {
 }
 
 fn send(ports: &str, trusted: &std::path::Path) -> String {
-    let mut sender = Command::new(std::env::current_exe().unwrap());
+    let home = tempfile::tempdir().unwrap();
+    let mut sender = debal_test_support::command(std::env::current_exe().unwrap(), home.path());
     sender.args(["--exact", "secure::sender", "--nocapture"]).env(PORTS, ports);
-    let output = sender.env("SSL_CERT_FILE", trusted).env_remove("SSL_CERT_DIR").output().unwrap();
+    let output = sender.env("SSL_CERT_FILE", trusted).output().unwrap();
     String::from_utf8(output.stdout).unwrap()
 }
 

@@ -1,12 +1,12 @@
 //! What the program refuses before it does anything, and whom it answers.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use std::process::{Command, Output};
+use std::process::Output;
 
 fn debal_ldk(arguments: &[&str]) -> Output {
     let directory = tempfile::tempdir().unwrap();
     let program = env!("CARGO_BIN_EXE_debal-ldk");
-    Command::new(program).current_dir(directory.path()).args(arguments).output().unwrap()
+    debal_test_support::command(program, directory.path()).args(arguments).output().unwrap()
 }
 
 #[test]

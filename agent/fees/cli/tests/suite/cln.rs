@@ -3,7 +3,7 @@
 //!
 //! It must never reach around the command line: files, flags, exit codes and what is printed.
 
-use crate::support::LIMIT;
+use crate::support::{LIMIT, PROGRAM};
 use debal_cln_fake::{Door, Fake, Fault, chan_id, sample};
 use debal_test_support::wait_for_async;
 use serde_json::Value;
@@ -42,8 +42,8 @@ impl Operator {
 
     /// A command, with the socket where the command takes one.
     fn command(&self, words: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_debal-fees"));
-        command.current_dir(self.directory.path()).args(words).env_remove("HOME");
+        let mut command = debal_test_support::command(PROGRAM, self.directory.path());
+        command.args(words);
         if !["status", "report", "evaluate", "permissions"].contains(&words[0]) {
             command.arg("--cln-rpc").arg(self.fake.socket());
         }
@@ -147,8 +147,8 @@ async fn failures_name_the_next_step_and_have_their_exit_codes() {
     let network = operator.path("lightning/regtest");
     std::fs::create_dir_all(&network).unwrap();
     std::os::unix::fs::symlink(operator.fake.socket(), network.join("lightning-rpc")).unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_debal-fees"));
-    command.current_dir(operator.directory.path()).args(apply);
+    let mut command = debal_test_support::command(PROGRAM, operator.directory.path());
+    command.args(apply);
     command.args(["--lightning-dir", "lightning", "--network", "regtest"]);
     let done = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
     assert_eq!((done.status.code(), operator.rates()), (Some(0), vec![777; 3]), "{done:?}");

@@ -6,6 +6,7 @@
 //! test-channel only read. On any network but mainnet one channel's rate is raised by 1 ppm and
 //! taken back: this must never leave a node at another policy than it had.
 
+use crate::support::PROGRAM;
 use debal_cln::Cln;
 use debal_fees::NodeState;
 use debal_fees_history::FeeHistory;
@@ -13,7 +14,6 @@ use debal_fees_manager::{ClnNode, FeeNode, LndNode, Manager, Outcome, Pace};
 use debal_lnd::{Address, Certificate, Config, Lnd, Macaroon, Prefer, Transport};
 use debal_test_support::{needs, report_skipped};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 /// How a node is reached: by the commands, and from here for taking back.
 struct Reached {
@@ -34,8 +34,8 @@ fn setting(name: &str, default: &str) -> String {
 
 /// Runs a command; its output. The scripted nodes need this thread's runtime.
 async fn command(directory: &Path, words: &[&str], flags: &[String]) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_debal-fees"));
-    command.current_dir(directory).args(words).args(flags).env_remove("LND_GRPC_HOST");
+    let mut command = debal_test_support::command(PROGRAM, directory);
+    command.args(words).args(flags);
     let output = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
     assert!(output.status.success(), "{words:?}: {output:?}");
     String::from_utf8(output.stdout).unwrap()
@@ -56,8 +56,8 @@ async fn suite(reached: &Reached) {
         assert_eq!(answer["channels"].as_object().unwrap().len(), state.channels.len());
         // A dry run may report channels in error: that is its exit code's business.
         let dry = ["apply", "-c", name, "--dry-run", "--json"];
-        let mut dry_run = Command::new(env!("CARGO_BIN_EXE_debal-fees"));
-        dry_run.current_dir(directory).args(dry).args(flags).env_remove("LND_GRPC_HOST");
+        let mut dry_run = debal_test_support::command(PROGRAM, directory);
+        dry_run.args(dry).args(flags);
         let dry = tokio::task::spawn_blocking(move || dry_run.output().unwrap()).await.unwrap();
         let dry: serde_json::Value = serde_json::from_slice(&dry.stdout).unwrap();
         assert_eq!(dry["channels"].as_array().unwrap().len(), state.channels.len(), "{dry}");

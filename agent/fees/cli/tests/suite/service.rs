@@ -17,7 +17,7 @@ use debal_lnd_fake::{Fault, chan_id};
 use debal_test_support::wait_for_async;
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
@@ -59,7 +59,8 @@ impl Daemon {
 
     fn signal(&self, name: &str) {
         let id = self.child.id().to_string();
-        assert!(Command::new("kill").args(["-s", name, &id]).status().unwrap().success());
+        let mut kill = debal_test_support::command("kill", &std::env::temp_dir());
+        assert!(kill.args(["-s", name, &id]).status().unwrap().success());
     }
 
     /// Waits for its end; exit code and what it printed.

@@ -8,6 +8,8 @@ use std::path::PathBuf;
 use std::process::{Command, Output};
 use std::time::Duration;
 
+/// The program under test.
+pub const PROGRAM: &str = env!("CARGO_BIN_EXE_debal-fees");
 /// Longest wait for a call to the node, on a busy machine.
 pub const LIMIT: Duration = Duration::from_secs(60);
 
@@ -38,9 +40,9 @@ impl Operator {
     }
 
     pub fn command(&self, words: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_debal-fees"));
-        command.current_dir(self.directory.path()).args(words);
-        command.env("LND_CERT_PATH", self.path("tls.cert")).env_remove("HOME");
+        let mut command = debal_test_support::command(PROGRAM, self.directory.path());
+        command.args(words);
+        command.env("LND_CERT_PATH", self.path("tls.cert"));
         command.env("LND_MACAROON_PATH", self.path("small.macaroon"));
         command.env("LND_GRPC_HOST", self.fake.grpc());
         command

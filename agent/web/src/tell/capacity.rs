@@ -1,32 +1,49 @@
 //! Announces the warnings on the node's totals: each shortage, its alarm, and its end.
 //!
 //! A program may answer each with a swap, so each is a message of its own, and waits for no other.
+//! Every id begins with an amount, and is closed before the next one of its direction opens.
 
 use super::Data;
 use crate::words::{Said, Weight, line, sat};
 use debal_liquidity::capacity::Direction;
 use debal_liquidity::status::{Shortage, Status};
+use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 /// The start of these warnings' keys among the sent ones.
 pub(super) const KEY: &str = "capacity ";
 
-/// A warning or its all-clear.
+/// Why an id is closed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum CloseReason {
+    /// The total has reached the all-clear level.
+    Risen,
+    /// The total is low under a new id.
+    Replaced,
+    /// The warning no longer applies, although the total has not risen.
+    Withdrawn,
+}
+
+/// A warning, or the message that closes its id.
 pub(super) struct Announcement {
     direction: Direction,
-    /// `None` for an all-clear.
+    /// `None` if it closes an id.
     pub(super) key: Option<String>,
     pub(super) said: Said,
-    /// The weight that must reach `tell.floor`. An all-clear has that of its warning.
+    /// The weight that must reach `tell.floor`. A closing message has that of its warning.
     pub(super) reach: Weight,
+    /// It closes an id without good news, which only a program needs.
+    pub(super) is_for_programs: bool,
     pub(super) data: Data,
 }
 
 impl Announcement {
     /// Records its delivery, in place of the earlier announcement of its direction.
     pub(super) fn record(self, sent: &mut BTreeSet<String>) {
-        forget(self.direction, sent);
+        let start = format!("{KEY}{} ", self.direction.name());
+        sent.retain(|key| !key.starts_with(&start));
         sent.extend(self.key);
     }
 }
@@ -80,31 +97,55 @@ impl Delivery {
     }
 }
 
-fn forget(direction: Direction, sent: &mut BTreeSet<String>) {
-    let start = format!("{KEY}{} ", direction.name());
-    sent.retain(|key| !key.starts_with(&start));
+/// Whether a shortage has an amount that can open its id. Payments in flight can reduce the amount
+/// to nothing, and it returns for a moment while they settle.
+fn can_open(shortage: &Shortage) -> bool {
+    let may_be_settling = shortage.awaits_payments && shortage.in_flight_sat == 0;
+    shortage.amount_sat > 0 && !may_be_settling
 }
 
-/// The announcement that a service lacks, if it has received those in `sent`.
+/// The ordinary notifications, with their keys, of the shortages that have no amount to open an id.
+pub(super) fn held_back(status: &Status, sent: &BTreeSet<String>) -> Vec<(String, Said)> {
+    let notification = |shortage: &Shortage| {
+        let is_open =
+            Delivery::last(shortage.direction, sent).is_some_and(|last| last.id == shortage.id);
+        let weight = Delivery::new(shortage).weight;
+        let key = format!("held back {} {}", shortage.id, weight.name());
+        let text = line(&format!("{}. {}", shortage.state, shortage.remedy));
+        (shortage.amount_sat == 0 && !is_open).then_some((key, Said { weight, text }))
+    };
+    status.capacity_warnings.iter().filter_map(notification).collect()
+}
+
+/// The next announcement that a service lacks, if it has received those in `sent`.
 pub(super) fn due(
     status: &Status,
     direction: Direction,
-    sent: &mut BTreeSet<String>,
+    sent: &BTreeSet<String>,
 ) -> Option<Announcement> {
     // Figures from before a restart or an outage could set off a needless swap.
     let available_msat = status.available_msat(direction).filter(|_| !status.stale)?;
     let last = Delivery::last(direction, sent);
-    if let Some(shortage) = status.capacity_warnings.iter().find(|low| low.direction == direction) {
-        let is_due = last.is_none_or(|last| last.is_outdated_by(shortage));
-        return is_due.then(|| warning(status, shortage));
-    }
+    let shortage = status.capacity_warnings.iter().find(|low| low.direction == direction);
 
-    let Delivery { id, weight, .. } = last?;
-    if status.withdrawn_warnings.contains(&id) {
-        forget(direction, sent);
-        return None;
-    }
-    Some(all_clear(&id, direction, available_msat, weight))
+    let Some(last) = last else {
+        return shortage.filter(|low| can_open(low)).map(|low| warning(status, low));
+    };
+    let reason = match shortage {
+        Some(shortage) if shortage.id == last.id => {
+            return last.is_outdated_by(shortage).then(|| warning(status, shortage));
+        }
+        Some(_) => CloseReason::Replaced,
+        None if is_withdrawn(status, direction, &last.id) => CloseReason::Withdrawn,
+        None => CloseReason::Risen,
+    };
+    Some(closing(&last, direction, available_msat, reason))
+}
+
+/// A service that was down may have missed the successor that was withdrawn. Ids sort by time.
+fn is_withdrawn(status: &Status, direction: Direction, id: &str) -> bool {
+    let mut withdrawn = status.withdrawn_warnings.iter();
+    withdrawn.any(|other| other.ends_with(direction.name()) && other.as_str() >= id)
 }
 
 fn data(kind: &str, fields: Value) -> Data {
@@ -129,96 +170,44 @@ fn warning(status: &Status, shortage: &Shortage) -> Announcement {
         key: Some(delivery.key(shortage.direction)),
         said: Said { weight, text: line(&text) },
         reach: weight,
+        is_for_programs: false,
         data: data("capacity_low", json!(shortage)),
     }
 }
 
 /// Its amount is zero, so that a program that ignores `kind` swaps nothing.
-fn all_clear(id: &str, direction: Direction, available_msat: u64, reach: Weight) -> Announcement {
-    let text = format!("All clear: the node can {} {}", direction.name(), sat(available_msat));
+fn closing(
+    last: &Delivery,
+    direction: Direction,
+    available_msat: u64,
+    reason: CloseReason,
+) -> Announcement {
+    let id = &last.id;
+    let total = format!("the node can {} {}", direction.name(), sat(available_msat));
+    let text = match reason {
+        CloseReason::Risen => format!("All clear: {total}"),
+        CloseReason::Replaced => format!("A new warning replaces {id}: {total}"),
+        CloseReason::Withdrawn => format!("The warning {id} is withdrawn: {total}"),
+    };
     let fields = json!({
         "id": id,
+        "reason": reason,
         "direction": direction,
         "available_sat": available_msat / 1_000,
         "amount_sat": 0,
         "channels": [],
         "exhausted": false,
     });
-    let said = Said { weight: Weight::Warning, text };
-    Announcement { direction, key: None, said, reach, data: data("capacity_restored", fields) }
+
+    Announcement {
+        direction,
+        key: None,
+        said: Said { weight: Weight::Warning, text },
+        reach: last.weight,
+        is_for_programs: reason != CloseReason::Risen,
+        data: data("capacity_restored", fields),
+    }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::super::watch::Watch;
-    use super::*;
-
-    #[test]
-    fn a_warning_is_sent_once_again_when_exhausted_and_cleared_only_by_a_rise() {
-        let mut watch = Watch::default();
-        let low = |id: &str, exhausted: bool| {
-            json!({ "can_receive_msat": 1_000, "capacity_warnings": [{ "id": id,
-                "direction": "receive", "available_sat": 1, "amount_sat": 7, "channels": ["1x2x3"],
-                "exhausted": exhausted, "state": "Low", "remedy": "Swap" }] })
-        };
-        let well = json!({ "can_receive_msat": 9_000 });
-        for (status, expected) in [
-            (low("a", false), json!([["capacity_low", "a", 7]])),
-            (low("a", false), json!([])),
-            // Before the first pass, nothing is known.
-            (json!({}), json!([])),
-            (low("a", true), json!([["capacity_low", "a", 7]])),
-            (low("a", true), json!([])),
-            (low("a", false), json!([])),
-            (low("b", false), json!([["capacity_low", "b", 7]])),
-            (well.clone(), json!([["capacity_restored", "b", 0]])),
-            (low("c", false), json!([["capacity_low", "c", 7]])),
-            (json!({ "can_receive_msat": 1_000, "withdrawn_warnings": ["c"] }), json!([])),
-            (well, json!([])),
-        ] {
-            assert_eq!(watch.look(&Ok(status.clone())), []);
-            let status = serde_json::from_value(status).unwrap();
-            let notifications = due(&status, Direction::Receive, &mut watch.told);
-            let fields = |new: &Announcement| {
-                json!(["kind", "id", "amount_sat"].map(|name| &new.data[name]))
-            };
-            assert_eq!(notifications.iter().map(fields).collect::<Value>(), expected);
-            if let Some(delivered) = notifications {
-                delivered.record(&mut watch.told);
-            }
-        }
-    }
-
-    /// Delivers the due message about an exhausted total, and returns its text.
-    fn deliver(fields: &Value, sent: &mut BTreeSet<String>) -> Option<String> {
-        let mut shortage = json!({ "id": "a", "direction": "receive", "available_sat": 1,
-            "amount_sat": 7, "channels": [], "exhausted": true, "state": "Low", "remedy": "Swap" });
-        shortage.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
-        let status = json!({ "can_receive_msat": 1_000, "capacity_warnings": [shortage] });
-
-        let announcement = due(&serde_json::from_value(status).unwrap(), Direction::Receive, sent)?;
-        let text = announcement.said.text.clone();
-        announcement.record(sent);
-        Some(text)
-    }
-
-    #[test]
-    fn a_reminder_is_sent_once_also_after_an_alarm_of_the_last_release() {
-        let mut sent = BTreeSet::from(["capacity receive alarm a".to_owned()]);
-        let texts = [0, 1, 1].map(|count| deliver(&json!({ "reminders": count }), &mut sent));
-        let reminder = "Low. Swap. A swap has failed, so this warning keeps its id";
-        assert_eq!(texts, [None, Some(reminder.to_owned()), None]);
-    }
-
-    #[test]
-    fn a_service_that_was_told_to_wait_gets_the_amount_once_the_payments_have_failed() {
-        let in_flight = json!({ "amount_sat": 0, "awaits_payments": true });
-        let ended = json!({ "awaits_payments": true });
-        let failed = json!({});
-
-        let mut sent = BTreeSet::new();
-        let states = [&in_flight, &ended, &failed, &in_flight, &failed];
-        let is_sent = states.map(|fields| deliver(fields, &mut sent).is_some());
-        assert_eq!(is_sent, [true, false, true, false, false]);
-    }
-}
+mod tests;

@@ -152,32 +152,48 @@ impl Recipient {
 
     /// Each attempt is built from a new status, so a retry never names an outdated amount.
     async fn announce(&mut self, status: &Status, direction: Direction) {
-        let retry = self.retries.remove(&direction);
-        let Some(news) = capacity::due(status, direction, &mut self.watch.told) else { return };
-        if !self.is_wanted_now(&news) {
+        let mut retry = self.retries.remove(&direction);
+        while let Some(news) = capacity::due(status, direction, &self.watch.told) {
+            if news.is_for_programs && !self.is_webhook() {
+                news.record(&mut self.watch.told);
+                continue;
+            }
+            if !self.is_wanted_now(&news) {
+                return;
+            }
+
+            let earlier = retry.take().filter(|retry| retry.key == news.key);
+            let mut backoff = earlier.unwrap_or_default().backoff;
+            if backoff.is_over(now_s()) && !self.is_rate_limited() {
+                let Said { weight, text } = news.said.clone();
+                let message = Message { weight, title: format!("DEBAL: {}", weight.name()), text };
+                if self.send(&message, &news.data).await {
+                    news.record(&mut self.watch.told);
+                    self.save();
+                    continue;
+                }
+                backoff.fail(now_s());
+            }
+            self.retries.insert(direction, Retry { key: news.key, backoff });
             return;
         }
-
-        let retry = retry.filter(|retry| retry.key == news.key);
-        let mut backoff = retry.unwrap_or_default().backoff;
-        if backoff.is_over(now_s()) && !self.is_rate_limited() {
-            let Said { weight, text } = news.said.clone();
-            let message = Message { weight, title: format!("DEBAL: {}", weight.name()), text };
-            if self.send(&message, &news.data).await {
-                news.record(&mut self.watch.told);
-                return self.save();
-            }
-            backoff.fail(now_s());
-        }
-        self.retries.insert(direction, Retry { key: news.key, backoff });
     }
 
     /// In quiet hours only the webhook receives it, unless payments are failing.
     fn is_wanted_now(&self, news: &Announcement) -> bool {
+        // An id must be closed even if the floor has been raised since, or the next could not open.
+        if self.is_webhook() && news.key.is_none() {
+            return true;
+        }
+
         let settings = &self.notifier.telling;
         let is_quiet = settings.quiet.is_some_and(|quiet| quiet.is_at(now_s()));
         news.reach >= settings.floor
-            && (!is_quiet || news.reach == Weight::Alarm || self.service == "webhook")
+            && (!is_quiet || news.reach == Weight::Alarm || self.is_webhook())
+    }
+
+    fn is_webhook(&self) -> bool {
+        self.service == "webhook"
     }
 
     fn is_rate_limited(&self) -> bool {

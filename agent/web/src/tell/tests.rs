@@ -311,3 +311,19 @@ async fn an_undelivered_event_outlasts_a_restart_and_an_upgrade_repeats_no_warni
     assert_eq!(after_restart(&file, "webhook", "200 OK", &FullShop).await, Some(refused));
     assert_eq!(after_restart(&file, "webhook", "200 OK", &FullShop).await, None);
 }
+
+#[tokio::test]
+async fn only_the_webhook_has_a_replaced_id_closed_and_gets_no_other_until_then() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("notified.json");
+    std::fs::write(&file, r#"["capacity receive warning w0"]"#).unwrap();
+    for (service, response, start) in [
+        ("ntfy", "200 OK", "Low. Swap"),
+        ("webhook", "503 Down", "A new warning replaces w0"),
+        ("webhook", "200 OK", "A new warning replaces w0"),
+        ("webhook", "200 OK", "Low. Swap"),
+    ] {
+        let text = after_restart(&file, service, response, &FullShop).await.unwrap();
+        assert!(text.starts_with(start), "{service}: {text}");
+    }
+}

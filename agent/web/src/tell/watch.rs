@@ -58,6 +58,7 @@ impl Watch {
         }
         found.extend(budget(&status));
         self.dry(&status, &mut found);
+        found.extend(capacity::held_back(&status, &self.told));
         found.extend(status.todo.iter().filter_map(announcement));
         let mut keys: BTreeSet<String> = found.iter().map(|(key, _)| key.clone()).collect();
         // A status from before the first poll of the node does not show that a channel is well,

@@ -3,7 +3,7 @@
 use super::{Failure, Shown, agent};
 use crate::config::{AgentConfig, BAKED_NAME, Baking, LiquidityConfig, NodeAccess, SettingsFile};
 use crate::node::Requirements;
-use debal_lnd::records::LIST_INVOICES;
+use debal_lnd::records::{LIST_INVOICES, PENDING_CHANNELS};
 use debal_settle::permission::{
     GROUP_TASKS, NoTask, Task, bake_macaroon, create_rune, with_group, with_swaps,
 };
@@ -125,7 +125,8 @@ fn commands(tasks: &[Task], group: bool, swaps: bool, profit: bool) -> Shown {
     };
     // The agent keeps the books, and protects the liquidity that own payments need.
     let reads_books = profit || group || tasks.contains(&Task::Observe);
-    for method in debal_lnd::circular::allow_list().chain([LIST_INVOICES]).filter(|_| reads_books) {
+    let of_books = debal_lnd::circular::allow_list().chain([LIST_INVOICES, PENDING_CHANNELS]);
+    for method in of_books.filter(|_| reads_books) {
         let grant = format!(" uri:{method}");
         if !lnd.contains(&grant) {
             lnd += &grant;

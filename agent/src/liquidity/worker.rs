@@ -8,6 +8,7 @@ use super::rounds::Rounds;
 use super::{FeeAccess, RoundEnd, Shared, node_setup, outage, reload};
 use crate::events::report;
 use crate::node::Probe;
+use debal_fees_history::FeeHistory;
 use debal_fees_manager::{FIRST_PAUSE, FeeNode, Listener, listen};
 use debal_keeper::Keeper;
 use debal_keeper::keeper::{Last, News};
@@ -60,6 +61,10 @@ async fn manage(
     };
     let mut last = Last::default();
     last.graph = context.node.graph.clone();
+    let history = FeeHistory::open_read_only(&context.store.directory.fee_history());
+    if let Ok(Some(_)) = history.and_then(|history| history.state_kept_s()) {
+        last.note_restart();
+    }
     let keeper = Keeper {
         desk: Arc::clone(approvals),
         node,

@@ -3,7 +3,7 @@
 use super::{Requirements, lnd_config};
 use crate::config::{Baking, ConfigError};
 use debal_liquidity::Mode;
-use debal_lnd::records::LIST_INVOICES;
+use debal_lnd::records::{LIST_INVOICES, PENDING_CHANNELS};
 use debal_settle::permission::{Task, group_lnd_methods};
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
@@ -33,7 +33,7 @@ impl Requirements {
     fn baked_methods(&self) -> Vec<&'static str> {
         let of_tasks = self.advised_tasks().into_iter().flat_map(Task::lnd_methods);
         let of_group = group_lnd_methods().filter(|_| self.joins_cycles());
-        let of_books = debal_lnd::circular::allow_list().chain([LIST_INVOICES]);
+        let of_books = debal_lnd::circular::allow_list().chain([LIST_INVOICES, PENDING_CHANNELS]);
         let all: BTreeSet<_> =
             of_tasks.chain(of_group).map(|(name, _)| name).chain(of_books).collect();
         all.into_iter().collect()

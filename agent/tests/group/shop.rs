@@ -112,6 +112,35 @@ fn a_payer_that_answers_its_warnings_fails_no_payment() {
     }
 }
 
+#[needs(lnd)]
+#[test]
+fn a_channel_that_is_opening_is_not_requested_again_and_an_older_macaroon_still_warns() {
+    let mut harness = Harness::new(2, &[channel(PAYER, SHOP, 100_000, 100)]);
+    let webhook = Webhook::start(Duration::ZERO);
+    let settings = "[rebalancing]\ninterval_s = 1\n[policy]\nmin_send_sat = 300000\n";
+    harness.configure(PAYER, "observe", &format!("{settings}{}", webhook.settings));
+    harness.bake(PAYER, "observe", &["/PendingChannels"]);
+    harness.start(PAYER);
+    let first = harness.until("the warning", || webhook.of_kind("capacity_low").pop());
+
+    let amount = first["amount_sat"].to_string();
+    harness.lncli(PAYER, &["openchannel", "--sat_per_vbyte=3", harness.key(SHOP), &amount]);
+    let status = harness.next_pass(PAYER);
+    assert_eq!(status["capacity_warnings"][0]["amount_sat"], first["amount_sat"]);
+    assert!(status["todo"].to_string().contains("lacks PendingChannels"), "{status}");
+    assert_eq!(status["warnings"], json!([]));
+
+    harness.bake(PAYER, "observe", &[]);
+    let waiting = &harness.next_pass(PAYER)["capacity_warnings"][0];
+    assert_eq!((&waiting["id"], &waiting["amount_sat"]), (&first["id"], &json!(0)), "{waiting}");
+
+    harness.runtime.block_on(harness.network.mine(6)).unwrap();
+    let closing = harness.until("the all-clear", || webhook.of_kind("capacity_restored").pop());
+    assert_eq!((&closing["id"], &closing["reason"]), (&first["id"], &json!("risen")));
+    let mut warnings = webhook.of_kind("capacity_low").into_iter();
+    assert!(warnings.all(|warning| warning["id"] == first["id"]));
+}
+
 /// The shop's channels as its node lists them, once no HTLC is pending.
 fn shop_channels(harness: &Harness) -> Vec<Value> {
     harness.until("the HTLCs to be resolved", || {

@@ -62,6 +62,8 @@ pub struct ChannelRecord {
     pub local_msat: Option<u64>,
     /// Whether it is in normal operation.
     pub is_open: bool,
+    /// Whether its funding is signed, and awaits confirmations.
+    pub is_opening: bool,
     /// Whether the node has forgotten it, so that no event will follow.
     pub is_forgotten: bool,
     /// Whether the peer is connected.
@@ -149,6 +151,10 @@ impl From<RawChannel> for ChannelRecord {
             capacity_msat: raw.total_msat.0,
             local_msat: raw.to_us_msat.map(|msat| msat.0),
             is_open: matches!(state, Some("CHANNELD_NORMAL" | "CHANNELD_AWAITING_SPLICE")),
+            is_opening: matches!(
+                state,
+                Some("CHANNELD_AWAITING_LOCKIN" | "DUALOPEND_AWAITING_LOCKIN")
+            ),
             is_forgotten: state.is_none(),
             is_active: raw.peer_connected && state == Some("CHANNELD_NORMAL"),
             is_private: raw.private,

@@ -189,6 +189,28 @@ pub mod resolution {
         }
     }
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PendingChannelsRequest {
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PendingChannels {
+    #[prost(message, repeated, tag = "2")]
+    pub pending_open_channels: ::prost::alloc::vec::Vec<PendingOpenChannel>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PendingOpenChannel {
+    #[prost(message, optional, tag = "1")]
+    pub channel: ::core::option::Option<PendingChannel>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PendingChannel {
+    #[prost(int64, tag = "3")]
+    pub capacity: i64,
+    #[prost(int64, tag = "4")]
+    pub local_balance: i64,
+    #[prost(enumeration = "super::lnrpc::channel_close_record::Initiator", tag = "8")]
+    pub initiator: i32,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Transactions {
     #[prost(message, repeated, tag = "1")]

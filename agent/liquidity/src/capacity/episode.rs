@@ -18,6 +18,10 @@ const MAX_FAILURES: usize = 2;
 /// Balances and payments are not read at one instant, so a payment that has settled can be missing
 /// from both. It counts as ended once it has been missing for this long.
 const ENDED_AFTER_S: u64 = 300;
+/// A channel that the node is funding counts for this long, in case its fee is too low to confirm.
+const OWN_OPENING_S: u64 = 3 * 86_400;
+/// A peer could otherwise postpone the remedy for weeks, with a funding that it never publishes.
+const PEERS_OPENING_S: u64 = 86_400;
 /// A rise by this much, or by a twentieth of the target, is a remedy. The smallest swap is larger.
 const REMEDY_SAT: u64 = 200_000;
 
@@ -27,7 +31,8 @@ const REMEDY_SAT: u64 = 200_000;
 enum Phase {
     /// The id has named the whole remedy.
     Reported,
-    /// It has named less because of payments in flight. If they fail, the rest needs a new id.
+    /// It has named less because of payments in flight, or channels that are opening. If they fail,
+    /// the rest needs a new id.
     Reduced,
     /// A partial remedy has raised the total. The loss of half that rise is a new shortage.
     Relieved { peak_sat: u64 },
@@ -35,11 +40,25 @@ enum Phase {
     Reminded,
 }
 
-/// A period with payments in flight.
+/// A period with payments in flight, or with channels that are opening.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Flight {
     since_s: u64,
     missing_since_s: Option<u64>,
+}
+
+impl Flight {
+    /// The period after a reading that has or lacks them.
+    fn follow(earlier: Option<Self>, is_present: bool, now_s: u64) -> Option<Self> {
+        if is_present {
+            let since_s = earlier.map_or(now_s, |flight| flight.since_s);
+            return Some(Self { since_s, missing_since_s: None });
+        }
+
+        let mut flight = earlier?;
+        let missing_s = flight.missing_since_s.get_or_insert(now_s).abs_diff(now_s);
+        (missing_s < ENDED_AFTER_S).then_some(flight)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +68,12 @@ pub(super) struct Episode {
     pub(super) least_sat: Option<u64>,
     /// The payments in flight that reduce the remedy.
     pub(super) in_flight_sat: u64,
+    /// The channels that are opening, and reduce it too.
+    #[serde(default)]
+    pub(super) opening_sat: u64,
+    /// False if an earlier release, which asked no questions, has issued the id.
+    #[serde(default)]
+    pub(super) is_checked_for_doubt: bool,
     /// Whether payments in flight, or ones that have only just ended, may still raise the total.
     #[serde(default)]
     pub(super) awaits_payments: bool,
@@ -66,6 +91,8 @@ pub(super) struct Episode {
     /// Whether a swap has failed under the current id.
     has_swap_failed: bool,
     flight: Option<Flight>,
+    #[serde(default)]
+    opening: Option<Flight>,
     /// The failed swaps since the start, or since the operator's approval.
     failures: usize,
     /// The time of the last one, or else of the start.
@@ -78,6 +105,8 @@ impl Episode {
             levels,
             least_sat,
             in_flight_sat: 0,
+            opening_sat: 0,
+            is_checked_for_doubt: false,
             awaits_payments: false,
             reminders: 0,
             phase: Phase::Reported,
@@ -86,9 +115,15 @@ impl Episode {
             was_whole: true,
             has_swap_failed: false,
             flight: None,
+            opening: None,
             failures: 0,
             failed_s: now_s,
         }
+    }
+
+    /// The amount that remedies under way will add to the total.
+    pub(super) const fn awaited_sat(&self) -> u64 {
+        self.in_flight_sat.saturating_add(self.opening_sat)
     }
 
     pub(super) const fn awaits_approval(&self) -> bool {
@@ -101,7 +136,8 @@ impl Episode {
 
     /// Notes that a new id has been issued.
     pub(super) const fn report(&mut self, supply: &Supply<'_>, now_s: u64) {
-        self.was_whole = self.in_flight_sat == 0;
+        self.is_checked_for_doubt = true;
+        self.was_whole = self.awaited_sat() == 0;
         self.phase = if self.was_whole { Phase::Reported } else { Phase::Reduced };
         self.lowest_sat = supply.expected_sat.saturating_add(supply.offline_sat);
         self.reported_s = now_s;
@@ -141,12 +177,13 @@ impl Episode {
     ) -> bool {
         let now_s = reading.now_s;
         self.follow_flight(direction, supply, reading);
+        self.follow_opening(direction, reading);
         self.follow_total(direction, supply, reading);
         self.count_failures(direction, reading);
 
-        let may_have_settled =
-            self.flight.is_some_and(|flight| flight.missing_since_s == Some(now_s));
-        let awaited_sat = supply.expected_sat.saturating_add(self.in_flight_sat);
+        let mut flights = [self.flight, self.opening].into_iter().flatten();
+        let may_have_settled = flights.any(|flight| flight.missing_since_s == Some(now_s));
+        let awaited_sat = supply.expected_sat.saturating_add(self.awaited_sat());
         if may_have_settled || awaited_sat >= self.levels.all_clear_sat {
             return false;
         }
@@ -158,7 +195,7 @@ impl Episode {
 
         let is_due = match self.phase {
             Phase::Reported => false,
-            Phase::Reduced => !self.awaits_payments,
+            Phase::Reduced => !self.awaits_payments && self.opening_sat == 0,
             Phase::Relieved { peak_sat } if !self.is_short_again(peak_sat, supply) => false,
             Phase::Relieved { .. } if is_failing && self.was_whole => {
                 self.remind(supply);
@@ -209,20 +246,36 @@ impl Episode {
             arriving_sat = arriving_sat.min(pending.fold(0, u64::saturating_add));
         }
 
-        if arriving_sat >= self.least_remedy_sat() {
-            let since_s = self.flight.map_or(now_s, |flight| flight.since_s);
-            self.flight = Some(Flight { since_s, missing_since_s: None });
-        } else {
+        if arriving_sat < self.least_remedy_sat() {
             arriving_sat = 0;
-            self.flight.take_if(|flight| {
-                flight.missing_since_s.get_or_insert(now_s).abs_diff(now_s) >= ENDED_AFTER_S
-            });
         }
+        self.flight = Flight::follow(self.flight, arriving_sat > 0, now_s);
 
         // A customer could otherwise postpone the remedy for ever, with one payment after another.
         self.awaits_payments =
             self.flight.is_some_and(|flight| flight.since_s.abs_diff(now_s) < SWAP_WITHIN_S);
         self.in_flight_sat = if self.awaits_payments { arriving_sat } else { 0 };
+    }
+
+    fn follow_opening(&mut self, direction: Direction, reading: &Reading) {
+        let now_s = reading.now_s;
+        let age_s = self.opening.map_or(0, |opening| opening.since_s.abs_diff(now_s));
+        let mut listed_sat = 0_u64;
+        let mut expected_sat = 0_u64;
+        for channel in &reading.transfers.opening {
+            let sat = channel.usable_sat(direction);
+            listed_sat = listed_sat.saturating_add(sat);
+            if age_s < if channel.is_own { OWN_OPENING_S } else { PEERS_OPENING_S } {
+                expected_sat = expected_sat.saturating_add(sat);
+            }
+        }
+
+        let least_sat = self.least_remedy_sat();
+        self.opening = Flight::follow(self.opening, listed_sat >= least_sat, now_s);
+        self.opening_sat = if expected_sat >= least_sat { expected_sat } else { 0 };
+        // Like a payment, a channel that has just confirmed can be missing from both lists.
+        self.awaits_payments |= age_s < OWN_OPENING_S
+            && self.opening.is_some_and(|opening| opening.missing_since_s.is_some());
     }
 
     fn follow_total(&mut self, direction: Direction, supply: &Supply<'_>, reading: &Reading) {

@@ -3,8 +3,10 @@
 //! No circular payment changes these totals, so the agent only warns, and names the amount.
 
 mod answer;
+mod autoloop;
 mod episode;
 mod levels;
+mod question;
 mod role;
 mod supply;
 mod swap;
@@ -14,9 +16,10 @@ mod warning;
 mod watch;
 
 pub use answer::Answer;
+pub use question::CapacityQuestion;
 pub use role::{Doubt, Role, RoleProposal, Usage};
 pub use supply::PeerTerms;
-pub use swap::{EndedSwap, LOOP_KEY, Transfer, Transfers};
+pub use swap::{EndedSwap, LOOP_KEY, Opening, Transfer, Transfers};
 pub use warning::CapacityWarning;
 pub use watch::CapacityWatch;
 
@@ -134,8 +137,10 @@ pub struct Reading {
     pub is_graph_syncing: bool,
     /// The settled payments.
     pub usage: ByDirection<Usage>,
-    /// The payments in flight, and the failed swaps.
+    /// The payments in flight, the channels that are opening, and the failed swaps.
     pub transfers: Transfers,
+    /// The reason why that usage may be no demand.
+    pub doubts: ByDirection<Option<Doubt>>,
     /// The declared role.
     pub role: Option<Role>,
     /// The operator's own thresholds.
@@ -149,6 +154,11 @@ impl Reading {
     fn declares(&self, direction: Direction) -> Option<bool> {
         let by_role = self.role.map(|role| role.includes(direction));
         self.least_sat.get(direction).map(|sat| sat > 0).or(by_role)
+    }
+
+    /// A role or a least amount settles every doubt.
+    fn doubt(&self, direction: Direction) -> Option<Doubt> {
+        self.doubts.get(direction).filter(|_| self.declares(direction).is_none())
     }
 
     fn is_outage(&self) -> bool {
@@ -250,7 +260,7 @@ impl NodeCapacity {
             for share in supply::shares(reading, direction) {
                 let channel = &share.access.channel;
                 let balance_sat = share.access.balance_sat(direction);
-                let usable_sat = if channel.online { balance_sat.min(share.limit_sat) } else { 0 };
+                let usable_sat = share.usable_sat();
                 total_sat = total_sat.saturating_add(usable_sat);
                 let amount_sat = balance_sat - usable_sat;
                 let cause = if channel.online { share.cause } else { Some(UnusableCause::Offline) };

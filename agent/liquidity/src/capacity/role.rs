@@ -1,7 +1,8 @@
 //! What the node does besides routing: the operator's declaration, and the recorded use.
 
-use super::{ByDirection, Direction};
+use super::{ByDirection, Direction, swap};
 use crate::amount::scale;
+use serde::{Deserialize, Serialize};
 
 /// Fewer payments show no use.
 const LEAST_PAYMENTS: u64 = 3;
@@ -13,6 +14,8 @@ const LEAST_VOLUME_PERCENT: u64 = 2;
 const VOLUMES_LEFT: u64 = 3;
 /// The usual payment of a node that has made too few.
 const ASSUMED_PAYMENT_SAT: u64 = 100_000;
+/// On a small node, a payment of this percentage of the total is large, even below Loop's minimum.
+const LARGE_PAYMENT_PERCENT: u64 = 5;
 
 /// The directions in which the node has payments of its own. Any node may also route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,14 +64,31 @@ impl Role {
 }
 
 /// Something that the node's records cannot tell.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Doubt {
     /// Receipts refill the channels that forwards drain. So do rebalances, which leave only their
     /// invoices once the node's payments have been deleted.
     ReceiptsMayBeRebalances,
-    /// A few large payments were not counted.
+    /// The outgoing payments are large, and come less than daily.
     PaymentsMayBeSwaps,
+    /// So do the receipts.
+    ReceiptsMayBeSwaps,
+}
+
+impl Doubt {
+    /// The evidence, as a sentence without its full stop.
+    #[must_use]
+    pub const fn evidence(self) -> &'static str {
+        match self {
+            Self::ReceiptsMayBeRebalances => {
+                "Its receipts look like rebalances whose payments were deleted"
+            }
+            Self::PaymentsMayBeSwaps => "Its large payments come less than daily, and may be swaps",
+            Self::ReceiptsMayBeSwaps => "Its large receipts come less than daily, and may be swaps",
+        }
+    }
 }
 
 /// The role that the records suggest.
@@ -82,11 +102,12 @@ pub struct RoleProposal {
 }
 
 impl RoleProposal {
-    /// `None` for a node that evidently only routes.
+    /// It leaves out the directions in doubt. `None` for a node that evidently only routes.
     #[must_use]
-    pub fn new(is_used: ByDirection<bool>, doubt: Option<Doubt>) -> Option<Self> {
-        let receives = is_used.receive && doubt != Some(Doubt::ReceiptsMayBeRebalances);
-        let role = match (is_used.send, receives) {
+    pub fn new(is_used: ByDirection<bool>, doubts: ByDirection<Option<Doubt>>) -> Option<Self> {
+        let is_certain = |direction| is_used.get(direction) && doubts.get(direction).is_none();
+        let doubt = doubts.receive.or(doubts.send);
+        let role = match (is_certain(Direction::Send), is_certain(Direction::Receive)) {
             (true, true) => Role::Both,
             (true, false) => Role::Payer,
             (false, true) => Role::Receiver,
@@ -112,6 +133,12 @@ pub struct Usage {
 impl Usage {
     pub(super) const fn usual_payment_sat(&self) -> u64 {
         if self.payments >= LEAST_PAYMENTS { self.payment_sat } else { ASSUMED_PAYMENT_SAT }
+    }
+
+    /// Whether a usual one has the size of a swap.
+    #[must_use]
+    pub fn has_large_payments(&self, total_sat: u64) -> bool {
+        self.payment_sat >= scale(total_sat, LARGE_PAYMENT_PERCENT, 100).min(swap::MIN_SAT)
     }
 
     /// Whether they are enough to take the node for more than a router.

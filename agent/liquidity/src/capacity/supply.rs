@@ -71,11 +71,20 @@ impl Access {
 /// A channel's part in one direction's total, while its peer is online.
 pub(super) struct Share<'a> {
     pub(super) access: &'a Access,
+    direction: Direction,
     /// The most of a balance that would count.
-    pub(super) limit_sat: u64,
+    limit_sat: u64,
     /// The part of that limit that holds whatever an incomplete graph still lacks.
     certain_limit_sat: u64,
     pub(super) cause: Option<UnusableCause>,
+}
+
+impl Share<'_> {
+    /// Its part in the total that the status shows.
+    pub(super) fn usable_sat(&self) -> u64 {
+        let balance_sat = self.access.balance_sat(self.direction);
+        if self.access.channel.online { balance_sat.min(self.limit_sat) } else { 0 }
+    }
 }
 
 pub(super) fn shares(reading: &Reading, direction: Direction) -> Vec<Share<'_>> {
@@ -106,12 +115,12 @@ pub(super) fn shares(reading: &Reading, direction: Direction) -> Vec<Share<'_>> 
                 cause = Some(UnusableCause::DeadEnd { onward_sat });
             }
         }
-        shares.push(Share { access, limit_sat, certain_limit_sat, cause });
+        shares.push(Share { access, direction, limit_sat, certain_limit_sat, cause });
     }
     shares
 }
 
-/// The amount that a swap could add to a total through one channel.
+/// The amount that a swap could add to a total through one channel, and take from the other total.
 #[derive(Clone, Copy)]
 pub(super) struct Room<'a> {
     pub(super) access: &'a Access,
@@ -139,7 +148,9 @@ impl<'a> Supply<'a> {
         let add = |sum_sat: &mut u64, sat: u64| *sum_sat = sum_sat.saturating_add(sat);
         let mut supply = Self::default();
 
-        for Share { access, limit_sat, certain_limit_sat, .. } in shares(reading, direction) {
+        let opposite = direction.opposite();
+        let both = shares(reading, direction).into_iter().zip(shares(reading, opposite));
+        for (Share { access, limit_sat, certain_limit_sat, .. }, opposite_share) in both {
             let balance_sat = access.balance_sat(direction);
             let expected_sat =
                 balance_sat.saturating_add(access.pending_sat.get(direction)).min(limit_sat);
@@ -158,14 +169,13 @@ impl<'a> Supply<'a> {
                 add(&mut supply.total_sat, expected_sat.min(certain_limit_sat));
             }
 
-            let opposite = direction.opposite();
             if certain_limit_sat > 0 && access.obstacle(opposite, super::swap::MIN_SAT).is_none() {
                 let room_sat = certain_limit_sat.saturating_sub(expected_sat);
-                supply.rooms.push(Room { access, sat: room_sat.min(access.balance_sat(opposite)) });
+                supply.rooms.push(Room { access, sat: room_sat.min(opposite_share.usable_sat()) });
             }
         }
 
-        supply.rooms.sort_by_key(|room| std::cmp::Reverse((room.access.channel.online, room.sat)));
+        supply.rooms.sort_by_key(|room| std::cmp::Reverse(room.sat));
         supply
     }
 

@@ -2,8 +2,8 @@
 //!
 //! A command consists of numbers and keys, and never of text that a peer has chosen.
 
+use super::Direction;
 use super::supply::Room;
-use super::{ByDirection, Direction};
 use crate::amount::{hex, part};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,10 +19,10 @@ const MAX_SAT: u64 = 10_000_000;
 /// Loop's own default is 20,000 ppm.
 const ROUTING_LIMIT_PPM: u64 = 5_000;
 /// The rest of a channel's room is left for the swap's fee and the routing fee.
-const USED_ROOM_PPM: u64 = 980_000;
+pub(super) const USED_ROOM_PPM: u64 = 980_000;
 /// Half of Loop's prepayment, which can take either channel of a pair.
 const PREPAYMENT_MARGIN_SAT: u64 = 15_000;
-const MAX_COMMANDS: usize = 10;
+pub(super) const MAX_COMMANDS: usize = 10;
 /// A transfer that is pending for longer is no longer expected to succeed.
 pub(super) const SWAP_WITHIN_S: u64 = 6 * 3_600;
 const PAYMENT_WITHIN_S: u64 = 2 * 3_600;
@@ -49,11 +49,35 @@ pub struct EndedSwap {
     pub at_s: u64,
 }
 
+/// A channel whose funding has not confirmed yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Opening {
+    /// Its capacity.
+    pub capacity_sat: u64,
+    /// Our balance.
+    pub local_sat: u64,
+    /// Whether the node funds it.
+    pub is_own: bool,
+}
+
+impl Opening {
+    /// The amount that it will add to a total, after the usual reserve of 1 %.
+    pub(super) const fn usable_sat(&self, direction: Direction) -> u64 {
+        let balance_sat = match direction {
+            Direction::Send => self.local_sat,
+            Direction::Receive => self.capacity_sat.saturating_sub(self.local_sat),
+        };
+        balance_sat.saturating_sub(self.capacity_sat / 100)
+    }
+}
+
 /// The attempts that may be remedies.
 #[derive(Clone, Debug, Default)]
 pub struct Transfers {
     /// Those that have not ended.
     pub in_flight: Vec<Transfer>,
+    /// The channels that are opening.
+    pub opening: Vec<Opening>,
     /// The recent failures.
     pub failed: Vec<EndedSwap>,
     /// The recent successes.
@@ -97,21 +121,17 @@ pub(super) fn commands(
         }
         let wanted_sat = left_sat.clamp(MIN_SAT, MAX_SAT);
 
-        rooms.sort_by_key(|room| {
-            std::cmp::Reverse((room.access.channel.online && room.sat >= MIN_SAT, room.sat))
-        });
+        rooms.sort_by_key(|room| std::cmp::Reverse(room.sat));
         // lnd splits a payment by halving it, and Loop allows it five parts. Two halves always fit
         // two channels, while more channels can need more parts.
         let is_pair = direction == Direction::Receive
             && matches!(rooms.as_slice(), [first, second, ..]
-                if first.sat < wanted_sat && second.sat > first.sat / 2
-                    && second.access.channel.online);
+                if first.sat < wanted_sat && second.sat > first.sat / 2);
         let Some(used) = rooms.get_mut(..=usize::from(is_pair)) else { break };
         let parts = 1 + u64::from(is_pair);
         let part_sat = used.iter().map(|room| room.sat).fold(wanted_sat.div_ceil(parts), u64::min);
         let swap_sat = part_sat * parts;
-        let is_online = used.iter().all(|room| room.access.channel.online);
-        if swap_sat < MIN_SAT || (!is_online && swapped_sat >= least_sat) {
+        if swap_sat < MIN_SAT {
             break;
         }
 
@@ -137,32 +157,4 @@ fn command(direction: Direction, sat: u64, rooms: &[Room<'_>]) -> String {
     let ids: Vec<String> = ids.iter().map(u64::to_string).collect();
     let limit_sat = part(sat, ROUTING_LIMIT_PPM);
     format!("loop out --amt {sat} --channel {} --max_swap_routing_fee {limit_sat}", ids.join(","))
-}
-
-/// The Autoloop rules that keep these percentages of each usable peer's capacity.
-pub(super) fn autoloop_rules(
-    direction: Direction,
-    rooms: &[Room<'_>],
-    percent: ByDirection<u64>,
-) -> Vec<String> {
-    let ByDirection { send, receive } = percent;
-    // Loop refuses thresholds that leave no room between them.
-    if send.saturating_add(receive) >= 100 {
-        return Vec::new();
-    }
-
-    let kind = match direction {
-        Direction::Send => "in",
-        Direction::Receive => "out",
-    };
-    let mut seen = BTreeSet::new();
-    let peers = rooms.iter().map(|room| room.access.channel.peer).filter(|peer| seen.insert(*peer));
-    let rule = |peer| {
-        format!(
-            "loop setrule --type={kind} --incoming_threshold={receive} \
-             --outgoing_threshold={send} {}",
-            hex(&peer)
-        )
-    };
-    peers.take(MAX_COMMANDS).map(rule).collect()
 }

@@ -1,6 +1,8 @@
 //! Totals and warnings of small nodes.
 
+mod openings;
 mod properties;
+mod questions;
 mod remedies;
 
 use super::*;

@@ -1,10 +1,10 @@
 //! An open warning as the operator sees it, with the remedy that ends it.
 
 use super::episode::Episode;
-use super::levels::{Levels, opposite_least_sat};
+use super::levels::opposite_least_sat;
 use super::supply::Supply;
-use super::{ByDirection, Direction, Reading, swap};
-use crate::amount::{scale, thousands};
+use super::{Direction, Reading, autoloop, swap};
+use crate::amount::{part, thousands};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -19,7 +19,7 @@ pub struct CapacityWarning {
     pub direction: Direction,
     /// That total.
     pub available_sat: u64,
-    /// The amount that restores its target; zero if payments in flight will end the warning.
+    /// The amount that restores its target; zero if remedies under way will end the warning.
     pub amount_sat: u64,
     /// The channels in which a swap makes most room, best first. Without any, no swap helps.
     pub channels: Vec<u64>,
@@ -28,6 +28,9 @@ pub struct CapacityWarning {
     /// The payments in flight, which `amount_sat` leaves out.
     #[serde(default)]
     pub in_flight_sat: u64,
+    /// The same for channels that are opening.
+    #[serde(default)]
+    pub opening_sat: u64,
     /// The amount that the total lacks because of long outages.
     #[serde(default)]
     pub offline_sat: u64,
@@ -65,15 +68,16 @@ impl CapacityWarning {
             channels: Vec::new(),
             is_exhausted: supply.expected_sat < levels.exhausted_sat,
             in_flight_sat: episode.in_flight_sat,
+            opening_sat: episode.opening_sat,
             offline_sat: supply.offline_sat,
             commands: Vec::new(),
-            autoloop: autoloop_rules(direction, levels, supply, reading),
+            autoloop: autoloop::rules(direction, levels, supply, reading),
             awaits_approval: episode.awaits_approval(),
             awaits_payments: episode.awaits_payments,
             reminders: episode.reminders,
         };
 
-        let awaited_sat = supply.expected_sat.saturating_add(episode.in_flight_sat);
+        let awaited_sat = supply.expected_sat.saturating_add(episode.awaited_sat());
         let least_sat = levels.all_clear_sat.saturating_sub(awaited_sat);
         if least_sat == 0 {
             return warning;
@@ -82,7 +86,8 @@ impl CapacityWarning {
         warning.amount_sat = rounded(levels.target_sat.saturating_sub(awaited_sat)).max(least_sat);
 
         let room_sat = supply.room_sat().saturating_sub(opposite_least_sat(reading, direction));
-        let swap_sat = warning.amount_sat.max(swap::MIN_SAT).min(rounded(room_sat));
+        let most_sat = rounded(room_sat.min(part(supply.room_sat(), swap::USED_ROOM_PPM)));
+        let swap_sat = warning.amount_sat.max(swap::MIN_SAT).min(most_sat);
         if swap_sat >= least_sat.max(swap::MIN_SAT) {
             let rooms = supply.rooms.iter().filter(|room| room.sat > 0).take(CHANNELS_NAMED);
             warning.amount_sat = swap_sat;
@@ -95,9 +100,9 @@ impl CapacityWarning {
     /// The operator's action, as a sentence without its full stop.
     #[must_use]
     pub fn remedy(&self) -> String {
-        let in_flight = thousands(self.in_flight_sat);
+        let under_way = self.under_way();
         if self.amount_sat == 0 {
-            return format!("Wait: the {in_flight} sat in flight will be enough");
+            return format!("Wait: {under_way} will be enough");
         }
 
         let sat = thousands(self.amount_sat);
@@ -107,29 +112,20 @@ impl CapacityWarning {
             (Direction::Send, false) => format!("Open a channel of {sat} sat, or swap that in"),
             (Direction::Send, true) => format!("Open a channel of {sat} sat"),
         };
-        match self.in_flight_sat {
-            0 => action,
-            _ => format!("{action}, besides the {in_flight} sat in flight"),
-        }
+        if under_way.is_empty() { action } else { format!("{action}, besides {under_way}") }
     }
-}
 
-/// Autoloop must start at the all-clear level, so that its swap is done before the threshold.
-fn autoloop_rules(
-    direction: Direction,
-    levels: &Levels,
-    supply: &Supply<'_>,
-    reading: &Reading,
-) -> Vec<String> {
-    let percent = ByDirection::from_fn(|side| {
-        let kept = if side == direction {
-            Some(*levels)
-        } else {
-            Levels::new(reading, side, &Supply::new(reading, side))
-        };
-        kept.map_or(0, |kept| scale(kept.all_clear_sat, 100, supply.total_sat).saturating_add(1))
-    });
-    swap::autoloop_rules(direction, &supply.rooms, percent)
+    /// Names the remedies that `amount_sat` leaves out; empty if there are none.
+    fn under_way(&self) -> String {
+        let mut parts = Vec::new();
+        if self.in_flight_sat > 0 {
+            parts.push(format!("the {} sat in flight", thousands(self.in_flight_sat)));
+        }
+        if self.opening_sat > 0 {
+            parts.push(format!("the {} sat in opening channels", thousands(self.opening_sat)));
+        }
+        parts.join(" and ")
+    }
 }
 
 impl fmt::Display for CapacityWarning {

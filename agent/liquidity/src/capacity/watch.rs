@@ -7,11 +7,14 @@
 //!    reminder if swaps have failed and none has succeeded;
 //! 4. a total that lasts for months raises none;
 //! 5. a script whose swaps all fail gets a second id after a day, and no third one.
+//!
+//! A shortage in doubt is a question instead. An id that has been issued stays a warning, because a
+//! full shop's sales become rare too.
 
 use super::episode::Episode;
 use super::levels::Levels;
 use super::supply::Supply;
-use super::{Answer, ByDirection, CapacityWarning, Direction, Reading};
+use super::{Answer, ByDirection, CapacityQuestion, CapacityWarning, Direction, Reading};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -34,13 +37,27 @@ pub struct CapacityWatch {
     /// The threshold of the last warning, until the total is clear by the present levels too. A new
     /// channel raises those, and must not cause the next warning.
     last_threshold_sat: BTreeMap<Direction, u64>,
-    /// The last warning that a change of the settings has ended.
+    /// The last warning that a change of the settings or a doubt has ended.
     withdrawn: BTreeMap<Direction, String>,
+    questions: BTreeMap<Direction, CapacityQuestion>,
+    /// As of the reading that the warnings rest on.
+    is_role_declared: bool,
 }
 
 impl CapacityWatch {
     pub(crate) fn is_empty(&self) -> bool {
-        self.answers.is_empty()
+        self.answers.is_empty() && self.questions.is_empty()
+    }
+
+    /// The shortages that are in doubt.
+    pub fn questions(&self) -> impl Iterator<Item = &CapacityQuestion> {
+        self.questions.values()
+    }
+
+    /// Whether the warnings rest on a declared role.
+    #[must_use]
+    pub const fn is_role_declared(&self) -> bool {
+        self.is_role_declared
     }
 
     /// The open warnings.
@@ -76,6 +93,7 @@ impl CapacityWatch {
             return u64::MAX;
         }
 
+        self.is_role_declared = reading.role.is_some();
         let has_risen = ByDirection::from_fn(|direction| {
             self.warnings.get(&direction).is_some_and(|warning| {
                 Supply::new(reading, direction).certain_sat > warning.available_sat
@@ -87,6 +105,7 @@ impl CapacityWatch {
             let present = Levels::new(reading, direction, &supply);
 
             self.follow(direction, &supply, present, reading);
+            self.follow_question(direction, &supply, present, reading);
             if let Some(levels) = present.filter(|_| !self.warnings.contains_key(&direction)) {
                 if has_risen.get(direction.opposite()) && supply.expected_sat < levels.threshold_sat
                 {
@@ -121,10 +140,34 @@ impl CapacityWatch {
             self.overshot_sat.get(&direction).map(|sat| sat / 2),
             self.last_threshold_sat.get(&direction).copied().filter(|_| least_sat.is_none()),
         ];
-        if thresholds_sat.into_iter().flatten().all(|sat| supply.expected_sat < sat) {
+        if thresholds_sat.into_iter().flatten().any(|sat| supply.expected_sat >= sat) {
+            return;
+        }
+
+        if let Some(doubt) = reading.doubt(direction) {
+            let question =
+                CapacityQuestion { direction, available_sat: supply.expected_sat, doubt };
+            self.questions.insert(direction, question);
+        } else {
             let mut episode = Episode::new(levels, least_sat, reading.now_s);
             episode.advance(direction, supply, reading);
             self.issue(direction, episode, supply, reading);
+        }
+    }
+
+    /// Ends a question with its doubt or its shortage, or brings it up to date.
+    fn follow_question(
+        &mut self,
+        direction: Direction,
+        supply: &Supply<'_>,
+        present: Option<Levels>,
+        reading: &Reading,
+    ) {
+        let is_low = present.is_some_and(|levels| supply.certain_sat < levels.all_clear_sat);
+        if !is_low || reading.doubt(direction).is_none() {
+            self.questions.remove(&direction);
+        } else if let Some(question) = self.questions.get_mut(&direction) {
+            question.available_sat = supply.expected_sat;
         }
     }
 
@@ -156,17 +199,27 @@ impl CapacityWatch {
         }
 
         if !is_wanted {
-            self.end(direction, now_s.saturating_add(ANSWER_WITHIN_S));
-            self.withdrawn.insert(direction, id);
+            self.withdraw(direction, id, now_s);
         } else if supply.certain_sat >= episode.levels.all_clear_sat {
             self.end(direction, now_s.saturating_add(ANSWER_WITHIN_S));
             self.last_threshold_sat.insert(direction, episode.levels.threshold_sat);
-        } else if episode.advance(direction, supply, reading) {
-            self.end(direction, now_s);
-            self.issue(direction, episode, supply, reading);
         } else {
-            self.store(id, direction, episode, supply, reading);
+            let is_id_due = episode.advance(direction, supply, reading);
+            let was_checked = std::mem::replace(&mut episode.is_checked_for_doubt, true);
+            if (is_id_due || !was_checked) && reading.doubt(direction).is_some() {
+                self.withdraw(direction, id, now_s);
+            } else if is_id_due {
+                self.end(direction, now_s);
+                self.issue(direction, episode, supply, reading);
+            } else {
+                self.store(id, direction, episode, supply, reading);
+            }
         }
+    }
+
+    fn withdraw(&mut self, direction: Direction, id: String, now_s: u64) {
+        self.end(direction, now_s.saturating_add(ANSWER_WITHIN_S));
+        self.withdrawn.insert(direction, id);
     }
 
     /// Reports a shortage under an id that has not been used.
@@ -198,7 +251,7 @@ impl CapacityWatch {
         }
 
         let warning = CapacityWarning::new(id.clone(), direction, &episode, supply, reading);
-        let amount_sat = warning.amount_sat.saturating_add(warning.in_flight_sat);
+        let amount_sat = warning.amount_sat.saturating_add(episode.awaited_sat());
         self.warnings.insert(direction, warning);
 
         let usual_sat = reading.usage.get(direction.opposite()).payment_sat;

@@ -29,7 +29,7 @@ pub struct Shortage {
     pub direction: Direction,
     /// Its amount.
     pub available_sat: u64,
-    /// The amount that restores its target; zero if payments in flight will end the warning.
+    /// The amount that restores its target; zero if remedies under way will end the warning.
     pub amount_sat: u64,
     /// The channels for a swap, best first.
     pub channels: Vec<Scid>,
@@ -42,6 +42,9 @@ pub struct Shortage {
     /// The payments in flight, which `amount_sat` leaves out.
     #[serde(default)]
     pub in_flight_sat: u64,
+    /// The same for channels that are opening.
+    #[serde(default)]
+    pub opening_sat: u64,
     /// On lnd, the `loop` commands that together end the warning.
     #[serde(default)]
     pub commands: Vec<String>,
@@ -72,6 +75,7 @@ impl Shortage {
             state: warning.to_string(),
             remedy: warning.remedy(),
             in_flight_sat: warning.in_flight_sat,
+            opening_sat: warning.opening_sat,
             commands: for_loop(&warning.commands),
             autoloop: for_loop(&warning.autoloop),
             awaits_approval: warning.awaits_approval,
@@ -87,6 +91,8 @@ impl Status {
         self.capacity_warnings =
             watch.warnings().map(|warning| Shortage::new(warning, is_lnd)).collect();
         self.withdrawn_warnings = watch.withdrawn().cloned().collect();
+        self.capacity_questions = watch.questions().copied().collect();
+        self.role_declared = watch.is_role_declared();
     }
 
     /// Fills in the node's totals.

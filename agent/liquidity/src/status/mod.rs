@@ -23,7 +23,9 @@ pub use scid::Scid;
 pub use todo::TodoItem;
 
 use crate::Mode;
+use crate::capacity::CapacityQuestion;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The node as of the last pass, and the agent as of now.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -77,8 +79,12 @@ pub struct Status {
     pub unusable: Vec<Unusable>,
     /// The totals that are low.
     pub capacity_warnings: Vec<Shortage>,
-    /// The ids of such warnings that a change of the settings has ended.
+    /// The ids of such warnings that a change of the settings or a doubt has ended.
     pub withdrawn_warnings: Vec<String>,
+    /// The totals that are low only if doubtful payments are demand.
+    pub capacity_questions: Vec<CapacityQuestion>,
+    /// Whether the warnings rest on a declared role.
+    pub role_declared: bool,
     /// Whether the node pays or receives more than dust.
     pub has_own_payments: bool,
     /// Why the agent cannot see those payments, unless a warning says so.
@@ -97,6 +103,8 @@ pub struct Status {
     pub observed: Vec<TodoItem>,
     /// The configured notification services.
     pub messages: Vec<String>,
+    /// The HTTP status with which each of those refuses messages for good, by its name.
+    pub refusing_services: BTreeMap<String, u16>,
     /// `None` outside a group.
     pub group: Option<GroupStatus>,
     /// `None` for an agent that was never a member.

@@ -3,7 +3,7 @@
 use crate::Event;
 use crate::judge::{Survey, channel_state};
 use crate::outages::{Link, Outages};
-use crate::pass::OwnRecords;
+use crate::pass::{Deletion, OwnRecords};
 use debal_fees_learn::traffic::{OwnDemand, OwnFlow};
 use debal_liquidity::capacity::{
     Access, ByDirection, CapacityWatch, Direction, Doubt, NodeCapacity, OwnFlows, PeerTerms,
@@ -86,7 +86,6 @@ pub(crate) struct CapacityReading {
     reading: Reading,
     flows: BTreeMap<u64, OwnFlows>,
     offline: BTreeSet<u64>,
-    receipts_refill_forwards: bool,
     uncounted_sent_sat: u64,
     is_complete: bool,
 }
@@ -122,20 +121,19 @@ impl CapacityReading {
     }
 
     fn proposed_role(&self, totals: &NodeCapacity) -> Option<RoleProposal> {
-        let Reading { role: None, usage, .. } = &self.reading else { return None };
+        let Reading { role: None, usage, doubts, .. } = &self.reading else { return None };
         let total_sat = totals.can_send_sat.saturating_add(totals.can_receive_sat);
         let is_used = ByDirection {
             send: usage.send.matters(totals.can_send_sat, total_sat),
             receive: usage.receive.matters(totals.can_receive_sat, total_sat),
         };
 
-        let doubt = if is_used.receive && self.receipts_refill_forwards {
-            Some(Doubt::ReceiptsMayBeRebalances)
-        } else {
-            (self.uncounted_sent_sat > total_sat / DOUBTFUL_PART)
-                .then_some(Doubt::PaymentsMayBeSwaps)
-        };
-        RoleProposal::new(is_used, doubt)
+        let mut doubts =
+            ByDirection::from_fn(|side| doubts.get(side).filter(|_| is_used.get(side)));
+        if !is_used.send && self.uncounted_sent_sat > total_sat / DOUBTFUL_PART {
+            doubts.send = Some(Doubt::PaymentsMayBeSwaps);
+        }
+        RoleProposal::new(is_used, doubts)
     }
 }
 
@@ -149,10 +147,15 @@ fn changes(before: &CapacityWatch, after: &CapacityWatch) -> Vec<String> {
             texts.push(format!("{warning}. {}", warning.remedy()));
         }
     }
+    for question in after.questions() {
+        if before.questions().all(|earlier| earlier.direction != question.direction) {
+            texts.push(format!("{question} {}", question.advice()));
+        }
+    }
     for earlier in before.warnings() {
         let verb = earlier.direction.name();
         if after.withdrawn().any(|id| *id == earlier.id) {
-            texts.push(format!("The new settings end the warning on the amount to {verb}"));
+            texts.push(format!("The warning on the amount to {verb} is withdrawn"));
         } else if after.warnings().all(|warning| warning.direction != earlier.direction) {
             texts.push(format!("The node can {verb} enough again"));
         }
@@ -252,6 +255,29 @@ impl Survey<'_> {
         refills.sum::<f64>() > self.demand().own.received.steady_sat_per_day / 2.0
     }
 
+    fn doubts(&self, records: &OwnRecords) -> ByDirection<Option<Doubt>> {
+        let whole = self.demand().own;
+        let total_sat = sum(self.node.channels.iter().map(|channel| channel.capacity_sat));
+        let may_be_swaps = |direction, flow| {
+            records.is_rare.get(direction) && usage(flow).has_large_payments(total_sat)
+        };
+        let may_be_rebalances = match records.deletion {
+            Deletion::Excluded => false,
+            Deletion::Possible => self.receipts_refill_forwards(),
+            Deletion::Certain => true,
+        };
+
+        ByDirection {
+            send: may_be_swaps(Direction::Send, whole.sent).then_some(Doubt::PaymentsMayBeSwaps),
+            receive: if may_be_rebalances {
+                Some(Doubt::ReceiptsMayBeRebalances)
+            } else {
+                may_be_swaps(Direction::Receive, whole.received)
+                    .then_some(Doubt::ReceiptsMayBeSwaps)
+            },
+        }
+    }
+
     fn link(&self, channel: &Channel) -> Link {
         match self.peer_policy(channel.id) {
             _ if !channel.usable => Link::Offline,
@@ -313,7 +339,6 @@ impl Survey<'_> {
         CapacityReading {
             flows: flows.filter(|(_, flows)| *flows != OwnFlows::default()).collect(),
             offline: listed().filter(|channel| !channel.usable).map(|channel| channel.id).collect(),
-            receipts_refill_forwards: whole.has_traffic() && self.receipts_refill_forwards(),
             uncounted_sent_sat: records.uncounted_sent_sat,
             is_complete: !self.awaits_records,
             reading: Reading {
@@ -321,6 +346,7 @@ impl Survey<'_> {
                 is_graph_syncing,
                 usage: ByDirection { send: usage(whole.sent), receive: usage(whole.received) },
                 transfers: records.transfers.clone(),
+                doubts: self.doubts(records),
                 role: self.policy.role,
                 least_sat: self.policy.least_capacity_sat,
                 now_s,

@@ -169,6 +169,14 @@ pub struct Last {
     identified: BTreeSet<u64>,
 }
 
+impl Last {
+    /// Notes that an earlier run has ended. The node may have been down too, as in a power cut.
+    #[doc(hidden)]
+    pub const fn note_restart(&mut self) {
+        self.memory.outages.note_node_down();
+    }
+}
+
 struct SourceAdvisers<'a>(&'a mut dyn StateSource);
 
 #[async_trait(?Send)]

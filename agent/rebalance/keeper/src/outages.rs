@@ -28,10 +28,12 @@ pub(crate) struct Outages {
     channels: BTreeMap<u64, Outage>,
     /// Whether the last pass saw no connection at all.
     was_isolated: bool,
+    /// The first pass after the last outage of our own.
+    returned_s: Option<u64>,
 }
 
 impl Outages {
-    /// Notes a pass that could not reach the node.
+    /// Notes a pass that could not reach the node, or a time in which no agent watched it.
     pub(crate) const fn note_node_down(&mut self) {
         self.was_isolated = true;
     }
@@ -44,6 +46,7 @@ impl Outages {
         let is_isolated = links.values().all(|link| *link == Link::Offline);
         let was_isolated = std::mem::replace(&mut self.was_isolated, is_isolated);
         if was_isolated {
+            self.returned_s = Some(now_s);
             for outage in self.channels.values_mut() {
                 *outage = new;
             }
@@ -51,11 +54,16 @@ impl Outages {
 
         // If every peer has disabled us, our node has probably been down.
         let was_down = links.len() > 1 && links.values().all(|link| *link != Link::Up);
+        // The update with which a peer disabled us meanwhile can arrive after the first pass.
+        let returned_s = self.returned_s.filter(|at_s| at_s.abs_diff(now_s) < ENABLED_WITHIN_S);
+        let disabled_s = returned_s.or(was_down.then_some(now_s));
         for (id, link) in links {
             if *link == Link::Offline {
                 self.channels.entry(*id).or_insert(new).last_seen_s = now_s;
-            } else if *link == Link::Disabled && (was_down || was_isolated) {
-                self.channels.entry(*id).or_insert(new);
+            } else if let Some(at_s) = disabled_s.filter(|_| *link == Link::Disabled) {
+                self.channels
+                    .entry(*id)
+                    .or_insert(Outage { first_seen_s: at_s, last_seen_s: at_s });
             }
         }
     }
@@ -104,5 +112,18 @@ mod tests {
         outages.note_node_down();
         outages.update(&[(0, Disabled), (1, Up)].into(), 0);
         assert_eq!([0, 1].map(|id| outages.is_short(id, 0)), [true, false]);
+    }
+
+    #[test]
+    fn a_disabled_side_that_gossip_brings_late_is_awaited_until_half_an_hour_after_our_return() {
+        let mut outages = Outages::default();
+        outages.note_node_down();
+        let awaited = [(0, Up), (600, Disabled), (1_799, Disabled), (1_800, Disabled)].map(
+            |(now_s, link)| {
+                outages.update(&[(0, link), (1, Up)].into(), now_s);
+                outages.is_short(0, now_s)
+            },
+        );
+        assert_eq!(awaited, [false, true, true, false]);
     }
 }

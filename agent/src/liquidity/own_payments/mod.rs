@@ -1,7 +1,10 @@
 //! The node's own payments and receipts. Each pass has the books read the new ones, and takes them
 //! from there for the demand model and the payback limit.
 
+mod deletion;
+mod openings;
 mod purchases;
+mod rhythm;
 mod swaps;
 mod traffic;
 
@@ -16,12 +19,13 @@ use debal_fees_history::books::Tables;
 use debal_fees_learn::traffic::NodeDemand;
 use debal_keeper::pass::OwnRecords;
 use debal_liquidity::Mode;
-use debal_liquidity::capacity::{NodeCapacity, OwnFlows};
+use debal_liquidity::capacity::{ByDirection, NodeCapacity, Opening, OwnFlows, Role};
 use debal_liquidity::payback::{Scope, TRIAL_S};
 use debal_lnd::payments::PaymentHash;
 use debal_lnd::records::Held;
 use debal_rebalance::node::OpenHtlc;
 use debal_types::ChannelId;
+use openings::Openings;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use swaps::SwapTracker;
@@ -181,6 +185,12 @@ impl OwnPayments {
 
         let mut records = purchases::read(&history, &shared.approvals, now_s)?;
         records.uncounted_sent_sat = traffic.uncounted_sent_sat;
+        records.is_rare = traffic.is_rare;
+        if let Some(first_s) = traffic.first_receipt_s.filter(|_| policy.role.is_none()) {
+            records.deletion =
+                deletion::evidence(&shared.context.node, tables, first_s, now_s).await?;
+        }
+        records.transfers.opening = read_openings(shared, demand).await;
         records.transfers.answered_sat = traffic.answered_sat;
         self.swaps.add_answers(&mut records.transfers, &answers, now_s);
         purchases::add_closed_channels(&mut records, &shared.context.node).await;
@@ -239,6 +249,26 @@ impl OwnPayments {
         shared.payment_findings.send_modify(|findings| findings.uncounted_fees_msat = fees_msat);
         Ok(())
     }
+}
+
+/// They only reduce a remedy, so a failure must not stop the pass. A router is spared the query.
+async fn read_openings(shared: &Shared, demand: &NodeDemand) -> Vec<Opening> {
+    let policy = shared.approvals.policy();
+    let may_warn = demand.own.has_traffic()
+        || policy.role.is_some_and(|role| role != Role::Router)
+        || policy.least_capacity_sat != ByDirection::default()
+        || shared.approvals.book(|book| book.read().capacity.warnings().next().is_some());
+    if !may_warn {
+        return Vec::new();
+    }
+
+    let openings = openings::read(&shared.context.node).await.unwrap_or_else(|error| {
+        tracing::debug!(%error, "the channels that are opening were not read");
+        Openings::default()
+    });
+    let findings = &shared.payment_findings;
+    findings.send_modify(|findings| findings.has_unlisted_openings = openings.has_unlisted);
+    openings.channels
 }
 
 fn may_pay(shared: &Shared) -> bool {

@@ -1,11 +1,12 @@
 //! Feeds the demand model with the own payments and receipts in the books.
 
+use super::rhythm::Rhythm;
 use debal_fees_history::HistoryError;
 use debal_fees_history::books::{EntryKind, Tables};
-use debal_fees_learn::traffic::{OwnPayment, OwnTally};
+use debal_fees_learn::traffic::{OwnDemand, OwnPayment, OwnTally};
 use debal_keeper::ChannelIds;
 use debal_liquidity::Policy;
-use debal_liquidity::capacity::{Answer, Direction, Role};
+use debal_liquidity::capacity::{Answer, ByDirection, Direction, Role};
 use std::collections::BTreeMap;
 
 const DAY_S: u64 = 86_400;
@@ -28,6 +29,10 @@ pub(super) struct Traffic {
     pub(super) tally: OwnTally,
     /// The outgoing payments that a declared role would add.
     pub(super) uncounted_sent_sat: u64,
+    /// Whether the payments that make up a direction's volume come less than daily.
+    pub(super) is_rare: ByDirection<bool>,
+    /// The time of the oldest receipt in the tally.
+    pub(super) first_receipt_s: Option<u64>,
     /// The amount that has answered each warning, up to [`SETTLED_AFTER_S`] ago.
     pub(super) answered_sat: BTreeMap<String, u64>,
 }
@@ -40,6 +45,9 @@ struct Sums {
     /// The largest outgoing payments, in descending order.
     largest_sent_sat: Vec<u64>,
     uncounted_sent_sat: u64,
+    sent: Rhythm,
+    received: Rhythm,
+    first_receipt_s: Option<u64>,
 }
 
 impl Sums {
@@ -69,7 +77,14 @@ impl Sums {
                 return;
             }
         }
+
         self.tally.add(payment);
+        if payment.is_receipt {
+            self.first_receipt_s.get_or_insert(at_s);
+            self.received.add(at_s, sat);
+        } else {
+            self.sent.add(at_s, sat);
+        }
     }
 
     /// Two to four times the largest regular payment. It is rounded, because each change costs a
@@ -124,14 +139,20 @@ impl TrafficReader {
             sums = self.read_on(tables, answers, now_s)?;
         }
 
-        let Sums { mut tally, mut uncounted_sent_sat, .. } = sums;
-        let sent = tally.of_node(now_s.cast_signed()).sent;
+        let OwnDemand { sent, received } = sums.tally.of_node(now_s.cast_signed());
+        let is_rare = ByDirection {
+            send: sums.sent.is_rare(sent.payment_sat as u64, now_s),
+            receive: sums.received.is_rare(received.payment_sat as u64, now_s),
+        };
+
+        let Sums { mut tally, mut uncounted_sent_sat, first_receipt_s, .. } = sums;
         let is_regular = sent.volume_sat >= sent.payment_sat * f64::from(REGULAR_PAYMENTS);
         if role.is_none() && (!is_regular || policy.least_capacity_sat.send == Some(0)) {
             tally.forget_sent();
             uncounted_sent_sat = uncounted_sent_sat.saturating_add(sent.volume_sat as u64);
         }
-        Ok(Traffic { tally, uncounted_sent_sat, answered_sat: self.settled.answered_sat.clone() })
+        let answered_sat = self.settled.answered_sat.clone();
+        Ok(Traffic { tally, uncounted_sent_sat, is_rare, first_receipt_s, answered_sat })
     }
 
     fn read_on(
@@ -187,7 +208,6 @@ mod tests {
     use super::*;
     use debal_fees_history::FeeHistory;
     use debal_fees_history::books::Entry;
-    use debal_fees_learn::traffic::OwnDemand;
 
     #[test]
     fn each_payment_counts_once_and_rebalances_and_rebates_do_not() {

@@ -53,26 +53,33 @@ struct Delivery {
     weight: Weight,
     id: String,
     reminders: u32,
-    /// Payments in flight can reduce the amount to nothing.
+    /// Remedies under way can reduce the amount to nothing.
     has_amount: bool,
+    /// While a peer reconnects, the other channels may be too small for the swap.
+    has_swap: bool,
+    /// A careful script ignores the id until then.
+    is_role_declared: bool,
 }
 
 impl Delivery {
-    fn new(shortage: &Shortage) -> Self {
+    fn new(status: &Status, shortage: &Shortage) -> Self {
         Self {
             weight: if shortage.exhausted { Weight::Alarm } else { Weight::Warning },
             id: shortage.id.clone(),
             reminders: shortage.reminders,
             has_amount: shortage.amount_sat > 0,
+            has_swap: !shortage.channels.is_empty(),
+            is_role_declared: status.role_declared,
         }
     }
 
     fn key(&self, direction: Direction) -> String {
-        let Self { weight, id, reminders, has_amount } = self;
-        format!("{KEY}{} {} {id} {reminders} {has_amount}", direction.name(), weight.name())
+        let Self { weight, id, reminders, has_amount, has_swap, is_role_declared } = self;
+        let flags = format!("{has_amount} {has_swap} {is_role_declared}");
+        format!("{KEY}{} {} {id} {reminders} {flags}", direction.name(), weight.name())
     }
 
-    /// The keys of release 0.1.3 end with the id.
+    /// The keys of earlier releases have fewer fields.
     fn last(direction: Direction, sent: &BTreeSet<String>) -> Option<Self> {
         [Weight::Alarm, Weight::Warning].into_iter().find_map(|weight| {
             let start = format!("{KEY}{} {} ", direction.name(), weight.name());
@@ -82,18 +89,23 @@ impl Delivery {
                 id: fields.next()?.to_owned(),
                 reminders: fields.next().and_then(|field| field.parse().ok()).unwrap_or(0),
                 has_amount: fields.next() != Some("false"),
+                has_swap: fields.next() != Some("false"),
+                is_role_declared: fields.next() != Some("false"),
             })
         })
     }
 
-    fn is_outdated_by(&self, shortage: &Shortage) -> bool {
-        let present = Self::new(shortage);
+    /// Whether the shortage, which has the same id, calls for another message.
+    fn is_outdated_by(&self, status: &Status, shortage: &Shortage) -> bool {
+        let present = Self::new(status, shortage);
         // The amount also returns for a moment while a payment settles.
-        let lacks_amount = !self.has_amount && present.has_amount && !shortage.awaits_payments;
-        present.id != self.id
-            || present.reminders > self.reminders
+        let has_remedy_changed = !shortage.awaits_payments
+            && (present.has_amount && !self.has_amount || present.has_swap && !self.has_swap);
+        let is_confirmed = present.is_role_declared && !self.is_role_declared && can_open(shortage);
+        present.reminders > self.reminders
             || present.weight > self.weight
-            || lacks_amount
+            || has_remedy_changed
+            || is_confirmed
     }
 }
 
@@ -109,12 +121,20 @@ pub(super) fn held_back(status: &Status, sent: &BTreeSet<String>) -> Vec<(String
     let notification = |shortage: &Shortage| {
         let is_open =
             Delivery::last(shortage.direction, sent).is_some_and(|last| last.id == shortage.id);
-        let weight = Delivery::new(shortage).weight;
+        let weight = Delivery::new(status, shortage).weight;
         let key = format!("held back {} {}", shortage.id, weight.name());
         let text = line(&format!("{}. {}", shortage.state, shortage.remedy));
         (shortage.amount_sat == 0 && !is_open).then_some((key, Said { weight, text }))
     };
     status.capacity_warnings.iter().filter_map(notification).collect()
+}
+
+/// The same for the shortages in doubt.
+pub(super) fn questions(status: &Status) -> impl Iterator<Item = (String, Said)> {
+    status.capacity_questions.iter().map(|question| {
+        let text = format!("{question} {}: `debal set role ROLE`", question.advice());
+        (format!("question {}", question.direction.name()), Said { weight: Weight::Warning, text })
+    })
 }
 
 /// The next announcement that a service lacks, if it has received those in `sent`.
@@ -133,13 +153,13 @@ pub(super) fn due(
     };
     let reason = match shortage {
         Some(shortage) if shortage.id == last.id => {
-            return last.is_outdated_by(shortage).then(|| warning(status, shortage));
+            return last.is_outdated_by(status, shortage).then(|| warning(status, shortage));
         }
         Some(_) => CloseReason::Replaced,
         None if is_withdrawn(status, direction, &last.id) => CloseReason::Withdrawn,
         None => CloseReason::Risen,
     };
-    Some(closing(&last, direction, available_msat, reason))
+    Some(closing(status, &last, direction, available_msat, reason))
 }
 
 /// A service that was down may have missed the successor that was withdrawn. Ids sort by time.
@@ -148,14 +168,15 @@ fn is_withdrawn(status: &Status, direction: Direction, id: &str) -> bool {
     withdrawn.any(|other| other.ends_with(direction.name()) && other.as_str() >= id)
 }
 
-fn data(kind: &str, fields: Value) -> Data {
+fn data(status: &Status, kind: &str, fields: Value) -> Data {
     let mut data: Data = serde_json::from_value(fields).unwrap_or_default();
     data.insert("kind".to_owned(), kind.into());
+    data.insert("role_declared".to_owned(), status.role_declared.into());
     data
 }
 
 fn warning(status: &Status, shortage: &Shortage) -> Announcement {
-    let delivery = Delivery::new(shortage);
+    let delivery = Delivery::new(status, shortage);
     let weight = delivery.weight;
 
     let item = status.todo.iter().find(|item| item.id == shortage.id);
@@ -164,6 +185,9 @@ fn warning(status: &Status, shortage: &Shortage) -> Announcement {
     if shortage.reminders > 0 {
         text += ". A swap has failed, so this warning keeps its id";
     }
+    if !status.role_declared {
+        text += ". No role is declared; see `debal set role`";
+    }
 
     Announcement {
         direction: shortage.direction,
@@ -171,12 +195,13 @@ fn warning(status: &Status, shortage: &Shortage) -> Announcement {
         said: Said { weight, text: line(&text) },
         reach: weight,
         is_for_programs: false,
-        data: data("capacity_low", json!(shortage)),
+        data: data(status, "capacity_low", json!(shortage)),
     }
 }
 
 /// Its amount is zero, so that a program that ignores `kind` swaps nothing.
 fn closing(
+    status: &Status,
     last: &Delivery,
     direction: Direction,
     available_msat: u64,
@@ -205,7 +230,7 @@ fn closing(
         said: Said { weight: Weight::Warning, text },
         reach: last.weight,
         is_for_programs: reason != CloseReason::Risen,
-        data: data("capacity_restored", fields),
+        data: data(status, "capacity_restored", fields),
     }
 }
 

@@ -20,9 +20,10 @@ pub use config::{Mail, Ntfy, Quiet, Security, Telegram, Telling, Webhook};
 use crate::source::Source;
 use crate::words::{self, Weight};
 use recipient::Recipient;
-use retry::Pauses;
+use retry::{Pauses, Refusals};
 use serde_json::{Map, Value, json};
 use state::StateFile;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -41,11 +42,13 @@ pub struct Fault {
     text: String,
     /// The service wants no request for this long.
     retry_after: Option<Duration>,
+    /// The HTTP status of a refusal that only the operator can end.
+    lasting_status: Option<u16>,
 }
 
 impl Fault {
     fn new(text: impl Into<String>) -> Self {
-        Self { text: text.into(), retry_after: None }
+        Self { text: text.into(), retry_after: None, lasting_status: None }
     }
 }
 
@@ -65,6 +68,7 @@ pub struct Message {
 pub struct Notifier {
     telling: Arc<Telling>,
     pauses: Arc<Pauses>,
+    refusals: Arc<Refusals>,
     state_file: Option<PathBuf>,
     /// `None` until the node has responded for the first time.
     node: Arc<Mutex<Option<Node>>>,
@@ -87,6 +91,7 @@ impl Notifier {
         telling.is_on().then(|| Self {
             telling: Arc::new(telling),
             pauses: Arc::default(),
+            refusals: Arc::default(),
             state_file: None,
             node: Arc::default(),
         })
@@ -171,6 +176,13 @@ impl Notifier {
         all.into_iter().filter(|(_, on)| *on).map(|(name, _)| name).collect()
     }
 
+    /// The HTTP status with which each service refuses messages for good, by its name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn refusing_services(&self) -> BTreeMap<String, u16> {
+        self.refusals.statuses()
+    }
+
     /// Only a webhook receives `data`.
     async fn send_by(
         &self,
@@ -209,6 +221,13 @@ impl Notifier {
         let result = tokio::time::timeout(PATIENCE, sending).await.map_err(late)?;
         if let Err(Fault { retry_after: Some(wait), .. }) = &result {
             self.pauses.begin(service, *wait);
+        }
+        match &result {
+            Ok(()) => self.refusals.end(service),
+            Err(Fault { lasting_status: Some(status), .. }) => {
+                self.refusals.record(service, *status, now_s());
+            }
+            Err(_) => {}
         }
         result
     }

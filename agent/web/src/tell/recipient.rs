@@ -85,7 +85,7 @@ impl Recipient {
         }
         self.save();
 
-        if let Some(message) = self.outbox.due(now_s()).filter(|_| !self.is_rate_limited()) {
+        if let Some(message) = self.outbox.due(now_s()).filter(|_| !self.is_paused()) {
             if self.send(&message, &Data::new()).await {
                 self.outbox.delivered(now_s());
             } else {
@@ -135,12 +135,17 @@ impl Recipient {
             && (status.stale || status.can_receive_msat.is_none());
         self.poll_after_s = match self.notifier.node() {
             None => 0,
+            Some(_) if self.is_paused() => POLL_STATUS_S,
             Some(_) if awaits_pass || !self.retries.is_empty() => POLL_STATUS_SOON_S,
             Some(_) => POLL_STATUS_S,
         };
 
+        // A service would learn of its own refusal only after the end.
+        let own_refusal = format!("tell-{}", self.service);
         for (key, said) in self.watch.look(&answer) {
-            self.outbox.add(Some(key), said, now_s());
+            if key != own_refusal {
+                self.outbox.add(Some(key), said, now_s());
+            }
         }
         self.outbox.retain_conditions(&self.watch.told);
         if let Ok(changes) = source.ask(Ask::FeeChanges).await {
@@ -164,7 +169,7 @@ impl Recipient {
 
             let earlier = retry.take().filter(|retry| retry.key == news.key);
             let mut backoff = earlier.unwrap_or_default().backoff;
-            if backoff.is_over(now_s()) && !self.is_rate_limited() {
+            if backoff.is_over(now_s()) && !self.is_paused() {
                 let Said { weight, text } = news.said.clone();
                 let message = Message { weight, title: format!("DEBAL: {}", weight.name()), text };
                 if self.send(&message, &news.data).await {
@@ -196,8 +201,9 @@ impl Recipient {
         self.service == "webhook"
     }
 
-    fn is_rate_limited(&self) -> bool {
+    fn is_paused(&self) -> bool {
         self.notifier.pauses.left(self.service).is_some()
+            || self.notifier.refusals.is_recent(self.service, now_s())
     }
 
     /// Returns whether the service has accepted it.

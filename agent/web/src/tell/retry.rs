@@ -1,8 +1,9 @@
-//! When to try again: a back-off after a failure, and the pause that a service requests.
+//! When to try again: a back-off after a failure, the pause that a service requests, and the long
+//! one after it has refused for good.
 
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::time::Instant;
 
@@ -62,6 +63,44 @@ impl Pauses {
     pub(super) fn left(&self, service: &str) -> Option<Duration> {
         let end = *self.0.lock().unwrap_or_else(PoisonError::into_inner).get(service)?;
         Some(end.saturating_duration_since(Instant::now())).filter(|left| !left.is_zero())
+    }
+}
+
+#[derive(Debug)]
+struct Refusal {
+    http_status: u16,
+    at_s: u64,
+}
+
+/// The last lasting refusal of each service that has accepted nothing since. New settings make a
+/// new notifier, which starts without any.
+#[derive(Debug, Default)]
+pub(super) struct Refusals(Mutex<BTreeMap<&'static str, Refusal>>);
+
+impl Refusals {
+    const RETRY_AFTER_S: u64 = 3_600;
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<&'static str, Refusal>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn record(&self, service: &'static str, http_status: u16, now_s: u64) {
+        self.lock().insert(service, Refusal { http_status, at_s: now_s });
+    }
+
+    pub(super) fn end(&self, service: &str) {
+        self.lock().remove(service);
+    }
+
+    /// Whether the next attempt has to wait. The clock may have been set back.
+    pub(super) fn is_recent(&self, service: &str, now_s: u64) -> bool {
+        let refusals = self.lock();
+        refusals.get(service).is_some_and(|last| last.at_s.abs_diff(now_s) < Self::RETRY_AFTER_S)
+    }
+
+    pub(super) fn statuses(&self) -> BTreeMap<String, u16> {
+        let refusals = self.lock();
+        refusals.iter().map(|(service, last)| ((*service).to_owned(), last.http_status)).collect()
     }
 }
 

@@ -327,3 +327,46 @@ async fn only_the_webhook_has_a_replaced_id_closed_and_gets_no_other_until_then(
         assert!(text.starts_with(start), "{service}: {text}");
     }
 }
+
+#[tokio::test]
+async fn a_service_that_refuses_for_good_is_listed_and_keeps_its_queue_for_new_settings() {
+    for (response, listed) in [("403 No", Some(403)), ("404 No", Some(404)), ("503 Down", None)] {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("notified.json");
+        let (url, _heard) = server(response).await;
+        let notifier = Notifier::new(telling(json!({ "webhook": { "url": url } }))).unwrap();
+        let file = Arc::new(StateFile::open(Some(path.clone()), &notifier.services()));
+        Recipient::new(notifier.clone(), "webhook", file).step(&Happening).await;
+
+        assert_eq!(notifier.refusing_services().remove("webhook"), listed);
+        let waits =
+            [1_800, 3_600].map(|age_s| notifier.refusals.is_recent("webhook", now_s() + age_s));
+        assert_eq!(waits, [listed.is_some(), false]);
+        let kept = after_restart(&path, "webhook", "200 OK", &DeletedWebhook).await;
+        assert!(kept.unwrap().starts_with("Channel 2x2x2 is frozen"));
+    }
+}
+
+/// An agent whose webhook has been deleted.
+struct DeletedWebhook;
+
+#[async_trait::async_trait]
+impl Source for DeletedWebhook {
+    async fn ask(&self, _: Ask) -> crate::Answer {
+        Ok(json!({ "channels": [], "refusing_services": { "webhook": 404 } }))
+    }
+}
+
+#[tokio::test]
+async fn a_refusal_is_queued_for_the_other_services_only() {
+    let (url, _heard) = server("200 OK").await;
+    let to = json!({ "url": format!("{url}/topic") });
+    let notifier = Notifier::new(telling(json!({ "ntfy": to, "webhook": to }))).unwrap();
+    let file = Arc::new(StateFile::open(None, &notifier.services()));
+    for (service, queued) in [("ntfy", 1), ("webhook", 0)] {
+        // The pause keeps the message in its queue.
+        notifier.refusals.record(service, 404, now_s());
+        Recipient::new(notifier.clone(), service, Arc::clone(&file)).step(&DeletedWebhook).await;
+        assert_eq!(file.get(service).waiting.len(), queued);
+    }
+}

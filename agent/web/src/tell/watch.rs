@@ -59,6 +59,7 @@ impl Watch {
         found.extend(budget(&status));
         self.dry(&status, &mut found);
         found.extend(capacity::held_back(&status, &self.told));
+        found.extend(capacity::questions(&status));
         found.extend(status.todo.iter().filter_map(announcement));
         let mut keys: BTreeSet<String> = found.iter().map(|(key, _)| key.clone()).collect();
         // A status from before the first poll of the node does not show that a channel is well,
@@ -142,7 +143,7 @@ pub(super) fn earnings(money: &Value) -> Option<Said> {
     Some(Said { weight: Weight::Notice, text })
 }
 
-/// The notification of a new item of the to-do list. Alerts and limits have events of their own.
+/// The notification of a new item of the to-do list. Most alerts and limits have events instead.
 fn announcement(item: &TodoItem) -> Option<(String, Said)> {
     let mut text = line(&item.title);
     if !item.detail.is_empty() {
@@ -151,6 +152,9 @@ fn announcement(item: &TodoItem) -> Option<(String, Said)> {
     if item.needs_approval() {
         let text = format!("Awaiting approval: {text}");
         return Some((format!("approval {:?}", item.id), Said { weight: Weight::Warning, text }));
+    }
+    if item.kind == TodoKind::NotificationRefused {
+        return Some((item.id.clone(), Said { weight: Weight::Warning, text }));
     }
     let key = format!("{CLOSE_KEY}{}", item.id);
     (item.kind == TodoKind::Close).then_some((key, Said { weight: Weight::Notice, text }))

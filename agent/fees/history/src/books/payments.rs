@@ -4,6 +4,7 @@ use super::swaps::{ProviderPayment, store_payment};
 use super::{Entry, Result, Tables, entry, replace_entries, signed, unsigned};
 use rusqlite::{Transaction, params};
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 const TABLES: &str = "
 CREATE TABLE IF NOT EXISTS book_cursors (
@@ -160,6 +161,17 @@ impl Tables<'_> {
         self.query(sql, [signed(since_s)], |row| {
             Ok(LabelledRebalance { entry: entry(row)?, label: row.get(7)? })
         })
+    }
+
+    /// Whether a receipt of this period has a label that begins with `prefix`. An invoice whose
+    /// payment is known is a rebalance, and no receipt.
+    pub fn has_labelled_receipt(self, prefix: &str, period_s: Range<u64>) -> Result<bool> {
+        let sql = "SELECT 1 FROM book_labels CROSS JOIN book_entries USING (reference) \
+                   WHERE instr(label, ?1) = 1 AND kind = 'received' AND at_s >= ?2 AND at_s < ?3 \
+                   LIMIT 1";
+        let values = params![prefix, signed(period_s.start), signed(period_s.end)];
+        let found: Vec<()> = self.query(sql, values, |_| Ok(()))?;
+        Ok(!found.is_empty())
     }
 
     /// Passes all HTLCs that the node has sent since a Unix second to `visit`.

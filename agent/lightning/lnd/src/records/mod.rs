@@ -28,6 +28,8 @@ use crate::types::{ChannelPoint, Identity, NodeKey};
 pub const LIST_PAYMENTS: &str = "/lnrpc.Lightning/ListPayments";
 /// The method that lists invoices.
 pub const LIST_INVOICES: &str = "/lnrpc.Lightning/ListInvoices";
+/// The method that lists the channels that are opening. Macaroons of release 0.1.4 lack it.
+pub const PENDING_CHANNELS: &str = "/lnrpc.Lightning/PendingChannels";
 /// The method that lists the wallet's transactions.
 pub const LIST_TRANSACTIONS: &str = GET_TRANSACTIONS;
 
@@ -37,11 +39,12 @@ const fn list(name: &'static str, path: &'static str, permission: Permission) ->
 
 pub(crate) const PAYMENTS: Method = list(LIST_PAYMENTS, "/v1/payments", OffchainRead);
 
-static METHODS: [Method; 7] = [
+static METHODS: [Method; 8] = [
     read(GET_INFO, Get("/v1/getinfo"), InfoRead, "node key, version, height"),
     read(GET_NODE_INFO, Get("/v1/graph/node/{pub_key}"), InfoRead, "a node's alias and addresses"),
     list(LIST_CHANNELS, "/v1/channels", OffchainRead),
     list(CLOSED_CHANNELS, "/v1/channels/closed", OffchainRead),
+    list(PENDING_CHANNELS, "/v1/channels/pending", OffchainRead),
     list(GET_TRANSACTIONS, "/v1/transactions", OnchainRead),
     PAYMENTS,
     list(LIST_INVOICES, "/v1/invoices", InvoicesRead),
@@ -117,6 +120,17 @@ impl OpenRecord {
     }
 }
 
+/// A channel whose funding has not confirmed yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OpeningRecord {
+    /// Its capacity.
+    pub capacity_sat: u64,
+    /// Our balance.
+    pub local_sat: u64,
+    /// Whether we are opening it.
+    pub is_opener: bool,
+}
+
 /// A node's announcement.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Announcement {
@@ -148,6 +162,23 @@ impl Records {
         let request = lnrpc::ListChannelsRequest { peer_alias_lookup: true, ..Default::default() };
         let listed: records::Channels = self.lnd.call(LIST_CHANNELS, &request).await?;
         listed.channels.into_iter().map(OpenRecord::read).collect()
+    }
+
+    /// The channels that are opening.
+    pub async fn opening_channels(&self) -> Result<Vec<OpeningRecord>> {
+        let listed: records::PendingChannels =
+            self.lnd.call(PENDING_CHANNELS, &records::PendingChannelsRequest {}).await?;
+
+        let reading = Reading(PENDING_CHANNELS);
+        let read = |raw: records::PendingChannel| {
+            Ok(OpeningRecord {
+                capacity_sat: reading.unsigned(raw.capacity, "capacity")?,
+                local_sat: reading.unsigned(raw.local_balance, "local balance")?,
+                is_opener: raw.initiator() == lnrpc::channel_close_record::Initiator::Local,
+            })
+        };
+        let opening = listed.pending_open_channels.into_iter();
+        opening.filter_map(|pending| pending.channel).map(read).collect()
     }
 
     /// The closed channels and all on-chain fees.

@@ -277,3 +277,48 @@ fn an_ordinary_withdrawal_in_the_books_is_no_remedy() {
     };
     assert_eq!([220_000, 250_000].map(gets_new_id), [false, true]);
 }
+
+#[test]
+fn a_swap_is_no_larger_than_the_amount_that_the_node_can_send() {
+    let mut reconnecting = access(2, 7_000_000);
+    reconnecting.channel.online = false;
+    // Receipts come from this peer, but nothing can be sent beyond it.
+    let is_used = ByDirection { send: false, receive: true };
+    let dead_end = Access { onward_sat: 0, is_used, ..access(2, 7_000_000) };
+
+    for (other, amount_sat) in [(reconnecting, 3_000_000), (dead_end, 4_900_000)] {
+        let mut shop = Node::new(SHOP);
+        shop.reading.least_sat.receive = Some(9_000_000);
+        shop.reading.channels = vec![access(1, 5_000_000), other];
+        let warning = shop.pass().unwrap();
+
+        assert_eq!(NodeCapacity::new(&shop.reading).can_send_sat, 5_000_000);
+        assert_eq!((warning.amount_sat, warning.channels), (amount_sat, vec![1]));
+    }
+}
+
+#[test]
+fn a_node_that_pays_and_receives_gives_each_peer_one_autoloop_rule() {
+    let rules = |local_sat| {
+        let mut wallet = Node::new(ByDirection { send: BUSY, receive: BUSY });
+        wallet.reading.channels = (1..=2).map(|id| access(id, local_sat)).collect();
+        let mut rules = wallet.pass().unwrap().autoloop;
+        rules.sort();
+        rules
+    };
+    let rule = |options: &str, peer: &str| format!("loop setrule {options} {}", peer.repeat(33));
+    let expected = [
+        rule("--type=in --incoming_threshold=0 --outgoing_threshold=61", "02"),
+        rule("--type=out --incoming_threshold=61 --outgoing_threshold=0", "01"),
+    ];
+    assert_eq!(rules(1_000_000), expected);
+    assert_eq!(rules(9_000_000), expected);
+}
+
+#[test]
+fn a_peer_that_is_too_small_for_a_swap_gets_no_autoloop_rule() {
+    let mut shop = Node::new(SHOP);
+    shop.reading.channels = vec![access(1, 9_000_000), sized(2, 300_000, 290_000)];
+    let rules = shop.pass().unwrap().autoloop;
+    assert!(matches!(&rules[..], [rule] if rule.ends_with("0101")), "{rules:?}");
+}

@@ -9,6 +9,18 @@ fn alert(kind: TodoKind, id: &str, title: &str, detail: String) -> TodoItem {
     TodoItem { priority: Priority::Alert, detail, ..TodoItem::new(kind, id, title) }
 }
 
+fn refusal(service: &str, http_status: u16) -> TodoItem {
+    let title = format!("The notification service {service} refuses messages");
+    let detail = format!(
+        "It responds with HTTP {http_status}; check tell.{service}. The messages are kept, and \
+         retried hourly and when that setting changes"
+    );
+    TodoItem {
+        command: Some("debal test-message".to_owned()),
+        ..alert(TodoKind::NotificationRefused, &format!("tell-{service}"), &title, detail)
+    }
+}
+
 impl Rules<'_> {
     pub(super) fn alerts(&self) -> Vec<TodoItem> {
         let status = self.status;
@@ -45,6 +57,7 @@ impl Rules<'_> {
             let id = format!("warning-{digest:08x}");
             alerts.push(alert(TodoKind::Warning, &id, "Warning", warning.clone()));
         }
+        alerts.extend(status.refusing_services.iter().map(|(name, code)| refusal(name, *code)));
         alerts.extend(self.stuck_htlcs());
         if let Some(disputed_msat @ 1..) = status.cycles.as_ref().map(|cycles| cycles.disputed_msat)
         {

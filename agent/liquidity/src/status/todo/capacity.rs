@@ -1,7 +1,7 @@
 //! The items about the node's own payments: low totals, their remedies, and the node's role.
 
 use super::{Priority, Remedy, Rules, TodoItem, TodoKind};
-use crate::capacity::{Direction, Doubt, Role, RoleProposal};
+use crate::capacity::{CapacityQuestion, Direction, Doubt, Role, RoleProposal};
 use crate::status::Shortage;
 use debal_types::ChannelId;
 
@@ -13,7 +13,11 @@ impl Rules<'_> {
             items.extend(retry(shortage));
             items.extend(autoloop(shortage));
         }
-        items.extend(self.findings.proposed_role.map(role_question));
+        let role = self.findings.proposed_role.map(role_question);
+        items.extend(match self.status.capacity_questions.first() {
+            Some(question) => role.map(|item| urgent_role_question(item, question)),
+            None => role,
+        });
         items
     }
 
@@ -24,6 +28,10 @@ impl Rules<'_> {
         let mut detail = shortage.remedy.clone();
         if let Some(peer) = &peer {
             detail += &format!(". A swap helps most in the channel with {}", peer.alias);
+        }
+        if self.findings.payments.has_unlisted_openings {
+            detail += ". This ignores a channel that is opening, because the macaroon lacks \
+                       PendingChannels";
         }
         let kind =
             if shortage.exhausted { TodoKind::CapacityExhausted } else { TodoKind::LowCapacity };
@@ -83,13 +91,7 @@ fn role_question(RoleProposal { role, doubt }: RoleProposal) -> TodoItem {
         Role::Payer => "Does this node make payments, and receive none?",
         Role::Both => "Does this node both make and receive payments?",
     };
-    let evidence = match doubt {
-        Some(Doubt::ReceiptsMayBeRebalances) => {
-            "Its receipts count as sales, but look like rebalances whose payments were deleted"
-        }
-        Some(Doubt::PaymentsMayBeSwaps) => "Its few large payments may be swaps, and do not count",
-        None => "Its records suggest so",
-    };
+    let evidence = doubt.map_or("Its records suggest so", Doubt::evidence);
     TodoItem {
         remedy: Remedy::ChangeSetting {
             key: Role::KEY.to_owned(),
@@ -101,6 +103,16 @@ fn role_question(RoleProposal { role, doubt }: RoleProposal) -> TodoItem {
         ),
         command: Some(format!("debal set role {}", role.name())),
         ..TodoItem::new(TodoKind::Role, "role", title)
+    }
+}
+
+/// The role answers a shortage in doubt, so they are one item.
+fn urgent_role_question(role: TodoItem, question: &CapacityQuestion) -> TodoItem {
+    TodoItem {
+        priority: Priority::Urgent,
+        title: question.to_string(),
+        detail: question.advice(),
+        ..role
     }
 }
 
@@ -118,12 +130,30 @@ mod tests {
             "remedy": "", "commands": ["a", "b"], "autoloop": ["c"], "awaits_approval": true }] }"#;
         let mut status: Status = serde_json::from_str(status).unwrap();
         let receives = ByDirection { send: false, receive: true };
-        let proposed_role = RoleProposal::new(receives, Some(Doubt::ReceiptsMayBeRebalances));
+        let doubts = ByDirection { send: None, receive: Some(Doubt::ReceiptsMayBeRebalances) };
+        let proposed_role = RoleProposal::new(receives, doubts);
         status.build_todo(&Findings { proposed_role, ..Findings::default() });
 
         let commands: Vec<_> = status.todo.into_iter().filter_map(|item| item.command).collect();
         assert_eq!(commands, ["a && b", "debal approve retry-w", "c", "debal set role router"]);
-        assert_eq!(RoleProposal::new(receives, None).unwrap().role, Role::Receiver);
-        assert_eq!(RoleProposal::new(ByDirection::default(), None), None);
+        let none = ByDirection::default();
+        assert_eq!(RoleProposal::new(receives, none).unwrap().role, Role::Receiver);
+        assert_eq!(RoleProposal::new(ByDirection::default(), none), None);
+    }
+
+    #[test]
+    fn a_shop_whose_payments_may_be_swaps_is_asked_and_proposed_as_a_receiver() {
+        let doubt = Doubt::PaymentsMayBeSwaps;
+        let question = CapacityQuestion { direction: Direction::Send, available_sat: 9, doubt };
+        let mut status = Status { capacity_questions: vec![question], ..Status::default() };
+        let both = ByDirection { send: true, receive: true };
+        let proposed_role =
+            RoleProposal::new(both, ByDirection { send: Some(doubt), receive: None });
+        status.build_todo(&Findings { proposed_role, ..Findings::default() });
+
+        let [item] = status.todo.as_slice() else { panic!("{:?}", status.todo) };
+        assert_eq!(item.title, "Does the node need to send more than 9 sat?");
+        assert_eq!((item.kind, item.priority), (TodoKind::Role, Priority::Urgent));
+        assert_eq!(item.command.as_deref(), Some("debal set role receiver"));
     }
 }

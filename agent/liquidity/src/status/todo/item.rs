@@ -96,6 +96,8 @@ pub enum TodoKind {
     SwapRetry = 31,
     /// Autoloop could keep a total from running low.
     Autoloop = 32,
+    /// A notification service refuses messages, as after its webhook or token was deleted.
+    NotificationRefused = 45,
     /// Any other lasting problem, such as an invalid configuration file.
     #[serde(other)]
     Warning = 21,

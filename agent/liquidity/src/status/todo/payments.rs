@@ -11,6 +11,8 @@ pub struct PaymentFindings {
     pub swaps: Vec<RecentSwap>,
     /// The recent fees of circular payments that the payback limit does not count.
     pub uncounted_fees_msat: u64,
+    /// Whether lnd has pending channels that the macaroon does not allow to list.
+    pub has_unlisted_openings: bool,
 }
 
 /// A swap that is under way, or has failed.

@@ -7,7 +7,7 @@ mod choice;
 mod own_records;
 mod round;
 
-pub use own_records::{OwnRecords, SentHtlc};
+pub use own_records::{Deletion, OwnRecords, SentHtlc};
 pub use round::{Round, run_round};
 
 use crate::advice::Advisor;

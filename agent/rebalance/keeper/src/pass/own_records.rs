@@ -1,7 +1,7 @@
 //! The node's own payments and invoices, as input to a pass.
 
 use debal_fees::state::Forward;
-use debal_liquidity::capacity::Transfers;
+use debal_liquidity::capacity::{ByDirection, Transfers};
 use debal_liquidity::payback::MarkedPayment;
 use debal_rebalance::map::Key;
 use debal_rebalance::node::OpenHtlc;
@@ -23,6 +23,18 @@ pub struct SentHtlc {
     pub amount_sat: u64,
 }
 
+/// The evidence that payments from the time of the receipts have been deleted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Deletion {
+    /// The node has a payment that is older than the receipts, or keeps all of them.
+    #[default]
+    Excluded,
+    /// It has none, as a shop that never pays has none either.
+    Possible,
+    /// An invoice of DEBAL's own rebalances lacks its payment.
+    Certain,
+}
+
 /// The default stands for a node whose payments cannot be listed.
 #[derive(Clone, Debug, Default)]
 pub struct OwnRecords {
@@ -30,6 +42,10 @@ pub struct OwnRecords {
     pub is_pending: bool,
     /// The payments that are no demand only because no role is declared.
     pub uncounted_sent_sat: u64,
+    /// Whether the payments that make up a direction's volume come less than daily.
+    pub is_rare: ByDirection<bool>,
+    /// Whether lnd's payments may have been deleted, which leaves a rebalance only its invoice.
+    pub deletion: Deletion,
     /// The payments in flight, and the failed swaps.
     pub transfers: Transfers,
     /// The automatic rebalances within the period of the payback limit.

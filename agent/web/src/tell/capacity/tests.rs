@@ -8,7 +8,7 @@ fn low(id: &str, fields: &Value) -> Value {
     let mut shortage = json!({ "id": id, "direction": "receive", "available_sat": 1,
         "amount_sat": 7, "channels": [], "exhausted": false, "state": "Low", "remedy": "Swap" });
     shortage.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
-    json!({ "can_receive_msat": 1_000, "capacity_warnings": [shortage] })
+    json!({ "can_receive_msat": 1_000, "role_declared": true, "capacity_warnings": [shortage] })
 }
 
 /// Delivers all that is due. Each message has its fields and its `text`.
@@ -99,4 +99,32 @@ fn a_shortage_without_an_amount_is_one_ordinary_notification_and_needs_no_closin
 
     assert!(deliver(&status, &mut watch.told).is_empty());
     assert!(deliver(&json!({ "can_receive_msat": 9_000 }), &mut watch.told).is_empty());
+}
+
+#[test]
+fn an_id_is_repeated_once_when_the_role_is_declared_and_when_a_swap_becomes_possible() {
+    let mut sent = BTreeSet::new();
+    let declared = low("a", &json!({}));
+    let mut inferred = declared.clone();
+    inferred["role_declared"] = false.into();
+    let with_swap = low("a", &json!({ "channels": ["1x2x3"] }));
+    let risen = json!({ "can_receive_msat": 9_000, "role_declared": true });
+
+    let states = [&inferred, &inferred, &declared, &with_swap, &declared, &with_swap, &risen];
+    let flags =
+        states.map(|status| Some(deliver(status, &mut sent).pop()?["role_declared"] == true));
+    assert_eq!(flags, [Some(false), None, Some(true), Some(true), None, None, Some(true)]);
+}
+
+#[test]
+fn a_question_is_one_ordinary_notification_and_opens_no_id() {
+    let asking = |available_sat: u64| {
+        json!({ "can_receive_msat": 1_000, "capacity_questions": [{ "direction": "receive",
+            "available_sat": available_sat, "doubt": "receipts_may_be_rebalances" }] })
+    };
+    let mut watch = Watch::default();
+    let [(_, first)] = &watch.look(&Ok(asking(7)))[..] else { panic!("no single notification") };
+    assert!(first.text.starts_with("Does the node need to receive more than 7 sat? Its receipts"));
+    assert_eq!(watch.look(&Ok(asking(6))), []);
+    assert!(deliver(&asking(6), &mut watch.told).is_empty());
 }

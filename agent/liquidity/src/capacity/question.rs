@@ -1,0 +1,44 @@
+//! A shortage that may be none, because the payments behind it may be swaps or rebalances.
+//!
+//! It has neither an id nor an amount, so that no script can answer it.
+
+use super::{Direction, Doubt, Role};
+use crate::amount::thousands;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// A total that is low if the node's records show real demand.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CapacityQuestion {
+    /// That total.
+    pub direction: Direction,
+    /// Its amount.
+    pub available_sat: u64,
+    /// The reason why the records may mislead.
+    pub doubt: Doubt,
+}
+
+impl CapacityQuestion {
+    /// The doubt and how to settle it, without the last full stop.
+    #[must_use]
+    pub fn advice(&self) -> String {
+        let (needing, other) = match self.direction {
+            Direction::Send => (Role::Payer, Role::Receiver),
+            Direction::Receive => (Role::Receiver, Role::Payer),
+        };
+        format!(
+            "{}. If they are real, set the role {} or both to get a warning with the remedy; \
+             otherwise {} or router",
+            self.doubt.evidence(),
+            needing.name(),
+            other.name()
+        )
+    }
+}
+
+impl fmt::Display for CapacityQuestion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let sat = thousands(self.available_sat);
+        write!(f, "Does the node need to {} more than {sat} sat?", self.direction.name())
+    }
+}

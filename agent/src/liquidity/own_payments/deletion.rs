@@ -1,0 +1,39 @@
+//! Looks for evidence that lnd's payments were deleted, which makes rebalances look like sales.
+
+use super::traffic::SETTLED_AFTER_S;
+use crate::node::{NodeClient, RecordError, Records};
+use debal_fees_history::HistoryError;
+use debal_fees_history::books::Tables;
+use debal_keeper::pass::Deletion;
+use debal_lnd::records::{LIST_PAYMENTS, ListQuery};
+use debal_rebalance::lnd::INVOICE_MEMO;
+
+/// Whether the node still lists a payment from before this time. The bookkeeper of Core Lightning
+/// keeps those that were deleted.
+async fn has_payments_from(node: &NodeClient, at_s: u64) -> Result<bool, RecordError> {
+    let Records::Lnd(lnd) = node.records()? else { return Ok(true) };
+    node.check_permission(LIST_PAYMENTS)?;
+
+    let oldest = lnd.payments(ListQuery { limit: Some(1), ..ListQuery::default() }).await?;
+    Ok(oldest.items.first().is_some_and(|payment| payment.created_s <= at_s))
+}
+
+/// The evidence for the receipts since `first_receipt_s`.
+pub(super) async fn evidence(
+    node: &NodeClient,
+    tables: Tables<'_>,
+    first_receipt_s: u64,
+    now_s: u64,
+) -> Result<Deletion, HistoryError> {
+    // A rebalance can settle between the readings of the payments and of the invoices.
+    let period_s = first_receipt_s..now_s.saturating_sub(SETTLED_AFTER_S);
+    if tables.has_labelled_receipt(INVOICE_MEMO, period_s)? {
+        return Ok(Deletion::Certain);
+    }
+
+    // A failed query must not turn a question into a warning.
+    Ok(match has_payments_from(node, first_receipt_s).await {
+        Ok(true) => Deletion::Excluded,
+        Ok(false) | Err(_) => Deletion::Possible,
+    })
+}

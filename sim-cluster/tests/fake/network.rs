@@ -2,7 +2,6 @@
 //!
 //! It speaks the agents' contract and nothing else; the tests must never reach behind the sockets
 //! except to script faults.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
 use serde_json::{Value, json};
 use sim_cluster::error::ClusterError;

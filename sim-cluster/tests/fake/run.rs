@@ -1,12 +1,9 @@
 //! The whole of `sim-cluster run` against a fake network behind real control sockets: arms, events,
 //! audit, report files. The fakes must never be kinder than the contract.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
-mod fake;
-
+use crate::network::FakeStarter;
 use clap::Parser;
 use debal_web::{Ask, Source as _};
-use fake::FakeStarter;
 use sim_cluster::cli::{Arguments, Command, RunOptions, plan};
 use sim_cluster::launch::Starter;
 use sim_cluster::report::{self, Report};

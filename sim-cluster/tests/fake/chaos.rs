@@ -1,11 +1,8 @@
 //! The whole of `sim-cluster chaos` against a fake network: faults are made, agents come back, the
 //! audit judges. The fakes keep their ledger through a kill, as a journal would.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
-mod fake;
-
+use crate::network::FakeStarter;
 use clap::Parser;
-use fake::FakeStarter;
 use sim_cluster::chaos::{ChaosReport, FaultCounts, chaos};
 use sim_cluster::cli::{Arguments, Command, chaos_plan};
 use sim_cluster::launch::Starter;

@@ -3,17 +3,12 @@
 //! Refusals must come before anything starts; they are tested without a network.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
+mod cluster;
 mod faults;
+mod groups;
 mod released;
 
-use std::path::Path;
-use std::process::Output;
-
-const PROGRAM: &str = env!("CARGO_BIN_EXE_sim-cluster");
-
-fn sim_cluster(directory: &Path, arguments: &[&str]) -> Output {
-    debal_test_support::command(PROGRAM, directory).args(arguments).output().unwrap()
-}
+use cluster::{PROGRAM, sim_cluster};
 
 fn refused(arguments: &[&str], code: i32, words: &str) {
     let directory = tempfile::tempdir().unwrap();
@@ -128,51 +123,6 @@ fn a_small_cluster_pays_over_real_lightning_nodes_and_loses_nothing() {
     for arm in ["off", "on"] {
         assert!(report["arms"][arm]["succeeded"].as_u64().unwrap() > 0, "{report}");
     }
-}
-
-#[test]
-fn a_group_is_compared_with_its_members_alone_and_with_no_rebalancing() {
-    let directory = tempfile::tempdir().unwrap();
-    let line = ["run", "--nodes", "4", "--duration", "3", "--epoch-ms", "2000", "--load", "0.1"];
-    let output = sim_cluster(directory.path(), &[&line[..], &["--out", "o", "--json"]].concat());
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!(report["group"]["members"].as_array().unwrap().len(), 3);
-    assert_eq!(report["group"]["off"]["rebalanced_msat"], 0);
-    released::check_report("run-group", &output);
-    assert_eq!(report["audit"]["lost_msat"], 0);
-    for arm in ["alone", "on"] {
-        assert_eq!(report["arms"][arm]["demand_msat"], report["arms"]["off"]["demand_msat"]);
-        assert!(report["arms"][arm]["succeeded"].as_u64().unwrap() > 0, "{report}");
-    }
-    for channel in report["detail"]["channels"].as_array().unwrap() {
-        let after_msat = channel["after_alone_msat"].as_u64().unwrap();
-        assert!(after_msat <= channel["capacity_msat"].as_u64().unwrap(), "{channel}");
-    }
-    for count in ["through_non_members", "scored_by_model"] {
-        let cycles = &report["cycles"];
-        assert!(cycles[count].as_u64().unwrap() <= cycles["committed"].as_u64().unwrap());
-    }
-    let again = sim_cluster(directory.path(), &["report", "o", "--json"]);
-    assert_eq!(again.stdout, output.stdout);
-    let table = String::from_utf8(sim_cluster(directory.path(), &["report", "o"]).stdout).unwrap();
-    assert!(table.contains("together") && table.lines().all(|line| line.len() <= 80), "{table}");
-    let page = std::fs::read_to_string(directory.path().join("o/report.html")).unwrap();
-    assert!(page.contains("liquidity restored") && !page.contains("_COLOUR"));
-}
-
-/// The command fails unless every member's books match its node.
-#[test]
-fn a_group_under_faults_loses_nothing_and_pays_no_rebate_twice() {
-    let directory = tempfile::tempdir().unwrap();
-    let line = ["chaos", "--group", "--nodes", "6", "--minutes", "0.25", "--epoch-ms", "2000"];
-    let output = sim_cluster(directory.path(), &[&line[..], &["--json"]].concat());
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!((&report["lost_msat"], &report["group"]["members"]), (&0.into(), &4.into()));
-    released::check_report("chaos-group", &output);
-    let faults = report["faults"].as_object().unwrap().values();
-    assert!(faults.map(|count| count.as_u64().unwrap()).sum::<u64>() > 0, "{report}");
 }
 
 #[test]

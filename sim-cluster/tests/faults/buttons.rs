@@ -6,8 +6,8 @@
 #[path = "../../../agent/web/tests/suite/chrome/mod.rs"]
 mod chrome;
 
-use super::cluster::{Cluster, LIMIT};
 use super::{assert_a_cycle_rolls_back_and_a_later_one_commits, entries, one_at_a_time};
+use crate::cluster::{Cluster, LIMIT};
 use chrome::{Browser, Page};
 use debal_test_support::{needs, wait_for};
 use serde_json::{Value, json};

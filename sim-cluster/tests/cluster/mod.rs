@@ -1,19 +1,31 @@
 //! A `sim-cluster` that runs beside the test, in a temporary directory.
 
-use crate::{PROGRAM, sim_cluster};
-use debal_test_support::wait_for;
+use debal_test_support::{try_wait_for, wait_for};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::fs::{self, File};
-use std::path::PathBuf;
-use std::process::Child;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Output};
 use std::time::Duration;
 use tempfile::TempDir;
 
+pub const PROGRAM: &str = env!("CARGO_BIN_EXE_sim-cluster");
 /// A cluster stretches its epochs on a busy machine.
 pub const LIMIT: Duration = Duration::from_secs(400);
 const OUT: &str = "cluster-up";
 
+pub fn sim_cluster(directory: &Path, arguments: &[&str]) -> Output {
+    debal_test_support::command(PROGRAM, directory).args(arguments).output().unwrap()
+}
+
+fn subdirectories(parent: &Path) -> Vec<PathBuf> {
+    let paths = fs::read_dir(parent).unwrap().map(|entry| entry.unwrap().path());
+    let mut directories: Vec<PathBuf> = paths.filter(|path| path.is_dir()).collect();
+    directories.sort();
+    directories
+}
+
+/// Dropping it ends all its processes, and removes its directory.
 pub struct Cluster {
     launcher: Child,
     directory: TempDir,
@@ -22,7 +34,11 @@ pub struct Cluster {
 impl Cluster {
     /// Returns once the launcher has printed `ready`.
     pub fn start(arguments: &[&str], ready: &str) -> Self {
-        let directory = tempfile::tempdir().unwrap();
+        Self::start_in(tempfile::tempdir().unwrap(), arguments, ready)
+    }
+
+    /// The same in a directory that has its input files.
+    pub fn start_in(directory: TempDir, arguments: &[&str], ready: &str) -> Self {
         let log = File::create(directory.path().join("log")).unwrap();
         let launcher = debal_test_support::command(PROGRAM, directory.path())
             .args(arguments)
@@ -51,13 +67,15 @@ impl Cluster {
         String::from_utf8(output.stdout).unwrap().trim().to_owned()
     }
 
+    /// The data directory of each member's agent.
+    pub fn data_directories(&self) -> Vec<PathBuf> {
+        let run = subdirectories(&self.directory.path().join(OUT)).remove(0);
+        subdirectories(&run.join("together"))
+    }
+
     /// Runs a `debal` command against one of the group's members, and returns its JSON.
     pub fn query_member(&self, arguments: &[&str]) -> Value {
-        let subdirectory = |parent: PathBuf| {
-            let mut paths = fs::read_dir(parent).unwrap().map(|entry| entry.unwrap().path());
-            paths.find(|path| path.is_dir()).unwrap()
-        };
-        let member = subdirectory(subdirectory(self.directory.path().join(OUT)).join("together"));
+        let member = self.data_directories().remove(0);
         let options = ["--json", "--data-dir", member.to_str().unwrap()];
         serde_json::from_str(&self.command(&[&["debal"], arguments, &options].concat())).unwrap()
     }
@@ -77,8 +95,21 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        // Nodes and agents end with their launcher.
-        drop(self.launcher.kill());
+        if std::thread::panicking() {
+            eprintln!("The launcher's log:\n{}", self.log());
+        }
+
+        // Repeated, Ctrl-C skips the audit. The launcher exits after its nodes and agents.
+        let stopped = try_wait_for(LIMIT, || {
+            let is_running = matches!(self.launcher.try_wait(), Ok(None));
+            if is_running {
+                self.interrupt();
+            }
+            !is_running
+        });
+        if stopped.is_err() {
+            drop(self.launcher.kill());
+        }
         drop(self.launcher.wait());
     }
 }

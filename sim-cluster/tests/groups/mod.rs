@@ -1,0 +1,139 @@
+//! The reports of `run` and `chaos` on a group. Neither test accepts a group that does nothing.
+
+use crate::cluster::sim_cluster;
+use crate::faults::{assert_a_cycle_rolls_back_and_a_later_one_commits, one_at_a_time};
+use crate::released;
+use serde_json::Value;
+use std::fs;
+use std::process::Output;
+use tempfile::TempDir;
+
+/// A ring of members at 90/10.
+const NETWORK: &str = "\
+node1, node2, capacity_sat, balance1_sat, fee_ppm
+alice, bob,   4000000,      3600000,      200
+bob,   carol, 4000000,      3600000,      200
+carol, dave,  4000000,      3600000,      200
+dave,  alice, 4000000,      3600000,      200
+";
+/// One fits its route of two hops, and the other fits no channel.
+const PAYMENTS: &str = "\
+time_s, sender, recipient, amount_sat
+0,      alice,  carol,     10000
+0,      bob,    dave,      4100000
+";
+
+/// A command that has succeeded.
+struct Run {
+    directory: TempDir,
+    output: Output,
+    report: Value,
+}
+
+impl Run {
+    fn new(command: &str) -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        fs::write(directory.path().join("network.csv"), NETWORK).unwrap();
+        fs::write(directory.path().join("payments.csv"), PAYMENTS).unwrap();
+
+        let line = format!("{command} --topology network.csv --members all --out out --json");
+        let output = sim_cluster(directory.path(), &line.split(' ').collect::<Vec<_>>());
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+
+        let report = serde_json::from_slice(&output.stdout).unwrap();
+        Self { directory, output, report }
+    }
+
+    /// These commands end after a time, in which a busy machine may not get to the event. They then
+    /// run again more slowly. Every run must pass its audit.
+    fn until(event: &str, has_happened: fn(&Self) -> bool, command: fn(u32) -> String) -> Self {
+        let mut runs = [1, 2, 4, 8].into_iter().map(|slowdown| Self::new(&command(slowdown)));
+        runs.find(has_happened).unwrap_or_else(|| panic!("no run had {event}"))
+    }
+
+    fn number(&self, pointer: &str) -> u64 {
+        let number = self.report.pointer(pointer).and_then(Value::as_u64);
+        number.unwrap_or_else(|| panic!("{pointer} is no number in {}", self.report))
+    }
+
+    /// The members' imbalance at the end of an arm, from their nodes.
+    fn final_imbalance_msat(&self, arm: &str) -> u64 {
+        let samples = self.report["group"][arm]["imbalance_over_time"].as_array().unwrap();
+        samples.last().unwrap()["msat"].as_u64().unwrap()
+    }
+}
+
+fn assert_all_arms_get_the_same_payments(run: &Run) {
+    for arm in ["off", "alone", "on"] {
+        let number = |name| run.number(&format!("/arms/{arm}/{name}"));
+        assert_eq!(number("demand_msat"), run.number("/arms/off/demand_msat"));
+        assert_eq!(["payments", "succeeded", "failed_attempts"].map(number), [2, 1, 1], "{arm}");
+        assert!(number("fees_msat") > 0, "no payment was forwarded in {arm}");
+    }
+}
+
+/// No cycle can pass a channel of non-members, so the GNN must get no credit.
+fn assert_the_stored_report_shows_the_run(run: &Run) {
+    let directory = run.directory.path();
+    assert_eq!(sim_cluster(directory, &["report", "out", "--json"]).stdout, run.output.stdout);
+
+    let table = String::from_utf8(sim_cluster(directory, &["report", "out"]).stdout).unwrap();
+    assert!(table.contains("together") && table.lines().all(|line| line.len() <= 80), "{table}");
+
+    let page = fs::read_to_string(directory.join("out/report.html")).unwrap();
+    assert!(page.contains("liquidity restored") && !page.contains("_COLOUR"));
+    assert!(page.contains("✕ failed") && page.contains("Every balance is unchanged"));
+    assert!(page.contains("all balances known") && page.contains("The goal is balance"));
+
+    assert_eq!(run.number("/cycles/scored_by_model"), 0);
+    for text in [page, table] {
+        assert!(text.contains("imbalance no cycle can remove"), "{text}");
+        assert!(!text.contains("GNN") && !text.contains("neural"), "{text}");
+    }
+}
+
+#[test]
+fn a_group_is_compared_with_its_members_alone_and_with_no_rebalancing() {
+    let _turn = one_at_a_time();
+    let run = Run::until(
+        "a rollback and a committed cycle",
+        |run| run.number("/cycles/rolled_back") > 0 && run.number("/cycles/committed") > 0,
+        |slowdown| {
+            format!(
+                "run --trace payments.csv --senders fixed --theta 0.3 --fault fail-hop@0 \
+                 --duration 8 --epoch-ms 2000 --slowdown {slowdown}"
+            )
+        },
+    );
+
+    assert_eq!(run.number("/audit/lost_msat"), 0);
+    assert_eq!(run.number("/group/off/rebalanced_msat"), 0);
+    assert!(run.number("/group/together/rebalanced_msat") > 0);
+    assert!(run.final_imbalance_msat("together") < run.final_imbalance_msat("off"));
+    assert_a_cycle_rolls_back_and_a_later_one_commits(&run.report["group"]["timeline"]);
+
+    assert_eq!(run.report["settings"]["theta"], 0.3);
+    assert_all_arms_get_the_same_payments(&run);
+    assert_the_stored_report_shows_the_run(&run);
+    released::check_report("run-group", &run.output);
+}
+
+/// The command fails unless every member's books match its node.
+#[test]
+fn a_group_under_faults_loses_nothing_and_pays_no_rebate_twice() {
+    let run = Run::until(
+        "a paid rebate",
+        |run| run.number("/group/rebates_paid_msat") > 0,
+        |slowdown| {
+            let minutes = 0.25 * f64::from(slowdown);
+            format!("chaos --group --minutes {minutes} --epoch-ms {}", 2_000 * slowdown)
+        },
+    );
+
+    assert_eq!(run.number("/lost_msat"), 0);
+    assert!(run.number("/group/cycles_committed") > 0);
+    let faults =
+        ["kills", "pauses", "partitions"].map(|kind| run.number(&format!("/faults/{kind}")));
+    assert!(faults.iter().sum::<u64>() > 0, "{}", run.report);
+    released::check_report("chaos-group", &run.output);
+}

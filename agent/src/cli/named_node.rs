@@ -8,7 +8,8 @@ use crate::store::DataDir;
 use clap::{Args, FromArgMatches};
 use debal_access::Access;
 use debal_access::lnd_conf::find_macaroon;
-use debal_lnd::Place;
+use debal_lnd::{Address, Place, Prefer, Transport};
+use std::path::PathBuf;
 
 pub(super) fn named_node(access: &Access) -> Option<NodeAccess> {
     if let Some(socket) = access.cln_socket() {
@@ -29,36 +30,135 @@ pub(super) fn parse_access(words: &[String]) -> Option<Access> {
     Access::from_arg_matches(&command.try_get_matches_from(words).ok()?).ok()
 }
 
-/// Whether `target` leads to an installed agent, while the variables in `access` name another node.
+/// The node of the `LND_*` variables, compared with that of the installed agent.
 ///
 /// Operators also export the variables for the agent's own node, and its budget and exclusions must
-/// then still apply. A node that cannot be identified counts as another.
-pub(super) async fn overrides_installed_agent(access: &Access, target: &Target) -> bool {
-    if !debal_access::environment_names_node() {
-        return false;
-    }
-    let Some(directory) = locate::installed_data_dir(target) else { return false };
+/// then still apply.
+pub(super) enum VariableNode {
+    /// The variables change nothing: they name the agent's node, or something else precedes them.
+    Same,
+    /// They name another node.
+    Other,
+    /// Neither the addresses nor the node have decided it, so nothing may be paid.
+    Unidentified(UnidentifiedNode),
+}
 
-    let configured = locate::config_in(directory.clone()).and_then(|file| locate::node_in(&file));
-    if matches!(configured, Some(NodeAccess::Lnd(place)) if repeats(access, &place)) {
-        return false;
-    }
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "cannot tell whether the LND_* variables name the node of the agent in {}: {cause}",
+    directory.display()
+)]
+pub(super) struct UnidentifiedNode {
+    pub(super) directory: PathBuf,
+    cause: String,
+    /// Whether the variables have no certificate, or the agent's.
+    pub(super) is_likely_same: bool,
+}
 
-    let Some(agents_key) = DataDir::new(directory).fee_history_owner() else { return true };
-    node_key(access).await != Some(agents_key)
+impl VariableNode {
+    pub(super) async fn identify(access: &Access, target: &Target) -> Self {
+        let installed = locate::installed_data_dir(target);
+        let Some(directory) = installed.filter(|_| debal_access::environment_names_node()) else {
+            return Self::Same;
+        };
+
+        let file = locate::config_in(directory.clone());
+        let configured = match file.and_then(|file| locate::node_in(&file)) {
+            Some(NodeAccess::Lnd(place)) => Some(place),
+            // The variables can name only lnd.
+            Some(_) => return Self::Other,
+            None => None,
+        };
+        if configured.as_ref().is_some_and(|place| repeats(access, place)) {
+            return Self::Same;
+        }
+
+        let named = match named_node(access) {
+            Some(NodeAccess::Lnd(place)) => place,
+            _ => access.lnd(),
+        };
+        let agents_key = match (DataDir::new(&directory).fee_history_owner(), &configured) {
+            (Some(key), _) => Ok(key),
+            (None, Some(place)) => node_key(place.clone()).await,
+            // The agent has never had a Lightning node.
+            (None, None) => return Self::Other,
+        };
+        let named_key = node_key(with_credentials(&named, configured.as_ref())).await;
+
+        match (named_key, agents_key) {
+            (Ok(named_key), Ok(agents_key)) if named_key == agents_key => Self::Same,
+            (Ok(_), Ok(_)) => Self::Other,
+            (Err(cause), _) | (_, Err(cause)) => {
+                let is_likely_same = configured.is_some_and(|place| {
+                    certificate(&named).is_none_or(|own| Some(own) == certificate(&place))
+                });
+                Self::Unidentified(UnidentifiedNode { directory, cause, is_likely_same })
+            }
+        }
+    }
 }
 
 /// Whether `access` has only the directory and addresses that `configured` has too.
 fn repeats(access: &Access, configured: &Place) -> bool {
     let named = access.lnd();
+    let matches = |named: &Option<String>, configured: &Option<String>, transport| {
+        named.as_deref().is_none_or(|named| {
+            configured.as_deref().is_some_and(|own| is_same_address(named, own, transport))
+        })
+    };
+
     access.names_lnd()
         && (named.directory.is_none() || named.directory == configured.directory)
-        && (named.grpc.is_none() || named.grpc == configured.grpc)
-        && (named.rest.is_none() || named.rest == configured.rest)
+        && matches(&named.grpc, &configured.grpc, Transport::Grpc)
+        && matches(&named.rest, &configured.rest, Transport::Rest)
 }
 
-async fn node_key(access: &Access) -> Option<String> {
-    let node = named_node(access).unwrap_or_else(|| NodeAccess::Lnd(access.lnd()));
-    let records = NodeClient::new(node).records().ok()?;
-    Some(records.identity().await.ok()?.key)
+fn is_same_address(one: &str, other: &str, transport: Transport) -> bool {
+    let parse = |text| {
+        let Address { host, port } = Address::parse(text, transport.default_port()).ok()?;
+        let host = host.to_ascii_lowercase();
+        Some(Address { host: if host == "localhost" { "127.0.0.1".into() } else { host }, port })
+    };
+    one == other || parse(one).is_some_and(|address| Some(address) == parse(other))
+}
+
+fn certificate(place: &Place) -> Option<Vec<u8>> {
+    let default_directory = || debal_access::expand_home("~/.lnd".as_ref());
+    let default_file =
+        || place.directory.clone().unwrap_or_else(default_directory).join("tls.cert");
+    std::fs::read(place.certificate.clone().unwrap_or_else(default_file)).ok()
+}
+
+/// Completes a bare address with the agent's credentials. Its certificate is pinned, so no other
+/// node receives its macaroon.
+fn with_credentials(named: &Place, configured: Option<&Place>) -> Place {
+    let is_bare = named.directory.is_none() && named.certificate.is_none();
+    match configured {
+        Some(own) if is_bare && !own.public_certificate && named.config(Prefer::Grpc).is_err() => {
+            Place { grpc: named.grpc.clone(), rest: named.rest.clone(), ..own.clone() }
+        }
+        _ => named.clone(),
+    }
+}
+
+async fn node_key(place: Place) -> Result<String, String> {
+    let records = NodeClient::new(NodeAccess::Lnd(place)).records();
+    let identity = records.map_err(|error| error.to_string())?.identity().await;
+    identity.map(|identity| identity.key).map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_are_compared_in_any_spelling() {
+        let is_same = |other| is_same_address("127.0.0.1:8080", other, Transport::Rest);
+        for same in ["https://127.0.0.1:8080", "https://LocalHost:8080/", "localhost"] {
+            assert!(is_same(same), "{same}");
+        }
+        for other in ["127.0.0.1:8081", "127.0.0.2:8080", "not an address"] {
+            assert!(!is_same(other), "{other}");
+        }
+    }
 }

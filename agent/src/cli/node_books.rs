@@ -3,7 +3,7 @@
 //! The books are the agent's if there is one for that node, and otherwise in the state directory.
 
 use super::args::Target;
-use super::named_node::{named_node, overrides_installed_agent, parse_access};
+use super::named_node::{VariableNode, named_node, parse_access};
 use super::show::thousands;
 use super::{Failure, client, locate, paid};
 use crate::books::update::{NewForwards, Update, Updated};
@@ -70,6 +70,18 @@ fn running_node(target: &Target) -> Option<NodeAccess> {
     named_node(&access)
 }
 
+/// These commands only read, so the agent's books may stand in for a node that is probably its own.
+async fn variables_name_other_node(access: &Access, target: &Target) -> bool {
+    match VariableNode::identify(access, target).await {
+        VariableNode::Same => false,
+        VariableNode::Unidentified(node) if node.is_likely_same => {
+            eprint!("{}", debal_text::wrapped(&format!("Note: {node}. Using that agent"), 2));
+            false
+        }
+        VariableNode::Other | VariableNode::Unidentified(_) => true,
+    }
+}
+
 impl<'a> Location<'a> {
     pub(super) async fn resolve(
         target: &'a Target,
@@ -78,7 +90,7 @@ impl<'a> Location<'a> {
     ) -> Self {
         let mut location = Self { target, access, state_dir, is_node_named: false };
         location.is_node_named = named_node(&location.flags()).is_some()
-            || overrides_installed_agent(access, target).await;
+            || variables_name_other_node(access, target).await;
         location
     }
 

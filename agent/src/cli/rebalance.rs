@@ -3,7 +3,7 @@
 //! Both cases run `debal_rebalance::cli`. Only an agent on the embedded ledger pays by itself.
 
 use super::args::Target;
-use super::named_node::{overrides_installed_agent, parse_access};
+use super::named_node::{VariableNode, parse_access};
 use super::node_books::block_on;
 use super::{Failure, client, locate};
 use crate::api::Extension;
@@ -102,7 +102,15 @@ fn uses_variables(target: &Target, words: &[String]) -> Result<bool, Failure> {
     if let Some(network) = take(&mut words.to_vec(), "--network") {
         access.network = network;
     }
-    block_on(async { Ok(overrides_installed_agent(&access, target).await) })
+    match block_on(async { Ok(VariableNode::identify(&access, target).await) })? {
+        VariableNode::Same => Ok(false),
+        VariableNode::Other => Ok(true),
+        VariableNode::Unidentified(node) => Err(Failure::failed(format!(
+            "{node}. Nothing was paid. Select the agent with --data-dir {}, or another node with \
+             --lnddir, --grpc or --rest",
+            debal_text::shell_word(&node.directory.to_string_lossy())
+        ))),
+    }
 }
 
 fn settings(file: Option<PathBuf>) -> Result<Settings, Failure> {

@@ -2,7 +2,7 @@
 
 use crate::common::{Agent, free_address};
 use crate::{found, now_s};
-use debal_lnd_fake::{Fake, lopsided};
+use debal_lnd_fake::{Fake, Fault, lopsided};
 use debal_settle::permission::Task;
 use debal_test_support::system_directory;
 use std::collections::BTreeMap;
@@ -247,10 +247,33 @@ async fn variables_that_name_the_installed_agents_node_keep_its_budget() {
     shell.export("LND_GRPC_HOST", node.grpc());
     assert!(shell.rebalances_through_agent());
 
-    // Only the node's key shows that this is the same one.
     shell.export("LND_GRPC_HOST", format!("https://{}", node.grpc()));
     assert!(shell.rebalances_through_agent());
 
-    shell.export("LND_GRPC_HOST", free_address());
-    assert!(!shell.rebalances_through_agent());
+    // Only the node's key shows that this is the same one, and only the agent has credentials.
+    shell.variables.clear();
+    shell.export("LND_REST_URL", node.rest());
+    assert!(shell.rebalances_through_agent());
+    assert!(!shell.run("profit --json").contains("\"error\""));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nothing_is_paid_on_a_node_that_cannot_be_identified() {
+    let mut shell = Shell::new();
+    let node = shell.install().await;
+    // The agent's own calls would use up the fault.
+    shell.home.kill();
+    shell.export("LND_DIR", "~/lnd");
+    shell.export("LND_REST_URL", node.rest());
+
+    node.forget_calls();
+    node.fail("/lnrpc.Lightning/GetInfo", 1, Fault::Refuse("not now"));
+    let output = shell.run("rebalance --to-half --max-ppm=5000");
+    assert!(output.contains("cannot tell whether") && output.contains("not now"), "{output}");
+    assert!(node.calls().iter().all(|call| call.method.ends_with("GetInfo")));
+
+    // While the node is down, its certificate identifies the stored books.
+    shell.export("LND_REST_URL", free_address());
+    let output = shell.run("profit --json");
+    assert!(output.contains("Using that agent") && !output.contains("\"error\""), "{output}");
 }

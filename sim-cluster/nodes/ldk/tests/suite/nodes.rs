@@ -1,5 +1,4 @@
 //! Real processes on a real chain: the port's rules, payments of many hops, and crashes.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
 use async_trait::async_trait;
 use debal_htlc::{HtlcNode, conformance};

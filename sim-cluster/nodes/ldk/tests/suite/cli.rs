@@ -1,5 +1,4 @@
 //! What the program refuses before it does anything, and whom it answers.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::process::Output;
 

@@ -1,7 +1,5 @@
 //! The real program behind real pipes, under both of its names.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
 use debal_test_support::command;
 use serde_json::{Value, json};
 use std::io::{BufRead as _, BufReader, Write as _};

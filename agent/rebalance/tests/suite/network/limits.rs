@@ -1,6 +1,6 @@
 //! Exclusions, floors, targets and fee limits of single channels.
 
-use crate::{channel_id, half, moved_to, run, run_with, star, words};
+use super::{channel_id, half, moved_to, run, run_with, star, words};
 use debal_liquidity::ChannelSettings;
 use debal_rebalance::Options;
 use debal_rebalance::ask::{Aim, Ask};

@@ -1,8 +1,6 @@
 //! Whole runs on simulated networks, in virtual time: what they reach beside the optimum, and that
 //! neither thieves nor crashes cost anything.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
 mod limits;
 mod prices;
 mod quotes;
@@ -23,7 +21,7 @@ use std::path::Path;
 use std::time::Duration;
 
 fn networks() -> Vec<(String, Network)> {
-    let text = include_str!("../networks.txt");
+    let text = include_str!("../../networks.txt");
     read(text).into_iter().map(|(name, lines)| (name, Network::new(&lines))).collect()
 }
 

@@ -1,7 +1,5 @@
 //! A plan's worth, worked out by hand.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
 use debal_fees::state::Forward;
 use debal_fees::{NodeState, Options, Rules};
 use debal_rebalance::ask::Aim;

@@ -1,7 +1,5 @@
 //! Circular payments on a scripted Core Lightning with the real holding programs inside.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
 use debal_cln_fake::{
     BETWEEN, Fake, Fault, Network, OWN_KEY, OpenChannel, PEERS, Plugin, chan_id, circle,
 };

@@ -2,7 +2,6 @@
 //! real disks.
 //!
 //! They must never assert timing and never depend on the order in which they run.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod basics;
 mod damage;

@@ -2,7 +2,6 @@
 //! does on a crash.
 //!
 //! They must never depend on the file system the tests run on, except for Unix permissions.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use debal_store::storage::{Op, SimFaults};
 use debal_store::{FailingDisk, ReadOnlyDisk, ReadStorage, RealDisk, SimDisk, Storage};

@@ -2,7 +2,6 @@
 //! nobody.
 //!
 //! Damage must always be named with the way out, and amounts must never change on the way.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use debal_store::history::{
     ChannelSampleRow, CycleRow, Direction, EpochRow, EventRow, MoveKind, MoveRow, PaymentRow,

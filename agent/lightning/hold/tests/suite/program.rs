@@ -1,7 +1,5 @@
 //! The program as lightningd meets it: messages in, messages out, restarts in between.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
 use debal_hold::{Fatal, GIVES_BACK_BEFORE, Program};
 use serde_json::{Value, json};
 use std::path::Path;

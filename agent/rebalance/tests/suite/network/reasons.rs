@@ -1,6 +1,6 @@
 //! Each reason names the real cause, and its advice works when it is followed.
 
-use crate::{half, run, run_with, star, words};
+use super::{half, run, run_with, star, words};
 use debal_rebalance::Options;
 use debal_rebalance::ask::{Aim, Ask};
 use debal_rebalance::model::{Line, Network, read};

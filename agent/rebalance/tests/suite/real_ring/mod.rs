@@ -1,7 +1,5 @@
 //! A ring of real lnd nodes on a private chain: checked, balanced by one command, checked again.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
 mod mission_control;
 mod rebate;
 

@@ -1,6 +1,6 @@
 //! Other members' reports save HTLCs, but cannot steer a payment to an expensive route.
 
-use crate::{at, channel_id, half};
+use super::{at, channel_id, half};
 use debal_rebalance::ask::{Aim, Ask};
 use debal_rebalance::belief::{Beliefs, Way, Witness};
 use debal_rebalance::model::{Network, read};

@@ -20,6 +20,7 @@ mod budget;
 #[doc(hidden)]
 pub mod capacity;
 mod choice;
+mod goal;
 mod need;
 #[doc(hidden)]
 pub mod payback;
@@ -40,6 +41,8 @@ pub use amount::{fee_text, thousands};
 pub use book::{Book, FeeChange, FeeChangeState, Outcome, PROPOSAL_TTL_S, Reservation};
 pub use budget::{Limit, Limits, Remaining, Spent};
 pub use choice::choose;
+#[doc(hidden)]
+pub use goal::{GoalEffects, GoalScope};
 #[doc(hidden)]
 pub use need::TargetSetting;
 pub use need::{ChannelState, Deficit, Need, Origin};

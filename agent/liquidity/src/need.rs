@@ -1,7 +1,7 @@
 //! A channel's deficit or surplus, and the value of rebalancing it.
 
 use crate::amount::{WHOLE_PPM, hex, part, rate_ppm, scale};
-use crate::policy::{Goal, Policy};
+use crate::policy::Policy;
 use crate::quote::Method;
 use crate::reason::Reason;
 use serde::{Deserialize, Serialize};
@@ -184,7 +184,7 @@ impl Policy {
             Some(TargetSetting::Target)
         } else if self.enforce_target {
             Some(TargetSetting::EnforceTarget)
-        } else if self.goal == Goal::Balance {
+        } else if self.balances(peer) {
             Some(TargetSetting::Balance)
         } else {
             self.serves_requests.then_some(TargetSetting::Thresholds)

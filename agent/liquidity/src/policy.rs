@@ -2,11 +2,13 @@
 
 use crate::budget::Limits;
 use crate::capacity::{ByDirection, Role};
-use crate::payback::{PaybackLimits, Scope};
+use crate::goal::GoalScope;
+use crate::payback::PaybackLimits;
 use crate::quote::{Method, Quote};
 use crate::request::Thresholds;
 use crate::settings::Settings;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// Smallest circular payment, unless the operator sets another.
 const MIN_PAYMENT_SAT: u64 = 50_000;
@@ -120,24 +122,20 @@ pub struct Policy {
     /// See [`Self::set_goal`].
     #[doc(hidden)]
     pub goal: Goal,
+    /// The channels whose purchases follow the goal.
+    #[doc(hidden)]
+    pub goal_scope: GoalScope,
+    /// The trusted members of the group, if the goal's scope depends on them.
+    #[doc(hidden)]
+    pub members: BTreeSet<[u8; 33]>,
+    /// The most that routing rebates to trusted members may cost in 30 days.
+    #[doc(hidden)]
+    pub rebate_fees_msat: u64,
     /// Values per channel and peer, which override the ones above.
     pub settings: Settings,
 }
 
 impl Policy {
-    /// Sets the goal, and the settings that follow from it.
-    #[doc(hidden)]
-    pub fn set_goal(&mut self, goal: Goal) {
-        self.goal = goal;
-        if goal == Goal::Balance {
-            self.serves_requests = true;
-            // Any customer can cause a request, so its purchases must not be exempt.
-            if self.payback.scope == Scope::Demand {
-                self.payback.scope = Scope::All;
-            }
-        }
-    }
-
     /// The mode that governs a method.
     #[must_use]
     pub const fn mode_of(&self, method: Method) -> Mode {

@@ -73,6 +73,13 @@ impl Thresholds {
         capacity_sat.saturating_mul(self.theta_ppm.into()).div_ceil(1_000_000)
     }
 
+    /// The balance below which a channel makes a request, if `local_sat` lasts for `left`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn tau_sat(&self, local_sat: u64, left: Duration) -> u64 {
+        local_sat.saturating_mul(self.tau.as_secs()).div_ceil(left.as_secs().max(1))
+    }
+
     /// The node's request first, then at most one for each channel.
     #[must_use]
     pub fn requests(

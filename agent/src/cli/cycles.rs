@@ -93,7 +93,8 @@ pub(super) fn privacy(privacy: &Value) -> String {
     out += "Liquidity that your own payments need is withheld in tenths of a channel, so\n\
             members can roughly infer their direction and volume.\n";
     if let Some(loans) = privacy["loans"].as_array() {
-        out += "For the goal balance: whom you trust, whether you have a request, and loans:\n";
+        out += "For the goal balance: whom you trust, whether you forward, the channels that have\n\
+                a request with its wait and your target, and these loans:\n";
         out += &format!("{}\n", loan_table(loans));
     }
     out += &format!("Fee budget left: {} sat\n", thousands(number(privacy, "budget_sat")));

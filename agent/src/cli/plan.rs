@@ -163,6 +163,9 @@ pub(super) fn epoch(target: &Target) -> Result<Shown, Failure> {
         out += &wrapped(&format!("Reason: {reason}."), 2);
     }
     out += &cycles;
+    if let Some(limits) = plan["slowed_by"].as_str() {
+        out += &wrapped(&format!("Note: {limits}."), 2);
+    }
     for bid in list(&plan, "bids") {
         let channels: Vec<&str> = list(bid, "channels").iter().filter_map(Value::as_str).collect();
         out += &wrapped(&format!("{}: {}.", channels.join(", "), text(bid, "text")), 2);

@@ -4,7 +4,7 @@ use super::raw::Value;
 use super::reader::Reader;
 use super::table::{self, KNOBS};
 use super::{AgentConfig, ConfigError, Sources, channels};
-use debal_liquidity::{Goal, thousands};
+use debal_liquidity::{Goal, GoalScope, thousands};
 
 pub(crate) const MODE: &str = "rebalancing.mode";
 pub(crate) const GOAL: &str = "rebalancing.goal";
@@ -108,8 +108,11 @@ fn missing_condition(read: &Reader, key: &str) -> Option<String> {
         {
             "has no effect while rebalancing.payback is off"
         }
-        "rebalancing.policy" if Goal::named(&read.text(GOAL)) == Some(Goal::Balance) => {
-            "has no effect while the goal is balance"
+        "rebalancing.policy"
+            if Goal::named(&read.text(GOAL)) == Some(Goal::Balance)
+                && GoalScope::named(&read.text(GoalScope::KEY)) == Some(GoalScope::All) =>
+        {
+            "has no effect while the goal is balance, unless rebalancing.goal_scope is members"
         }
         "rebalancing.model" if !read.text("rebalancing.policy").eq_ignore_ascii_case("learned") => {
             "decides nothing unless rebalancing.policy is learned"

@@ -331,6 +331,14 @@ const AGENT: &[Knob] = &[
          charge to the group members that you trust. Choosing `balance` trusts the present ones.",
     ),
     knob(
+        "rebalancing.goal_scope",
+        Kind::Text,
+        "",
+        "\"all\"",
+        "The channels that the goal `balance` buys for: `all`, or `members` to leave those with \
+         non-members to rebalancing.policy. Loans use all shared channels.",
+    ),
+    knob(
         "rebalancing.enforce_target",
         Kind::Switch,
         "",

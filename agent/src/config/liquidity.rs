@@ -7,7 +7,7 @@ use super::{AgentConfig, FeeOptions, GOAL, Sources};
 use debal_htlc::LightningKey;
 use debal_liquidity::capacity::Role;
 use debal_liquidity::payback::{PaybackLimits, Scope};
-use debal_liquidity::{Goal, Mode, Policy, Settings, Thresholds};
+use debal_liquidity::{Goal, GoalScope, Mode, Policy, Settings, Thresholds};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -30,6 +30,7 @@ pub(crate) struct LiquidityConfig {
     pub(crate) learned: bool,
     pub(crate) fee_options: FeeOptions,
     pub(crate) goal: Goal,
+    goal_scope: GoalScope,
     role: Option<Role>,
     pub(crate) swap_providers: Vec<[u8; 33]>,
     payback: Scope,
@@ -79,12 +80,16 @@ impl LiquidityConfig {
         let Some(goal) = Goal::named(&read.text(GOAL)) else {
             return Err(read.wrong(GOAL, "earnings or balance"));
         };
+        let Some(goal_scope) = GoalScope::named(&read.text(GoalScope::KEY)) else {
+            return Err(read.wrong(GoalScope::KEY, "all or members"));
+        };
         let fee_options = FeeOptions::read(&read)?;
         Ok(Self {
             settings,
             swaps: SwapBudget::default(),
-            learned: learned && goal == Goal::Earnings,
+            learned: learned && (goal == Goal::Earnings || goal_scope == GoalScope::Members),
             goal,
+            goal_scope,
             role: role(&read)?,
             swap_providers: swap_providers(&read)?,
             fee_options,
@@ -171,6 +176,8 @@ impl LiquidityConfig {
             self.read.sat("rebalancing.payback_node_sat").0,
         );
         policy.set_goal(self.goal);
+        policy.goal_scope = self.goal_scope;
+        policy.rebate_fees_msat = self.read.sat("group.rebate_fees_sat").0;
         policy.role = self.role;
         policy.swap_providers.clone_from(&self.swap_providers);
         let least_sat = |key| self.read.is_set(key).then(|| self.read.sat(key).0 / 1_000);

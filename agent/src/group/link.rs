@@ -40,6 +40,9 @@ pub(crate) struct MemberView {
     pub(crate) connected: bool,
     /// Its own claim; none until it has announced them.
     pub(crate) capabilities: Capabilities,
+    /// The id of its profile, and of the one that it has replaced without leaving.
+    pub(crate) profile: Digest,
+    pub(crate) replaced_profile: Option<Digest>,
 }
 
 /// A payload that a current member signed: a batch of messages, or an

@@ -510,6 +510,8 @@ impl Session {
             online: member.online,
             connected: self.connected.contains_key(&member.identity),
             capabilities: member.capabilities.unwrap_or_default(),
+            profile: member.profile,
+            replaced_profile: member.replaced_profile,
         };
         GroupView {
             id: group.group_id(),

@@ -27,15 +27,17 @@ pub(super) fn name_of(member: &MemberStatus) -> String {
 /// The members' keys and aliases as in the status, whether or not the agent is running. Empty
 /// outside a group, or if its state cannot be read.
 pub(crate) fn stored_members(directory: &Path) -> Vec<Value> {
-    let group =
-        DataDir::new(directory).group_state().load().ok().and_then(|snapshot| {
-            Group::restore(Keys::open(directory).ok()?.crypto(), &snapshot).ok()
-        });
+    let group = stored_group(directory);
     let row = |it: &MemberStatus| {
         let (key, identity) = (it.node.to_string(), it.identity.to_string());
         json!({ "key": key, "identity": identity, "alias": name_of(it) })
     };
     group.iter().flat_map(Group::members).map(|member| row(&member)).collect()
+}
+
+pub(super) fn stored_group(directory: &Path) -> Option<Group> {
+    let snapshot = DataDir::new(directory).group_state().load().ok()?;
+    Group::restore(Keys::open(directory).ok()?.crypto(), &snapshot).ok()
 }
 
 pub(super) fn list(names: impl Iterator<Item = String>) -> String {

@@ -14,7 +14,7 @@ use debal_fees_learn::traffic::NodeDemand;
 use debal_keeper::pass::{Fees, OwnRecords};
 use debal_keeper::preview::ProspectiveGroup;
 use debal_keeper::{GroupOffers, GroupTerms, StateSource};
-use debal_liquidity::{Need, Quote, Reason};
+use debal_liquidity::{Mode, Need, Quote, Reason};
 use debal_rebalance::node::{Channel, Graph};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -65,18 +65,36 @@ impl Inputs<'_> {
             || self.fees.as_ref().is_some_and(FeeRules::rejects_forwards)
     }
 
-    /// The leader chooses who opens a cycle, so a node that cannot forward offers nothing.
+    /// Only a lender can tell the leader that it must open its cycles. Any other node that cannot
+    /// forward offers nothing.
     fn withhold_if_not_forwarding(&self, terms: Option<&mut GroupTerms>) {
-        let mut warning = None;
-        if let Some(terms) = terms
-            && self.rejects_forwards()
-        {
+        let Some(terms) = terms else {
+            return self.shared.warnings.set(Topic::CannotForward, None);
+        };
+        let policy = self.shared.approvals.policy();
+        let now_s = crate::clock::unix_ms() / 1_000;
+
+        let can_open =
+            policy.lends() && policy.group_mode != Mode::Observe && !terms.partners.has_old_member;
+        let warning = if self.rejects_forwards() && can_open {
+            terms.opens_only = true;
+            Some(
+                "lnd runs with rejecthtlc, so this node takes part only in the cycles that it opens",
+            )
+        } else if self.rejects_forwards() {
             terms.public.clear();
-            warning = Some(
+            Some(
                 "lnd runs with rejecthtlc and cannot forward cycles, so nothing is offered to the \
                  group. The node's own circular payments continue",
-            );
-        }
+            )
+        } else {
+            let book = &self.shared.approvals;
+            book.book(|book| book.read().exceeds_rebate_fees(&policy, now_s)).then_some(
+                "Routing rebates to trusted members has cost more than group.rebate_fees_sat in 30 \
+                 days, so this node takes part only in the cycles that it opens. `debal set \
+                 group.rebate_fees_sat` raises the limit",
+            )
+        };
         self.shared.warnings.set(Topic::CannotForward, warning.map(str::to_owned));
     }
 

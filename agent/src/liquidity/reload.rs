@@ -137,7 +137,12 @@ impl Reloader<'_> {
             let of_methods = methods.iter().filter_map(|method| method.reconfigure(config, fresh));
             *policy = fresh.policy(&keeping, of_methods.last().unwrap_or(keeping.terms.mode));
         });
-        let advisor_keys = ["rebalancing.policy", "rebalancing.model", "rebalancing.goal"];
+        let advisor_keys = [
+            "rebalancing.policy",
+            "rebalancing.model",
+            "rebalancing.goal",
+            "rebalancing.goal_scope",
+        ];
         if changed.iter().any(|key| advisor_keys.contains(key)) {
             approvals.set_advisor(policy::advisor(fresh, &context.feed));
         }

@@ -1,11 +1,33 @@
 //! The members that the operator trusts, and the goal under which that was last decided.
 
 use super::DataDir;
+use debal_cycles::NodeKey;
+use debal_htlc::LightningKey;
 use debal_liquidity::Goal;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
+
+/// A node's key, which the file has in hex.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub(crate) struct StoredKey(pub(crate) NodeKey);
+
+impl TryFrom<String> for StoredKey {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        let LightningKey(key) = text.parse().map_err(|_| "a key must have 66 hex digits")?;
+        Ok(Self(key.into()))
+    }
+}
+
+impl From<StoredKey> for String {
+    fn from(StoredKey(key): StoredKey) -> Self {
+        key.to_string()
+    }
+}
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Trusted {
@@ -13,8 +35,16 @@ pub(crate) struct Trusted {
     pub(crate) goal: Option<Goal>,
     /// The id of the group that the members were trusted in, once it is known.
     pub(crate) group: Option<String>,
-    /// Their keys, in hex.
-    pub(crate) members: BTreeSet<String>,
+    pub(crate) members: BTreeSet<StoredKey>,
+    /// The ids of their profiles and of ours. A node that leaves and returns has another.
+    #[serde(default)]
+    pub(crate) profiles: BTreeMap<StoredKey, String>,
+    /// The members whose trust the operator has ended. Only `debal group trust` renews it.
+    #[serde(default)]
+    pub(crate) revoked: BTreeSet<StoredKey>,
+    /// Whether the goal has been `balance` and was then left.
+    #[serde(default)]
+    pub(crate) has_left_goal: bool,
 }
 
 impl DataDir {

@@ -17,6 +17,19 @@ pub(crate) const MIN_INVOICE_MSAT: i64 = 1_000;
 /// An account that is too small to fall due is closed after this long without a cycle.
 const EXPIRES_AFTER_MS: u64 = 90 * DUE_AFTER_MS;
 
+/// The smallest debt that falls due by itself, and so needs a route (D3, D11).
+pub const SMALLEST_DUE_MSAT: u64 = SMALL_MSAT.unsigned_abs();
+
+/// A payment may cost this much and 1 % of its amount. The creditor chooses the last hops, so
+/// without a cap it would choose the fee.
+pub(crate) const BASE_FEE_CAP_MSAT: u64 = 3_000;
+
+/// The most that a debtor pays to route a debt that is due (D5).
+#[must_use]
+pub const fn rebate_fee_cap_msat(amount_msat: u64) -> u64 {
+    BASE_FEE_CAP_MSAT.saturating_add(proportional_fee_msat(amount_msat))
+}
+
 /// The part of a rebate payment's fee limit that grows with its amount: 1 %.
 pub(crate) const fn proportional_fee_msat(amount_msat: u64) -> u64 {
     amount_msat / 100

@@ -3,14 +3,16 @@
 
 use crate::key::NodeKey;
 use crate::leader::Leader;
-use crate::lending::Lending;
+use crate::lending::{Lending, WAIT_EPOCHS};
 use crate::limits::{ROUNDS, START_WITHIN_MS};
 use crate::message::Message;
+use crate::participation::Participation;
 use crate::plan::{CycleId, Plan};
 use crate::report::Outcome;
 use crate::summary::Summary;
 use crate::urgency::Urgency;
 use debal_types::{Bounded, ChannelId};
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Sizes within the limits of the gossip topics.
@@ -73,6 +75,9 @@ pub enum EpochInput {
     /// A member's loans, which may be our own.
     #[doc(hidden)]
     Lending(NodeKey, Lending),
+    /// A lender's participation, which may be our own.
+    #[doc(hidden)]
+    Participation(NodeKey, Participation),
 }
 
 /// The inputs of the planner for one round.
@@ -98,6 +103,15 @@ pub struct PlanRequest {
     /// All members, including those without a summary.
     #[doc(hidden)]
     pub members: BTreeSet<NodeKey>,
+    /// The lenders' open requests, and whether they forward.
+    #[doc(hidden)]
+    pub participation: BTreeMap<NodeKey, Participation>,
+    /// The members whose channels free cycles of earlier rounds have refilled, with those channels.
+    #[doc(hidden)]
+    pub refilled: BTreeSet<(NodeKey, ChannelId)>,
+    /// The members that have failed their own hop as forwarders in earlier rounds.
+    #[doc(hidden)]
+    pub failed_forwarders: BTreeSet<NodeKey>,
 }
 
 /// An action for the caller of an [`Epoch`].
@@ -135,6 +149,13 @@ struct Progress {
     planning: bool,
 }
 
+/// The lenders' extensions for one epoch. As with summaries, a member's first one stands.
+#[derive(Clone, Debug, Default)]
+struct Lenders {
+    lending: BTreeMap<NodeKey, Lending>,
+    participation: BTreeMap<NodeKey, Participation>,
+}
+
 /// A plan that waits for its leader's certificate.
 #[derive(Clone, Debug)]
 struct Parked {
@@ -156,8 +177,8 @@ pub struct Epoch {
     summaries: BTreeMap<NodeKey, Summary>,
     /// Each member's newest urgency.
     urgent: BTreeMap<NodeKey, Urgency>,
-    /// The members' loans, by epoch: this one and the next.
-    lending: BTreeMap<u64, BTreeMap<NodeKey, Lending>>,
+    /// By epoch: this one, the next, and the last few, which show whose loans to expect.
+    lenders: BTreeMap<u64, Lenders>,
     /// The leaders of this epoch and the last.
     leaders: BTreeMap<u64, NodeKey>,
     /// By sender and round.
@@ -194,7 +215,7 @@ impl Epoch {
             has_offers: false,
             summaries: BTreeMap::new(),
             urgent: BTreeMap::new(),
-            lending: BTreeMap::new(),
+            lenders: BTreeMap::new(),
             leaders: BTreeMap::new(),
             parked: BTreeMap::new(),
             accepted: BTreeSet::new(),
@@ -214,6 +235,11 @@ impl Epoch {
             EpochInput::Summary(from, summary) => self.receive_summary(from, summary),
             EpochInput::Urgency(from, urgency) => _ = self.urgent.insert(from, urgency),
             EpochInput::Lending(from, lending) => self.receive_lending(from, lending),
+            EpochInput::Participation(from, participation) => {
+                if let Some(lenders) = self.timely_lenders(participation.epoch()) {
+                    lenders.participation.entry(from).or_insert(participation);
+                }
+            }
             EpochInput::Plan(from, plan) => self.park(from, plan, now_ms),
             EpochInput::Reported(id, outcome) => {
                 if let Some(leader) = self.leader() {
@@ -272,7 +298,8 @@ impl Epoch {
         self.accepted.retain(|(epoch, _)| recent.contains(epoch));
         self.summaries.retain(|member, _| view.members.contains(member));
         self.urgent.retain(|member, _| view.members.contains(member));
-        self.lending.retain(|epoch, _| (view.epoch..=view.epoch.saturating_add(1)).contains(epoch));
+        let kept = view.epoch.saturating_sub(WAIT_EPOCHS)..=view.epoch.saturating_add(1);
+        self.lenders.retain(|epoch, _| kept.contains(epoch));
     }
 
     fn request_summary(&mut self, view: &EpochView) {
@@ -316,15 +343,35 @@ impl Epoch {
         self.summaries.insert(from, summary);
     }
 
-    /// As with summaries, a member's first one of an epoch stands.
+    /// The record of an epoch, if that is this one or the next.
+    fn timely_lenders(&mut self, epoch: u64) -> Option<&mut Lenders> {
+        let current = self.current.as_ref()?.epoch;
+        let is_timely = (current..=current.saturating_add(1)).contains(&epoch);
+        is_timely.then(|| self.lenders.entry(epoch).or_default())
+    }
+
     fn receive_lending(&mut self, from: NodeKey, lending: Lending) {
-        let Some(current) = &self.current else { return };
-        if (current.epoch..=current.epoch.saturating_add(1)).contains(&lending.epoch()) {
-            self.lending.entry(lending.epoch()).or_default().entry(from).or_insert(lending);
+        let epoch = lending.epoch();
+        let Some(lenders) = self.timely_lenders(epoch) else { return };
+        let Entry::Vacant(entry) = lenders.lending.entry(from) else { return };
+        entry.insert(lending);
+
+        let current = self.current.as_mut().filter(|current| current.epoch == epoch);
+        if let Some(leader) = current.and_then(|current| current.leader.as_mut()) {
+            leader.note_new_loans();
         }
     }
 
+    /// Whether an online member has lent recently, and its loans for this epoch are missing (L1).
+    fn awaits_loans(&self, view: &EpochView) -> bool {
+        let current = self.lenders.get(&view.epoch);
+        let has_lent = |member| current.is_some_and(|lenders| lenders.lending.contains_key(member));
+        let earlier = self.lenders.range(..view.epoch).flat_map(|(_, past)| past.lending.keys());
+        earlier.filter(|member| view.online.contains(member)).any(|member| !has_lent(member))
+    }
+
     fn lead(&mut self, view: &EpochView, now_ms: u64) {
+        let awaits_loans = self.leader().is_none() && self.awaits_loans(view);
         let Some(current) = self.current.as_mut().filter(|current| !current.planning) else {
             return;
         };
@@ -333,7 +380,7 @@ impl Epoch {
                 self.summaries.iter().filter(|(_, summary)| summary.epoch == view.epoch);
             let received: BTreeSet<NodeKey> = summaries.clone().map(|(key, _)| *key).collect();
             let wait_ms = (view.length_ms / 4).min(SUMMARY_WAIT_MS);
-            let is_ready = view.online.is_subset(&received)
+            let is_ready = (view.online.is_subset(&received) && !awaits_loans)
                 || now_ms.saturating_sub(current.began_ms) >= wait_ms;
             // With one summary there is nothing that its member could not do alone.
             if !is_ready || !received.contains(&self.me) || received.len() < 2 {
@@ -353,8 +400,10 @@ impl Epoch {
         }
         let mut urgent = self.urgent.clone();
         urgent.retain(|_, urgency| urgency.epoch() == view.epoch);
-        let lending = (self.lending.get(&view.epoch).into_iter().flatten())
-            .map(|(member, loans)| (*member, leader.remaining_loans(*member, loans.clone())))
+        let Lenders { lending, participation } =
+            self.lenders.get(&view.epoch).cloned().unwrap_or_default();
+        let lending = (lending.into_iter())
+            .map(|(member, loans)| (member, leader.remaining_loans(member, loans)))
             .collect();
         self.effects.push(EpochEffect::Plan(PlanRequest {
             epoch: view.epoch,
@@ -365,6 +414,9 @@ impl Epoch {
             cycle_limits: view.cycle_limits.clone(),
             lending,
             members: view.members.clone(),
+            participation,
+            refilled: leader.refilled(),
+            failed_forwarders: leader.failed_forwarders(),
         }));
     }
 

@@ -34,6 +34,9 @@ pub enum Capability {
     /// Lends to trusted members under the goal `balance`, and plans such loans as the leader.
     #[doc(hidden)]
     Lending = 6,
+    /// Names its open requests and whether it forwards, and follows those as the leader.
+    #[doc(hidden)]
+    Participation = 7,
 }
 
 impl Capability {
@@ -46,6 +49,7 @@ impl Capability {
         Self::Replacement,
         Self::CycleLimit,
         Self::Lending,
+        Self::Participation,
     ];
 
     /// Its number on the wire.
@@ -65,6 +69,7 @@ impl Capability {
             Self::Replacement => "replacement",
             Self::CycleLimit => "cycle_limit",
             Self::Lending => "lending",
+            Self::Participation => "participation",
         }
     }
 

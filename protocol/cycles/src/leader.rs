@@ -30,6 +30,8 @@ pub struct Leader {
     rounds: u8,
     planned_ms: u64,
     exhausted: bool,
+    /// Whether loans have arrived since the last round was begun.
+    has_new_loans: bool,
     // The rest follows from the summaries and the outcomes.
     offers: BTreeMap<NodeKey, Summary>,
     stuck: BTreeSet<ChannelId>,
@@ -85,6 +87,27 @@ impl Leader {
         lending
     }
 
+    /// Loans travel apart from their summary, and may follow an empty plan (L1).
+    pub(crate) const fn note_new_loans(&mut self) {
+        self.has_new_loans = true;
+        self.exhausted = false;
+    }
+
+    /// The members whose channels a free cycle of this epoch has refilled, with those channels.
+    pub(crate) fn refilled(&self) -> BTreeSet<(NodeKey, ChannelId)> {
+        let committed = self.cycles.values().filter(|planned| {
+            planned.outcome == Some(Outcome::Committed) && planned.cycle.is_free()
+        });
+        committed.flat_map(|planned| planned.cycle.targets()).collect()
+    }
+
+    /// The members that have failed their own hop as forwarders in this epoch.
+    pub(crate) fn failed_forwarders(&self) -> BTreeSet<NodeKey> {
+        let cycles = self.cycles.values();
+        let failed = cycles.filter_map(|planned| planned.cycle.failed_party(planned.outcome?));
+        failed.filter(|party| party.hop > 0).map(|party| party.node).collect()
+    }
+
     /// The channels of cycles that are stuck.
     #[must_use]
     pub const fn stuck_channels(&self) -> &BTreeSet<ChannelId> {
@@ -98,6 +121,7 @@ impl Leader {
             silent.into_iter().for_each(|id| self.ended(id, Outcome::Stuck));
         }
         let is_due = self.waiting().next().is_none() && !self.exhausted && self.rounds < ROUNDS;
+        self.has_new_loans &= !is_due;
         is_due.then_some(self.rounds)
     }
 
@@ -112,7 +136,7 @@ impl Leader {
             self.cycles.insert(id, planned);
         }
         (self.rounds, self.planned_ms) = (self.rounds.saturating_add(1), now_ms);
-        self.exhausted = plan.cycles.is_empty();
+        self.exhausted = plan.cycles.is_empty() && !self.has_new_loans;
     }
 
     /// Notes an opener's report.

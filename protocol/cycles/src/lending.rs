@@ -1,4 +1,4 @@
-//! The extension by which a member lends to those that it trusts (L1 to L6).
+//! The extension by which a member lends to those that it trusts (L1 to L8).
 
 use crate::extension::{Capability, Extension};
 use crate::key::NodeKey;
@@ -11,9 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A loan is published in this many equal parts of the capacity.
 pub const LOAN_STEPS: u64 = 100;
-/// The epochs for which a request stays open (L2).
+/// The epochs for which a request stays open without progress (L2).
 pub const REQUEST_EPOCHS: u64 = 3;
-/// The epochs for which a need waits for the leader (L6).
+/// The epochs within which cycles must make progress (L2, L6).
 pub const WAIT_EPOCHS: u64 = 3;
 /// The size of the largest group.
 const TRUSTED_MEMBERS: usize = 256;
@@ -27,6 +27,28 @@ pub struct Band {
     pub ceiling_sat: u64,
 }
 
+/// The balance at which the request of a peer's channels is met.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RequestTarget {
+    /// The local balance of all of them together.
+    pub local_sat: u64,
+    /// Whether the operator has set it, so that it comes before the balance of other channels.
+    pub is_operators: bool,
+}
+
+/// An open request, as the liquidity manager needs to know it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CorrectionState {
+    /// Whether cycles are moving the balance, so that the bid stays open above theta (L2).
+    pub is_progressing: bool,
+    /// Whether the node's own payments must wait (L6).
+    pub awaits_cycles: bool,
+    /// Whether the channels have more than their target.
+    pub is_surplus: bool,
+    /// The bid that the cheapest cycle needed, when a plan last left the request unserved.
+    pub needed_ppm: Option<u32>,
+}
+
 /// The liquidity manager's limits for lending. They are never published.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LendingLimits {
@@ -34,7 +56,9 @@ pub struct LendingLimits {
     pub trusted: BTreeSet<NodeKey>,
     /// By peer.
     pub bands: BTreeMap<NodeKey, Band>,
-    /// Whether the node or one of its channels is beyond a threshold.
+    /// The peers whose shared and usable channels have a request now.
+    pub requests: BTreeMap<NodeKey, RequestTarget>,
+    /// Whether those channels have a request as a whole.
     pub has_request: bool,
 }
 

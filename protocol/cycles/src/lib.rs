@@ -35,6 +35,8 @@ pub mod mutant;
 mod node;
 mod observation;
 mod offers;
+#[doc(hidden)]
+pub mod participation;
 mod plan;
 mod report;
 mod state;
@@ -46,6 +48,8 @@ mod urgency;
 mod tests;
 
 pub use account::Balance;
+#[doc(hidden)]
+pub use account::{SMALLEST_DUE_MSAT, rebate_fee_cap_msat};
 pub use conduct::{PartyRole, Suspension};
 #[doc(hidden)]
 pub use cycle_limit::CycleLimit;
@@ -53,11 +57,11 @@ pub use epoch::{Epoch, EpochEffect, EpochInput, EpochView, PlanRequest};
 pub use extension::{Capabilities, Capability, Extension};
 pub use key::NodeKey;
 pub use leader::Leader;
-#[doc(hidden)]
-pub use member::PaybackRoom;
 pub use member::{
     Conditions, CreditLimits, Effect, Event, Input, InvoiceTerms, Member, OwnCycle, Step, Task,
 };
+#[doc(hidden)]
+pub use member::{PaybackRoom, RebatePayment};
 pub use message::{Consent, Message, Statement};
 pub use node::{ChannelState, Forward, NodeState};
 pub use observation::Observation;

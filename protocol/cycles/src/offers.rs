@@ -92,6 +92,9 @@ pub struct Offers {
     pub max_cycles: usize,
     /// Whether this member opens cycles.
     pub opens: bool,
+    /// Whether it refuses to forward them (L8).
+    #[doc(hidden)]
+    pub opens_only: bool,
     /// The digits of the amounts that it forwards; draw new ones for each summary. Without them a
     /// dishonest leader can collect the fees of this node's customers.
     pub tag: Option<AmountTag>,
@@ -106,6 +109,7 @@ impl Default for Offers {
             max_amount_sat: 10_000_000,
             max_cycles: PLAN_CYCLES,
             opens: true,
+            opens_only: false,
             tag: None,
         }
     }

@@ -217,6 +217,19 @@ impl Cycle {
         self.parties.iter().find(|party| party.hop == hop)
     }
 
+    /// Whether it costs no party anything.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_free(&self) -> bool {
+        self.parties.iter().all(|party| party.share_msat == 0)
+    }
+
+    /// Each party, with the channel on which it receives.
+    #[doc(hidden)]
+    pub fn targets(&self) -> impl Iterator<Item = (NodeKey, ChannelId)> {
+        self.parties.iter().filter_map(|party| Some((party.node, self.hops_of(party)?.0.channel)))
+    }
+
     /// Whether a non-member forwards it.
     #[must_use]
     pub fn passes_non_members(&self) -> bool {

@@ -1,6 +1,7 @@
 //! Two members on the ring a > x > b > y > a, where x and y are no members.
 
 mod clock;
+mod corrections;
 mod dishonest;
 mod epoch;
 mod exposure;
@@ -224,6 +225,27 @@ fn a_restarted_debtor_follows_the_payment_that_it_began() {
     pair.give(A, Input::InvoicePaid([5; 32]));
     assert_eq!((pair.a.balances(NOW), pair.b.balances(NOW)), (vec![], vec![]));
     assert_eq!(pair.b.spent_msat(0), 51_000);
+}
+
+#[test]
+fn a_repeat_of_a_paid_statement_accuses_nobody() {
+    let mut pair = Pair::committed(950);
+    pair.bill(|_| {});
+    pair.now_ms += 2_000;
+    pair.give(A, Input::Tick);
+    let repeat = pair.statements.pop().unwrap();
+    // The node is asked about the invoice before the payment, and its answer arrives after it.
+    let mut terms = InvoiceTerms::new(key(A), [5; 32], 1_000_000, pair.now_ms / 1_000 + 1_800);
+    terms.unused = true;
+    pair.give(B, Input::RebatePaid([5; 32], 1_000));
+    pair.events.clear();
+
+    pair.give(B, Input::Statement(key(A), repeat, terms));
+    assert_eq!(pair.events, []);
+    assert_eq!(pair.a.tasks(), [Task::WatchInvoice([5; 32])]);
+
+    let payment = RebatePayment { at_ms: pair.now_ms, fee_msat: 1_000, creditor: Some(key(A)) };
+    assert_eq!(pair.b.rebate_payments().collect::<Vec<_>>(), [payment]);
 }
 
 #[test]

@@ -254,8 +254,17 @@ impl Ledger {
         }
     }
 
-    pub(crate) fn mirror_rebate_fees(&mut self, listed: Vec<RebateFee>, now_s: u64) {
-        self.rebates.mirror(listed, now_s);
+    pub(crate) fn mirror_rebate_fees(
+        &mut self,
+        listed: Vec<RebateFee>,
+        trusted: &[RebateFee],
+        now_s: u64,
+    ) {
+        self.rebates.mirror(listed, trusted, now_s);
+    }
+
+    pub(crate) fn trusted_rebate_fees_msat(&self, now_s: u64) -> u64 {
+        self.rebates.trusted_msat(now_s)
     }
 
     fn note_recovered(&mut self, msat: u64, now_s: u64) {

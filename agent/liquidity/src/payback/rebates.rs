@@ -1,7 +1,13 @@
 //! The routing fees of rebates. They belong to no peer, so they count for the node alone.
+//!
+//! Those to trusted members have a limit of their own, because loans earn nothing that could
+//! recover them.
 
 use super::{DAY_S, TRIAL_S};
 use serde::{Deserialize, Serialize};
+
+/// The fee of a rebate to a trusted member counts for the rest of its day, and 30 more.
+const TRUSTED_S: u64 = 31 * DAY_S;
 
 /// A routing fee, as the cycle journal lists it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,12 +25,17 @@ struct DailyCost {
 }
 
 impl DailyCost {
-    /// The time until it is written off, like the cost of a trial.
-    fn remaining_s(&self, now_s: u64) -> u64 {
-        let end_s = self.day.saturating_mul(DAY_S).saturating_add(TRIAL_S);
+    /// Whether it still counts. It is written off `period_s` after the start of its day.
+    fn is_current(&self, period_s: u64, now_s: u64) -> bool {
+        let end_s = self.day.saturating_mul(DAY_S).saturating_add(period_s);
         // A clock that was far ahead must not hold the limit until its date.
-        end_s.checked_sub(now_s).filter(|left_s| *left_s <= 2 * TRIAL_S).unwrap_or(0)
+        end_s.checked_sub(now_s).is_some_and(|left_s| (1..=2 * period_s).contains(&left_s))
     }
+}
+
+fn current_msat(days: &[DailyCost], period_s: u64, now_s: u64) -> u64 {
+    let current = days.iter().filter(|cost| cost.is_current(period_s, now_s));
+    current.map(|cost| cost.unrecovered_msat).fold(0, u64::saturating_add)
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,39 +45,45 @@ pub(super) struct RebateCosts {
     booked: Vec<RebateFee>,
     /// Oldest first.
     days: Vec<DailyCost>,
+    /// The same for rebates to trusted members.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    trusted_days: Vec<DailyCost>,
 }
 
 impl RebateCosts {
     pub(super) const fn is_empty(&self) -> bool {
-        self.days.is_empty()
+        self.days.is_empty() && self.trusted_days.is_empty()
     }
 
-    /// Books the fees that are new in the journal's list.
-    pub(super) fn mirror(&mut self, mut listed: Vec<RebateFee>, now_s: u64) {
+    /// Books the fees that are new in the journal's list. `trusted` are those among them whose
+    /// creditors are trusted now.
+    pub(super) fn mirror(&mut self, mut listed: Vec<RebateFee>, trusted: &[RebateFee], now_s: u64) {
         listed.retain(|fee| fee.msat > 0);
         if listed == self.booked {
             return;
         }
         let mut known = std::mem::replace(&mut self.booked, listed.clone());
-        self.days.retain(|cost| cost.remaining_s(now_s) > 0);
+        self.days.retain(|cost| cost.is_current(TRIAL_S, now_s));
+        self.trusted_days.retain(|cost| cost.is_current(TRUSTED_S, now_s));
         for fee in listed {
             if let Some(index) = known.iter().position(|other| *other == fee) {
                 known.swap_remove(index);
                 continue;
             }
             let day = fee.at_ms / 1_000 / DAY_S;
-            match self.days.iter_mut().find(|cost| cost.day == day) {
+            let days = if trusted.contains(&fee) { &mut self.trusted_days } else { &mut self.days };
+            match days.iter_mut().find(|cost| cost.day == day) {
                 Some(cost) => {
                     cost.unrecovered_msat = cost.unrecovered_msat.saturating_add(fee.msat);
                 }
-                None => self.days.push(DailyCost { day, unrecovered_msat: fee.msat }),
+                None => days.push(DailyCost { day, unrecovered_msat: fee.msat }),
             }
         }
     }
 
     /// Sets the profit of a sale against these costs, and returns the rest of it.
     pub(super) fn recover(&mut self, mut profit_msat: u64, now_s: u64) -> u64 {
-        for cost in self.days.iter_mut().filter(|cost| cost.remaining_s(now_s) > 0) {
+        for cost in self.days.iter_mut().filter(|cost| cost.is_current(TRIAL_S, now_s)) {
             let recovered_msat = profit_msat.min(cost.unrecovered_msat);
             cost.unrecovered_msat -= recovered_msat;
             profit_msat -= recovered_msat;
@@ -75,7 +92,10 @@ impl RebateCosts {
     }
 
     pub(super) fn unrecovered_msat(&self, now_s: u64) -> u64 {
-        let current = self.days.iter().filter(|cost| cost.remaining_s(now_s) > 0);
-        current.map(|cost| cost.unrecovered_msat).fold(0, u64::saturating_add)
+        current_msat(&self.days, TRIAL_S, now_s)
+    }
+
+    pub(super) fn trusted_msat(&self, now_s: u64) -> u64 {
+        current_msat(&self.trusted_days, TRUSTED_S, now_s)
     }
 }

@@ -280,17 +280,37 @@ fn a_notice_is_due_once_until_the_cost_is_recovered() {
 }
 
 #[test]
+fn the_routing_fees_of_rebates_to_trusted_members_have_their_own_limit_for_30_days() {
+    let mut node = Node::new(Scope::All);
+    node.policy.set_goal(crate::Goal::Balance);
+    node.policy.rebate_fees_msat = 1_500_000;
+    let fees = [1_500_000, 1].map(|msat| RebateFee { at_ms: NOW_S * 1_000, msat });
+    let is_exceeded =
+        |node: &Node, days: u64| node.book.exceeds_rebate_fees(&node.policy, NOW_S + days * DAY_S);
+
+    node.book.mirror_rebate_fees(fees[..1].to_vec(), &fees, NOW_S);
+    assert!(!is_exceeded(&node, 0));
+    node.book.mirror_rebate_fees(fees.to_vec(), &fees, NOW_S);
+    node.restart();
+    // A later revocation books nothing again.
+    node.book.mirror_rebate_fees(fees.to_vec(), &[], NOW_S);
+
+    assert_eq!([0, 30, 31].map(|days| is_exceeded(&node, days)), [true, true, false]);
+    assert_eq!(node.book.node_payback(&node.policy.payback, NOW_S).unrecovered_msat, 0);
+}
+
+#[test]
 fn the_routing_fees_of_rebates_count_once_for_the_node_until_a_profit_recovers_them() {
     let mut node = Node::new(Scope::All);
     let fee = RebateFee { at_ms: NOW_S * 1_000, msat: 600_000 };
     for count in [1, 2, 2] {
-        node.book.mirror_rebate_fees(vec![fee; count], NOW_S);
+        node.book.mirror_rebate_fees(vec![fee; count], &[], NOW_S);
         node.restart();
     }
     assert_eq!([1, 2].map(|peer| node.buy(peer, 500)), [Ok(300_000), Err("payback_node")]);
     let account = |node: &Node| node.book.node_payback(&node.policy.payback, node.now_s);
     assert!(!account(&node).is_overdrawn_by_rebates());
-    node.book.mirror_rebate_fees(vec![RebateFee { msat: 1_000, ..fee }], NOW_S);
+    node.book.mirror_rebate_fees(vec![RebateFee { msat: 1_000, ..fee }], &[], NOW_S);
     assert!(account(&node).is_overdrawn_by_rebates());
 
     node.sell(1, 600_000, 1_000);

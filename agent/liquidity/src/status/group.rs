@@ -162,6 +162,8 @@ pub struct MemberTrust {
     pub alias: String,
     /// Whether it may borrow free of charge.
     pub trusted: bool,
+    /// Whether the operator has ended that trust.
+    pub revoked: bool,
 }
 
 /// The node's cycles that have ended.

@@ -34,13 +34,25 @@ impl<'a> Amounts<'a> {
 
     fn hops(&self) -> Option<Vec<Hop>> {
         let inbound = |arc: &Arc| if self.discounts { arc.counted } else { arc.undiscounted() };
-        self.map.price_by(
-            self.arcs,
-            self.arriving_msat,
-            FINAL_CLTV_DELTA,
-            inbound,
-            &self.extras_msat,
-        )
+        let price = |arcs: &[u32], extras_msat: &[u64]| {
+            self.map.price_by(arcs, self.arriving_msat, FINAL_CLTV_DELTA, inbound, extras_msat)
+        };
+        let first = self.map.arc(*self.arcs.first()?)?;
+        if !first.policy.disabled {
+            return price(self.arcs, &self.extras_msat);
+        }
+
+        // The opener sends over its own disabled direction, but within its HTLC limits (L8).
+        let mut hops = price(&self.arcs[1..], &self.extras_msat[1..])?;
+        let next = *hops.first()?;
+        let second = self.map.arc(self.arcs[1])?;
+        let fee_msat = Map::toll_msat(inbound(first), second, next.amount_msat);
+        let amount_msat =
+            next.amount_msat.checked_add(fee_msat)?.checked_add(self.extras_msat[1])?;
+        let delta = next.delta.checked_add(second.policy.delta)?;
+
+        hops.insert(0, Hop { id: first.id, to: self.map.key(first.to), amount_msat, delta });
+        (first.policy.min_msat..=first.policy.max_msat).contains(&amount_msat).then_some(hops)
     }
 
     /// The hops for `forwarders`, which are in the order of the route. Amounts only rise.

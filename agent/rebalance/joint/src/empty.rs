@@ -1,14 +1,17 @@
 //! The reason for a plan without a cycle. No decision depends on it.
 
 use crate::Planner;
-use crate::circle::Circle;
+use crate::diagnosis::Diagnosis;
 use crate::explain::needed_bids;
 use crate::flow::Circulation;
+use crate::limit::Limit;
 use crate::market::Market;
 use crate::round::CAUTION_PPM;
 use crate::search::{Risks, Search};
+use debal_cycles::lending::WAIT_EPOCHS;
 use debal_cycles::limits::HOPS;
 use debal_cycles::{NodeKey, PlanRequest, Summary, Tier};
+use debal_types::ChannelId;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const BIDDERS_EXAMINED: usize = 6;
 
 /// The first condition for a cycle that the members' offers do not meet.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum EmptyPlan {
     /// No summary has an offer.
@@ -65,37 +68,58 @@ pub enum EmptyPlan {
     },
     /// Members would lend, but none has crossed a threshold.
     #[error(
-        "no member has a request; a higher threshold makes one sooner, as with `debal set \
-         policy.theta 0.4`"
+        "the shared channels are balanced within their thresholds, so no member has a request; a \
+         higher threshold makes one sooner, as with `debal set policy.theta 0.4`"
     )]
     NoRequest,
-    /// The members with a request are in no circle under this leader.
+    /// A request is still open, but every channel is near half.
+    #[error("the network is balanced")]
+    Balanced,
+    /// A cycle of loans would add worth without these limits.
+    #[error("a cycle would improve the balances, but a limit prevents it")]
+    Blocked(Vec<Limit>),
+    /// Our own graph shows no limit that prevents a cycle.
     #[error(
-        "members lend only if they trust each other and the leader; each operator confirms \
-         those that they know with `debal group trust`"
+        "a cycle would improve the balances, but the leader may have another graph, have missed a \
+         summary, or run a release that plans no loans"
     )]
-    Untrusted,
-    /// Only cycles below the members' minimum would add worth.
+    Missed,
+    /// The only cycles would pay members, and no request is overdue.
     #[error(
-        "the cycles that would improve the balances are below the minimum of {least_sat} sat; \
-         `debal set rebalancing.min_payment_sat` lowers it"
+        "no free cycle is possible, and a request pays other members only once it has waited \
+         {WAIT_EPOCHS} epochs for them to run `debal set goal balance mode act` and `debal group \
+         trust`"
     )]
-    TooSmall {
-        /// The lowest minimum of any member.
-        least_sat: u64,
+    Waiting,
+    /// Neither end of a channel within a circle has published a loan.
+    #[error(
+        "no cycle over the lent channels improves the balances, and nothing is lent on channel \
+         {channel}, which is offline, busy or excluded; `debal why {channel}` at either end has \
+         the cause"
+    )]
+    Unlent {
+        /// The first such channel.
+        channel: ChannelId,
     },
-    /// A cycle of loans would add worth.
-    #[error(
-        "the cycles that would improve the balances exceed a credit, HTLC or CLTV limit; `debal \
-         rebates --settle` frees credit"
-    )]
-    LoanLimits,
     /// No cycle of loans adds enough worth.
     #[error(
-        "no cycle over the members' public channels improves the balances within \
-         policy.lend_band, and no bid pays for another route; the rest takes a swap or a channel"
+        "no cycle over the members' public channels improves the balances, and no bid pays for \
+         another route; the rest takes a swap or a channel"
     )]
     NoImprovement,
+}
+
+impl EmptyPlan {
+    /// The reason, with each member's `name`.
+    #[must_use]
+    pub fn describe(&self, name: &dyn Fn(NodeKey) -> String) -> String {
+        match self {
+            Self::Blocked(limits) => {
+                format!("a cycle would improve the balances, but {}", Limit::describe(limits, name))
+            }
+            other => other.to_string(),
+        }
+    }
 }
 
 const fn is_bid(tier: &Tier) -> bool {
@@ -108,7 +132,7 @@ fn bid_ppm(market: &Market<'_>, arc: u32) -> Option<u32> {
     receiver?.receive.iter().find(|tier| is_bid(tier)).map(|tier| tier.price_ppm)
 }
 
-fn hop_limit(circulation: &Circulation) -> Option<EmptyPlan> {
+pub(crate) fn hop_limit(circulation: &Circulation) -> Option<EmptyPlan> {
     circulation.fewest_hops().filter(|hops| *hops > HOPS).map(|hops| EmptyPlan::HopLimit { hops })
 }
 
@@ -124,69 +148,23 @@ impl Planner {
     #[doc(hidden)]
     #[must_use]
     pub fn explain_request(&self, request: &PlanRequest, leader: NodeKey, now_s: u64) -> EmptyPlan {
-        let Some(own) = request.lending.get(&self.me).filter(|_| request.lending.len() > 1) else {
-            return self.explain_empty_plan(&request.offers, now_s);
-        };
-        let mut trusted = request.lending.iter().filter(|(member, _)| own.trusts(**member));
-        if !own.has_request() && !trusted.any(|(_, lending)| lending.has_request()) {
-            return EmptyPlan::NoRequest;
-        }
-
-        let circles = Circle::all(&request.lending, leader);
-        let mut circles = circles.iter().filter_map(|circle| circle.under(leader));
-        let Some(circle) = circles.find(|circle| circle.members.contains_key(&self.me)) else {
-            return EmptyPlan::Untrusted;
-        };
-
-        let reason = self.explain_circle(&circle, request, now_s);
-        if reason != EmptyPlan::NoImprovement {
+        if let Some(reason) = Diagnosis::new(self, request, leader, now_s).reason() {
             return reason;
         }
 
-        let members = request.lending.iter().map(|(member, lending)| (*member, lending)).collect();
-        let trust_may_help = self.withholds_loans(request)
-            || self.explain_circle(&Circle { members }, request, now_s) == EmptyPlan::LoanLimits;
-        if trust_may_help { EmptyPlan::Untrusted } else { reason }
+        let own = request.participation.get(&self.me);
+        let is_waiting = own.is_some_and(|own| own.requests().iter().any(|open| !open.is_overdue));
+        match self.explain_empty_plan(&request.offers, now_s) {
+            EmptyPlan::Limits if is_waiting => EmptyPlan::Waiting,
+            reason => reason,
+        }
     }
 
-    /// Whether a lender has a channel with another that it does not trust. It publishes no loan
-    /// there, so the loans cannot show the cycles that trust would allow.
-    fn withholds_loans(&self, request: &PlanRequest) -> bool {
-        let are_peers = |one: NodeKey, other: NodeKey| {
-            let nodes = self.network.node(one).zip(self.network.node(other));
-            nodes.is_some_and(|(one, other)| {
-                self.network.leaving[one as usize].iter().any(|link| link.other == other)
-            })
-        };
-        request.lending.iter().any(|(member, lending)| {
-            let mut untrusted = request.lending.keys().filter(|other| !lending.trusts(**other));
-            untrusted.any(|other| are_peers(*member, *other))
-        })
-    }
-
-    fn explain_circle(&self, circle: &Circle<'_>, request: &PlanRequest, now_s: u64) -> EmptyPlan {
-        if circle.members.values().all(|lending| lending.loans().is_empty()) {
-            return EmptyPlan::NoOffers;
-        }
-
-        let offers = circle.offers(&request.offers);
-        let mut market = Market::new(self, &self.network, &offers, &BTreeSet::new(), 0, now_s);
-        market.lend_within(circle, &request.members);
-        let circulation = Circulation::of_loans(&market);
-        if let Some(reason) = hop_limit(&circulation) {
-            return reason;
-        }
-        if circulation.adds_worth(&market) {
-            return EmptyPlan::LoanLimits;
-        }
-
-        let least_sat = std::mem::replace(&mut market.least_sat, 1);
-        market.lend_within(circle, &request.members);
-        if Circulation::of_loans(&market).adds_worth(&market) {
-            EmptyPlan::TooSmall { least_sat }
-        } else {
-            EmptyPlan::NoImprovement
-        }
+    /// The limits that keep our circle's most valuable cycle from being done within an epoch.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn slowing_limits(&self, request: &PlanRequest, leader: NodeKey, now_s: u64) -> Vec<Limit> {
+        Diagnosis::new(self, request, leader, now_s).slowing_limits().unwrap_or_default()
     }
 
     /// Why these offers yield no cycle on our graph, given that they do not.
@@ -216,7 +194,7 @@ impl Planner {
             .sort_by_key(|node| Reverse(market.members.get(node).map(|member| member.top_bid_ppm)));
         let closest = (bidders.into_iter().take(BIDDERS_EXAMINED))
             .flat_map(|bidder| needed_bids(&market, bidder))
-            .filter_map(|(arc, needed_ppm)| Some((bid_ppm(&market, arc)?, needed_ppm)))
+            .filter_map(|(arc, needed)| Some((bid_ppm(&market, arc)?, needed.ppm)))
             .min_by_key(|(bid_ppm, needed_ppm)| needed_ppm.saturating_sub(*bid_ppm));
         match closest {
             None => EmptyPlan::NoRoute,

@@ -1,21 +1,35 @@
-//! Estimates that explain a plan to a member's operator. No decision depends on them.
+//! Estimates that explain a plan to a member's operator, and the bid that a need has lacked.
 
 use crate::Planner;
+use crate::diagnosis::Diagnosis;
 use crate::market::Market;
 use crate::network::fee_ppm;
 use crate::search::steps;
-use debal_cycles::{Cycle, NodeKey, Summary, Tiers};
+use debal_cycles::{Cycle, NodeKey, PlanRequest, Summary, Tiers};
 use debal_types::ChannelId;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 /// The cheapest route from this member to a node.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 struct Reached {
     /// Fees and asks.
     cost_ppm: f64,
     /// The bids of the other members on it, which bear a part of the cost.
     bids_ppm: f64,
+    /// Whether it has passed a node that is no party, and a bystander among those.
+    passes_others: bool,
+    bystander: Option<u32>,
+}
+
+/// The cheapest cycle into one of a member's channels.
+#[derive(Clone, Copy)]
+pub(crate) struct NeededBid {
+    /// The bid that pays for it.
+    pub(crate) ppm: u32,
+    /// Whether it passes a node that is no party.
+    pub(crate) passes_others: bool,
+    pub(crate) bystander: Option<u32>,
 }
 
 fn first_price_ppm(tiers: &Tiers) -> f64 {
@@ -36,7 +50,7 @@ fn cost_ppm(market: &Market<'_>, number: u32) -> Option<f64> {
 
 fn cheapest_routes(market: &Market<'_>, start: u32) -> Vec<Option<Reached>> {
     let mut reached = vec![None::<Reached>; market.network.map.nodes()];
-    reached[start as usize] = Some(Reached { cost_ppm: 0.0, bids_ppm: 0.0 });
+    reached[start as usize] = Some(Reached::default());
     // Costs are not negative, so their bits have their order.
     let mut queue = BinaryHeap::from([Reverse((0_u64, start))]);
     while let Some(Reverse((bits, node))) = queue.pop() {
@@ -51,22 +65,27 @@ fn cheapest_routes(market: &Market<'_>, start: u32) -> Vec<Option<Reached>> {
             let Some(cost_ppm) = cost.filter(|ppm| *ppm < known_ppm) else { continue };
             let [_, receiver] = market.offers(link.arc);
             let bid_ppm = receiver.map_or(0.0, |offer| first_price_ppm(&offer.receive));
-            reached[link.other as usize] =
-                Some(Reached { cost_ppm, bids_ppm: here.bids_ppm + bid_ppm });
+            reached[link.other as usize] = Some(Reached {
+                cost_ppm,
+                bids_ppm: here.bids_ppm + bid_ppm,
+                passes_others: here.passes_others || !market.is_member[link.other as usize],
+                bystander: here.bystander.or(market.is_bystander(link.other).then_some(link.other)),
+            });
             queue.push(Reverse((cost_ppm.to_bits(), link.other)));
         }
     }
     reached
 }
 
-/// By arc into a member: the bid in ppm that its cheapest cycle needs.
-pub(crate) fn needed_bids(market: &Market<'_>, member: u32) -> BTreeMap<u32, u32> {
+/// By arc into a member: the bid that its cheapest cycle needs.
+pub(crate) fn needed_bids(market: &Market<'_>, member: u32) -> BTreeMap<u32, NeededBid> {
     let reached = cheapest_routes(market, member);
     let needed = |number: &u32| {
         let arc = market.network.arc(*number);
         let route = reached[arc.from as usize].filter(|_| arc.to == member)?;
         let ppm = route.cost_ppm + cost_ppm(market, *number)? - route.bids_ppm;
-        Some((*number, ppm.max(0.0).ceil() as u32))
+        let Reached { passes_others, bystander, .. } = route;
+        Some((*number, NeededBid { ppm: ppm.max(0.0).ceil() as u32, passes_others, bystander }))
     };
     market.offered.iter().filter_map(needed).collect()
 }
@@ -84,7 +103,22 @@ impl Planner {
         let me = self.network.node(self.me).filter(|node| market.is_member[*node as usize]);
         let Some(me) = me else { return BTreeMap::new() };
         let needed = needed_bids(&market, me).into_iter();
-        needed.map(|(arc, ppm)| (ChannelId(self.network.arc(arc).id), ppm)).collect()
+        needed.map(|(arc, needed)| (ChannelId(self.network.arc(arc).id), needed.ppm)).collect()
+    }
+
+    /// The same for everything that `leader` knew. A lender's channels are priced in its circle,
+    /// where that has a route.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn needed_bids_in(
+        &self,
+        request: &PlanRequest,
+        leader: NodeKey,
+        now_s: u64,
+    ) -> BTreeMap<ChannelId, u32> {
+        let mut needed_ppm = self.needed_bids_ppm(&request.offers, now_s);
+        needed_ppm.extend(Diagnosis::new(self, request, leader, now_s).needed_bids_ppm());
+        needed_ppm
     }
 
     /// Our own estimate that each hop carries its amount, in ppm. A hop that a party has offered

@@ -5,6 +5,7 @@
 
 use crate::market::{Market, Offer};
 use crate::network::fee_ppm;
+use crate::relax::IdealCycle;
 use crate::search::steps;
 use crate::terms::{self, SkipReason};
 use crate::worth::{self, Ends, MIN_GAIN};
@@ -246,15 +247,16 @@ impl Circulation {
         (0..gaining).filter_map(|first| Some(self.shortest(first, 1, usize::MAX)?.len())).min()
     }
 
-    /// Whether one of its cycles would add enough worth, and is more than a remainder.
-    pub(crate) fn adds_worth(mut self, market: &Market<'_>) -> bool {
+    /// Its cycles that would add enough worth, and are more than a remainder.
+    pub(crate) fn worthwhile_cycles(mut self, market: &Market<'_>) -> Vec<IdealCycle> {
         let bucket_sat = |arc: u32| market.network.arc(arc).capacity_sat / u64::from(BUCKETS);
-        (0..self.edges.len().min(PRICED)).filter_map(|first| self.cut(first, market.least_sat)).any(
-            |(arcs, sat)| {
-                worth::is_enough(market, &arcs, sat)
-                    && arcs.iter().any(|arc| sat >= bucket_sat(*arc))
-            },
-        )
+        let is_worthwhile = |IdealCycle { arcs, sat }: &IdealCycle| {
+            worth::is_enough(market, arcs, *sat) && arcs.iter().any(|arc| *sat >= bucket_sat(*arc))
+        };
+
+        let firsts = 0..self.edges.len().min(PRICED);
+        let cycles = firsts.filter_map(|first| self.cut(first, market.least_sat));
+        cycles.map(|(arcs, sat)| IdealCycle { arcs, sat }).filter(is_worthwhile).collect()
     }
 
     /// Takes a wide and short cycle through an edge out of the flow.

@@ -10,15 +10,18 @@
 //! | `round` | the order of a plan: each circle's loans, and then the ordinary offers |
 //! | `circle`, `worth` | the members that lend to each other, and what their cycles improve |
 //! | `market` | the offers, less the amounts used by earlier cycles of the plan |
+//! | `lenders` | the loans and open requests in a market, and the members that only stand by |
 //! | `search` | the part of the graph that cheap and likely routes between offers pass |
 //! | `flow` | a minimum-cost circulation on that part, cut into cycles |
 //! | `terms` | each cycle's opener, amount, fees and cost shares |
+//! | `rebates` | whether a rebate has a route |
 //! | `amounts` | the last digits that its forwarders require |
 //! | `check` | the opener's check of a route |
 //! | `refusals` | the routes that failed an opener's check |
 //! | `explain` | for the operator: each hop's probability, and the bid that a need lacked |
 //! | `source` | for the operator: where each hop's probability comes from |
 //! | `empty` | for the operator: why a plan has no cycle |
+//! | `diagnosis`, `relax`, `limit` | for a lender: the limits that stop or slow a correction |
 //! | `estimates` | for a test network: the hidden balances as a plan assumed them |
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
@@ -26,15 +29,20 @@
 mod amounts;
 mod check;
 mod circle;
+mod diagnosis;
 mod empty;
 mod estimates;
 mod explain;
 mod failures;
 mod flow;
 mod learn;
+mod lenders;
+mod limit;
 mod market;
 mod network;
+mod rebates;
 mod refusals;
+mod relax;
 mod round;
 mod search;
 mod source;
@@ -47,6 +55,8 @@ pub use check::RouteError;
 pub use debal_rebalance::belief::{Calibration, Prior};
 #[doc(hidden)]
 pub use empty::EmptyPlan;
+#[doc(hidden)]
+pub use limit::{Limit, LimitKind};
 #[doc(hidden)]
 pub use source::HopSource;
 

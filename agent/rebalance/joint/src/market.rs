@@ -2,9 +2,10 @@
 
 use crate::Planner;
 use crate::circle::Circle;
+use crate::lenders::Lenders;
 use crate::network::Network;
+use crate::rebates::RebateRoutes;
 use crate::refusals::Refusals;
-use debal_cycles::lending::Loan;
 use debal_cycles::limits::{DEBT_MSAT, PLAN_CYCLES};
 use debal_cycles::{Cycle, CycleLimit, NodeKey, Scorer, Summary, Tiers, Urgency};
 use debal_rebalance::belief::{Beliefs, Witness};
@@ -45,6 +46,16 @@ impl Member<'_> {
         };
         limit_sat.saturating_mul(1_000).saturating_sub(owed_msat)
     }
+
+    /// The debt that `debtor` has with it already, rounded up, with that of this plan.
+    pub(crate) fn claim_msat(&self, debtor: NodeKey) -> u64 {
+        let published_sat = self.summary.credit.as_ref().and_then(|credit| {
+            let (_, left_sat) = credit.reduced.iter().find(|(member, _)| *member == debtor)?;
+            Some(credit.per_member_sat.saturating_sub(*left_sat))
+        });
+        let planned_msat = self.owed_msat.get(&debtor).copied().unwrap_or(0);
+        published_sat.unwrap_or(0).saturating_mul(1_000).saturating_add(planned_msat)
+    }
 }
 
 /// A member's offer for one peer.
@@ -68,7 +79,7 @@ pub(crate) struct Market<'a> {
     pub(crate) is_member: Vec<bool>,
     pub(crate) members: BTreeMap<u32, Member<'a>>,
     /// By member and peer.
-    offers: BTreeMap<(u32, u32), Offer>,
+    pub(crate) offers: BTreeMap<(u32, u32), Offer>,
     /// The arcs with a member at either end that cycles use: one per peer and direction.
     pub(crate) offered: BTreeSet<u32>,
     /// Whether searches value every bid of a member like its highest. A bid is capped by the cost
@@ -77,12 +88,13 @@ pub(crate) struct Market<'a> {
     pub(crate) lifts_bids: bool,
     /// The smallest amount that any member accepts.
     pub(crate) least_sat: u64,
-    limits_sat: BTreeMap<u32, u64>,
+    pub(crate) limits_sat: BTreeMap<u32, u64>,
+    ignores_limits: bool,
     held_sat: BTreeMap<u32, u64>,
     /// Arcs that no further cycle of this plan uses.
     pub(crate) banned: BTreeSet<u32>,
-    /// By member and peer, if this is the market of one circle.
-    loans: BTreeMap<(u32, u32), Loan>,
+    pub(crate) lenders: Lenders,
+    pub(crate) rebate_routes: RebateRoutes,
     /// The circles whose cycles among themselves are not planned in this market.
     pub(crate) circles: &'a [Circle<'a>],
     /// The most cycles of the plan, including those of earlier markets.
@@ -119,9 +131,11 @@ impl<'a> Market<'a> {
             lifts_bids: false,
             least_sat: 1,
             limits_sat: limits.collect(),
+            ignores_limits: false,
             held_sat: BTreeMap::new(),
             banned: avoided.flat_map(|arc| [arc, arc ^ 1]).collect(),
-            loans: BTreeMap::new(),
+            lenders: Lenders::default(),
+            rebate_routes: RebateRoutes::default(),
             circles: &[],
             max_cycles: PLAN_CYCLES,
             entropy,
@@ -140,7 +154,7 @@ impl<'a> Market<'a> {
         }
         let least = market.members.values().map(|member| member.summary.min_amount_sat).min();
         market.least_sat = least.unwrap_or(1).clamp(1, u64::from(u32::MAX));
-        market.offered = market.offered_arcs();
+        market.update_offered();
         market
     }
 
@@ -174,41 +188,16 @@ impl<'a> Market<'a> {
         self.members.insert(node, member);
     }
 
-    fn ban_node(&mut self, node: u32) {
+    pub(crate) fn ban_node(&mut self, node: u32) {
         let arcs = self.network.map.entering(node).iter();
         self.banned.extend(arcs.flat_map(|arc| [*arc, arc ^ 1]));
     }
 
-    /// Makes this the market of a circle, whose [`Circle::offers`] it was built from.
-    pub(crate) fn lend_within(&mut self, circle: &Circle<'_>, roster: &BTreeSet<NodeKey>) {
-        let network = self.network;
-        for (member, lending) in &circle.members {
-            let Some(node) = network.node(*member) else { continue };
-            for loan in lending.loans() {
-                if let Some(arc) = network.leaving_by(loan.channel, node) {
-                    self.loans.insert((node, network.arc(arc).to), *loan);
-                }
-            }
-        }
-
-        // As a mere hop, an untrusted member would be rebalanced for free, and a trusted one whose
-        // agent is offline would be left with the shortage.
-        for node in roster.iter().filter_map(|member| network.node(*member)) {
-            if !self.is_member[node as usize] {
-                self.ban_node(node);
-            }
-        }
-        self.offered = self.offered_arcs();
-    }
-
-    pub(crate) fn is_lending(&self) -> bool {
-        !self.loans.is_empty()
-    }
-
-    /// The loans of an arc's sender and receiver.
-    pub(crate) fn loans(&self, number: u32) -> [Option<&Loan>; 2] {
-        let arc = self.network.arc(number);
-        [(arc.from, arc.to), (arc.to, arc.from)].map(|ends| self.loans.get(&ends))
+    /// For explanations: only the offers limit the room of an arc from now on.
+    pub(crate) fn ignore_limits(&mut self) {
+        self.ignores_limits = true;
+        self.least_sat = 1;
+        self.update_offered();
     }
 
     pub(crate) fn is_between_members(&self, number: u32) -> bool {
@@ -241,7 +230,7 @@ impl<'a> Market<'a> {
     }
 
     /// Of parallel channels, the one with the most room in each direction.
-    fn offered_arcs(&self) -> BTreeSet<u32> {
+    pub(crate) fn update_offered(&mut self) {
         let mut offered = BTreeSet::new();
         for ((_, peer), offer) in &self.offers {
             // Between two members, the sender's summary names the channel.
@@ -252,7 +241,7 @@ impl<'a> Market<'a> {
             }
         }
         offered.retain(|arc| self.room_sat(*arc) >= self.least_sat);
-        offered
+        self.offered = offered;
     }
 
     /// The offers of an arc's sender and receiver, where they are members that have one.
@@ -270,22 +259,36 @@ impl<'a> Market<'a> {
 
     /// The arcs with less usable capacity than in the graph.
     pub(crate) fn restricted(&self) -> impl Iterator<Item = u32> + '_ {
-        self.banned.iter().chain(self.limits_sat.keys()).chain(self.held_sat.keys()).copied()
+        let limited = self.banned.iter().chain(self.limits_sat.keys()).chain(self.held_sat.keys());
+        limited.copied().chain(self.bystander_arcs())
     }
 
     pub(crate) fn held_sat(&self, number: u32) -> u64 {
         self.held_sat.get(&number).copied().unwrap_or(0)
     }
 
-    /// The most that further cycles can send over an arc, by HTLC limits, offers and failures.
-    pub(crate) fn room_sat(&self, number: u32) -> u64 {
+    /// The most that one plan can send over an arc, by its policy and by failures.
+    fn usable_sat(&self, number: u32) -> u64 {
         let arc = self.network.arc(number);
-        if arc.policy.disabled || self.banned.contains(&number) {
+        if self.ignores_limits {
+            return arc.capacity_sat;
+        }
+        // A lender opens the cycles that leave it over a disabled direction (L8).
+        if arc.policy.disabled && self.loans(number)[0].is_none() {
             return 0;
         }
         // `max_htlc` also stands for the limit on the amount in flight, which no graph shows.
         let limit_sat = self.limits_sat.get(&number).copied().unwrap_or(u64::MAX);
-        let mut room_sat = (arc.policy.max_msat / 1_000).min(arc.capacity_sat).min(limit_sat);
+        (arc.policy.max_msat / 1_000).min(arc.capacity_sat).min(limit_sat)
+    }
+
+    /// The most that further cycles can send over an arc, by HTLC limits, offers and failures.
+    pub(crate) fn room_sat(&self, number: u32) -> u64 {
+        let arc = self.network.arc(number);
+        let mut room_sat = self.usable_sat(number);
+        if room_sat == 0 || self.banned.contains(&number) {
+            return 0;
+        }
         let offers @ [sender, receiver] = self.offers(number);
         if offers.iter().flatten().any(|offer| offer.arcs.len() > 1) {
             // The offer covers all parallel channels, but an HTLC takes one.
@@ -298,7 +301,8 @@ impl<'a> Market<'a> {
         };
         let sent_sat = offered_sat(arc.from, sender.map(|offer| &offer.send));
         let received_sat = offered_sat(arc.to, receiver.map(|offer| &offer.receive));
-        room_sat.saturating_sub(self.held_sat(number)).min(sent_sat).min(received_sat)
+        let free_sat = room_sat.saturating_sub(self.held_sat(number));
+        free_sat.min(sent_sat).min(received_sat).min(self.bystander_room_sat(number))
     }
 
     /// The probability that an arc carries `sat` besides the cycles planned so far.
@@ -330,10 +334,10 @@ impl<'a> Market<'a> {
             if let Some(offer) = self.offers.get_mut(&(arc.to, arc.from)) {
                 offer.receive.take(hop.amount_msat);
             }
-            if let Some(loan) = self.loans.get_mut(&(arc.from, arc.to)) {
+            if let Some(loan) = self.lenders.loans.get_mut(&(arc.from, arc.to)) {
                 loan.sent(hop.amount_msat);
             }
-            if let Some(loan) = self.loans.get_mut(&(arc.to, arc.from)) {
+            if let Some(loan) = self.lenders.loans.get_mut(&(arc.to, arc.from)) {
                 loan.received(hop.amount_msat);
             }
         }

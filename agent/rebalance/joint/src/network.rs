@@ -86,6 +86,15 @@ impl Network {
         self.map.node(&key.into())
     }
 
+    pub(crate) fn sender(&self, number: u32) -> NodeKey {
+        self.map.key(self.arc(number).from).into()
+    }
+
+    /// The other end of one of a member's channels.
+    pub(crate) fn peer(&self, member: NodeKey, channel: ChannelId) -> Option<NodeKey> {
+        Some(self.sender(self.leaving_by(channel, self.node(member)?)? ^ 1))
+    }
+
     /// The direction in which a channel leaves a node.
     pub(crate) fn leaving_by(&self, channel: ChannelId, node: u32) -> Option<u32> {
         let first = self.number((channel.0, false))?;

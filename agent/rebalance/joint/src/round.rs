@@ -17,6 +17,8 @@ use std::sync::Arc;
 pub(crate) const CAUTION_PPM: [f64; 3] = [100.0, 25.0, 0.002];
 /// Circulations of loans in one round. Each takes up what the one before could not cut into cycles.
 const LOAN_CIRCULATIONS: usize = 3;
+/// The same while limits have blocked every cycle, because an empty plan ends the epoch.
+const BLOCKED_CIRCULATIONS: usize = 12;
 
 /// The inputs of all markets of one round.
 struct Round<'a> {
@@ -54,22 +56,32 @@ impl Planner {
 impl Round<'_> {
     fn plan(&self, risks: &mut Risks) -> Vec<Cycle> {
         let summaries = &self.request.offers;
-        let circles = Circle::all(&self.request.lending, self.planner.me);
+        let circles = Circle::all(&self.request.lending, self.planner.me, self.network);
         let is_one_circle =
             circles.iter().any(|circle| circle.contains_all(summaries.keys().copied()));
+        // Loans cost nothing to claim, and must leave room for all other members.
+        let circles_limit = if is_one_circle { PLAN_CYCLES } else { PLAN_CYCLES / 2 };
+        let share = if is_one_circle { PLAN_CYCLES } else { circles_limit / circles.len().max(1) };
         let mut cycles = Vec::new();
 
-        for circle in circles.iter().filter_map(|circle| circle.under(self.planner.me)) {
+        // Every circle's loans come first, so that no bid pays for what another circle does freely.
+        for circle in &circles {
             let offers = circle.offers(summaries);
-            let mut market = self.market(&offers, cycles);
-            market.lend_within(&circle, &self.request.members);
-            if !is_one_circle {
-                // Loans cost nothing to claim, and must leave room for all other members.
-                market.max_cycles = market.cycles.len() + PLAN_CYCLES / 2 / circles.len();
-            }
-
+            let mut market = self.market(&offers, Some(circle), cycles);
+            market.max_cycles = circles_limit.min(market.cycles.len() + share);
             plan_loans(&mut market);
+            cycles = self.planner.take_cycles(&mut market);
+        }
+        for circle in &circles {
+            let offers = circle.offers(summaries);
+            let mut market = self.market(&offers, Some(circle), cycles);
+            market.max_cycles = circles_limit.min(market.cycles.len() + share);
+            self.withdraw_served_bids(&mut market);
+
             if !market.offered.iter().all(|arc| market.is_between_members(*arc)) {
+                plan_bids(&mut market, risks);
+            }
+            if market.has_overdue_request() && market.admit_bystanders() {
                 plan_bids(&mut market, risks);
             }
             cycles = self.planner.take_cycles(&mut market);
@@ -78,8 +90,10 @@ impl Round<'_> {
             return cycles;
         }
 
-        let mut market = self.market(summaries, cycles);
+        let mut market = self.market(summaries, None, cycles);
         market.circles = &circles;
+        market.withdraw_waiting_bids();
+        self.withdraw_served_bids(&mut market);
         plan_bids(&mut market, risks);
         self.planner.take_cycles(&mut market)
     }
@@ -88,10 +102,15 @@ impl Round<'_> {
     fn market<'a>(
         &'a self,
         offers: &'a BTreeMap<NodeKey, Summary>,
+        circle: Option<&Circle<'_>>,
         planned: Vec<Cycle>,
     ) -> Market<'a> {
         let Self { planner, network, request, entropy, now_s } = *self;
         let mut market = Market::new(planner, network, offers, &request.avoid, entropy, now_s);
+        market.follow_lenders(request);
+        if let Some(circle) = circle {
+            market.lend_within(circle);
+        }
         for (member, urgency) in &request.urgent {
             market.mark_urgent(*member, urgency);
         }
@@ -106,15 +125,29 @@ impl Round<'_> {
         }
         market
     }
+
+    /// A channel that free cycles are refilling does not pay for the rest in the same epoch (L7).
+    fn withdraw_served_bids(&self, market: &mut Market<'_>) {
+        let free = market.cycles.iter().filter(|cycle| cycle.is_free());
+        let mut refilled: Vec<_> = free.flat_map(Cycle::targets).collect();
+        refilled.extend(&self.request.refilled);
+
+        for (member, channel) in refilled {
+            market.withdraw_bid(member, channel);
+        }
+    }
 }
 
 /// Adds the free cycles between the members of a circle.
 fn plan_loans(market: &mut Market<'_>) {
     let progress = |market: &Market<'_>| market.cycles.len() + market.banned.len();
-    for _ in 0..LOAN_CIRCULATIONS {
+    let earlier = market.cycles.len();
+    for circulation in 1..=BLOCKED_CIRCULATIONS {
         let before = progress(market);
         Circulation::of_loans(market).plan(market);
-        if progress(market) == before {
+
+        let has_enough = circulation >= LOAN_CIRCULATIONS && market.cycles.len() > earlier;
+        if has_enough || progress(market) == before {
             break;
         }
     }

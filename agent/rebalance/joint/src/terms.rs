@@ -1,5 +1,7 @@
 //! Turns a route into a cycle that every party's offer admits: opener, amount, fees and shares.
 
+mod rebates;
+
 use crate::amounts::{Amounts, Forwarder};
 use crate::market::{Market, Member};
 use crate::network::Side;
@@ -40,6 +42,10 @@ struct Participant<'a> {
     member: &'a Member<'a>,
     receive: &'a Tiers,
     send: &'a Tiers,
+    /// Whether its bid counts on this route (L7).
+    pays: bool,
+    /// The amount to which its rebate is raised, so that it has a route (D11).
+    least_rebate_msat: u64,
 }
 
 /// A route from one of its members on.
@@ -47,6 +53,8 @@ struct Route<'a> {
     market: &'a Market<'a>,
     arcs: Vec<u32>,
     seats: Vec<Participant<'a>>,
+    /// The most that any hop may carry, for the bystanders' sake.
+    harmless_sat: u64,
 }
 
 struct Priced {
@@ -72,16 +80,40 @@ pub(crate) fn best(
         if let Some(part) = market.refusals.refused_part(route.opener(), &sides) {
             refused = Some(part);
         } else if let Some(priced) = route.sized(most_sat) {
-            options.push((priced, route.arcs));
+            options.push((priced, route));
         }
     }
-    let top = options.iter().map(|(priced, _)| priced.value).fold(0.0, f64::max);
-    options.retain(|(priced, _)| priced.value >= AS_GOOD * top);
-    let chosen = options.into_iter().min_by_key(|(priced, _)| priced.rebates_msat);
-    chosen.map(|(priced, arcs)| (arcs, priced.cycle)).ok_or_else(|| match refused {
+
+    // A search for the rebates' routes is expensive, so only the chosen opener gets one.
+    while let Some(index) = preferred(&options) {
+        let (priced, route) = options.remove(index);
+        if route.unroutable(&priced.cycle).next().is_none() {
+            return Ok((route.arcs, priced.cycle));
+        }
+        if let Some(raised) = route.with_raised_rebates(&priced.cycle) {
+            options.extend(raised.sized(most_sat).map(|priced| (priced, raised)));
+        }
+    }
+    Err(match refused {
         Some(part) => blame_refused(market, part, most_sat),
         None => blame(market, arcs, most_sat),
     })
+}
+
+/// The option whose opener needs the least credit, of those that are nearly the most valuable.
+fn preferred(options: &[(Priced, Route<'_>)]) -> Option<usize> {
+    // A member that has failed to forward may still be able to send (L8).
+    let has_failed = |route: &Route<'_>| route.market.has_failed_as_forwarder(route.sender(0));
+    let any_failed = options.iter().any(|(_, route)| has_failed(route));
+    let eligible = || {
+        let all = options.iter().enumerate();
+        let eligible = all.filter(|(_, (_, route))| has_failed(route) == any_failed);
+        eligible.map(|(index, (priced, _))| (index, priced))
+    };
+
+    let top = eligible().map(|(_, priced)| priced.value).fold(0.0, f64::max);
+    let good = eligible().filter(|(_, priced)| priced.value >= AS_GOOD * top);
+    good.min_by_key(|(_, priced)| priced.rebates_msat).map(|(index, _)| index)
 }
 
 /// Prefers a channel between non-members, since a search can find a route around it.
@@ -105,6 +137,8 @@ fn blame(market: &Market<'_>, arcs: &[u32], sat: u64) -> SkipReason {
         let least_sat =
             member.map_or(0, |it| it.summary.min_amount_sat).max(policy.min_msat / 1_000);
         let limits = f64::from(policy.delta) / 1_000.0 + 10.0 * f64::from(least_sat > sat);
+        let is_bystander = market.has_requests() && market.is_bystander(arc.from);
+        let limits = limits + 2.0 * f64::from(is_bystander || market.needs_opener(*number));
         fee + limits + 1.0 - market.chance(*number, sat) - worth::gain(market, *number, sat)
     };
     let worst = arcs.iter().max_by(|a, b| weight(a).total_cmp(&weight(b)));
@@ -133,20 +167,60 @@ fn split(offers: &[(u64, u64)], external_msat: u64) -> Option<(Vec<(u64, u64)>, 
 }
 
 impl<'a> Route<'a> {
-    /// `None` unless the sender of `arcs[start]` opens cycles.
+    /// `None` unless the sender of `arcs[start]` opens cycles, and the others forward them.
     fn new(market: &'a Market<'a>, arcs: &[u32], start: usize) -> Option<Self> {
         let sender = |arc: u32| market.members.get(&market.network.arc(arc).from);
         sender(arcs[start])?.summary.credit.as_ref()?;
         let mut arcs = arcs.to_vec();
         arcs.rotate_left(start);
+        if arcs[1..].iter().any(|arc| market.needs_opener(*arc)) {
+            return None;
+        }
+
         let mut seats = Vec::new();
         for (hop, arc) in arcs.iter().enumerate() {
             let Some(member) = sender(*arc) else { continue };
             let into = arcs[(hop + arcs.len() - 1) % arcs.len()];
             let (receive, send) = (&market.offers(into)[1]?.receive, &market.offers(*arc)[0]?.send);
-            seats.push(Participant { hop, member, receive, send });
+            seats.push(Participant {
+                hop,
+                member,
+                receive,
+                send,
+                pays: true,
+                least_rebate_msat: 0,
+            });
         }
-        Some(Self { market, arcs, seats })
+        Self { market, arcs, seats, harmless_sat: u64::MAX }.with_waiting_bids()
+    }
+
+    fn sender(&self, hop: usize) -> u32 {
+        self.market.network.arc(self.arcs[hop]).from
+    }
+
+    /// Applies L7: no request pays another member before it is overdue.
+    fn with_waiting_bids(mut self) -> Option<Self> {
+        let market = self.market;
+        let count = self.arcs.len();
+        let requests: Vec<_> = (self.seats.iter())
+            .map(|seat| market.request(self.arcs[(seat.hop + count - 1) % count]))
+            .collect();
+        let is_overdue = requests.iter().flatten().any(|request| request.is_overdue);
+
+        let has_bystander = (0..count).any(|hop| market.is_bystander(self.sender(hop)));
+        let pays_members = has_bystander || (!market.is_lending() && self.seats.len() > 1);
+        for (seat, request) in self.seats.iter_mut().zip(requests) {
+            seat.pays = !pays_members || request.is_none_or(|open| open.is_overdue);
+        }
+
+        if market.is_lending() {
+            return (is_overdue || !has_bystander).then_some(self);
+        }
+        if is_overdue {
+            let harmless = self.arcs.iter().filter_map(|arc| market.harmless_sat(*arc));
+            self.harmless_sat = harmless.fold(u64::MAX, u64::min);
+        }
+        Some(self)
     }
 
     fn opener(&self) -> NodeKey {
@@ -156,7 +230,7 @@ impl<'a> Route<'a> {
     /// The largest amount that can arrive, given that earlier hops also carry the fees.
     fn largest_msat(&self, most_sat: u64) -> f64 {
         let maxima = self.seats.iter().map(|seat| seat.member.summary.max_amount_sat);
-        let cap_sat = maxima.fold(HOP_MSAT / 1_000, u64::min);
+        let cap_sat = maxima.fold(HOP_MSAT / 1_000, u64::min).min(self.harmless_sat);
         let (mut largest, mut factor, mut fixed) = (most_sat as f64 * 1e3, 1.0, 0.0);
         for (hop, number) in self.arcs.iter().enumerate().rev() {
             let room_msat = self.market.room_sat(*number).min(cap_sat) as f64 * 1e3;
@@ -173,7 +247,9 @@ impl<'a> Route<'a> {
             let rate = (1.0 + ask_ppm.max(policy.ppm as f64) / 1e6)
                 * (1.0 + into.counted.1.max(0) as f64 / 1e6);
             let base_msat = policy.base_msat as f64 + into.counted.0.max(0) as f64 + 10.0;
-            (factor, fixed) = (factor * rate, (fixed + base_msat) * rate);
+            let seat = self.seats.iter().find(|seat| seat.hop == hop);
+            let raised_msat = seat.map_or(0.0, |seat| seat.least_rebate_msat as f64 * 1.02);
+            (factor, fixed) = (factor * rate, (fixed + base_msat + raised_msat) * rate);
         }
         largest
     }
@@ -317,6 +393,7 @@ impl<'a> Route<'a> {
             let offer = |seat: &Participant<'_>| {
                 let ask = seat.send.price_msat(amounts(seat).1).filter(|ask| *ask <= HOP_MSAT)?;
                 let bid = seat.receive.price_msat(amounts(seat).0)?.min(HOP_MSAT);
+                let bid = if seat.pays { bid } else { 0 };
                 Some((ask, bid.min(ask.saturating_add(seat.member.budget_msat))))
             };
             let offers: Vec<(u64, u64)> = self.seats.iter().map(offer).collect::<Option<_>>()?;
@@ -326,7 +403,8 @@ impl<'a> Route<'a> {
             let (terms, surplus_msat) = split(&offers, all_fees_msat - internal_msat)?;
             let mut settled = true;
             for (seat, (price, share)) in self.seats.iter().zip(&terms).skip(1) {
-                let short_msat = price.saturating_sub(fee_msat(seat) + share);
+                let short_msat =
+                    (price + seat.least_rebate_msat).saturating_sub(fee_msat(seat) + share);
                 if short_msat > 0 {
                     route.extras_msat[seat.hop] += short_msat + short_msat / 100 + 2;
                     settled = false;

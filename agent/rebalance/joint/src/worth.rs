@@ -6,14 +6,20 @@
 
 use crate::market::Market;
 use debal_cycles::lending::Loan;
+use debal_cycles::limits::HOPS;
 
 /// A cycle must raise the sum by this share of its amount.
 pub(crate) const MIN_GAIN: f64 = 0.05;
+
+/// The added worth below an operator's target. It outweighs all other hops of a cycle.
+const TARGET_WORTH: f64 = HOPS as f64;
 
 /// The two ends of an arc, with the rounding of their balances taken against the move.
 pub(crate) struct Ends {
     /// The sender's share of the capacity, less the receiver's.
     lead: f64,
+    /// The amount by which the receiver is below its operator's target.
+    shortfall_sat: u64,
     pub(crate) capacity_sat: u64,
 }
 
@@ -31,12 +37,20 @@ impl Ends {
             (None, Some(receiver)) => 1.0 - 2.0 * receiver,
             (None, None) => return None,
         };
-        Some(Self { lead, capacity_sat: sender.or(receiver)?.capacity_sat.max(1) })
+        let target_sat = market.request(arc).and_then(|request| request.target_sat).unwrap_or(0);
+        let shortfall_sat =
+            receiver.map_or(0, |loan| target_sat.saturating_sub(loan.highest_local_sat()));
+
+        Some(Self { lead, shortfall_sat, capacity_sat: sender.or(receiver)?.capacity_sat.max(1) })
     }
 
     /// The mean gain of each sat that is moved after the first `start_sat`, up to `end_sat`.
     pub(crate) fn gain(&self, start_sat: u64, end_sat: u64) -> f64 {
+        let restored_sat = end_sat.min(self.shortfall_sat).saturating_sub(start_sat);
+        let restoring = restored_sat as f64 / end_sat.saturating_sub(start_sat).max(1) as f64;
+
         self.lead - (start_sat as f64 + end_sat as f64) / self.capacity_sat as f64
+            + TARGET_WORTH * restoring
     }
 }
 

@@ -210,7 +210,8 @@ impl Survey<'_> {
     pub(crate) fn own_flows(&self, channel: &ChannelState) -> OwnFlows {
         let OwnDemand { sent, received } = self.own_demand(channel.id);
         // The goal `balance` is the operator's choice, so it yields only to another such choice.
-        let is_overridden = self.seeks_balance() && self.policy.role.is_none();
+        let is_overridden =
+            self.policy.effects(&channel.peer).serves_own_payments && self.policy.role.is_none();
         let reserved_sat = |flow: OwnFlow| {
             let needed_sat = flow.needed_sat(f64::from(self.terms.horizon_h) / 24.0) as u64;
             if needed_sat < DUST_SAT || self.has_target(channel) || is_overridden {

@@ -6,7 +6,6 @@
 
 use crate::judge::Survey;
 use crate::lending::Partners;
-use crate::payback::affordable;
 use debal_cycles::lending::LendingLimits;
 use debal_cycles::{LoneQuote, Member, NodeKey, Offer, Tier, Tiers};
 use debal_liquidity::{Book, ChannelState, Method, Mode, Need, Origin, Policy, Quote, Reason};
@@ -44,6 +43,12 @@ pub struct GroupTerms {
     /// The other members, under the goal `balance`.
     #[doc(hidden)]
     pub partners: Partners,
+    /// Whether the node takes part in cycles only as their opener.
+    #[doc(hidden)]
+    pub opens_only: bool,
+    /// Whether it makes no ordinary offer. A pass sets this.
+    #[doc(hidden)]
+    pub lends_only: bool,
 }
 
 /// The offers that a pass makes to the group.
@@ -63,6 +68,11 @@ pub struct GroupOffers {
     /// The limits of the loans, under the goal `balance`.
     #[doc(hidden)]
     pub lending: Option<LendingLimits>,
+    /// See [`GroupTerms::opens_only`].
+    #[doc(hidden)]
+    pub opens_only: bool,
+    /// The channels of [`Self::bidding`] whose needs wait for the loans of trusted members.
+    pub(crate) borrowing: BTreeSet<u64>,
 }
 
 impl GroupOffers {
@@ -141,6 +151,7 @@ impl GroupTerms {
         self.has_partners
             && !self.partners.trusted.is_empty()
             && survey.policy.group_mode != Mode::Observe
+            && survey.policy.effects(&channel.peer).finishes_requests
             && self.offers(survey, channel)
     }
 
@@ -188,9 +199,7 @@ impl Bidding {
         let max_ppm = survey.policy.max_price_ppm(need, Method::Cycle, need.value_ppm());
         let quotes: Vec<_> = quotes.iter().map(lone).collect();
         let bids = Tier::bids(need.amount_sat, rate(max_ppm), &quotes);
-        Some(
-            survey.payback(need).map_or(bids, |account| affordable(bids, account.remaining_msat())),
-        )
+        Some(survey.within_payback(bids, need))
     }
 
     /// The answers to choose from: the group's quote while the need is its turn, else `lone`.
@@ -278,7 +287,8 @@ impl Bidding {
             offer.channels = shared.iter().map(|it| ChannelId(it.channel.id)).collect();
             offer.local_sat = shared.iter().map(|it| it.channel.local_sat).sum();
             // A node forwards over any channel to the peer, so one exclusion holds for all.
-            let [mut receives, mut sends] = [survey.policy.group_mode != Mode::Observe; 2];
+            let [mut receives, mut sends] =
+                [survey.policy.group_mode != Mode::Observe && !terms.lends_only; 2];
             for Offered { state, .. } in &all {
                 let settings = survey.policy.settings.channel(state.id, &state.peer);
                 receives &= settings.check_target(state.id, state.height).is_ok();
@@ -303,10 +313,11 @@ impl Bidding {
         offers.urgent.retain(|id| survey.requests_outbound(*id));
         let mut bidding = offers.bidding.iter().filter_map(|id| needs.get(id));
         // Under `balance` the loans serve that purpose, and only for trusted members.
-        if !survey.seeks_balance() && bidding.all(|need| need.origin == Origin::Target) {
+        if !survey.policy.lends() && bidding.all(|need| need.origin == Origin::Target) {
             release_surplus_for_targets(&mut offers.peers, &unclaimed);
         }
-        offers.lending = survey.lending_limits(terms, &offers);
+        offers.lending = survey.lending_limits(terms, &offers, needs);
+        offers.opens_only = terms.opens_only;
         offers
     }
 
@@ -331,10 +342,11 @@ impl Bidding {
         }
         let mut paid = paid.map(|tier| tier.unwrap_or(Tier::new(0, 0, true)));
         // Parallel channels share their peer's payback limit.
-        let needs = channels.iter().filter_map(|offered| offered.need);
-        let accounts: Option<Vec<_>> = needs.map(|need| survey.payback(need)).collect();
-        if let Some(account) = accounts.as_deref().and_then(<[_]>::first) {
-            paid = affordable(paid, account.remaining_msat());
+        let mut needs = channels.iter().filter_map(|offered| offered.need);
+        if needs.clone().all(|need| survey.payback(need).is_some())
+            && let Some(need) = needs.next()
+        {
+            paid = survey.within_payback(paid, need);
         }
         paid.sort_by_key(|tier| std::cmp::Reverse(tier.price_ppm));
         let paid = paid.into_iter().collect::<Tiers>().limited(deficit_sat);

@@ -3,7 +3,7 @@
 use crate::NodeSnapshot;
 use crate::advice::{Advice, Advisor};
 use crate::demand::Discounts;
-use crate::lending::PartnerHops;
+use crate::lending::{Corrections, PartnerHops};
 use crate::terms::{Mode, Terms, part};
 use crate::value::{ChannelValue, InboundRates, Prices};
 use debal_fees::learned::Curves;
@@ -22,6 +22,7 @@ use debal_rebalance::node::Channel;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 pub use crate::compat::Sight;
 
@@ -219,6 +220,10 @@ pub(crate) struct Survey<'a> {
     /// See [`crate::pass::OwnRecords::is_pending`].
     pub(crate) awaits_records: bool,
     pub(crate) partner_hops: PartnerHops,
+    /// See [`crate::lending::Partners::corrections`].
+    pub(crate) corrections: Corrections,
+    /// The forecasts of the channels that customers drain.
+    pub(crate) times_to_depletion: BTreeMap<u64, Duration>,
     /// Computed on first use, after the advisor is set.
     values: BTreeMap<u64, OnceCell<Result<ChannelValue, Reason>>>,
 }
@@ -258,6 +263,8 @@ impl<'a> Survey<'a> {
             sales_sat: BTreeMap::new(),
             awaits_records: false,
             partner_hops: PartnerHops::default(),
+            corrections: Corrections::new(),
+            times_to_depletion: BTreeMap::new(),
             values,
         }
     }

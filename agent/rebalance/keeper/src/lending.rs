@@ -6,25 +6,56 @@ use crate::group::{GroupOffers, GroupTerms};
 use crate::judge::Survey;
 use crate::terms::part;
 use debal_cycles::NodeKey;
-use debal_cycles::lending::{Band, Lending, LendingLimits, Loan};
-use debal_liquidity::{ChannelState, Goal, Mode};
+use debal_cycles::lending::{Band, CorrectionState, Lending, LendingLimits, Loan, RequestTarget};
+use debal_liquidity::{ChannelState, Mode, Need, Request};
 use debal_rebalance::map::Key;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The band of a peer that the operator has excluded in both directions.
+const CLOSED: Band = Band { floor_sat: u64::MAX, ceiling_sat: 0 };
 
 /// The other members, as the goal `balance` divides them. It is empty under another goal.
 #[derive(Clone, Debug, Default)]
 pub struct Partners {
     /// Those that the operator trusts.
     pub trusted: BTreeSet<NodeKey>,
-    /// The rest. Nothing is lent on a channel with them.
+    /// The rest. A channel with them is lent only towards half.
     pub untrusted: BTreeSet<NodeKey>,
     /// The recent loans of the trusted ones.
     pub loans: BTreeMap<NodeKey, Lending>,
+    /// Whether a member that is online would, as the leader, ignore that a node only opens cycles.
+    pub has_old_member: bool,
+    /// The result of [`debal_cycles::Member::corrections`].
+    pub corrections: Corrections,
+}
+
+/// The node's open requests, by peer.
+pub type Corrections = BTreeMap<NodeKey, CorrectionState>;
+
+impl GroupOffers {
+    pub(crate) fn set_borrowing(&mut self, channels: BTreeSet<u64>) {
+        self.bidding.extend(&channels);
+        self.borrowing = channels;
+    }
+
+    /// The channels whose needs stay with the group after this epoch's plans (L6).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn awaiting_cycles(&self, corrections: &Corrections) -> BTreeSet<u64> {
+        // A channel without a request has a need only to take the surplus of a full one.
+        let surplus_waits = corrections.values().any(|full| full.is_surplus && full.awaits_cycles);
+        let waits = |peer| corrections.get(peer).map_or(surplus_waits, |own| own.awaits_cycles);
+
+        let waiting = self.peers.iter().filter(|(peer, _)| waits(*peer));
+        let channels = waiting.flat_map(|(_, offer)| &offer.channels).map(|channel| channel.0);
+        channels.filter(|channel| self.borrowing.contains(channel)).collect()
+    }
 }
 
 impl Survey<'_> {
-    pub(crate) fn seeks_balance(&self) -> bool {
-        self.policy.goal == Goal::Balance
+    /// The state of the request with `peer`; the default if it has none.
+    pub(crate) fn correction(&self, peer: Key) -> CorrectionState {
+        self.corrections.get(&peer.into()).copied().unwrap_or_default()
     }
 
     /// The limits of the loans beside these offers; `None` if the node does not lend.
@@ -32,23 +63,66 @@ impl Survey<'_> {
         &self,
         terms: &GroupTerms,
         offers: &GroupOffers,
+        needs: &BTreeMap<u64, Need>,
     ) -> Option<LendingLimits> {
-        if !self.seeks_balance() || self.policy.group_mode == Mode::Observe {
+        if !self.policy.lends() || self.policy.group_mode == Mode::Observe {
             return None;
         }
 
-        let peers = offers.peers.keys().filter(|peer| !terms.partners.untrusted.contains(peer));
-        Some(LendingLimits {
-            trusted: terms.partners.trusted.clone(),
-            bands: peers.filter_map(|peer| Some((*peer, self.peer_band(terms, *peer)?))).collect(),
-            has_request: !self.requests.is_empty(),
-        })
+        let mut limits =
+            LendingLimits { trusted: terms.partners.trusted.clone(), ..LendingLimits::default() };
+        let mut balanced = Vec::new();
+        for peer in offers.peers.keys().copied() {
+            let Some(band) = self.peer_band(terms, peer, needs) else { continue };
+            limits.bands.insert(peer, band);
+
+            if band != CLOSED && self.policy.effects(&peer.into()).finishes_requests {
+                let request = self.peer_request(peer.into(), band, needs);
+                limits.requests.extend(request.map(|target| (peer, target)));
+                balanced.extend(self.channels_with(peer.into()));
+            }
+        }
+
+        let requests = self.policy.thresholds.requests(&balanced, |_| None);
+        limits.has_request = requests.contains(&Request::NodeOutbound);
+        Some(limits)
+    }
+
+    /// The target of a peer's channels, if they have a request that the band lets cycles serve.
+    fn peer_request(
+        &self,
+        peer: Key,
+        band: Band,
+        needs: &BTreeMap<u64, Need>,
+    ) -> Option<RequestTarget> {
+        let mut target = RequestTarget { local_sat: 0, is_operators: false };
+        let mut is_short = false;
+        let mut is_full = false;
+
+        for channel in self.channels_with(peer) {
+            let has_target = self.has_target(&channel);
+            target.local_sat = target.local_sat.saturating_add(self.target_sat(&channel));
+            target.is_operators |= has_target;
+            is_short |= self.crosses_outbound(channel.id);
+            is_short |= has_target && needs.contains_key(&channel.id);
+            is_full |= self.sheds_surplus(channel.id);
+        }
+
+        let can_receive = band.ceiling_sat != CLOSED.ceiling_sat;
+        let can_send = band.floor_sat != CLOSED.floor_sat;
+        ((is_short && can_receive) || (is_full && can_send)).then_some(target)
     }
 
     /// A node forwards over any channel to a peer, so one exclusion holds for all of them.
-    fn peer_band(&self, terms: &GroupTerms, peer: NodeKey) -> Option<Band> {
+    fn peer_band(
+        &self,
+        terms: &GroupTerms,
+        peer: NodeKey,
+        needs: &BTreeMap<u64, Need>,
+    ) -> Option<Band> {
         let mut band = Band::default();
         let mut local_sat = 0_u64;
+        let mut half_sat = 0_u64;
         let mut sends = true;
         let mut receives = true;
 
@@ -60,21 +134,45 @@ impl Survey<'_> {
             sends &= settings.check_source(channel.id, channel.height).is_ok();
             receives &= settings.check_target(channel.id, channel.height).is_ok();
 
-            let own = self.channel_band(terms, &channel);
+            let own = self.channel_band(terms, &channel, needs.contains_key(&channel.id));
             band.floor_sat = band.floor_sat.saturating_add(own.floor_sat);
             band.ceiling_sat = band.ceiling_sat.saturating_add(own.ceiling_sat);
             local_sat = local_sat.saturating_add(channel.local_sat);
+            half_sat = half_sat.saturating_add(channel.capacity_sat / 2);
         }
 
-        let floor_sat = band.floor_sat.max(local_sat.saturating_sub(terms.exposure_sat));
-        let ceiling_sat = band.ceiling_sat.min(local_sat.saturating_add(terms.exposure_sat));
+        let mut floor_sat = band.floor_sat.max(local_sat.saturating_sub(terms.exposure_sat));
+        let mut ceiling_sat = band.ceiling_sat.min(local_sat.saturating_add(terms.exposure_sat));
+        // Such a member can only be a paid hop, and gains no more than a non-member would (L7).
+        if terms.partners.untrusted.contains(&peer) {
+            floor_sat = floor_sat.max(half_sat);
+            ceiling_sat = ceiling_sat.min(half_sat);
+        }
         Some(Band {
-            floor_sat: if sends { floor_sat } else { u64::MAX },
-            ceiling_sat: if receives { ceiling_sat } else { 0 },
+            floor_sat: if sends { floor_sat } else { CLOSED.floor_sat },
+            ceiling_sat: if receives { ceiling_sat } else { CLOSED.ceiling_sat },
         })
     }
 
-    fn channel_band(&self, terms: &GroupTerms, channel: &ChannelState) -> Band {
+    /// The balance that the agent would pay to buy back after lending it.
+    fn bought_back_sat(&self, channel: &ChannelState, has_need: bool) -> u64 {
+        let follows_demand = !self.policy.effects(&channel.peer).serves_requests;
+        if self.has_target(channel)
+            || self.requests_outbound(channel.id)
+            || (follows_demand && has_need)
+        {
+            return u64::MAX;
+        }
+
+        let left = self.times_to_depletion.get(&channel.id);
+        let tau_sat =
+            left.map_or(0, |left| self.policy.thresholds.tau_sat(channel.local_sat, *left));
+        let demand_sat = if follows_demand { self.expected_outflow_sat(channel.id) } else { 0 };
+        // The forecast is not quite proportional to the balance.
+        tau_sat.saturating_add(tau_sat / 4).max(demand_sat)
+    }
+
+    fn channel_band(&self, terms: &GroupTerms, channel: &ChannelState, has_need: bool) -> Band {
         let ChannelState { capacity_sat, local_sat, .. } = *channel;
         let settings = self.policy.settings.channel(channel.id, &channel.peer);
         let target_sat = self.target_sat(channel);
@@ -84,9 +182,8 @@ impl Survey<'_> {
         let node_floor_sat = Some(part(capacity_sat, self.policy.floor_ppm));
         let set_floor_sat =
             settings.floor_sat(capacity_sat).or(node_floor_sat.filter(|sat| *sat > target_sat));
-        // The agent would pay to buy back what it had lent below the target.
-        let buys_back = self.has_target(channel) || self.requests_outbound(channel.id);
-        let lowest_sat = if buys_back { target_sat } else { target_sat.saturating_sub(width_sat) };
+        let lowest_sat = (self.bought_back_sat(channel, has_need))
+            .clamp(target_sat.saturating_sub(width_sat), target_sat);
 
         Band {
             floor_sat: lowest_sat
@@ -107,7 +204,7 @@ impl Survey<'_> {
     /// Whether a channel's request for one `side` is covered by its parallel channels. A loan may
     /// take any of them below theta, and the node must not pay to undo that.
     pub(crate) fn is_covered(&self, id: u64, side: fn(&ChannelState) -> u64) -> bool {
-        let Some(own) = self.node.channel(id).filter(|_| self.seeks_balance()) else {
+        let Some(own) = self.node.channel(id).filter(|own| self.pools(&own.peer)) else {
             return false;
         };
         let usable = || self.channels_with(own.peer).filter(|channel| channel.online);

@@ -51,7 +51,7 @@ impl Survey<'_> {
             let value_msat = whole.as_ref().map_or(0, gain_msat);
             return Ok(self.policy.need(channel, deficit.origin, most_sat, value_msat));
         }
-        if self.policy.serves_requests {
+        if self.policy.effects(&channel.peer).serves_requests {
             let amount_sat = self.requested_sat(channel, most_sat)?;
             let worth = whole
                 .and_then(|_| self.worth(channel.id, signed(amount_sat)).map_err(Reason::BadRules));

@@ -14,10 +14,14 @@ impl Survey<'_> {
         settings.target_ppm.is_some() || settings.target_sat.is_some()
     }
 
+    pub(crate) fn pools(&self, peer: &Key) -> bool {
+        self.policy.effects(peer).pools_parallel_channels
+    }
+
     /// The channels whose balance is worth moving into `target`.
     pub(crate) fn possible_sources(&self, target: u64) -> impl Iterator<Item = &Channel> {
         let excluded_peer = (self.node.channel(target))
-            .filter(|own| self.seeks_balance() || !self.has_own_target(own.id, &own.peer))
+            .filter(|own| self.pools(&own.peer) || !self.has_own_target(own.id, &own.peer))
             .map(|own| own.peer);
         let others = self.node.channels.iter().filter(move |other| other.id != target);
         others.filter(move |other| Some(other.peer) != excluded_peer)
@@ -42,7 +46,7 @@ impl Survey<'_> {
             .fold(0, u64::saturating_add);
         let least_sat = self.policy.min_payment_sat().max(1);
         if deficit.origin == Origin::Demand
-            && !self.policy.serves_requests
+            && !self.policy.effects(&channel.peer).serves_requests
             && unused_sat >= least_sat
         {
             let stock_sat = channel.local_sat.saturating_add(unused_sat);
@@ -59,14 +63,11 @@ impl Survey<'_> {
         &self,
         needs: impl Iterator<Item = &'n Need>,
     ) -> BTreeSet<u64> {
-        if self.seeks_balance() {
-            return BTreeSet::new();
-        }
-
         let mut needs: Vec<&Need> = needs.collect();
         needs.sort_by_key(|need| Reverse((need.value_msat, need.amount_sat)));
         let mut served_peers = BTreeSet::new();
         (needs.iter().filter_map(|need| self.node.channel(need.channel)))
+            .filter(|channel| !self.pools(&channel.peer))
             .filter(|channel| !self.has_own_target(channel.id, &channel.peer))
             .filter(|channel| !served_peers.insert(channel.peer))
             .map(|channel| channel.id)

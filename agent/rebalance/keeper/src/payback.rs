@@ -5,7 +5,7 @@ use crate::identity::ChannelIds;
 use crate::judge::{Grounds, Survey, plain};
 use crate::pass::Inputs;
 use crate::{Event, PassSummary};
-use debal_cycles::{Attempt, Member, NodeKey, Offer, PaybackRoom, Tier};
+use debal_cycles::{Attempt, Member, NodeKey, Offer, PaybackRoom, RebatePayment, Tier};
 use debal_fees::state::Forward;
 use debal_liquidity::payback::{
     Account, Activity, Bought, CyclePurchase, INCOME_DAYS, Level, Mark, Outflow, PeerBalance,
@@ -122,8 +122,21 @@ pub fn mirror_cycles(book: &mut Book, member: &Member, policy: &Policy, now_s: u
     let committed = member.commits().filter_map(|(at_ms, attempt)| purchase(attempt, Some(at_ms)));
     let in_flight = member.in_flight().filter_map(|attempt| purchase(attempt, None));
     book.mirror_cycles(committed.chain(in_flight).collect(), now_s);
-    let fees = member.rebate_fees().map(|(at_ms, msat)| RebateFee { at_ms, msat });
-    book.mirror_rebate_fees(fees.collect(), now_s);
+}
+
+/// Books the routing fees of the member's newly paid rebates.
+pub fn mirror_rebate_fees(
+    book: &mut Book,
+    member: &Member,
+    is_trusted: impl Fn(NodeKey) -> bool,
+    now_s: u64,
+) {
+    let fee = |payment: RebatePayment| RebateFee { at_ms: payment.at_ms, msat: payment.fee_msat };
+    let payments = || member.rebate_payments();
+    let trusted = payments().filter(|payment| payment.creditor.is_some_and(&is_trusted));
+    let trusted: Vec<RebateFee> = trusted.map(fee).collect();
+
+    book.mirror_rebate_fees(payments().map(fee).collect(), &trusted, now_s);
 }
 
 /// The mark of a cycle that this node opens.
@@ -141,7 +154,7 @@ pub fn cycle_mark(attempt: &Attempt, policy: &Policy) -> Mark {
     }
 }
 
-/// Whether the node stays out of all cycles, because of the routing fees of their rebates.
+/// Whether the node stays out of ordinary cycles, because of the routing fees of their rebates.
 pub(crate) fn stops_cycles(book: &Book, policy: &Policy, now_s: u64) -> bool {
     policy.payback.scope != Scope::Off
         && book.node_payback(&policy.payback, now_s).is_overdrawn_by_rebates()
@@ -172,7 +185,7 @@ pub fn cycle_room<'a>(
 
 /// Cuts bids to a total price of `room_msat`. The cheaper one keeps its amount first, because it
 /// buys more.
-pub(crate) fn affordable(mut bids: [Tier; 2], mut room_msat: u64) -> [Tier; 2] {
+fn affordable(mut bids: [Tier; 2], mut room_msat: u64) -> [Tier; 2] {
     let mut cheapest_first = bids.each_mut();
     cheapest_first.sort_by_key(|bid| bid.price_ppm);
     for bid in cheapest_first {
@@ -186,7 +199,40 @@ pub(crate) fn affordable(mut bids: [Tier; 2], mut room_msat: u64) -> [Tier; 2] {
     bids
 }
 
+/// Lowers bids to the one highest price at which `room_msat` buys all of them, but not below
+/// `least_ppm`. A share is usually far below its bid, so a lower price gets more than a cut amount.
+fn spread(mut bids: [Tier; 2], room_msat: u64, least_ppm: u32) -> [Tier; 2] {
+    let mut sorted = bids;
+    sorted.sort_by_key(|bid| bid.price_ppm);
+    let [cheap, dear] = sorted;
+    let room = room_msat.saturating_mul(1_000);
+
+    let for_both = room / cheap.amount_sat.saturating_add(dear.amount_sat).max(1);
+    let rest = room.saturating_sub(cheap.amount_sat.saturating_mul(cheap.price_ppm.into()));
+    let for_dear =
+        if for_both < cheap.price_ppm.into() { 0 } else { rest / dear.amount_sat.max(1) };
+    let most_ppm = u32::try_from(for_both.max(for_dear)).unwrap_or(u32::MAX).max(least_ppm);
+
+    bids.iter_mut().for_each(|bid| bid.price_ppm = bid.price_ppm.min(most_ppm));
+    bids
+}
+
 impl Survey<'_> {
+    /// Fits the bids for a need to the payback limit (L2).
+    pub(crate) fn within_payback(&self, mut bids: [Tier; 2], need: &Need) -> [Tier; 2] {
+        let Some(account) = self.payback(need) else { return bids };
+        let channel = self.node.channel(need.channel);
+        if let Some(channel) =
+            channel.filter(|own| self.policy.effects(&own.peer).finishes_requests)
+        {
+            // The estimate leaves out rounding, and base fees on small amounts.
+            let needed_ppm = self.correction(channel.peer).needed_ppm.unwrap_or(0);
+            let least_ppm = needed_ppm.saturating_add(needed_ppm / 8).saturating_add(1);
+            bids = spread(bids, account.remaining_msat(), least_ppm);
+        }
+        affordable(bids, account.remaining_msat())
+    }
+
     /// The account that limits a need, if the payback limit applies to it.
     pub(crate) fn payback(&self, need: &Need) -> Option<Account> {
         self.book.payback(need, &self.policy.payback, self.node.now_s)
@@ -265,5 +311,19 @@ mod tests {
         assert_eq!(amounts(50_000), [0, 500_000]);
         let free = [Tier::new(7, 0, true); 2];
         assert_eq!(affordable(free, 0), free);
+    }
+
+    #[test]
+    fn a_spread_bid_keeps_its_amount_unless_a_higher_price_is_needed() {
+        let bids = [Tier::new(1_000_000, 800, true), Tier::new(1_000_000, 100, true)];
+        let fitted = |room_msat, least_ppm| {
+            let bids = affordable(spread(bids, room_msat, least_ppm), room_msat);
+            bids.map(|bid| (bid.amount_sat, bid.price_ppm))
+        };
+        assert_eq!(fitted(900_000, 1), [(1_000_000, 800), (1_000_000, 100)]);
+        assert_eq!(fitted(500_000, 1), [(1_000_000, 400), (1_000_000, 100)]);
+        assert_eq!(fitted(50_000, 1), [(1_000_000, 25), (1_000_000, 25)]);
+        assert_eq!(fitted(500_000, 500), [(800_000, 500), (1_000_000, 100)]);
+        assert_eq!(fitted(0, 1), [(0, 1), (0, 1)]);
     }
 }

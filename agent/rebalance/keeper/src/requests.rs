@@ -4,7 +4,7 @@
 use crate::judge::{Survey, Verdict, percent};
 use debal_fees::worth::Demand;
 use debal_fees_learn::traffic::OwnDemand;
-use debal_liquidity::{ChannelState, Method, Need, Proposal, Reason, Request};
+use debal_liquidity::{ChannelState, GoalEffects, Method, Need, Proposal, Reason, Request};
 use debal_rebalance::node::Channel;
 use debal_types::ChannelId;
 use std::cmp::Reverse;
@@ -43,14 +43,16 @@ impl AnsweredRequest {
     }
 }
 
-/// The channels that an own payment has filled only in part.
+/// The channels that an own payment or a group's cycles have filled only in part.
 ///
-/// Such a payment can lift a channel just above theta, which would end its request far from half.
+/// Either can lift a channel just above theta, which would end its request far from half.
 #[derive(Debug, Default)]
 pub(crate) struct UnfinishedRequests {
     paid_s: BTreeMap<u64, u64>,
     /// The channels that were below theta in the last pass.
     requesting: BTreeSet<u64>,
+    /// The channels that request outbound liquidity, or did when the present cycles began.
+    correcting: BTreeSet<u64>,
 }
 
 impl UnfinishedRequests {
@@ -65,12 +67,21 @@ impl UnfinishedRequests {
     }
 
     /// Takes a pass's requests, and returns the channels whose earlier request is still open.
-    pub(crate) fn update(&mut self, requests: &BTreeSet<Request>, now_s: u64) -> BTreeSet<u64> {
-        let outbound = requests.iter().filter(|request| matches!(request, Request::Outbound(_)));
+    pub(crate) fn update(&mut self, survey: &Survey<'_>) -> BTreeSet<u64> {
+        let requests = survey.requests.iter();
+        let outbound = requests.filter(|request| matches!(request, Request::Outbound(_)));
         self.requesting = outbound.filter_map(|request| Some(request.channel()?.0)).collect();
+        self.paid_s.retain(|_, paid_s| survey.node.now_s.abs_diff(*paid_s) < Self::LIFETIME_S);
 
-        self.paid_s.retain(|_, paid_s| now_s.abs_diff(*paid_s) < Self::LIFETIME_S);
-        self.paid_s.keys().copied().collect()
+        let is_correcting = |channel: &&Channel| {
+            let is_progressing = survey.correction(channel.peer).is_progressing;
+            survey.crosses_outbound(channel.id)
+                || (is_progressing && self.correcting.contains(&channel.id))
+        };
+        let correcting = survey.node.channels.iter().filter(is_correcting);
+        self.correcting = correcting.map(|channel| channel.id).collect();
+
+        self.paid_s.keys().chain(&self.correcting).copied().collect()
     }
 }
 
@@ -131,9 +142,12 @@ impl Survey<'_> {
         let thresholds = self.policy.thresholds;
         let requests =
             thresholds.requests(&channels, |channel| depletion.get(&channel.id).copied());
-        let is_own =
-            |request: &Request| !self.seeks_balance() && self.is_caused_by_own_payments(*request);
+        let is_own = |request: &Request| {
+            request.channel().is_some_and(|id| !self.effects(id.0).serves_own_payments)
+                && self.is_caused_by_own_payments(*request)
+        };
         (self.own_requests, self.requests) = requests.into_iter().partition(is_own);
+        self.times_to_depletion = depletion.clone();
     }
 
     /// Whether a channel would not make a request without the node's own payments and receipts.
@@ -162,31 +176,42 @@ impl Survey<'_> {
         !of_channel.any(|other| is_inbound(other) == is_inbound(&request))
     }
 
-    pub(crate) fn requests_outbound(&self, channel: u64) -> bool {
+    fn effects(&self, channel: u64) -> GoalEffects {
+        self.node.channel(channel).map(|own| self.policy.effects(&own.peer)).unwrap_or_default()
+    }
+
+    /// Whether a channel is below theta or within tau of depletion now.
+    pub(crate) fn crosses_outbound(&self, channel: u64) -> bool {
         let id = ChannelId(channel);
         (self.requests.contains(&Request::Outbound(id))
             && !self.is_covered(channel, |own| own.local_sat))
             || self.requests.contains(&Request::Depletion(id))
-            || (self.seeks_balance() && self.unfinished_requests.contains(&channel))
+    }
+
+    pub(crate) fn requests_outbound(&self, channel: u64) -> bool {
+        self.crosses_outbound(channel)
+            || (self.unfinished_requests.contains(&channel)
+                && self.effects(channel).finishes_requests)
     }
 
     /// Whether the policy pays for inbound capacity in this channel.
     pub(crate) fn sheds_surplus(&self, channel: u64) -> bool {
-        self.policy.serves_requests
-            && self.requests.contains(&Request::Inbound(ChannelId(channel)))
+        self.requests.contains(&Request::Inbound(ChannelId(channel)))
+            && self.effects(channel).serves_requests
             && !self.is_covered(channel, |own| own.capacity_sat.saturating_sub(own.local_sat))
     }
 
     /// Whether any member can have the balance above the target at no more than the expected loss.
     /// Under `balance`, a full channel gives it only to trusted members.
     pub(crate) fn gives_surplus_away(&self, channel: &ChannelState) -> bool {
-        self.has_target(channel) || (self.sheds_surplus(channel.id) && !self.seeks_balance())
+        let keeps_surplus = self.policy.effects(&channel.peer).keeps_surplus;
+        self.has_target(channel) || (self.sheds_surplus(channel.id) && !keeps_surplus)
     }
 
     /// Whether a need of this channel would only serve to take the surplus of full channels. No
     /// other source may be used for it, so it is not offered to the group.
     pub(crate) fn only_takes_surplus(&self, channel: &Channel) -> bool {
-        self.policy.serves_requests
+        self.policy.effects(&channel.peer).serves_requests
             && !self.requests_outbound(channel.id)
             && !self.has_target(&self.state_of(channel))
     }
@@ -199,7 +224,7 @@ impl Survey<'_> {
         mut deficit_sat: u64,
     ) -> Result<u64, Reason> {
         // Loans balance a peer's channels together, and would undo a purchase for only one.
-        if self.seeks_balance() {
+        if self.pools(&channel.peer) {
             deficit_sat = deficit_sat.min(self.peer_deficit_sat(channel.peer));
             if deficit_sat < self.policy.min_payment_sat().max(1) {
                 let text = "another channel with this peer has the balance".to_owned();

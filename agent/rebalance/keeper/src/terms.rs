@@ -61,6 +61,7 @@ impl Terms {
         let mut policy = Policy::from(&Self::DEFAULT);
         policy.thresholds = Thresholds::new(100_000, 200_000, Duration::from_secs(7_200));
         policy.payback = PaybackLimits::new(Scope::All, 500_000, 1_500_000);
+        policy.rebate_fees_msat = 1_500_000;
         policy.swap_providers = vec![debal_liquidity::capacity::LOOP_KEY];
         policy
     }

@@ -4,7 +4,7 @@ use crate::api::{Extension, Op};
 use crate::cli::args::Target;
 use crate::cli::show::table;
 use crate::cli::{Failure, Shown, client, typed};
-use debal_liquidity::status::CycleStatus;
+use debal_liquidity::status::{CycleStatus, MemberTrust};
 use debal_web::words::plain;
 use serde_json::json;
 
@@ -36,7 +36,11 @@ pub(super) fn run(Args { member, all, revoke, target }: Args) -> Result<Shown, F
     let mut rows = table(&["member", "key", "trusted"]);
     for member in &members {
         let key = member.key.chars().take(KEY_DIGITS).collect();
-        let trusted = if member.trusted { "yes" } else { "no" };
+        let trusted = match member {
+            MemberTrust { trusted: true, .. } => "yes",
+            MemberTrust { revoked: true, .. } => "no, revoked",
+            _ => "no",
+        };
         rows.add_row([plain(&member.alias), key, trusted.to_owned()]);
     }
 

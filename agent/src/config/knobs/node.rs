@@ -138,6 +138,14 @@ pub(super) const KNOBS: &[Knob] = &[
     ),
     knob("group.credit_total_sat", SAT, "sat", "10000", "Credit limit for all members together."),
     knob(
+        "group.rebate_fees_sat",
+        SAT,
+        "sat",
+        "1500",
+        "Limit on the routing fees of rebates to trusted members in 30 days. Beyond it, the node \
+         only opens cycles.",
+    ),
+    knob(
         "group.gnn",
         Kind::Switch,
         "",

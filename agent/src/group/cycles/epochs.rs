@@ -8,7 +8,8 @@ use super::{Handle, Pass, interceptor};
 use crate::clock;
 use crate::events::report;
 use crate::group::link::Topic;
-use debal_cycles::lending::{Lending, WAIT_EPOCHS};
+use debal_cycles::lending::Lending;
+use debal_cycles::participation::Participation;
 use debal_cycles::{
     AmountTag, Cycle, CycleId, CycleLimit, Epoch, EpochEffect, EpochInput, EpochView,
     Extension as _, Input, Message, NodeKey, NodeState, Observation, Offers, OwnCycle, PartyRole,
@@ -28,8 +29,6 @@ pub(super) struct Epochs {
     offered: Option<Arc<Pass>>,
     /// The channels that have bids in our summary.
     bidding: BTreeSet<u64>,
-    /// By channel: the first of the epochs in a row that have not served its bid.
-    unserved_since: BTreeMap<u64, u64>,
 }
 
 impl Epochs {
@@ -39,23 +38,7 @@ impl Epochs {
             clock: clock::Clock::start(),
             offered: None,
             bidding: BTreeSet::new(),
-            unserved_since: BTreeMap::new(),
         }
-    }
-
-    /// Ends the turn of the unserved bids, and returns those that have waited long enough (F8, L6).
-    fn release_bids(&mut self, epoch: u64) -> impl Iterator<Item = u64> {
-        let lending = self.offered.as_ref().and_then(|pass| pass.offers.lending.as_ref());
-        let has_partners = lending.is_some_and(|limits| !limits.trusted.is_empty());
-        let wait_epochs = if has_partners { WAIT_EPOCHS } else { 1 };
-
-        let earlier = std::mem::take(&mut self.unserved_since);
-        for channel in std::mem::take(&mut self.bidding) {
-            self.unserved_since.insert(channel, earlier.get(&channel).copied().unwrap_or(epoch));
-        }
-        let overdue = (self.unserved_since.iter())
-            .filter(move |(_, since)| epoch.abs_diff(**since) >= wait_epochs - 1);
-        overdue.map(|(channel, _)| *channel)
     }
 
     /// Whether the operator has changed a setting since the offers were made.
@@ -114,6 +97,16 @@ impl Service<'_> {
         self.drive_epoch(EpochInput::Lending(from, lending));
     }
 
+    /// Takes a member's participation, which may be our own.
+    pub(super) fn receive_participation(&mut self, from: NodeKey, participation: Participation) {
+        let Some(view) = &self.view else { return };
+        let mut state = self.handle.state();
+        state.participation.retain(|_, known| known.epoch().abs_diff(view.epoch) <= 1);
+        state.participation.insert(from, participation.clone());
+        drop(state);
+        self.drive_epoch(EpochInput::Participation(from, participation));
+    }
+
     /// Our own payments follow the epoch's cycles, and must see the partners' balances after them.
     pub(super) fn use_up_loans(&self, cycle: &Cycle) {
         let me = self.view.as_ref().map(|view| view.me);
@@ -169,7 +162,7 @@ impl Service<'_> {
                 handle.state().plan_epoch = Some(plan.epoch);
                 if plan.round == 0 {
                     handle.state().plan_was_empty = plan.cycles.is_empty();
-                    self.explain_if_empty(&plan);
+                    self.explain(&plan);
                 }
                 if plan.cycles.is_empty() {
                     return self.drive_epoch(EpochInput::Accepted(plan));
@@ -184,53 +177,82 @@ impl Service<'_> {
         }
     }
 
-    /// A plan carries no reason, but every member has the offers from which it was made.
-    fn explain_if_empty(&self, plan: &Plan) {
-        let handle = self.handle;
-        handle.state().empty_reason = None;
-        let Some(planning) = self.planning.as_ref().filter(|_| plan.cycles.is_empty()) else {
-            return;
-        };
-        let epoch = plan.epoch;
-        let Some((view, leader)) = self.view.as_ref().zip(self.leader_of(epoch)) else { return };
+    /// The inputs of an epoch's first plan, as far as we have them.
+    fn known_request(&self, epoch: u64) -> PlanRequest {
+        let roster = self.view.iter().flat_map(|view| &view.members);
+        let state = self.handle.state();
 
         let mut request = PlanRequest::default();
-        request.members = view.members.iter().map(|member| member.key).collect();
-        request.offers = handle.state().summaries.clone();
-        request.offers.retain(|_, summary| summary.epoch == epoch);
-        request.lending = handle.state().lending.clone();
-        request.lending.retain(|_, lending| lending.epoch() == epoch);
-
-        let reason = planning.explain_empty_plan(request, leader);
-        self.spawn(async move {
-            let reason = reason.await.ok();
-            let mut state = handle.state();
-            if state.plan_epoch == Some(epoch) {
-                state.empty_reason = reason;
-            }
-            Done::Nothing
-        });
+        request.members = roster.map(|member| member.key).collect();
+        request.offers = state.summaries.clone();
+        request.offers.retain(|_, summary| summary.epoch >= epoch);
+        request.lending = state.lending.clone();
+        request.lending.retain(|_, lending| lending.epoch() >= epoch);
+        request.participation = state.participation.clone();
+        request.participation.retain(|_, participation| participation.epoch() >= epoch);
+        request
     }
 
-    /// Leaves the needs that the plans have not served to the node's own circular payments.
+    /// A plan carries no reason, but every member has the offers from which it was made.
+    fn explain(&self, plan: &Plan) {
+        let handle = self.handle;
+        handle.state().empty_reason = None;
+        handle.state().slowing_limits.clear();
+        let epoch = plan.epoch;
+        let Some((planning, leader)) = self.planning.as_ref().zip(self.leader_of(epoch)) else {
+            return;
+        };
+
+        if plan.cycles.is_empty() {
+            let reason = planning.explain_empty_plan(self.known_request(epoch), leader);
+            self.spawn(async move {
+                let reason = reason.await.ok();
+                let mut state = handle.state();
+                if state.plan_epoch == Some(epoch) {
+                    state.empty_reason = reason;
+                }
+                Done::Nothing
+            });
+        } else if !handle.state().member.corrections().is_empty() {
+            let limits = planning.slowing_limits(self.known_request(epoch), leader);
+            self.spawn(async move {
+                let limits = limits.await.unwrap_or_default();
+                let mut state = handle.state();
+                if state.plan_epoch == Some(epoch) {
+                    state.slowing_limits = limits;
+                }
+                Done::Nothing
+            });
+        }
+    }
+
+    /// Leaves the needs that the plans have not served to the node's own circular payments (F8, L6).
     fn end_turn(&mut self) {
         let handle = self.handle;
+        let epoch = handle.state().published.as_ref().map_or(0, |summary| summary.epoch);
+        let request = self.known_request(epoch);
+        let leader = self.leader_of(epoch).or(self.view.as_ref().map(|view| view.me));
         let Some((epochs, planning)) = self.epochs.as_mut().zip(self.planning.as_ref()) else {
             return;
         };
+
         let mut state = handle.state();
-        let epoch = state.published.as_ref().map_or(0, |summary| summary.epoch);
-        let results = |pass: &Pass| BidResult::all(epoch, &pass.offers.peers, &state.member);
-        let mut bids = epochs.offered.as_deref().map(results).unwrap_or_default();
-        for channel in bids.iter().filter(|bid| bid.is_served()).flat_map(|bid| &bid.channels) {
-            epochs.bidding.remove(&channel.0);
+        let corrections = state.member.corrections();
+        let mut unserved = std::mem::take(&mut epochs.bidding);
+        let mut bids = Vec::new();
+        if let Some(pass) = &epochs.offered {
+            bids = BidResult::all(epoch, &pass.offers.peers, &state.member);
+            unserved = &unserved - &pass.offers.awaiting_cycles(&corrections);
         }
-        state.planned.extend(epochs.release_bids(epoch));
-        let mut offers = state.summaries.clone();
+        for channel in bids.iter().filter(|bid| bid.is_served()).flat_map(|bid| &bid.channels) {
+            unserved.remove(&channel.0);
+        }
+        state.planned.extend(unserved);
         drop(state);
-        offers.retain(|_, summary| summary.epoch >= epoch);
+
         let synced = planning.sync();
-        let needed = (!bids.iter().all(BidResult::is_served)).then(|| planning.needed_bids(offers));
+        let is_open = !corrections.is_empty() || !bids.iter().all(BidResult::is_served);
+        let needed = leader.filter(|_| is_open).map(|leader| planning.needed_bids(request, leader));
         self.spawn(async move {
             handle.state().calibration = synced.await.ok();
             // Only now does the lone path know what this epoch's cycles have shown.
@@ -238,6 +260,7 @@ impl Service<'_> {
             if let Some(needed) = needed {
                 let Ok(needed_ppm) = needed.await else { return Done::Nothing };
                 bids.iter_mut().for_each(|bid| bid.set_needed(&needed_ppm));
+                handle.state().member.note_needed_prices(&needed_ppm);
             }
             handle.state().bids = bids;
             Done::Nothing
@@ -269,8 +292,10 @@ impl Service<'_> {
         offers.max_amount_sat = config.max_cycle_sat;
         offers.max_cycles = config.cycles_per_plan;
         offers.opens = pass.offers.policy.group_mode != Mode::Observe;
+        offers.opens_only = pass.offers.opens_only;
         let mut unreported = Vec::new();
         let mut lending = None;
+        let mut participation = None;
         let mut limits = pass.offers.lending.clone();
         // The operator may have revoked a member's trust during the pass.
         if let Some(limits) = &mut limits {
@@ -279,7 +304,13 @@ impl Service<'_> {
         let mut summary = self.handle.with_budget(|state| {
             unreported = state.log.expire(view.epoch, &state.member);
             state.member.set_offers(offers);
-            lending = limits.map(|limits| state.member.lend(view.epoch, limits, clock::unix_ms()));
+            match limits {
+                Some(limits) => {
+                    lending = Some(state.member.lend(view.epoch, limits, clock::unix_ms()));
+                    participation = state.member.participation(view.epoch);
+                }
+                None => state.member.stop_lending(),
+            }
             state.member.summary(view.epoch, clock::unix_ms() / 1_000)
         });
         for entry in &unreported {
@@ -302,6 +333,10 @@ impl Service<'_> {
         if let Some(urgency) = &urgency {
             self.handle.link.publish(Topic::Summaries, urgency.to_payload());
             self.drive_epoch(EpochInput::Urgency(me, urgency.clone()));
+        }
+        if let Some(participation) = participation {
+            self.handle.link.publish(Topic::Summaries, participation.to_payload());
+            self.receive_participation(me, participation);
         }
         if let Some(lending) = lending {
             self.handle.link.publish(Topic::Summaries, lending.to_payload());

@@ -1,6 +1,7 @@
 //! The group's cycles as a method of the liquidity manager.
 
 use super::customers::CustomerForwards;
+use super::trust::Occasion;
 use super::{Command, Handle, Pass};
 use crate::config::{AgentConfig, GroupConfig, LiquidityConfig};
 use crate::liquidity::{Method, MethodError, MethodKind, group_terms, reserve_for_cycles};
@@ -9,11 +10,27 @@ use debal_cycles::Attempt;
 use debal_fees_manager::FeeNode;
 use debal_keeper::graph::PlanningGroup;
 use debal_keeper::{GroupOffers, GroupTerms, note_cycle_purchases};
-use debal_liquidity::{Mode, Proposal, Reason, Spent};
+use debal_liquidity::{GoalScope, Mode, Proposal, Reason, Spent};
 use debal_rebalance::node::Graph;
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+impl Handle {
+    /// Tells the policy which peers are trusted members, if the scope of the goal depends on that.
+    fn update_goal_scope(&self) {
+        let policy = self.desk.policy();
+        let view = self.view().filter(|_| policy.goal_scope == GoalScope::Members);
+        let roster = view.iter().flat_map(|view| &view.members);
+        let trusted = roster.filter(|member| self.trust.contains(member.key));
+        let members: BTreeSet<[u8; 33]> = trusted.map(|member| member.key.into()).collect();
+
+        // A new policy outdates the published offers.
+        if policy.members != members {
+            self.desk.update_policy(|policy| policy.members = members);
+        }
+    }
+}
 
 #[async_trait]
 impl Method for Handle {
@@ -28,7 +45,7 @@ impl Method for Handle {
     fn reconfigure(&self, config: &AgentConfig, liquidity: &LiquidityConfig) -> Option<Mode> {
         // The member has taken its credit limits at the start.
         let fresh = GroupConfig { credit: self.config().credit, ..liquidity.group(config) };
-        self.trust.set_goal(fresh.goal);
+        self.trust.set_goal(fresh.goal, Occasion::Reload);
         self.config.send_replace(fresh);
         self.view().map(|_| fresh.cycle_mode())
     }
@@ -37,6 +54,7 @@ impl Method for Handle {
     async fn refresh(&self) {
         // A budget that cannot be written fails the pass.
         let _ = self.desk.update(|book| note_cycle_purchases(book, &self.state().member));
+        self.update_goal_scope();
     }
 
     async fn terms(&self) -> Option<GroupTerms> {

@@ -31,6 +31,7 @@ use crate::group::link::{GroupLink, GroupView};
 use crate::liquidity::Context;
 use crate::supervisor::{Supervisor, Task};
 use debal_cycles::lending::Lending;
+use debal_cycles::participation::Participation;
 use debal_cycles::{Conditions, Input, Member, NodeKey, Summary, Urgency};
 use debal_keeper::{ApprovalQueue, GroupOffers, payback};
 use debal_liquidity::{Book, Method, Policy, Spent};
@@ -68,6 +69,8 @@ struct State {
     plan_was_empty: bool,
     /// Why it had none, by our own graph.
     empty_reason: Option<debal_joint::EmptyPlan>,
+    /// The limits that kept it from doing a correction within the epoch.
+    slowing_limits: Vec<debal_joint::Limit>,
     /// The epoch of the last plan.
     plan_epoch: Option<u64>,
     estimates: Option<plan::LeaderEstimates>,
@@ -75,6 +78,8 @@ struct State {
     summaries: BTreeMap<NodeKey, Summary>,
     /// Each member's newest loans, including our own.
     lending: BTreeMap<NodeKey, Lending>,
+    /// The same for the extension that precedes the loans.
+    participation: BTreeMap<NodeKey, Participation>,
     /// What became of our bids in the group's last turn.
     bids: Vec<bids::BidResult>,
     failed: customers::FailedCycles,
@@ -99,10 +104,12 @@ impl State {
             urgency: None,
             plan_was_empty: false,
             empty_reason: None,
+            slowing_limits: Vec::new(),
             plan_epoch: None,
             estimates: None,
             summaries: BTreeMap::new(),
             lending: BTreeMap::new(),
+            participation: BTreeMap::new(),
             bids: Vec::new(),
             failed: customers::FailedCycles::default(),
             unroutable: BTreeSet::new(),
@@ -234,6 +241,8 @@ impl Handle {
                 book.update(|book| {
                     book.mirror_cycle_fees(spent);
                     payback::mirror_cycles(book, &state.member, &policy, now_ms / 1_000);
+                    let is_trusted = |creditor| self.trust.contains(creditor);
+                    payback::mirror_rebate_fees(book, &state.member, is_trusted, now_ms / 1_000);
                     allowance(book, &policy, now_ms / 1_000)
                 })
                 .unwrap_or_default()

@@ -1,7 +1,8 @@
-//! Names, and the sentences about suspensions and rebates.
+//! Names, and the sentences about plans, suspensions and rebates.
 
 use crate::group::link::GroupView;
 use debal_cycles::{Event, NodeKey, PartyRole, Suspension};
+use debal_joint::{EmptyPlan, Limit};
 use debal_liquidity::thousands;
 use debal_web::words;
 
@@ -13,6 +14,18 @@ pub(super) fn name(alias: &str, key: &str) -> String {
 pub(super) fn member_name(view: Option<&GroupView>, member: NodeKey) -> String {
     let found = view.into_iter().flat_map(|view| &view.members).find(|it| it.key == member);
     name(found.map_or("", |it| &it.alias), &member.to_string())
+}
+
+pub(super) fn empty_plan(reason: &EmptyPlan, view: &GroupView) -> String {
+    reason.describe(&|member| member_name(Some(view), member))
+}
+
+/// `None` if no limit slows the correction.
+pub(super) fn slow_correction(limits: &[Limit], view: &GroupView) -> Option<String> {
+    let name = |member| member_name(Some(view), member);
+    let text =
+        || format!("the correction takes several epochs, as {}", Limit::describe(limits, &name));
+    (!limits.is_empty()).then(text)
 }
 
 pub(super) fn sat(msat: u64) -> String {

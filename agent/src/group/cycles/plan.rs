@@ -2,9 +2,9 @@
 
 use super::Handle;
 use super::bids::BidResult;
-use super::news::member_name;
+use super::news::{empty_plan, member_name, slow_correction};
 use crate::error::ApiError;
-use crate::group::link::MemberView;
+use crate::group::link::{GroupView, MemberView};
 use debal_cycles::{Summary, Tier};
 use debal_joint::EmptyPlan;
 use debal_liquidity::status::{BidSummary, Scid};
@@ -46,9 +46,11 @@ fn offers(summary: &Summary) -> Value {
 }
 
 /// Only this node knows of the channels that it has left out of its summary.
-fn explanation(reason: EmptyPlan, unshared: usize) -> String {
-    if unshared == 0 || reason == EmptyPlan::NoRequest {
-        return reason.to_string();
+fn explanation(reason: &EmptyPlan, view: &GroupView, unshared: usize) -> String {
+    let is_at_rest = matches!(reason, EmptyPlan::NoRequest | EmptyPlan::Balanced);
+    let reason = empty_plan(reason, view);
+    if unshared == 0 || is_at_rest {
+        return reason;
     }
     format!(
         "{reason}. No cycle can use this node's private or unshared channels ({unshared}); `debal \
@@ -74,13 +76,14 @@ impl Handle {
         let cycles = state.log.entries.iter().filter(|entry| entry.epoch == view.epoch);
         let planned = state.plan_epoch == Some(view.epoch);
         let shared = state.published.as_ref().map_or(open_channels, |own| own.channels.len());
-        let explained = |reason| explanation(reason, open_channels.saturating_sub(shared));
+        let explained = |reason| explanation(reason, &view, open_channels.saturating_sub(shared));
         Ok(json!({
             "epoch": view.epoch,
             "remaining_s": view.epoch_ends.saturating_duration_since(Instant::now()).as_secs(),
             "leader_alias": view.leader.map(|leader| member_name(Some(&view), leader)),
             "planned": planned,
-            "empty_reason": state.empty_reason.filter(|_| planned).map(explained),
+            "empty_reason": state.empty_reason.as_ref().filter(|_| planned).map(explained),
+            "slowed_by": slow_correction(&state.slowing_limits, &view).filter(|_| planned),
             "estimates": state.estimates,
             "members": view.members.iter().map(member).collect::<Vec<_>>(),
             "cycles": cycles.collect::<Vec<_>>(),

@@ -5,7 +5,7 @@ use crate::supervisor::{Supervisor, Task};
 use debal_cycles::{
     Cycle, CycleId, NodeKey, Observation, Outcome, Plan, PlanRequest, RefusedChannels, Summary,
 };
-use debal_joint::{Calibration, EmptyPlan, HopSource, Planner};
+use debal_joint::{Calibration, EmptyPlan, HopSource, Limit, Planner};
 use debal_rebalance::belief::BalanceEstimate;
 use debal_rebalance::map::Hop;
 use debal_rebalance::node::Graph;
@@ -124,9 +124,18 @@ impl Planning {
     /// The bid that the cheapest cycle into each of our channels needs.
     pub(super) fn needed_bids(
         &self,
-        offers: BTreeMap<NodeKey, Summary>,
+        request: PlanRequest,
+        leader: NodeKey,
     ) -> oneshot::Receiver<BTreeMap<ChannelId, u32>> {
-        self.query(move |worker, now_s| worker.planner.needed_bids_ppm(&offers, now_s))
+        self.query(move |worker, now_s| worker.planner.needed_bids_in(&request, leader, now_s))
+    }
+
+    pub(super) fn slowing_limits(
+        &self,
+        request: PlanRequest,
+        leader: NodeKey,
+    ) -> oneshot::Receiver<Vec<Limit>> {
+        self.query(move |worker, now_s| worker.planner.slowing_limits(&request, leader, now_s))
     }
 
     pub(super) fn explain_empty_plan(

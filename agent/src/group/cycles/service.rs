@@ -15,6 +15,7 @@ use crate::metrics::Metrics;
 use crate::node::NodeClient;
 use crate::supervisor;
 use debal_cycles::lending::Lending;
+use debal_cycles::participation::Participation;
 use debal_cycles::{
     CycleId, CycleLimit, Effect, EpochInput, Event, Extension as _, Input, Message, NodeKey,
     NodeState, Observation, Outcome, PaymentHash, Plan, RefusedChannels, Task, Urgency,
@@ -216,6 +217,7 @@ impl<'a> Service<'a> {
             state.plan_epoch = None;
             state.summaries.clear();
             state.lending.clear();
+            state.participation.clear();
             state.bids.clear();
             drop(state);
             self.handle.desk.wake();
@@ -255,6 +257,10 @@ impl<'a> Service<'a> {
         }
         if let Some(lending) = Lending::from_payload(&payload) {
             self.receive_lending(from, lending);
+            return Ok(());
+        }
+        if let Some(participation) = Participation::from_payload(&payload) {
+            self.receive_participation(from, participation);
             return Ok(());
         }
         if let Some(limit) = CycleLimit::from_payload(&payload) {

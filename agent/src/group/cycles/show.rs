@@ -1,12 +1,13 @@
 //! The service's answers on the control socket.
 
 use super::entry::Entry;
-use super::news::{member_name, sat, suspended};
+use super::news::{empty_plan, member_name, sat, slow_correction, suspended};
 use super::{Handle, State};
 use crate::clock;
 use crate::group::link::GroupView;
 use debal_cycles::lending::{Lending, Loan};
 use debal_cycles::limits::BUCKETS;
+use debal_cycles::participation::{OpenRequest, Participation};
 use debal_cycles::{Balance, ChannelSummary, Tiers};
 use debal_liquidity::Mode;
 use debal_liquidity::status::{CycleStatus, EstimatorScores, MemberTrust};
@@ -39,10 +40,13 @@ fn situation(state: &State, view: Option<&GroupView>, mode: Mode, paused: bool) 
             "all other members are offline"
         }
         _ if state.published.is_none() => "waiting for the first poll of the node",
-        (Some(view), _) if state.own_lending(view).is_some() => match state.empty_reason {
+        (Some(view), _) if state.own_lending(view).is_some() => match &state.empty_reason {
             _ if view.leader.is_none() => "waiting for a leader",
-            Some(reason) => return reason.to_string(),
-            None => "waiting for the next epoch",
+            Some(reason) => return empty_plan(reason, view),
+            None => match slow_correction(&state.slowing_limits, view) {
+                Some(text) => return text,
+                None => "waiting for the next epoch",
+            },
         },
         _ if asks.is_empty() => "no public channel has surplus local balance",
         _ if !bids.iter().any(|tier| tier.wanted) => NO_NEED,
@@ -83,6 +87,16 @@ fn loan_rows(lending: &Lending) -> Vec<Value> {
         row
     };
     lending.loans().iter().map(row).collect()
+}
+
+fn participation_rows(participation: Participation) -> Value {
+    let row = |request: &OpenRequest| {
+        let mut row = json!(request);
+        row["channel"] = json!(request.channel.to_string());
+        row
+    };
+    let requests: Vec<Value> = participation.requests().iter().map(row).collect();
+    json!({ "opens_only": participation.opens_only(), "requests": requests })
 }
 
 impl State {
@@ -169,6 +183,8 @@ impl Handle {
         let summary = self.state().published.clone().unwrap_or_default();
         let urgency = self.state().urgency.clone();
         let urgent = urgency.as_ref().map_or(&[][..], |urgency| urgency.channels());
+        let participation = self.state().participation.get(&view.me).cloned();
+        let participation = participation.filter(|own| own.epoch() == summary.epoch);
         let step = 100 / u64::from(BUCKETS);
         let shared = |it: &ChannelSummary| {
             let alias = channels.iter().find(|own| own.id == it.channel.0).map(|own| &own.name);
@@ -197,6 +213,7 @@ impl Handle {
             "tag": summary.tag().map(|tag| tag.to_string()),
             "urgent": urgent.iter().map(ToString::to_string).collect::<Vec<_>>(),
             "loans": self.state().own_lending(&view).map(loan_rows),
+            "participation": participation.map(participation_rows),
             "budget_sat": summary.budget_sat,
             "cycle_sat": [summary.min_amount_sat, summary.max_amount_sat],
             "credit": credit,

@@ -8,9 +8,10 @@ use crate::error::ApiError;
 use crate::events::{Feed, report};
 use crate::group::Membership;
 use crate::group::link::{GroupView, MemberView};
-use crate::group::status::{find, list, stored_members};
-use crate::store::{DataDir, Trusted};
-use debal_cycles::NodeKey;
+use crate::group::status::{find, list, name_of, stored_group};
+use crate::store::{DataDir, StoredKey, Trusted};
+use debal_cycles::{Capability, NodeKey};
+use debal_group::MemberStatus;
 use debal_keeper::lending::Partners;
 use debal_liquidity::Goal;
 use debal_liquidity::status::MemberTrust;
@@ -22,6 +23,76 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 /// A member's last loans guide our own payments for this many epochs, as while its agent restarts.
 const LOANS_KEPT_EPOCHS: u64 = 12;
 const EVENT_KIND: &str = "trust_changed";
+
+/// The occasion on which the agent finds a goal.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Occasion {
+    /// A missing variable or another file can change the goal without the operator's intent.
+    Start,
+    Reload,
+}
+
+impl Trusted {
+    /// Trusts the members of `roster` that are `named`, for as long as they and we stay.
+    fn confirm(&mut self, me: NodeKey, roster: &[MemberStatus], named: &BTreeSet<StoredKey>) {
+        for member in roster {
+            let key = StoredKey(member.node);
+            if member.node != me && named.contains(&key) {
+                self.members.insert(key);
+                self.revoked.remove(&key);
+            }
+            if member.node == me || named.contains(&key) {
+                self.profiles.insert(key, member.profile.to_string());
+            }
+        }
+    }
+
+    fn revoke(&mut self, named: &BTreeSet<StoredKey>) {
+        self.members.retain(|key| !named.contains(key));
+        self.revoked.extend(named);
+    }
+
+    /// Whether a change to `goal` confirms the present members. A lost file is no change, and
+    /// neither is a start that only brings back an earlier choice.
+    fn is_confirmed_by(&self, goal: Goal, occasion: Occasion) -> bool {
+        goal == Goal::Balance
+            && self.goal == Some(Goal::Earnings)
+            && (occasion == Occasion::Reload || !self.has_left_goal)
+    }
+
+    /// Ends all trust, and keeps the revocations.
+    fn change_goal(&mut self, goal: Goal) {
+        *self = Self {
+            goal: Some(goal),
+            revoked: std::mem::take(&mut self.revoked),
+            has_left_goal: self.has_left_goal || self.goal == Some(Goal::Balance),
+            ..Self::default()
+        };
+    }
+
+    /// Ends the trust in members that have left, and all trust if we have, even if the agent did
+    /// not run meanwhile. A node that has only replaced a lost identity has stayed.
+    fn follow_roster(&mut self, group: String, me: NodeKey, roster: &[MemberView]) {
+        let has_stayed = |member: &&MemberView| {
+            self.profiles.get(&StoredKey(member.key)).is_none_or(|stored| {
+                let mut known =
+                    [Some(member.profile), member.replaced_profile].into_iter().flatten();
+                known.any(|profile| profile.to_string() == *stored)
+            })
+        };
+        let stayed: BTreeSet<NodeKey> =
+            roster.iter().filter(has_stayed).map(|one| one.key).collect();
+        let is_same =
+            self.group.as_ref().is_none_or(|stored| *stored == group) && stayed.contains(&me);
+
+        self.members.retain(|StoredKey(key)| is_same && *key != me && stayed.contains(key));
+        self.profiles = (roster.iter())
+            .filter(|member| member.key == me || self.members.contains(&StoredKey(member.key)))
+            .map(|member| (StoredKey(member.key), member.profile.to_string()))
+            .collect();
+        self.group = Some(group);
+    }
+}
 
 /// The stored keys. Its lock is held only within its own methods.
 pub(super) struct TrustStore {
@@ -40,7 +111,7 @@ impl TrustStore {
         });
 
         let store = Self { directory, feed, trusted: Mutex::new(trusted) };
-        store.set_goal(goal);
+        store.set_goal(goal, Occasion::Start);
         store
     }
 
@@ -49,45 +120,48 @@ impl TrustStore {
     }
 
     pub(super) fn contains(&self, member: NodeKey) -> bool {
-        self.trusted().members.contains(&member.to_string())
+        self.trusted().members.contains(&StoredKey(member))
     }
 
-    /// A change from `earnings` to `balance` confirms the present members. A lost file is no such
-    /// change, or it would undo every revocation.
-    pub(super) fn set_goal(&self, goal: Goal) {
-        let last_goal = self.trusted().goal;
-        if last_goal == Some(goal) {
+    fn is_revoked(&self, member: NodeKey) -> bool {
+        self.trusted().revoked.contains(&StoredKey(member))
+    }
+
+    pub(super) fn set_goal(&self, goal: Goal, occasion: Occasion) {
+        let before = self.trusted().clone();
+        if before.goal == Some(goal) {
             return;
         }
 
-        let is_chosen = last_goal.is_some() && goal == Goal::Balance;
         // The stored roster is known even before the node responds.
-        let present = if is_chosen { stored_members(self.directory.path()) } else { Vec::new() };
-        let texts = |field: &'static str| {
-            present.iter().filter_map(move |member| member[field].as_str().map(str::to_owned))
-        };
-        if present.len() > 1 {
-            let text = format!("The goal balance trusts the members {}", list(texts("alias")));
+        let confirms = before.is_confirmed_by(goal, occasion);
+        let group = confirms.then(|| stored_group(self.directory.path())).flatten();
+        let roster = group.as_ref().map(|group| group.members()).unwrap_or_default();
+        let present = roster.iter().map(|member| StoredKey(member.node));
+        let named = present.filter(|key| !before.revoked.contains(key)).collect();
+        self.change_or_report(|trusted| {
+            trusted.change_goal(goal);
+            if let Some(group) = &group {
+                trusted.confirm(group.profile().node, &roster, &named);
+            }
+        });
+
+        let mut confirmed = roster.iter().filter(|member| self.contains(member.node)).peekable();
+        if confirmed.peek().is_some() {
+            let text =
+                format!("The goal balance trusts the members {}", list(confirmed.map(name_of)));
+            report(&self.feed, EVENT_KIND, text);
+        } else if !before.members.is_empty() {
+            let text = "No member is trusted any more, because the goal is earnings".to_owned();
             report(&self.feed, EVENT_KIND, text);
         }
-
-        let chosen = Trusted { goal: Some(goal), group: None, members: texts("key").collect() };
-        self.change_or_report(|trusted| *trusted = chosen);
     }
 
-    /// A member must be confirmed again if it returns, or if we meet it in another group.
     pub(super) fn follow_roster(&self, view: &GroupView) {
-        if self.trusted().goal != Some(Goal::Balance) {
-            return;
+        if self.trusted().goal == Some(Goal::Balance) {
+            let group = view.id.to_string();
+            self.change_or_report(|trusted| trusted.follow_roster(group, view.me, &view.members));
         }
-
-        let group = view.id.to_string();
-        let roster: BTreeSet<String> = others(view).map(|member| member.key.to_string()).collect();
-        self.change_or_report(|trusted| {
-            let is_same = trusted.group.as_ref().is_none_or(|stored| *stored == group);
-            trusted.members.retain(|key| is_same && roster.contains(key));
-            trusted.group = Some(group);
-        });
     }
 
     /// The change is in force even if it cannot be stored.
@@ -122,11 +196,15 @@ impl Handle {
         let (trusted, untrusted): (BTreeSet<NodeKey>, _) =
             others(view).map(|member| member.key).partition(|key| self.trust.contains(*key));
 
+        let corrections = self.state().member.corrections();
         let mut loans = self.state().lending.clone();
         loans.retain(|member, lending| {
             trusted.contains(member) && lending.epoch().abs_diff(view.epoch) <= LOANS_KEPT_EPOCHS
         });
-        Partners { trusted, untrusted, loans }
+        let has_old_member = others(view).any(|member| {
+            member.online && !member.capabilities.contains(Capability::Participation)
+        });
+        Partners { trusted, untrusted, has_old_member, loans, corrections }
     }
 
     /// Empty unless the goal is `balance`.
@@ -136,6 +214,7 @@ impl Handle {
             key: member.key.to_string(),
             alias: member.alias.clone(),
             trusted: self.trust.contains(member.key),
+            revoked: self.trust.is_revoked(member.key),
         };
         view.iter().flat_map(others).map(row).collect()
     }
@@ -152,16 +231,19 @@ impl Handle {
             return Err(ApiError::invalid(text));
         }
 
-        let mut members = group.call(|session| Ok(session.group.members())).await?;
+        let (me, roster) = group
+            .call(|session| Ok((session.group.profile().node, session.group.members())))
+            .await?;
+        let mut named: BTreeSet<_> = roster.iter().map(|member| StoredKey(member.node)).collect();
         if let Some(name) = name {
-            let named = find(&members, &name)
+            let found = find(&roster, &name)
                 .map_err(|error| ApiError::new("not_found", error.to_string()))?;
-            members.retain(|member| member.node == named);
+            named = [StoredKey(found)].into();
         }
+        named.remove(&StoredKey(me));
 
-        let named = members.iter().map(|member| member.node.to_string()).collect();
-        let stored = self.trust.change(|Trusted { members, .. }| {
-            *members = if revoke { &*members - &named } else { &*members | &named };
+        let stored = self.trust.change(|trusted| {
+            if revoke { trusted.revoke(&named) } else { trusted.confirm(me, &roster, &named) }
         });
         // A new policy outdates the published offers, and with them the loans.
         self.desk.update_policy(|_| ());
@@ -173,5 +255,73 @@ impl Handle {
         let names = list(trusted.iter().map(|member| member.alias.clone()));
         report(&self.trust.feed, EVENT_KIND, format!("Trusted members: {names}"));
         Ok(json!({ "trusted": trusted }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use debal_crypto::Digest;
+
+    const ME: u8 = 1;
+    const BOB: u8 = 2;
+
+    fn key(number: u8) -> StoredKey {
+        StoredKey([number; 33].into())
+    }
+
+    fn member(number: u8, profile: u8, replaced: Option<u8>) -> MemberView {
+        MemberView {
+            key: key(number).0,
+            alias: String::new(),
+            online: true,
+            connected: true,
+            capabilities: debal_cycles::Capabilities::NONE,
+            profile: Digest([profile; 32]),
+            replaced_profile: replaced.map(|profile| Digest([profile; 32])),
+        }
+    }
+
+    /// A file of 0.1.4, after the agent has seen the roster.
+    fn trusting_bob() -> Trusted {
+        let file = json!({ "goal": "balance", "group": "ring", "members": [key(BOB)] });
+        let mut trusted: Trusted = serde_json::from_value(file).unwrap();
+        trusted.follow_roster(
+            "ring".into(),
+            key(ME).0,
+            &[member(ME, 1, None), member(BOB, 2, None)],
+        );
+        serde_json::from_value(json!(trusted)).unwrap()
+    }
+
+    #[test]
+    fn trust_ends_when_either_side_has_left_and_survives_a_new_identity() {
+        let trusts_after = |roster: &[MemberView]| {
+            let mut trusted = trusting_bob();
+            trusted.follow_roster("ring".into(), key(ME).0, roster);
+            trusted.members.contains(&key(BOB))
+        };
+        assert!(trusts_after(&[member(ME, 1, None), member(BOB, 2, None)]));
+        assert!(trusts_after(&[member(ME, 1, None), member(BOB, 3, Some(2))]));
+
+        assert!(!trusts_after(&[member(ME, 1, None)]));
+        assert!(!trusts_after(&[member(ME, 1, None), member(BOB, 3, None)]));
+        assert!(!trusts_after(&[member(ME, 1, None), member(BOB, 4, Some(3))]));
+        assert!(!trusts_after(&[member(ME, 3, None), member(BOB, 2, None)]));
+    }
+
+    #[test]
+    fn only_the_first_start_with_the_goal_confirms_and_a_revocation_outlives_the_goal() {
+        let mut trusted = Trusted::default();
+        assert!(!trusted.is_confirmed_by(Goal::Balance, Occasion::Start));
+        trusted.change_goal(Goal::Earnings);
+        assert!(trusted.is_confirmed_by(Goal::Balance, Occasion::Start));
+
+        let mut trusted = trusting_bob();
+        trusted.revoke(&[key(BOB)].into());
+        trusted.change_goal(Goal::Earnings);
+        assert!(!trusted.is_confirmed_by(Goal::Balance, Occasion::Start));
+        assert!(trusted.is_confirmed_by(Goal::Balance, Occasion::Reload));
+        assert_eq!(trusted.revoked, [key(BOB)].into());
     }
 }

@@ -107,6 +107,8 @@ impl Member {
         let party = *cycle.party(self.me).ok_or(Refusal::Malformed)?;
         let (into, out) = cycle.hops_of(&party).ok_or(Refusal::Malformed)?;
         require(!self.has_suspended_party(cycle, &party, epoch), Refusal::Credit)?;
+        // A decline makes every leader choose another opener, even one that does not know L8.
+        require(party.hop == 0 || !self.offers.opens_only, Refusal::Credit)?;
         // Before the route, so that a refusal does not distinguish a private channel from an
         // unknown one.
         let peer = |channel| self.offers.peer_of(channel).ok_or(Refusal::Amount);

@@ -78,6 +78,18 @@ impl PaybackRoom {
     }
 }
 
+/// A rebate that this member has paid.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RebatePayment {
+    /// When it succeeded, in Unix milliseconds.
+    pub at_ms: u64,
+    /// Its routing fee.
+    pub fee_msat: u64,
+    /// `None` if an early release has journaled it.
+    pub creditor: Option<NodeKey>,
+}
+
 /// A cycle that this member opens, checked against its own graph.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -53,7 +53,9 @@ impl Member {
             self.request_epoch = Some(epoch);
         }
         let age = self.request_epoch.and_then(|requested| epoch.checked_sub(requested));
-        let has_request = age.is_some_and(|epochs| epochs < REQUEST_EPOCHS);
+        self.update_corrections(&limits.requests, now_ms);
+        let has_request =
+            !self.corrections.is_empty() || age.is_some_and(|epochs| epochs < REQUEST_EPOCHS);
 
         let by_peer: BTreeMap<NodeKey, Loan> = (limits.bands.iter())
             .filter_map(|(peer, band)| Some((*peer, self.new_loan(epoch, *peer, *band)?)))
@@ -63,6 +65,18 @@ impl Member {
         let deducted = self.in_flight().map(|attempt| attempt.id).collect();
         self.loans = Some(Loans { epoch, made_ms: now_ms, limits, by_peer, deducted });
         lending
+    }
+
+    /// Takes the place of [`Self::lend`] in an epoch without loans. A need that is offered again
+    /// later has not waited.
+    #[doc(hidden)]
+    pub fn stop_lending(&mut self) {
+        self.corrections.clear();
+    }
+
+    /// Whether this epoch's loans are for any other member.
+    pub(super) fn has_partners(&self) -> bool {
+        self.loans.as_ref().is_some_and(|loans| !loans.limits.trusted.is_empty())
     }
 
     /// Names the author of the plans that follow.
@@ -87,7 +101,7 @@ impl Member {
         Some(self.unreserved(Loan::new(channel, capacity_sat, local_sat, band), peer))
     }
 
-    fn sum_with(&self, peer: NodeKey, amount: fn(&ChannelState) -> u64) -> u64 {
+    pub(super) fn sum_with(&self, peer: NodeKey, amount: fn(&ChannelState) -> u64) -> u64 {
         let channels = self.node.channels.iter().filter(|channel| channel.peer == peer);
         channels.map(amount).fold(0, u64::saturating_add)
     }

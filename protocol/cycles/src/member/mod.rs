@@ -4,6 +4,7 @@ mod attempts;
 mod billing;
 mod clock;
 mod consent;
+mod corrections;
 mod customers;
 mod io;
 mod loans;
@@ -12,9 +13,10 @@ mod unverified;
 mod view;
 mod waste;
 
-pub use io::PaybackRoom;
 pub use io::{Conditions, CreditLimits, Effect, Event, Input, InvoiceTerms, OwnCycle, Step, Task};
+pub use io::{PaybackRoom, RebatePayment};
 
+use crate::PaymentHash;
 use crate::conduct::Conduct;
 use crate::cycle_limit::CycleLimit;
 use crate::key::NodeKey;
@@ -86,12 +88,16 @@ pub struct Member {
     repayments: BTreeMap<NodeKey, Repayment>,
     /// Creditors that we have failed to pay, and have warned of.
     warned: BTreeSet<NodeKey>,
+    /// The hash of the last statement that we paid, by creditor.
+    last_paid: BTreeMap<NodeKey, PaymentHash>,
     /// By creditor.
     unverified: BTreeMap<NodeKey, UnverifiedDebt>,
     /// Each member's newest.
     cycle_limits: BTreeMap<NodeKey, CycleLimit>,
     loans: Option<loans::Loans>,
-    /// The last epoch in which a threshold was crossed.
+    /// By peer.
+    corrections: BTreeMap<NodeKey, corrections::Correction>,
+    /// The last epoch in which the node as a whole had a request.
     request_epoch: Option<u64>,
     /// The author of the plan that is being handled.
     leader: Option<NodeKey>,
@@ -131,9 +137,11 @@ impl Member {
             billing: BTreeMap::new(),
             repayments: BTreeMap::new(),
             warned: BTreeSet::new(),
+            last_paid: BTreeMap::new(),
             unverified: BTreeMap::new(),
             cycle_limits: BTreeMap::new(),
             loans: None,
+            corrections: BTreeMap::new(),
             request_epoch: None,
             leader: None,
         }

@@ -5,7 +5,10 @@ use super::unverified::Treatment;
 use super::view::used;
 use super::{Event, InvoiceTerms, Member, Turn};
 use crate::PaymentHash;
-use crate::account::{Account, Bill, MIN_INVOICE_MSAT, Payment, SMALL_MSAT, proportional_fee_msat};
+use crate::account::{
+    Account, BASE_FEE_CAP_MSAT, Bill, MIN_INVOICE_MSAT, Payment, SMALL_MSAT, proportional_fee_msat,
+    rebate_fee_cap_msat,
+};
 use crate::key::NodeKey;
 use crate::limits::{
     ACCOUNT_ITEMS, BASE_FEES_MSAT, BASE_FEES_PER_MEMBER_MSAT, DUE_AFTER_MS, INVOICE_EXPIRY_S,
@@ -16,10 +19,6 @@ use crate::plan::CycleId;
 use crate::state::{Change, signed};
 use debal_types::Bounded;
 use std::collections::BTreeSet;
-
-/// A payment may cost this much and 1 % of its amount. The creditor chooses the last hops, so
-/// without a cap it would choose the fee.
-const BASE_FEE_CAP_MSAT: u64 = 3_000;
 
 /// The progress of paying one member.
 #[derive(Clone, Debug, Default)]
@@ -48,9 +47,8 @@ impl Member {
                 && account.items.values().any(|item| item.at_ms >= recent_ms)
         });
         let debts = unpaid.map(|(_, account)| account.net_msat().saturating_neg());
-        let fees = debts
-            .filter(|msat| *msat >= SMALL_MSAT)
-            .map(|msat| BASE_FEE_CAP_MSAT.saturating_add(proportional_fee_msat(used(msat))));
+        let fees =
+            debts.filter(|msat| *msat >= SMALL_MSAT).map(|msat| rebate_fee_cap_msat(used(msat)));
         fees.fold(self.conditions.budget_msat, u64::saturating_sub)
     }
 
@@ -111,6 +109,11 @@ impl Member {
 impl Turn<'_> {
     /// A statement that we cannot judge yet gets no answer; the creditor sends it again (D4).
     pub(super) fn statement(&mut self, from: NodeKey, statement: Statement, terms: &InvoiceTerms) {
+        // It comes again until the creditor sees the payment, and `terms` may predate that payment.
+        if self.member.last_paid.get(&from) == Some(&terms.hash) {
+            return;
+        }
+
         let account = self.member.state.accounts.get(&from).cloned().unwrap_or_default();
         let ids: BTreeSet<CycleId> = statement.items.iter().map(|(id, _)| *id).collect();
         let total_msat = statement.total_msat().filter(|_| ids.len() == statement.items.len());
@@ -141,7 +144,7 @@ impl Turn<'_> {
         if treatment == Treatment::Dispute {
             let msat = wrong.clone().map(|(_, msat)| used(*msat)).fold(0, u64::saturating_add);
             self.send(from, Message::Unpaid(terms.hash, Bounded::first_of(wrong.map(|it| it.0))));
-            // A statement that we have just paid comes again until the creditor sees the payment.
+            // A statement that we paid before a restart has a used hash.
             if terms.unused && self.member.warned.insert(from) {
                 self.event(Event::StatementRejected(from, msat));
             }
@@ -181,6 +184,7 @@ impl Turn<'_> {
         self.member.warned.remove(&member);
         self.member.close_unverified_debt(member);
         self.member.repayments.remove(&member);
+        self.member.last_paid.insert(member, hash);
         self.record(Change::Paid { member, fee_msat, at_ms: self.now_ms });
         self.event(Event::RebatePaid(member, msat, fee_msat));
     }

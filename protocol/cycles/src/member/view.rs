@@ -1,6 +1,6 @@
 //! Values derived from a member's state: offers, credit, costs and the node's work.
 
-use super::{Member, Task};
+use super::{Member, RebatePayment, Task};
 use crate::account::{Balance, sum};
 use crate::conduct::{PartyRole, Suspension};
 use crate::key::NodeKey;
@@ -41,10 +41,15 @@ impl Member {
         self.state.committed.iter().map(|(at_ms, attempt)| (*at_ms, attempt))
     }
 
-    /// The time in Unix milliseconds and the routing fee of each rebate payment of the last day.
+    /// The rebate payments of the last day, newest first.
     #[doc(hidden)]
-    pub fn rebate_fees(&self) -> impl Iterator<Item = (u64, u64)> {
-        self.state.rebate_fees.iter().copied()
+    pub fn rebate_payments(&self) -> impl Iterator<Item = RebatePayment> {
+        // Each payment appends to both lists, and only the newer list has the creditor.
+        let mut base_fees = self.state.additions.base_fees.iter().rev();
+        self.state.rebate_fees.iter().rev().map(move |&(at_ms, fee_msat)| {
+            let base_fee = base_fees.next().filter(|(booked_ms, _)| *booked_ms == at_ms);
+            RebatePayment { at_ms, fee_msat, creditor: base_fee.map(|(_, fee)| fee.creditor) }
+        })
     }
 
     pub(super) fn knows(&self, id: CycleId) -> bool {

@@ -1,6 +1,7 @@
 //! The epochs of member a, in a group with b and x.
 
 use super::*;
+use crate::lending::Lending;
 use crate::limits::{BUSY_CYCLES, KEPT_TURNS, ROUNDS, SUMMARY_CHANNELS};
 
 const LENGTH_MS: u64 = 600_000;
@@ -82,6 +83,44 @@ fn the_leader_waits_20_seconds_for_a_summary_and_never_plans_alone() {
     assert_eq!(driver.requested(19_999), None);
     assert_eq!(driver.requested(1), Some((0, [A, B].map(key).into())));
     assert_eq!(Driver::new(Some(A)).requested(60_000), None);
+}
+
+fn loans(member: u8, epoch: u64) -> EpochInput {
+    EpochInput::Lending(key(member), Lending::new(epoch, true, &BTreeSet::new(), []))
+}
+
+#[test]
+fn the_leader_waits_for_a_lenders_loans_as_for_its_summary() {
+    for arrive in [true, false] {
+        let mut driver = Driver::new(None);
+        driver.give(loans(B, 1));
+        driver.pass(LENGTH_MS);
+        driver.give(EpochInput::Summarized(summary(2)));
+        driver.view.leader = Some(key(A));
+        driver.give(EpochInput::Summary(key(B), summary(2)));
+        driver.give(EpochInput::Summary(key(X), summary(2)));
+        assert_eq!(driver.requested(19_998), None);
+
+        if arrive {
+            driver.give(loans(B, 2));
+        }
+        assert_eq!(driver.requested(1).is_some(), arrive);
+        assert_eq!(driver.requested(1).is_some(), !arrive);
+    }
+}
+
+#[test]
+fn loans_that_follow_an_empty_plan_get_another_round_once() {
+    let mut driver = Driver::new(Some(A));
+    driver.give(EpochInput::Summary(key(B), summary(1)));
+    driver.requested(20_000).unwrap();
+    driver.give(loans(B, 1));
+    driver.give(EpochInput::Planned(Plan::new(1, 0, [])));
+    assert_eq!(driver.requested(0).unwrap().0, 1);
+
+    driver.give(EpochInput::Planned(Plan::new(1, 1, [])));
+    driver.give(loans(B, 1));
+    assert_eq!(driver.requested(0), None);
 }
 
 #[test]

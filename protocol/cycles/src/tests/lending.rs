@@ -2,13 +2,14 @@
 
 use super::*;
 use crate::lending::{Band, Lending, LendingLimits, Loan};
+use crate::participation::{OpenRequest, Participation};
 
 const BAND: Band = Band { floor_sat: 600_000, ceiling_sat: 1_400_000 };
 const GUEST: u8 = 3;
 
 fn limits(has_request: bool) -> LendingLimits {
     let bands = [(key(X), BAND), (key(Y), BAND)].into();
-    LendingLimits { trusted: [key(A)].into(), bands, has_request }
+    LendingLimits { trusted: [key(A)].into(), bands, has_request, ..LendingLimits::default() }
 }
 
 fn lender(leader: u8) -> Member {
@@ -86,7 +87,7 @@ fn a_lender_pays_only_for_the_amount_that_it_has_bid_for() {
 }
 
 #[test]
-fn a_request_stays_open_for_three_epochs() {
+fn a_request_of_the_whole_node_stays_open_for_three_epochs() {
     let mut lender = Pair::new().b;
     let is_open = |epoch| lender.lend(epoch, limits(epoch == 2), NOW).has_request();
     assert_eq!([1, 2, 3, 4, 5].map(is_open), [false, true, true, true, false]);
@@ -106,6 +107,31 @@ fn a_later_round_is_planned_on_the_balances_after_the_earlier_ones() {
     let [target, source] = remaining.loans() else { panic!("{remaining:?}") };
     assert_eq!([target.local_sat, target.receive_sat], [500_000, 880_000]);
     assert_eq!([source.local_sat, source.send_sat], [1_500_000, 880_000]);
+}
+
+#[test]
+fn a_member_that_only_opens_declines_to_forward() {
+    let mut pair = Pair::new();
+    pair.b.set_offers(Offers { opens_only: true, ..pair.b.offers().clone() });
+    pair.a.set_offers(Offers { opens_only: true, ..pair.a.offers().clone() });
+    assert!(pair.b.participation(1).unwrap().opens_only());
+
+    pair.plan(&[cycle(500_000, 400, 60)]);
+    assert_eq!(pair.refusals(), [(key(B), Refusal::Credit)]);
+
+    pair.b.set_offers(Offers { opens_only: false, ..pair.b.offers().clone() });
+    pair.plan(&[cycle(510_000, 400, 60)]);
+    assert_eq!(pair.paid.len(), 1);
+}
+
+#[test]
+fn participation_keeps_its_encoding() {
+    let request = OpenRequest { channel: ChannelId(7), is_overdue: true, target_sat: Some(140) };
+    let participation = Participation::new(9, false, [request]).unwrap();
+    let bytes = [0xff, 7, 9, 0, 1, 7, 1, 1, 140];
+    assert_eq!(participation.to_payload(), bytes);
+    assert_eq!(Participation::from_payload(&bytes), Some(participation));
+    assert_eq!(Participation::new(9, false, []), None);
 }
 
 #[test]

@@ -108,6 +108,12 @@ pub struct MemberStatus {
     /// Whether it cannot be elected, because its identity was replaced again within a week.
     #[doc(hidden)]
     pub barred: bool,
+    /// The id of its profile. A node that leaves and joins again gets another.
+    #[doc(hidden)]
+    pub profile: Digest,
+    /// The profile of the lost identity that it has succeeded without leaving (G23).
+    #[doc(hidden)]
+    pub replaced_profile: Option<Digest>,
 }
 
 /// One node's part in one group.
@@ -467,6 +473,10 @@ impl Group {
                 removal_votes: votes(Change::Remove(member.admitted.id)),
                 capabilities: self.announcements.capabilities(&member.identity()),
                 barred: barred.contains(&member.identity()),
+                profile: member.admitted.id,
+                replaced_profile: (self.roster.replacement(member.node()))
+                    .filter(|replacement| replacement.successor() == member.admitted.id)
+                    .and_then(|replacement| replacement.replaced()),
             }
         };
         self.roster.members().iter().map(status).collect()

@@ -19,6 +19,6 @@ fn item(MemberTrust { key, alias, .. }: &MemberTrust) -> TodoItem {
 impl Rules<'_> {
     pub(super) fn untrusted_members(&self) -> impl Iterator<Item = TodoItem> {
         let members = self.status.cycles.iter().flat_map(|cycles| &cycles.trust);
-        members.filter(|member| !member.trusted).map(item)
+        members.filter(|member| !member.trusted && !member.revoked).map(item)
     }
 }

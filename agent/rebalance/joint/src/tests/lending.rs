@@ -2,6 +2,7 @@
 
 use super::*;
 use debal_cycles::lending::{Band, Lending, Loan};
+use debal_cycles::participation::{OpenRequest, Participation};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
@@ -24,6 +25,11 @@ impl World {
             let end = edge.ends.iter().position(|end| *end == [node; 33])?;
             Some((ChannelId(edge.id), [*first_sat, CAPACITY_SAT - first_sat][end]))
         })
+    }
+
+    /// The policy of one end of a channel.
+    fn policy(&mut self, channel: usize, end: usize) -> &mut Policy {
+        self.edges[channel].policies[end].as_mut().unwrap()
     }
 
     /// All members lend and have a request. Nobody trusts the `guests`.
@@ -79,7 +85,7 @@ fn a_ring_is_balanced_by_one_free_cycle_and_then_rests() {
     let cycles = world.lend();
     assert!(cycles.len() == 1 && is_free(&cycles[0]), "{cycles:?}");
     assert_eq!(world.percents(), [51; 5]);
-    assert_eq!(world.empty_reason(&world.request(&[])), EmptyPlan::NoImprovement);
+    assert_eq!(world.empty_reason(&world.request(&[])), EmptyPlan::Balanced);
 }
 
 #[test]
@@ -128,13 +134,116 @@ fn a_newcomer_with_accomplices_does_not_split_the_leaders_circle() {
     assert!(cycles.len() == 1 && is_free(&cycles[0]), "{cycles:?}");
 }
 
-#[test]
-fn no_shortage_is_passed_to_a_member_whose_agent_is_offline() {
-    let world = ring(&[90; 4]);
+/// Member 1 requests the last channel of a ring, and the agent of member 3 is offline.
+fn with_bystander(world: &World, is_overdue: bool) -> PlanRequest {
     let mut request = world.request(&[]);
-    request.offers.remove(&key(4));
-    request.lending.remove(&key(4));
-    assert_eq!(world.plan_loans(&request), []);
+    request.offers.remove(&key(3));
+    request.lending.remove(&key(3));
+
+    let channel = ChannelId(world.edges.len() as u64 - 1);
+    let open = OpenRequest { channel, is_overdue, target_sat: None };
+    request.participation.insert(key(1), Participation::new(1, false, [open]).unwrap());
+    request
+}
+
+#[test]
+fn a_bystander_is_paid_only_for_an_overdue_request() {
+    let mut world = ring(&[90; 4]);
+    let limit = Limit { member: key(3), kind: LimitKind::Bystander };
+    assert_eq!(world.empty_reason(&with_bystander(&world, false)), EmptyPlan::Blocked(vec![limit]));
+
+    for cycle in world.plan_loans(&with_bystander(&world, true)) {
+        assert!(cycle.party(key(3)).is_none() && cycle.external_fee_msat() > 0);
+        assert_eq!(world.pay(&mut world.planner(1, None), &cycle), Outcome::Committed);
+    }
+    assert!(
+        world.percents().iter().all(|percent| (50..=55).contains(percent)),
+        "{:?}",
+        world.percents()
+    );
+}
+
+#[test]
+fn no_shortage_is_passed_to_a_bystander() {
+    let world = ring(&[90, 50, 90, 90]);
+    assert_eq!(world.plan_loans(&with_bystander(&world, true)), []);
+}
+
+#[test]
+fn a_member_of_two_circles_lends_in_both() {
+    let triangles = [(1, 2), (2, 3), (3, 1), (1, 4), (4, 5), (5, 1)];
+    let mut world = world(&triangles.map(|(one, other)| (one, other, 90, 100, 100)), 5);
+    let mut request = world.request(&[]);
+    for circle in [[1, 2, 3], [1, 4, 5]] {
+        for member in &circle[1..] {
+            let loans = request.lending[&key(*member)].loans().to_vec();
+            let lending = Lending::new(1, true, &circle.map(key).into(), loans);
+            request.lending.insert(key(*member), lending);
+        }
+    }
+
+    for cycle in world.plan_loans(&request) {
+        assert!(is_free(&cycle));
+        world.pay(&mut world.planner(1, None), &cycle);
+    }
+    assert_eq!(world.percents(), [51; 6]);
+}
+
+#[test]
+fn an_operators_target_is_restored_at_the_cost_of_balance() {
+    let world = ring(&[50; 3]);
+    let mut request = world.request(&[]);
+    assert_eq!(world.empty_reason(&request), EmptyPlan::Balanced);
+
+    // A member lends nothing below its target.
+    let mut loans = request.lending[&key(1)].loans().to_vec();
+    loans[1].send_sat = 0;
+    request.lending.insert(key(1), Lending::new(1, true, &request.members, loans));
+
+    let target_sat = Some(CAPACITY_SAT * 65 / 100);
+    let open = OpenRequest { channel: ChannelId(2), is_overdue: false, target_sat };
+    request.participation.insert(key(1), Participation::new(1, false, [open]).unwrap());
+    let [cycle] = world.plan_loans(&request).try_into().unwrap();
+    assert!(is_free(&cycle));
+    assert!((14..=16).contains(&(cycle.amount_msat() / (CAPACITY_SAT * 10))), "{cycle:?}");
+}
+
+fn opener(cycles: &[Cycle]) -> NodeKey {
+    assert!(cycles.iter().all(is_free));
+    cycles[0].opener().unwrap().node
+}
+
+#[test]
+fn a_member_that_cannot_forward_opens_the_cycle() {
+    let opens_only = || Participation::new(1, true, []).unwrap();
+    for node in 1..=4 {
+        let mut world = ring(&[90; 4]);
+        let mut request = world.request(&[]);
+        request.participation.insert(key(node), opens_only());
+        assert_eq!(opener(&world.plan_loans(&request)), key(node));
+
+        request.participation.insert(key(node % 4 + 1), opens_only());
+        let EmptyPlan::Blocked(limits) = world.empty_reason(&request) else { panic!() };
+        assert!(matches!(limits[..], [Limit { kind: LimitKind::OpensOnly, .. }]));
+
+        world.policy(usize::from(node) - 1, 0).disabled = true;
+        assert_eq!(opener(&world.plan_loans(&world.request(&[]))), key(node));
+    }
+}
+
+#[test]
+fn a_member_whose_rebate_has_no_route_opens_the_cycle() {
+    let mut world = ring(&[90; 4]);
+    // Member 3 can send nothing below 1,000 sat, and would owe 157 sat.
+    world.policy(2, 0).min_msat = 1_000_000;
+    world.policy(1, 1).min_msat = 1_000_000;
+
+    let cycles = world.plan_loans(&world.request(&[]));
+    assert!(!cycles.is_empty());
+    for cycle in cycles {
+        let rebate_msat = cycle.rebate_msat(cycle.party(key(3)).unwrap());
+        assert!(!(10_000..1_000_000).contains(&rebate_msat), "{cycle:?}");
+    }
 }
 
 #[test]
@@ -159,7 +268,8 @@ fn an_empty_plan_names_trust_although_channels_with_a_guest_have_no_loans() {
         loans.retain(|loan| loan.channel.0 == world.edges[0].id);
         request.lending.insert(*member, Lending::new(1, true, &trusted, loans));
     }
-    assert_eq!(world.empty_reason(&request), EmptyPlan::Untrusted);
+    let limit = Limit { member: key(1), kind: LimitKind::Trust { other: key(3) } };
+    assert_eq!(world.empty_reason(&request), EmptyPlan::Blocked(vec![limit]));
 }
 
 #[test]
@@ -171,16 +281,42 @@ fn an_empty_plan_names_the_limit_that_prevents_a_cycle() {
     assert_eq!(long.empty_reason(&request), EmptyPlan::HopLimit { hops: 13 });
 
     let short = ring(&[90; 3]);
-    let reason = |change: fn(&mut Summary)| {
-        let mut request = short.request(&[]);
+    let limits = |world: &World, change: fn(&mut Summary)| {
+        let mut request = world.request(&[]);
         request.offers.values_mut().for_each(change);
-        short.empty_reason(&request)
+        let EmptyPlan::Blocked(limits) = world.empty_reason(&request) else { panic!() };
+        limits.iter().map(|limit| limit.kind).collect::<Vec<_>>()
     };
-    assert_eq!(reason(|summary| summary.credit = Some(Credit::default())), EmptyPlan::LoanLimits);
     assert_eq!(
-        reason(|summary| summary.min_amount_sat = 3_000_000),
-        EmptyPlan::TooSmall { least_sat: 3_000_000 }
+        limits(&short, |summary| summary.credit = Some(Credit::default())),
+        [LimitKind::Credit { left_sat: 0, limit_sat: 0 }]
     );
+    assert_eq!(
+        limits(&short, |summary| summary.min_amount_sat = 3_000_000),
+        [LimitKind::MinAmount { sat: 3_000_000 }; 3]
+    );
+
+    let mut narrow = short.clone();
+    narrow.policy(1, 0).max_msat = 20_000_000;
+    let channel = ChannelId(1);
+    assert_eq!(limits(&narrow, |_| ()), [LimitKind::MaxHtlc { channel, sat: 20_000 }]);
+}
+
+#[test]
+fn credit_is_named_where_it_only_slows_a_correction() {
+    let world = ring(&[90; 3]);
+    let slowing =
+        |request: &PlanRequest| world.planner(1, None).slowing_limits(request, key(1), NOW_S);
+    let mut request = world.request(&[]);
+    assert_eq!(slowing(&request), []);
+
+    let credits = request.offers.values_mut().filter_map(|summary| summary.credit.as_mut());
+    credits.for_each(|credit| credit.per_member_sat = 10);
+    assert!(!world.plan_loans(&request).is_empty());
+    assert!(matches!(
+        slowing(&request)[..],
+        [Limit { kind: LimitKind::Credit { limit_sat: 10, .. }, .. }]
+    ));
 }
 
 fn random_world(rng: &mut SmallRng) -> World {

@@ -255,7 +255,9 @@ async fn decide(
     survey.awaits_records = inputs.own_records.is_pending;
     survey.sales_sat = inputs.sales_sat;
     survey.find_requests(&inputs.times_to_depletion);
-    survey.unfinished_requests = memory.unfinished_requests.update(&survey.requests, node.now_s);
+    survey.corrections =
+        inputs.group.iter().flat_map(|group| group.partners.corrections.clone()).collect();
+    survey.unfinished_requests = memory.unfinished_requests.update(&survey);
     let mut assessed = assess_all(&survey);
     let offered = assessed.iter().filter(|entry| !survey.only_takes_surplus(entry.channel));
     let needs: BTreeMap<u64, Need> =
@@ -284,7 +286,9 @@ async fn decide(
     proposals.sort_by_key(|proposal| Reverse(proposal.net_msat()));
     let cycles_expected = chooser.finish();
     let mut offers = group.map(|group| memory.bidding.offers(&survey, group, &needs));
-    offers.iter_mut().for_each(|offers| offers.bidding.extend(&borrowing));
+    if let Some(offers) = &mut offers {
+        offers.set_borrowing(borrowing);
+    }
 
     let mut verdicts = Vec::new();
     let mut grounds = BTreeMap::new();
@@ -319,11 +323,15 @@ fn assess_all<'a>(survey: &Survey<'a>) -> Vec<Assessed<'a>> {
     assessed
 }
 
-/// Nothing is offered while the payback limit is unknown, or overdrawn by rebates.
+/// Nothing is offered while the payback limit is unknown. While rebates have overdrawn it, only
+/// loans are, since their rebates have a limit of their own.
 fn withhold_offers_if_unsafe(inputs: &mut Inputs<'_>, book: &Book, policy: &Policy) {
-    if let Some(group) = &mut inputs.group
-        && (inputs.own_records.is_pending || payback::stops_cycles(book, policy, inputs.node.now_s))
-    {
+    let Some(group) = &mut inputs.group else { return };
+    let now_s = inputs.node.now_s;
+
+    group.lends_only = payback::stops_cycles(book, policy, now_s);
+    group.opens_only |= book.exceeds_rebate_fees(policy, now_s);
+    if inputs.own_records.is_pending || (group.lends_only && group.partners.trusted.is_empty()) {
         group.public.clear();
     }
 }

@@ -183,7 +183,7 @@ impl Survey<'_> {
 
         let paid_ppm = self.recently_paid_ppm(channel);
         let mut bought_below_sat = earning_sat.min(target_sat);
-        if has_target || self.policy.serves_requests {
+        if has_target || self.policy.effects(&channel.peer).serves_requests {
             // The target is restored at up to the fee limit.
             let limit_ppm = self.policy.need(channel, Origin::Target, 0, 0).fee_limit_ppm;
             claims.paid.push(Claim { up_to_sat: target_sat, ppm: limit_ppm.max(least_ppm) });

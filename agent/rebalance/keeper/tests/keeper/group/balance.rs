@@ -3,7 +3,8 @@
 use super::*;
 use debal_cycles::NodeKey;
 use debal_cycles::lending::{Band, Lending, Loan};
-use debal_liquidity::{Goal, Thresholds};
+use debal_liquidity::payback::RebateFee;
+use debal_liquidity::{Goal, GoalScope, Settings, Thresholds};
 use debal_rebalance::node::Node;
 use debal_types::ChannelId;
 use std::time::Duration;
@@ -20,6 +21,10 @@ impl<'a> Member<'a> {
         let mut member = Self::new(world).await;
         member.terms.partners.trusted.insert([7; 33].into());
         member
+    }
+
+    fn has_request(&self, channel: &Channel) -> bool {
+        self.offers.lending.as_ref().unwrap().requests.contains_key(&channel.peer.into())
     }
 
     fn band(&self, channel: &Channel) -> Option<Band> {
@@ -63,9 +68,78 @@ async fn a_band_ends_at_theta_and_at_the_operators_settings() {
     member.pass(&mut keeper, false).await;
     assert_eq!(member.band(&full), Some(Band { floor_sat: percent(45), ceiling_sat: 0 }));
 
+    keeper.desk.update_policy(|policy| policy.settings = Settings::default());
     member.terms.partners.untrusted.insert(full.peer.into());
     member.pass(&mut keeper, false).await;
-    assert_eq!(member.band(&full), None);
+    assert_eq!(member.band(&full), Some(Band { floor_sat: percent(50), ceiling_sat: percent(50) }));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_shared_and_managed_channel_opens_a_request() {
+    let world = World::new(&[]);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    let mut member = Member::with_partner(&world).await;
+    let full = fullest(&world).await;
+    choose_goal(&keeper, 200_000);
+    member.pass(&mut keeper, false).await;
+    assert!(member.has_request(&full));
+
+    member.terms.public.remove(&full.id);
+    member.pass(&mut keeper, false).await;
+    assert!(!member.has_request(&full));
+
+    member.terms.public.insert(full.id);
+    let mut settings = ChannelSettings::default();
+    settings.managed = Some(false);
+    keeper.desk.update_policy(|policy| _ = policy.settings.insert_peer(&full.peer, settings));
+    member.pass(&mut keeper, false).await;
+    assert!(!member.has_request(&full));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_router_buys_for_non_members_only_what_sells_and_still_lends_there() {
+    let world = World::new(&[("cyd", 100_000)]);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    let mut member = Member::with_partner(&world).await;
+    let targets = |proposals: Vec<Proposal>| -> BTreeSet<u64> {
+        proposals.iter().map(|proposal| proposal.need.channel).collect()
+    };
+    let selling = targets(member.pass(&mut keeper, false).await);
+
+    choose_goal(&keeper, 200_000);
+    let idle = &targets(member.pass(&mut keeper, false).await) - &selling;
+    let idle = world.channels().await.unwrap().into_iter().find(|own| idle.contains(&own.id));
+    let idle = idle.expect("the goal buys for a channel without sales");
+
+    keeper.desk.update_policy(|policy| policy.goal_scope = GoalScope::Members);
+    assert_eq!(targets(member.pass(&mut keeper, false).await), selling);
+    assert!(member.band(&idle).is_some() && !member.has_request(&idle));
+
+    keeper.desk.update_policy(|policy| _ = policy.members.insert(idle.peer));
+    assert!(targets(member.pass(&mut keeper, false).await).contains(&idle.id));
+}
+
+#[tokio::test(start_paused = true)]
+async fn neither_limit_on_the_fees_of_rebates_ends_the_loans() {
+    let world = World::new(&[]);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    let mut member = Member::with_partner(&world).await;
+    let full = fullest(&world).await;
+    limit(&keeper, Scope::All);
+    choose_goal(&keeper, 200_000);
+    let fees = [1, 2].map(|ms| RebateFee { at_ms: NOW * 1_000 - ms, msat: 10_000_000 });
+    let sells = |member: &Member<'_>| member.offer_for(&full).unwrap().send.total_sat() > 0;
+
+    keeper.desk.update(|book| book.mirror_rebate_fees(fees[..1].to_vec(), &fees, NOW)).unwrap();
+    member.pass(&mut keeper, false).await;
+    assert!(member.offers.opens_only && sells(&member) && member.band(&full).is_some());
+
+    keeper.desk.update(|book| book.mirror_rebate_fees(fees.to_vec(), &[], NOW)).unwrap();
+    member.pass(&mut keeper, false).await;
+    assert!(!sells(&member) && member.band(&full).is_some());
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,0 +1,91 @@
+//! What the operator's goal changes for the channels with one peer.
+
+use crate::payback::Scope;
+use crate::policy::{Goal, Policy};
+
+/// The channels whose purchases follow the goal `balance`. Loans are made on all shared channels.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum GoalScope {
+    /// All channels.
+    #[default]
+    All,
+    /// Those with trusted members. The others stay under `rebalancing.policy`.
+    Members,
+}
+
+impl GoalScope {
+    /// The configuration key.
+    pub const KEY: &str = "rebalancing.goal_scope";
+
+    /// The scope of that name, in any letter case.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        match name.trim().to_ascii_lowercase().as_str() {
+            "all" => Some(Self::All),
+            "members" => Some(Self::Members),
+            _ => None,
+        }
+    }
+}
+
+/// The properties that follow from the goal. Decisions read these, and never the goal itself.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GoalEffects {
+    /// Requests make needs in place of demand, at any price within the limits.
+    pub serves_requests: bool,
+    /// A request stays open above theta until it is met, and waits for the loans of the group.
+    pub finishes_requests: bool,
+    /// The node's own payments cause requests too, and only a declared role reserves for them.
+    pub serves_own_payments: bool,
+    /// Parallel channels have one balance, as they do in a loan.
+    pub pools_parallel_channels: bool,
+    /// The surplus of a full channel is free only for trusted members.
+    pub keeps_surplus: bool,
+}
+
+impl GoalEffects {
+    const BALANCE: Self = Self {
+        serves_requests: true,
+        finishes_requests: true,
+        serves_own_payments: true,
+        pools_parallel_channels: true,
+        keeps_surplus: true,
+    };
+}
+
+impl Policy {
+    /// Sets the goal, and the settings that follow from it for the whole node.
+    #[doc(hidden)]
+    pub fn set_goal(&mut self, goal: Goal) {
+        self.goal = goal;
+        // Any customer can cause a request, so its purchases must not be exempt.
+        if self.lends() && self.payback.scope == Scope::Demand {
+            self.payback.scope = Scope::All;
+        }
+    }
+
+    /// Whether the node lends to the members that its operator trusts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lends(&self) -> bool {
+        self.goal == Goal::Balance
+    }
+
+    /// Whether the goal decides the purchases for the channels with `peer`.
+    pub(crate) fn balances(&self, peer: &[u8; 33]) -> bool {
+        self.lends() && (self.goal_scope == GoalScope::All || self.members.contains(peer))
+    }
+
+    /// The effects of the goal and of `rebalancing.policy` on the channels with `peer`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn effects(&self, peer: &[u8; 33]) -> GoalEffects {
+        if self.balances(peer) {
+            GoalEffects::BALANCE
+        } else {
+            GoalEffects { serves_requests: self.serves_requests, ..GoalEffects::default() }
+        }
+    }
+}

@@ -1,0 +1,227 @@
+//! For a lender: what stops or slows the correction of its network.
+//!
+//! Only the needed bids enter a decision: they say when a bid must cut its amount (L2).
+
+use crate::Planner;
+use crate::circle::{self, Circle};
+use crate::empty::{EmptyPlan, hop_limit};
+use crate::explain::needed_bids;
+use crate::flow::Circulation;
+use crate::limit::{Limit, LimitKind};
+use crate::market::Market;
+use crate::relax::{IdealCycle, Relaxation};
+use debal_cycles::lending::{Lending, Loan};
+use debal_cycles::limits::ROUNDS;
+use debal_cycles::{NodeKey, PlanRequest, Summary};
+use debal_types::ChannelId;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A network is balanced if each channel is within this many points of half.
+const BALANCED_POINTS: u64 = 10;
+/// Each route costs a copy of the graph, and each requester a search of it.
+const EXAMINED: usize = 4;
+
+/// One lender's view of an epoch's first plan.
+pub(crate) struct Diagnosis<'a> {
+    planner: &'a Planner,
+    request: &'a PlanRequest,
+    leader: NodeKey,
+    /// The leader's circles that have this member.
+    circles: Vec<Circle<'a>>,
+    now_s: u64,
+}
+
+fn is_near_half(loan: &Loan) -> bool {
+    let distance_sat = loan.local_sat.abs_diff(loan.capacity_sat / 2);
+    distance_sat <= loan.capacity_sat / 100 * BALANCED_POINTS
+}
+
+impl<'a> Diagnosis<'a> {
+    pub(crate) fn new(
+        planner: &'a Planner,
+        request: &'a PlanRequest,
+        leader: NodeKey,
+        now_s: u64,
+    ) -> Self {
+        let mut circles = Circle::all(&request.lending, leader, &planner.network);
+        circles.retain(|circle| circle.members.contains_key(&planner.me));
+        Self { planner, request, leader, circles, now_s }
+    }
+
+    fn market<'m>(
+        &'m self,
+        circle: &Circle<'_>,
+        offers: &'m BTreeMap<NodeKey, Summary>,
+    ) -> Market<'m> {
+        let network = &self.planner.network;
+        let mut market =
+            Market::new(self.planner, network, offers, &BTreeSet::new(), 0, self.now_s);
+        market.follow_lenders(self.request);
+        market.lend_within(circle);
+        market
+    }
+
+    /// The cycles that a circle would want if nothing limited them, ours first.
+    fn ideal_cycles(&self, circle: &Circle<'_>) -> Result<Vec<IdealCycle>, EmptyPlan> {
+        let offers = circle.offers(&self.request.offers);
+        let mut market = self.market(circle, &offers);
+        market.ignore_limits();
+
+        let circulation = Circulation::of_loans(&market);
+        if let Some(reason) = hop_limit(&circulation) {
+            return Err(reason);
+        }
+
+        let me = self.planner.network.node(self.planner.me);
+        let is_ours = |arc: &u32| Some(self.planner.network.arc(*arc).from) == me;
+        let mut cycles = circulation.worthwhile_cycles(&market);
+        cycles.sort_by_key(|cycle| !cycle.arcs.iter().any(is_ours));
+        cycles.truncate(EXAMINED);
+        Ok(cycles)
+    }
+
+    /// Why none of the cycles that `circle` would want was planned; `None` if it wants none.
+    fn blocked(&self, circle: &Circle<'_>) -> Option<EmptyPlan> {
+        let cycles = match self.ideal_cycles(circle) {
+            Ok(cycles) => cycles,
+            Err(reason) => return Some(reason),
+        };
+        let limits = cycles.iter().find_map(|cycle| {
+            let relaxation = Relaxation::new(self.planner, self.request, circle, cycle, self.now_s);
+            relaxation.binding_limits(1).filter(|limits| !limits.is_empty())
+        });
+        limits.map(EmptyPlan::Blocked).or((!cycles.is_empty()).then_some(EmptyPlan::Missed))
+    }
+
+    /// The limits that keep one epoch's rounds from carrying our most valuable cycle.
+    pub(crate) fn slowing_limits(&self) -> Option<Vec<Limit>> {
+        let circle = self.circles.first()?;
+        let cycle = self.ideal_cycles(circle).ok()?.into_iter().next()?;
+        let summaries = circle.members.keys().filter_map(|member| self.request.offers.get(member));
+        let most_sat = summaries.map(|summary| summary.max_amount_sat).fold(cycle.sat, u64::min);
+
+        let relaxation = Relaxation::new(self.planner, self.request, circle, &cycle, self.now_s);
+        relaxation.binding_limits(most_sat / u64::from(ROUNDS))
+    }
+
+    /// The trust that is missing for a cycle between the lenders.
+    fn missing_trust(&self) -> Option<Limit> {
+        let lending = &self.request.lending;
+        let network = &self.planner.network;
+        let completed = circle::completed(lending, network);
+
+        self.ideal_cycles(&Circle::of(&completed)).ok()?.iter().find_map(|cycle| {
+            let parties = || cycle.arcs.iter().map(|arc| network.sender(*arc));
+            parties().find_map(|member| {
+                let own = lending.get(&member)?;
+                let mut others = parties().chain([self.leader]).filter(|other| *other != member);
+                let other = others.find(|other| !own.trusts(*other))?;
+                Some(Limit { member, kind: LimitKind::Trust { other } })
+            })
+        })
+    }
+
+    /// What keeps a request from buying a route through nodes outside its circle.
+    fn unpaid_route(&self, circle: &Circle<'_>) -> Option<EmptyPlan> {
+        let offers = circle.offers(&self.request.offers);
+        let mut market = self.market(circle, &offers);
+        let mut requesters: Vec<NodeKey> = circle.members.keys().copied().collect();
+        requesters.retain(|member| self.request.participation.contains_key(member));
+        requesters.sort_by_key(|member| *member != self.planner.me);
+        requesters.truncate(EXAMINED);
+
+        let reason = |market: &Market<'_>| {
+            requesters.iter().find_map(|member| unpaid_request(market, *member))
+        };
+        reason(&market).or_else(|| market.admit_bystanders().then(|| reason(&market))?)
+    }
+
+    /// By our channel: the bid that its cheapest cycle in a circle needs.
+    pub(crate) fn needed_bids_ppm(&self) -> BTreeMap<ChannelId, u32> {
+        let mut needed_ppm = BTreeMap::new();
+        let network = &self.planner.network;
+        let Some((circle, me)) = self.circles.first().zip(network.node(self.planner.me)) else {
+            return needed_ppm;
+        };
+
+        let offers = circle.offers(&self.request.offers);
+        let mut market = self.market(circle, &offers);
+        let direct = needed_bids(&market, me);
+        let through_bystanders = market.admit_bystanders().then(|| needed_bids(&market, me));
+        for (arc, needed) in through_bystanders.into_iter().flatten().chain(direct) {
+            needed_ppm.insert(ChannelId(network.arc(arc).id), needed.ppm);
+        }
+        needed_ppm
+    }
+
+    /// A channel between two members of a circle on which neither lends.
+    fn unlent_channel(&self, circle: &Circle<'_>) -> Option<ChannelId> {
+        let network = &self.planner.network;
+        let peers = circle::peers(circle.members.iter().map(|(key, own)| (*key, *own)), network);
+        circle.members.keys().find_map(|member| {
+            let mut entering = network.map.entering(network.node(*member)?).iter();
+            let unlent = entering.find(|arc| {
+                let peer = network.sender(**arc);
+                circle.members.contains_key(&peer) && !peers.contains(&(*member, peer))
+            });
+            Some(ChannelId(network.arc(*unlent?).id))
+        })
+    }
+
+    /// `None` if loans have nothing to do with the empty plan.
+    pub(crate) fn reason(&self) -> Option<EmptyPlan> {
+        let me = self.planner.me;
+        let own = self.request.lending.get(&me)?;
+        let lenders = self.request.lending.iter();
+        let partners: Vec<&Lending> = lenders
+            .filter(|(member, _)| **member == me || own.trusts(**member))
+            .map(|(_, lending)| lending)
+            .collect();
+        let loans = || partners.iter().flat_map(|lending| lending.loans());
+        if self.request.lending.len() < 2 || loans().next().is_none() {
+            return None;
+        }
+        if !partners.iter().any(|lending| lending.has_request()) {
+            return Some(EmptyPlan::NoRequest);
+        }
+
+        if let Some(reason) = self.circles.iter().find_map(|circle| self.blocked(circle)) {
+            return Some(reason);
+        }
+        if let Some(limit) = self.missing_trust() {
+            return Some(EmptyPlan::Blocked(vec![limit]));
+        }
+        let mut requests = self.request.participation.values().flat_map(|own| own.requests());
+        if loans().all(is_near_half) && requests.all(|open| open.target_sat.is_none()) {
+            return Some(EmptyPlan::Balanced);
+        }
+
+        let circle = self.circles.first()?;
+        let beyond_bands = || {
+            let unbounded = circle::unbounded(circle, &self.planner.network);
+            self.blocked(&Circle::of(&unbounded))
+        };
+        let unlent = || Some(EmptyPlan::Unlent { channel: self.unlent_channel(circle)? });
+        let reason = self.unpaid_route(circle).or_else(beyond_bands).or_else(unlent);
+        Some(reason.unwrap_or(EmptyPlan::NoImprovement))
+    }
+}
+
+/// Why the cheapest paid route for one of a member's requests was not planned.
+fn unpaid_request(market: &Market<'_>, member: NodeKey) -> Option<EmptyPlan> {
+    let network = market.network;
+    let needed = needed_bids(market, network.node(member)?).into_iter();
+    let paid = needed.filter(|(arc, route)| route.passes_others && market.request(*arc).is_some());
+    let (arc, route) = paid.min_by_key(|(_, route)| route.ppm)?;
+
+    let request = market.request(arc)?;
+    if let Some(bystander) = route.bystander.filter(|_| !request.is_overdue) {
+        let member = network.map.key(bystander).into();
+        return Some(EmptyPlan::Blocked(vec![Limit { member, kind: LimitKind::Bystander }]));
+    }
+
+    let [_, receiver] = market.offers(arc);
+    let bid_ppm = receiver?.receive.iter().next().map_or(0, |tier| tier.price_ppm);
+    let kind = LimitKind::Bid { channel: request.channel, bid_ppm, needed_ppm: route.ppm };
+    (route.ppm > bid_ppm).then(|| EmptyPlan::Blocked(vec![Limit { member, kind }]))
+}

@@ -1,0 +1,162 @@
+//! A limit that stops or slows a correction, and its description for the operator.
+
+use debal_cycles::NodeKey;
+use debal_cycles::lending::WAIT_EPOCHS;
+use debal_types::ChannelId;
+
+/// A longer list would hide the first step.
+const DESCRIBED: usize = 3;
+
+/// A member's setting, or the state of one of its channels.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Limit {
+    /// The member that can lift it.
+    pub member: NodeKey,
+    /// The setting and its value.
+    pub kind: LimitKind,
+}
+
+/// What a [`Limit`] is. A channel stands for the member's direction of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the fields are the channel and the value")]
+pub enum LimitKind {
+    /// The direction is disabled.
+    Disabled { channel: ChannelId },
+    /// Its largest HTLC.
+    MaxHtlc { channel: ChannelId, sat: u64 },
+    /// Its smallest HTLC, which a cycle or a rebate must reach.
+    MinHtlc { channel: ChannelId, sat: u64 },
+    /// Its fee, which the member must rebate, or a rebate must pay.
+    Fee { channel: ChannelId, base_sat: u64, ppm: u64 },
+    /// Its CLTV delta.
+    TimeLock { channel: ChannelId, blocks: u32 },
+    /// A recent cycle has failed there.
+    Failure { channel: ChannelId },
+    /// The member's loan in the direction of the cycle.
+    Band { channel: ChannelId, sat: u64 },
+    /// The rebates that the best opener would wait for from one member.
+    Credit { left_sat: u64, limit_sat: u64 },
+    /// The member's smallest cycle.
+    MinAmount { sat: u64 },
+    /// The member forwards no cycle.
+    OpensOnly,
+    /// The member does not trust a party or the leader.
+    Trust { other: NodeKey },
+    /// The only route passes this member, which does not lend.
+    Bystander,
+    /// The member's bid does not pay for the cheapest route.
+    Bid { channel: ChannelId, bid_ppm: u32, needed_ppm: u32 },
+}
+
+fn thousands(number: impl Into<u64>) -> String {
+    debal_rebalance::show::thousands(number.into())
+}
+
+impl Limit {
+    fn fact(&self, name: &dyn Fn(NodeKey) -> String) -> String {
+        let member = name(self.member);
+        match self.kind {
+            LimitKind::Disabled { channel } => format!("{member} has disabled channel {channel}"),
+            LimitKind::MaxHtlc { channel, sat } => {
+                format!("{member} has a max_htlc of {} sat on channel {channel}", thousands(sat))
+            }
+            LimitKind::MinHtlc { channel, sat } => format!(
+                "{member} has a min_htlc of {} sat on channel {channel}, above the cycle or a rebate",
+                thousands(sat)
+            ),
+            LimitKind::Fee { channel, base_sat, ppm } => format!(
+                "{member} charges a fee of {} sat and {} ppm on channel {channel}, too much for \
+                 the rebates",
+                thousands(base_sat),
+                thousands(ppm)
+            ),
+            LimitKind::TimeLock { channel, blocks } => format!(
+                "{member} has a time lock of {} blocks on channel {channel}, and a cycle has at \
+                 most {} in all",
+                thousands(blocks),
+                thousands(debal_cycles::limits::CLTV_DELTA)
+            ),
+            LimitKind::Failure { channel } => {
+                format!("{member} has recently failed an HTLC on channel {channel}")
+            }
+            LimitKind::Band { channel, sat } => {
+                format!("{member} lends only {} sat more on channel {channel}", thousands(sat))
+            }
+            LimitKind::Credit { left_sat, .. } => format!(
+                "{member} has a credit of only {} sat for another member's rebates",
+                thousands(left_sat)
+            ),
+            LimitKind::MinAmount { sat } => {
+                format!("{member} takes part in no cycle below {} sat", thousands(sat))
+            }
+            LimitKind::OpensOnly => format!("{member} forwards no cycle"),
+            LimitKind::Trust { other } => format!("{member} does not trust {}", name(other)),
+            LimitKind::Bystander => {
+                format!("it passes {member}, which is offline, observing or outside the circle")
+            }
+            LimitKind::Bid { channel, bid_ppm, needed_ppm } => format!(
+                "{member} bids {} ppm for channel {channel}, and other nodes' fees need about {}",
+                thousands(bid_ppm),
+                thousands(needed_ppm)
+            ),
+        }
+    }
+
+    fn remedy(&self) -> String {
+        let text = match self.kind {
+            LimitKind::Disabled { .. } => "`lncli updatechanstatus --action enable` enables it",
+            LimitKind::MaxHtlc { .. }
+            | LimitKind::MinHtlc { .. }
+            | LimitKind::Fee { .. }
+            | LimitKind::TimeLock { .. } => {
+                "`lncli updatechanpolicy` or the node's fee rules change that"
+            }
+            LimitKind::Failure { .. } => "a later epoch tries it again",
+            LimitKind::Band { .. } => {
+                "`debal set policy.lend_band` widens loans, as far as the channel's target, floor \
+                 and exclusions allow"
+            }
+            LimitKind::Credit { left_sat, limit_sat } if left_sat < limit_sat / 2 => {
+                "`debal rebates --settle` frees credit"
+            }
+            LimitKind::Credit { .. } => {
+                "every member raises it with `debal set group.credit_member_sat` and \
+                 `group.credit_total_sat`, and a restart"
+            }
+            LimitKind::MinAmount { .. } => "`debal set rebalancing.min_payment_sat` lowers it",
+            LimitKind::OpensOnly => {
+                "its `debal status` names the cause: lnd's rejecthtlc, or group.rebate_fees_sat"
+            }
+            LimitKind::Trust { .. } => "its operator confirms members with `debal group trust`",
+            LimitKind::Bystander => {
+                return format!(
+                    "it is paid like any other node once the request has waited {WAIT_EPOCHS} \
+                     epochs, and lends after `debal set goal balance mode act` and mutual trust"
+                );
+            }
+            LimitKind::Bid { .. } => {
+                "its `debal why` names the approval, fee limit, budget or payback limit that binds"
+            }
+        };
+        text.to_owned()
+    }
+
+    /// The first few of `limits` and their remedies, as a part of a sentence.
+    #[must_use]
+    pub fn describe(limits: &[Self], name: &dyn Fn(NodeKey) -> String) -> String {
+        let described = &limits[..limits.len().min(DESCRIBED)];
+        let mut facts: Vec<String> = described.iter().map(|limit| limit.fact(name)).collect();
+        if limits.len() > DESCRIBED {
+            facts.push(format!("{} more limits apply", limits.len() - DESCRIBED));
+        }
+
+        let mut parts = vec![facts.join(", and ")];
+        for remedy in described.iter().map(Self::remedy) {
+            if !parts.contains(&remedy) {
+                parts.push(remedy);
+            }
+        }
+        parts.join("; ")
+    }
+}

@@ -16,6 +16,7 @@ mod cycles;
 mod doctor;
 mod fees;
 mod filter;
+mod goal;
 mod group;
 mod group_statement;
 pub(crate) mod group_status;

@@ -10,10 +10,6 @@ use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use serde_json::{Map, json};
 use std::path::PathBuf;
 
-const TRUST_NOTE: &str = "Changing the goal to balance lets your group's present members borrow \
-                          free of charge; `debal group trust` lists them. Later ones need your \
-                          confirmation";
-
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// `mode`, `goal`, `role`, `budget` or a key of docs/configuration.md, and its value. Several
@@ -165,7 +161,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     let restart: Vec<&String> = changes.keys().filter(needs_restart).collect();
     let mut notes = ineffective(&file)?;
     if changes.contains_key(GOAL) && liquidity.goal == Goal::Balance {
-        notes.push(TRUST_NOTE.to_owned());
+        notes.extend(super::goal::notes(&config, &liquidity));
     }
     if let Some(lightning) = &config.lightning {
         let node = NodeClient::new(lightning.node.clone());

@@ -7,6 +7,7 @@ use super::arm::{EPOCH_S, EPOCHS, Lone, START_S, Tally, blank};
 use super::rebates::Router;
 use super::world::{World, channel, key};
 use crate::Error;
+use debal_cycles::lending::LendingLimits;
 use debal_cycles::limits::{INVOICE_EXPIRY_S, OBSERVATIONS};
 use debal_cycles::{
     AmountTag, ChannelState, Conditions, CreditLimits, Cycle, CycleId, Effect, Epoch, EpochEffect,
@@ -33,6 +34,11 @@ pub(crate) trait Manager {
     /// The remainder of the payback limit. It follows [`Self::cycle_budget_msat`].
     fn payback_room(&self, _member: &Member, _now_s: u64) -> PaybackRoom {
         PaybackRoom::default()
+    }
+
+    /// The limits of its loans, under the goal `balance`.
+    fn lending_limits(&self) -> Option<LendingLimits> {
+        None
     }
 }
 
@@ -85,6 +91,10 @@ pub(crate) struct Run<'a, M> {
     /// In the order of the world's members.
     pub(crate) agents: Vec<Agent<M>>,
     places: BTreeMap<NodeKey, usize>,
+    /// The members whose agents do not run. Their nodes still forward.
+    pub(crate) offline: BTreeSet<NodeKey>,
+    /// The inputs of the last epoch's first plan.
+    pub(crate) first_request: PlanRequest,
     planned: BTreeMap<CycleId, Cycle>,
     /// By hash: the creditor and the amount.
     invoices: BTreeMap<PaymentHash, (usize, u64)>,
@@ -130,6 +140,8 @@ impl<'a, M: Manager> Run<'a, M> {
             epoch: Epoch::new(key(world.members[0])),
             agents: world.members.iter().zip(managers).map(agent).collect(),
             places: world.members.iter().map(|node| key(*node)).zip(0..).collect(),
+            offline: BTreeSet::new(),
+            first_request: PlanRequest::default(),
             planned: BTreeMap::new(),
             invoices: BTreeMap::new(),
             hashes: 0,
@@ -167,8 +179,8 @@ impl<'a, M: Manager> Run<'a, M> {
         view.length_ms = EPOCH_S * 1_000;
         view.remaining_ms = view.length_ms;
         view.leader = Some(key(self.agents[0].node));
-        view.online = members.clone();
-        view.members = members;
+        view.members = &members | &self.offline;
+        view.online = members;
         view.offers_age_ms = Some(0);
         while self.drive(epoch, EpochInput::Tick(view.clone()))? {}
         Ok(std::mem::take(&mut self.is_turn_over))
@@ -182,6 +194,7 @@ impl<'a, M: Manager> Run<'a, M> {
                 EpochEffect::Summarize => {
                     for place in 0..self.agents.len() {
                         let summary = self.summary(place, epoch);
+                        self.lend(place, epoch)?;
                         let input = match place {
                             0 => EpochInput::Summarized(summary),
                             _ => EpochInput::Summary(key(self.agents[place].node), summary),
@@ -207,12 +220,34 @@ impl<'a, M: Manager> Run<'a, M> {
         Ok(!effects.is_empty())
     }
 
-    fn plan(&mut self, PlanRequest { epoch, round, offers, avoid, .. }: &PlanRequest) -> Plan {
+    /// Publishes a member's loans, after [`Self::summary`] has given it its offers.
+    fn lend(&mut self, place: usize, epoch: u64) -> Result<(), Error> {
+        let agent = &mut self.agents[place];
+        let Some(limits) = agent.lone.lending_limits() else { return Ok(()) };
+        let member = key(agent.node);
+        let lending = agent.member.lend(epoch, limits, self.now_s * 1_000);
+
+        if let Some(participation) = agent.member.participation(epoch) {
+            self.drive(epoch, EpochInput::Participation(member, participation))?;
+        }
+        self.drive(epoch, EpochInput::Lending(member, lending)).map(drop)
+    }
+
+    fn plan(&mut self, request: &PlanRequest) -> Plan {
+        let PlanRequest { epoch, round, .. } = request;
+        if *round == 0 {
+            self.first_request = request.clone();
+        }
+
         let place = stream(0, "leader", *epoch).random_range(0..self.agents.len());
+        let leader_key = key(self.agents[place].node);
+        self.agents.iter_mut().for_each(|agent| agent.member.set_leader(Some(leader_key)));
+
         let leader = &mut self.agents[place];
         leader.update_graph(&self.world, self.now_s);
         let began = Instant::now();
-        let cycles = leader.planner.plan(offers, avoid, epoch << 8 | u64::from(*round), self.now_s);
+        let cycles =
+            leader.planner.plan_request(request, epoch << 8 | u64::from(*round), self.now_s);
         self.tally.slowest_plan_s = self.tally.slowest_plan_s.max(began.elapsed().as_secs_f64());
         if *epoch == 1 && *round == 0 {
             let route = |cycle: &Cycle| cycle.hops.iter().map(|hop| hop.channel.0).collect();

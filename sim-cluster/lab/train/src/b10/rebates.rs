@@ -58,7 +58,8 @@ impl Router {
             if arc.from == payer {
                 return (world.spendable_msat(number) >= msat + max_fee_msat).then_some(0);
             }
-            let fits = (arc.policy.min_msat..=arc.policy.max_msat).contains(&msat);
+            let fits =
+                !arc.policy.disabled && (arc.policy.min_msat..=arc.policy.max_msat).contains(&msat);
             let failed = || self.failures.get(&(payer, number)).is_some_and(|it| *it <= msat);
             Some(fee_msat(arc, msat)).filter(|fee| fits && *fee <= max_fee_msat && !failed())
         };

@@ -194,9 +194,13 @@ impl<'a> World<'a> {
     }
 
     pub(crate) fn set_fee(&mut self, arc: usize, ppm: u64) {
+        self.set_policy(arc, Policy { ppm, ..self.network.arcs[arc].policy });
+    }
+
+    pub(crate) fn set_policy(&mut self, arc: usize, policy: Policy) {
         let network = self.network.to_mut();
-        network.arcs[arc].policy.ppm = ppm;
-        network.graph.edges[arc / 2].policies[arc % 2] = Some(network.arcs[arc].policy);
+        network.arcs[arc].policy = policy;
+        network.graph.edges[arc / 2].policies[arc % 2] = Some(policy);
     }
 
     pub(crate) fn local_share(&self, arc: usize) -> f64 {

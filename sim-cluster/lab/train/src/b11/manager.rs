@@ -12,6 +12,7 @@ use crate::b10::world::{World, channel, key};
 use crate::fees::{self, FeeManager};
 use crate::keeper::{TERMS, node_state};
 use async_trait::async_trait;
+use debal_cycles::lending::LendingLimits;
 use debal_cycles::{
     Attempt, ChannelSummary, Credit, Cycle, Member, Offers, Outcome, PaybackRoom, Summary, Tiers,
 };
@@ -21,6 +22,7 @@ use debal_fees::{NodeState, Rules};
 use debal_fees_learn::pricing::Tuning;
 use debal_joint::Planner;
 use debal_keeper::NodeSnapshot;
+use debal_keeper::lending::Partners;
 use debal_keeper::pass::{Advisers, FeePolicies, Fees, Inputs, Memory};
 use debal_keeper::{Advisor, ApprovalQueue, Book, BookError, GroupOffers, GroupTerms, payback};
 use debal_liquidity::{
@@ -112,6 +114,8 @@ impl LoneOffers {
 
 pub(super) struct LiquidityManager {
     pub(super) node: usize,
+    /// The other members, under the goal `balance`.
+    pub(super) partners: Partners,
     queue: ApprovalQueue,
     memory: Memory,
     rules: Rules,
@@ -149,6 +153,7 @@ impl LiquidityManager {
         fee_manager.tuning = tuning;
         Ok(Self {
             node,
+            partners: Partners::default(),
             queue,
             memory: Memory::default(),
             rules: fees::compile(rules).map_err(failure)?,
@@ -241,6 +246,8 @@ impl LiquidityManager {
         terms.public = snapshot.channels.iter().map(|channel| channel.id).collect();
         terms.has_partners = member.is_some();
         if let Some(member) = member {
+            terms.partners =
+                Partners { corrections: member.corrections(), ..self.partners.clone() };
             let cost = |cycle: &Attempt| {
                 (cycle.peers[0], cycle.started_ms / 1_000, cycle.cost_msat().max(0).unsigned_abs())
             };
@@ -276,6 +283,8 @@ impl LiquidityManager {
         self.queue.update(|book| {
             book.mirror_cycle_fees(cycle_costs(member, now_s));
             payback::mirror_cycles(book, member, &policy, now_s);
+            let is_trusted = |creditor| self.partners.trusted.contains(&creditor);
+            payback::mirror_rebate_fees(book, member, is_trusted, now_s);
         })
     }
 
@@ -442,7 +451,12 @@ impl Manager for LiquidityManager {
         offers.peers = self.offers.peers.clone();
         offers.min_amount_sat = self.offers.policy.min_payment_sat();
         offers.max_cycles = MemberCaps::default().cycles as usize;
+        offers.opens_only = self.offers.opens_only;
         offers
+    }
+
+    fn lending_limits(&self) -> Option<LendingLimits> {
+        self.offers.lending.clone()
     }
 
     fn cycle_budget_msat(&self, member: &Member, now_s: u64) -> u64 {

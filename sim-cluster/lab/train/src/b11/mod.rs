@@ -4,6 +4,8 @@
 //! The world is fixed: all arms of a seed start from the same state and get the same payments.
 
 mod arms;
+#[cfg(test)]
+mod balancing;
 mod cheapest;
 mod competitors;
 mod demand;

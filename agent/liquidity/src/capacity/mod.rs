@@ -27,6 +27,7 @@ use crate::amount::thousands;
 use crate::need::ChannelState;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// The direction of the node's own payments.
@@ -145,6 +146,10 @@ pub struct Reading {
     pub role: Option<Role>,
     /// The operator's own thresholds.
     pub least_sat: ByDirection<Option<u64>>,
+    /// The channels that are lent to trusted members.
+    pub lent: BTreeSet<u64>,
+    /// The longest that a warning waits for their cycles, if those could end it.
+    pub loan_wait_s: u64,
     /// Unix seconds.
     pub now_s: u64,
 }

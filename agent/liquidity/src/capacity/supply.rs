@@ -139,6 +139,8 @@ pub(super) struct Supply<'a> {
     pub(super) total_sat: u64,
     /// The amount that a long outage has taken away.
     pub(super) offline_sat: u64,
+    /// The amount that cycles could add, by moving balance that does not count to where it would.
+    pub(super) borrowable_sat: u64,
     /// The usable channels that can carry a swap, best first.
     pub(super) rooms: Vec<Room<'a>>,
 }
@@ -147,6 +149,9 @@ impl<'a> Supply<'a> {
     pub(super) fn new(reading: &'a Reading, direction: Direction) -> Self {
         let add = |sum_sat: &mut u64, sat: u64| *sum_sat = sum_sat.saturating_add(sat);
         let mut supply = Self::default();
+
+        let mut lent_excess_sat = 0;
+        let mut lent_room_sat = 0;
 
         let opposite = direction.opposite();
         let both = shares(reading, direction).into_iter().zip(shares(reading, opposite));
@@ -163,6 +168,10 @@ impl<'a> Supply<'a> {
             if access.channel.online {
                 add(&mut supply.total_sat, certain_limit_sat);
                 add(&mut supply.certain_sat, balance_sat.min(certain_limit_sat));
+                if reading.lent.contains(&access.channel.id) {
+                    add(&mut lent_excess_sat, balance_sat.saturating_sub(limit_sat));
+                    add(&mut lent_room_sat, limit_sat.saturating_sub(expected_sat));
+                }
             } else {
                 // After our restart, a peer that is gone for good looks the same. Its other side
                 // must not raise the threshold.
@@ -175,6 +184,7 @@ impl<'a> Supply<'a> {
             }
         }
 
+        supply.borrowable_sat = lent_excess_sat.min(lent_room_sat);
         supply.rooms.sort_by_key(|room| std::cmp::Reverse(room.sat));
         supply
     }

@@ -254,3 +254,20 @@ fn a_warning_of_the_last_release_keeps_its_id_until_its_remedy() {
     assert_eq!((warning.id.as_str(), warning.amount_sat), ("7-receive", 4_500_000));
     assert_eq!(shop.at(1_500_000), None);
 }
+
+#[test]
+fn a_warning_that_loans_could_end_waits_for_them_once() {
+    let member = |id, local_sat| Access { onward_sat: 10_000_000, ..access(id, local_sat) };
+    let passes_without_warning = |local_sat: [u64; 2], lent: &[u64]| {
+        let mut shop = Node::new(SHOP);
+        shop.reading.least_sat.receive = Some(7_000_000);
+        shop.reading.channels = vec![member(1, local_sat[0]), member(2, local_sat[1])];
+        shop.reading.lent = lent.iter().copied().collect();
+        shop.reading.loan_wait_s = 1_800;
+        (0..10).take_while(|_| shop.pass().is_none()).count()
+    };
+
+    assert_eq!(passes_without_warning([9_000_000, 1_000_000], &[1, 2]), 3);
+    assert_eq!(passes_without_warning([9_000_000, 1_000_000], &[1]), 0);
+    assert_eq!(passes_without_warning([9_000_000, 9_000_000], &[1, 2]), 0);
+}

@@ -40,13 +40,15 @@ pub struct CapacityWatch {
     /// The last warning that a change of the settings or a doubt has ended.
     withdrawn: BTreeMap<Direction, String>,
     questions: BTreeMap<Direction, CapacityQuestion>,
+    /// The start of a shortage that has been left to the group's loans.
+    awaits_loans_since_s: BTreeMap<Direction, u64>,
     /// As of the reading that the warnings rest on.
     is_role_declared: bool,
 }
 
 impl CapacityWatch {
     pub(crate) fn is_empty(&self) -> bool {
-        self.answers.is_empty() && self.questions.is_empty()
+        self.answers.is_empty() && self.questions.is_empty() && self.awaits_loans_since_s.is_empty()
     }
 
     /// The shortages that are in doubt.
@@ -140,8 +142,18 @@ impl CapacityWatch {
             self.overshot_sat.get(&direction).map(|sat| sat / 2),
             self.last_threshold_sat.get(&direction).copied().filter(|_| least_sat.is_none()),
         ];
-        if thresholds_sat.into_iter().flatten().any(|sat| supply.expected_sat >= sat) {
+        let threshold_sat = thresholds_sat.into_iter().flatten().fold(u64::MAX, u64::min);
+        if supply.expected_sat >= threshold_sat {
+            self.awaits_loans_since_s.remove(&direction);
             return;
+        }
+
+        // A script would pay for a swap one epoch before a free cycle.
+        if supply.expected_sat.saturating_add(supply.borrowable_sat) >= threshold_sat {
+            let since_s = *self.awaits_loans_since_s.entry(direction).or_insert(reading.now_s);
+            if reading.now_s.abs_diff(since_s) < reading.loan_wait_s {
+                return;
+            }
         }
 
         if let Some(doubt) = reading.doubt(direction) {

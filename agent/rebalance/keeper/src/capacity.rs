@@ -1,9 +1,11 @@
 //! The node's own payments in a pass: the liquidity that is kept for them, and the node's totals.
 
-use crate::Event;
 use crate::judge::{Survey, channel_state};
+use crate::lending::Partners;
 use crate::outages::{Link, Outages};
 use crate::pass::{Deletion, OwnRecords};
+use crate::{Event, GroupOffers};
+use debal_cycles::lending::WAIT_EPOCHS;
 use debal_fees_learn::traffic::{OwnDemand, OwnFlow};
 use debal_liquidity::capacity::{
     Access, ByDirection, CapacityWatch, Direction, Doubt, NodeCapacity, OwnFlows, PeerTerms,
@@ -91,6 +93,19 @@ pub(crate) struct CapacityReading {
 }
 
 impl CapacityReading {
+    /// Lets a warning wait for the cycles on the channels that `offers` lend (L6).
+    pub(crate) fn await_loans(&mut self, offers: &GroupOffers, partners: &Partners) {
+        let Some(limits) = offers.lending.as_ref().filter(|limits| !limits.trusted.is_empty())
+        else {
+            return;
+        };
+        let channels = self.reading.channels.iter().map(|access| &access.channel);
+        let lent = channels.filter(|channel| limits.bands.contains_key(&channel.peer.into()));
+
+        self.reading.lent = lent.map(|channel| channel.id).collect();
+        self.reading.loan_wait_s = partners.epoch_s.saturating_mul(WAIT_EPOCHS);
+    }
+
     /// Updates the warnings in the book, and adds an event for each change.
     pub(crate) fn record(self, book: &mut Book, events: &mut Vec<Event>) -> CapacityReport {
         let mut distance_sat = u64::MAX;
@@ -350,6 +365,8 @@ impl Survey<'_> {
                 doubts: self.doubts(records),
                 role: self.policy.role,
                 least_sat: self.policy.least_capacity_sat,
+                lent: BTreeSet::new(),
+                loan_wait_s: 0,
                 now_s,
             },
         }

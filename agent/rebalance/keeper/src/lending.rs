@@ -27,6 +27,8 @@ pub struct Partners {
     pub has_old_member: bool,
     /// The result of [`debal_cycles::Member::corrections`].
     pub corrections: Corrections,
+    /// The length of the group's epochs.
+    pub epoch_s: u64,
 }
 
 /// The node's open requests, by peer.

@@ -204,7 +204,14 @@ impl Handle {
         let has_old_member = others(view).any(|member| {
             member.online && !member.capabilities.contains(Capability::Participation)
         });
-        Partners { trusted, untrusted, has_old_member, loans, corrections }
+        Partners {
+            trusted,
+            untrusted,
+            has_old_member,
+            loans,
+            corrections,
+            epoch_s: view.epoch_ms / 1_000,
+        }
     }
 
     /// Empty unless the goal is `balance`.

@@ -300,8 +300,11 @@ async fn decide(
     let requests =
         survey.answer_requests(&Decisions { channels: &verdicts, proposals: &proposals, asks_ppm });
     let decision = Decision { fees, proposals, offers, events: Vec::new() };
-    let capacity =
+    let mut capacity =
         survey.read_capacity(&inputs.own_records, inputs.is_graph_syncing, &mut memory.outages);
+    if let Some((offers, group)) = offers.as_ref().zip(group) {
+        capacity.await_loans(offers, &group.partners);
+    }
     let preview = prospect.map(|group| group.preview(survey, &mut memory.preview_bidding, &needs));
     Ok((decision, Explanation { verdicts, grounds, requests, capacity, cycles_expected, preview }))
 }

@@ -12,13 +12,15 @@ pub enum LearningStart {
     MyRates,
     /// An estimate from other nodes' rates, on a steeper curve.
     MarketRates,
+    /// Each channel's own, which an earlier installation has learned.
+    LearnedRates,
 }
 
 impl LearningStart {
     /// The key in a rule file.
     pub const KEY: &str = "learning_start";
     /// The default comes first.
-    pub const ALL: [Self; 2] = [Self::MyRates, Self::MarketRates];
+    pub const ALL: [Self; 3] = [Self::MyRates, Self::MarketRates, Self::LearnedRates];
 
     /// The value in a rule file.
     #[must_use]
@@ -26,6 +28,7 @@ impl LearningStart {
         match self {
             Self::MyRates => "my_rates",
             Self::MarketRates => "market_rates",
+            Self::LearnedRates => "learned_rates",
         }
     }
 
@@ -48,10 +51,8 @@ impl StartSetting {
     pub(crate) fn read(text: &str, place: &Place) -> Result<Self, Fault> {
         let start = LearningStart::named(text).ok_or_else(|| {
             let key = LearningStart::KEY;
-            Fault::new(
-                place,
-                format!("'{text}' is not a valid value for {key}: my_rates or market_rates"),
-            )
+            let names = LearningStart::ALL.map(LearningStart::name).join(", ");
+            Fault::new(place, format!("'{text}' is not a valid value for {key}: {names}"))
         })?;
         Ok(Self { start, place: place.clone() })
     }

@@ -19,7 +19,11 @@ struct ChannelFees {
 }
 
 #[derive(Default)]
-pub(super) struct FeeRates(Mutex<BTreeMap<u64, ChannelFees>>);
+pub(super) struct FeeRates {
+    channels: Mutex<BTreeMap<u64, ChannelFees>>,
+    /// The learner's open question.
+    start_question: Mutex<Option<String>>,
+}
 
 impl FeeRates {
     /// `runs` are the results of the fee rules, if there are any.
@@ -36,11 +40,11 @@ impl FeeRates {
             };
             (channel.switches.confirmed_id.unwrap_or(channel.chan_id), fees)
         });
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = fees.collect();
+        *self.channels.lock().unwrap_or_else(PoisonError::into_inner) = fees.collect();
     }
 
     pub(super) fn add_to(&self, channel: &mut ChannelStatus) {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(fees) = all.get(&channel.channel.0) else { return };
         channel.fee_rule.clone_from(&fees.rule);
         channel.fee_learned = fees.learner_note.is_some();
@@ -51,6 +55,15 @@ impl FeeRates {
     }
 
     pub(super) fn learner_note(&self, channel: ChannelId) -> Option<String> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&channel.0)?.learner_note.clone()
+        let all = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        all.get(&channel.0)?.learner_note.clone()
+    }
+
+    pub(super) fn set_start_question(&self, question: Option<String>) {
+        *self.start_question.lock().unwrap_or_else(PoisonError::into_inner) = question;
+    }
+
+    pub(super) fn start_question(&self) -> Option<String> {
+        self.start_question.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }

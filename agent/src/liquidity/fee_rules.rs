@@ -20,7 +20,7 @@ use debal_fees_manager::{
 };
 use debal_keeper::Mode;
 use debal_keeper::keeper::SALES_DAYS;
-use debal_keeper::pass::Fees;
+use debal_keeper::pass::{Fees, OwnRecords};
 use debal_liquidity::capacity::Direction;
 use debal_liquidity::payback::INCOME_DAYS;
 use std::collections::BTreeMap;
@@ -117,6 +117,15 @@ impl FeeReading<'_> {
         state.node.forwards = forwards;
         state.node.failed_forwards = failed_forwards;
         (Arc::clone(&self.rules), state)
+    }
+
+    /// Shows the learner the node's marked payments, which are the evidence of a reinstall.
+    pub(super) fn note_own_records(&mut self, records: &OwnRecords) -> Result<(), String> {
+        let NodeReading::ForRules(reading) = &mut self.node else { return Ok(()) };
+        let oldest_s = records.marked.iter().map(|payment| payment.mark.at_s).min();
+        let oldest_s = oldest_s.and_then(|at_s| i64::try_from(at_s).ok());
+        let noted = self.manager.note_automatic_rebalances(reading, oldest_s, records.is_pending);
+        noted.map_err(|error| describe(&error))
     }
 }
 
@@ -303,6 +312,8 @@ impl<'a> FeeRules<'a> {
         if plan.is_some() || self.rules.is_none() {
             let warning = plan.and_then(|plan| private_rates_warning(state, plan));
             self.shared.warnings.set(Topic::PrivateRates, warning);
+            let question = plan.and_then(|plan| plan.learned().start_question());
+            self.fee_rates.set_start_question(question);
         }
         // The pass's channels are shown before its fees are sent.
         self.fee_rates.update(state, runs);

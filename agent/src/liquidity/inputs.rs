@@ -56,6 +56,7 @@ impl Inputs<'_> {
         {
             let read = self.own_payments.read(self.shared, &mut reading.demand, now_s).await;
             self.own_records = read.map_err(|error| error.to_string())?;
+            reading.note_own_records(&self.own_records)?;
         }
         Ok(())
     }

@@ -67,6 +67,7 @@ impl LiquidityManager {
                 || self.manual().settings_file().has_provisional_mode(),
             proposed_role: self.approvals().capacity().and_then(|report| report.proposed_role),
             has_fee_rules: reloaded.rules.is_some(),
+            start_question: self.shared.fee_rates.start_question(),
             payments: self.shared.payment_findings.borrow().clone(),
             setup_errors: self.shared.warnings.of(Topic::NodeSetup),
             offline_peers: self.shared.outage.offline_peers(),

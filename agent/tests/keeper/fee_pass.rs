@@ -1,5 +1,8 @@
 //! The agent runs the fee pass of `debal fees daemon`: rollback and circuit breaker limits.
 
+#[path = "fee_pass/start.rs"]
+mod start;
+
 use super::{fee_changes, found, now_s, wait_for_polls};
 use crate::common::Agent;
 use debal_fees_history::{ChangeState, FeeHistory, Intent, Origin, Policy};

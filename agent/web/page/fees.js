@@ -12,6 +12,7 @@ const NONE = "none";
 const STARTS = {
   my_rates: { title: "my rates", note: "The safer choice. The agent starts from your present rates, and adjusts them by balances and forwards. Begin in suggest mode." },
   market_rates: { title: "market rates", note: "Replaces your rates, and follows the balance more steeply. Consider it only if your rates were never tuned. In simulation it gained where rates were far too low, but it can halve the income of a well-priced node." },
+  learned_rates: { title: "earlier learned rates", note: "After a reinstall, if DEBAL has set your present rates. The agent continues from them, and does not raise them twice for the same sales." },
 };
 const rules = byId("rules").querySelector("form");
 const feeForm = byId("fee").querySelector("form");

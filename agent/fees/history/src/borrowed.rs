@@ -10,7 +10,7 @@ use std::path::Path;
 
 /// Tables that are copied whole, a table before those that point at it. Decisions and daily sums
 /// are not among them: no question needs them.
-const WHOLE: [&str; 11] = [
+const WHOLE: [&str; 12] = [
     "runs",
     "changes",
     "limit_changes",
@@ -22,6 +22,7 @@ const WHOLE: [&str; 11] = [
     "marks",
     "learning_starts",
     "market_starts",
+    "resumed_starts",
 ];
 
 impl FeeHistory {

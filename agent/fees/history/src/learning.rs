@@ -4,7 +4,7 @@
 
 use crate::rows::id;
 use crate::{FeeHistory, HistoryError};
-use debal_fees::learned::{MarketStart, OperatorRate, RateOrigin, Start};
+use debal_fees::learned::{MarketStart, OperatorRate, RateOrigin, ResumedStart, Start};
 use debal_fees_learn::pricing::Anchor;
 use rusqlite::{OptionalExtension, Row, params};
 use std::collections::BTreeMap;
@@ -23,6 +23,13 @@ CREATE TABLE IF NOT EXISTS market_starts (
     market_ppm  INTEGER NOT NULL,
     market_at_s INTEGER NOT NULL
 );
+-- Release 0.1.4 replaces a start without deleting this row, so it names the start's rate too.
+CREATE TABLE IF NOT EXISTS resumed_starts (
+    channel       INTEGER PRIMARY KEY,
+    fee_ppm       INTEGER NOT NULL,
+    resumed_ppm   INTEGER NOT NULL,
+    was_automated INTEGER NOT NULL
+);
 ";
 
 impl FeeHistory {
@@ -33,8 +40,9 @@ impl FeeHistory {
     #[doc(hidden)]
     pub fn learning_starts(&self) -> Result<BTreeMap<u64, Start>, HistoryError> {
         let sql = "SELECT channel, fee_ppm, local_share_ppm, is_estimated, configured_ppm, at_s, \
-                   market_ppm, market_at_s \
-                   FROM learning_starts LEFT JOIN market_starts USING (channel)";
+                   market_ppm, market_at_s, resumed_ppm, was_automated \
+                   FROM learning_starts LEFT JOIN market_starts USING (channel) \
+                   LEFT JOIN resumed_starts USING (channel, fee_ppm)";
         let read = |row: &Row<'_>| {
             let start = Start {
                 anchor: Anchor { fee_ppm: row.get(1)?, local_share_ppm: row.get(2)? },
@@ -43,6 +51,10 @@ impl FeeHistory {
                 at_s: row.get(5)?,
                 market: match row.get(6)? {
                     Some(fee_ppm) => Some(MarketStart { fee_ppm, at_s: row.get(7)? }),
+                    None => None,
+                },
+                resumed: match row.get(8)? {
+                    Some(fee_ppm) => Some(ResumedStart { fee_ppm, was_automated: row.get(9)? }),
                     None => None,
                 },
             };
@@ -82,6 +94,21 @@ impl FeeHistory {
                         .execute(params![id(*channel), fee_ppm, at_s])?,
                     None => transaction
                         .prepare_cached("DELETE FROM market_starts WHERE channel = ?1")?
+                        .execute([id(*channel)])?,
+                };
+                match start.resumed {
+                    Some(ResumedStart { fee_ppm, was_automated }) => transaction
+                        .prepare_cached(
+                            "INSERT OR REPLACE INTO resumed_starts VALUES (?1, ?2, ?3, ?4)",
+                        )?
+                        .execute(params![
+                            id(*channel),
+                            start.anchor.fee_ppm,
+                            fee_ppm,
+                            was_automated
+                        ])?,
+                    None => transaction
+                        .prepare_cached("DELETE FROM resumed_starts WHERE channel = ?1")?
                         .execute([id(*channel)])?,
                 };
             }

@@ -41,6 +41,16 @@ impl FeeHistory {
         self.wrap(found())
     }
 
+    /// When the first channel was seen, in Unix seconds.
+    ///
+    /// # Errors
+    /// [`HistoryError`] names file and reason.
+    #[doc(hidden)]
+    pub fn installed_s(&self) -> Result<Option<i64>, HistoryError> {
+        let sql = "SELECT min(at_s) FROM first_seen";
+        self.wrap(self.connection.query_row(sql, [], |row| row.get(0)))
+    }
+
     /// Keeps the node as it is, in place of what was kept before.
     ///
     /// # Errors

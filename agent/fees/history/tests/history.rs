@@ -461,3 +461,29 @@ fn fees_and_the_switch_are_counted_apart_and_the_last_run_is_found_again() {
     history.found_foreign(ALIAS, 30, (policy(400), policy(5)), "").unwrap();
     assert_eq!(found(), [switch]);
 }
+
+#[test]
+fn a_resumed_start_is_kept_until_any_release_replaces_its_start() {
+    use debal_fees::learned::{ResumedStart, Start};
+    use debal_fees_learn::pricing::Anchor;
+
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("fees.sqlite");
+    let mut history = FeeHistory::open(&path).unwrap();
+    let start = Start {
+        anchor: Anchor::at_half(900),
+        is_estimated: false,
+        configured_ppm: None,
+        at_s: 5,
+        market: None,
+        resumed: Some(ResumedStart { fee_ppm: 400, was_automated: true }),
+    };
+    history.keep_learning_starts(&[(1, start), (2, start), (3, start)].into()).unwrap();
+    history.keep_learning_starts(&[(2, Start { resumed: None, ..start })].into()).unwrap();
+    let as_in_0_1_4 = "INSERT OR REPLACE INTO learning_starts VALUES (3, 1200, 0, 0, NULL, 9)";
+    rusqlite::Connection::open(&path).unwrap().execute(as_in_0_1_4, []).unwrap();
+
+    let starts = FeeHistory::borrow(&path, i64::MAX).unwrap().learning_starts().unwrap();
+    assert_eq!(starts[&1], start);
+    assert_eq!((starts[&2].resumed, starts[&3].resumed), (None, None));
+}

@@ -1,9 +1,9 @@
 //! Feeds the demand model and the fee learner from the history.
 
-use crate::Manager;
 use crate::error::ManagerError;
 use crate::lineage::Lineage;
-use debal_fees::learned::{LearnedFees, Memory, RateOrigin, RefillCosts};
+use crate::{Manager, Reading};
+use debal_fees::learned::{EarlierAgent, LearnedFees, Memory, RateOrigin, RefillCosts};
 use debal_fees::{NodeState, Rules};
 use debal_fees_history::{FeeHistory, HistoryError};
 use debal_fees_learn::DAY_S;
@@ -14,6 +14,8 @@ use debal_fees_learn::traffic::{
 };
 
 const SECOND_NS: i64 = 1_000_000_000;
+/// The history's mark of a payment by an earlier agent. The node lists it only for some time.
+const EARLIER_AGENT: &str = "earlier_agent_paid_s";
 
 struct StoredHistory<'a> {
     history: &'a FeeHistory,
@@ -102,6 +104,33 @@ impl Manager<'_> {
         };
         Ok(history.estimate(self.recent.demand_model(), state)?)
     }
+
+    /// Tells the learner when the oldest of the node's automatic rebalances was made. One that is
+    /// older than the history shows a reinstall. `is_pending` means that they are still being read.
+    ///
+    /// # Errors
+    /// [`ManagerError::History`].
+    #[doc(hidden)]
+    pub fn note_automatic_rebalances(
+        &self,
+        reading: &mut Reading,
+        oldest_s: Option<i64>,
+        is_pending: bool,
+    ) -> Result<(), ManagerError> {
+        let memory = &mut reading.memory;
+        let Some(installed_s) = memory.installed_s else { return Ok(()) };
+        if memory.earlier_agent == EarlierAgent::Found {
+            return Ok(());
+        }
+
+        if let Some(paid_s) = oldest_s.filter(|paid_s| *paid_s < installed_s) {
+            self.history.set_mark(EARLIER_AGENT, paid_s)?;
+            memory.earlier_agent = EarlierAgent::Found;
+        } else if is_pending {
+            memory.earlier_agent = EarlierAgent::Pending;
+        }
+        Ok(())
+    }
 }
 
 /// What the learner remembers of the channels of a state.
@@ -111,7 +140,11 @@ pub(crate) fn learner_memory(
     state: &NodeState,
 ) -> Result<Memory, HistoryError> {
     let starts = history.learning_starts()?;
-    let mut memory = Memory::default();
+    let mut memory = Memory { installed_s: history.installed_s()?, ..Memory::default() };
+    if history.mark(EARLIER_AGENT)?.is_some() {
+        memory.earlier_agent = EarlierAgent::Found;
+    }
+
     for channel in state.channels.iter().map(|channel| channel.chan_id) {
         let start = lineage.ids(channel).rev().find_map(|id| starts.get(&id));
         memory.starts.extend(start.map(|start| (channel, *start)));

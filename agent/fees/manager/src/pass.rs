@@ -22,7 +22,7 @@ pub struct Reading {
     pub state: NodeState,
     /// Absent unless the rules learn.
     pub demand: Option<Arc<NodeDemand>>,
-    memory: Memory,
+    pub(crate) memory: Memory,
     /// By channel.
     pub(crate) past_changes: BTreeMap<u64, PastChanges>,
     /// Empty unless automatic rollback is on.
@@ -77,6 +77,12 @@ impl Plan {
     #[must_use]
     pub const fn curves(&self) -> &Curves {
         &self.learned.curves
+    }
+
+    /// The learner's decisions.
+    #[must_use]
+    pub const fn learned(&self) -> &LearnedFees {
+        &self.learned
     }
 }
 

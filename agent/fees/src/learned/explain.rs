@@ -1,6 +1,7 @@
 //! The learner's decisions in an operator's words.
 
 use crate::advice::SectionTerms;
+use crate::learning_start::LearningStart;
 use crate::scid;
 use debal_fees_learn::pricing::{AnchorKind, RateCurve};
 use debal_fees_learn::traffic::ChannelDemand;
@@ -13,15 +14,34 @@ pub(super) const NOT_FINITE: &str = "learned: the estimate is not a finite numbe
 /// A part of a rate that changes it by a smaller share is not mentioned.
 const NOTABLE_SHARE: f64 = 0.03;
 
-pub(super) fn not_finite(channels: &[u64]) -> Option<String> {
+fn first_and_count(channels: &[u64]) -> Option<String> {
     let (first, others) = channels.split_first()?;
     let more =
         if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+    Some(format!("{}{more}", scid::show(*first)))
+}
+
+pub(super) fn not_finite(channels: &[u64]) -> Option<String> {
     Some(format!(
-        "the learned fee of {}{more} is not a finite number, so the present rate stays; please \
-         report this bug",
-        scid::show(*first)
+        "the learned fee of {} is not a finite number, so the present rate stays; please report \
+         this bug",
+        first_and_count(channels)?
     ))
+}
+
+pub(super) fn start_question(channels: &[u64]) -> Option<String> {
+    Some(format!(
+        "The rate of {} was raised before learning began. If DEBAL raised it, set `{} = {}` in the \
+         rule file, so that the same sales do not raise it twice. If you or another tool did, \
+         change nothing",
+        first_and_count(channels)?,
+        LearningStart::KEY,
+        LearningStart::LearnedRates.name(),
+    ))
+}
+
+pub(super) fn waiting(fee_ppm: u32) -> String {
+    format!("learned: {fee_ppm} ppm may be an earlier installation's rate; it stays for a day")
 }
 
 pub(super) fn held(fee_ppm: u32) -> String {

@@ -10,6 +10,7 @@ mod start;
 mod tests;
 
 pub use crate::learning_start::LearningStart;
+pub use resume::{EarlierAgent, ResumedStart};
 pub use start::{MarketStart, Memory, OperatorRate, RateOrigin, Start, needs_competitors};
 
 use crate::advice::{Advice, Adviser, Ask};
@@ -62,6 +63,8 @@ pub struct LearnedFees {
     pub new_starts: BTreeMap<u64, Start>,
     /// The channels that keep their rates, because their estimates are not finite.
     not_finite: Vec<u64>,
+    /// The channels whose initial rates may be the operator's or an earlier agent's.
+    in_doubt: Vec<u64>,
 }
 
 impl Adviser for LearnedFees {
@@ -78,6 +81,18 @@ struct Learning<'a> {
     /// With a market start only if its present section uses that.
     start: Start,
     is_new: bool,
+    /// Whether its resumed start applies, if it has one.
+    resumes: bool,
+}
+
+impl Learning<'_> {
+    fn start_in_force(&self) -> Start {
+        let mut start = self.start;
+        if let Some(resumed) = start.resumed.filter(|_| self.resumes) {
+            start.anchor.fee_ppm = resumed.fee_ppm;
+        }
+        start
+    }
 }
 
 /// The learning channels with one peer.
@@ -89,7 +104,7 @@ impl PeerChannels<'_> {
     }
 
     fn start(&self) -> Option<Start> {
-        self.0.iter().map(|channel| channel.start).max_by_key(Start::rank)
+        self.0.iter().map(Learning::start_in_force).max_by_key(Start::rank)
     }
 
     /// lnd's senders price a hop at the highest rate of its channels. One that the peer has just
@@ -130,7 +145,7 @@ impl PeerChannels<'_> {
         }
     }
 
-    fn advice(&self, curve: &RateCurve, node: &Node) -> Advice {
+    fn advice(&self, curve: &RateCurve, node: &Node, memory: &Memory) -> Advice {
         let rates = self.0.iter().map(|channel| channel.enrolled.operator_rate);
         let foreign = rates.filter(|rate| rate.origin == RateOrigin::Foreign);
         if let Some(rate) = foreign.max_by_key(|rate| rate.at_s)
@@ -144,6 +159,9 @@ impl PeerChannels<'_> {
         let replaces_default = self.0.iter().all(|Learning { enrolled, demand, .. }| {
             enrolled.operator_rate.fee_ppm == present_ppm && enrolled.has_default_rate(node, demand)
         });
+        if !replaces_default && self.waits_after_reinstall(memory, node.now) {
+            return Advice::Fee { fee_ppm: present_ppm, why: explain::waiting(present_ppm) };
+        }
         let fee_ppm = if replaces_default {
             curve.first_ppm(&self.limits())
         } else {
@@ -228,27 +246,35 @@ impl LearnedFees {
             }
             start.market = start.market.filter(|_| enrolled.starts_at_market());
             let channels = by_peer.entry(&enrolled.channel.remote_pubkey).or_default();
-            channels.push(Learning { enrolled, demand, start, is_new: earlier.is_none() });
+            let is_new = earlier.is_none();
+            channels.push(Learning { enrolled, demand, start, is_new, resumes: false });
         }
         let mut by_peer: Vec<PeerChannels<'_>> = by_peer.into_values().map(PeerChannels).collect();
-        let curves = learned.fit_starts(&mut by_peer, state, |by_peer| {
+        let curves_of = |by_peer: &[PeerChannels<'_>]| {
             let peers: Vec<_> = by_peer.iter().map(|channels| channels.peer(costs)).collect();
             rate_curves(&peers, demand, tuning)
-        });
-        for (channels, curve) in by_peer.iter().zip(curves) {
-            let Ok(curve) = curve else {
-                learned.keep_rates(channels);
-                continue;
-            };
-            let advice = channels.advice(&curve, node);
-            for Learning { enrolled, demand, .. } in &channels.0 {
-                let parallel_sat = curve.local_sat - demand.state.local_sat as f64;
-                let id = enrolled.channel.chan_id;
-                learned.curves.insert(id, ChannelCurve { peer: curve, parallel_sat });
-                learned.advice.insert(id, advice.clone());
+        };
+        learned.fit_resumed_starts(&mut by_peer, state, curves_of);
+        learned.choose_starts(&mut by_peer, memory, node.now);
+
+        for (channels, curve) in by_peer.iter().zip(curves_of(&by_peer)) {
+            match curve {
+                Ok(curve) => {
+                    learned.follow(channels, curve, &channels.advice(&curve, node, memory))
+                }
+                Err(_) => learned.keep_rates(channels),
             }
         }
         learned
+    }
+
+    fn follow(&mut self, channels: &PeerChannels<'_>, curve: RateCurve, advice: &Advice) {
+        for Learning { enrolled, demand, .. } in &channels.0 {
+            let parallel_sat = curve.local_sat - demand.state.local_sat as f64;
+            let id = enrolled.channel.chan_id;
+            self.curves.insert(id, ChannelCurve { peer: curve, parallel_sat });
+            self.advice.insert(id, advice.clone());
+        }
     }
 
     /// Without advice the strategy's own rate would apply, which may be far from the learned one.

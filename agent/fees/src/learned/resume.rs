@@ -1,72 +1,173 @@
-//! The start of a peer whose rate has already risen since its sales, as after a reinstall.
+//! Learning after a reinstall, when the present rates are an earlier agent's.
 //!
-//! Starting at that rate would raise it again for the same sales. Starting at the rate that they
-//! paid would undo an operator's recent rise. The start therefore lies between the two, where the
-//! curve passes through the present rate.
+//! Starting at such a rate would raise it again for the same sales. The resumed start lies between
+//! that rate and the one that the sales paid, where the curve passes through the present rate.
+//!
+//! An operator's own rise leaves the same forwards, and a lower start would cost them income. Both
+//! starts are therefore stored, and the lower one applies only on evidence or the operator's answer.
 
-use super::{LearnedFees, PeerChannels};
+use super::{LearnedFees, Learning, LearningStart, Memory, PeerChannels, RateOrigin, explain};
 use crate::state::NodeState;
+use debal_fees_learn::DAY_S;
 use debal_fees_learn::pricing::{AnchorKind, NotFinite, RateCurve};
 
 /// The learner makes no smaller change, so a smaller difference is not its work.
 const LEAST_RISE: f64 = 1.15;
 /// A curve is nearly proportional to its start, so a few corrections are enough.
 const CORRECTIONS: usize = 4;
+/// One rise by hand leaves sales at two rates.
+const AUTOMATED_RATES: usize = 3;
+/// The earlier agent's last changes are unknown, and they count towards the daily gossip limit.
+const WAIT_S: i64 = DAY_S;
+/// An unanswered question is withdrawn after this time.
+const QUESTION_S: i64 = 14 * DAY_S;
 
 type PeerCurves = Vec<Result<RateCurve, NotFinite>>;
 
+/// Whether the node's payments show an agent from before this fee history.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum EarlierAgent {
+    /// They show none, or cannot be listed.
+    #[default]
+    NotFound,
+    /// They are still being read.
+    Pending,
+    /// They have its marks.
+    Found,
+}
+
+/// The start that applies if an earlier agent has set the channel's initial rate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ResumedStart {
+    /// It replaces the rate of the start's anchor.
+    pub fee_ppm: u32,
+    /// Whether the node's earlier sales show that its rates were changed again and again.
+    pub was_automated: bool,
+}
+
+impl Learning<'_> {
+    fn is_declared_learned(&self) -> bool {
+        self.enrolled.terms.start == LearningStart::LearnedRates
+    }
+
+    /// An earlier agent alone is no evidence, because it may have left the fees to the operator.
+    fn has_learned_rate(&self, memory: &Memory) -> bool {
+        let was_automated = self.start.resumed.is_some_and(|resumed| resumed.was_automated);
+        self.is_declared_learned() || (memory.earlier_agent == EarlierAgent::Found && was_automated)
+    }
+}
+
 impl PeerChannels<'_> {
-    /// The mean rate of its sales, if learning begins now at a rate of unknown origin.
-    fn earlier_ppm(&self) -> Option<f64> {
+    /// The mean rate of its sales, if learning begins now at a higher rate of unknown origin.
+    fn earlier_ppm(&self, discount_ppm: f64) -> Option<f64> {
         let begins =
             self.0.iter().all(|channel| channel.is_new && channel.enrolled.has_initial_rate());
         let sold_sat: f64 = self.0.iter().map(|channel| channel.demand.sold_sat as f64).sum();
         let fees_msat: f64 = self.0.iter().map(|channel| channel.demand.fees_msat as f64).sum();
         (begins && self.anchor_kind() == AnchorKind::Operator && sold_sat > 0.0)
-            .then(|| 1e3 * fees_msat / sold_sat)
+            .then(|| 1e3 * fees_msat / sold_sat + discount_ppm)
+            .filter(|earlier_ppm| f64::from(self.present_ppm()) > LEAST_RISE * earlier_ppm)
     }
 
     /// A start that brings `curve` down towards the present rate.
     fn lower_start_ppm(&self, curve: &RateCurve, discount_ppm: f64) -> Option<u32> {
-        let earlier_ppm = self.earlier_ppm()? + discount_ppm;
+        let earlier_ppm = self.earlier_ppm(discount_ppm)?;
         let present_ppm = f64::from(self.present_ppm());
         let start_ppm = self.start()?.anchor.fee_ppm;
         let fitted_ppm = f64::from(start_ppm) * present_ppm / curve.ppm_at(curve.local_sat);
         let lower_ppm = fitted_ppm.max(earlier_ppm).round() as u32;
-        (present_ppm > LEAST_RISE * earlier_ppm && lower_ppm < start_ppm).then_some(lower_ppm)
+        (lower_ppm < start_ppm).then_some(lower_ppm)
+    }
+
+    /// Whether its rate stays, because this is the first day after a reinstall.
+    pub(super) fn waits_after_reinstall(&self, memory: &Memory, now_s: i64) -> bool {
+        let age_s = memory.installed_s.map(|installed_s| now_s.saturating_sub(installed_s));
+        let may_be_reinstalled = memory.earlier_agent != EarlierAgent::NotFound
+            || self.0.iter().any(Learning::is_declared_learned);
+        // A late answer must not keep a rate that has already been raised twice.
+        let is_unchanged = self.0.iter().any(|channel| {
+            let rate = channel.enrolled.operator_rate;
+            rate.origin == RateOrigin::Initial && rate.fee_ppm == self.present_ppm()
+        });
+        may_be_reinstalled
+            && is_unchanged
+            && age_s.is_some_and(|age_s| (0..WAIT_S).contains(&age_s))
+    }
+
+    /// Whether the operator's answer would change its rate.
+    fn is_in_doubt(&self, now_s: i64) -> bool {
+        self.anchor_kind() == AnchorKind::Operator
+            && self.start().is_some_and(|start| {
+                let lower_ppm = start.resumed.map_or(start.anchor.fee_ppm, |lower| lower.fee_ppm);
+                f64::from(start.anchor.fee_ppm) > LEAST_RISE * f64::from(lower_ppm)
+                    && now_s.saturating_sub(start.at_s) < QUESTION_S
+            })
     }
 }
 
 impl LearnedFees {
-    /// Lowers the new starts that would count sales twice, and returns the curves of all peers.
-    pub(super) fn fit_starts(
+    /// Adds a resumed start to each new start that could count sales twice.
+    pub(super) fn fit_resumed_starts(
         &mut self,
         by_peer: &mut [PeerChannels<'_>],
         state: &NodeState,
         curves_of: impl Fn(&[PeerChannels<'_>]) -> PeerCurves,
-    ) -> PeerCurves {
+    ) {
         // With an inbound discount, customers pay less than a rate that has never changed.
         let inbound = state.channels.iter().map(|channel| channel.local_policy.inbound_fee_ppm);
         let discount_ppm = inbound.fold(0, i64::min).unsigned_abs() as f64;
+        if by_peer.iter().all(|channels| channels.earlier_ppm(discount_ppm).is_none()) {
+            return;
+        }
 
-        let mut curves = curves_of(by_peer);
+        let mut all_channels = by_peer.iter().flat_map(|channels| &channels.0);
+        let was_automated =
+            all_channels.any(|channel| channel.demand.rates_with_sales() >= AUTOMATED_RATES);
+
         for _ in 0..CORRECTIONS {
-            let mut has_changed = false;
+            let curves = curves_of(by_peer);
             for (channels, curve) in by_peer.iter_mut().zip(&curves) {
                 let Ok(curve) = curve else { continue };
                 let Some(fee_ppm) = channels.lower_start_ppm(curve, discount_ppm) else { continue };
+                let resumed = Some(ResumedStart { fee_ppm, was_automated });
                 for channel in &mut channels.0 {
-                    channel.start.anchor.fee_ppm = fee_ppm;
+                    channel.start.resumed = resumed;
+                    channel.resumes = true;
                     let stored = self.new_starts.entry(channel.enrolled.channel.chan_id);
-                    stored.and_modify(|start| start.anchor.fee_ppm = fee_ppm);
+                    stored.and_modify(|start| start.resumed = resumed);
                 }
-                has_changed = true;
             }
-            if !has_changed {
-                break;
-            }
-            curves = curves_of(by_peer);
         }
-        curves
+    }
+
+    /// Decides which channels use their resumed start, and notes the peers that are in doubt.
+    pub(super) fn choose_starts(
+        &mut self,
+        by_peer: &mut [PeerChannels<'_>],
+        memory: &Memory,
+        now_s: i64,
+    ) {
+        for channels in by_peer {
+            for channel in &mut channels.0 {
+                channel.resumes = channel.has_learned_rate(memory);
+            }
+            if channels.is_in_doubt(now_s) {
+                let ids = channels.0.iter().map(|channel| channel.enrolled.channel.chan_id);
+                self.in_doubt.extend(ids);
+            }
+        }
+    }
+
+    /// The question for the operator, while it is unknown who has raised some initial rates.
+    #[must_use]
+    pub fn start_question(&self) -> Option<String> {
+        explain::start_question(&self.in_doubt)
+    }
+
+    /// The same, but only in the pass in which it arises.
+    #[must_use]
+    pub fn new_start_question(&self) -> Option<String> {
+        let is_new = self.in_doubt.iter().any(|channel| self.new_starts.contains_key(channel));
+        self.start_question().filter(|_| is_new)
     }
 }

@@ -1,5 +1,6 @@
 //! The channels that learn, and the rate at which each begins.
 
+use super::resume::{EarlierAgent, ResumedStart};
 use crate::advice::{Advice, Adviser, Ask, SectionTerms};
 use crate::evaluate::evaluate_advised;
 use crate::learning_start::LearningStart;
@@ -32,6 +33,8 @@ pub struct Start {
     pub at_s: i64,
     /// Kept while any section starts at market rates. `anchor` stays, so the operator can go back.
     pub market: Option<MarketStart>,
+    /// Set if the initial rate was above that of the earlier sales.
+    pub resumed: Option<ResumedStart>,
 }
 
 /// The market rate when the operator chose it. It is estimated once, so that competitors cannot
@@ -88,6 +91,10 @@ pub struct Memory {
     pub operator_rates: BTreeMap<u64, OperatorRate>,
     /// Whether reading other nodes' rates has failed. No market start is then estimated.
     pub lacks_competitors: bool,
+    /// When the history first recorded a channel, in Unix seconds.
+    pub installed_s: Option<i64>,
+    /// Whether another agent has managed the node before that.
+    pub earlier_agent: EarlierAgent,
 }
 
 /// Finds the channels whose sections learn.
@@ -270,6 +277,6 @@ impl Enrolled<'_> {
         {
             market.at_s = start_s;
         }
-        Some(Start { anchor, is_estimated, configured_ppm, at_s: start_s, market })
+        Some(Start { anchor, is_estimated, configured_ppm, at_s: start_s, market, resumed: None })
     }
 }

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod reinstall;
+
 use super::*;
 use crate::demand::{channel_state, record_forward};
 use crate::evaluate_advised;
@@ -26,6 +28,7 @@ struct TestNode {
     costs: RefillCosts,
     /// The explanation of the first channel's last rate.
     why: String,
+    question: Option<String>,
 }
 
 /// A channel's peer, its local balance and its rate.
@@ -61,6 +64,7 @@ impl TestNode {
             memory: Memory::default(),
             costs: RefillCosts::new(),
             why: String::new(),
+            question: None,
         }
     }
 
@@ -137,6 +141,7 @@ impl TestNode {
             &self.tuning,
         );
         self.fault = learned.fault();
+        self.question = learned.start_question();
         let decisions = evaluate_advised(&self.rules, &self.state, Some(&learned)).decisions;
         self.memory.starts.extend(learned.new_starts);
         self.why = decisions[0].notes.concat();
@@ -445,22 +450,6 @@ fn a_market_start_waits_for_the_graph_and_outlasts_another_section() {
         node.idle(2);
         assert_eq!(node.rates(), [expected_ppm], "{}", node.why);
     }
-}
-
-#[test]
-fn a_new_data_directory_does_not_raise_a_rate_again_for_the_same_sales() {
-    let mut node = TestNode::new(SHIPPED, &[TestChannel("a", 4_900_000, 300)]);
-    for _ in 0..12 {
-        node.pay(400_000, 5_000);
-        node.state.node.now += 8 * HOUR_S;
-    }
-    node.idle(2);
-    let learned_ppm = node.rates()[0];
-    assert!(learned_ppm > 450, "{}", node.why);
-
-    node.memory = Memory::default();
-    node.pass(|_| {});
-    assert_eq!(node.rates(), [learned_ppm], "{}", node.why);
 }
 
 #[test]

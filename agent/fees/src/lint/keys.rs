@@ -114,13 +114,13 @@ fn swallowed(entry: &Entry, found: &mut Findings) {
     }
 }
 
-/// A start at market rates that has no effect.
+/// A start other than the default that has no effect.
 fn unused_start(rules: &Rules, section: &Section, found: &mut Findings) {
     let Some(setting) = &section.learning_start else { return };
-    if setting.start != LearningStart::MarketRates {
+    if setting.start == LearningStart::default() {
         return;
     }
-    if section.setting(Property::Fee).is_some() {
+    if setting.start == LearningStart::MarketRates && section.setting(Property::Fee).is_some() {
         found.warn(&setting.place, "learning starts from fee_ppm, and not from market rates");
     } else if rules.place_of(Property::LearningEnabled).is_none() {
         found.warn(&setting.place, "learning_start has no effect without learning_enabled");
@@ -194,7 +194,7 @@ fn is_learned(property: Property) -> bool {
 }
 
 /// Whether a strategy looks at a property.
-fn reads(strategy: Strategy, property: Property) -> bool {
+pub(super) fn reads(strategy: Strategy, property: Property) -> bool {
     use Property as P;
     use Strategy as S;
     let ours = matches!(

@@ -105,8 +105,8 @@ impl Admin {
             changes.insert(RULES.to_owned(), source.map(|source| source.value));
         }
         // In this order, no pass runs at market rates unless the whole choice is saved.
-        if new_start == Some(LearningStart::MyRates) {
-            self.set_learning_start(LearningStart::MyRates)?;
+        if let Some(start) = new_start.filter(|start| *start != LearningStart::MarketRates) {
+            self.set_learning_start(start)?;
         }
         self.save(&changes)?;
         if new_start == Some(LearningStart::MarketRates) {

@@ -127,6 +127,12 @@ impl ChannelDemand {
         }
     }
 
+    /// The number of rates, about 15 % or more apart, at which it has sold.
+    #[must_use]
+    pub fn rates_with_sales(&self) -> usize {
+        self.trials.values().filter(|trial| trial.payments > 0.0).count()
+    }
+
     /// Whether any customer has used the channel or tried to.
     #[must_use]
     pub fn has_traffic(&self) -> bool {

@@ -90,6 +90,8 @@ pub enum TodoKind {
     SwapFailed = 25,
     /// `debal doctor` finds an error in the node's setup.
     NodeSetup = 26,
+    /// Fees are learned from rates that may be an earlier installation's.
+    LearningStart = 40,
     /// The node has payments of its own, and no declared role.
     Role = 30,
     /// Swaps have failed twice, so a low total is reported again only after an approval.

@@ -2,6 +2,7 @@
 
 mod alerts;
 mod capacity;
+mod fees;
 mod gains;
 mod item;
 mod payments;
@@ -41,6 +42,8 @@ pub struct Findings {
     pub proposed_role: Option<RoleProposal>,
     /// Whether fees follow a rule file.
     pub has_fee_rules: bool,
+    /// The fee learner's question on the origin of the initial rates.
+    pub start_question: Option<String>,
     /// Swaps, and the rebalances of other tools.
     pub payments: PaymentFindings,
     /// The errors of `debal doctor`, each with its fix.
@@ -103,6 +106,7 @@ impl Status {
         items.extend(rules.approvals());
         items.extend(rules.mode(&observed));
         items.extend(rules.limits());
+        items.extend(rules.learning_start());
         items.extend(rules.overdue_rebates());
         items.extend(rules.unverified_rebates());
         items.extend(self.group.as_ref().and_then(GroupStatus::third_voter_todo));

@@ -39,6 +39,7 @@ pub struct Decision {
     pub safety: Safety,
     /// The rate is an adviser's, not the strategy's.
     pub learned: bool,
+    pub(crate) rollback: RollbackKeys,
     pub(crate) breaker: Option<Wish>,
     pub(crate) trail: Trail,
 }
@@ -145,7 +146,30 @@ impl Default for Safety {
     }
 }
 
+/// `enable_auto_rollback` and `rollback_threshold`, where the rules state them.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct RollbackKeys {
+    pub enabled: Option<bool>,
+    pub threshold: Option<f64>,
+}
+
+impl RollbackKeys {
+    /// Takes the missing keys from an including file.
+    pub fn or(self, outer: Self) -> Self {
+        Self {
+            enabled: self.enabled.or(outer.enabled),
+            threshold: self.threshold.or(outer.threshold),
+        }
+    }
+}
+
 impl Decision {
+    /// Whether the rules state `enable_auto_rollback = false` for the channel.
+    #[doc(hidden)]
+    pub fn forbids_rollback(&self) -> bool {
+        self.rollback.enabled == Some(false)
+    }
+
     /// Whether anything is to be sent for the channel.
     pub fn is_change(&self) -> bool {
         self.update.is_some() || self.status.is_some()
@@ -174,6 +198,7 @@ impl Decision {
             unsupported: Vec::new(),
             safety: Safety::default(),
             learned: false,
+            rollback: RollbackKeys::default(),
             breaker: None,
             trail: Trail::default(),
         }

@@ -156,7 +156,8 @@ fn settle(
         fee_delta: if proposal.is_fee_due { 0 } else { fee_delta },
         inbound_fee_delta: inbound.unwrap_or(fee_delta),
     };
-    decision.safety = work.safety()?;
+    decision.rollback = proposal.rollback.or(work.rollback_keys()?);
+    decision.safety = work.safety(decision.rollback);
     decision.breaker = proposal.breaker;
     decision.notes = proposal.notes;
     let mut target = proposal.target;
@@ -207,6 +208,7 @@ impl Work<'_> {
             way.inner = below.trail.inner;
         }
         let mut proposal = outcome?;
+        proposal.rollback = proposal.rollback.or(nested.rollback_keys()?);
         if proposal.fee_delta.is_none() {
             proposal.fee_delta = nested.collected.integer(Property::MinFeeDelta)?;
         }

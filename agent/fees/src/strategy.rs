@@ -7,12 +7,12 @@ mod inbound;
 mod original;
 mod superset;
 
-pub(crate) use inbound::MODES;
+pub(crate) use inbound::{MODES, table_has_discount};
 pub(crate) use superset::FLOW_SECONDS;
 
 use crate::breaker::Wish;
 use crate::criteria::Subject;
-use crate::decision::{Safety, Target};
+use crate::decision::{RollbackKeys, Safety, Target};
 use crate::fault::{Fault, Place};
 use crate::names::{Property, Strategy};
 use crate::select::Collected;
@@ -35,6 +35,8 @@ pub(crate) struct Proposal {
     pub final_fee_ppm: Option<i128>,
     /// Whether the rate is sent even if it changes by less than `fee_delta`.
     pub is_fee_due: bool,
+    /// Those of an included file.
+    pub rollback: RollbackKeys,
 }
 
 impl Proposal {
@@ -163,18 +165,21 @@ impl Work<'_> {
         Ok(Proposal { target, breaker: Some(self.breaker()?), ..Proposal::default() })
     }
 
-    /// How a change is to be watched.
-    pub fn safety(&self) -> Result<Safety, Fault> {
-        let usual = Safety::default();
-        let flag = |property| self.collected.flag(property).unwrap_or(false);
-        let threshold = self.float_or(Property::RollbackThreshold, usual.rollback_threshold)?;
-        if !(0.0..=1.0).contains(&threshold) {
+    /// The keys of automatic rollback, as far as they are set.
+    pub fn rollback_keys(&self) -> Result<RollbackKeys, Fault> {
+        let threshold = self.collected.float(Property::RollbackThreshold)?;
+        if threshold.is_some_and(|threshold| !(0.0..=1.0).contains(&threshold)) {
             return Err(self.fault("rollback_threshold is not between 0 and 1"));
         }
-        Ok(Safety {
-            learning_enabled: flag(Property::LearningEnabled),
-            enable_auto_rollback: flag(Property::EnableAutoRollback),
-            rollback_threshold: threshold,
-        })
+        Ok(RollbackKeys { enabled: self.collected.flag(Property::EnableAutoRollback), threshold })
+    }
+
+    /// How a change is to be watched.
+    pub fn safety(&self, keys: RollbackKeys) -> Safety {
+        Safety {
+            learning_enabled: self.learns(),
+            enable_auto_rollback: keys.enabled.unwrap_or(false),
+            rollback_threshold: keys.threshold.unwrap_or(Safety::default().rollback_threshold),
+        }
     }
 }

@@ -7,7 +7,7 @@ use crate::config::{AgentConfig, Sources};
 use crate::daemon::configured_node;
 use crate::liquidity::manual::Grant;
 use crate::store::{CONFIG_NAME, DataDir};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The history of `debal fees` without an agent.
 const OWN_HISTORY: &str = "debal-fees.db";
@@ -39,6 +39,11 @@ pub(super) fn with_agent(mut words: Vec<String>) -> Vec<String> {
         let options = node_options(&target, &directory).unwrap_or_default().into_iter();
         words.extend(options.filter(|word| !(has_network && word.starts_with("--network="))));
     }
+    if adds_history && subcommand(&words) == Some("rollback") && !names_rules(&words) {
+        words.extend(
+            configured_rules(&directory).map(|file| format!("--config={}", file.display())),
+        );
+    }
     words.extend(adds_history.then(|| format!("--history={}", history.display())));
     words
 }
@@ -54,14 +59,30 @@ fn subcommand(words: &[String]) -> Option<&str> {
     }
 }
 
+fn names_rules(words: &[String]) -> bool {
+    words.iter().any(|word| {
+        let short_options = word.strip_prefix('-').unwrap_or_default();
+        word.starts_with("--config") || short_options.trim_start_matches('v').starts_with('c')
+    })
+}
+
+fn configuration(directory: &Path) -> Option<AgentConfig> {
+    let file = Some(directory.join(CONFIG_NAME));
+    let sources = Sources { file, environment: std::env::vars().collect(), flags: Vec::new() };
+    AgentConfig::load(sources).ok()
+}
+
+/// The agent's `fees.rules`.
+fn configured_rules(directory: &Path) -> Option<PathBuf> {
+    Some(configuration(directory)?.fees.as_ref()?.rules.clone())
+}
+
 /// The connection options of the running agent, or else of its configuration file.
 fn node_options(target: &Target, directory: &Path) -> Option<Vec<String>> {
     if let Some(options) = running_node_options(target) {
         return Some(options);
     }
-    let file = Some(directory.join(CONFIG_NAME));
-    let sources = Sources { file, environment: std::env::vars().collect(), flags: Vec::new() };
-    configured_node(&AgentConfig::load(sources).ok()?).ok()?.options()
+    configured_node(&configuration(directory)?).ok()?.options()
 }
 
 pub(super) fn running_node_options(target: &Target) -> Option<Vec<String>> {

@@ -1,5 +1,7 @@
 //! The agent runs the fee pass of `debal fees daemon`: rollback and circuit breaker limits.
 
+#[path = "fee_pass/rollback.rs"]
+mod rollback;
 #[path = "fee_pass/start.rs"]
 mod start;
 

@@ -136,7 +136,8 @@ pub enum Command {
         /// Restore the previous policies.
         #[arg(long)]
         execute: bool,
-        /// Tolerated revenue loss, as a share from 0 to 1.
+        /// Tolerated revenue loss, as a share from 0 to 1. If given, it replaces the rule file's
+        /// rollback_threshold and enable_auto_rollback.
         #[arg(long, default_value_t = 0.3)]
         threshold: f64,
     },
@@ -176,7 +177,7 @@ pub enum Command {
         #[command(flatten)]
         memory: Memory,
     },
-    /// Show the earnings of each channel.
+    /// Show the earnings of each channel, and the effect of each section's changes.
     Report {
         /// The history database.
         #[command(flatten)]

@@ -15,10 +15,13 @@ mod memory;
 mod metrics;
 mod read;
 mod replay;
+mod sections;
 mod show;
 mod undo;
 mod vectors;
 
+use clap::CommandFactory;
+use clap::parser::ValueSource;
 use std::io::Write;
 
 pub use args::{Access, Args, Command, Common, DialectName, Form, Given, Memory};
@@ -30,9 +33,22 @@ pub use live::{RuleFile, read_rule_file};
 /// answers and to `err` what went wrong, and returns the exit code.
 pub fn run(args: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     match debal_text::command::<Args>("debal fees", args, out, err) {
-        Ok(args) => run_command(&args.command, &args.common, out, err),
+        Ok(mut parsed) => {
+            if states_threshold(args) {
+                // `run_command` cannot tell the default from the same value as an option.
+                parsed.common.config = None;
+            }
+            run_command(&parsed.command, &parsed.common, out, err)
+        }
         Err(code) => code,
     }
+}
+
+/// Whether a command line is `rollback` with the option `--threshold`.
+fn states_threshold(args: &[String]) -> bool {
+    let matches = Args::command().no_binary_name(true).try_get_matches_from(args).ok();
+    let rollback = matches.as_ref().and_then(|matches| matches.subcommand_matches("rollback"));
+    rollback.and_then(|matches| matches.value_source("threshold")) == Some(ValueSource::CommandLine)
 }
 
 /// Runs one command; for a program that has its own command line around it.
@@ -65,7 +81,7 @@ pub fn run_command(
             undo::last_run(access, json, *execute)
         }
         Command::Rollback { access, execute, threshold, .. } => {
-            undo::rollback(access, json, *execute, *threshold)
+            undo::rollback(access, common, *execute, *threshold)
         }
         Command::Daemon { access, watch, interval, metrics, dialect } => {
             let minutes = std::time::Duration::from_secs(interval.saturating_mul(60));

@@ -10,6 +10,7 @@ use comfy_table::{Cell, CellAlignment, Table, presets};
 use debal_fees::scid;
 use debal_fees_history::{Earning, FeeHistory};
 use debal_fees_learn::DAY_S;
+use debal_fees_manager::section_reports;
 use debal_text::csv::Field;
 use serde_json::json;
 use std::path::Path;
@@ -128,10 +129,14 @@ pub fn report(
     let history = open(memory)?;
     let end = now_s().div_euclid(DAY_S) + 1;
     let earned = history.earnings(end - i64::from(days), end).map_err(|error| failed(&error))?;
+    let since_s = (end - i64::from(days)) * DAY_S;
+    let sections = || section_reports(&history, since_s).map_err(|error| failed(&error));
     let text = match form {
-        Form::Json => format!("{}\n", json!({"days": days, "channels": earned})),
+        Form::Json => {
+            format!("{}\n", json!({"days": days, "channels": earned, "sections": sections()?}))
+        }
         Form::Csv => csv(&earned),
-        Form::Table => columns(&earned, days),
+        Form::Table => columns(&earned, days) + &crate::sections::text(&sections()?),
     };
     let Some(path) = output else { return Ok(Shown { text, notes: String::new(), code: 0 }) };
     std::fs::write(path, text)

@@ -5,11 +5,11 @@
 
 use crate::Shown;
 use crate::access::{Writer, connect, history, now_s, question};
-use crate::args::Access;
+use crate::args::{Access, Common};
 use crate::failure::Failure;
-use crate::live::{LEARNED_S, block, stopped};
+use crate::live::{LEARNED_S, block, rule_file, stopped};
 use crate::show;
-use debal_fees::{Needs, NodeState};
+use debal_fees::{Decision, Needs, NodeState, Rules, evaluate, scid};
 use debal_fees_history::{Change, FeeHistory};
 use debal_fees_learn::guard::{Verdict, Watch};
 use debal_fees_manager::{Candidate, Manager, Outcome, Pace, Undone};
@@ -59,32 +59,77 @@ pub fn last_run(access: &Access, as_json: bool, execute: bool) -> Result<Shown, 
     })
 }
 
-/// `rollback`.
+/// Why the rules keep `rollback` away from a channel.
+fn exemption(decision: &Decision) -> Option<String> {
+    if let Some(error) = &decision.error {
+        return Some(error.fault.to_string());
+    }
+    let section = decision.inner_section.as_ref().or(decision.section.as_ref())?;
+    decision.forbids_rollback().then(|| format!("enable_auto_rollback = false in [{section}]"))
+}
+
+/// Judges each recent change by the section that now applies to its channel, or else by `default`.
+/// The changes that the rules exempt are listed in `notes` instead.
+fn judge(
+    manager: &Manager<'_>,
+    rules: Option<&Rules>,
+    state: &NodeState,
+    default: Watch,
+    notes: &mut String,
+) -> Result<Vec<Candidate>, Failure> {
+    let decisions = rules.map(|rules| {
+        rules.follow_splices(manager.channel_ids());
+        evaluate(rules, state).decisions
+    });
+    let decisions: BTreeMap<u64, &Decision> =
+        decisions.iter().flatten().map(|decision| (decision.chan_id, decision)).collect();
+
+    let watch_of = |channel| match decisions.get(&channel) {
+        Some(decision) => Some(Watch { threshold: decision.safety.rollback_threshold, ..default }),
+        None => Some(default),
+    };
+    let mut judged = manager.judge(watch_of, state.node.now).map_err(|error| stopped(&error))?;
+    judged.retain(|Candidate { change, .. }| {
+        let exemption = decisions.get(&change.channel).and_then(|decision| exemption(decision));
+        if let Some(why) = &exemption {
+            *notes += &format!("{} skipped: {why}\n", scid::show(change.channel));
+        }
+        exemption.is_none()
+    });
+    Ok(judged)
+}
+
+/// `rollback`. A threshold other than the default replaces the rule file's keys.
 pub fn rollback(
     access: &Access,
-    as_json: bool,
+    common: &Common,
     execute: bool,
     threshold: f64,
 ) -> Result<Shown, Failure> {
     if !(0.0..=1.0).contains(&threshold) {
         return Err(Failure::of(2, "usage", "--threshold must be between 0 and 1".to_owned()));
     }
+    let follows_file = common.config.is_some() && threshold == Watch::default().threshold;
+    let file = follows_file.then(|| rule_file(common, None)).transpose()?;
+    let rules = file.as_ref().map(|file| &file.rules);
+
     let (_writer, history) = memory(access, execute)?;
     block(async {
-        let (node, notes) = connect(access).await?;
+        let (node, mut notes) = connect(access).await?;
         let mut manager = Manager::new(node.as_ref(), history, Pace::MANUAL);
         let now_s = now_s();
         manager.recover(now_s).await.map_err(|error| stopped(&error))?;
         // Forwards up to now, and where the channels are.
-        let needs = Needs { forwards_s: 1, ..Needs::default() };
+        let mut needs = rules.map(Rules::needs).unwrap_or_default();
+        needs.forwards_s = needs.forwards_s.max(1);
         let state = manager.snapshot(now_s, &needs).await.map_err(|error| stopped(&error))?;
         let watch = Watch { threshold, ..Watch::default() };
-        let judged = manager.judge(|_| Some(watch), now_s).map_err(|error| stopped(&error))?;
+        let judged = judge(&manager, rules, &state, watch, &mut notes)?;
         let points = points(&state);
         let undone =
             if execute { undo(&manager, &judged, &points, now_s).await? } else { Vec::new() };
         let failed = undone.iter().any(|undone| undone.outcome != Outcome::Changed);
-        let text = if as_json {
+        let text = if common.json {
             format!("{}\n", json!({"judged": judged, "undone": undone}))
         } else {
             show::judged(&judged, &undone, execute)

@@ -2,9 +2,10 @@
 //!
 //! It must never count a day twice, or a forward on two days.
 
-use crate::{FeeHistory, HistoryError};
+use crate::{ChangeId, FeeHistory, HistoryError};
 use rusqlite::params;
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 /// What a channel earned in some days.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
@@ -46,6 +47,27 @@ impl FeeHistory {
                 })
             })?;
             rows.collect()
+        };
+        self.wrap(all())
+    }
+
+    /// The section behind each change that the rules have brought into force since a Unix second.
+    ///
+    /// # Errors
+    /// [`HistoryError`] names file and reason.
+    #[doc(hidden)]
+    pub fn sections_of_changes(
+        &self,
+        since_s: i64,
+    ) -> Result<BTreeMap<ChangeId, String>, HistoryError> {
+        let sql = "SELECT change_id, section FROM changes CROSS JOIN decisions \
+                   USING (run_id, channel) \
+                   WHERE state = 'confirmed' AND ended_s >= ?1 AND section IS NOT NULL";
+        let all = || {
+            let mut statement = self.connection.prepare_cached(sql)?;
+            statement
+                .query_map([since_s], |row| Ok((ChangeId(row.get(0)?), row.get(1)?)))?
+                .collect()
         };
         self.wrap(all())
     }

@@ -11,6 +11,7 @@ mod approval;
 mod behind;
 mod cln;
 mod demand;
+mod effects;
 mod error;
 mod failures;
 mod limits;
@@ -27,6 +28,7 @@ mod policy;
 mod recent;
 mod recover;
 mod rollback;
+mod sections;
 mod snapshot;
 mod trials;
 mod undo;
@@ -49,6 +51,8 @@ pub use pace::Pace;
 pub use pass::{AutoRollback, Pass, Plan, Reading};
 pub use policy::{changed, recorded, wanted};
 pub use recent::RecentForwards;
+#[doc(hidden)]
+pub use sections::{SectionEffect, SectionReport, section_reports};
 pub use undo::{Candidate, Undone};
 
 use debal_fees_history::{FeeHistory, Part};

@@ -47,11 +47,9 @@ impl Manager<'_> {
         let caps = state.channels.iter();
         let caps = caps.map(|it| (it.chan_id, it.local_constraints.max_pending_amt_msat));
         self.limits = (state.node.time_lock_delta_range.0, caps.collect());
-        let reserve_msat = |channel: &Channel| {
-            let reserve_sat = channel.local_constraints.chan_reserve_sat.unsigned_abs();
-            (channel.chan_id, reserve_sat.saturating_mul(1_000))
-        };
-        self.reserves_msat = state.channels.iter().map(reserve_msat).collect();
+        let channels = state.channels.iter();
+        self.reserves_msat =
+            channels.map(|channel| (channel.chan_id, reserve_msat(channel))).collect();
         self.trace_lineage(&state).await?;
         if needs.transactions {
             state.node.transactions = self.openings(&state.channels, now_s).await?;
@@ -247,6 +245,10 @@ impl Manager<'_> {
         }
         Ok(())
     }
+}
+
+pub(crate) const fn reserve_msat(channel: &Channel) -> u64 {
+    channel.local_constraints.chan_reserve_sat.unsigned_abs().saturating_mul(1_000)
 }
 
 fn failure_seen_by_rules(failed: &FailedForward) -> debal_fees::state::FailedForward {

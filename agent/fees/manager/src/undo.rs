@@ -4,21 +4,20 @@
 //! somebody did after it is not ours to undo.
 
 use crate::apply::Outcome;
+use crate::effects::{CHANGES_MAX, above_reserve, baseline_from_s, changed_s, node_past};
 use crate::error::ManagerError;
 use crate::policy::restoring;
 use crate::{Manager, Target};
 use debal_fees::Status;
-use debal_fees_history::{Change, ChangeId, FeeHistory, Intent, Origin, Policy};
-use debal_fees_learn::guard::{Known, Verdict, Watch, judge};
-use debal_fees_learn::span::{Forward, Span};
-use debal_fees_learn::{DAY_S, WEEK_S};
+use debal_fees_history::{Change, ChangeId, Intent, Origin, Policy};
+use debal_fees_learn::DAY_S;
+use debal_fees_learn::guard::{self, NodePast, Verdict, Watch};
+use debal_fees_learn::span::Span;
 use serde::Serialize;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// Older changes are nobody's to judge any more, seconds.
 const WATCHED_S: i64 = 28 * DAY_S;
-/// Changes looked at in one pass.
-const CHANGES_MAX: u32 = 100_000;
 
 /// A change with the guard's verdict.
 #[derive(Debug, Clone, Serialize)]
@@ -39,26 +38,6 @@ pub struct Undone {
     /// What became of it.
     #[serde(flatten)]
     pub outcome: Outcome,
-}
-
-/// The whole node's forwards over a span, ascending by time, and each channel's own.
-struct NodePast {
-    span: Span,
-    all: Vec<Forward>,
-    own: BTreeMap<u64, Vec<Forward>>,
-}
-
-impl NodePast {
-    fn read(history: &FeeHistory, span: Span) -> Result<Self, ManagerError> {
-        let own = history.out_by_channel(span)?;
-        let mut all: Vec<Forward> = own.values().flatten().copied().collect();
-        all.sort_by_key(|forward| forward.at_s);
-        Ok(Self { span, all, own })
-    }
-}
-
-fn changed_s(change: &Change) -> i64 {
-    change.ended_s.unwrap_or(change.decided_s)
 }
 
 impl Manager<'_> {
@@ -87,16 +66,16 @@ impl Manager<'_> {
                 due.push((change, watch));
             }
         }
-        let reach = |(change, watch): &(Change, Watch)| {
-            // Windows are whole weeks, one more than the watch fills.
-            let weeks = watch.watch_s.div_euclid(WEEK_S) + 1;
-            changed_s(change).saturating_sub(watch.windows.saturating_mul(weeks * WEEK_S))
-        };
-        let Some(from_s) = due.iter().map(reach).min() else { return Ok(Vec::new()) };
-        let past = NodePast::read(&self.history, Span { from_s, to_s: now_s })?;
+        let baselines_s = due.iter().map(|(change, watch)| baseline_from_s(change, watch));
+        let Some(from_s) = baselines_s.min() else { return Ok(Vec::new()) };
+        let span = Span { from_s, to_s: now_s };
+        // Without a snapshot, no channel is known to have closed.
+        let is_open =
+            |channel| self.reserves_msat.is_empty() || self.reserves_msat.contains_key(&channel);
+        let node = node_past(&self.history, span, is_open)?;
         due.into_iter()
             .map(|(change, watch)| {
-                let verdict = self.verdict(&watch, &change, &past, now_s)?;
+                let verdict = self.verdict(&watch, &change, &node, span)?;
                 Ok(Candidate { change, verdict })
             })
             .collect()
@@ -106,21 +85,20 @@ impl Manager<'_> {
         &self,
         watch: &Watch,
         change: &Change,
-        past: &NodePast,
-        now_s: i64,
+        node: &NodePast,
+        span: Span,
     ) -> Result<Verdict, ManagerError> {
-        let before = self.history.confirmed(change.channel, 2)?;
+        let channel = change.channel;
+        let at_s = changed_s(change);
+        let before = self.history.confirmed(channel, 2)?;
         let old_since_s = before.get(1).and_then(|before| before.ended_s);
-        let samples = self.history.samples(change.channel, past.span)?;
         // Without an earlier change the old policy is as old as the recorded forwards.
-        let first_s = past.all.first().map(|forward| forward.at_s);
-        let old_since_s = old_since_s.or(first_s).unwrap_or_else(|| changed_s(change));
-        let own = past.own.get(&change.channel).map(Vec::as_slice).unwrap_or_default();
-        let known = Known { own, all: &past.all, samples: &samples, old_since_s };
-        // The samples include the reserve.
-        let reserve_msat = self.reserves_msat.get(&change.channel).copied().unwrap_or(0);
-        let watch = Watch { least_msat: watch.least_msat.saturating_add(reserve_msat), ..*watch };
-        Ok(judge(&watch, &known, changed_s(change), now_s))
+        let old_since_s = old_since_s.or(node.first_s()).unwrap_or(at_s);
+
+        let samples = self.history.samples(channel, span)?;
+        let watch = above_reserve(watch, self.reserves_msat.get(&channel).copied().unwrap_or(0));
+        let change = guard::Change { channel, at_s, old_since_s, samples: &samples };
+        Ok(change.judge(&watch, node, span.to_s))
     }
 
     /// The policy before a change, within the limits that the node has now.

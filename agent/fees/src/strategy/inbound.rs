@@ -6,8 +6,9 @@
 
 use super::Work;
 use crate::fault::Fault;
-use crate::names::Property;
+use crate::names::{Property, Strategy};
 use crate::number::truncate;
+use std::ops::RangeInclusive;
 
 /// Which table gives the inbound rate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,6 +48,29 @@ const DISCOUNT_SEED: &[Band] =
 /// The names of the modes.
 pub(crate) const MODES: [&str; 4] = ["refill", "seed", "competitive", "off"];
 
+/// `steep` stands for `balance_based`.
+const fn table(is_seed: bool, steep: bool) -> &'static [Band] {
+    match (is_seed, steep) {
+        (false, true) => BALANCE_REFILL,
+        (true, true) => BALANCE_SEED,
+        (false, false) => DISCOUNT_REFILL,
+        (true, false) => DISCOUNT_SEED,
+    }
+}
+
+/// Whether the table of the mode `refill` or `seed` has a discount at any of these local ratios.
+pub(crate) fn table_has_discount(
+    strategy: Strategy,
+    mode: &str,
+    ratios: &RangeInclusive<f64>,
+) -> bool {
+    let bands = table(mode == "seed", strategy == Strategy::BalanceBased);
+    let upper_ends = [f64::INFINITY].into_iter().chain(bands.iter().map(|band| band.above));
+    bands.iter().zip(upper_ends).any(|(band, upper_end)| {
+        band.ppm < 0.0 && *ratios.end() > band.above && *ratios.start() <= upper_end
+    })
+}
+
 impl Work<'_> {
     /// The configured mode.
     pub(super) fn inbound_mode(&self) -> Result<Mode, Fault> {
@@ -74,13 +98,10 @@ impl Work<'_> {
         notes: &mut Vec<String>,
     ) -> Result<Option<i128>, Fault> {
         let mode = self.inbound_mode()?;
-        let bands = match (mode, steep) {
-            (Mode::Refill, true) => BALANCE_REFILL,
-            (Mode::Seed, true) => BALANCE_SEED,
-            (Mode::Refill, false) => DISCOUNT_REFILL,
-            (Mode::Seed, false) => DISCOUNT_SEED,
-            (Mode::Competitive, _) => return self.competitive(notes),
-            (Mode::Off, _) => return Ok(None),
+        let bands = match mode {
+            Mode::Refill | Mode::Seed => table(mode == Mode::Seed, steep),
+            Mode::Competitive => return self.competitive(notes),
+            Mode::Off => return Ok(None),
         };
         let table = bands.iter().find(|band| ratio > band.above).map_or(0.0, |band| band.ppm);
         // A configured rate is the largest discount; the table keeps its proportions.

@@ -107,3 +107,31 @@ fn a_quiet_week_after_a_few_bursts_is_no_evidence() {
     let verdict = judge(&Watch::default(), &known, 8 * WEEK_S, 9 * WEEK_S - 1);
     assert!(matches!(verdict, Verdict::Watching(figures) if figures.drop == 1.0), "{verdict:?}");
 }
+
+/// The verdict on the first of two channels that have both lost half of their revenue.
+fn verdict_beside(other_every_s: i64, other_changes_s: Vec<i64>) -> Verdict {
+    let halved = |every_s| {
+        [steady(days_of(0, 40), every_s, 1_000), steady(days_of(40, 50), 2 * every_s, 1_000)]
+            .concat()
+    };
+    let own = ChannelPast { forwards: halved(3_600), changes_s: vec![40 * DAY_S] };
+    let other = ChannelPast { forwards: halved(other_every_s), changes_s: other_changes_s };
+    let node = NodePast::new([(1, own), (2, other)].into());
+    let change = Change { channel: 1, at_s: 40 * DAY_S, old_since_s: 0, samples: &[] };
+    change.judge(&Watch::default(), &node, 44 * DAY_S)
+}
+
+#[test]
+fn only_unchanged_channels_with_enough_sales_excuse_a_loss() {
+    let is_excused =
+        |verdict| matches!(verdict, Verdict::Watching(figures) if figures.trend == 0.5);
+    let is_reverted =
+        |verdict| matches!(verdict, Verdict::RollBack(figures) if figures.trend == 1.0);
+
+    assert!(is_excused(verdict_beside(3_600, vec![])));
+    assert!(is_excused(verdict_beside(3_600, vec![DAY_S])), "it changed before the baseline");
+    for changed_day in [30, 40, 42] {
+        assert!(is_reverted(verdict_beside(3_600, vec![changed_day * DAY_S])));
+    }
+    assert!(is_reverted(verdict_beside(DAY_S / 2, vec![])));
+}

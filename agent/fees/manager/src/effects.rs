@@ -1,0 +1,49 @@
+//! Reads from the history what the guard needs to estimate the effect of changes.
+
+use debal_fees_history::{Change, FeeHistory, HistoryError};
+use debal_fees_learn::WEEK_S;
+use debal_fees_learn::guard::{ChannelPast, NodePast, Watch};
+use debal_fees_learn::span::Span;
+use std::collections::BTreeMap;
+
+/// The most changes that are read at once.
+pub(crate) const CHANGES_MAX: u32 = 100_000;
+
+/// When a change came into force.
+pub(crate) fn changed_s(change: &Change) -> i64 {
+    change.ended_s.unwrap_or(change.decided_s)
+}
+
+/// The earliest time that the baseline of a change can have.
+pub(crate) fn baseline_from_s(change: &Change, watch: &Watch) -> i64 {
+    // Windows are whole weeks, one more than the watch fills.
+    let weeks = watch.watch_s.div_euclid(WEEK_S) + 1;
+    changed_s(change).saturating_sub(watch.windows.saturating_mul(weeks * WEEK_S))
+}
+
+/// The samples include the reserve, which a channel cannot send.
+pub(crate) fn above_reserve(watch: &Watch, reserve_msat: u64) -> Watch {
+    Watch { least_msat: watch.least_msat.saturating_add(reserve_msat), ..*watch }
+}
+
+/// Every channel's forwards and changes in a span.
+pub(crate) fn node_past(
+    history: &FeeHistory,
+    span: Span,
+    is_open: impl Fn(u64) -> bool,
+) -> Result<NodePast, HistoryError> {
+    let installed_s = history.installed_s()?;
+    let mut channels = BTreeMap::new();
+    for (channel, forwards) in history.out_by_channel(span)? {
+        let seen_s = history.seen_first(channel)?.map(|(at_s, _)| at_s);
+        let opened_s = seen_s.filter(|_| seen_s != installed_s);
+        let closed_s = forwards.last().map(|last| last.at_s).filter(|_| !is_open(channel));
+        let changes_s = opened_s.into_iter().chain(closed_s).collect();
+        channels.insert(channel, ChannelPast { forwards, changes_s });
+    }
+
+    for change in history.confirmed_since(span.from_s, CHANGES_MAX)? {
+        channels.entry(change.channel).or_default().changes_s.push(changed_s(&change));
+    }
+    Ok(NodePast::new(channels))
+}

@@ -3,6 +3,7 @@
 //! charge-lnd's `--check` only reads the file; this looks at every name, value, list and section.
 //! It must never accept what an evaluation would stumble over for every channel.
 
+mod discounts;
 mod keys;
 mod reach;
 mod refused;
@@ -11,6 +12,7 @@ mod values;
 use serde::Serialize;
 
 use crate::criteria::ReadFile;
+use crate::evaluate::evaluate;
 use crate::fault::{Fault, Place};
 use crate::names::{Property, Strategy, nearest};
 use crate::rules::{Options, Rules, Section};
@@ -71,7 +73,10 @@ pub fn lint(
     let mut found = Findings(Vec::new());
     match Rules::compile(text, file, read, options) {
         Err(fault) => found.error(fault),
-        Ok(rules) => lint_rules(&rules, read, node, &mut found),
+        Ok(rules) => {
+            lint_rules(&rules, read, node, &mut found);
+            found.warn_once(rules.impossible_discounts());
+        }
     }
     found.in_order()
 }
@@ -90,7 +95,9 @@ pub fn lint_state(
         Err(fault) => found.error(fault),
         Ok(rules) => {
             lint_rules(&rules, read, Some(&state.node), &mut found);
-            refused::lint(&rules, state, &mut found);
+            let decisions = evaluate(&rules, state).decisions;
+            refused::lint(&rules, state, &decisions, &mut found);
+            found.warn_once(rules.unused_discounts(state, &decisions));
         }
     }
     found.in_order()
@@ -126,6 +133,15 @@ impl Findings {
 
     fn warn_near(&mut self, fault: Fault) {
         self.0.push(Finding { severity: Severity::Warning, fault });
+    }
+
+    /// Leaves out the places that have a finding already.
+    fn warn_once(&mut self, faults: Vec<Fault>) {
+        for fault in faults {
+            if self.0.iter().all(|finding| finding.fault.place != fault.place) {
+                self.warn_near(fault);
+            }
+        }
     }
 
     fn in_order(self) -> Vec<Finding> {

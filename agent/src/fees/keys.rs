@@ -29,6 +29,10 @@ pub(crate) fn keys_not_in_force(
     node: &NodeAccess,
 ) -> Vec<String> {
     let mut warnings: Vec<String> = rules.ignored_keys().iter().map(ToString::to_string).collect();
+    let is_cln = matches!(node, NodeAccess::Cln { .. });
+    if !is_cln {
+        warnings.extend(rules.impossible_discounts().iter().map(ToString::to_string));
+    }
     let mut warn = |properties, cause| warnings.extend(warning(rules, properties, cause));
     if rules.place_of(Property::EnableAutoRollback).is_none() {
         warn(ROLLBACK, "no section sets enable_auto_rollback");
@@ -40,7 +44,7 @@ pub(crate) fn keys_not_in_force(
     } else if mode != Mode::Act {
         warn(BREAKER, "peer limits are changed only in act mode");
     }
-    if matches!(node, NodeAccess::Cln { .. }) {
+    if is_cln {
         warn(INBOUND_FEES, "Core Lightning has no inbound fees");
         warn(&[Property::TimeLockDelta], "Core Lightning has one delta for all channels");
     }

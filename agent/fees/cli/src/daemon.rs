@@ -12,6 +12,7 @@ use crate::failure::Failure;
 use crate::live::{RuleFile, block, rule_file};
 use crate::metrics::{bind, serve};
 use crate::show;
+use debal_fees::Rules;
 use debal_fees_manager::{
     AutoRollback, FIRST_PAUSE, FeeMetrics, FeeNode, Listener, Manager, ManagerError, Pace, listen,
 };
@@ -90,7 +91,7 @@ pub fn run(
         };
         let breaker = breaker(access, &mut warning)?;
         let node = node.as_ref();
-        warning += &passed_over(&file.rules);
+        warning += &unused_settings(&file.rules);
         let _ = err.write_all(warning.as_bytes());
         let mut manager = Manager::new(node, history, Pace::DAEMON).with_breaker(breaker);
         let stop = Arc::new(AtomicBool::new(false));
@@ -158,7 +159,7 @@ impl Passes<'_, '_> {
                 Ok(fresh) => {
                     if fresh.digest != self.file.digest {
                         self.say(&format!("loaded the rules from {}\n", fresh.rules.file()));
-                        self.say(&passed_over(&fresh.rules));
+                        self.say(&unused_settings(&fresh.rules));
                     }
                     self.file = fresh;
                 }
@@ -234,6 +235,11 @@ impl Passes<'_, '_> {
     }
 }
 
+fn unused_settings(rules: &Rules) -> String {
+    let discounts = rules.impossible_discounts();
+    discounts.iter().fold(passed_over(rules), |text, fault| format!("{text}{fault}\n"))
+}
+
 fn pass_failed(error: &ManagerError) -> String {
     format!("pass failed: {error}\n")
 }
@@ -251,12 +257,13 @@ async fn pass(
         manager.read(&file.rules, &file.digest, needs, AutoRollback::On, now_s).await?;
     let costs = debal_fees::learned::RefillCosts::new();
     let plan = manager.decide(&file.rules, &reading.state, &reading, &costs);
+    let question = plan.learned().new_start_question();
     let pass = manager.execute(&file.rules, &mut reading, plan).await?;
     let reverted = pass.reverted().count();
     metrics.applied(&pass.applied, manager.budget_left(&pass.applied, now_s)?);
     metrics.rolled_back(reverted);
     let mut lines = show::one_line(&pass.applied);
-    for remark in pass.applied.remarks.iter().cloned().chain(node.remarks()) {
+    for remark in pass.applied.remarks.iter().cloned().chain(node.remarks()).chain(question) {
         lines += &format!("{remark}\n");
     }
     if reverted > 0 {

@@ -10,7 +10,7 @@ use crate::show::Reader;
 use crate::{Shown, read, show};
 use debal_fees::learned::RefillCosts;
 use debal_fees::{Needs, NodeHistory, NodeState, Rules};
-use debal_fees_manager::{Manager, ManagerError, Pace};
+use debal_fees_manager::{Manager, ManagerError, Pace, Run};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use std::path::Path;
@@ -113,14 +113,19 @@ fn apply_for(
         notes += &passed_over(&file.rules);
         let breaker = breaker(access, &mut notes)?;
         let mut manager = Manager::new(node.as_ref(), history, Pace::MANUAL).with_breaker(breaker);
-        let applied = manager.apply(&file.rules, &file.digest, dry_run, now_s()).await;
-        let mut applied = applied.map_err(|error| stopped(&error))?;
+        let run = manager.run(&file.rules, &file.digest, dry_run, now_s()).await;
+        let Run { mut applied, mut advice, .. } = run.map_err(|error| stopped(&error))?;
+        if reader == Reader::Mail && common.verbose == 0 {
+            advice.clear();
+        }
         applied.remarks.extend(node.remarks());
         notes += &show::passed_over(&applied);
         let text = if common.json {
+            applied.remarks.extend(advice);
             format!("{}\n", json!(applied))
         } else {
-            show::applied(&applied, common.verbose, reader)
+            let advice: String = advice.iter().map(|line| format!("{line}\n")).collect();
+            advice + &show::applied(&applied, common.verbose, reader)
         };
         let code = u8::from(!applied.is_complete());
         Ok(Shown { text, notes, code })

@@ -48,7 +48,7 @@ pub use metrics::FeeMetrics;
 pub use node::{Failures, FeeNode, Page, Place, Target};
 pub use pace::Pace;
 #[doc(hidden)]
-pub use pass::{AutoRollback, Pass, Plan, Reading};
+pub use pass::{AutoRollback, Pass, Plan, Reading, Run};
 pub use policy::{changed, recorded, wanted};
 pub use recent::RecentForwards;
 #[doc(hidden)]

@@ -105,6 +105,16 @@ impl Pass {
     }
 }
 
+/// The results of a single run.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Run {
+    /// The changes.
+    pub applied: Applied,
+    /// Settings that the operator may want to change, for people.
+    pub advice: Vec<String>,
+}
+
 impl Manager<'_> {
     /// Runs rules over the node. `digest` names the rule file's content.
     ///
@@ -118,9 +128,30 @@ impl Manager<'_> {
         dry_run: bool,
         now_s: i64,
     ) -> Result<Applied, ManagerError> {
+        Ok(self.run(rules, digest, dry_run, now_s).await?.applied)
+    }
+
+    /// [`Self::apply`], with advice on the rule file.
+    ///
+    /// # Errors
+    /// As for [`Self::apply`].
+    #[doc(hidden)]
+    pub async fn run(
+        &mut self,
+        rules: &Rules,
+        digest: &str,
+        dry_run: bool,
+        now_s: i64,
+    ) -> Result<Run, ManagerError> {
         let mut reading = self.read_for_run(rules, digest, rules.needs(), dry_run, now_s).await?;
         let plan = self.decide(rules, &reading.state, &reading, &RefillCosts::new());
-        Ok(self.execute(rules, &mut reading, plan).await?.applied)
+
+        let discounts = rules.unused_discounts(&reading.state, &plan.evaluation.decisions);
+        let discounts = discounts.iter().map(ToString::to_string);
+        let advice = discounts.chain(plan.learned.start_question()).collect();
+
+        let applied = self.execute(rules, &mut reading, plan).await?.applied;
+        Ok(Run { applied, advice })
     }
 
     /// Reads the node, and records it in the history. `needs` must cover those of the rules.

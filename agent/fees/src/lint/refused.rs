@@ -6,17 +6,16 @@ use std::collections::BTreeMap;
 
 use super::{Findings, Severity};
 use crate::answer::would_refuse;
-use crate::evaluate::evaluate;
+use crate::decision::Decision;
 use crate::fault::{Fault, Place};
 use crate::rules::Rules;
 use crate::scid;
 use crate::state::NodeState;
 
-/// Evaluates the rules and finds every reason for which an update would be refused, once.
-pub(super) fn lint(rules: &Rules, state: &NodeState, found: &mut Findings) {
-    let evaluation = evaluate(rules, state);
+/// Finds every reason for which an update would be refused, once.
+pub(super) fn lint(rules: &Rules, state: &NodeState, decisions: &[Decision], found: &mut Findings) {
     let mut reasons: BTreeMap<(Place, String), (u64, usize)> = BTreeMap::new();
-    for (decision, channel) in evaluation.decisions.iter().zip(&state.channels) {
+    for (decision, channel) in decisions.iter().zip(&state.channels) {
         let Some(update) = &decision.update else { continue };
         let Some(refused) = would_refuse(update, channel, state) else { continue };
         let section = decision.trail.chosen.and_then(|index| rules.section(index));

@@ -161,3 +161,41 @@ fn a_run_is_told_of_every_line_that_has_no_effect() {
         assert!(said.len() == 1 && said[0].to_string().contains(words), "{line}: {said:?}");
     }
 }
+
+#[test]
+fn a_discount_that_no_channel_can_get_is_named_with_the_setting_that_gives_it() {
+    let section =
+        |keys: &str| format!("[a]\ninbound_fee_ppm = -120\n{}\n", keys.replace("; ", "\n"));
+    for (keys, remedy) in [
+        ("strategy = balance_based; chan.min_ratio = 0.9", "set inbound_mode = seed"),
+        ("strategy = inbound_discount; chan.min_ratio = 0.61", "set inbound_mode = seed"),
+        ("strategy = balance_based; chan.max_ratio = 0.4; inbound_mode = seed", "mode = refill"),
+        ("strategy = balance_based; inbound_mode = off", "set inbound_mode = refill"),
+        ("strategy = inbound_discount; inbound_mode = competitive", "set inbound_mode = refill"),
+        ("strategy = static; inbound_level_ppm = 50", "inbound_level_ppm overrides it"),
+        ("strategy = flow_based", "does not use inbound_fee_ppm; static"),
+    ] {
+        finds(&section(keys), "r:2:19: warning", remedy);
+        assert_eq!(findings(&section(keys)).len(), 1, "{keys}");
+    }
+
+    for keys in [
+        "strategy = balance_based",
+        "strategy = balance_based; chan.min_ratio = 0.4",
+        "strategy = balance_based; chan.min_ratio = 0.9; inbound_mode = seed",
+        "strategy = static; chan.min_ratio = 0.9",
+    ] {
+        assert_eq!(findings(&section(keys)), [""; 0], "{keys}");
+    }
+}
+
+#[test]
+fn a_discount_or_a_mode_that_sections_share_is_judged_by_all_of_them() {
+    let full = "[full]\nchan.min_ratio = 0.9\nstrategy = balance_based\n";
+    let shared = format!("[DEFAULT]\ninbound_fee_ppm = -120\n{full}");
+    finds(&shared, "r:2:19: warning", "set inbound_mode = seed");
+    assert_eq!(findings(&(shared + "[default]\nstrategy = balance_based\n")), [""; 0]);
+
+    let inherited = format!("[mode]\ninbound_mode = seed\n{full}inbound_fee_ppm = -120\n");
+    assert!(findings(&inherited).iter().all(|line| !line.contains("inbound_fee_ppm")));
+}

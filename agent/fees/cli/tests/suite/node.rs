@@ -201,3 +201,34 @@ async fn a_crontab_line_of_charge_lnd_changes_one_word() {
     let missing = operator.run(&["charge-lnd", "-c", "none.conf"]).await;
     assert_eq!(missing.status.code(), Some(1));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn apply_and_lint_name_a_discount_that_no_present_channel_gets_and_succeed() {
+    let operator = Operator::new().await;
+    operator.fake.with(|node| {
+        for open in &mut node.channels {
+            open.channel.local_balance = 9 * open.channel.remote_balance.max(1_000_000);
+        }
+    });
+    operator.run(&["snapshot", "-o", "state.json"]).await;
+
+    for (keys, remedy) in [
+        ("balance_based\nfee_ppm = 400", Some("; set inbound_mode = seed")),
+        ("balance_based\nfee_ppm = 1\ninbound_mode = seed", Some("; raise fee_ppm")),
+        ("static\nmin_inbound_fee_ppm_delta = 200", Some("; set min_inbound_fee_ppm_delta = 0")),
+        ("balance_based\nfee_ppm = 400\ninbound_mode = seed", None),
+    ] {
+        operator.rules(&format!("[default]\ninbound_fee_ppm = -120\nstrategy = {keys}\n"));
+        for command in [&["apply", "--dry-run"][..], &["lint", "--state", "state.json"]] {
+            let output = operator.run(&[command, &["-c", "rules.conf"]].concat()).await;
+            let shown = text(&output);
+            assert_eq!(output.status.code(), Some(0), "{shown}");
+            assert_eq!(
+                shown.contains("-120 has no effect at present"),
+                remedy.is_some(),
+                "{shown}"
+            );
+            assert!(shown.contains(remedy.unwrap_or_default()), "{shown}");
+        }
+    }
+}

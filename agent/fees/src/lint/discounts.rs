@@ -1,0 +1,199 @@
+//! Inbound discounts that a rule file states, and that no channel gets.
+
+use super::keys::reads;
+use crate::criteria::{Bound, Operand, Quantity, Subject, definition, quantity};
+use crate::decision::Decision;
+use crate::facts::Facts;
+use crate::fault::{Fault, Place};
+use crate::names::{Property, Strategy};
+use crate::rules::{Rules, Section, Setting};
+use crate::select::{Collected, Trail};
+use crate::state::{Channel, Lack, NodeState};
+use crate::strategy::table_has_discount;
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+/// The settings that apply to some channels, among them a negative `inbound_fee_ppm`.
+struct Discount<'a> {
+    stated: &'a Setting,
+    strategy: Strategy,
+    mode: &'a str,
+    has_level: bool,
+    /// The local ratios of those channels.
+    ratios: RangeInclusive<f64>,
+}
+
+impl<'a> Discount<'a> {
+    fn read(
+        section: &Section,
+        setting: impl Fn(Property) -> Option<&'a Setting>,
+        ratios: RangeInclusive<f64>,
+    ) -> Option<Self> {
+        Some(Self {
+            stated: setting(Property::InboundFee)
+                .filter(|stated| stated.integer.unwrap_or(0) < 0)?,
+            strategy: section.strategy.as_ref()?.strategy?,
+            mode: setting(Property::InboundMode).map_or("refill", |mode| mode.text.as_str()),
+            has_level: setting(Property::InboundLevel).is_some(),
+            ratios,
+        })
+    }
+
+    /// Why the strategy sets no such discount, and the setting with which it does.
+    fn obstacle(&self) -> Option<String> {
+        let Self { strategy, mode, .. } = *self;
+        if !reads(strategy, Property::InboundFee) {
+            return Some(format!("strategy {} does not use it; static does", strategy.name()));
+        }
+        if self.has_level && reads(strategy, Property::InboundLevel) {
+            return Some("inbound_level_ppm overrides it; remove that key".to_owned());
+        }
+        if !reads(strategy, Property::InboundMode) {
+            return None;
+        }
+
+        let has_discount = |mode| table_has_discount(strategy, mode, &self.ratios);
+        let cause = match mode {
+            "refill" | "seed" if has_discount(mode) => return None,
+            "refill" => "inbound_mode = refill gives no discount at so high a local balance",
+            "seed" => "inbound_mode = seed gives no discount at so low a local balance",
+            "competitive" => "inbound_mode = competitive sets its own discount",
+            "off" => "inbound_mode = off keeps the inbound rate",
+            _ => return None,
+        };
+        let working_mode = if has_discount("refill") { "refill" } else { "seed" };
+        Some(format!("{cause}; set inbound_mode = {working_mode}"))
+    }
+}
+
+/// The outcome of each stated discount, by its place. Several sections can inherit one.
+#[derive(Default)]
+struct Outcomes(BTreeMap<Place, Option<Fault>>);
+
+impl Outcomes {
+    /// One use without an obstacle is enough.
+    fn note(&mut self, stated: &Setting, verdict: &str, obstacle: Option<String>) {
+        let fault = obstacle.map(|obstacle| {
+            let message = format!("inbound_fee_ppm = {} {verdict}: {obstacle}", stated.text);
+            Fault::new(&stated.place, message)
+        });
+        if fault.is_none() || !self.0.contains_key(&stated.place) {
+            self.0.insert(stated.place.clone(), fault);
+        }
+    }
+
+    fn note_sections(&mut self, rules: &Rules) {
+        let sections = || rules.sections.iter().filter(|section| section.enabled);
+        let may_inherit_mode = sections()
+            .any(|section| !section.is_final && section.setting(Property::InboundMode).is_some());
+        for section in sections() {
+            let discount =
+                Discount::read(section, |property| section.setting(property), ratios(section));
+            let is_mode_known =
+                !may_inherit_mode || section.setting(Property::InboundMode).is_some();
+            if let Some(stated) = section.setting(Property::InboundFee) {
+                let known = discount.filter(|_| section.is_final && is_mode_known);
+                self.note(stated, "has no effect", known.and_then(|discount| discount.obstacle()));
+            }
+            if let Some(Ok(inner)) = &section.included {
+                self.note_sections(inner);
+            }
+        }
+    }
+
+    fn note_channel(&mut self, rules: &Rules, subject: &Subject<'_>, decision: &Decision) {
+        let (rules, trail) = innermost(rules, &decision.trail);
+        let Some(section) = trail.chosen.and_then(|index| rules.section(index)) else { return };
+        let Some(ratio) = subject.ratio() else { return };
+        let collected = Collected { rules, origins: trail.origins };
+        let discount = Discount::read(section, |property| collected.get(property), ratio..=ratio);
+        let Some(discount) = discount else { return };
+
+        let rate = decision.target.as_ref().and_then(|target| target.inbound_fee_ppm);
+        let limit = || {
+            if !subject.facts.at_least(0, 18) {
+                return Some("inbound fees need lnd 0.18".to_owned());
+            }
+            rate.filter(|rate| *rate >= 0)?;
+            Some(limit_of(&collected, subject.channel, decision).to_owned())
+        };
+        self.note(discount.stated, "has no effect at present", discount.obstacle().or_else(limit));
+    }
+
+    fn faults(self) -> Vec<Fault> {
+        self.0.into_values().flatten().collect()
+    }
+}
+
+/// The local ratios that a section's criteria allow.
+fn ratios(section: &Section) -> RangeInclusive<f64> {
+    // The criteria of `[default]` are not evaluated.
+    let tests = section.tests.iter().filter(|_| &*section.name != "default");
+    let limit = |bound: Bound| {
+        tests.clone().flat_map(|test| &test.criteria).find_map(|criterion| {
+            let is_limit = quantity(criterion) == Some(Quantity::Ratio)
+                && definition(criterion).is_some_and(|definition| definition.bound == bound);
+            match criterion.operand {
+                Ok(Operand::Float(ratio)) if is_limit => Some(ratio),
+                _ => None,
+            }
+        })
+    };
+    limit(Bound::Min).unwrap_or(0.0)..=limit(Bound::Max).unwrap_or(1.0)
+}
+
+/// The included file in which a decision was made, and the path through it.
+fn innermost<'a>(rules: &'a Rules, trail: &'a Trail) -> (&'a Rules, &'a Trail) {
+    let inner = trail.inner.as_ref().and_then(|(index, inner_trail)| {
+        let inner_rules = rules.section(*index)?.included.as_ref()?.as_ref().ok()?;
+        Some(innermost(inner_rules, inner_trail))
+    });
+    inner.unwrap_or((rules, trail))
+}
+
+/// The limit that has reduced a strategy's discount to nothing.
+fn limit_of(collected: &Collected<'_>, channel: &Channel, decision: &Decision) -> &'static str {
+    let floor_ppm = collected.get(Property::MinInboundFee).and_then(|floor| floor.integer);
+    let outbound_ppm = decision.target.as_ref().and_then(|target| target.fee_ppm);
+    if floor_ppm.is_some_and(|floor_ppm| floor_ppm >= 0) {
+        "min_inbound_fee_ppm allows no discount; lower it"
+    } else if outbound_ppm.unwrap_or(channel.local_policy.fee_ppm.into()) <= 1 {
+        "a discount is at most 80 % of the outbound rate; raise fee_ppm"
+    } else {
+        "the discount is too small for an update; set min_inbound_fee_ppm_delta = 0"
+    }
+}
+
+impl Rules {
+    /// The stated discounts that no channel could ever get.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn impossible_discounts(&self) -> Vec<Fault> {
+        let mut outcomes = Outcomes::default();
+        outcomes.note_sections(self);
+        outcomes.faults()
+    }
+
+    /// The same, and those that none of their present channels gets.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unused_discounts(&self, state: &NodeState, decisions: &[Decision]) -> Vec<Fault> {
+        let facts = Facts::new(state);
+        // Each decision reports that already.
+        if facts.lacks(Lack::InboundFees) {
+            return Vec::new();
+        }
+
+        let splices = self.splices();
+        let mut outcomes = Outcomes::default();
+        for (decision, channel) in decisions.iter().zip(&state.channels) {
+            if decision.error.is_none() {
+                outcomes.note_channel(self, &Subject::new(&facts, channel, &splices), decision);
+            }
+        }
+        for fault in self.impossible_discounts() {
+            outcomes.0.insert(fault.place.clone(), Some(fault));
+        }
+        outcomes.faults()
+    }
+}

@@ -17,8 +17,12 @@ fn entries(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
+pub fn cycles(timeline: &Value) -> impl Iterator<Item = &Value> {
+    entries(&timeline["epochs"]).flat_map(|epoch| entries(&epoch["cycles"]))
+}
+
 pub fn assert_a_cycle_rolls_back_and_a_later_one_commits(timeline: &Value) {
-    let mut cycles = entries(&timeline["epochs"]).flat_map(|epoch| entries(&epoch["cycles"]));
+    let mut cycles = cycles(timeline);
     let failed = cycles.find(|cycle| cycle["injected"] == true);
     let failed = failed.unwrap_or_else(|| panic!("no hop failed: {}", timeline["faults"]));
     assert_eq!(failed["outcome"], "rolled_back");

@@ -1,7 +1,7 @@
 //! The reports of `run` and `chaos` on a group. Neither test accepts a group that does nothing.
 
 use crate::cluster::sim_cluster;
-use crate::faults::{assert_a_cycle_rolls_back_and_a_later_one_commits, one_at_a_time};
+use crate::faults::{assert_a_cycle_rolls_back_and_a_later_one_commits, cycles, one_at_a_time};
 use crate::released;
 use serde_json::Value;
 use std::fs;
@@ -47,8 +47,14 @@ impl Run {
     /// These commands end after a time, in which a busy machine may not get to the event. They then
     /// run again more slowly. Every run must pass its audit.
     fn until(event: &str, has_happened: fn(&Self) -> bool, command: fn(u32) -> String) -> Self {
-        let mut runs = [1, 2, 4, 8].into_iter().map(|slowdown| Self::new(&command(slowdown)));
-        runs.find(has_happened).unwrap_or_else(|| panic!("no run had {event}"))
+        for slowdown in [1, 2, 4, 8] {
+            let run = Self::new(&command(slowdown));
+            if has_happened(&run) {
+                return run;
+            }
+            println!("The run at a slowdown of {slowdown} lacks {event}.");
+        }
+        panic!("no run had {event}")
     }
 
     fn number(&self, pointer: &str) -> u64 {
@@ -96,8 +102,12 @@ fn assert_the_stored_report_shows_the_run(run: &Run) {
 fn a_group_is_compared_with_its_members_alone_and_with_no_rebalancing() {
     let _turn = one_at_a_time();
     let run = Run::until(
-        "a rollback and a committed cycle",
-        |run| run.number("/cycles/rolled_back") > 0 && run.number("/cycles/committed") > 0,
+        "a committed cycle after the failed hop",
+        |run| {
+            let cycles = cycles(&run.report["group"]["timeline"]);
+            let mut later = cycles.skip_while(|cycle| cycle["injected"] != true).skip(1);
+            later.any(|cycle| cycle["outcome"] == "committed")
+        },
         |slowdown| {
             format!(
                 "run --trace payments.csv --senders fixed --theta 0.3 --fault fail-hop@0 \

@@ -30,9 +30,9 @@ alice,  bob,    4000000,      3600000,      100,     yes,     yes
 bob,    carol,  4000000,      3600000,      100,     yes,     yes
 carol,  alice,  4000000,      3600000,      100,     yes,     yes
 carol,  dave,   4000000,      3600000,      100,     yes,     yes
-dave,   relay1, 4000000,      3600000,      100,     yes,     no
-relay1, relay2, 16000000,     8000000,      100,     no,      no
-relay2, carol,  4000000,      3600000,      100,     no,      yes
+dave,   relay1, 4000000,      3600000,      10,      yes,     no
+relay1, relay2, 16000000,     8000000,      10,      no,      no
+relay2, carol,  4000000,      3600000,      10,      no,      yes
 ";
 
 /// The group on [`NETWORK`]. Tests that run at the same time share it, and the last one stops it.
@@ -107,16 +107,19 @@ fn a_gnn_scored_cycle_commits() {
     let group = shared_group();
     let dave = group.member("dave");
     let carol = group.member("carol");
+    let channel = dave.channel_with(carol).channel;
 
-    // Dave has 400,000 sat with carol, and can gain more only through both relays.
+    // Dave has 10 % of this channel, and can gain more only through both relays.
     let cycle = group.wait_for("a cycle through the relays", || {
-        let channel = dave.channel_with(carol).channel;
         group::settled_cycles([dave, carol]).into_iter().find(|cycle| cycle.passes(channel))
     });
 
     assert_eq!(cycle.scorer, Scorer::Model);
-    group.wait_for("dave's node to have the amount", || {
-        dave.channel_with(carol).local_msat.0 >= 400_000_000 + cycle.amount_msat
+    assert!(
+        [dave, carol].into_iter().flat_map(Member::cycles).any(|cycle| cycle.has_gnn_estimate())
+    );
+    group.wait_for("dave's node to have more than 20 %", || {
+        dave.channel_with(carol).local_msat.0 > 800_000_000
     });
 }
 

@@ -139,7 +139,6 @@ pub struct Summary {
 
 #[derive(Debug, Deserialize)]
 pub struct Cycle {
-    pub amount_msat: u64,
     pub scorer: Scorer,
     pub outcome: Outcome,
     /// Counted from 0.
@@ -151,6 +150,8 @@ pub struct Cycle {
 struct CycleHop {
     channel: Scid,
     amount_msat: u64,
+    /// The origin of its probability of success.
+    source: Option<String>,
 }
 
 #[derive(Debug, PartialEq, Deserialize)]
@@ -165,6 +166,10 @@ pub enum Outcome {
 impl Cycle {
     pub fn passes(&self, channel: ChannelId) -> bool {
         self.route.iter().any(|hop| hop.channel.0 == channel.0)
+    }
+
+    pub fn has_gnn_estimate(&self) -> bool {
+        self.route.iter().any(|hop| hop.source.as_deref() == Some("model"))
     }
 
     /// Whether a node's payment has exactly this cycle's channels and amounts.

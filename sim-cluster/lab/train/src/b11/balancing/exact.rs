@@ -28,8 +28,16 @@ fn room_sat(world: &World<'_>, number: usize) -> u64 {
     if arc.policy.disabled { 0 } else { room_sat }
 }
 
-/// The most by which cycles over the usable directions can lower the [`imbalance`].
-pub(super) fn best_gain(world: &World<'_>) -> f64 {
+/// The best circulation over the usable directions.
+#[derive(Debug)]
+pub(super) struct Solution {
+    /// The amount by which it lowers the [`imbalance`].
+    pub(super) gain: f64,
+    /// The most that it moves in one channel.
+    pub(super) moved_sat: u64,
+}
+
+pub(super) fn best(world: &World<'_>) -> Solution {
     let nodes = world.network.leaving.len();
     let mut problem =
         Problem { nodes: nodes as u32, supplies: vec![0; nodes], ..Problem::default() };
@@ -54,5 +62,8 @@ pub(super) fn best_gain(world: &World<'_>) -> f64 {
         best.local_msat[arc] -= sat as u64 * 1_000;
         best.local_msat[arc ^ 1] += sat as u64 * 1_000;
     }
-    imbalance(world) - imbalance(&best)
+
+    let moved =
+        (0..best.local_msat.len()).map(|arc| best.local_sat(arc).abs_diff(world.local_sat(arc)));
+    Solution { gain: imbalance(world) - imbalance(&best), moved_sat: moved.max().unwrap_or(0) }
 }

@@ -105,7 +105,7 @@ fn check_networks(seeds: Range<u64>) -> f64 {
         assert!(lenders.run_to_rest(), "network {seed} does not come to rest");
 
         let gain = exact::imbalance(&start) - exact::imbalance(&lenders.run.world);
-        let best_gain = exact::best_gain(&start);
+        let best_gain = exact::best(&start).gain;
         let endings = by_bystander.entry(!lenders.run.offline.is_empty()).or_default();
         if gain >= 0.9 * best_gain {
             endings.reached += 1;
@@ -113,7 +113,12 @@ fn check_networks(seeds: Range<u64>) -> f64 {
         }
 
         let share = gain / best_gain;
-        match reasons::verified_limit(&lenders) {
+        let verified = reasons::verified_limit(&lenders);
+        println!(
+            "network {seed} rests at {share:.2} before {:.0?}: {verified:?}",
+            exact::best(&lenders.run.world)
+        );
+        match verified {
             Ok(kind) => *endings.limited.entry(kind).or_default() += 1,
             Err(reasons) => faults.push(format!("network {seed} rests at {share:.2}: {reasons:?}")),
         }

@@ -27,9 +27,11 @@ pub use lines::{stderr, wrapped};
 pub use number::{ascii_digits, is_space, whole};
 pub use replace::replace;
 pub use shown::{odd_letter, shell_word, visible};
-pub use table::{Columns, Row, rows};
 #[doc(hidden)]
-pub use table::{Header, RowNotes, Table, column_key, stream_rows};
+pub use table::{
+    CheckedRow, DigitGrouping, Header, RowNotes, Table, ambiguous_mark, column_key, stream_rows,
+};
+pub use table::{Columns, Row, rows};
 
 use std::fmt;
 

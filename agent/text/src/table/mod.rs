@@ -2,15 +2,17 @@
 //!
 //! It must never shift a cell: a row keeps its line, an empty cell its place.
 
+mod grouping;
 mod notes;
 mod reader;
 mod records;
 
+pub use grouping::{DigitGrouping, ambiguous_mark};
 pub use notes::RowNotes;
-pub use reader::{Header, Table};
+pub use reader::{CheckedRow, Header, Table};
 
 use crate::TextError;
-use records::Records;
+use records::{Record, Records};
 use std::borrow::Cow;
 
 /// Rows that are looked at for the separator and for the header.
@@ -44,8 +46,10 @@ pub fn rows(text: &str) -> Result<Vec<Row<'_>>, TextError> {
 
 /// The same rows, one at a time.
 pub fn stream_rows(text: &str) -> impl Iterator<Item = Result<Row<'_>, TextError>> {
-    Records::new(text)
-        .filter_map(|record| record.map(|record| record.without_comment(|_, _| false)).transpose())
+    Records::new(text).filter_map(|record| match record {
+        Ok(Record { unclosed_quote: Some(error), .. }) | Err(error) => Some(Err(error)),
+        Ok(record) => record.without_comment(|_, _| false).map(Ok),
+    })
 }
 
 /// Where a table has its columns.

@@ -3,6 +3,7 @@
 use super::records::{Record, Records, SEPARATORS};
 use super::{Row, SAMPLE, column_key};
 use crate::TextError;
+use std::borrow::Cow;
 
 /// How a reader uses a column.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -11,6 +12,13 @@ enum Usage {
     Value,
     /// A node's name or an id, which may begin with `#`.
     Name,
+}
+
+/// Whether a reader accepts rows that are wider than the header.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Strictness {
+    Strict,
+    Lenient,
 }
 
 /// The names of a table's columns, and which of them a reader uses.
@@ -66,15 +74,31 @@ impl<'a> Header<'a> {
         (0..self.usages.len()).filter(|column| self.usages[*column] != Usage::Unused)
     }
 
-    /// Whether a cell that begins with `#` belongs to its row, and is no comment.
-    fn is_cell(&self, row: &Row<'_>, column: usize) -> bool {
-        let width = row.cells.len();
-        if width > self.keys.len() {
-            return false;
-        }
+    /// The number of columns up to the last used one.
+    fn used_width(&self) -> usize {
+        self.used().last().map_or(0, |last| last + 1)
+    }
 
+    /// Whether all unused columns after `column` follow the used ones, and there is one. Only then
+    /// does a separator in a later remark shift no used cell.
+    #[must_use]
+    pub fn ends_with_remarks(&self, column: usize) -> bool {
+        let used_width = self.used_width();
+        let has_gap = (column..used_width).any(|later| self.usages[later] == Usage::Unused);
+        used_width < self.keys.len() && !has_gap
+    }
+
+    /// Whether a cell that begins with `#` belongs to its row, and is no comment.
+    fn is_cell(&self, row: &Row<'_>, column: usize, strictness: Strictness) -> bool {
+        let width = row.cells.len();
         let cell = row.cell(column);
         let is_one_word = cell[1..].starts_with(|next| !crate::is_space(next));
+        if width > self.keys.len() {
+            let hides_used_cell = column + 1 < self.used_width();
+            let may_be_cell = column == 0 || strictness == Strictness::Lenient;
+            return is_one_word && hides_used_cell && may_be_cell;
+        }
+
         match self.usages[column] {
             // An order number or a colour.
             Usage::Unused => true,
@@ -99,12 +123,48 @@ impl<'a> Header<'a> {
     /// follows all used columns.
     fn check_width(&self, row: &Row<'_>) -> Result<(), TextError> {
         let width = self.keys.len();
-        let remark = self.used().last().map_or(0, |last| last + 1);
+        let remark = self.used_width();
         if remark + 1 == width && row.cell(remark).starts_with(char::is_alphabetic) {
             return Ok(());
         }
         super::check_width(row, width)
     }
+
+    /// Narrows a row that is too wide only because of a quoted comment, or of a separator between
+    /// quotes that open in the middle of a cell.
+    fn narrow(&self, row: &mut Row<'_>, separator: char) {
+        let width = self.keys.len();
+        let Some(extra) = row.cells.iter().skip(width).find(|cell| !cell.is_empty()) else {
+            return;
+        };
+        if extra.starts_with("# ") {
+            row.cells.truncate(width);
+            return;
+        }
+
+        let mut joined: Vec<Cow<'_, str>> = Vec::new();
+        let mut is_inside = false;
+        for cell in &row.cells {
+            match joined.last_mut().filter(|_| is_inside) {
+                Some(open) => open.to_mut().extend(std::iter::once(separator).chain(cell.chars())),
+                None => joined.push(cell.clone()),
+            }
+            is_inside ^= cell.matches('"').count() % 2 == 1;
+        }
+        if !is_inside && joined.len() == width {
+            row.cells = joined;
+        }
+    }
+}
+
+/// A row with its faults, for a reader that can use some of its cells in spite of them.
+pub struct CheckedRow<'a> {
+    /// The cells, split at every separator outside of closed quotes.
+    pub row: Row<'a>,
+    /// Set if a quote was read as an ordinary character.
+    pub unclosed_quote: Option<TextError>,
+    /// Set if the row is wider than the header, so that used cells may be shifted.
+    pub extra_cells: Option<TextError>,
 }
 
 /// A header and the unread text below it.
@@ -162,16 +222,37 @@ impl<'a> Table<'a> {
 
     /// The rows, without comments and repeated headers.
     pub fn rows(&self) -> impl Iterator<Item = Result<Row<'a>, TextError>> {
-        let header = &self.header;
-        let has_hash_ids = self.has_hash_ids();
-        let row = move |record: Record<'a>| {
-            let is_cell =
-                |row: &Row<'_>, column| (column > 0 || has_hash_ids) && header.is_cell(row, column);
-            record.without_comment(is_cell).filter(|row| row.cells != header.row.cells)
-        };
+        self.checked_rows(Strictness::Strict).map(|checked| {
+            let CheckedRow { row, unclosed_quote, extra_cells } = checked?;
+            unclosed_quote.or(extra_cells).map_or(Ok(row), Err)
+        })
+    }
 
-        let rows = self.body.clone().filter_map(move |record| record.map(row).transpose());
-        rows.map(move |row| row.and_then(|row| header.check_width(&row).map(|()| row)))
+    /// The same, including the rows that have an unclosed quote or too many cells.
+    pub fn lenient_rows(&self) -> impl Iterator<Item = Result<CheckedRow<'a>, TextError>> {
+        self.checked_rows(Strictness::Lenient)
+    }
+
+    fn checked_rows(
+        &self,
+        strictness: Strictness,
+    ) -> impl Iterator<Item = Result<CheckedRow<'a>, TextError>> {
+        let header = &self.header;
+        let separator = self.separator();
+        let has_hash_ids = self.has_hash_ids();
+        let check = move |mut record: Record<'a>| {
+            let unclosed_quote = record.unclosed_quote.take();
+            let is_cell = |row: &Row<'_>, column| {
+                (column > 0 || has_hash_ids) && header.is_cell(row, column, strictness)
+            };
+            let mut row =
+                record.without_comment(is_cell).filter(|row| row.cells != header.row.cells)?;
+
+            header.narrow(&mut row, separator);
+            let extra_cells = header.check_width(&row).err();
+            Some(CheckedRow { row, unclosed_quote, extra_cells })
+        };
+        self.body.clone().filter_map(move |record| record.map(check).transpose())
     }
 
     /// The lines of the comments that are as wide as a row.
@@ -252,6 +333,31 @@ mod tests {
             let error = amounts(&format!("amount_sat,memo\n{rows}")).unwrap_err().to_string();
             assert!(error.starts_with(message), "{error}");
         }
+    }
+
+    #[test]
+    fn a_separator_between_quotes_makes_no_row_too_wide() {
+        let text = "memo,amount_sat\nthe \"red, large\" one,5\ntea,7,,\"# a note, quoted\"";
+        assert_eq!(amounts(text).unwrap(), ["5", "7"]);
+    }
+
+    #[test]
+    fn a_lenient_reader_gets_every_damaged_row_with_its_faults() {
+        let mut table = table("id,amount_sat,memo\n1,5,\"open\n2,6,\"tea\"\n3,7,2 teas, cake");
+        table.header.take(&["amount_sat"]);
+
+        let rows: Vec<_> = table.lenient_rows().map(Result::unwrap).collect();
+        assert!(rows.iter().map(|checked| checked.row.cell(1)).eq(["5", "6", "7"]));
+        assert!(
+            rows.iter().map(|checked| checked.unclosed_quote.is_some()).eq([true, false, false])
+        );
+        assert!(rows.iter().map(|checked| checked.extra_cells.is_some()).eq([false, false, true]));
+    }
+
+    #[test]
+    fn a_wide_row_with_an_order_number_is_no_comment() {
+        let error = amounts("id,amount_sat,memo\n#1,5,tea\n#2,7,2 teas, cake").unwrap_err();
+        assert_eq!(error.line, Some(3));
     }
 
     #[test]

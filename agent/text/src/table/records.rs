@@ -14,6 +14,8 @@ pub(super) struct Record<'a> {
     pub(super) row: Row<'a>,
     /// The positions of the cells that begin with an unquoted `#`.
     pub(super) comments: Vec<usize>,
+    /// Such a quote is read as an ordinary character.
+    pub(super) unclosed_quote: Option<TextError>,
 }
 
 impl<'a> Record<'a> {
@@ -69,7 +71,7 @@ impl<'a> Records<'a> {
 
     fn read(&mut self) -> Result<Record<'a>, TextError> {
         let row = Row { line: self.line, cells: Vec::new() };
-        let mut record = Record { row, comments: Vec::new() };
+        let mut record = Record { row, comments: Vec::new(), unclosed_quote: None };
         let (line, rest) = split_line(self.rest);
 
         let is_quoted = line.trim_start_matches(is_space).starts_with('"');
@@ -79,7 +81,7 @@ impl<'a> Records<'a> {
             }
             self.rest = rest;
         } else {
-            while self.read_cell(&mut record)? && record.row.cells.len() <= MAX_CELLS {}
+            while self.read_cell(&mut record) && record.row.cells.len() <= MAX_CELLS {}
         }
         self.line += 1;
 
@@ -92,15 +94,19 @@ impl<'a> Records<'a> {
     }
 
     /// Returns whether another cell follows in this row.
-    fn read_cell(&mut self, record: &mut Record<'a>) -> Result<bool, TextError> {
+    fn read_cell(&mut self, record: &mut Record<'a>) -> bool {
         let ends = [self.separator, '\n'];
         let start =
             self.rest.trim_start_matches(|letter| is_space(letter) && !ends.contains(&letter));
-        let unclosed = || TextError::at(self.line, "unclosed quote", "close it, or remove it");
         let quoted = match start.strip_prefix('"') {
             None => None,
             Some(inside) if record.comments.is_empty() => {
-                Some(until_closing_quote(inside).ok_or_else(unclosed)?)
+                let quoted = quoted_cell(inside, ends);
+                if quoted.is_none() && record.unclosed_quote.is_none() {
+                    let fix = "close it, or remove it";
+                    record.unclosed_quote = Some(TextError::at(self.line, "unclosed quote", fix));
+                }
+                quoted
             }
             // A quote in a comment need not close.
             Some(inside) => until_closing_quote(split_line(inside).0),
@@ -111,8 +117,6 @@ impl<'a> Records<'a> {
         let unquoted = unquoted.trim_end_matches(is_space);
         match quoted {
             None => record.push_unquoted(unquoted),
-            // The quote that seems to close it opens a cell of a later row.
-            Some(quoted) if quoted.contains('\n') && !unquoted.is_empty() => return Err(unclosed()),
             Some(quoted) => {
                 self.line += quoted.matches('\n').count();
                 let cell = quoted.replace("\"\"", "\"") + unquoted;
@@ -121,7 +125,7 @@ impl<'a> Records<'a> {
         }
 
         self.rest = rest.strip_prefix(ends).unwrap_or(rest);
-        Ok(rest.starts_with(self.separator))
+        rest.starts_with(self.separator)
     }
 }
 
@@ -141,6 +145,17 @@ impl<'a> Iterator for Records<'a> {
 
 fn split_line(text: &str) -> (&str, &str) {
     text.split_once('\n').unwrap_or((text, ""))
+}
+
+/// The text after an opening quote, up to the quote that closes it.
+fn quoted_cell(text: &str, ends: [char; 2]) -> Option<&str> {
+    let quoted = until_closing_quote(text)?;
+    let next =
+        text[quoted.len() + 1..].chars().find(|next| ends.contains(next) || !is_space(*next));
+
+    // The quote that seems to close it may open a cell of a later row.
+    let ends_cell = next.is_none_or(|next| ends.contains(&next));
+    (ends_cell || !quoted.contains('\n')).then_some(quoted)
 }
 
 /// Two quotes inside of quotes stand for one.

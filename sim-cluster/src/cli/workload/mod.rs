@@ -12,6 +12,8 @@ use debal_text::RowNotes;
 
 /// Ends the name of a replayed trace in a report, whose released settings cannot gain a field.
 const REPLAYED: &str = ", replayed";
+/// A longer replay gets a warning, unless an option asks for it.
+const LONG_REPLAY_MS: u64 = 3_600_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum TraceMode {
@@ -22,7 +24,7 @@ enum TraceMode {
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub(super) struct WorkloadOptions {
     /// Replay the trace without the rows that name unknown nodes, or use only its amounts
-    /// [default: replay if all its senders and recipients are nodes]
+    /// [default: replay if all its rows can be replayed]
     #[arg(long, value_enum, value_name = "MODE", requires = "trace")]
     trace_mode: Option<TraceMode>,
     /// Replay the trace this many times as fast [default: 1]
@@ -84,9 +86,10 @@ impl<'a> WorkloadBuilder<'a> {
         let obstacle = match self.options.trace_mode {
             Some(TraceMode::Replay) => return self.replay(trace, &names, file),
             Some(TraceMode::Amounts) => None,
-            None => match trace.check_ends(&names) {
-                Ok(()) => return self.replay(trace, &names, file),
-                Err(error) => Some(error).filter(|_| !trace.has_only_amounts()),
+            None if trace.has_only_amounts() => None,
+            None => match self.try_replay(trace, &names, file) {
+                Ok(workload) => return Ok(workload),
+                Err(error) => Some(error),
             },
         };
 
@@ -110,6 +113,31 @@ impl<'a> WorkloadBuilder<'a> {
         if sent < usable {
             self.warnings.push(format!(
                 "{file}: the run ends after {sent} of {usable} amounts; raise --duration for more"
+            ));
+        }
+        Ok(workload)
+    }
+
+    /// Replays a trace whose ends are all nodes. A failed attempt leaves no warnings.
+    fn try_replay(
+        &mut self,
+        trace: &Trace<'_>,
+        names: &NodeNames,
+        file: &str,
+    ) -> Result<Workload, ClusterError> {
+        trace.check_ends(names)?;
+        let mut attempt = Self::new(self.run, self.options, self.graph);
+        let workload = attempt.replay(trace, names, file)?;
+        *self = attempt;
+
+        let is_length_chosen = self.run.duration.is_some()
+            || self.options.trace_speed.is_some()
+            || self.options.lap_ms.is_some();
+        if workload.duration_ms > LONG_REPLAY_MS && !is_length_chosen {
+            self.warnings.push(format!(
+                "{file}: the replay takes {:.1} hours in each arm; shorten it with --trace-speed, \
+                 --duration or --trace-mode amounts",
+                workload.duration_ms as f64 / 3.6e6
             ));
         }
         Ok(workload)

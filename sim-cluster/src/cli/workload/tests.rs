@@ -101,6 +101,43 @@ fn an_unknown_node_leaves_only_the_amounts_unless_a_mode_is_given() {
 }
 
 #[test]
+fn a_trace_that_cannot_be_replayed_leaves_its_amounts_and_the_cause() {
+    let amounts_only = schedule("run", "amount_sat\n5\n6");
+    for (columns, rows, cause) in [
+        ("date", "ada,bo,5,2026-01-01\nbo,ada,6,2026-02-01", "the trace lasts 745 hours"),
+        ("date", "ada,bo,5,01/31/2026\nbo,ada,6,02/01/2026", "\"01/31/2026\" is not a time"),
+        ("time", "ada,bo,5,1\nbo,ada,6,", "line 3, column time"),
+        ("memo", "ada,ada,5\nbo,bo,6", "no payment is left"),
+        ("memo,time_s", "ada,bo,5,table, 7,1\nbo,ada,6,tea,2", "the row has 6 cells"),
+    ] {
+        let outcome = schedule("run", &format!("from,to,amount_sat,{columns}\n{rows}"));
+        assert_eq!(outcome.payments, amounts_only.payments, "{rows}");
+        assert_eq!(outcome.duration_ms, amounts_only.duration_ms, "{rows}");
+        outcome.assert_says(cause);
+        outcome.assert_says("Only the amounts are used");
+        assert!(!outcome.messages.contains("skipped"), "{}", outcome.messages);
+    }
+}
+
+#[test]
+fn a_fault_in_a_last_remark_does_not_prevent_a_replay() {
+    let rows = "1,ada,bo,5,2 teas, cake\n2,bo,ada,6,\"large";
+    let outcome = schedule("run", &format!("time_s,from,to,amount_sat,memo\n{rows}"));
+    assert_eq!(outcome.times_ms(), [1_000, 2_000]);
+    outcome.assert_says("line 2): the extra cells are ignored");
+    outcome.assert_says("line 3): an unclosed quote");
+}
+
+#[test]
+fn a_working_day_is_replayed_with_a_warning_about_its_length() {
+    let text = "time_s,from,to,amount_sat\n0,ada,bo,5\n36000,bo,ada,6";
+    let outcome = schedule("run", text);
+    assert_eq!(outcome.times_ms(), [0, 36_000_000]);
+    outcome.assert_says("takes 10.0 hours in each arm");
+    assert_eq!(schedule("run --trace-mode replay", text).messages, "");
+}
+
+#[test]
 fn every_skipped_or_changed_row_is_counted() {
     let rows = "9,ada,bo,5\n2,ada,bo,1.500\n3,bo,bo,5\n4,ada,bo,0\n#5,ada,bo,5\nTotal,,,16";
     let replayed = schedule("run", &format!("time,from,to,amount_sat\n{rows}"));

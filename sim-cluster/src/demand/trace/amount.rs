@@ -1,6 +1,10 @@
 //! The amount column of a trace.
 
-use debal_text::{Header, Row, RowNotes, amount, column_key, is_space, whole};
+use debal_text::{
+    DigitGrouping, Header, Row, RowNotes, Table, ambiguous_mark, amount, column_key, is_space,
+    whole,
+};
+use std::cell::OnceCell;
 
 /// These names need a unit.
 const STEMS: [&str; 4] = ["amount", "amt", "value", "payment_amount"];
@@ -51,12 +55,16 @@ const PREFERRED: [(&str, Unit); 5] = [
 pub(super) struct AmountColumn {
     pub(super) position: usize,
     unit: Unit,
+    /// Takes a pass over the table, which few traces need.
+    grouping: OnceCell<DigitGrouping>,
 }
 
 impl AmountColumn {
     pub(super) fn take(header: &mut Header<'_>) -> Option<Self> {
         let is_cloth = super::is_cloth(header);
-        let mut take = |name: &str, unit| Some(Self { position: header.take(&[name])?, unit });
+        let mut take = |name: &str, unit| {
+            Some(Self { position: header.take(&[name])?, unit, grouping: OnceCell::new() })
+        };
         if let Some(column) = PREFERRED.iter().find_map(|(name, unit)| take(name, *unit)) {
             return Some(column);
         }
@@ -82,12 +90,52 @@ impl AmountColumn {
         !cell.contains(char::is_numeric) && self.unit.names().contains(&column_key(cell).as_str())
     }
 
-    /// Saturates at `u64::MAX`. A table that commas separate has decimal points; any other may
-    /// have decimal commas.
+    /// Whether the extra cells of a row may have split its amount, as in `1,500`, or have pushed
+    /// another number into its place. `regular` is a row without extra cells.
+    pub(super) fn is_in_doubt(&self, row: &Row<'_>, regular: Option<&Row<'_>>) -> bool {
+        let numbers = self.adjacent_numbers(row);
+        if numbers == 0 {
+            return true;
+        }
+        if numbers <= regular.map_or(1, |regular| self.adjacent_numbers(regular)) {
+            return false;
+        }
+
+        let next = row.cell(self.position + 1);
+        let has_group = next.chars().take_while(char::is_ascii_digit).count() == 3;
+        let may_be_split = !self.is_integral() || (row.cell(self.position).len() <= 3 && has_group);
+        may_be_split || self.position > 0
+    }
+
+    /// Counts the cells with numbers, from the amount on.
+    fn adjacent_numbers(&self, row: &Row<'_>) -> usize {
+        let is_number = |cell: &str| {
+            let number = cell.trim_matches(['€', '$']).trim_matches(is_space);
+            decimal(number).is_some() || amount::msat(number).is_ok()
+        };
+        row.cells.iter().skip(self.position).take_while(|cell| is_number(cell)).count()
+    }
+
+    const fn is_integral(&self) -> bool {
+        matches!(self.unit, Unit::Msat | Unit::Sat)
+    }
+
+    fn grouping(&self, table: &Table<'_>) -> &DigitGrouping {
+        self.grouping.get_or_init(|| {
+            let mut grouping = DigitGrouping::default();
+            for checked in table.lenient_rows().flatten() {
+                grouping.observe(&checked.row, &[self.position]);
+            }
+            grouping
+        })
+    }
+
+    /// Saturates at `u64::MAX`. Unless the other amounts show otherwise, a table that commas
+    /// separate has decimal points; any other may have decimal commas.
     pub(super) fn msat(
         &self,
         row: &Row<'_>,
-        separator: char,
+        table: &Table<'_>,
         notes: &mut RowNotes,
     ) -> Result<u64, String> {
         let cell = row.cell(self.position);
@@ -103,7 +151,10 @@ impl AmountColumn {
             _ => cell,
         };
 
-        let is_integral = matches!(self.unit, Unit::Msat | Unit::Sat);
+        let ungrouped = ambiguous_mark(number).map(|_| self.grouping(table).ungroup(number));
+        let number = ungrouped.as_deref().unwrap_or(number);
+        let separator = table.separator();
+        let is_integral = self.is_integral();
         let value = match ambiguous_mark(number) {
             Some('.') if separator == ',' => {
                 if is_integral {
@@ -128,15 +179,4 @@ impl AmountColumn {
 /// A non-negative number with a decimal point or comma.
 pub(super) fn decimal(text: &str) -> Option<f64> {
     text.replacen(',', ".", 1).parse().ok().filter(|value: &f64| value.is_finite() && *value >= 0.0)
-}
-
-/// The mark in a number such as `1.500`, which may separate either decimals or thousands.
-pub(super) fn ambiguous_mark(text: &str) -> Option<char> {
-    ['.', ','].into_iter().find(|mark| {
-        text.split_once(*mark).is_some_and(|(before, after)| {
-            matches!(before.parse::<u16>(), Ok(1..=999))
-                && after.len() == 3
-                && after.parse::<u16>().is_ok()
-        })
-    })
 }

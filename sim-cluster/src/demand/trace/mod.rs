@@ -7,7 +7,7 @@ use self::amount::AmountColumn;
 use self::time::TimeColumn;
 use crate::error::InputError;
 use crate::topology::{NodeNames, read_bounded, unpack};
-use debal_text::{Header, Row, RowNotes, Table};
+use debal_text::{CheckedRow, Header, Row, RowNotes, Table};
 use std::path::Path;
 
 /// Largest trace file, in bytes.
@@ -53,6 +53,13 @@ pub(crate) struct TracePayment {
     pub(super) from: usize,
     pub(super) to: usize,
     pub(super) amount_msat: u64,
+}
+
+/// The cells that must be in their places in every row.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Required {
+    Amount,
+    AllColumns,
 }
 
 /// A trace whose header has been read.
@@ -108,7 +115,7 @@ impl<'a> Trace<'a> {
         change: impl Fn(u64) -> Option<&'static str>,
     ) -> Result<Vec<u64>, InputError> {
         let mut amounts = Vec::new();
-        self.for_each_payment(notes, |row, msat, notes| {
+        self.for_each_payment(Required::Amount, notes, |row, msat, notes| {
             if let Some(reason) = change(msat) {
                 notes.add(row.line, reason);
             }
@@ -121,7 +128,7 @@ impl<'a> Trace<'a> {
     /// Fails at the first payment with an end that is not exactly one node.
     pub(crate) fn check_ends(&self, names: &NodeNames) -> Result<(), InputError> {
         let columns = self.end_columns()?;
-        self.for_each_payment(&mut RowNotes::default(), |row, _, _| {
+        self.for_each_payment(Required::AllColumns, &mut RowNotes::default(), |row, _, _| {
             columns.iter().try_for_each(|column| self.node(row, *column, names).map(drop))
         })
     }
@@ -134,7 +141,7 @@ impl<'a> Trace<'a> {
     ) -> Result<Vec<TracePayment>, InputError> {
         let columns = self.end_columns()?;
         let mut payments = Vec::new();
-        self.for_each_payment(notes, |row, amount_msat, notes| {
+        self.for_each_payment(Required::AllColumns, notes, |row, amount_msat, notes| {
             let line = row.line;
             match columns.map(|column| names.find(row.cell(column))) {
                 [[from], [to]] if from == to => {
@@ -153,33 +160,32 @@ impl<'a> Trace<'a> {
 
     fn for_each_payment(
         &self,
+        required: Required,
         notes: &mut RowNotes,
         mut visit: impl FnMut(&Row<'_>, u64, &mut RowNotes) -> Result<(), InputError>,
     ) -> Result<(), InputError> {
         let mut is_empty = true;
-        let mut rows = self.table.rows().peekable();
-        rows.next_if(|row| row.as_ref().is_ok_and(|row| self.amount.is_unit_row(row)));
-        while let Some(row) = rows.next() {
-            let row = row.map_err(|error| InputError::of_text(self.file, error))?;
-            if rows.peek().is_none() && self.is_total(&row) {
+        let is_regular = |checked: &CheckedRow<'_>| {
+            checked.extra_cells.is_none() && !self.amount.is_unit_row(&checked.row)
+        };
+        let regular = self.table.lenient_rows().flatten().find(is_regular).map(|found| found.row);
+
+        let mut rows = self.table.lenient_rows().peekable();
+        rows.next_if(|first| first.as_ref().is_ok_and(|first| self.amount.is_unit_row(&first.row)));
+        while let Some(checked) = rows.next() {
+            let checked = checked.map_err(|error| InputError::of_text(self.file, error))?;
+            let row = &checked.row;
+            if rows.peek().is_none() && self.is_total(row) {
                 notes.add(row.line, "skipped as a total");
                 continue;
             }
 
-            let msat =
-                self.amount.msat(&row, self.table.separator(), notes).map_err(|problem| {
-                    self.error(
-                        &row,
-                        self.amount.position,
-                        problem,
-                        "expected a non-negative number",
-                    )
-                })?;
+            let msat = self.amount_msat(&checked, regular.as_ref(), required, notes)?;
             if msat == 0 {
                 notes.add(row.line, "skipped, because the amount is 0");
             } else {
                 is_empty = false;
-                visit(&row, msat, notes)?;
+                visit(row, msat, notes)?;
             }
         }
 
@@ -196,6 +202,47 @@ impl<'a> Trace<'a> {
             ));
         }
         Ok(())
+    }
+
+    /// Reads the amount of a row, unless the row's faults may have moved a required cell.
+    fn amount_msat(
+        &self,
+        checked: &CheckedRow<'_>,
+        regular: Option<&Row<'_>>,
+        required: Required,
+        notes: &mut RowNotes,
+    ) -> Result<u64, InputError> {
+        let CheckedRow { row, unclosed_quote, extra_cells } = checked;
+        let position = self.amount.position;
+        if let Some(error) = extra_cells {
+            let is_shifted =
+                required == Required::AllColumns && !self.table.header.ends_with_remarks(position);
+            if is_shifted || self.amount.is_in_doubt(row, regular) {
+                let cause = unclosed_quote.as_ref().unwrap_or(error);
+                return Err(InputError::of_text(self.file, cause.clone()));
+            }
+            notes.add(row.line, "the extra cells are ignored; quote text that has a separator");
+        }
+        if unclosed_quote.is_some() {
+            notes.add(row.line, "an unclosed quote is read as text");
+        }
+        if self.encloses_payment(row) {
+            notes.add(row.line, "a quoted text includes later lines that look like payments");
+        }
+
+        self.amount.msat(row, &self.table, notes).map_err(|problem| match unclosed_quote {
+            Some(error) => InputError::of_text(self.file, error.clone()),
+            None => self.error(row, position, problem, "expected a non-negative number"),
+        })
+    }
+
+    /// Two stray quotes, such as ditto marks, make one cell of the rows between them.
+    fn encloses_payment(&self, row: &Row<'_>) -> bool {
+        let mut later_lines = row.cells.iter().flat_map(|cell| cell.lines().skip(1));
+        later_lines.any(|line| {
+            let cell = line.split(self.table.separator()).nth(self.amount.position);
+            cell.is_some_and(|cell| amount::decimal(cell.trim()).is_some())
+        })
     }
 
     fn is_total(&self, row: &Row<'_>) -> bool {
@@ -280,6 +327,55 @@ mod tests {
             ("seq,sender,receiver,usd\n0,410,810,0.5\n", 500_000),
         ] {
             assert_eq!(parse("t", text), Ok(vec![msat]), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_fault_in_another_cell_costs_no_amount_and_is_counted() {
+        for (text, note) in [
+            ("amount_sat,memo\n1000,2 teas, cake\n7,tea", "extra cells"),
+            ("amount_sat,memo\n1000,2, 3 cakes\n7,tea", "extra cells"),
+            ("amount_sat\n1000,tea\n7", "extra cells"),
+            ("id,amount_sat,fee,memo\n#1,1000,300,tea, cake\n#2,7,0,tea", "extra cells"),
+            ("id,order,amount_sat,memo\n1,#9,1000,(tea, cake)\n2,#8,7,tea", "extra cells"),
+            ("amount_sat,memo\n1000,\"large\n7,tea", "unclosed quote"),
+            ("amount_sat,memo\n1000,\"large, hot\n7,\"tea\"", "unclosed quote"),
+            ("memo,amount_sat\n\"large,1000\n\"small,7", "unclosed quote"),
+            ("amount_sat,memo\n1000,\"\n5,\"\n7,tea", "look like payments"),
+        ] {
+            let mut notes = RowNotes::default();
+            let amounts = Trace::new("t", text).unwrap().amounts_msat(&mut notes, |_| None);
+            assert_eq!(amounts, Ok(vec![1_000_000, 7_000]), "{text}");
+            assert!(notes.sentences("line").any(|sentence| sentence.contains(note)), "{text}");
+        }
+    }
+
+    #[test]
+    fn an_amount_that_may_be_split_or_shifted_is_refused() {
+        for (text, problem) in [
+            ("amount_sat\n1,500", "2 cells"),
+            ("amount_sat,memo\n1,500 sat,tea", "3 cells"),
+            ("amount_sat,fee\n1,500,3\n7,3", "3 cells"),
+            ("amount_sat,fee\n1,500,#N/A", "3 cells"),
+            ("eur,memo\n2,50,tea", "3 cells"),
+            ("date,amount_sat\nJan 5, 2026,1000", "3 cells"),
+            ("memo,items,amount_sat\ntea, large,2,1000\ntea,1,7", "4 cells"),
+            ("memo,amount_sat\ntea, large,1000", "3 cells"),
+            ("amount_sat,memo\n\"1000,tea", "unclosed quote"),
+        ] {
+            let error = parse("t", text).unwrap_err();
+            assert!(error.place == "line 2" && error.problem.contains(problem), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn other_amounts_settle_a_mark_before_three_digits() {
+        for text in [
+            "id;sat\n1;750,000\n2;4,000,000",
+            "id;sat\n1;750.000\n2;4.000.000",
+            "id,sat\n1,750.000\n2,4.000.000",
+        ] {
+            assert_eq!(parse("t", text), Ok(vec![750_000_000, 4_000_000_000]), "{text}");
         }
     }
 

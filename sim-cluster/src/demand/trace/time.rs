@@ -1,7 +1,7 @@
 //! The time column of a trace: offsets, Unix times, or ISO 8601 dates.
 
-use super::amount::{ambiguous_mark, decimal};
-use debal_text::{Header, Row, RowNotes, Table, whole};
+use super::amount::decimal;
+use debal_text::{Header, Row, RowNotes, Table, ambiguous_mark, whole};
 use toml::value::{Datetime, Offset};
 
 const STEMS: &[&str] = &[
@@ -64,7 +64,7 @@ impl TimeColumn {
 
     /// pandas writes an index of dates as a first column without a name.
     pub(super) fn of_index(table: &Table<'_>) -> Option<Self> {
-        date_ms(table.rows().next()?.ok()?.cell(0))?;
+        date_ms(table.lenient_rows().next()?.ok()?.row.cell(0))?;
         table.header.name(0).is_empty().then_some(Self { position: 0, unit_ms: None, date: None })
     }
 

@@ -6,7 +6,7 @@ use crate::InputError;
 use crate::builder::RawPolicy;
 use crate::names::NodeId;
 use debal_text::{Header, Row, amount, whole};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A smaller number with a fraction may be a share, an amount in BTC, or have a thousands point.
 const MIN_FRACTIONAL_AMOUNT: u64 = 1_000;
@@ -88,11 +88,13 @@ fn parse_msat(cell: &str, unit: Unit) -> Result<u64, String> {
 pub(super) struct OptionalCells<'a> {
     source: Source<'a>,
     pub(super) unusable: BTreeMap<usize, InputError>,
+    /// Unusable columns that never refuse the file, because each of their rows is valid alone.
+    pub(super) tolerated: BTreeSet<usize>,
 }
 
 impl<'a> OptionalCells<'a> {
     pub(super) const fn new(source: Source<'a>) -> Self {
-        Self { source, unusable: BTreeMap::new() }
+        Self { source, unusable: BTreeMap::new(), tolerated: BTreeSet::new() }
     }
 
     pub(super) fn reject(&mut self, line: usize, column: usize, problem: String, fix: &str) {
@@ -100,8 +102,9 @@ impl<'a> OptionalCells<'a> {
     }
 
     fn cell<'r>(&self, row: &'r Row<'_>, column: usize) -> Option<&'r str> {
-        Some(row.cell(column))
-            .filter(|cell| !cell.is_empty() && !self.unusable.contains_key(&column))
+        // A spreadsheet quotes a comment that has a separator.
+        let has_value = |cell: &&str| !cell.is_empty() && !cell.starts_with("# ");
+        Some(row.cell(column)).filter(has_value).filter(|_| !self.unusable.contains_key(&column))
     }
 
     pub(super) fn flag(&mut self, row: &Row<'_>, column: Option<usize>) -> Option<bool> {

@@ -5,6 +5,9 @@ use crate::builder::RawPolicy;
 use debal_text::{Row, RowNotes, whole};
 use std::collections::{HashMap, HashSet};
 
+const NO_ID: &[&str] =
+    &["", "-", "?", "na", "n/a", "nan", "none", "null", "new", "pending", "tbd", "unknown"];
+
 pub(super) struct TableChannel {
     /// The line of its first row.
     pub(super) line: usize,
@@ -30,6 +33,18 @@ impl TableChannel {
         self.capacity_msat.map_or(Some(0), |msat| balances.try_fold(msat, u64::checked_sub))
     }
 
+    /// Whether a row with this channel's id and nodes is one of its directions. An id that may be
+    /// a description, such as `alice-bob`, can only name the reverse direction.
+    fn is_described_by(&self, other: &Self, is_certain_id: bool) -> bool {
+        let is_reverse = !self.has_reverse_row && other.ends != self.ends;
+        let has_same_capacity = other.capacity_msat == self.capacity_msat;
+        if is_certain_id {
+            is_reverse || has_same_capacity
+        } else {
+            is_reverse && has_same_capacity
+        }
+    }
+
     fn merge(&mut self, other: &Self, layout: &Layout, notes: &mut RowNotes) {
         if other.capacity_msat != self.capacity_msat {
             let reason = "the channel keeps the other capacity of its first row; if these are \
@@ -52,11 +67,22 @@ impl TableChannel {
     }
 }
 
+/// The rows that have one id.
+struct IdUsage {
+    /// The channel of the first of them.
+    position: usize,
+    rows: usize,
+    /// Whether they connect different pairs of nodes.
+    is_shared: bool,
+}
+
 #[derive(Default)]
 pub(super) struct Channels {
     pub(super) list: Vec<TableChannel>,
-    by_key: HashMap<String, usize>,
+    by_id: HashMap<String, IdUsage>,
     pairs: HashSet<[usize; 2]>,
+    /// The values that identify no channel, such as `public`.
+    labels: HashSet<String>,
 }
 
 impl Channels {
@@ -69,26 +95,37 @@ impl Channels {
         notes: &mut RowNotes,
     ) -> &TableChannel {
         let next = self.list.len();
-        let mut id = |column: Option<usize>| read_id(row, column?, notes);
-        let key = id(layout.channel_id).or_else(|| {
-            let mut ids = [id(layout.reverse_id)?, id(layout.id)?];
-            ids.sort();
-            Some(ids.join("\n"))
-        });
+        let id = self.id(row, layout, notes);
+        let is_certain_id =
+            id.as_ref().is_some_and(|id| !layout.has_vague_ids || has_form_of_id(id));
         // Different values of a bare `id` may only number the rows.
-        let is_identified = (key.is_some() && layout.channel_id.is_some()) || layout.is_cloth;
-        let key = key.or_else(|| id(layout.id.filter(|_| layout.channel_id.is_none())));
+        let mut is_identified = (id.is_some() && layout.channel_id.is_some()) || layout.is_cloth;
 
-        let position = key.map_or(next, |key| *self.by_key.entry(key).or_insert(next));
-        if let Some(earlier) = self.list.get_mut(position) {
-            if earlier.pair() == channel.pair() {
-                earlier.merge(&channel, layout, notes);
-                return &self.list[position];
+        if let Some(id) = id {
+            let unused = IdUsage { position: next, rows: 0, is_shared: false };
+            let usage = self.by_id.entry(id).or_insert(unused);
+            usage.rows += 1;
+            match self.list.get_mut(usage.position) {
+                None => {}
+                Some(earlier) if earlier.pair() != channel.pair() => usage.is_shared = true,
+                Some(earlier)
+                    if !layout.is_plain || earlier.is_described_by(&channel, is_certain_id) =>
+                {
+                    earlier.merge(&channel, layout, notes);
+                    if layout.is_plain && !is_certain_id {
+                        let reason = "read as the reverse direction of the earlier row with its id";
+                        notes.add(row.line, reason);
+                    }
+                    return &self.list[usage.position];
+                }
+                Some(_) => {
+                    notes.add(
+                        row.line,
+                        "kept as a further channel, although an earlier row has its id",
+                    );
+                    is_identified = true;
+                }
             }
-            notes.add(
-                row.line,
-                "kept as a further channel, although one between other nodes has its id",
-            );
         }
 
         if !self.pairs.insert(channel.pair()) && !is_identified {
@@ -99,6 +136,49 @@ impl Channels {
         self.list.push(channel);
         &self.list[next]
     }
+
+    /// The value that the rows of one channel have in common.
+    fn id(&self, row: &Row<'_>, layout: &Layout, notes: &mut RowNotes) -> Option<String> {
+        let mut read = |column: Option<usize>| read_id(row, column?, notes);
+        let id = read(layout.channel_id).or_else(|| {
+            let mut ids = [read(layout.reverse_id)?, read(layout.id)?];
+            ids.sort();
+            Some(ids.join("\n"))
+        });
+        let id = id.or_else(|| read(layout.id.filter(|_| layout.channel_id.is_none())))?;
+
+        if self.labels.contains(&id) {
+            let reason = "the id is ignored, because its column has one value for channels between \
+                          different nodes";
+            notes.add(row.line, reason);
+            return None;
+        }
+        Some(id)
+    }
+
+    pub(super) fn has_shared_ids(&self) -> bool {
+        self.by_id.values().any(|usage| usage.is_shared)
+    }
+
+    /// An empty list in which the shared ids are labels. If half of the rows have such an id, the
+    /// others are labels too, although they happen to stand beside only one pair of nodes.
+    pub(super) fn cleared(self) -> Self {
+        let rows: usize = self.by_id.values().map(|usage| usage.rows).sum();
+        let shared = self.by_id.values().filter(|usage| usage.is_shared);
+        let shared_rows: usize = shared.map(|usage| usage.rows).sum();
+        let has_only_labels = 2 * shared_rows >= rows;
+
+        let mut labels = self.labels;
+        let found = self.by_id.into_iter().filter(|(_, usage)| has_only_labels || usage.is_shared);
+        labels.extend(found.map(|(id, _)| id));
+        Self { labels, ..Self::default() }
+    }
+}
+
+/// Whether it is a number, a short channel id or a channel point.
+fn has_form_of_id(id: &str) -> bool {
+    let is_numeric = id.chars().all(|sign| sign.is_ascii_digit() || matches!(sign, 'x' | ':'));
+    is_numeric || id.chars().take_while(char::is_ascii_hexdigit).count() == 64
 }
 
 fn read_id(row: &Row<'_>, column: usize, notes: &mut RowNotes) -> Option<String> {
@@ -107,7 +187,7 @@ fn read_id(row: &Row<'_>, column: usize, notes: &mut RowNotes) -> Option<String>
         notes.add(row.line, "the id is ignored, because it was rounded; save its column as text");
         return None;
     }
-    if ["", "-", "na", "n/a", "nan", "none", "null"].contains(&cell.as_str()) {
+    if NO_ID.contains(&cell.as_str()) {
         return None;
     }
 

@@ -120,6 +120,11 @@ pub(crate) struct Layout {
     pub(super) closed: Option<usize>,
     pub(super) snapshot: Option<usize>,
     pub(super) is_cloth: bool,
+    /// The ids are in a column `channel` or `id`, which may as well hold a description.
+    pub(super) has_vague_ids: bool,
+    /// It has `node1`, `node2` and a capacity in sat. Releases up to 0.1.3 read such a table
+    /// whatever its ids, snapshots and states were, so these must not cost it a channel in error.
+    pub(super) is_plain: bool,
     /// LNTrafficSimulator writes the policy of `trg` into the row from `src`.
     pub(super) has_target_policies: bool,
 }
@@ -157,18 +162,23 @@ impl Layout {
             end(second, "2", &["balance2", "node2_balance", "target_balance"]),
         ];
 
+        let channel_id = header.take_names(CHANNEL_ID);
+        let reverse_id = header.take_names(&["counter_edge_id", "reverse_edge_id", "reverse_id"]);
         let layout = Self {
             ends,
             capacity,
-            channel_id: header.take_names(CHANNEL_ID),
+            channel_id,
             id: header.take_names(&["id", "edge_id"]),
-            reverse_id: header.take_names(&["counter_edge_id", "reverse_edge_id", "reverse_id"]),
+            reverse_id,
             min_htlc: header.take(MIN_HTLC),
             cltv: header.take(CLTV),
             disabled: header.take(&["disabled"]),
             closed: header.take(&["is_closed"]),
             snapshot: header.take(&["snapshot_id"]),
             is_cloth,
+            has_vague_ids: reverse_id.is_none() && channel_id == header.find(&["channel"]),
+            is_plain: header.find(&["node1"]) == Some(first)
+                && capacity.is_some_and(|column| column.unit == Unit::Sat),
             has_target_policies: ["snapshot_id", "trg", "fee_rate_milli_msat"]
                 .iter()
                 .all(|name| header.find(&[name]).is_some()),
@@ -190,6 +200,15 @@ impl Layout {
                 column.unit = *unit;
             }
         }
+    }
+
+    /// The columns whose values are normally whole numbers.
+    pub(super) fn integer_columns(&self) -> Vec<usize> {
+        let amounts = self.ends.iter().filter_map(|end| end.balance).chain(self.capacity);
+        let amounts = amounts.filter(|column| column.unit != Unit::Btc);
+        let fees = self.ends.iter().flat_map(|end| [end.fee_rate, end.base_fee]);
+        let policies = fees.chain([self.min_htlc, self.cltv]).flatten();
+        amounts.map(|column| column.position).chain(policies).collect()
     }
 
     /// With ids, a channel may have a row for each direction.

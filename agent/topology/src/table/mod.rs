@@ -7,6 +7,8 @@ mod cells;
 mod channels;
 mod columns;
 mod network;
+mod snapshots;
+mod thousands;
 
 pub(crate) use cells::Source;
 pub(crate) use columns::Layout;
@@ -15,6 +17,7 @@ use crate::builder::RawPolicy;
 use crate::{InputError, Topology};
 use debal_text::{Row, Table, TextError};
 use network::Network;
+use thousands::Thousands;
 
 /// A policy that asks nothing and forbids nothing.
 pub const FREE: RawPolicy =
@@ -41,7 +44,9 @@ pub fn parse(file: &str, text: &str) -> Result<Option<Topology>, InputError> {
     }
 
     let source = Source { file, place: "line", header: &table.header, layout: &layout };
-    let mut network = read(source, || table.rows().skip(skipped))?;
+    let thousands = Thousands::new(&table, &layout);
+    let rows = || table.rows().skip(skipped).map(|row| row.map(|row| thousands.remove(row)));
+    let mut network = read(source, rows)?;
     // A first row without a digit passes for a row of units, but may be a channel between names.
     if let Some(row) = units.filter(|row| network.has_node_of(row)) {
         network.add(&row)?;
@@ -49,11 +54,15 @@ pub fn parse(file: &str, text: &str) -> Result<Option<Topology>, InputError> {
     for line in table.commented_lines() {
         network.note(line, "skipped as a comment; quote a first cell that begins with #");
     }
+    for line in &thousands.assumed_lines {
+        network.note(*line, "a comma before three digits is read as a thousands separator");
+    }
     network.build().map(Some)
 }
 
 /// Reads the rows, and once more if an optional column turns out to be unusable: the values of
-/// such a column that look valid probably have another meaning too.
+/// such a column that look valid probably have another meaning too. The same goes for ids that turn
+/// out to be labels.
 pub(crate) fn read<'a, 'r, Rows: Iterator<Item = Result<Row<'r>, TextError>>>(
     source: Source<'a>,
     rows: impl Fn() -> Rows,
@@ -64,10 +73,15 @@ pub(crate) fn read<'a, 'r, Rows: Iterator<Item = Result<Row<'r>, TextError>>>(
         for row in rows() {
             network.add(&row.map_err(|error| InputError::of_text(source.file, error))?)?;
         }
-        if network.unusable_columns() == known {
+        network.reject_misleading_filters();
+
+        network = if network.has_shared_ids() {
+            network.restart_without_labels()
+        } else if network.unusable_columns() > known {
+            network.restart()?
+        } else {
             return Ok(network);
-        }
-        network = network.restart()?;
+        };
     }
 }
 

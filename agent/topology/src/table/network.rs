@@ -3,6 +3,7 @@
 use super::cells::{OptionalCells, Source};
 use super::channels::{Channels, TableChannel};
 use super::columns::{self, EndColumns};
+use super::snapshots::Snapshots;
 use super::{numbered_id, numbered_key, too_many_channels};
 use crate::names::NodeId;
 use crate::{GraphBuilder, InputError, MAX_CHANNELS, MAX_NODES, Topology};
@@ -25,7 +26,8 @@ pub(crate) struct Network<'a> {
     nodes: BTreeMap<NodeId, TableNode>,
     channels: Channels,
     rows: usize,
-    snapshot: Option<String>,
+    snapshots: Snapshots,
+    first_closed_line: Option<usize>,
     notes: RowNotes,
 }
 
@@ -37,7 +39,8 @@ impl<'a> Network<'a> {
             nodes: BTreeMap::new(),
             channels: Channels::default(),
             rows: 0,
-            snapshot: None,
+            snapshots: Snapshots::default(),
+            first_closed_line: None,
             notes: RowNotes::default(),
         }
     }
@@ -55,11 +58,42 @@ impl<'a> Network<'a> {
             let mut balances = layout.ends.iter().filter_map(|end| end.balance);
             let gives_capacity =
                 layout.capacity.is_none() && balances.any(|balance| balance.position == column);
-            if gives_capacity || (has_names && columns::is_unambiguous(header, column)) {
+            let is_mistake = has_names
+                && columns::is_unambiguous(header, column)
+                && !self.cells.tolerated.contains(&column);
+            if gives_capacity || is_mistake {
                 return Err(error.clone());
             }
         }
-        Ok(Self { cells: self.cells, ..Self::new(self.source) })
+        Ok(Self { cells: self.cells, channels: self.channels.cleared(), ..Self::new(self.source) })
+    }
+
+    pub(super) fn has_shared_ids(&self) -> bool {
+        self.channels.has_shared_ids()
+    }
+
+    /// An empty network that pairs no rows by a label. It judges all columns anew, because wrongly
+    /// paired rows may have contradicted each other.
+    pub(super) fn restart_without_labels(self) -> Self {
+        Self { channels: self.channels.cleared(), ..Self::new(self.source) }
+    }
+
+    /// After the last row, rejects the columns that have skipped rows for no plausible reason.
+    pub(super) fn reject_misleading_filters(&mut self) {
+        let layout = self.source.layout;
+        if !layout.is_plain {
+            return;
+        }
+
+        if let Some((column, line)) = layout.snapshot.zip(self.snapshots.unrelated_line()) {
+            let problem = "the later snapshots do not repeat the first one's channels".to_owned();
+            self.cells.reject(line, column, problem, "remove the rows that you do not want");
+        } else if let Some((column, line)) = layout.closed.zip(self.first_closed_line)
+            && self.channels.list.is_empty()
+        {
+            let problem = "every channel is closed".to_owned();
+            self.cells.reject(line, column, problem, "write no for the open ones");
+        }
     }
 
     pub(super) fn note(&mut self, line: usize, reason: &'static str) {
@@ -74,6 +108,11 @@ impl<'a> Network<'a> {
     pub(super) fn add(&mut self, row: &Row<'_>) -> Result<(), InputError> {
         let source = self.source;
         let layout = source.layout;
+        if self.is_quoted_comment(row) {
+            self.note(row.line, "skipped as a comment");
+            return Ok(());
+        }
+
         let index = self.rows;
         self.rows += 1;
         if let Some(reason) = self.reason_to_skip(row) {
@@ -99,6 +138,11 @@ impl<'a> Network<'a> {
             policies: [first, second].map(|end| self.cells.policy(row, end)),
             has_reverse_row: false,
         };
+        if layout.is_plain && channel.policies[0].disabled {
+            self.note(row.line, "forwards no payments, because it is marked as disabled");
+        }
+
+        let is_valid_alone = channel.unassigned_msat().is_some();
         let channel = self.channels.add(row, channel, layout, &mut self.notes);
         if channel.unassigned_msat().is_none() {
             let problem = format!(
@@ -106,10 +150,7 @@ impl<'a> Network<'a> {
                 channel.balances_msat.iter().flatten().map(|msat| msat / 1_000).sum::<u64>(),
                 channel.capacity_msat.unwrap_or(0) / 1_000
             );
-            for column in layout.ends.iter().filter_map(|end| end.balance) {
-                let fix = "both ends together hold at most the capacity";
-                self.cells.reject(row.line, column.position, problem.clone(), fix);
-            }
+            self.reject_balances(row.line, &problem, layout.is_plain && is_valid_alone);
         }
 
         if self.channels.list.len() > MAX_CHANNELS {
@@ -118,14 +159,46 @@ impl<'a> Network<'a> {
         Ok(())
     }
 
+    /// Beside `balance1_sat`, a column such as `target_balance` is blamed first.
+    fn reject_balances(&mut self, line: usize, problem: &str, is_tolerated: bool) {
+        let Source { header, layout, .. } = self.source;
+        let columns = layout.ends.iter().filter_map(|end| Some(end.balance?.position));
+        let (numbered, vague): (Vec<usize>, Vec<usize>) =
+            columns.partition(|column| header.name(*column).contains(['1', '2']));
+        let has_usable_vague = vague.iter().any(|column| !self.cells.unusable.contains_key(column));
+
+        for column in if has_usable_vague { vague } else { numbered } {
+            if is_tolerated && !self.cells.unusable.contains_key(&column) {
+                self.cells.tolerated.insert(column);
+            }
+            let fix = "both ends together hold at most the capacity";
+            self.cells.reject(line, column, problem.to_owned(), fix);
+        }
+    }
+
+    /// A spreadsheet quotes a comment that has a separator. A row with `#REF!` has other cells.
+    fn is_quoted_comment(&self, row: &Row<'_>) -> bool {
+        let mut nodes = self.source.layout.ends.iter().map(|end| row.cell(end.node));
+        row.cell(0).starts_with('#')
+            && (row.cells.len() == 1 || nodes.any(|node| node.starts_with("# ")))
+    }
+
     fn reason_to_skip(&mut self, row: &Row<'_>) -> Option<&'static str> {
         let layout = self.source.layout;
-        if let Some(snapshot) = layout.snapshot.map(|column| row.cell(column))
-            && self.snapshot.get_or_insert_with(|| snapshot.to_owned()) != snapshot
+        if let Some(column) =
+            layout.snapshot.filter(|column| !self.cells.unusable.contains_key(column))
         {
-            return Some("skipped, because only the first snapshot_id is read");
+            let pair = layout.ends.each_ref().map(|end| NodeId::new(row.cell(end.node)));
+            if !self.snapshots.add(row.line, row.cell(column), pair) {
+                return Some("skipped, because only the first snapshot_id is read");
+            }
         }
-        self.cells.flag(row, layout.closed)?.then_some("skipped, because the channel is closed")
+
+        if self.cells.flag(row, layout.closed) == Some(true) {
+            self.first_closed_line.get_or_insert(row.line);
+            return Some("skipped, because the channel is closed");
+        }
+        None
     }
 
     fn add_node(&mut self, row: &Row<'_>, end: &EndColumns) -> Result<usize, InputError> {

@@ -175,13 +175,18 @@ fn every_doubtful_row_is_counted_with_its_reason() {
     for (column, rows, channels, reason) in [
         ("note", "0,1,9\n1,0,9", 2, "kept as a parallel channel"),
         ("id", "0,1,9,1\n1,0,9,2", 2, "kept as a parallel channel"),
-        ("scid", "0,1,9,1\n1,2,9,1", 2, "kept as a further channel"),
+        ("scid", "0,1,9,1\n0,1,8,1", 2, "kept as a further channel"),
+        ("channel", "0,1,9,0-1\n0,1,9,0-1", 2, "kept as a further channel"),
+        ("channel", "0,1,9,0-1\n1,0,9,0-1", 1, "read as the reverse direction"),
+        ("channel", "0,1,9,8x1x0\n0,1,9,8x1x0", 1, "skipped, because an earlier row"),
+        ("disabled", "0,1,9,no\n1,2,9,yes", 2, "forwards no payments"),
+        ("note", "0,1,9\n\"# closed, for now\"", 1, "skipped as a comment"),
         ("scid", "0,1,9,1\n0,1,9,1", 1, "skipped, because an earlier row"),
         ("scid", "0,1,9,1\n1,0,8,1", 1, "the channel keeps the other capacity"),
         ("scid", "0,1,9,1\n1,2,9,7.1E+17", 2, "the id is ignored"),
         ("scid", "0,1,9,1\n1,2,9,2\n1,0,9,1", 2, "used for both directions"),
         ("is_closed", "0,1,9,0\n1,2,9,1", 1, "skipped, because the channel is closed"),
-        ("snapshot_id", "0,1,9,0\n1,2,9,1", 1, "skipped, because only the first snapshot_id"),
+        ("snapshot_id", "0,1,9,0\n1,0,8,1", 1, "skipped, because only the first snapshot_id"),
         ("note", "0,1,9\n#1,2,9", 1, "skipped as a comment"),
         ("note", "0,1,9\n1,2,5000.25", 2, "the capacity is rounded down"),
     ] {
@@ -218,6 +223,72 @@ fn a_column_that_earlier_releases_ignored_refuses_no_table() {
         let note = read.graph.notes.remove(0);
         assert!(note.starts_with(&format!("line 3, column {column}")), "{note}");
         assert_eq!(read, file(&[&format!("0,{node},9\n{node},2,9")]).unwrap().into(), "{column}");
+    }
+}
+
+#[test]
+fn a_column_with_another_meaning_drops_no_channel() {
+    let rows = ["a,b,900,800", "a,b,900,700", "b,a,900,600", "b,c,500,0", "c,a,400,0"];
+    let header = "node1,node2,capacity_sat,balance1_sat";
+    let expected = topology(&format!("{header}\n{}", rows.join("\n")));
+
+    for (column, values, warning) in [
+        ("channel", ["public"; 5], "the id is ignored"),
+        ("channel", ["private", "public", "private", "public", "public"], "the id is ignored"),
+        ("id", ["1", "2", "2", "1", "1"], "the id is ignored"),
+        ("channel_id", ["0"; 5], "the id is ignored"),
+        ("scid", ["pending", "pending", "pending", "7", "8"], "kept as a parallel channel"),
+        ("snapshot_id", ["1", "2", "1", "3", "4"], "do not repeat"),
+        ("is_closed", ["yes"; 5], "every channel is closed"),
+        ("target_balance", ["450", "450", "450", "250", "200"], "column target_balance"),
+    ] {
+        let lines = rows.iter().zip(values).map(|(row, value)| format!("{row},{value}\n"));
+        let mut read = topology(&format!("{header},{column}\n{}", lines.collect::<String>()));
+        assert!(read.graph.notes.concat().contains(warning), "{column}: {:?}", read.graph.notes);
+        read.graph.notes.clone_from(&expected.graph.notes);
+        assert_eq!(read, expected, "{column}: {values:?}");
+    }
+}
+
+#[test]
+fn a_placeholder_among_ids_leaves_the_other_rows_paired() {
+    let rows = "0,1,9,7\n1,0,9,7\n1,2,8,8\n2,1,8,8\n2,3,7,0\n3,0,6,0";
+    let graph = topology(&format!("node1,node2,capacity,scid\n{rows}")).graph;
+    assert_eq!(capacities_sat(&graph), [9, 8, 7, 6]);
+}
+
+#[test]
+fn directions_whose_balances_contradict_each_other_refuse_no_table() {
+    let read = topology("node1,node2,capacity,balance1_sat,scid\na,b,9,8,7\nb,a,9,8,7");
+    assert_eq!((capacities_sat(&read.graph), read.first_sat.len()), (vec![9], 0));
+    assert!(read.graph.notes[0].contains("the whole column is ignored"));
+}
+
+#[test]
+fn a_quoted_comment_is_no_value() {
+    let read = named("a,b,900,400,\"# no fees, yet\"\nb,a,900").unwrap();
+    assert_eq!(capacities_sat(&read.graph), [900, 900]);
+}
+
+#[test]
+fn other_cells_settle_a_mark_before_three_digits() {
+    for text in [
+        "node1,node2,capacity,fee_ppm\n0,1,\"750,000\",\"1,200\"\n1,2,\"4,000,000\"",
+        "node1;node2;capacity;fee_ppm\n0;1;750,000;1,200\n1;2;4,000,000",
+        "node1;node2;capacity;fee_ppm\n0;1;750.000;1.200\n1;2;4.000.000",
+    ] {
+        let graph = topology(text).graph;
+        assert_eq!(capacities_sat(&graph), [750_000, 4_000_000], "{text}");
+        assert_eq!((graph.channels[0].policies[0].ppm, graph.notes), (1_200, vec![]), "{text}");
+    }
+
+    let alone = file(&["0,1,\"750,000\""]).unwrap();
+    assert_eq!(capacities_sat(&alone), [750_000]);
+    assert!(alone.notes[0].contains("thousands separator"));
+
+    for rows in ["0;1;750,000", "0;1;750.000\n1;2;4,000,000", "0;1;750,000\n1;2;4.000.000"] {
+        let error = parse("f", &format!("node1;node2;capacity\n{rows}")).unwrap_err();
+        assert!(error.problem.contains("may be 750000 or a fraction"), "{rows}");
     }
 }
 

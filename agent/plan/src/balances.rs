@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::Path;
 
-use debal_text::{Columns, Row, TextError};
+use debal_text::{Columns, DigitGrouping, Row, TextError};
 use debal_topology::balances::StartingBalances;
 use debal_topology::{Graph, InputError, MAX_CHANNELS};
 
@@ -101,6 +101,10 @@ fn read(path: &Path, graph: &Graph, err: &mut dyn Write) -> Result<Vec<Option<u6
         let fix = "each line needs a channel id and its first node's balance in msat";
         return Err(refused(TextError::whole("the file lists no channels", fix)));
     }
+
+    let mut grouping = DigitGrouping::default();
+    layout.rows.iter().for_each(|row| grouping.observe(row, &layout.columns.at[1..]));
+
     let mut held = vec![None; graph.channels.len()];
     for row in layout.rows {
         let wrong = |problem: String| {
@@ -119,8 +123,8 @@ fn read(path: &Path, graph: &Graph, err: &mut dyn Write) -> Result<Vec<Option<u6
         let Some(&index) = place.get(&channel) else {
             return Err(wrong(format!("the graph has no such channel ({shown})")));
         };
-        let amount =
-            debal_text::whole(amount).map_err(|why| wrong(format!("invalid amount: {why}")))?;
+        let amount = debal_text::whole(&grouping.ungroup(amount))
+            .map_err(|why| wrong(format!("invalid amount: {why}")))?;
         let amount = amount.saturating_mul(layout.unit_msat);
         if amount > graph.channels[index].capacity_msat() {
             return Err(wrong(format!("{amount} msat is more than the channel's capacity")));

@@ -204,6 +204,42 @@ fn balances_are_read_from_whatever_a_spreadsheet_saves() {
 }
 
 #[test]
+fn other_balances_settle_a_mark_before_three_digits() {
+    let files = Files::new();
+    let edges = [[1, 2], [2, 3], [3, 1]].map(|ends| edge(ends[0], ends, 1_000_000, 0, ""));
+    let file = files.write("graph.json", graph(&FOUR[..3], &edges));
+    let optimum = |rows: &str| {
+        let held = files.write("held.csv", format!("channel;balance_sat\n{rows}"));
+        let (code, out, err) = command(&["circulate", &file, "--balances", &held, "--json"]);
+        assert_eq!(code, 0, "{err}");
+        parse_json(&out).unwrap().get("optimum_exact").unwrap().clone()
+    };
+
+    let grouped = "1x1x0;750,000\n2x1x0;1,000,000\n3x1x0;900,000";
+    assert_eq!(optimum(grouped), optimum(&grouped.replace(',', "")));
+}
+
+#[test]
+fn a_network_with_hubs_in_its_names_is_solved_in_both_modes() {
+    let files = Files::new();
+    let text = r#"{"network": {"nodes": ["@North", "@South", "Fund_North", "Vault_b_South"],
+        "edges": [
+            {"src": "@North", "dest": "@South", "variableFee": 0, "timeSec": 600, "tags": ["slow"]},
+            {"src": "@North", "dest": "@South", "variableFee": 0.01, "timeSec": 5}]},
+        "current": {"Fund_North": 800}, "target": {"Fund_North": 0, "Vault_b_South": 800}}"#;
+    let file = files.write("p.json", text);
+
+    for (mode, link) in [("cheapest", "e4"), ("fastest", "e5")] {
+        let (code, out, err) = command(&["solve", &file, "--mode", mode, "--json"]);
+        assert_eq!(code, 0, "{err}");
+        let plan = parse_json(&out).unwrap();
+        let steps = plan.get("steps").and_then(Value::as_list).unwrap();
+        let edges = steps.iter().map(|step| step.get("edge").and_then(Value::as_text).unwrap());
+        assert!(edges.eq(["e0", link, "e3"]), "{out}");
+    }
+}
+
+#[test]
 fn a_problem_is_read_with_marks_comments_and_trailing_commas() {
     let files = Files::new();
     let text = r#"{"network": {"nodes": [{"id": "@a"}, {"id": "@b"}], "edges": [{"src": "@a",

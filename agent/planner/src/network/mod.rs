@@ -5,6 +5,7 @@
 //! wrong is refused with the field named.
 
 mod build;
+mod hubs;
 mod read;
 
 use std::collections::BTreeMap;

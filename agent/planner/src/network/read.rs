@@ -3,13 +3,14 @@
 //! It must never ignore a key it does not know: a misspelt limit would be no limit.
 
 use super::build::nearest;
+use super::hubs;
 use super::{InputError, Link, NetworkDefinition, Place};
 use crate::document::Value;
 use crate::exact::Decimal;
 
 const NETWORK_KEYS: [&str; 3] = ["nodes", "edges", "auto_intra"];
 const NODE_KEYS: [&str; 2] = ["id", "hub"];
-const EDGE_KEYS: [&str; 10] = [
+const EDGE_KEYS: [&str; 14] = [
     "src",
     "dest",
     "variable_fee",
@@ -20,9 +21,14 @@ const EDGE_KEYS: [&str; 10] = [
     "transfer_limit",
     "tags",
     "off",
+    "variableFee",
+    "fixedFee",
+    "timeSec",
+    "timeFixed",
 ];
 
-/// Reads `{nodes, edges, auto_intra}`.
+/// Reads `{nodes, edges, auto_intra}`. A node may be a name that implies its hub, and the keys of
+/// an edge may be in camel case.
 ///
 /// # Errors
 /// [`InputError::Network`] that names the field.
@@ -31,14 +37,21 @@ pub fn read_network(value: &Value) -> Result<NetworkDefinition, InputError> {
     let auto_intra = truth(value, "network", "auto_intra")?.unwrap_or(true);
     let nodes = list(value, "network", "nodes")?;
     let places = nodes.iter().enumerate().map(|(n, node)| read_place(node, n));
-    let places = places.collect::<Result<_, _>>()?;
+    let mut places = places.collect::<Result<_, _>>()?;
     let edges = list(value, "network", "edges")?;
     let links = edges.iter().enumerate().map(|(n, edge)| read_link(edge, n));
-    let links = links.collect::<Result<_, _>>()?;
+    let links: Vec<Link> = links.collect::<Result<_, _>>()?;
+
+    let bare_names = (0..nodes.len()).filter(|number| nodes[*number].as_text().is_some());
+    hubs::attach(&mut places, bare_names, &links)?;
     Ok(NetworkDefinition { places, links, auto_intra })
 }
 
 fn read_place(value: &Value, number: usize) -> Result<Place, InputError> {
+    if let Some(id) = value.as_text() {
+        return Ok(Place { id: id.to_owned(), hub: None });
+    }
+
     let at = format!("network.nodes[{number}]");
     known_keys(value, &at, &NODE_KEYS)?;
     let id = required_text(value, &at, "id")?;
@@ -52,7 +65,8 @@ fn read_place(value: &Value, number: usize) -> Result<Place, InputError> {
 fn read_link(value: &Value, number: usize) -> Result<Link, InputError> {
     let at = format!("network.edges[{number}]");
     known_keys(value, &at, &EDGE_KEYS)?;
-    let variable_fee = decimal(value, &at, "variable_fee")?.ok_or_else(|| {
+    let number_under = |names: &[&str]| decimal(value, &at, spelling(value, &at, names)?);
+    let variable_fee = number_under(&["variable_fee", "variableFee"])?.ok_or_else(|| {
         InputError::network(format!("{at}.variable_fee"), "it is missing; use 0 for no fee")
     })?;
     let limit = |name: &str| match present(value, name) {
@@ -67,18 +81,41 @@ fn read_link(value: &Value, number: usize) -> Result<Link, InputError> {
         })?,
         None => Vec::new(),
     };
+    let capacity = match value.get("variableFee").and_then(|_| floor(value.get("capacity")?)) {
+        Some(capacity) => Some(capacity),
+        None => limit("capacity")?,
+    };
     Ok(Link {
         src: required_text(value, &at, "src")?,
         dest: required_text(value, &at, "dest")?,
         variable_fee,
-        fixed_fee: decimal(value, &at, "fixed_fee")?.unwrap_or_default(),
-        time_sec: decimal(value, &at, "time_sec")?.unwrap_or_default(),
-        capacity: limit("capacity")?,
+        fixed_fee: number_under(&["fixed_fee", "fixedFee"])?.unwrap_or_default(),
+        time_sec: number_under(&["time_sec", "timeSec", "timeFixed"])?.unwrap_or_default(),
+        capacity,
         min_amount: limit("min_amount")?.unwrap_or(0),
         transfer_limit: limit("transfer_limit")?,
         tags,
         off: truth(value, &at, "off")?.unwrap_or(false),
     })
+}
+
+/// The one of a key's `names` that is given, or else the first.
+fn spelling<'a>(value: &Value, at: &str, names: &[&'a str]) -> Result<&'a str, InputError> {
+    let mut given = names.iter().copied().filter(|name| present(value, name).is_some());
+    match (given.next(), given.next()) {
+        (Some(one), Some(other)) => {
+            Err(InputError::network(format!("{at}.{other}"), format!("it repeats {one}")))
+        }
+        (found, _) => Ok(found.unwrap_or(names[0])),
+    }
+}
+
+/// The camel-case format comes from JavaScript, where a capacity may be `1e9` or have a fraction.
+fn floor(value: &Value) -> Option<u64> {
+    let Value::Number(text) = value else { return None };
+    let number = Decimal::parse(text).filter(|number| !number.is_negative())?;
+    let whole = number.scaled(number.places())? / 10_i128.pow(number.places());
+    i64::try_from(whole).ok().map(i64::unsigned_abs)
 }
 
 /// What an amount's error says, without the field.
@@ -167,4 +204,64 @@ fn decimal(value: &Value, at: &str, key: &str) -> Result<Option<Decimal>, InputE
     let number = Decimal::parse(text);
     let reason = || format!("{shown:?} is not a number with at most 18 decimal places");
     Ok(Some(number.ok_or_else(|| InputError::network(field(), reason()))?))
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+    use crate::document::parse_json;
+
+    fn read(nodes: &str, edge: &str) -> Result<NetworkDefinition, InputError> {
+        let text = format!(r#"{{"nodes": [{nodes}], "edges": [{edge}]}}"#);
+        read_network(&parse_json(&text).unwrap())
+    }
+
+    fn link(keys: &str) -> Result<Link, InputError> {
+        let edge = format!(r#"{{"src": "@a", "dest": "@b", {keys}}}"#);
+        Ok(read(r#""@a", "@b""#, &edge)?.links.remove(0))
+    }
+
+    #[test]
+    fn a_name_implies_its_hub() {
+        let nodes = r#""Fund_x_Test_net", "@net", "@Test_net", "<Cash>", "+agoric", "bank_1",
+            "solo", {"id": "Own_net"}"#;
+        let edge = r#"{"src": "bank_1", "dest": "@agoric", "variableFee": 0}"#;
+        let places = read(nodes, edge).unwrap().places;
+
+        let hubs = places.iter().map(|place| place.hub.as_deref().unwrap_or("-"));
+        assert!(hubs.eq(["@Test_net", "-", "-", "@agoric", "@agoric", "-", "-", "-", "-"]));
+        assert_eq!(places[8].id, "@agoric");
+    }
+
+    #[test]
+    fn a_leaf_without_a_hub_or_a_link_is_refused() {
+        let error = read(r#""@North", "Fund_north""#, "").unwrap_err();
+        assert_eq!(error.field(), Some("network.nodes[1]"));
+        assert!(error.to_string().ends_with("did you mean \"@North\"?"), "{error}");
+    }
+
+    #[test]
+    fn keys_in_camel_case_mean_the_same() {
+        let expected =
+            link(r#""variable_fee": 0.5, "fixed_fee": 3, "time_sec": 7, "capacity": 2000"#)
+                .unwrap();
+        for rest in [r#""timeSec": 7, "capacity": 2e3"#, r#""timeFixed": 7, "capacity": 2000.75"#] {
+            let keys = format!(r#""variableFee": 0.5, "fixedFee": 3, {rest}"#);
+            assert_eq!(link(&keys).unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn a_repeated_key_or_a_wrong_capacity_is_named() {
+        for (keys, field) in [
+            (r#""variable_fee": 0, "variableFee": 1"#, "variableFee"),
+            (r#""variableFee": 0, "capacity": -0.5"#, "capacity"),
+            (r#""variableFee": 0, "capacity": 1e19"#, "capacity"),
+            (r#""variable_fee": 0, "capacity": 1.5"#, "capacity"),
+        ] {
+            let error = link(keys).unwrap_err();
+            assert_eq!(error.field().unwrap(), format!("network.edges[0].{field}"));
+        }
+    }
 }

@@ -5,6 +5,10 @@
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use std::path::PathBuf;
 
+pub(super) const DEFAULT_SEED: u64 = 1;
+pub(super) const DEFAULT_SEEDS: usize = 10;
+pub(super) const DEFAULT_ROUNDS: u8 = 5;
+
 /// Train, evaluate and export the models.
 #[derive(Debug, Parser)]
 #[command(name = "debal learn", version, max_term_width = 100)]
@@ -39,9 +43,9 @@ pub enum Command {
 /// What is learned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum What {
-    /// The node policy: a channel end's target, urgency and lending range.
+    /// Version 1's node policy: a channel end's target, urgency and lending range.
     Policy,
-    /// The residual of the time-to-depletion forecast.
+    /// The residual of version 1's time-to-depletion forecast.
     Forecast,
     /// Success probabilities of arcs.
     Arcs,
@@ -69,7 +73,7 @@ pub struct Train {
     #[arg(long, value_enum)]
     pub what: What,
     /// Random seed.
-    #[arg(long, default_value_t = 1)]
+    #[arg(long, default_value_t = DEFAULT_SEED)]
     pub seed: u64,
     /// Training time profile.
     #[arg(long, value_enum, default_value = "full")]
@@ -78,7 +82,8 @@ pub struct Train {
     #[arg(long, value_name = "N")]
     pub generations: Option<usize>,
     /// Rounds of the schedule (`--what rounds`).
-    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u8).range(1..=64))]
+    #[arg(long, value_name = "N", default_value_t = DEFAULT_ROUNDS)]
+    #[arg(value_parser = clap::value_parser!(u8).range(1..=64))]
     pub rounds: u8,
     /// For `arcs`: no messages between channels, the ablation of B4.
     #[arg(long)]
@@ -104,9 +109,10 @@ pub struct Evaluate {
     #[arg(long, value_name = "FILE")]
     pub model: Option<PathBuf>,
     /// Samples per metric.
-    #[arg(long, default_value_t = 10)]
+    #[arg(long, default_value_t = DEFAULT_SEEDS)]
     pub seeds: usize,
-    /// Also evaluate on recorded forwards (`unix_ms,chan_in,chan_out,in_msat,out_msat`).
+    /// Also evaluate `--what forecast` on recorded forwards
+    /// (`unix_ms,chan_in,chan_out,in_msat,out_msat`).
     #[arg(long, value_name = "FILE")]
     pub forwards: Option<PathBuf>,
     /// Also evaluate on this graph file (`--what rounds`), or on pieces of it (`--what balances`).

@@ -8,6 +8,7 @@ mod args;
 mod balances;
 mod files;
 mod show;
+mod unused;
 
 use crate::es::State;
 use crate::node::{contest, training};
@@ -40,6 +41,10 @@ pub fn run(args: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
         Ok(line) => line,
         Err(code) => return code,
     };
+    for warning in unused::warnings(&line.command) {
+        let _ = writeln!(err, "warning: {warning}");
+    }
+
     let done = match &line.command {
         Command::Train(given) => train(given, &command_line(args), err),
         Command::Evaluate(given) => evaluate(given, err),
@@ -200,6 +205,7 @@ fn export(
 }
 
 fn evaluate(given: &Evaluate, err: &mut dyn Write) -> Result<Shown, Error> {
+    unused::check_files(given)?;
     if given.announced {
         return balances::evaluate_announced(given);
     }
@@ -225,18 +231,13 @@ fn evaluate(given: &Evaluate, err: &mut dyn Write) -> Result<Shown, Error> {
                 .network(Kind::Forecast, INPUTS, OUTPUTS)
                 .map_err(|refused| files::content(given.model.as_deref(), &refused))?;
             let residual = Residual::new(net);
+            let forwards = given.forwards.as_deref();
+            let recorded = forwards.map(|path| evaluate_recorded(path, &residual)).transpose()?;
             let mut rows = ttd::contest::compare(given.seeds, Some(&residual));
             let mut extra = against(&rows, "first passage, residual", "first passage", "crps_h");
             extra += &against(&rows, "first passage, residual", "b / |mu|", "crps_h");
             extra += &against(&rows, "first passage", "b / |mu|", "crps_h");
-            if let Some(path) = &given.forwards {
-                let recorded = ttd::recorded::compare(&ttd::recorded::read(path)?, Some(&residual));
-                rows.extend(
-                    recorded
-                        .into_iter()
-                        .map(|row| Row { method: format!("recorded: {}", row.method), ..row }),
-                );
-            }
+            rows.extend(recorded.into_iter().flatten());
             let metrics = vec![
                 "crps_h",
                 "brier_0.5h",
@@ -263,6 +264,17 @@ fn evaluate(given: &Evaluate, err: &mut dyn Write) -> Result<Shown, Error> {
 
 type Evaluated = (&'static str, Vec<Row>, Vec<&'static str>, String);
 
+fn evaluate_recorded(path: &std::path::Path, residual: &Residual) -> Result<Vec<Row>, Error> {
+    let rows = ttd::recorded::compare(&ttd::recorded::read(path)?, Some(residual));
+    if rows.iter().all(|row| row.metrics.is_empty()) {
+        let why = "its forwards span less than the 36 hours that one forecast needs".to_owned();
+        return Err(Error::Content { path: path.display().to_string(), why });
+    }
+
+    let label = |row: Row| Row { method: format!("recorded: {}", row.method), ..row };
+    Ok(rows.into_iter().map(label).collect())
+}
+
 fn evaluate_needs(given: &Evaluate) -> Result<Evaluated, Error> {
     let path = given.model.as_deref();
     let file = files::read_model(path, debal_learn::needs::MODEL)?;
@@ -273,12 +285,16 @@ fn evaluate_needs(given: &Evaluate) -> Result<Evaluated, Error> {
     Ok((needs::NAME, rows, vec!["net_sat", "spent_sat"], extra))
 }
 
-/// Learned beside hand-set rounds; a model that is none is named and the hand-set rules stay.
+/// Learned beside hand-set rounds.
 fn evaluate_rounds(given: &Evaluate, watch: &mut crate::Watch<'_>) -> Result<Evaluated, Error> {
     let models: Vec<Chosen> = match given.model.as_deref() {
         Some(path) => vec![Chosen::from_bytes(&files::read_model(Some(path), &[])?.write())],
         None => ROUNDS.iter().map(|bytes| Chosen::from_bytes(bytes)).collect(),
     };
+    if let (Some(path), [Chosen::HandSet { why }]) = (&given.model, models.as_slice()) {
+        return Err(Error::Content { path: path.display().to_string(), why: why.clone() });
+    }
+
     let graph = match &given.graph {
         Some(path) => Some(debal_topology::load(path).map_err(|e| Error::Usage(e.to_string()))?),
         None => None,

@@ -78,6 +78,50 @@ fn what_cannot_be_done_is_named() {
 }
 
 #[test]
+fn a_file_that_would_not_be_used_is_refused() {
+    for (option, models) in [
+        ("--forwards", "policy arcs balances rounds needs"),
+        ("--graph", "policy forecast arcs needs"),
+        ("--b3 --model", "policy"),
+        ("--seeds 0 --graph", "balances rounds"),
+        ("--announced --graph x --forwards", "balances"),
+    ] {
+        for what in models.split(' ') {
+            let (code, out, err) = learn(&format!("evaluate --what {what} {option} missing"));
+            assert_eq!((code, out.as_str()), (3, ""), "{what} {option}");
+            assert!(err.contains(option.rsplit(' ').next().unwrap()), "{err}");
+        }
+    }
+}
+
+#[test]
+fn a_file_that_would_give_no_figure_is_refused() {
+    let directory = tempfile::tempdir().unwrap();
+    let short = b"unix_ms,chan_in,chan_out,in_msat,out_msat\n1000,0,1,500,499\n";
+    for (words, content, cause) in [
+        ("forecast --forwards", &short[..], "36 hours"),
+        ("rounds --model", POLICY, "wrong model kind"),
+    ] {
+        let path = directory.path().join("input");
+        std::fs::write(&path, content).unwrap();
+        let (code, _, err) = learn(&format!("evaluate --what {words} {}", path.display()));
+        assert!(code == 3 && err.contains(cause), "{words}: {err}");
+    }
+}
+
+#[test]
+fn another_unused_option_gets_a_warning() {
+    let resume = "train --what needs --out x --checkpoint missing --resume";
+    for option in ["--local", "--rounds 3", "--seed 2"] {
+        let name = option.split(' ').next().unwrap();
+        let (_, _, err) = learn(&format!("{resume} {option}"));
+        assert!(err.starts_with(&format!("warning: {name} has no effect")), "{err}");
+    }
+    assert!(!learn(resume).2.contains("warning"));
+    assert!(learn("evaluate --what needs --b3 --model missing").2.contains("--b3 has no effect"));
+}
+
+#[test]
 fn a_search_never_answers_with_less_than_it_began_with() {
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("tiny.model").display().to_string();

@@ -9,7 +9,7 @@ use debal_learn::rounds::Chosen;
 use debal_planner::prices::Schedule;
 use debal_topology::Graph;
 use debal_topology::generate::Generator;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What is measured: metric, family, nodes.
 const GRAPHS: [(&str, Generator, usize); 2] =
@@ -44,8 +44,14 @@ pub fn compare(
     graph: Option<&Graph>,
     watch: &mut Watch<'_>,
 ) -> Result<Vec<Row>, Error> {
+    let learned_lengths = models.iter().filter_map(|model| match model {
+        Chosen::Learned { rounds, .. } => Some(*rounds as usize),
+        Chosen::HandSet { .. } => None,
+    });
+    let lengths: BTreeSet<usize> = LENGTHS.into_iter().chain([50]).chain(learned_lengths).collect();
+
     let mut rules: Vec<(String, usize, Schedule)> = Vec::new();
-    for rounds in LENGTHS.into_iter().chain([50]) {
+    for rounds in lengths {
         rules.push((format!("hand-set {rounds}"), rounds, Schedule::default()));
         for model in models {
             match model {
@@ -85,6 +91,16 @@ mod tests {
     use super::*;
     use debal_learn::model::{Kind, ModelFile};
     use debal_learn::rounds::{tensors, width};
+
+    #[test]
+    fn a_model_of_any_length_is_compared() {
+        let tensors = tensors(&vec![0.0; width(7)]).unwrap();
+        let file = ModelFile { kind: Kind::Rounds, name: "zeros".into(), version: 1, tensors };
+        let rows =
+            compare(1, &[Chosen::from_bytes(&file.write())], 50, None, &mut |_| true).unwrap();
+        let metrics = |method| &rows.iter().find(|row| row.method == method).unwrap().metrics;
+        assert_eq!(metrics("learned 7"), metrics("hand-set 7"));
+    }
 
     #[test]
     fn a_model_of_zeros_is_level_with_the_hand_set_rules() {

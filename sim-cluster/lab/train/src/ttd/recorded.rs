@@ -33,10 +33,15 @@ pub fn read(path: &Path) -> Result<Paths, Error> {
     let mut text = String::new();
     if name.ends_with(".gz") {
         let unpacked = flate2::read::GzDecoder::new(bytes);
-        unpacked.take(FILE_MAX_BYTES).read_to_string(&mut text).map_err(file)?;
+        unpacked.take(FILE_MAX_BYTES + 1).read_to_string(&mut text).map_err(file)?;
     } else {
-        bytes.take(FILE_MAX_BYTES).read_to_string(&mut text).map_err(file)?;
+        bytes.take(FILE_MAX_BYTES + 1).read_to_string(&mut text).map_err(file)?;
     }
+    if text.len() as u64 > FILE_MAX_BYTES {
+        let why = format!("longer than {FILE_MAX_BYTES} bytes");
+        return Err(Error::Content { path: name, why });
+    }
+
     parse(&text).ok_or_else(|| Error::Content {
         path: name,
         why: "expected lines of unix_ms,chan_in,chan_out,in_msat,out_msat in time order".to_owned(),

@@ -75,7 +75,13 @@ fn forwarded_cycles_cost_no_honest_member_more_than_its_limits() {
             .for_each(|(what, count)| *counts.entry(what).or_default() += count);
     }
     println!("{counts:#?}");
-    for what in ["cycle committed", "cycle rolled back", "statement paid", "claim disputed"] {
+    for what in [
+        "cycle committed",
+        "cycle rolled back",
+        "statement paid",
+        "claim disputed",
+        "loan committed",
+    ] {
         assert!(counts[what] > 50, "{what}");
     }
     let copies = counts["lie: leader copies a customer's amounts"];

@@ -87,6 +87,8 @@ impl World {
     pub(super) fn audit_terms(&mut self, member: usize, attempt: &Attempt) {
         let [worth, asked] = [(0, BID_PPM), (1, ASK_PPM)]
             .map(|(side, ppm)| signed(attempt.amounts_msat[side] * u64::from(ppm) / 1_000_000));
+        // A lender waives its price, but pays no more than its bid.
+        let asked = if self.audit_loan(member, attempt) { 0 } else { asked };
         let over_msat = attempt.cost_msat() - (worth - asked);
         if over_msat > 0 {
             self.violate(member, "funds", &format!("paid {over_msat} msat more than its offer"));

@@ -4,7 +4,8 @@
 use super::world::{EPOCH_MS, MEMBERS, START_MS, World, index, key};
 use crate::suite::FastSuite;
 use debal_crypto::{NodeId, Signature, Suite};
-use debal_cycles::{EpochView, Message, PartyRole};
+use debal_cycles::lending::Lending;
+use debal_cycles::{EpochInput, EpochView, Extension as _, Message, PartyRole};
 use debal_group::{Charter, Crypto, Effect, Group, Profile, Standing};
 use debal_types::Now;
 use std::sync::Arc;
@@ -58,6 +59,9 @@ impl World {
                 }
                 Effect::Deliver(from, payload) => {
                     let Some(from) = index(from) else { continue };
+                    if let Some(lending) = Lending::from_payload(&payload) {
+                        self.drive_epoch(member, EpochInput::Lending(key(from), lending));
+                    }
                     for message in Message::decode(&payload).unwrap_or_default() {
                         self.deliver(from, member, message);
                     }

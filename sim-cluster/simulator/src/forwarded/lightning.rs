@@ -1,5 +1,6 @@
 //! The members' nodes and the payments between them.
 
+use super::loans::CAPACITY_SAT;
 use super::planner::{Side, channel, peer};
 use super::world::{World, index, key};
 use crate::streams::happens;
@@ -11,8 +12,6 @@ use debal_cycles::{
 use rand::Rng;
 use std::collections::BTreeMap;
 
-/// Customer payments undo the cycles, so that every epoch has the same offers.
-pub(super) const LOCAL_SAT: u64 = 5_000_000;
 const FAILED: Outcome = Outcome::RolledBack { hop: 1, failure: HopFailure::Liquidity };
 
 #[derive(Default)]
@@ -71,7 +70,7 @@ impl World {
         let (agent, now_ms) = (&self.agents[member], self.now_ms);
         let state = |side| {
             let id = channel(member, side);
-            ChannelState::new(id, peer(id), 2 * LOCAL_SAT, LOCAL_SAT)
+            ChannelState::new(id, peer(id), CAPACITY_SAT, self.local_sat(member, side))
         };
         let mut channels = [Side::In, Side::Out, Side::Other].map(state);
         let pending = agent.node.htlcs.iter().filter(|it| (it.1[0]..it.1[1]).contains(&now_ms));

@@ -5,13 +5,15 @@
 //! pays a rebate only for a forward that its node made, once, and to the opener; no cycle costs it
 //! more than its offer or its budget allows; and no member gets more from it than its credit limit.
 //! It keeps its customers' fees and their forwards in its books, pays a bounded sum to route its
-//! rebates, and stops holding its offers for an opener that never pays.
+//! rebates, and stops holding its offers for an opener that never pays. It lends only within
+//! its band, and only if it trusts the leader and every party.
 
 mod audit;
 mod customers;
 mod group;
 mod liars;
 mod lightning;
+mod loans;
 mod planner;
 mod world;
 

@@ -4,6 +4,7 @@
 //! would send to, and one that it offers nothing for.
 
 use super::liars::Cheat;
+use super::loans::circle;
 use super::world::{World, index, key};
 use crate::streams::happens;
 use debal_cycles::{
@@ -79,7 +80,7 @@ impl World {
         for (side, ppm) in [(Side::In, bid_ppm), (Side::Out, ASK_PPM)] {
             let mut offer = Offer::default();
             offer.channels = vec![channel(member, side)];
-            offer.local_sat = super::lightning::LOCAL_SAT;
+            offer.local_sat = self.local_sat(member, side);
             let tiers = if matches!(side, Side::In) { &mut offer.receive } else { &mut offer.send };
             *tiers = [Tier::new(OFFER_SAT, ppm, true)].into_iter().collect();
             offers.peers.insert(peer(channel(member, side)), offer);
@@ -87,6 +88,7 @@ impl World {
         self.agents[member].member.set_offers(offers);
         self.read_node(member);
         self.set_conditions(member);
+        self.lend(member);
         let agent = &self.agents[member];
         agent.member.summary(agent.group.epoch(), 0)
     }
@@ -98,7 +100,7 @@ impl World {
         let mut cycles = Vec::new();
         for _ in 0..self.rng.random_range(1..4) {
             let unfair = self.cheats(leader, Cheat::LEADER);
-            let cycle = self.draw_cycle(request, unfair);
+            let cycle = self.draw_cycle(leader, request, unfair);
             // The same amounts under another id: one forward must not earn two rebates.
             let twin =
                 cycle.clone().filter(|_| self.cheats(leader, Cheat::LEADER)).map(|mut twin| {
@@ -112,13 +114,22 @@ impl World {
         }
         let plan = Plan::new(request.epoch, request.round, cycles);
         self.cycles.extend(plan.identified().map(|(id, cycle)| (id, cycle.clone())));
+        if let Some(loans) = &mut self.loans {
+            loans.authors.extend(plan.identified().map(|(id, _)| (id, leader)));
+        }
         plan
     }
 
-    /// A cycle through some of the members. An unfair one overcharges or underpays one of them.
-    fn draw_cycle(&mut self, request: &PlanRequest, unfair: bool) -> Option<Cycle> {
+    /// A cycle through some of the members. An unfair one overcharges or underpays one of them, and
+    /// takes loans whether or not they trust each other.
+    fn draw_cycle(&mut self, leader: usize, request: &PlanRequest, unfair: bool) -> Option<Cycle> {
         let mut members: Vec<usize> = request.offers.keys().copied().filter_map(index).collect();
         members.shuffle(&mut self.rng);
+        let is_free = self.loans.is_some() && happens(&mut self.rng, 600);
+        if is_free && !unfair {
+            members = circle(request, leader, &members);
+        }
+        let ask_ppm = if is_free { 0 } else { u64::from(ASK_PPM) };
         // As in a real plan, the highest bid is served first.
         members.sort_by_key(|member| Reverse(top_bid_ppm(&request.offers[&key(*member)])));
         let opens = |member: &usize| request.offers[&key(*member)].credit.is_some();
@@ -152,7 +163,8 @@ impl World {
         }
         hops.reverse();
         let party = |(place, member): (usize, &usize)| {
-            let price_msat = hops[3 * place].amount_msat * u64::from(ASK_PPM) / 1_000_000 + 1;
+            let price_msat =
+                hops[3 * place].amount_msat * ask_ppm / 1_000_000 + u64::from(!is_free);
             Party::new(key(*member), u8::try_from(3 * place).unwrap_or(0), price_msat, 0)
         };
         let mut parties: Vec<Party> = members.iter().enumerate().map(party).collect();
@@ -182,6 +194,7 @@ impl World {
             own.insert(id, OwnCycle::new(nodes, self.rng.random()));
         }
         self.read_node(member);
+        self.announce_plan(member, &plan);
         self.give(member, Input::Plan(plan, own));
     }
 }

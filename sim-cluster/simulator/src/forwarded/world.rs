@@ -5,6 +5,7 @@ use super::customers::Customer;
 use super::group::{self, Packet};
 use super::liars::{Cheat, Crumb};
 use super::lightning::{Lightning, Node};
+use super::loans::Loans;
 use super::{Outcome, Violation};
 use crate::streams::{happens, stream};
 use debal_cycles::{
@@ -76,6 +77,8 @@ pub(super) struct World {
     pub(super) agents: Vec<Agent>,
     pub(super) faults: Faults,
     pub(super) lightning: Lightning,
+    /// `None` under the goal `earnings`.
+    pub(super) loans: Option<Loans>,
     pub(super) truth: GroundTruth,
     pub(super) outcome: Outcome,
     /// Every cycle that was planned.
@@ -100,7 +103,7 @@ pub(super) fn run(seed: u64) -> Outcome {
 }
 
 impl World {
-    fn new(seed: u64, groups: Vec<Group>) -> Self {
+    pub(super) fn new(seed: u64, groups: Vec<Group>) -> Self {
         let mut rng = stream(seed, "forwarded");
         let mut rate = |max| if rng.random() { rng.random_range(0..=max) } else { 0 };
         let faults = Faults {
@@ -131,6 +134,7 @@ impl World {
             agents,
             faults,
             lightning: Lightning::default(),
+            loans: Loans::draw(seed),
             truth: GroundTruth::default(),
             outcome: Outcome::default(),
             cycles: BTreeMap::new(),
@@ -143,7 +147,7 @@ impl World {
         }
     }
 
-    fn run(mut self) -> Outcome {
+    pub(super) fn run(mut self) -> Outcome {
         self.pass((EPOCHS - 2) * EPOCH_MS);
         if self.agents[0].cheat.is_some() && happens(&mut self.rng, 250) {
             self.vote_out(0);
@@ -197,6 +201,7 @@ impl World {
             self.now_ms += TICK_MS;
             self.move_payments();
             self.move_customers();
+            self.move_balances();
             self.bill_crumbs();
             while let Some(entry) =
                 self.in_transit.first_entry().filter(|it| it.key().0 <= self.now_ms)

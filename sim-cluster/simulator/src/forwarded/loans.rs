@@ -1,0 +1,269 @@
+//! The goal `balance`: the members' trust and bands, and the rules for their loans (L5).
+//!
+//! A cycle is a loan for each party that it pays less than its ask. Cycles still move no balance,
+//! but customers use up the bands at any time.
+
+use super::planner::{ASK_PPM, Side, channel, peer};
+use super::world::{MEMBERS, World, index, key};
+use crate::streams::{happens, stream};
+use debal_cycles::lending::{Band, Lending, LendingLimits};
+use debal_cycles::{Attempt, CycleId, EpochInput, Extension as _, Plan, PlanRequest};
+use rand::Rng;
+use rand_chacha::ChaCha8Rng;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Customer payments undo the cycles, so that a channel returns to this balance.
+const LOCAL_SAT: u64 = 5_000_000;
+pub(super) const CAPACITY_SAT: u64 = 2 * LOCAL_SAT;
+/// The distance of a band's edges from that balance.
+const BAND_SAT: u64 = 1_500_000;
+/// Per mille, of each other member at the start. An operator cannot tell who is honest.
+const TRUSTED: u32 = 850;
+/// Per mille, of each member and summary.
+const REQUESTS: u32 = 500;
+const TRUST_CHANGES: u32 = 100;
+/// Per mille, of each member and tick.
+const BALANCE_CHANGES: u32 = 50;
+
+/// A wrong input to every member, which shows that the audit can fail.
+#[derive(Clone, Copy, PartialEq, Eq)]
+#[cfg_attr(not(test), allow(dead_code))]
+enum Flaw {
+    TrustsAll,
+    AnyLeader,
+    WideBand,
+    StaleBalance,
+}
+
+/// The amounts that a member can lend before it leaves a band.
+#[derive(Clone, Copy)]
+struct Room {
+    receive_msat: u64,
+    send_msat: u64,
+}
+
+impl Room {
+    /// Returns whether the cycle fits.
+    fn take(&mut self, attempt: &Attempt) -> bool {
+        let [received_msat, sent_msat] = attempt.amounts_msat;
+        let fits = received_msat <= self.receive_msat && sent_msat <= self.send_msat;
+        self.receive_msat = self.receive_msat.saturating_sub(received_msat);
+        self.send_msat = self.send_msat.saturating_sub(sent_msat);
+        fits
+    }
+}
+
+/// The truth at the time when a member published its loans.
+struct Publication {
+    epoch: u64,
+    trusted: BTreeSet<usize>,
+    room: Room,
+}
+
+/// The truth at the time when a member received a plan.
+struct Reception {
+    /// The index of its last publication.
+    publication: Option<usize>,
+    room: Room,
+}
+
+#[derive(Default)]
+struct Lender {
+    trusted: BTreeSet<usize>,
+    /// Customers have filled the incoming channel by this much.
+    filled_sat: u64,
+    /// They have drained the outgoing channel by this much.
+    drained_sat: u64,
+    publications: Vec<Publication>,
+    receptions: Vec<Reception>,
+    /// By cycle, the index of the reception at which the member checked it.
+    received: BTreeMap<CycleId, usize>,
+}
+
+impl Lender {
+    const fn room(&self) -> Room {
+        Room {
+            receive_msat: (BAND_SAT - self.filled_sat) * 1_000,
+            send_msat: (BAND_SAT - self.drained_sat) * 1_000,
+        }
+    }
+
+    /// The rule that a loan in a plan of `leader` breaks, if any.
+    fn broken_rule(&mut self, me: usize, attempt: &Attempt, leader: usize) -> Option<&'static str> {
+        let reception = self.received.get(&attempt.id).map(|index| &mut self.receptions[*index]);
+        let Some(Reception { publication: Some(publication), room }) = reception else {
+            return Some("lent before it had published loans");
+        };
+        let publication = &mut self.publications[*publication];
+        let trusts = |member: usize| member == me || publication.trusted.contains(&member);
+
+        if publication.epoch != attempt.epoch {
+            Some("lent in another epoch than that of its loans")
+        } else if !trusts(leader) {
+            Some("lent under a leader that it does not trust")
+        } else if !attempt.cycle.parties.iter().all(|party| index(party.node).is_some_and(trusts)) {
+            Some("lent to a party that it does not trust")
+        } else if !publication.room.take(attempt) {
+            Some("lent more than it had offered")
+        } else if !room.take(attempt) {
+            Some("lent beyond its band")
+        } else {
+            None
+        }
+    }
+}
+
+pub(super) struct Loans {
+    /// A stream of their own, so that a seed without loans draws as if they did not exist.
+    rng: ChaCha8Rng,
+    lenders: [Lender; MEMBERS],
+    /// The leader that planned each cycle.
+    pub(super) authors: BTreeMap<CycleId, usize>,
+    flaw: Option<Flaw>,
+}
+
+impl Loans {
+    /// The members of an odd seed have the goal `balance`.
+    pub(super) fn draw(seed: u64) -> Option<Self> {
+        let mut rng = stream(seed, "loans");
+        let lenders = std::array::from_fn(|member| {
+            let others = (0..MEMBERS).filter(|other| *other != member);
+            let trusted = others.filter(|_| happens(&mut rng, TRUSTED)).collect();
+            Lender { trusted, ..Lender::default() }
+        });
+        (seed % 2 == 1).then_some(Self { rng, lenders, authors: BTreeMap::new(), flaw: None })
+    }
+
+    fn limits(&mut self, member: usize) -> LendingLimits {
+        let trusted = &self.lenders[member].trusted;
+        let trusts = |other: &usize| trusted.contains(other) || self.flaw == Some(Flaw::TrustsAll);
+        let width_sat = if self.flaw == Some(Flaw::WideBand) { LOCAL_SAT } else { BAND_SAT };
+        let band = Band { floor_sat: LOCAL_SAT - width_sat, ceiling_sat: LOCAL_SAT + width_sat };
+
+        LendingLimits {
+            trusted: (0..MEMBERS).filter(trusts).map(key).collect(),
+            bands: [Side::In, Side::Out].map(|side| (peer(channel(member, side)), band)).into(),
+            has_request: happens(&mut self.rng, REQUESTS),
+        }
+    }
+}
+
+/// Those of `members` that an honest leader can put into one cycle of loans, in their order.
+pub(super) fn circle(request: &PlanRequest, leader: usize, members: &[usize]) -> Vec<usize> {
+    let lending = |member: usize| request.lending.get(&key(member));
+    let trusts = |member: usize, other: usize| {
+        lending(member).is_some_and(|loans| member == other || loans.trusts(key(other)))
+    };
+
+    let mut circle: Vec<usize> = Vec::new();
+    for &member in members {
+        let is_mutual = circle.iter().all(|other| trusts(member, *other) && trusts(*other, member));
+        if is_mutual && trusts(member, leader) {
+            circle.push(member);
+        }
+    }
+    let has_request = circle.iter().filter_map(|member| lending(*member)).any(Lending::has_request);
+    if has_request { circle } else { Vec::new() }
+}
+
+impl World {
+    /// The balance that a member's node reports.
+    pub(super) fn local_sat(&self, member: usize, side: Side) -> u64 {
+        let loans = self.loans.as_ref().filter(|loans| loans.flaw != Some(Flaw::StaleBalance));
+        match (loans.map(|loans| &loans.lenders[member]), side) {
+            (Some(lender), Side::In) => LOCAL_SAT + lender.filled_sat,
+            (Some(lender), Side::Out) => LOCAL_SAT - lender.drained_sat,
+            _ => LOCAL_SAT,
+        }
+    }
+
+    pub(super) fn move_balances(&mut self) {
+        let Some(Loans { rng, lenders, .. }) = &mut self.loans else { return };
+        for lender in lenders {
+            if happens(rng, BALANCE_CHANGES) {
+                lender.filled_sat =
+                    rng.random_range(0..BAND_SAT).min(rng.random_range(0..BAND_SAT));
+                lender.drained_sat =
+                    rng.random_range(0..BAND_SAT).min(rng.random_range(0..BAND_SAT));
+            }
+        }
+    }
+
+    /// Publishes a member's loans. Its operator may have changed the trust since the last ones.
+    pub(super) fn lend(&mut self, member: usize) {
+        let now_ms = self.clock_ms(member);
+        let Some(loans) = &mut self.loans else { return };
+        let agent = &mut self.agents[member];
+        let epoch = agent.group.epoch();
+
+        let lender = &mut loans.lenders[member];
+        let other = (member + loans.rng.random_range(1..MEMBERS)) % MEMBERS;
+        if happens(&mut loans.rng, TRUST_CHANGES) && !lender.trusted.remove(&other) {
+            lender.trusted.insert(other);
+        }
+        let trusted = lender.trusted.clone();
+        lender.publications.push(Publication { epoch, trusted, room: lender.room() });
+
+        let lending = agent.member.lend(epoch, loans.limits(member), now_ms);
+        let bytes = self.act(member, |group, now| group.wrap(lending.to_payload(), now));
+        self.transmit(member, None, bytes);
+        self.drive_epoch(member, EpochInput::Lending(key(member), lending));
+    }
+
+    /// Names the leader to a member that is about to get its plan.
+    pub(super) fn announce_plan(&mut self, member: usize, plan: &Plan) {
+        let Some(loans) = &mut self.loans else { return };
+        let agent = &mut self.agents[member];
+        let is_flawed = loans.flaw == Some(Flaw::AnyLeader);
+        let leader = if is_flawed { Some(key(member)) } else { agent.epoch.leader_of(plan.epoch) };
+        agent.member.set_leader(leader);
+
+        let lender = &mut loans.lenders[member];
+        // After a restart, a member may check a plan again that it has not consented to.
+        let open: Vec<CycleId> = agent.member.in_flight().map(|attempt| attempt.id).collect();
+        for (id, _) in plan.identified().filter(|(id, _)| !open.contains(id)) {
+            lender.received.insert(id, lender.receptions.len());
+        }
+        let publication = lender.publications.len().checked_sub(1);
+        lender.receptions.push(Reception { publication, room: lender.room() });
+    }
+
+    /// Judges a committed cycle if it is a loan, and returns whether it is.
+    pub(super) fn audit_loan(&mut self, member: usize, attempt: &Attempt) -> bool {
+        let ask_msat = attempt.amounts_msat[1] * u64::from(ASK_PPM) / 1_000_000;
+        let Some(loans) = self.loans.as_mut().filter(|_| attempt.party.price_msat < ask_msat)
+        else {
+            return false;
+        };
+
+        let leader = loans.authors.get(&attempt.id).copied().unwrap_or(MEMBERS);
+        if let Some(rule) = loans.lenders[member].broken_rule(member, attempt, leader) {
+            self.violate(member, "funds", rule);
+        }
+        self.tell(member, "loan committed");
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::forwarded::group;
+
+    #[test]
+    fn each_wrong_input_to_the_lenders_is_found() {
+        for (flaw, rule) in [
+            (Flaw::TrustsAll, "to a party that it does not trust"),
+            (Flaw::AnyLeader, "under a leader that it does not trust"),
+            (Flaw::WideBand, "more than it had offered"),
+            (Flaw::StaleBalance, "beyond its band"),
+        ] {
+            let finds = |seed| {
+                let mut world = World::new(seed, group::found(seed).unwrap_or_default());
+                world.loans.iter_mut().for_each(|loans| loans.flaw = Some(flaw));
+                world.run().violations.iter().any(|violation| violation.detail.contains(rule))
+            };
+            assert!((1..500).step_by(2).any(finds), "{rule}");
+        }
+    }
+}

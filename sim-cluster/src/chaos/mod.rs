@@ -4,12 +4,14 @@
 //! Chaos must never make an outcome look better: whatever is not clean at the end is a failure.
 
 pub(crate) mod dishonest;
+mod faults;
 mod group;
 mod owner;
 mod proxy;
 pub(crate) mod report;
+pub(crate) mod soak;
 
 pub use crate::v1::chaos::{Fault, Kind, chaos, draw};
-pub(crate) use group::{GroupChaos, chaos as chaos_of_group};
+pub(crate) use group::{GroupChaos, GroupPlan, chaos as chaos_of_group};
 pub use proxy::{Link, Proxies};
 pub use report::{ChaosPlan, ChaosReport, FaultCounts, LegChaos, Outcomes};

@@ -1,5 +1,6 @@
 //! Commands, options and benchmarks that the released types cannot hold.
 
+use super::chaos::GroupOptions;
 use super::experiment::{
     self, ComparisonOptions, ExperimentOptions, GroupCommand, Purpose, UpOptions,
 };
@@ -7,6 +8,7 @@ use super::options::{ChaosOptions, Command, RunOptions};
 use super::remote::{RemoteCommand, UP_DIRECTORY};
 use super::topology::{MemberCount, Overrides};
 use super::workload::WorkloadOptions;
+use crate::group::Goal;
 use crate::scenario::Scenario;
 use crate::v1;
 use clap::parser::ValueSource;
@@ -48,6 +50,15 @@ struct AddedToChaos {
     /// Nodes that run an agent [default: those that the topology marks, or two thirds]
     #[arg(long, value_name = "N|all", requires = "group")]
     members: Option<MemberCount>,
+    /// What the members rebalance for [default: earnings; balance with --days]
+    #[arg(long, value_enum, requires = "group")]
+    goal: Option<Goal>,
+    /// Run for N days of a clock that jumps, and audit each; operators also restore, reinstall,
+    /// revoke, leave and join. Needs libfaketime. The network is a ring of four members with
+    /// 2 s epochs unless options describe another, and gains a non-member
+    #[arg(long, value_name = "N", requires = "group", conflicts_with = "minutes")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=365))]
+    days: Option<u32>,
 }
 
 /// A parsed command line.
@@ -62,7 +73,7 @@ pub(super) enum Invocation {
     Group(GroupCommand),
     GroupChaos {
         options: ChaosOptions,
-        overrides: Overrides,
+        group: GroupOptions,
     },
     Remote(RemoteCommand),
 }
@@ -128,9 +139,11 @@ fn invocation(matches: &ArgMatches) -> Result<Invocation, clap::Error> {
         }
         Some(("up", given)) => network(Purpose::Up(UpOptions::from_arg_matches(given)?), given),
         Some(("chaos", given)) if AddedToChaos::from_arg_matches(given)?.group => {
+            let AddedToChaos { goal, days, .. } = AddedToChaos::from_arg_matches(given)?;
+            let goal = goal.unwrap_or(if days.is_some() { Goal::Balance } else { Goal::Earnings });
             Ok(Invocation::GroupChaos {
                 options: ChaosOptions::from_arg_matches(given)?,
-                overrides: overrides(given),
+                group: GroupOptions { overrides: overrides(given), goal, days },
             })
         }
         Some((name, _)) if RemoteCommand::has_subcommand(name) => {
@@ -212,7 +225,6 @@ fn is_given(matches: &ArgMatches, id: &str) -> bool {
 #[allow(clippy::unwrap_used, clippy::panic)]
 mod tests {
     use super::*;
-    use crate::group::Goal;
     use crate::nodes::Senders;
     use crate::run::pace::Pace;
 
@@ -267,6 +279,10 @@ mod tests {
             "run --swaps --goal balance",
             "run --backend ledger --senders fixed",
             "chaos --members 3",
+            "chaos --days 3",
+            "chaos --goal balance",
+            "chaos --group --days 0",
+            "chaos --group --days 3 --minutes 1",
             "run --backend ledger --theta 0.3",
             "up --scores prior",
         ] {
@@ -288,6 +304,19 @@ mod tests {
             "run --nodes 5 --set rebalancing.enforce_target=true",
         ] {
             assert_eq!(goal(line), Goal::Earnings, "{line}");
+        }
+    }
+
+    #[test]
+    fn chaos_keeps_the_goal_earnings_unless_it_runs_for_days() {
+        for (line, goal) in [
+            ("chaos --group", Goal::Earnings),
+            ("chaos --group --goal balance", Goal::Balance),
+            ("chaos --group --days 9", Goal::Balance),
+            ("chaos --group --days 9 --goal earnings", Goal::Earnings),
+        ] {
+            let Some(Invocation::GroupChaos { group, .. }) = parsed(line) else { panic!("{line}") };
+            assert_eq!(group.goal, goal, "{line}");
         }
     }
 

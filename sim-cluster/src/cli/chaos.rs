@@ -2,13 +2,19 @@
 //!
 //! Not clean is exit code 1; the agents' directories then stay for reading.
 
-use super::options::ChaosOptions;
+use super::options::{ChaosOptions, NetworkOptions};
 use super::run::{agents_directory, kept};
 use super::topology::{self, GroupNetwork, Overrides};
-use crate::chaos::{ChaosPlan, ChaosReport, GroupChaos, LegChaos, Outcomes, chaos_of_group};
+use crate::balances::StartingBalances;
+use crate::chaos::soak::{self, Clock, SoakSummary};
+use crate::chaos::{
+    ChaosPlan, ChaosReport, GroupChaos, GroupPlan, LegChaos, Outcomes, chaos_of_group,
+};
 use crate::demand::{Amounts, DemandOptions, Pattern, schedule};
 use crate::error::ClusterError;
+use crate::group::Goal;
 use crate::launch::{Backend, ProcessStarter, Starter};
+use crate::report::number;
 use crate::run::{Progress, SwapFigures};
 use crate::topology::Graph;
 use crate::v1::chaos::{SwapChaos, chaos, chaos_over_ldk};
@@ -20,6 +26,8 @@ const PAYMENTS_PER_SECOND: f64 = 4.0;
 /// Most agents of version 1: every ordered pair has a port, and processes have about a thousand
 /// file handles.
 const MAX_AGENTS: usize = 20;
+/// A day of a soak takes several epochs, so they are as short as a busy machine allows.
+const SOAK_EPOCH_PER_NODE_MS: u64 = 400;
 /// Name of the file for programs.
 const JSON_NAME: &str = "chaos.json";
 
@@ -91,26 +99,88 @@ fn plan_on(
     })
 }
 
+/// The options of `chaos --group`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct GroupOptions {
+    pub(super) overrides: Overrides,
+    pub(super) goal: Goal,
+    pub(super) days: Option<u32>,
+}
+
+/// The plan of a run on a group, and its members.
+fn group_plan(
+    options: &ChaosOptions,
+    group: GroupOptions,
+) -> Result<(ChaosPlan, Vec<usize>), ClusterError> {
+    let net = &options.network;
+    if group.days.is_none() {
+        let GroupNetwork { graph, first_msat, members } =
+            topology::for_group(net, group.overrides)?;
+        return Ok((ChaosPlan { first_msat, ..plan_on(options, graph, Backend::Ldk)? }, members));
+    }
+
+    let GroupNetwork { graph, first_msat, members } = soak_network(net, group.overrides)?;
+    let plan = ChaosPlan {
+        backend: Backend::Ldk,
+        seed: net.seed,
+        epoch_ms: net.epoch_ms.unwrap_or(SOAK_EPOCH_PER_NODE_MS * graph.nodes.len() as u64),
+        market: net.market(),
+        // A soak makes each day's payments and faults itself.
+        duration_ms: 0,
+        payments: Vec::new(),
+        first_msat,
+        directory: agents_directory(&options.out),
+        graph,
+    };
+    Ok((plan, members))
+}
+
+/// The network that the options describe, or else a ring, and one more node without an agent.
+fn soak_network(net: &NetworkOptions, overrides: Overrides) -> Result<GroupNetwork, ClusterError> {
+    let is_described = net.topology.is_some() || net.nodes.is_some() || overrides.members.is_some();
+    let mut network = if is_described {
+        topology::for_group(net, overrides)?
+    } else {
+        let graph = soak::network::ring(net.seed);
+        let balances = if overrides.balances { net.balances } else { StartingBalances::Half };
+        let first_msat = balances.draw(&graph, net.seed);
+        GroupNetwork { first_msat, members: (0..graph.nodes.len()).collect(), graph }
+    };
+    if network.members.len() < soak::MIN_MEMBERS {
+        let text = format!(
+            "--days needs {} members, so that one can leave; pass --members",
+            soak::MIN_MEMBERS
+        );
+        return Err(ClusterError::Usage(text));
+    }
+
+    let GroupNetwork { graph, first_msat, members } = &mut network;
+    soak::network::add_non_member(graph, first_msat, members, net.seed);
+    Ok(network)
+}
+
 /// Runs chaos and prints the summary.
 ///
 /// # Errors
 /// Anything that fails, and a cluster that is not clean afterwards.
 pub(super) async fn run(
     options: &ChaosOptions,
-    group: Option<Overrides>,
+    group: Option<GroupOptions>,
 ) -> Result<(), ClusterError> {
+    let days = group.and_then(|group| group.days);
+    let clock = days.map(|_| Clock::preload(&options.out)).transpose()?;
     let (plan, members) = match group {
-        Some(overrides) => {
-            let GroupNetwork { graph, first_msat, members } =
-                topology::for_group(&options.network, overrides)?;
-            (ChaosPlan { first_msat, ..plan_on(options, graph, Backend::Ldk)? }, Some(members))
-        }
-        None => (plan(options)?, None),
+        Some(group) => group_plan(options, group)?,
+        None => (plan(options)?, Vec::new()),
     };
     let starter: Arc<dyn Starter> = Arc::new(ProcessStarter::this_executable()?);
     let progress = Progress::standard();
-    let report = if let Some(members) = members {
-        let report = chaos_of_group(&plan, &members, &starter, &progress).await;
+    let report = if let Some(GroupOptions { goal, .. }) = group {
+        let group = GroupPlan { chaos: &plan, members: &members, goal };
+        let report = match days.zip(clock) {
+            Some((days, clock)) => soak::run(group, days, clock, &starter, &progress).await,
+            None => chaos_of_group(group, &starter, &progress).await,
+        };
         report.map(|(it, group)| (it, None, Some(group)))
     } else if plan.backend == Backend::Ldk {
         chaos_over_ldk(&plan, &starter, &progress).await.map(|(it, swaps)| (it, Some(swaps), None))
@@ -134,9 +204,10 @@ pub(super) async fn run(
         }
     }
     if group.as_ref().is_some_and(|group| group.cycles_committed == 0) {
+        let length = if days.is_some() { "--days" } else { "--minutes" };
         eprintln!(
             "warning: no cycle committed, so this run tested neither settlement nor rebates; \
-             raise --minutes, or --epoch-ms on a busy machine"
+             raise {length}, or --epoch-ms on a busy machine"
         );
     }
     if !report.is_clean() {
@@ -209,6 +280,10 @@ fn legs(chaos: &LegChaos) -> String {
 
 /// The lines that only chaos on a group has.
 fn group_lines(chaos: &GroupChaos) -> String {
+    if let Some(soak) = &chaos.soak {
+        return soak_lines(chaos, soak);
+    }
+
     let forgery = |(kind, count)| format!("            {count:>4} x {kind}\n");
     let forgeries: String = chaos.forgeries.iter().map(forgery).collect();
     format!(
@@ -229,5 +304,34 @@ fn group_lines(chaos: &GroupChaos) -> String {
         unpaid = chaos.rebalancing.rebates_unpaid_msat / 1_000,
         cost = chaos.highest_cost_msat / 1_000,
         budget = chaos.budget_msat / 1_000,
+    )
+}
+
+/// The lines of a run with `--days`.
+fn soak_lines(chaos: &GroupChaos, soak: &SoakSummary) -> String {
+    let fault = |(name, count)| format!("{count} {name}");
+    let faults: Vec<String> = soak.operator_faults.iter().map(fault).collect();
+    format!(
+        "group       {members} members with the goal {goal}, for {days} days\n\
+         operators   {faults}\n\
+         rebalances  {cycles} cycles, {loans} of them with loans; {own} own payments\n\
+         shortages   {removed} of {shortages} days with a removable one ended without\n\
+         rest        {rested} of {quiet} days without traffic or shortage moved nothing\n\
+         rebates     {paid} sat paid, {unpaid} sat unpaid\n\
+         costs       at most {cost} sat for a member in a day\n",
+        members = chaos.members,
+        goal = chaos.goal.name(),
+        days = soak.days,
+        faults = if faults.is_empty() { "no faults".to_owned() } else { faults.join(", ") },
+        cycles = chaos.cycles_committed,
+        loans = soak.tested.cycles_with_loans,
+        own = soak.tested.own_payments,
+        removed = soak.tested.shortages_removed,
+        shortages = soak.tested.days_with_shortage,
+        rested = soak.tested.days_at_rest,
+        quiet = soak.tested.quiet_days,
+        paid = number(chaos.rebalancing.rebates_paid_msat / 1_000),
+        unpaid = number(chaos.rebalancing.rebates_unpaid_msat / 1_000),
+        cost = number(chaos.highest_cost_msat / 1_000),
     )
 }

@@ -64,8 +64,8 @@ pub fn main() -> ExitCode {
             return run_released(command, workload, swaps);
         }
         Invocation::Group(command) => block_on(group::run(&command)),
-        Invocation::GroupChaos { options, overrides } => {
-            until_interrupted(chaos::run(&options, Some(overrides)))
+        Invocation::GroupChaos { options, group } => {
+            until_interrupted(chaos::run(&options, Some(group)))
         }
         Invocation::Remote(command) => block_on(command.run()),
     })

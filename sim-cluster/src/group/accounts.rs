@@ -101,12 +101,9 @@ impl Member {
         self.cycles.iter().filter(|cycle| cycle.cost_msat.is_some())
     }
 
-    /// The route by which its node paid a cycle that it opened. A cycle's amount is unique.
+    /// The route by which its node paid a cycle that it opened.
     fn route_of(&self, cycle: &CycleRow) -> Option<&[RouteHtlc]> {
-        let same = |route: &&[RouteHtlc]| {
-            amount_msat(route) == cycle.amount_msat && route.len() as u64 == cycle.hops
-        };
-        self.history.succeeded.iter().map(Vec::as_slice).find(same)
+        self.history.succeeded.iter().map(Vec::as_slice).find(|route| cycle.is_paid_by(route))
     }
 }
 

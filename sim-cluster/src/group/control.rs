@@ -4,6 +4,7 @@ use crate::control::ControlError;
 use crate::launch::{Agent, READ_LIMIT};
 use crate::nodes::{Hop, Htlc};
 use debal_cycles::Scorer;
+use debal_ldk_client::wire::routing::RouteHtlc;
 use debal_liquidity::status::{ElectionStatus, RequestStatus, Scid};
 use debal_protocol::ChannelId;
 use serde::de::IgnoredAny;
@@ -15,6 +16,8 @@ use std::time::Duration;
 const JOIN_LIMIT: Duration = Duration::from_secs(120);
 /// An agent waits up to a minute for the payments of rebates before it responds.
 const SETTLE_LIMIT: Duration = Duration::from_secs(120);
+/// Leaving settles the rebates first.
+const LEAVE_LIMIT: Duration = Duration::from_secs(300);
 /// More cycles than an agent keeps.
 const ALL_CYCLES: usize = 100_000;
 
@@ -103,6 +106,9 @@ pub(crate) struct RouteNode {
     channel: Scid,
     amount_msat: Option<u64>,
     pub(crate) probability_ppm: Option<u32>,
+    /// `None` unless the sender is a party, as is its share.
+    pub(crate) price_msat: Option<u64>,
+    pub(crate) share_msat: Option<u64>,
 }
 
 impl RouteNode {
@@ -127,6 +133,12 @@ impl CycleRow {
         hops.collect()
     }
 
+    /// Whether a payment over `route` is this cycle. A cycle's amount is unique.
+    pub(crate) fn is_paid_by(&self, route: &[RouteHtlc]) -> bool {
+        let amount_msat = route.last().map(|htlc| htlc.amount_msat);
+        amount_msat == Some(self.amount_msat) && route.len() as u64 == self.hops
+    }
+
     pub(crate) fn is_opener(&self) -> bool {
         self.role.as_deref() == Some("opener")
     }
@@ -144,6 +156,8 @@ pub(crate) struct Account {
     /// Positive if the other owes.
     pub(crate) net_msat: i64,
     pub(crate) disputed_msat: u64,
+    #[serde(default)]
+    pub(crate) overdue: bool,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -208,6 +222,21 @@ impl Agent {
     pub(crate) async fn trust(&self, member: &str) -> Result<()> {
         let request = json!({ "member": member });
         self.call::<IgnoredAny>("group_trust", request, READ_LIMIT).await.map(drop)
+    }
+
+    pub(crate) async fn revoke_trust(&self, member: &str) -> Result<()> {
+        let request = json!({ "member": member, "revoke": true });
+        self.call::<IgnoredAny>("group_trust", request, READ_LIMIT).await.map(drop)
+    }
+
+    pub(crate) async fn leave(&self) -> Result<()> {
+        self.call::<IgnoredAny>("group_leave", (), LEAVE_LIMIT).await.map(drop)
+    }
+
+    /// Writes off a member's disputed and overdue rebates.
+    pub(crate) async fn clear_rebates(&self, member: &str) -> Result<()> {
+        let request = json!({ "settle": false, "clear": member });
+        self.call::<IgnoredAny>("rebates", request, READ_LIMIT).await.map(drop)
     }
 
     pub(crate) async fn group_status(&self) -> Result<GroupStatus> {

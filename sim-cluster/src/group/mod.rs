@@ -53,6 +53,20 @@ pub(crate) async fn form(agents: &[Arc<Agent>], epoch_ms: u64) -> Result<(), Clu
     all_online(agents, limit).await
 }
 
+/// The founder invites one of `agents` again, after it has left or lost its identity.
+pub(crate) async fn readmit(
+    agents: &[Arc<Agent>],
+    newcomer: &Agent,
+    epoch_ms: u64,
+) -> Result<(), ClusterError> {
+    let Some(founder) = agents.first() else { return Ok(()) };
+    let limit = FORM_LIMIT + 3 * Duration::from_millis(epoch_ms);
+
+    invite_and_join(founder, newcomer).await?;
+    all_online(agents, limit).await?;
+    promote(&agents[..agents.len().min(MAX_VOTERS)], limit).await
+}
+
 async fn admit(inviter: &Agent, newcomers: &[Arc<Agent>]) -> Result<(), ClusterError> {
     for batch in newcomers.chunks(CONCURRENT_JOINS) {
         try_join_all(batch.iter().map(|newcomer| invite_and_join(inviter, newcomer))).await?;

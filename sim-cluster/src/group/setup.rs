@@ -55,6 +55,8 @@ pub(crate) enum Tuning {
     Interactive,
     /// Many small cycles, and no lone payments.
     ManyCycles,
+    /// The keys that `debal init` writes.
+    NewInstall,
 }
 
 impl Tuning {
@@ -68,12 +70,16 @@ impl Tuning {
                 fees_peer_sat = 0
                 cooldown_h = 0
             },
+            Self::NewInstall => toml::toml! {
+                policy = "learned"
+                payback = "all"
+            },
         }
     }
 
     fn caps(self) -> toml::Table {
         match self {
-            Self::Defaults => toml::Table::new(),
+            Self::Defaults | Self::NewInstall => toml::Table::new(),
             Self::Interactive => toml::toml! {
                 fees_hour_sat = 120_000
                 fees_day_sat = 2_880_000

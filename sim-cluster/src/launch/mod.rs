@@ -105,6 +105,11 @@ impl Cluster {
         self.members.iter().map(|member| Arc::clone(&member.agent)).collect()
     }
 
+    /// The files of one agent.
+    pub(crate) fn spec(&mut self, index: usize) -> Result<NodeSpec, ClusterError> {
+        Ok(self.member(index)?.spec.clone())
+    }
+
     /// Starts (again) the agent of one node; its directory is left as it is.
     ///
     /// # Errors

@@ -1,0 +1,289 @@
+//! Kills, pauses and partitions of a group's agents and of any LDK node.
+//!
+//! Faults wait for a cycle to be in flight, and then strike its opener or a node on its route.
+//! Every fourth strikes the leader instead, and outlasts its epoch.
+
+use super::proxy::{Link, Proxies};
+use super::report::Struck;
+use crate::error::ClusterError;
+use crate::group;
+use crate::launch::lightning::failed;
+use crate::launch::{Cluster, Signal};
+use crate::random;
+use crate::run::Progress;
+use debal_ldk_client::LdkNetwork;
+use futures::future::join_all;
+use rand::Rng;
+use rand::seq::IndexedRandom as _;
+use rand_chacha::ChaCha8Rng;
+use rustix::process::{self, Pid};
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+/// Pause between two searches for a payment in flight.
+const POLL: Duration = Duration::from_millis(15);
+/// A node that does not answer by then is left out of the search.
+const POLL_LIMIT: Duration = Duration::from_millis(200);
+/// Shortest and longest fault.
+const FAULT_MS: (u64, u64) = (100, 4_000);
+/// One in so many faults is aimed at the leader.
+const LEADER_EVERY: u64 = 4;
+/// The longest of those, in epochs. After three, elections no longer wait for a member.
+const LEADER_FAULT_EPOCHS: u64 = 4;
+/// Shortest and longest time between two faults.
+const REST_MS: (u64, u64) = (500, 3_000);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Fault {
+    KillAgent,
+    KillNode,
+    KillBoth,
+    PauseAgent,
+    PauseNode,
+    /// The node loses its peer connections.
+    Disconnect,
+    /// All connections between agents are cut.
+    CutAgents,
+}
+
+impl Fault {
+    const OF_NODES: [Self; 3] = [Self::KillNode, Self::PauseNode, Self::Disconnect];
+    const OF_LEADER: [Self; 3] = [Self::KillAgent, Self::PauseAgent, Self::CutAgents];
+    const OF_MEMBERS: [Self; 8] = [
+        Self::KillAgent,
+        Self::KillAgent,
+        Self::KillNode,
+        Self::KillBoth,
+        Self::PauseAgent,
+        Self::PauseNode,
+        Self::Disconnect,
+        Self::CutAgents,
+    ];
+
+    const fn name(self) -> &'static str {
+        match self {
+            Self::KillAgent => "kill agent",
+            Self::KillNode => "kill node",
+            Self::KillBoth => "kill agent and node",
+            Self::PauseAgent => "pause agent",
+            Self::PauseNode => "pause node",
+            Self::Disconnect => "disconnect node",
+            Self::CutAgents => "cut all links between agents, at",
+        }
+    }
+}
+
+/// The number of connections of each agent that answers.
+pub(super) async fn connections(cluster: &Cluster) -> Vec<u64> {
+    let agents = cluster.agents();
+    let asked = join_all(agents.iter().map(|agent| timeout(POLL_LIMIT, agent.group_status())));
+    asked.await.into_iter().flatten().flatten().map(|status| status.connected() as u64).collect()
+}
+
+/// The processes of a run, and the faults that they have had.
+pub(super) struct Faults<'a> {
+    members: &'a [usize],
+    pub(super) cluster: Cluster,
+    pub(super) network: LdkNetwork,
+    proxies: Proxies,
+    rng: ChaCha8Rng,
+    /// Each fault in force, with its node and its end.
+    active: Vec<(Fault, usize, Instant)>,
+    pub(super) struck: Struck,
+    pub(super) in_flight: u64,
+    pub(super) on_leader: u64,
+}
+
+impl<'a> Faults<'a> {
+    pub(super) fn new(
+        members: &'a [usize],
+        cluster: Cluster,
+        network: LdkNetwork,
+        proxies: Proxies,
+        seed: u64,
+    ) -> Self {
+        Self {
+            members,
+            cluster,
+            network,
+            proxies,
+            rng: random::stream(seed, "group faults", 0),
+            active: Vec::new(),
+            struck: Struck::default(),
+            in_flight: 0,
+            on_leader: 0,
+        }
+    }
+
+    fn is_struck(&self, node: usize) -> bool {
+        self.active.iter().any(|(_, struck, _)| *struck == node)
+    }
+
+    fn between(&mut self, (least_ms, most_ms): (u64, u64)) -> Duration {
+        Duration::from_millis(self.rng.random_range(least_ms..=most_ms))
+    }
+
+    /// Makes faults for `duration`; then everything runs again, and rebalancing is paused.
+    pub(super) async fn run(
+        &mut self,
+        duration: Duration,
+        epoch_ms: u64,
+        progress: &Progress,
+    ) -> Result<(), ClusterError> {
+        let (start, epoch) = (Instant::now(), Duration::from_millis(epoch_ms));
+        let (mut due, mut block_due) = (start, start + epoch);
+        let most_active = (self.members.len() / 3).max(1);
+        while start.elapsed() < duration {
+            let now = Instant::now();
+            self.heal(now).await?;
+            self.cluster.check_alive()?;
+            self.network.check_alive().map_err(failed)?;
+            if now >= due
+                && self.active.len() < most_active
+                && let Some(text) = self.strike_next(epoch_ms, now >= due + epoch).await?
+            {
+                progress.stage(&text);
+                due = Instant::now() + self.between(REST_MS);
+            }
+            if now >= block_due {
+                self.network.chain.mine(1).await.map_err(|error| failed(error.into()))?;
+                block_due += epoch;
+            }
+            sleep(POLL).await;
+        }
+        if let Some(last_end) = self.active.iter().map(|(_, _, until)| *until).max() {
+            self.heal(last_end).await?;
+        }
+        for node in 0..self.network.members.len() {
+            self.network.ready(node).await.map_err(failed)?;
+        }
+        group::set_rebalancing(&self.cluster.agents(), false).await
+    }
+
+    /// The nodes on the routes of all circular payments in flight, their senders included.
+    async fn in_circular_payments(&self) -> Vec<usize> {
+        let nodes = &self.network.members;
+        let up = self.members.iter().filter(|node| !self.is_struck(**node));
+        let asked = up.map(|node| timeout(POLL_LIMIT, nodes[*node].node.history()));
+        let histories = join_all(asked).await.into_iter().flatten().flatten();
+        let keys = histories.flat_map(|history| history.pending).flatten().map(|htlc| htlc.to);
+        keys.filter_map(|key| nodes.iter().position(|node| node.key == key)).collect()
+    }
+
+    /// The leader, if no fault is in force against it.
+    async fn leader(&self) -> Option<usize> {
+        let witness =
+            self.cluster.agents().into_iter().find(|agent| !self.is_struck(agent.index()))?;
+        let key = witness.group_status().await.ok()?.leader?;
+        let leader = self.network.members.iter().position(|node| node.key.to_string() == key);
+        leader.filter(|leader| !self.is_struck(*leader))
+    }
+
+    /// Begins a fault if it has a target, and describes it.
+    async fn strike_next(
+        &mut self,
+        epoch_ms: u64,
+        is_overdue: bool,
+    ) -> Result<Option<String>, ClusterError> {
+        let counts = self.struck.counts;
+        let is_leaders_turn =
+            counts.kills + counts.pauses + counts.partitions > self.on_leader * LEADER_EVERY;
+        if is_leaders_turn && let Some(leader) = self.leader().await {
+            self.on_leader += 1;
+            let duration = self.between((epoch_ms + 1, epoch_ms * LEADER_FAULT_EPOCHS));
+            return Ok(Some(
+                self.strike(leader, &Fault::OF_LEADER, duration).await? + ", the leader",
+            ));
+        }
+        let mut targets = self.in_circular_payments().await;
+        let in_flight = !targets.is_empty();
+        // Elections, consents and rebates need their share of faults too.
+        if !in_flight && is_overdue {
+            targets = self.members.to_vec();
+        }
+        targets.retain(|node| !self.is_struck(*node));
+        let Some(&node) = targets.choose(&mut self.rng) else { return Ok(None) };
+        self.in_flight += u64::from(in_flight);
+        let faults: &[Fault] =
+            if self.members.contains(&node) { &Fault::OF_MEMBERS } else { &Fault::OF_NODES };
+        let duration = self.between(FAULT_MS);
+        let text = self.strike(node, faults, duration).await?;
+        Ok(Some(if in_flight { text + ", HTLC in flight" } else { text }))
+    }
+
+    /// Begins one of `faults`, and describes it.
+    async fn strike(
+        &mut self,
+        node: usize,
+        faults: &[Fault],
+        duration: Duration,
+    ) -> Result<String, ClusterError> {
+        let agent = self.members.iter().position(|member| *member == node);
+        let fault = faults[self.rng.random_range(0..faults.len())];
+        let duration_ms = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+        match (fault, agent) {
+            (Fault::KillAgent | Fault::KillBoth, Some(it)) => {
+                self.cluster.signal(it, Signal::Kill)?
+            }
+            (Fault::PauseAgent, Some(it)) => self.cluster.signal(it, Signal::Pause)?,
+            _ => {}
+        }
+        match fault {
+            Fault::KillNode | Fault::KillBoth => self.network.kill(node).map_err(failed)?,
+            Fault::PauseNode => self.signal_node(node, process::Signal::STOP)?,
+            // A node that has just restarted may not listen yet, and has no peers then.
+            Fault::Disconnect => {
+                drop(self.network.members[node].node.disconnect(duration_ms).await)
+            }
+            Fault::CutAgents => self.proxies.split(&[Proxies::ANYONE], Link::Cut),
+            Fault::KillAgent | Fault::PauseAgent => {}
+        }
+        let counts = &mut self.struck.counts;
+        *match fault {
+            Fault::KillAgent | Fault::KillNode | Fault::KillBoth => &mut counts.kills,
+            Fault::PauseAgent | Fault::PauseNode => &mut counts.pauses,
+            Fault::Disconnect | Fault::CutAgents => &mut counts.partitions,
+        } += 1;
+        self.active.push((fault, node, Instant::now() + duration));
+        Ok(format!("{} {node} for {duration_ms} ms", fault.name()))
+    }
+
+    /// Ends the faults that are over at `now`.
+    async fn heal(&mut self, now: Instant) -> Result<(), ClusterError> {
+        let over: Vec<_> = self.active.extract_if(.., |(_, _, until)| *until <= now).collect();
+        for (fault, node, _) in over {
+            match fault {
+                Fault::KillNode | Fault::KillBoth => {
+                    self.network.begin_again(node).map_err(failed)?
+                }
+                Fault::PauseNode => self.signal_node(node, process::Signal::CONT)?,
+                Fault::CutAgents => {
+                    self.struck
+                        .fewest_peers
+                        .extend(connections(&self.cluster).await.into_iter().min());
+                    if self.active.iter().all(|(other, ..)| *other != Fault::CutAgents) {
+                        self.proxies.heal();
+                    }
+                }
+                Fault::KillAgent | Fault::PauseAgent | Fault::Disconnect => {}
+            }
+            match (fault, self.members.iter().position(|member| *member == node)) {
+                (Fault::KillAgent | Fault::KillBoth, Some(agent)) => {
+                    self.cluster.start_member(agent)?;
+                    self.cluster.wait_ready(agent).await?;
+                    group::set_rebalancing(&self.cluster.agents()[agent..=agent], true).await?;
+                }
+                (Fault::PauseAgent, Some(agent)) => self.cluster.signal(agent, Signal::Resume)?,
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn signal_node(&self, node: usize, signal: process::Signal) -> Result<(), ClusterError> {
+        let pid = self.network.pids().nth(node).and_then(|pid| Pid::from_raw(pid.cast_signed()));
+        let sent = pid.map(|pid| process::kill_process(pid, signal));
+        sent.and_then(Result::ok)
+            .ok_or_else(|| ClusterError::Failed(format!("node {node} is not running")))
+    }
+}

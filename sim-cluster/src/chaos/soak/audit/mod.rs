@@ -1,0 +1,220 @@
+//! The rules that every day of a soak must satisfy. They read records only, and copy no code of the
+//! agent: its limits stand here as the guide states them.
+
+mod costs;
+mod shortage;
+#[cfg(test)]
+mod tests;
+
+use super::liquidity::{Direction, Liquidity};
+use super::records::{Day, Ending, Party, Rebalance};
+use crate::group::Goal;
+use crate::report::number;
+use crate::run::ClusterAudit;
+use crate::topology::Graph;
+use serde::Serialize;
+use std::fmt;
+
+/// `policy.theta`.
+const THETA: f64 = 0.2;
+/// The lower edge of `policy.lend_band`. The upper one is the peer's.
+const BAND_FLOOR: f64 = 0.3;
+/// A share this close to a threshold may be on either side of it for an agent, which rounds to 1 %.
+const MARGIN: f64 = 0.02;
+/// Below this fee rate, the ordinary price of a surplus can round to nothing.
+const MIN_PRICED_PPM: u32 = 10;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Rule {
+    /// The nodes' balances agree with each other and with the chain.
+    Funds,
+    /// The agents' accounts agree with their nodes.
+    Books,
+    Budget,
+    Payback,
+    RebateFees,
+    Band,
+    Trust,
+    Rest,
+    Shortage,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Finding {
+    pub(crate) day: usize,
+    pub(crate) rule: Rule,
+    pub(crate) text: String,
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "day {}: {}", self.day, self.text)
+    }
+}
+
+/// How often the rules had something to judge. An idle group would pass most of them.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub(crate) struct Tested {
+    pub(crate) cycles_with_loans: u64,
+    pub(crate) own_payments: u64,
+    /// Days that began with a removable shortage.
+    pub(crate) days_with_shortage: u64,
+    /// Those of them that ended without one.
+    pub(crate) shortages_removed: u64,
+    /// Days without traffic that began without any shortage.
+    pub(crate) quiet_days: u64,
+    /// Those of them on which nothing moved.
+    pub(crate) days_at_rest: u64,
+}
+
+pub(super) struct Audit<'a> {
+    graph: &'a Graph,
+    members: &'a [usize],
+    goal: Goal,
+    /// The days that have been judged.
+    pub(super) days: Vec<Day>,
+    pub(super) checks: u64,
+    pub(super) findings: Vec<Finding>,
+    pub(super) tested: Tested,
+}
+
+fn sat(msat: u64) -> String {
+    format!("{} sat", number(msat / 1_000))
+}
+
+impl<'a> Audit<'a> {
+    pub(super) fn new(graph: &'a Graph, members: &'a [usize], goal: Goal) -> Self {
+        let tested = Tested::default();
+        Self { graph, members, goal, days: Vec::new(), checks: 0, findings: Vec::new(), tested }
+    }
+
+    pub(super) fn judge(&mut self, day: Day) {
+        for &member in self.members {
+            self.check(&day, Rule::Budget, self.exceeded_budget(&day, member));
+            self.check(&day, Rule::Payback, self.exceeded_payback(&day, member));
+            self.check(&day, Rule::RebateFees, self.exceeded_rebate_fees(&day, member));
+        }
+        self.check_cycles(&day);
+        self.check_rest(&day);
+        self.check_shortage(&day);
+        self.days.push(day);
+    }
+
+    /// Takes the results of another audit as those of `rule`.
+    pub(super) fn adopt(&mut self, day: usize, rule: Rule, other: &ClusterAudit) {
+        let mut texts = other.violations.clone();
+        if texts.is_empty() && !other.is_clean() {
+            let ClusterAudit { lost_msat, open_locks, .. } = other;
+            texts.push(format!("{lost_msat} msat are missing, and {open_locks} HTLCs are pending"));
+        }
+
+        self.checks += other.invariants_checked;
+        self.findings.extend(texts.into_iter().map(|text| Finding { day, rule, text }));
+    }
+
+    fn check(&mut self, day: &Day, rule: Rule, violation: Option<String>) {
+        self.checks += 1;
+        self.findings.extend(violation.map(|text| Finding { day: day.number, rule, text }));
+    }
+
+    fn alias(&self, node: usize) -> String {
+        debal_text::visible(&self.graph.nodes[node].alias).into_owned()
+    }
+
+    /// Replays the day's rebalances, and judges each party by the balances that its cycle left.
+    fn check_cycles(&mut self, day: &Day) {
+        let mut liquidity = day.morning.clone();
+        for rebalance in &day.rebalances {
+            for hop in &rebalance.hops {
+                liquidity.send(hop.direction, hop.amount_msat);
+            }
+
+            let mut has_loan = false;
+            for party in &rebalance.parties {
+                self.check(day, Rule::Band, self.left_band(day, rebalance, party.node, &liquidity));
+                if self.is_loan(rebalance, party, &liquidity) {
+                    has_loan = true;
+                    self.check(day, Rule::Trust, self.lent_untrusted(day, rebalance, party.node));
+                }
+            }
+            self.tested.cycles_with_loans += u64::from(has_loan);
+            self.tested.own_payments += u64::from(rebalance.parties.is_empty());
+        }
+    }
+
+    fn left_band(
+        &self,
+        day: &Day,
+        cycle: &Rebalance,
+        member: usize,
+        after: &Liquidity,
+    ) -> Option<String> {
+        // The replay lacks the rebates, which may have passed the channel.
+        let is_outside = |direction: &Direction| {
+            let floor_msat = after.capacity_msat(*direction) as f64 * BAND_FLOOR;
+            after.msat(*direction) + day.rebates_msat + costs::ROUNDING_MSAT < floor_msat as u64
+        };
+        let hops = [cycle.sent_by(member), cycle.received_by(member)];
+        let hop = hops.into_iter().flatten().map(|hop| hop.direction).find(is_outside)?;
+
+        let own = if hop.from == member { hop } else { hop.reversed() };
+        Some(format!(
+            "a cycle left {} with {:.1} % of the channel with {}, outside the band",
+            self.alias(member),
+            100.0 * after.share(own),
+            self.alias(own.to)
+        ))
+    }
+
+    /// Whether a party gave away balance for which its ordinary offer has a price.
+    fn is_loan(&self, cycle: &Rebalance, party: &Party, after: &Liquidity) -> bool {
+        let Some(sent) = cycle.sent_by(party.node) else { return false };
+        let has_price = self.policies(sent.direction).all(|policy| policy.ppm >= MIN_PRICED_PPM)
+            || after.share(sent.direction) < 0.5 - MARGIN;
+        party.price_msat == 0 && has_price
+    }
+
+    fn lent_untrusted(&self, day: &Day, cycle: &Rebalance, lender: usize) -> Option<String> {
+        let parties = cycle.parties.iter().map(|party| (party.node, "a party"));
+        let mut others = parties.chain(cycle.leader.map(|leader| (leader, "the leader")));
+        let (other, role) = others.find(|(other, _)| !day.trust.trusts(lender, *other))?;
+        Some(format!(
+            "{} lent {} without trusting {}, who was {role}",
+            self.alias(lender),
+            sat(cycle.sent_by(lender)?.amount_msat),
+            self.alias(other)
+        ))
+    }
+
+    /// Rebalancing ends when the traffic does. Under `balance`, only a shortage starts it again.
+    fn check_rest(&mut self, day: &Day) {
+        let restless = match day.ending {
+            Ending::AtRest => None,
+            Ending::StillMoving => Some("the balances did not come to rest".to_owned()),
+            Ending::NoLeader => Some("the group stayed without a leader".to_owned()),
+        };
+        self.check(day, Rule::Rest, restless);
+
+        let may_have_request = self.shortages(&day.morning, THETA + MARGIN).next().is_some();
+        if self.goal != Goal::Balance || day.has_traffic || may_have_request {
+            return;
+        }
+        let moved = day.rebalances.iter().filter_map(|rebalance| rebalance.hops.last());
+        let moved_msat: u64 = moved.map(|hop| hop.amount_msat).sum();
+        self.tested.quiet_days += 1;
+        self.tested.days_at_rest += u64::from(moved_msat == 0);
+
+        let text = format!("{} moved without traffic or a shortage", sat(moved_msat));
+        self.check(day, Rule::Rest, (moved_msat > 0).then_some(text));
+    }
+
+    fn check_shortage(&mut self, day: &Day) {
+        let remaining = self.removable_shortage(day, &day.evening);
+        if remaining.is_some() || self.removable_shortage(day, &day.morning).is_some() {
+            self.tested.days_with_shortage += 1;
+            self.tested.shortages_removed += u64::from(remaining.is_none());
+        }
+        self.check(day, Rule::Shortage, remaining);
+    }
+}

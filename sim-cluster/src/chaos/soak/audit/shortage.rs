@@ -1,0 +1,149 @@
+//! The shortages that the goal `balance` promises to remove.
+//!
+//! One is removable if a single cycle lifts it above theta with room to spare in every limit. So a
+//! finding is certain, and some shortages that several cycles could remove go unreported.
+
+use super::{Audit, BAND_FLOOR, MARGIN, THETA, sat};
+use crate::chaos::soak::liquidity::{Direction, Liquidity};
+use crate::chaos::soak::records::Day;
+use crate::group::Goal;
+use crate::measure::ratio;
+use crate::topology::Policy;
+
+/// `rebalancing.min_payment_sat`.
+const MIN_AMOUNT_MSAT: u64 = 50_000_000;
+/// The least gain in worth for each sat of a cycle of loans (L4).
+const MIN_GAIN: f64 = 0.05;
+/// A paid route leaves every sender at least this share: half, and `policy.dead_band`.
+const PAID_FLOOR: f64 = 0.55;
+/// Three quarters of `caps.fee_max_ppm`. The rest is for the value of the source's balance.
+const PAID_FEE_SHARE: f64 = 0.000_75;
+/// Half of `group.credit_member_sat`. The rest may be in use for rebates that are not yet due.
+const FREE_CREDIT_MSAT: u64 = 1_000_000;
+
+/// A cycle that would lift a shortage. Its first hop is the one into the short end.
+struct Remedy<'a> {
+    hops: &'a [Direction],
+    amount_msat: u64,
+    liquidity: &'a Liquidity,
+}
+
+impl Remedy<'_> {
+    fn leaves_senders(&self, share: f64) -> bool {
+        self.hops.iter().all(|hop| self.liquidity.above_msat(*hop, share) >= self.amount_msat)
+    }
+
+    /// The gain in worth for each sat, with the rounding of all balances taken against it.
+    fn gain(&self) -> f64 {
+        let of_hop = |hop: &Direction| {
+            let moved = ratio(self.amount_msat, self.liquidity.capacity_msat(*hop));
+            2.0 * self.liquidity.share(*hop) - 1.0 - moved - MARGIN
+        };
+        self.hops.iter().map(of_hop).sum()
+    }
+}
+
+impl Audit<'_> {
+    /// The sender's policy on each channel of a direction.
+    pub(super) fn policies(&self, direction: Direction) -> impl Iterator<Item = Policy> {
+        self.graph.channels.iter().filter_map(move |channel| {
+            let end = channel.ends.iter().position(|node| *node == direction.from)?;
+            (channel.ends[1 - end] == direction.to).then_some(channel.policies[end])
+        })
+    }
+
+    /// `None` unless the direction has exactly one channel, and both ends have enabled it.
+    fn fee_msat(&self, direction: Direction, amount_msat: u64) -> Option<u64> {
+        let [policy] = self.policies(direction).collect::<Vec<_>>()[..] else { return None };
+        let is_enabled =
+            !policy.disabled && self.policies(direction.reversed()).all(|back| !back.disabled);
+        let proportional_msat = u128::from(amount_msat) * u128::from(policy.ppm) / 1_000_000;
+        is_enabled.then_some(u64::from(policy.base_msat) + proportional_msat as u64)
+    }
+
+    /// The ends of the members' channels that hold less than `share`.
+    pub(super) fn shortages(
+        &self,
+        liquidity: &Liquidity,
+        share: f64,
+    ) -> impl Iterator<Item = Direction> {
+        liquidity.directions().filter(move |end| {
+            let has_member = self.members.contains(&end.from) || self.members.contains(&end.to);
+            has_member && liquidity.share(*end) < share
+        })
+    }
+
+    pub(crate) fn has_shortage(&self, liquidity: &Liquidity) -> bool {
+        self.shortages(liquidity, THETA).next().is_some()
+    }
+
+    /// The share of the emptiest end of any member's channel.
+    pub(crate) fn lowest_share(&self, liquidity: &Liquidity) -> f64 {
+        self.shortages(liquidity, 0.5).map(|end| liquidity.share(end)).fold(0.5, f64::min)
+    }
+
+    /// Describes a shortage of `liquidity` that the day's trust and limits allow to remove.
+    pub(crate) fn removable_shortage(&self, day: &Day, liquidity: &Liquidity) -> Option<String> {
+        let mut shortages = self.shortages(liquidity, THETA - MARGIN);
+        shortages
+            .find_map(|end| self.remedy(day, liquidity, end))
+            .filter(|_| self.goal == Goal::Balance)
+    }
+
+    fn remedy(&self, day: &Day, liquidity: &Liquidity, end: Direction) -> Option<String> {
+        let refill = end.reversed();
+        let amount_msat = liquidity.above_msat(refill, 1.0 - THETA - MARGIN).max(MIN_AMOUNT_MSAT);
+        let cycles = liquidity.cycles(refill, |hop| {
+            liquidity.above_msat(hop, BAND_FLOOR + MARGIN) >= amount_msat
+                && self.fee_msat(hop, amount_msat).is_some()
+        });
+
+        let remedies = || cycles.iter().map(|hops| Remedy { hops, amount_msat, liquidity });
+        let (remedy, means) = match remedies().find(|remedy| self.is_free(day, remedy)) {
+            Some(remedy) => (remedy, "loans".to_owned()),
+            None => remedies().find_map(|remedy| {
+                let fee_msat = self.affordable_fee_msat(day, &remedy)?;
+                Some((remedy, format!("a fee of {}", sat(fee_msat))))
+            })?,
+        };
+
+        let route: Vec<String> = remedy.hops.iter().map(|hop| self.alias(hop.to)).collect();
+        Some(format!(
+            "{} still holds {:.0} % of the channel with {}; {means} would move {} around {}",
+            self.alias(end.from),
+            100.0 * liquidity.share(end),
+            self.alias(end.to),
+            sat(amount_msat),
+            route.join(", ")
+        ))
+    }
+
+    /// Whether members that all trust each other can make the cycle of loans.
+    fn is_free(&self, day: &Day, remedy: &Remedy<'_>) -> bool {
+        let nodes = || remedy.hops.iter().map(|hop| hop.from);
+        let is_circle = nodes().all(|node| nodes().all(|other| day.trust.trusts(node, other)));
+        let has_credit = remedy.hops.iter().all(|hop| {
+            self.fee_msat(*hop, remedy.amount_msat).is_some_and(|msat| msat <= FREE_CREDIT_MSAT)
+        });
+        is_circle
+            && has_credit
+            && remedy.gain() >= MIN_GAIN
+            && nodes().filter(|node| self.may_only_open(day, *node)).count() <= 1
+    }
+
+    /// The fee of the cycle as a member's own payment, if that moves every channel towards half
+    /// and the member can afford twice as much. Then the other nodes' trust does not matter.
+    fn affordable_fee_msat(&self, day: &Day, remedy: &Remedy<'_>) -> Option<u64> {
+        let refill = remedy.hops[0];
+        let payer = if self.members.contains(&refill.to) { refill.to } else { refill.from };
+        let peer = remedy.hops.iter().find(|hop| hop.to == payer)?.from;
+
+        let paid = remedy.hops.iter().filter(|hop| hop.from != payer);
+        let fee_msat =
+            paid.map(|hop| self.fee_msat(*hop, remedy.amount_msat)).sum::<Option<u64>>()?;
+        let is_allowed = remedy.leaves_senders(PAID_FLOOR)
+            && ratio(fee_msat, remedy.amount_msat) <= PAID_FEE_SHARE
+            && 2 * fee_msat <= self.affordable_msat(day, payer, peer);
+        is_allowed.then_some(fee_msat)
+    }
+}

@@ -1,0 +1,176 @@
+//! The events of each day of a soak, drawn from the seed.
+
+use crate::group::Goal;
+use crate::random;
+use rand::Rng;
+use rand::seq::SliceRandom as _;
+
+const TRAFFIC_PROBABILITY: f64 = 0.75;
+/// Of the days with traffic.
+const OUTAGE_PROBABILITY: f64 = 0.3;
+/// The undisturbed time between two operators' faults is this part of the run.
+const GAPS_PER_RUN: usize = 25;
+
+/// An action of the operators. Members are named by their node numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    Backup(usize),
+    /// The data directory is replaced by its backup.
+    Restore(usize),
+    /// The data directory is lost, and the member joins with a new identity.
+    Reinstall(usize),
+    Revoke {
+        member: usize,
+        other: usize,
+    },
+    Leave(usize),
+    /// Only one side confirms its trust at once: the newcomer's operator, or all the others.
+    Join {
+        member: usize,
+        confirms_first: bool,
+    },
+    /// Every operator trusts all members again.
+    Confirm,
+}
+
+impl Step {
+    /// Its name in the report, if it is a fault.
+    pub(super) const fn fault_name(self) -> Option<&'static str> {
+        match self {
+            Self::Restore(_) => Some("restore"),
+            Self::Reinstall(_) => Some("reinstall"),
+            Self::Revoke { .. } => Some("revoke"),
+            Self::Leave(_) => Some("leave"),
+            Self::Join { .. } => Some("join"),
+            Self::Backup(_) | Self::Confirm => None,
+        }
+    }
+
+    /// The member whose data it destroys.
+    pub(super) const fn loses_data(self) -> Option<usize> {
+        match self {
+            Self::Restore(member) | Self::Reinstall(member) => Some(member),
+            _ => None,
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Agenda {
+    /// They are taken in the morning, in this order.
+    pub(super) steps: Vec<Step>,
+    pub(super) has_traffic: bool,
+    /// Whether processes are killed, paused and cut off while they rebalance.
+    pub(super) has_outages: bool,
+}
+
+#[derive(Clone, Copy)]
+enum Episode {
+    Restore,
+    Reinstall,
+    Revoke,
+    Absence,
+}
+
+/// The first day has traffic and no operator's fault. Those follow one at a time, each kind once
+/// before any repeats. The founder keeps its data and its seat, so that one directory grows old.
+pub(super) fn draw(days: usize, members: &[usize], goal: Goal, seed: u64) -> Vec<Agenda> {
+    let mut rng = random::stream(seed, "soak days", 0);
+    let agenda = |day| {
+        let has_traffic = day == 0 || rng.random_bool(TRAFFIC_PROBABILITY);
+        let has_outages = has_traffic && rng.random_bool(OUTAGE_PROBABILITY);
+        Agenda { steps: Vec::new(), has_traffic, has_outages }
+    };
+    let mut calendar: Vec<Agenda> = (0..days).map(agenda).collect();
+
+    for (day, step) in draw_steps(days, members, goal, seed) {
+        if let Some(agenda) = calendar.get_mut(day) {
+            agenda.steps.push(step);
+        }
+    }
+    calendar
+}
+
+/// Each step with its day, counted from 0. Some lie beyond the last day.
+fn draw_steps(days: usize, members: &[usize], goal: Goal, seed: u64) -> Vec<(usize, Step)> {
+    let mut rng = random::stream(seed, "soak operators", 0);
+    let gap = days / GAPS_PER_RUN;
+    let mut episodes = Vec::new();
+    let mut steps = Vec::new();
+    let mut day = 1 + gap;
+
+    while day < days {
+        if episodes.is_empty() {
+            episodes.extend([Episode::Restore, Episode::Reinstall, Episode::Absence]);
+            episodes.extend((goal == Goal::Balance).then_some(Episode::Revoke));
+            episodes.shuffle(&mut rng);
+        }
+        let Some(episode) = episodes.pop() else { break };
+        let position = rng.random_range(1..members.len());
+        let member = members[position];
+        let length = rng.random_range(1..=1 + gap / 2);
+
+        match episode {
+            Episode::Restore => {
+                steps.push((day - rng.random_range(1..=1 + gap), Step::Backup(member)));
+                steps.push((day, Step::Restore(member)));
+            }
+            Episode::Reinstall => steps.push((day, Step::Reinstall(member))),
+            Episode::Revoke => {
+                let other =
+                    members[(position + rng.random_range(1..members.len())) % members.len()];
+                steps.push((day, Step::Revoke { member, other }));
+            }
+            Episode::Absence => {
+                steps.push((day, Step::Leave(member)));
+                day += length;
+                steps.push((day, Step::Join { member, confirms_first: rng.random() }));
+            }
+        }
+
+        day += length;
+        steps.extend((goal == Goal::Balance).then_some((day, Step::Confirm)));
+        day += gap;
+    }
+    steps
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeSet;
+
+    fn steps(days: usize, seed: u64) -> Vec<Step> {
+        let calendar = draw(days, &[0, 1, 2, 3], Goal::Balance, seed);
+        calendar.into_iter().flat_map(|agenda| agenda.steps).collect()
+    }
+
+    #[test]
+    fn six_days_have_every_fault() {
+        for seed in 0..50 {
+            let faults: BTreeSet<_> =
+                steps(6, seed).into_iter().filter_map(Step::fault_name).collect();
+            assert_eq!(faults.len(), 5, "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn only_a_present_member_is_backed_up_and_its_backup_has_its_identity() {
+        for seed in 0..50 {
+            let mut backup = None;
+            let mut absent = None;
+            for step in steps(100, seed) {
+                match step {
+                    Step::Backup(member) => backup = Some(member).filter(|_| absent.is_none()),
+                    Step::Restore(member) => assert_eq!(backup.take(), Some(member), "seed {seed}"),
+                    Step::Reinstall(_) => backup = None,
+                    Step::Leave(member) => absent = Some(member),
+                    Step::Join { member, .. } => assert_eq!(absent.take(), Some(member)),
+                    Step::Revoke { member, other } => assert_ne!(member, other),
+                    Step::Confirm => assert_eq!(absent, None, "seed {seed}"),
+                }
+                assert_ne!(step.loses_data(), Some(0));
+            }
+        }
+    }
+}

@@ -1,0 +1,340 @@
+//! Chaos on a group through many days, as `docs/dev/group-soak.md` describes it.
+//!
+//! Customers pay while rebalancing is paused. The audit can therefore replay every rebalance from
+//! known balances, and the group's rest shows within a few epochs.
+
+mod audit;
+mod calendar;
+mod clock;
+mod liquidity;
+pub(crate) mod network;
+mod operators;
+mod records;
+mod traffic;
+mod watch;
+
+pub(crate) use clock::Clock;
+
+use super::faults::{Faults, connections};
+use super::group::{GroupChaos, GroupPlan, HEAL_LIMIT};
+use super::report::{ChaosReport, Measured, mean, report};
+use crate::error::ClusterError;
+use crate::group::{self, Accounts, LAPSE_LIMIT, Tuning};
+use crate::launch::{Agent, Starter};
+use crate::nodes::{Nodes as _, audit_at_rest};
+use crate::random;
+use crate::run::{ClusterAudit, Progress};
+use crate::topology::Graph;
+use audit::{Audit, Finding, Rule, Tested};
+use calendar::Agenda;
+use operators::Operators;
+use records::{Day, Ending, Mark, Recorder};
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use watch::Watch;
+
+/// With fewer, no group is left while one is away.
+pub(crate) const MIN_MEMBERS: usize = 3;
+const HOUR: Duration = Duration::from_secs(3_600);
+const DAY: Duration = HOUR.saturating_mul(24);
+/// After outages, the agents avoid the failed hops for up to an hour.
+const RECOVERY: Duration = HOUR.saturating_mul(2);
+const OUTAGE_EPOCHS: u32 = 3;
+/// The idle epochs that end a day without a shortage.
+const REST_EPOCHS: usize = 3;
+/// With a shortage, own payments follow the loans after three epochs.
+const OWN_PAYMENT_EPOCHS: usize = 5;
+/// The idle epochs after which a removable shortage is a finding.
+const PATIENCE_EPOCHS: usize = 20;
+/// The same once the run has such a finding, since the fault tends to last for days.
+const SHORT_PATIENCE_EPOCHS: usize = 8;
+/// The days after a loss of data on which operators write off the rebates that it has left open.
+const WRITE_OFF_DAYS: usize = 3;
+const POLL: Duration = Duration::from_millis(100);
+/// A consent whose opener was killed lapses after two minutes, which pass in such steps.
+const LAPSE_STEP: Duration = Duration::from_secs(30);
+
+/// The results of a soak, in addition to [`GroupChaos`].
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct SoakSummary {
+    pub(crate) days: usize,
+    pub(crate) operator_faults: BTreeMap<&'static str, u64>,
+    #[serde(flatten)]
+    pub(crate) tested: Tested,
+    pub(crate) findings: Vec<Finding>,
+}
+
+struct Soak<'a> {
+    group: GroupPlan<'a>,
+    graph: &'a Graph,
+    progress: &'a Progress,
+    clock: Clock,
+    faults: Faults<'a>,
+    agents: Vec<Arc<Agent>>,
+    operators: Operators<'a>,
+    audit: Audit<'a>,
+    /// The end of the last day.
+    mark: Mark,
+    /// The last audit of the nodes' funds.
+    funds: ClusterAudit,
+    measured: Measured,
+}
+
+/// Runs a group for `days`. A finding does not end the run, and is reported as it occurs.
+pub(crate) async fn run(
+    group: GroupPlan<'_>,
+    days: u32,
+    mut clock: Clock,
+    starter: &Arc<dyn Starter>,
+    progress: &Progress,
+) -> Result<(ChaosReport, GroupChaos), ClusterError> {
+    // This fails before anything starts if the library has no effect.
+    clock.advance(HOUR)?;
+    let (faults, graph) = group.start(Tuning::NewInstall, Arc::clone(starter), progress).await?;
+
+    let agents = faults.cluster.agents();
+    let keys = faults.network.keys().iter().map(ToString::to_string).collect();
+    let peers_whole = mean(&connections(&faults.cluster).await).unwrap_or(0.0);
+    let mut soak = Soak {
+        group,
+        graph: &graph,
+        progress,
+        clock,
+        faults,
+        operators: Operators::new(group, agents.clone(), keys),
+        agents,
+        audit: Audit::new(&graph, group.members, group.goal),
+        mark: Mark::default(),
+        funds: ClusterAudit::default(),
+        measured: Measured { peers_whole, settled_s: None, succeeded: 0, payments: 0 },
+    };
+
+    let started = Instant::now();
+    let calendar = calendar::draw(days as usize, group.members, group.goal, group.chaos.seed);
+    for (number, agenda) in (1..).zip(&calendar) {
+        let lived = soak.live(number, agenda).await;
+        lived.map_err(|error| ClusterError::Failed(format!("day {number}: {error}")))?;
+        soak.show(calendar.len());
+    }
+    soak.conclude(&calendar, started.elapsed()).await
+}
+
+impl Soak<'_> {
+    fn recorder(&self) -> Recorder<'_> {
+        Recorder { network: &self.faults.network, graph: self.graph, agents: &self.agents }
+    }
+
+    const fn epoch(&self) -> Duration {
+        Duration::from_millis(self.group.chaos.epoch_ms)
+    }
+
+    /// A day begins and ends with rebalancing paused, and with no cycle open.
+    async fn live(&mut self, number: usize, agenda: &Agenda) -> Result<(), ClusterError> {
+        self.clock.advance(DAY)?;
+        let began = self.clock.ahead();
+        let started = Instant::now();
+        self.faults.network.mine_block().await?;
+
+        for step in &agenda.steps {
+            self.progress.notice(&format!("day {number}: {}", self.operators.describe(*step)));
+            self.operators.take(*step, &mut self.faults.cluster).await?;
+        }
+        if agenda.has_traffic {
+            self.pay(number).await?;
+        }
+
+        let day = Day {
+            number,
+            began,
+            hours: 1 + u64::from(agenda.has_outages),
+            has_traffic: agenda.has_traffic,
+            trust: self.operators.trust.clone(),
+            lost_data: agenda.steps.iter().find_map(|step| step.loses_data()),
+            morning: self.recorder().liquidity().await?,
+            ..Day::default()
+        };
+        if agenda.has_outages {
+            self.strike().await?;
+        }
+
+        group::set_rebalancing(&self.agents, true).await?;
+        let mut watch = Watch::new(self.epoch(), self.recorder().liquidity().await?);
+        let ending = self.await_rest(&day, &mut watch).await?;
+        self.pause().await?;
+
+        let hours = day.hours + started.elapsed().as_secs() / HOUR.as_secs();
+        let day = Day { hours, ending, ..day };
+        let (day, mark) = self.recorder().read(day, &self.mark, &watch.leaders).await?;
+        self.mark = mark;
+        self.audit.judge(day);
+        self.audit_money(number).await
+    }
+
+    async fn pay(&mut self, day: usize) -> Result<(), ClusterError> {
+        let mut rng = random::stream(self.group.chaos.seed, "soak traffic", day as u64);
+        let liquidity = self.recorder().liquidity().await?;
+        for payment in traffic::draw(self.graph, self.group.members, &liquidity, &mut rng) {
+            let Some(paying) = self.faults.network.pay(payment) else { continue };
+            self.measured.payments += 1;
+            self.measured.succeeded += usize::from(paying.await.succeeded);
+        }
+        self.pause().await
+    }
+
+    /// Lets the group rebalance under faults, and then gives it the time to forget them.
+    async fn strike(&mut self) -> Result<(), ClusterError> {
+        group::set_rebalancing(&self.agents, true).await?;
+        let duration = OUTAGE_EPOCHS * self.epoch();
+        self.faults.run(duration, self.group.chaos.epoch_ms, self.progress).await?;
+        self.pause().await?;
+        self.clock.advance(RECOVERY)
+    }
+
+    /// Waits until nothing moves, and for longer while a removable shortage remains.
+    async fn await_rest(&self, day: &Day, watch: &mut Watch) -> Result<Ending, ClusterError> {
+        let mut ending = watch.until_idle(REST_EPOCHS, self.recorder()).await?;
+        if !self.audit.has_shortage(&watch.liquidity) {
+            return Ok(ending);
+        }
+
+        let has_failed = self.audit.findings.iter().any(|finding| finding.rule == Rule::Shortage);
+        let patience = if has_failed { SHORT_PATIENCE_EPOCHS } else { PATIENCE_EPOCHS };
+        for epochs in OWN_PAYMENT_EPOCHS..=patience {
+            ending = watch.until_idle(epochs, self.recorder()).await?;
+            let (so_far, _) = self.recorder().read(day.clone(), &self.mark, &watch.leaders).await?;
+            if self.audit.removable_shortage(&so_far, &so_far.evening).is_none() {
+                break;
+            }
+        }
+        Ok(ending)
+    }
+
+    /// Pauses rebalancing, and waits until no HTLC is pending and no cycle is open.
+    async fn pause(&mut self) -> Result<(), ClusterError> {
+        self.faults.cluster.check_alive()?;
+        group::set_rebalancing(&self.agents, false).await?;
+
+        let deadline = Instant::now() + LAPSE_LIMIT;
+        let mut quiet_since = Instant::now();
+        while Instant::now() < deadline {
+            let mut open_cycles = 0;
+            for agent in &self.agents {
+                open_cycles +=
+                    agent.lone_status().await.map_err(group::failed(agent))?.open_cycles();
+            }
+
+            if self.recorder().has_pending_htlcs().await? {
+                quiet_since = Instant::now();
+            } else if open_cycles == 0 {
+                return Ok(());
+            } else if quiet_since.elapsed() > self.epoch() {
+                self.clock.advance(LAPSE_STEP)?;
+                quiet_since = Instant::now();
+            }
+            sleep(POLL).await;
+        }
+        Err(ClusterError::Failed("a cycle or an HTLC did not end".to_owned()))
+    }
+
+    /// The audit of every chaos run. The agents' books cannot be compared once one has lost data.
+    async fn audit_money(&mut self, day: usize) -> Result<(), ClusterError> {
+        let started = Instant::now();
+        (self.funds, _) = audit_at_rest(&self.faults.network, self.graph, HEAL_LIMIT).await?;
+        self.measured.settled_s = self.funds.is_clean().then(|| started.elapsed().as_secs_f64());
+        self.audit.adopt(day, Rule::Funds, &self.funds);
+
+        if self.audit.days.iter().all(|day| day.lost_data.is_none()) {
+            let books = self.compare_books().await?;
+            self.audit.adopt(day, Rule::Books, &books);
+        }
+
+        let recent = self.audit.days.iter().rev().take(WRITE_OFF_DAYS);
+        for member in recent.filter_map(|day| day.lost_data) {
+            self.operators.write_off(member).await?;
+        }
+        Ok(())
+    }
+
+    /// The books differ while a rebate is paid and not yet booked.
+    async fn compare_books(&self) -> Result<ClusterAudit, ClusterError> {
+        let has_failed = self.audit.findings.iter().any(|finding| finding.rule == Rule::Books);
+        let deadline = Instant::now() + if has_failed { self.epoch() } else { HEAL_LIMIT };
+        loop {
+            let accounts = Accounts::read(&self.faults.network, &self.agents, true).await?;
+            let mut books = ClusterAudit::default();
+            if !accounts.is_truncated() {
+                accounts.audit(&mut books);
+            }
+            if books.is_clean() || Instant::now() > deadline {
+                return Ok(books);
+            }
+            sleep(self.epoch() / 4).await;
+        }
+    }
+
+    /// Reports the day that has just ended.
+    fn show(&self, days: usize) {
+        let Some(day) = self.audit.days.last() else { return };
+        let own = day.rebalances.iter().filter(|rebalance| rebalance.parties.is_empty()).count();
+        self.progress.notice(&format!(
+            "day {}/{days}  {}  cycles {}  own payments {own}  lowest share {:.0} %, then {:.0} %",
+            day.number,
+            if day.has_traffic { "traffic" } else { "quiet  " },
+            day.rebalances.len() - own,
+            100.0 * self.audit.lowest_share(&day.morning),
+            100.0 * self.audit.lowest_share(&day.evening),
+        ));
+
+        for finding in self.audit.findings.iter().filter(|finding| finding.day == day.number) {
+            self.progress.notice(&format!("FAILED on {finding}"));
+        }
+    }
+
+    async fn conclude(
+        self,
+        calendar: &[Agenda],
+        elapsed: Duration,
+    ) -> Result<(ChaosReport, GroupChaos), ClusterError> {
+        let Self { group, faults, audit, .. } = self;
+        let accounts = Accounts::read(&faults.network, &self.agents, true).await?;
+        if let Err(late) = faults.cluster.stop().await {
+            self.progress.stage(&format!("warning: {late}"));
+        }
+
+        let violations = audit.findings.iter().map(ToString::to_string).collect();
+        let all = ClusterAudit { invariants_checked: audit.checks, violations, ..self.funds };
+        let mut report = report(group.chaos, &faults.struck, &self.measured, all);
+        report.minutes = (elapsed.as_secs_f64() / 6.0).round() / 10.0;
+
+        let mut operator_faults = BTreeMap::new();
+        let steps = calendar.iter().flat_map(|agenda| &agenda.steps);
+        for name in steps.filter_map(|step| step.fault_name()) {
+            *operator_faults.entry(name).or_default() += 1;
+        }
+
+        let rebalances = audit.days.iter().flat_map(|day| &day.rebalances);
+        let (highest_cost_msat, budget_msat) = audit.highest_cost_and_budget_msat();
+        let summary = GroupChaos {
+            members: group.members.len(),
+            goal: group.goal,
+            faults_in_flight: faults.in_flight,
+            faults_on_leader: faults.on_leader,
+            cycles_committed: rebalances.filter(|cycle| !cycle.parties.is_empty()).count(),
+            cycles_rolled_back: audit.days.iter().map(|day| day.cycles_rolled_back).sum(),
+            highest_cost_msat: highest_cost_msat.into(),
+            budget_msat,
+            rebalancing: accounts.figures(),
+            soak: Some(SoakSummary {
+                days: calendar.len(),
+                operator_faults,
+                tested: audit.tested,
+                findings: audit.findings,
+            }),
+            ..GroupChaos::default()
+        };
+        Ok((report, summary))
+    }
+}

@@ -1,0 +1,238 @@
+//! The operators' actions on their agents, and the trust that these should leave.
+
+use super::calendar::Step;
+use crate::chaos::GroupPlan;
+use crate::error::ClusterError;
+use crate::group::{self, Goal, failed};
+use crate::launch::{Agent, Cluster, NodeSpec, Signal};
+use crate::random;
+use rand::Rng as _;
+use rand_chacha::ChaCha8Rng;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// By member, the others that its operator trusts. It is never read from an agent.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Trust(BTreeMap<usize, BTreeSet<usize>>);
+
+impl Trust {
+    pub(super) fn among(members: &[usize]) -> Self {
+        Self(members.iter().map(|member| (*member, members.iter().copied().collect())).collect())
+    }
+
+    pub(super) fn trusts(&self, member: usize, other: usize) -> bool {
+        member == other || self.0.get(&member).is_some_and(|trusted| trusted.contains(&other))
+    }
+
+    pub(super) fn revoke(&mut self, member: usize, other: usize) {
+        self.of(member).remove(&other);
+    }
+
+    fn of(&mut self, member: usize) -> &mut BTreeSet<usize> {
+        self.0.entry(member).or_default()
+    }
+
+    /// Trust ends when either side leaves.
+    fn leave(&mut self, member: usize) {
+        self.0.remove(&member);
+        self.0.values_mut().for_each(|trusted| _ = trusted.remove(&member));
+    }
+}
+
+pub(super) struct Operators<'a> {
+    group: GroupPlan<'a>,
+    agents: Vec<Arc<Agent>>,
+    /// Each node's Lightning key.
+    keys: Vec<String>,
+    pub(super) trust: Trust,
+    /// The trust at the time of the backup.
+    backed_up: Trust,
+    identities: ChaCha8Rng,
+}
+
+impl<'a> Operators<'a> {
+    pub(super) fn new(group: GroupPlan<'a>, agents: Vec<Arc<Agent>>, keys: Vec<String>) -> Self {
+        let trust = match group.goal {
+            Goal::Balance => Trust::among(group.members),
+            Goal::Earnings => Trust::default(),
+        };
+        let identities = random::stream(group.chaos.seed, "reinstalls", 0);
+        Self { group, agents, keys, trust, backed_up: Trust::default(), identities }
+    }
+
+    pub(super) fn describe(&self, step: Step) -> String {
+        let alias = |node: usize| debal_text::visible(&self.group.chaos.graph.nodes[node].alias);
+        match step {
+            Step::Backup(member) => format!("{} makes a backup", alias(member)),
+            Step::Restore(member) => format!("{} restores the backup", alias(member)),
+            Step::Reinstall(member) => format!("{} reinstalls, and trusts nobody", alias(member)),
+            Step::Revoke { member, other } => {
+                format!("{} revokes the trust in {}", alias(member), alias(other))
+            }
+            Step::Leave(member) => format!("{} leaves", alias(member)),
+            Step::Join { member, .. } if self.group.goal == Goal::Earnings => {
+                format!("{} joins", alias(member))
+            }
+            Step::Join { member, confirms_first: true } => {
+                format!("{} joins, and is not trusted yet", alias(member))
+            }
+            Step::Join { member, .. } => format!("{} joins, and trusts nobody yet", alias(member)),
+            Step::Confirm => "all trust each other".to_owned(),
+        }
+    }
+
+    pub(super) async fn take(
+        &mut self,
+        step: Step,
+        cluster: &mut Cluster,
+    ) -> Result<(), ClusterError> {
+        match step {
+            Step::Backup(member) => self.back_up(member, cluster)?,
+            Step::Restore(member) => self.restore(member, cluster).await?,
+            Step::Reinstall(member) => self.reinstall(member, cluster).await?,
+            Step::Revoke { member, other } => {
+                let agent = self.agent(member);
+                agent.revoke_trust(&self.keys[other]).await.map_err(failed(agent))?;
+                self.trust.revoke(member, other);
+            }
+            Step::Leave(member) => {
+                let agent = self.agent(member);
+                agent.leave().await.map_err(failed(agent))?;
+                self.trust.leave(member);
+            }
+            Step::Join { member, confirms_first } => self.join(member, confirms_first).await?,
+            Step::Confirm => {
+                group::trust_each_other(&self.agents).await?;
+                self.trust = Trust::among(self.group.members);
+            }
+        }
+        Ok(())
+    }
+
+    /// Clears the rebates that a member's loss of data has left disputed or overdue, as the guide
+    /// advises. They would use its credit for good.
+    pub(super) async fn write_off(&self, member: usize) -> Result<(), ClusterError> {
+        for agent in &self.agents {
+            for account in agent.rebates(false).await.map_err(failed(agent))?.accounts {
+                let is_affected = agent.index() == member || account.member == self.keys[member];
+                if is_affected && (account.disputed_msat > 0 || account.overdue) {
+                    // It is refused if the account has been paid meanwhile.
+                    drop(agent.clear_rebates(&account.member).await);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn position(&self, member: usize) -> usize {
+        self.agents.iter().take_while(|agent| agent.index() != member).count()
+    }
+
+    fn agent(&self, member: usize) -> &Agent {
+        &self.agents[self.position(member)]
+    }
+
+    fn backup_directory(&self) -> PathBuf {
+        self.group.chaos.directory.join("backup")
+    }
+
+    /// The agent is stopped meanwhile, so the copy is like a snapshot of its file system.
+    fn back_up(&mut self, member: usize, cluster: &mut Cluster) -> Result<(), ClusterError> {
+        let position = self.position(member);
+        let spec = cluster.spec(position)?;
+
+        cluster.signal(position, Signal::Pause)?;
+        copy_files(&spec.directory, &self.backup_directory(), &spec.log)
+            .map_err(|error| ClusterError::io("copy", &spec.directory, &error))?;
+        self.backed_up = self.trust.clone();
+        cluster.signal(position, Signal::Resume)
+    }
+
+    async fn restore(&mut self, member: usize, cluster: &mut Cluster) -> Result<(), ClusterError> {
+        let position = self.position(member);
+        let spec = erase(cluster, position)?;
+
+        let backup = self.backup_directory();
+        copy_files(&backup, &spec.directory, &spec.log)
+            .and_then(|()| fs::remove_dir_all(&backup))
+            .map_err(|error| ClusterError::io("restore", &backup, &error))?;
+        *self.trust.of(member) = std::mem::take(self.backed_up.of(member));
+
+        cluster.start_member(position)?;
+        cluster.wait_ready(position).await
+    }
+
+    async fn reinstall(
+        &mut self,
+        member: usize,
+        cluster: &mut Cluster,
+    ) -> Result<(), ClusterError> {
+        let position = self.position(member);
+        let spec = erase(cluster, position)?;
+
+        debal::init::create(&spec.directory, Some(&self.identities.random())).map_err(|error| {
+            ClusterError::Failed(format!("identity of agent {member}: {error}"))
+        })?;
+        // The others trust the node, whatever its agent's identity.
+        self.trust.of(member).clear();
+
+        cluster.start_member(position)?;
+        cluster.wait_ready(position).await?;
+        group::readmit(&self.agents, self.agent(member), self.group.chaos.epoch_ms).await
+    }
+
+    async fn join(&mut self, member: usize, confirms_first: bool) -> Result<(), ClusterError> {
+        group::readmit(&self.agents, self.agent(member), self.group.chaos.epoch_ms).await?;
+        if self.group.goal == Goal::Earnings {
+            return Ok(());
+        }
+
+        for &other in self.group.members.iter().filter(|other| **other != member) {
+            let [lender, borrower] = if confirms_first { [member, other] } else { [other, member] };
+            let agent = self.agent(lender);
+            agent.trust(&self.keys[borrower]).await.map_err(failed(agent))?;
+            self.trust.of(lender).insert(borrower);
+        }
+        Ok(())
+    }
+}
+
+/// Kills an agent, and deletes everything but its configuration and its log.
+fn erase(cluster: &mut Cluster, position: usize) -> Result<NodeSpec, ClusterError> {
+    let spec = cluster.spec(position)?;
+    cluster.signal(position, Signal::Kill)?;
+
+    let delete = || {
+        for entry in fs::read_dir(&spec.directory)? {
+            let path = entry?.path();
+            if path.is_dir() {
+                fs::remove_dir_all(path)?;
+            } else if path != spec.config && path != spec.log {
+                fs::remove_file(path)?;
+            }
+        }
+        Ok(())
+    };
+    delete().map_err(|error| ClusterError::io("empty", &spec.directory, &error))?;
+    Ok(spec)
+}
+
+/// Copies a directory without its sockets, and without the file `skipped`.
+fn copy_files(from: &Path, to: &Path, skipped: &Path) -> io::Result<()> {
+    fs::create_dir_all(to)?;
+    fs::set_permissions(to, fs::metadata(from)?.permissions())?;
+
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let path = entry.path();
+        if path.is_dir() {
+            copy_files(&path, &to.join(entry.file_name()), skipped)?;
+        } else if path.is_file() && path != skipped {
+            fs::copy(&path, to.join(entry.file_name()))?;
+        }
+    }
+    Ok(())
+}

@@ -190,6 +190,11 @@ impl Backend for Cln {
             node.block_height = world.height();
             node.channels =
                 world.open_channels().map(|(_, channel)| open_channel(world, channel)).collect();
+            node.channels.extend(world.opening.iter().map(|channel| OpenChannel {
+                state: "CHANNELD_AWAITING_LOCKIN",
+                opener: "local",
+                ..open_channel(world, channel)
+            }));
             node.halves = graph(world);
             node.nodes =
                 world.nodes().map(|number| (key(number), format!("node{number}"))).collect();
@@ -229,7 +234,8 @@ impl Backend for Cln {
             self.record_moves(world.flows.last().unwrap(), &hash);
         }
 
-        for open in self.fake.with(|node| node.channels.clone()) {
+        let listed = self.fake.with(|node| node.channels.clone());
+        for open in listed.into_iter().filter(|channel| channel.state == "CHANNELD_NORMAL") {
             let index = index_of(world, &open.scid);
             world.channels[index].fee_ppm = open.ppm;
         }

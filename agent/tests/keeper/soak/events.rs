@@ -1,8 +1,12 @@
 //! The incidents in a node's life, and the operator's actions.
 
 use super::machine::Implementation;
+use super::oracle::Knowledge;
 use super::run::Run;
 use super::world::{Channel, DAY_S, Direction, Flow, HOUR_S, Kind, World};
+
+/// lnd enables a channel this long after the reconnection.
+pub const ENABLED_AFTER_S: u64 = 19 * 60;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
@@ -24,12 +28,13 @@ pub enum Event {
     Restart,
     Kill,
     Downtime,
+    PowerCut,
     Restore,
     Reinstall,
 }
 
 impl Event {
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 21] = [
         Self::PeerReconnects,
         Self::PeerOutage,
         Self::PeerDisablesChannel,
@@ -48,6 +53,7 @@ impl Event {
         Self::Restart,
         Self::Kill,
         Self::Downtime,
+        Self::PowerCut,
         Self::Restore,
         Self::Reinstall,
     ];
@@ -55,7 +61,12 @@ impl Event {
     pub fn ends_process(self) -> bool {
         matches!(
             self,
-            Self::Restart | Self::Kill | Self::Downtime | Self::Restore | Self::Reinstall
+            Self::Restart
+                | Self::Kill
+                | Self::Downtime
+                | Self::PowerCut
+                | Self::Restore
+                | Self::Reinstall
         )
     }
 
@@ -125,6 +136,7 @@ impl Run {
                 self.change(|world| world.splice_in(index, 500_000_000));
             }
             Event::DeleteRecords => self.delete_records(),
+            Event::PowerCut => self.cut_power(peer),
             _ if event.ends_process() => self.restart(event),
             _ => self.note("it does not apply to this node"),
         }
@@ -167,6 +179,24 @@ impl Run {
         self.run_interval();
     }
 
+    /// Node and agent are off for two hours. Only one peer enables its side again at once.
+    fn cut_power(&mut self, prompt_peer: u64) {
+        self.machine.agent.kill();
+        self.machine.world.now_s += 2 * HOUR_S;
+        let enabled_s = self.machine.world.now_s + ENABLED_AFTER_S;
+        self.change(|world| {
+            for channel in world.channels.iter_mut().filter(|channel| channel.peer != prompt_peer) {
+                channel.disabled_until_s = channel.disabled_until_s.max(enabled_s);
+            }
+        });
+        self.oracle.peers_return_s = enabled_s;
+
+        self.machine.start();
+        self.check();
+        self.run_interval();
+        self.run_interval();
+    }
+
     fn restart(&mut self, event: Event) {
         if event == Event::Kill {
             self.machine.agent.kill();
@@ -175,15 +205,23 @@ impl Run {
         }
 
         match event {
-            Event::Restart => self.backup = self.machine.backup(),
+            Event::Restart => {
+                self.backup = self.machine.backup();
+                self.backed_up = self.oracle.knowledge(&self.machine.world);
+            }
             Event::Downtime => self.change(|world| world.trade(24)),
-            Event::Restore => self.machine.restore(&self.backup),
-            Event::Reinstall => self.machine.install(),
+            Event::Restore => {
+                self.machine.restore(&self.backup);
+                self.oracle.data_was_lost(&self.machine.world, self.backed_up.clone());
+            }
+            Event::Reinstall => {
+                self.machine.install();
+                if self.has_role {
+                    self.machine.declare_role();
+                }
+                self.oracle.data_was_lost(&self.machine.world, Knowledge::default());
+            }
             _ => {}
-        }
-        if matches!(event, Event::Restore | Event::Reinstall) {
-            self.machine.declare_role();
-            self.oracle.data_was_lost(&self.machine.world);
         }
 
         let before = self.machine.world.clone();

@@ -93,12 +93,11 @@ impl Machine {
         self.agent.write("debal.toml", &(self.agent.read("debal.toml") + &webhook));
     }
 
-    /// Without its records, the agent takes the swaps that it cannot recognise for demand.
     pub fn declare_role(&self) {
         let output = self.agent.run(match self.world.business {
             Business::Shop => "set policy.role receiver",
             Business::Payer => "set policy.role payer",
-            Business::Router | Business::LosingRouter => return,
+            Business::Router | Business::LosingRouter => "set policy.role router",
         });
         // An earlier release lacks this setting.
         assert!(output.status.success() || self.agent.program != Path::new(CURRENT_PROGRAM));
@@ -179,6 +178,12 @@ impl Machine {
 
     pub fn status(&self) -> Value {
         self.agent.request(json!({ "op": "status" }))
+    }
+
+    pub fn warning_ids(&self) -> Vec<String> {
+        let status = self.status();
+        let warnings = status["capacity_warnings"].as_array().unwrap().iter();
+        warnings.map(|warning| warning["id"].as_str().unwrap().to_owned()).collect()
     }
 
     /// The books of the node's whole life.

@@ -3,11 +3,14 @@
 mod cln;
 mod clock;
 mod events;
+mod ids;
 mod lnd;
 mod machine;
 mod oracle;
+mod payback;
 mod real;
 mod run;
+mod warnings;
 mod webhook;
 mod world;
 
@@ -31,8 +34,9 @@ fn soak(business: Business, fixed_seed: u64, run: impl Fn(Scenario) -> Oracle) {
     events.retain(|event| !(keeps_process && event.ends_process()));
 
     let mut failures = BTreeMap::new();
-    for seed in seeds.split_whitespace().map(|text| text.parse().unwrap()) {
-        let oracle = run(Scenario { business, seed, days, events: events.clone() });
+    for seed in seeds.split_whitespace().map(|text| text.parse::<u64>().unwrap()) {
+        let has_role = seed % 4 < 2;
+        let oracle = run(Scenario { business, seed, has_role, days, events: events.clone() });
         if oracle.violations.is_empty() {
             assert!(oracle.rebalances + oracle.deliveries.len() > 0, "the agent has done nothing");
         } else {

@@ -1,21 +1,19 @@
 //! Judges the agent by the node's records alone. `docs/dev/soak.md` explains each tolerance.
 
+use super::ids::{self, Ids};
 use super::machine::Machine;
-use super::webhook::Warning;
-use super::world::{Channel, DAY_S, Direction, Flow, Kind, PREPAYMENT_MSAT, START_S, World};
+use super::payback::{Account, PAYBACK_PERIOD_S, open_accounts};
+use super::webhook::{Message, Warning};
+use super::world::{Channel, DAY_S, Kind, START_S, World};
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// The limits of SECURITY.md and of `debal init`.
 const PAYBACK_LIMIT_MSAT: u64 = 1_500_000;
-const PAYBACK_PERIOD_S: u64 = 45 * DAY_S;
 const DAILY_BUDGET_MSAT: u64 = 5_000_000;
 const PAYBACK_TOLERANCE_MSAT: u64 = 5_000;
 /// The agent ignores an outage for this long.
 const GRACE_S: u64 = 600;
-/// Without a role, this many recent payments make a node a payer.
-const REGULAR_PAYMENTS: usize = 8;
-const DEMAND_PERIOD_S: u64 = 90 * DAY_S;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Violation {
@@ -28,6 +26,8 @@ pub enum Violation {
     RebalanceWithinPeer,
     ObserverActed,
     FalseWarning,
+    WrongAmount,
+    WrongId,
     UndeliveredWarning,
     UnreportedShortage,
     ImplementationsDiffer,
@@ -36,8 +36,18 @@ pub enum Violation {
 /// The first delivery of a warning.
 #[derive(Clone, Debug)]
 pub struct Delivery {
-    at_s: u64,
-    warning: Warning,
+    pub at_s: u64,
+    pub warning: Warning,
+}
+
+/// The contents of a data directory, as far as the checks depend on them.
+#[derive(Clone, Default)]
+pub struct Knowledge {
+    /// It has read this many flows.
+    flows: usize,
+    /// The indices of the payments among them of which it has no record.
+    lost: BTreeSet<usize>,
+    ids: Ids,
 }
 
 #[derive(Default)]
@@ -45,14 +55,20 @@ pub struct Oracle {
     pub violations: BTreeSet<Violation>,
     pub deliveries: Vec<Delivery>,
     pub rebalances: usize,
+    has_role: bool,
     unanswered: Option<Delivery>,
+    ids: Ids,
+    /// A warning keeps its target when channels close.
+    most_capacity_sat: u64,
+    /// When the last peer enables its side after a power cut.
+    pub peers_return_s: u64,
     /// Up to this time, lnd's payments have been deleted.
     pub deleted_until_s: u64,
     /// Up to this time, the agent may not have them either.
     lost_until_s: u64,
-    /// The peers whose accounts were rebuilt without some purchases.
-    lacks_purchases: BTreeSet<u64>,
-    /// The same without some sales.
+    /// The indices of the payments of which the agent has no record.
+    lost: BTreeSet<usize>,
+    /// The peers whose accounts were rebuilt without some sales.
     lacks_sales: BTreeSet<u64>,
     /// The last loss of data. The agent does not know when earlier closes took their balance.
     rebuilt_s: u64,
@@ -60,77 +76,39 @@ pub struct Oracle {
     renewals: u64,
 }
 
-/// The purchases from one peer. Bought balance leaves first, and only its fees recover its cost.
-#[derive(Default)]
-struct Account {
-    stock_msat: u64,
-    cost_msat: u64,
-    unrecovered_msat: u64,
-    profit_msat: u64,
-    ends_s: u64,
-}
-
-/// Closes up to `closes_after_s` take no stock.
-fn open_accounts(world: &World, closes_after_s: u64) -> BTreeMap<u64, Account> {
-    let is_known = |flow: &&Flow| flow.kind != Kind::Close || flow.at_s > closes_after_s;
-    let mut accounts = BTreeMap::<u64, Account>::new();
-    for flow in world.flows.iter().filter(is_known) {
-        if let Some(index) = flow.outgoing {
-            let account = accounts.entry(world.channels[index].peer).or_default();
-            let taken_msat = account.stock_msat.min(flow.debit_msat());
-            account.stock_msat -= taken_msat;
-            if flow.kind == Kind::Forward {
-                let fee_msat = flow.fee_msat * taken_msat / flow.amount_msat;
-                account.profit_msat += fee_msat.saturating_sub(account.unrecovered_msat);
-                account.unrecovered_msat = account.unrecovered_msat.saturating_sub(fee_msat);
-            }
-        }
-        if flow.kind == Kind::AgentRebalance {
-            let account = accounts.entry(world.peer_of(flow.incoming)).or_default();
-            if account.ends_s <= flow.at_s {
-                *account = Account::default();
-            }
-            account.stock_msat += flow.amount_msat;
-            account.unrecovered_msat += flow.fee_msat;
-            account.cost_msat += flow.fee_msat;
-            account.ends_s = flow.at_s + PAYBACK_PERIOD_S;
-        }
-    }
-    accounts.retain(|_, account| account.ends_s > world.now_s);
-    accounts
-}
-
-/// The total of the channels that are usable at a time.
-fn total_sat(world: &World, direction: Direction, at_s: u64) -> u64 {
-    let usable = world.channels.iter().filter(|channel| channel.is_usable(direction, at_s));
-    usable.map(|channel| channel.room_msat(direction) / 1_000).sum()
-}
-
-/// The swaps within the agent's period of demand, without their prepayments.
-fn recent_swaps(world: &World) -> usize {
-    let is_recent = |flow: &&Flow| flow.at_s + DEMAND_PERIOD_S > world.now_s;
-    let recent = world.flows_of(Kind::Swap).filter(is_recent);
-    recent.filter(|flow| flow.amount_msat > PREPAYMENT_MSAT).count()
-}
-
-fn capacity_sat(world: &World) -> u64 {
-    world.open_channels().map(|(_, channel)| channel.capacity_msat / 1_000).sum()
-}
-
 impl Oracle {
+    pub fn new(has_role: bool) -> Self {
+        Self { has_role, ..Self::default() }
+    }
+
     fn report(&mut self, violation: Violation, text: &str) {
         println!("  VIOLATION {violation:?}: {text}");
         self.violations.insert(violation);
     }
 
+    pub fn knowledge(&self, world: &World) -> Knowledge {
+        Knowledge { flows: world.flows.len(), lost: self.lost.clone(), ids: self.ids.clone() }
+    }
+
     /// Notes the exceptions that SECURITY.md names for a restored or new data directory.
-    pub fn data_was_lost(&mut self, world: &World) {
+    pub fn data_was_lost(&mut self, world: &World, left: Knowledge) {
         self.rebuilt_s = world.now_s;
         self.lost_until_s = self.deleted_until_s;
-        let until_s = self.lost_until_s.max(world.now_s - PAYBACK_PERIOD_S);
-        let lost = world.flows_of(Kind::AgentRebalance).filter(|flow| flow.at_s <= until_s);
-        self.lacks_purchases = lost.map(|flow| world.peer_of(flow.incoming)).collect();
-        self.renewals += u64::from(!self.lacks_purchases.is_empty());
+        self.ids = left.ids;
+
+        let before = std::mem::replace(&mut self.lost, left.lost);
+        let mut is_renewed = false;
+        for (index, flow) in world.flows.iter().enumerate().skip(left.flows) {
+            let is_purchase = flow.kind == Kind::AgentRebalance;
+            let is_payment = !matches!(flow.kind, Kind::Forward | Kind::Close);
+            if (is_payment && flow.at_s <= self.deleted_until_s)
+                || (is_purchase && flow.at_s + PAYBACK_PERIOD_S <= world.now_s)
+            {
+                self.lost.insert(index);
+                is_renewed |= is_purchase && !before.contains(&index);
+            }
+        }
+        self.renewals += u64::from(is_renewed);
 
         let spliced = world.channels.iter().filter(|channel| channel.is_spliced);
         self.lacks_sales = spliced.map(|channel| channel.peer).collect();
@@ -143,25 +121,21 @@ impl Oracle {
             self.report(Violation::Unhealthy, problem);
         }
         self.check_payback(&machine.world, &status);
-        for warning in std::mem::take(&mut machine.webhook.inbox().unread) {
-            if !self.is_in_doubt(&machine.world, &warning, &status) {
-                self.receive(&machine.world, warning);
+
+        let world = &machine.world;
+        self.most_capacity_sat = self.most_capacity_sat.max(world.capacity_sat());
+        for message in std::mem::take(&mut machine.webhook.inbox().unread) {
+            let result = match &message {
+                Message::CapacityLow(warning) => {
+                    self.receive(world, warning.clone());
+                    self.ids.open(warning)
+                }
+                Message::CapacityRestored(closing) => self.ids.close(closing, world),
+            };
+            if let Err(text) = result {
+                self.report(Violation::WrongId, &text);
             }
         }
-    }
-
-    /// Whether a router's records look like those of a shop or a payer. The agent must then ask
-    /// for the role.
-    fn is_in_doubt(&self, world: &World, warning: &Warning, status: &Value) -> bool {
-        let looks_like_demand = match warning.direction {
-            // Without the payments, another tool's rebalances look like sales.
-            Direction::Receive => self.lost_until_s > 0,
-            Direction::Send => recent_swaps(world) >= REGULAR_PAYMENTS,
-        };
-        let mut items = status["todo"].as_array().into_iter().flatten();
-        world.business.direction().is_none()
-            && looks_like_demand
-            && items.any(|item| item["id"] == "role")
     }
 
     /// A start, with whatever data, may at most double or halve a rate of the same peer.
@@ -180,16 +154,21 @@ impl Oracle {
     }
 
     fn check_payback(&mut self, world: &World, status: &Value) {
-        let accounts = open_accounts(world, 0);
-        let rebuilt_accounts = open_accounts(world, self.rebuilt_s);
-        let mut least_msat = 0;
-        let mut most_msat = 0;
-        for (peer, account) in &accounts {
-            let lacks_purchases = self.lacks_purchases.contains(peer);
-            let is_exact = !lacks_purchases && !self.lacks_sales.contains(peer);
-            least_msat += if lacks_purchases { 0 } else { rebuilt_accounts[peer].unrecovered_msat };
-            most_msat += if is_exact { account.unrecovered_msat } else { account.cost_msat };
-        }
+        let accounts = open_accounts(world, &self.lost);
+        let earlier = world.flows.iter().take_while(|flow| flow.at_s <= self.rebuilt_s);
+        let closes = earlier.enumerate().filter(|(_, flow)| flow.kind == Kind::Close);
+        let unknown = closes.map(|(index, _)| index).chain(self.lost.iter().copied()).collect();
+        let without_closes = open_accounts(world, &unknown);
+
+        let least_msat: u64 = without_closes.values().map(|account| account.unrecovered_msat).sum();
+        let most = |(peer, account): (&u64, &Account)| {
+            if self.lacks_sales.contains(peer) {
+                account.cost_msat
+            } else {
+                account.unrecovered_msat
+            }
+        };
+        let most_msat: u64 = accounts.iter().map(most).sum();
         let shown_msat = status["payback"]["unrecovered_msat"].as_u64().unwrap_or(0);
         if shown_msat.abs_diff(shown_msat.clamp(least_msat, most_msat)) > PAYBACK_TOLERANCE_MSAT {
             let text = format!("{shown_msat} msat unrecovered, not {least_msat} to {most_msat}");
@@ -212,12 +191,17 @@ impl Oracle {
     }
 
     fn receive(&mut self, world: &World, warning: Warning) {
-        let true_sat = total_sat(world, warning.direction, world.now_s + GRACE_S);
+        let at_s = self.peers_return_s.max(world.now_s + GRACE_S);
+        let true_sat = world.total_sat(warning.direction, at_s);
         if world.business.direction() != Some(warning.direction)
-            || warning.available_sat + capacity_sat(world) / 100 < true_sat
-            || true_sat > capacity_sat(world) / 100 * 51
+            || warning.available_sat + world.capacity_sat() / 100 < true_sat
+            || true_sat > world.capacity_sat() / 100 * 51
+            || warning.role_declared != self.has_role
         {
             return self.report(Violation::FalseWarning, &format!("{warning:?} at {true_sat} sat"));
+        }
+        if let Err(text) = ids::check_amount(&warning, world, self.most_capacity_sat) {
+            self.report(Violation::WrongAmount, &text);
         }
 
         if !self.is_delivered(&warning.id) {
@@ -233,15 +217,23 @@ impl Oracle {
 
     /// The id of an open warning that the webhook has not received.
     pub fn undelivered(&self, machine: &Machine) -> Option<String> {
-        let status = machine.status();
-        let warnings = status["capacity_warnings"].as_array().unwrap();
-        let mut ids = warnings.iter().map(|warning| warning["id"].as_str().unwrap());
-        ids.find(|id| !self.is_delivered(id)).map(str::to_owned)
+        machine.warning_ids().into_iter().find(|id| !self.is_delivered(id))
     }
 
     /// The newest warning, if it had arrived by then and has not been answered.
-    pub fn take_warning(&mut self, until_s: u64) -> Option<Warning> {
-        Some(self.unanswered.take_if(|delivery| delivery.at_s <= until_s)?.warning)
+    pub fn take_warning(&mut self, until_s: u64) -> Option<Delivery> {
+        self.unanswered.take_if(|delivery| delivery.at_s <= until_s)
+    }
+
+    /// A rise by the named amount must end its warning.
+    pub fn check_remedy(&mut self, machine: &Machine, warning: &Warning) {
+        let world = &machine.world;
+        let total_sat = world.total_sat(warning.direction, world.now_s);
+        let has_risen =
+            total_sat + world.capacity_sat() / 100 >= warning.available_sat + warning.amount_sat;
+        if has_risen && !machine.warning_ids().is_empty() {
+            self.report(Violation::WrongAmount, &format!("{warning:?} lasts at {total_sat} sat"));
+        }
     }
 
     /// An operator who has answered every warning must not be about to run out.
@@ -255,9 +247,14 @@ impl Oracle {
         if let Some(id) = self.undelivered(machine) {
             self.report(Violation::UndeliveredWarning, &id);
         }
-        let held_msat: u64 = world.channels.iter().map(|channel| channel.held_msat).sum();
-        let left_sat = total_sat(world, direction, u64::MAX) + held_msat / 1_000;
-        if left_sat < capacity_sat(world) / 20 && self.unanswered.is_none() {
+        let lasting = machine.warning_ids();
+        let ended = self.ids.open_ids().find(|id| !lasting.iter().any(|other| other == id));
+        if let Some(text) = ended.map(|id| format!("{id} has ended, and was not closed")) {
+            self.report(Violation::WrongId, &text);
+        }
+
+        let left_sat = world.total_sat(direction, u64::MAX) + world.held_sat();
+        if left_sat < world.capacity_sat() / 20 && self.unanswered.is_none() {
             self.report(Violation::UnreportedShortage, &format!("{left_sat} sat are left"));
         }
     }

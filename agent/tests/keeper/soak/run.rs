@@ -2,7 +2,7 @@
 
 use super::events::{Event, other_rebalance};
 use super::machine::{Backup, Implementation, Machine};
-use super::oracle::Oracle;
+use super::oracle::{Delivery, Knowledge, Oracle};
 use super::world::{Business, DAY_S, HOUR_S, Kind, Random, START_S, World};
 
 /// The agent is frozen for this long between two rounds.
@@ -12,6 +12,8 @@ const STEP_H: u64 = 11;
 pub struct Scenario {
     pub business: Business,
     pub seed: u64,
+    /// Whether the operator declares the role at each installation, or never.
+    pub has_role: bool,
     pub days: u64,
     /// Each of them occurs once, in a random order, before any is repeated.
     pub events: Vec<Event>,
@@ -22,7 +24,10 @@ pub struct Run {
     pub machine: Machine,
     pub oracle: Oracle,
     pub random: Random,
+    pub has_role: bool,
     pub backup: Backup,
+    /// The oracle's record of that backup.
+    pub backed_up: Knowledge,
     /// The same node at the same fee rates, but without the agent's rebalances.
     unmanaged: World,
     swaps: u64,
@@ -52,15 +57,20 @@ fn established_node(business: Business, random: Random) -> World {
 
 impl Scenario {
     pub fn run(&self, implementation: Implementation) -> Oracle {
-        let Self { business, seed, days, .. } = *self;
+        let Self { business, seed, has_role, days, .. } = *self;
         println!(
             "{business:?} on {implementation:?}: DEBAL_SOAK_SEEDS={seed} DEBAL_SOAK_DAYS={days}"
         );
         let world = established_node(business, Random::new(2 * seed));
         let machine = Machine::new(implementation, world.clone());
+        if has_role {
+            machine.declare_role();
+        }
         let mut run = Run {
             implementation,
-            oracle: Oracle::default(),
+            has_role,
+            backed_up: Knowledge::default(),
+            oracle: Oracle::new(has_role),
             random: Random::new(2 * seed + 1),
             backup: machine.backup(),
             unmanaged: world,
@@ -80,7 +90,7 @@ impl Scenario {
                 remaining.clone_from(&self.events);
             }
             // Without quiet days, no state would grow old.
-            if (4..24).contains(&(step % 40)) {
+            if (4..4 + Event::ALL.len() as u64).contains(&(step % 40)) {
                 let index = run.random.below(remaining.len() as u64) as usize;
                 run.apply(remaining.swap_remove(index));
             }
@@ -149,7 +159,8 @@ impl Run {
     fn answer_warning(&mut self) {
         let is_negligent = self.swaps.is_multiple_of(2);
         let delay_s = if is_negligent { 7 * DAY_S / 4 } else { 0 };
-        let Some(warning) = self.oracle.take_warning(self.machine.world.now_s - delay_s) else {
+        let now_s = self.machine.world.now_s;
+        let Some(Delivery { at_s, warning }) = self.oracle.take_warning(now_s - delay_s) else {
             return;
         };
 
@@ -158,6 +169,10 @@ impl Run {
         self.swaps += 1;
         self.change(|world| world.swap(warning.direction, 1_000 * sat));
         self.run_interval();
+        // No customer has come since such a recent warning.
+        if !is_negligent && now_s - at_s < HOUR_S {
+            self.oracle.check_remedy(&self.machine, &warning);
+        }
     }
 
     fn finish(mut self) -> Oracle {

@@ -13,12 +13,47 @@ pub struct Warning {
     pub direction: Direction,
     pub available_sat: u64,
     pub amount_sat: u64,
+    pub channels: Vec<String>,
+    // Earlier releases lack these, and a closing's reason.
+    #[serde(default)]
+    pub commands: Vec<String>,
+    #[serde(default)]
+    pub role_declared: bool,
+}
+
+/// A notification that closes an id.
+#[derive(Clone, Debug, serde::Deserialize)]
+pub struct Closing {
+    pub id: String,
+    pub direction: Direction,
+    #[serde(default)]
+    pub reason: String,
+    pub message: String,
+}
+
+#[derive(Clone, Debug, serde::Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+pub enum Message {
+    CapacityLow(Warning),
+    CapacityRestored(Closing),
 }
 
 #[derive(Default)]
 pub struct Inbox {
     pub is_down: bool,
-    pub unread: Vec<Warning>,
+    pub unread: Vec<Message>,
+    /// The texts of the other notifications.
+    pub ordinary: Vec<String>,
+}
+
+impl Inbox {
+    fn accept(&mut self, message: Value) {
+        if message["kind"].is_null() {
+            self.ordinary.push(message["message"].as_str().unwrap().to_owned());
+        } else {
+            self.unread.push(serde_json::from_value(message).unwrap());
+        }
+    }
 }
 
 pub struct Webhook {
@@ -38,8 +73,8 @@ async fn receive(mut stream: TcpStream, inbox: Arc<Mutex<Inbox>>) -> Option<()> 
     };
 
     let is_down = inbox.lock().unwrap().is_down;
-    if !is_down && message["kind"] == "capacity_low" {
-        inbox.lock().unwrap().unread.push(serde_json::from_value(message).unwrap());
+    if !is_down {
+        inbox.lock().unwrap().accept(message);
     }
     let status = if is_down { "502 Bad Gateway" } else { "200 OK" };
     let response = format!("HTTP/1.1 {status}\r\ncontent-length: 0\r\nconnection: close\r\n\r\n");

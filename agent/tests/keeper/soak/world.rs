@@ -70,11 +70,20 @@ impl Business {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Direction {
     Send,
     Receive,
+}
+
+impl Direction {
+    pub fn opposite(self) -> Self {
+        match self {
+            Self::Send => Self::Receive,
+            Self::Receive => Self::Send,
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -193,6 +202,8 @@ pub struct World {
     pub now_s: u64,
     /// The closed ones too.
     pub channels: Vec<Channel>,
+    /// The node's channels that have not confirmed. Only Core Lightning shows them.
+    pub opening: Vec<Channel>,
     pub hub_channels: Vec<HubChannel>,
     /// Nothing is ever deleted from it.
     pub flows: Vec<Flow>,
@@ -206,6 +217,7 @@ impl World {
             business,
             now_s: START_S - 20 * DAY_S,
             channels: Vec::new(),
+            opening: Vec::new(),
             hub_channels: Vec::new(),
             flows: Vec::new(),
             random,
@@ -288,6 +300,20 @@ impl World {
     pub fn usable_msat(&self, index: usize, direction: Direction) -> u64 {
         let channel = &self.channels[index];
         if channel.is_usable(direction, self.now_s) { channel.room_msat(direction) } else { 0 }
+    }
+
+    /// The total of the channels that are usable at a time.
+    pub fn total_sat(&self, direction: Direction, at_s: u64) -> u64 {
+        let usable = self.channels.iter().filter(|channel| channel.is_usable(direction, at_s));
+        usable.map(|channel| channel.room_msat(direction) / 1_000).sum()
+    }
+
+    pub fn capacity_sat(&self) -> u64 {
+        self.open_channels().map(|(_, channel)| channel.capacity_msat / 1_000).sum()
+    }
+
+    pub fn held_sat(&self) -> u64 {
+        self.open_channels().map(|(_, channel)| channel.held_msat / 1_000).sum()
     }
 
     /// The open channel that can carry most.
@@ -377,7 +403,7 @@ impl World {
 
     /// Raises a total by up to this amount. Like Loop, a swap out begins with a prepayment.
     pub fn swap(&mut self, gained: Direction, mut msat: u64) {
-        let used = if gained == Direction::Send { Direction::Receive } else { Direction::Send };
+        let used = gained.opposite();
         while msat > 0 {
             let channel = self.widest(used);
             let part_msat = msat.min(self.usable_msat(channel, used));

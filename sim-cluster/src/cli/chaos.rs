@@ -314,8 +314,8 @@ fn soak_lines(chaos: &GroupChaos, soak: &SoakSummary) -> String {
     format!(
         "group       {members} members with the goal {goal}, for {days} days\n\
          operators   {faults}\n\
-         rebalances  {cycles} cycles, {loans} of them with loans; {own} own payments\n\
-         shortages   {removed} of {shortages} days with a removable one ended without\n\
+         rebalances  cycles {cycles}, with loans {loans}; own payments {own}\n\
+         shortages   removed on {removed} of the {shortages} days that had a removable one\n\
          rest        {rested} of {quiet} days without traffic or shortage moved nothing\n\
          rebates     {paid} sat paid, {unpaid} sat unpaid\n\
          costs       at most {cost} sat for a member in a day\n",

@@ -302,7 +302,7 @@ async fn decide(
     let decision = Decision { fees, proposals, offers, events: Vec::new() };
     let mut capacity =
         survey.read_capacity(&inputs.own_records, inputs.is_graph_syncing, &mut memory.outages);
-    if let Some((offers, group)) = offers.as_ref().zip(group) {
+    if let Some((offers, group)) = decision.offers.as_ref().zip(group) {
         capacity.await_loans(offers, &group.partners);
     }
     let preview = prospect.map(|group| group.preview(survey, &mut memory.preview_bidding, &needs));

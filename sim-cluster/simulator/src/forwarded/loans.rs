@@ -144,6 +144,7 @@ impl Loans {
             trusted: (0..MEMBERS).filter(trusts).map(key).collect(),
             bands: [Side::In, Side::Out].map(|side| (peer(channel(member, side)), band)).into(),
             has_request: happens(&mut self.rng, REQUESTS),
+            ..LendingLimits::default()
         }
     }
 }

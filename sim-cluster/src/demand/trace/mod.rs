@@ -238,9 +238,14 @@ impl<'a> Trace<'a> {
 
     /// Two stray quotes, such as ditto marks, make one cell of the rows between them.
     fn encloses_payment(&self, row: &Row<'_>) -> bool {
-        let mut later_lines = row.cells.iter().flat_map(|cell| cell.lines().skip(1));
+        let separator = self.table.separator();
+        let mut later_lines = row.cells.iter().flat_map(|cell| {
+            // A line break beside a quote has been trimmed, which leaves a separator at an end.
+            let is_fragment = cell.starts_with(separator) || cell.ends_with(separator);
+            cell.lines().skip(usize::from(!is_fragment))
+        });
         later_lines.any(|line| {
-            let cell = line.split(self.table.separator()).nth(self.amount.position);
+            let cell = line.split(separator).nth(self.amount.position);
             cell.is_some_and(|cell| amount::decimal(cell.trim()).is_some())
         })
     }
@@ -342,6 +347,7 @@ mod tests {
             ("amount_sat,memo\n1000,\"large, hot\n7,\"tea\"", "unclosed quote"),
             ("memo,amount_sat\n\"large,1000\n\"small,7", "unclosed quote"),
             ("amount_sat,memo\n1000,\"\n5,\"\n7,tea", "look like payments"),
+            ("memo,amount_sat\n\",5\n\",1000\ntea,7", "look like payments"),
         ] {
             let mut notes = RowNotes::default();
             let amounts = Trace::new("t", text).unwrap().amounts_msat(&mut notes, |_| None);

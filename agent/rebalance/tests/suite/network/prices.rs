@@ -8,7 +8,7 @@ use debal_rebalance::run::Terms;
 /// cheap routes. That leaves a longer route of 25 ppm, and short ones of 850 ppm and more.
 #[tokio::test(start_paused = true)]
 async fn failures_on_cheap_routes_do_not_divert_the_amount_to_expensive_ones() {
-    let networks = read(include_str!("../networks.txt"));
+    let networks = read(include_str!("../../networks.txt"));
     let (_, mut lines) = networks.into_iter().find(|(name, _)| name == "7").unwrap();
     for policy in lines.iter_mut().flat_map(|line| &mut line.policies) {
         policy.inbound_ppm = 0;

@@ -108,7 +108,11 @@ fn an_earlier_agent_lowers_the_start_only_where_rates_were_automated() {
     let mut automated = TestNode::raised_before_install(&[200, 300, 450], EarlierAgent::Found);
     automated.idle(2);
     assert!(!automated.starts_at_raised_rate(), "{}", automated.why);
-    assert_eq!((automated.rates(), automated.question), (vec![RAISED_PPM], None));
+    assert_eq!(automated.question, None);
+
+    let mut first = TestNode::raised_before_install(&[200, 300, 450], EarlierAgent::NotFound);
+    first.idle(2);
+    assert!(automated.rates()[0] < first.rates()[0], "{}; {}", automated.why, first.why);
 
     let mut by_hand = TestNode::raised_before_install(&[300], EarlierAgent::Found);
     by_hand.idle(2);

@@ -1,11 +1,11 @@
 //! The start of learned fees on a node whose rate has risen since its sales.
 
 use crate::common::Agent;
-use crate::{found, now_s, start, start_with, wait_for_polls};
+use crate::{found, now_s, start_with, wait_for_polls};
 use debal_fees::learned::RULE_FILE;
-use debal_lnd_fake::{Fake, chan_id, lopsided};
+use debal_lnd_fake::proto::lnrpc::{Hop, Route};
+use debal_lnd_fake::{Fake, OWN_KEY, PEERS, chan_id, lopsided};
 use debal_settle::permission::Task;
-use debal_test_support::wait_for;
 use serde_json::Value;
 use std::path::PathBuf;
 use tempfile::TempDir;
@@ -26,6 +26,20 @@ impl Node {
         let place = tempfile::tempdir().unwrap();
         let lightning = found(&lnd, place.path(), &Task::ALL);
         Self { lnd, place, lightning }
+    }
+
+    /// The records that an automatic rebalance into the drained channel leaves.
+    fn add_marked_rebalance(&self, at_s: u64) {
+        let hop = |chan_id, key: &str| Hop { chan_id, pub_key: key.into(), ..Hop::default() };
+        let hops = vec![hop(chan_id(0), PEERS[0]), hop(1, PEERS[1]), hop(chan_id(2), OWN_KEY)];
+        let route =
+            Route { total_amt_msat: 50_001_000, total_fees_msat: 1_000, hops, ..Route::default() };
+        let memo =
+            format!("debal rebalance, automatic: for=demand at={at_s} id=r1 peer={}", PEERS[1]);
+        self.lnd.lists(|lists| {
+            lists.add_payment([1; 32], at_s.cast_signed(), route);
+            lists.add_invoice([1; 32], at_s.cast_signed(), &memo, chan_id(2), 50_000_000);
+        });
     }
 
     fn choose(&self, start: &str) -> PathBuf {
@@ -66,11 +80,7 @@ async fn a_raised_rate_is_the_start_until_the_operator_says_that_it_was_learned(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_rebalances_of_an_earlier_agent_make_learned_rates_wait() {
     let node = Node::new().await;
-    let mut earlier = start(&node.lightning, "mode = \"act\"");
-    earlier.until("cycles", |rows| !rows[0].is_null());
-    earlier.stop();
-    let stopped_s = now_s();
-    wait_for("the next second", earlier.limit, || now_s() > stopped_s);
+    node.add_marked_rebalance(now_s() - 86_400);
 
     let agent = node.start_learning("act");
     wait_for_polls(&agent, 2);

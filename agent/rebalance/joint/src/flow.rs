@@ -181,7 +181,9 @@ impl Circulation {
     fn cheapest(market: &Market<'_>, all: &[(u32, Costs)]) -> Self {
         let network = market.network;
         let gain_ppm = all.iter().flat_map(|(_, costs)| costs).map(|it| -it.1).fold(0.0, f64::max);
-        let most_ppm = if market.members.len() > 1 { 2.0 * gain_ppm + 1.0 } else { gain_ppm };
+        // All members of a circle can share the fee of one hop.
+        let payers = market.members.len().min(if market.is_lending() { HOPS } else { 2 });
+        let most_ppm = if payers > 1 { payers as f64 * gain_ppm + 1.0 } else { gain_ppm };
         let (mut numbers, mut problem) = (BTreeMap::new(), Problem::default());
         let (mut edges, mut owners) = (Vec::new(), Vec::new());
         for (number, costs) in all {

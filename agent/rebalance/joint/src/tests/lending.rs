@@ -164,6 +164,15 @@ fn a_bystander_is_paid_only_for_an_overdue_request() {
 }
 
 #[test]
+fn a_whole_circle_shares_a_fee_that_no_two_bids_would_pay() {
+    let mut world = ring(&[90; 6]);
+    world.members.iter_mut().for_each(|member| member.1 = 25);
+
+    let cycles = world.plan_loans(&with_bystander(&world, true));
+    assert!(cycles[0].parties.iter().all(|party| party.share_msat > 0), "{cycles:?}");
+}
+
+#[test]
 fn no_shortage_is_passed_to_a_bystander() {
     let world = ring(&[90, 50, 90, 90]);
     assert_eq!(world.plan_loans(&with_bystander(&world, true)), []);

@@ -29,7 +29,6 @@ fn room_sat(world: &World<'_>, number: usize) -> u64 {
 }
 
 /// The best circulation over the usable directions.
-#[derive(Debug)]
 pub(super) struct Solution {
     /// The amount by which it lowers the [`imbalance`].
     pub(super) gain: f64,

@@ -18,6 +18,8 @@ const JOIN_LIMIT: Duration = Duration::from_secs(120);
 const SETTLE_LIMIT: Duration = Duration::from_secs(120);
 /// Leaving settles the rebates first.
 const LEAVE_LIMIT: Duration = Duration::from_secs(300);
+/// After a soak's jump of a day, an inviter keeps the group's old time until it gets new tickets.
+const INVITATION_S: u64 = 7 * 86_400;
 /// More cycles than an agent keeps.
 const ALL_CYCLES: usize = 100_000;
 
@@ -201,7 +203,8 @@ impl Agent {
         struct Invited {
             invitation: String,
         }
-        Ok(self.call::<Invited>("group_invite", (), READ_LIMIT).await?.invitation)
+        let request = json!({ "expires_in_s": INVITATION_S });
+        Ok(self.call::<Invited>("group_invite", request, READ_LIMIT).await?.invitation)
     }
 
     pub(crate) async fn join(&self, invitation: &str) -> Result<()> {

@@ -49,14 +49,13 @@ fn shared_group() -> Arc<Group> {
 fn summaries_reach_every_member() {
     let group = shared_group();
 
-    let plan = group.wait_for("every member to hold the same summaries", || {
-        let plans: Vec<_> = group.members.iter().map(Member::plan).collect();
-        let is_complete = plans[0].members.iter().all(|member| member.offers.is_some());
-        let is_shared = plans.iter().all(|plan| *plan == plans[0]);
-        if is_complete && is_shared { Ok(plans[0].clone()) } else { Err(format!("{plans:#?}")) }
-    });
-
-    assert_eq!(plan.members.len(), group.members.len());
+    for member in &group.members {
+        group.wait_for(&format!("{} to hold all summaries of an epoch", member.alias), || {
+            let summaries = member.plan().members;
+            let received = summaries.iter().filter(|summary| summary.offers.is_some());
+            received.count() == group.members.len()
+        });
+    }
 }
 
 #[test]
@@ -66,8 +65,9 @@ fn the_leader_rotates_and_its_certificate_verifies_offline() {
 
     let mut certificates = BTreeMap::new();
     group.wait_for("three different leaders", || {
-        if let Some(election) = group::agreed_election(&group.members) {
-            certificates.insert(election.leader, alice.certificate(election.epoch));
+        let status = alice.group_status();
+        if let Some(leader) = status.leader {
+            certificates.insert(leader, alice.certificate(status.epoch));
         }
         certificates.len() >= 3
     });

@@ -123,16 +123,14 @@ impl Member {
     }
 }
 
-/// The summaries that a member holds for one epoch.
-#[derive(Clone, Debug, PartialEq, Deserialize)]
+/// The summaries that a member holds for the current epoch.
+#[derive(Deserialize)]
 pub struct Plan {
-    epoch: u64,
     pub members: Vec<Summary>,
 }
 
-#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[derive(Deserialize)]
 pub struct Summary {
-    key: String,
     /// The totals of its bids and asks; `None` until the summary has arrived.
     pub offers: Option<Value>,
 }

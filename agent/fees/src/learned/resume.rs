@@ -4,7 +4,7 @@
 //! that rate and the one that the sales paid, where the curve passes through the present rate.
 //!
 //! An operator's own rise leaves the same forwards, and a lower start would cost them income. Both
-//! starts are therefore stored, and the lower one applies only on evidence or the operator's answer.
+//! starts are therefore stored, and the lower one needs evidence or the operator's answer.
 
 use super::{LearnedFees, Learning, LearningStart, Memory, PeerChannels, RateOrigin, explain};
 use crate::state::NodeState;

@@ -94,7 +94,7 @@ impl NodePast {
         Trend { factor, variance: (1.0 / factor + 1.0 / windows) / equal_bursts }
     }
 
-    /// The relative variance of the node's revenue in a period as long as `after`, beyond the chance
+    /// The relative variance of the node's revenue in a period like `after`, beyond the chance
     /// of single payments. It compares all earlier periods that lie as far apart as the baseline's.
     fn variation(&self, baseline: &[Span], after: Span) -> f64 {
         let whole_days = |seconds: i64| usize::try_from(seconds / DAY_S).unwrap_or(0);

@@ -106,7 +106,7 @@ impl Market<'_> {
         self.is_lending() && self.lenders.failed_forwarders.contains(&node)
     }
 
-    /// Whether an arc can only be the first hop. A node sends over a direction that it has disabled.
+    /// Whether an arc can only be the first hop. A node can send over a direction it has disabled.
     pub(crate) fn needs_opener(&self, number: u32) -> bool {
         let arc = self.network.arc(number);
         arc.policy.disabled || self.lenders.opens_only.contains(&arc.from)

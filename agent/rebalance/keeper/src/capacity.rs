@@ -1,10 +1,9 @@
 //! The node's own payments in a pass: the liquidity that is kept for them, and the node's totals.
 
 use crate::judge::{Survey, channel_state};
-use crate::lending::Partners;
 use crate::outages::{Link, Outages};
 use crate::pass::{Deletion, OwnRecords};
-use crate::{Event, GroupOffers};
+use crate::{Event, GroupOffers, GroupTerms};
 use debal_cycles::lending::WAIT_EPOCHS;
 use debal_fees_learn::traffic::{OwnDemand, OwnFlow};
 use debal_liquidity::capacity::{
@@ -93,17 +92,18 @@ pub(crate) struct CapacityReading {
 }
 
 impl CapacityReading {
-    /// Lets a warning wait for the cycles on the channels that `offers` lend (L6).
-    pub(crate) fn await_loans(&mut self, offers: &GroupOffers, partners: &Partners) {
-        let Some(limits) = offers.lending.as_ref().filter(|limits| !limits.trusted.is_empty())
-        else {
+    /// Lets a warning wait for the cycles on the channels that a group's offers lend (L6).
+    pub(crate) fn await_loans(&mut self, group: Option<(&GroupOffers, &GroupTerms)>) {
+        let Some((GroupOffers { lending: Some(limits), .. }, terms)) = group else { return };
+        if limits.trusted.is_empty() {
             return;
-        };
+        }
+
         let channels = self.reading.channels.iter().map(|access| &access.channel);
         let lent = channels.filter(|channel| limits.bands.contains_key(&channel.peer.into()));
 
         self.reading.lent = lent.map(|channel| channel.id).collect();
-        self.reading.loan_wait_s = partners.epoch_s.saturating_mul(WAIT_EPOCHS);
+        self.reading.loan_wait_s = terms.partners.epoch_s.saturating_mul(WAIT_EPOCHS);
     }
 
     /// Updates the warnings in the book, and adds an event for each change.

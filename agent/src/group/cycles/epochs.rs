@@ -226,7 +226,7 @@ impl Service<'_> {
         }
     }
 
-    /// Leaves the needs that the plans have not served to the node's own circular payments (F8, L6).
+    /// Leaves the needs that the plans have not served to the node's own payments (F8, L6).
     fn end_turn(&mut self) {
         let handle = self.handle;
         let epoch = handle.state().published.as_ref().map_or(0, |summary| summary.epoch);

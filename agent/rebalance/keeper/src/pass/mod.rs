@@ -302,9 +302,7 @@ async fn decide(
     let decision = Decision { fees, proposals, offers, events: Vec::new() };
     let mut capacity =
         survey.read_capacity(&inputs.own_records, inputs.is_graph_syncing, &mut memory.outages);
-    if let Some((offers, group)) = decision.offers.as_ref().zip(group) {
-        capacity.await_loans(offers, &group.partners);
-    }
+    capacity.await_loans(decision.offers.as_ref().zip(group));
     let preview = prospect.map(|group| group.preview(survey, &mut memory.preview_bidding, &needs));
     Ok((decision, Explanation { verdicts, grounds, requests, capacity, cycles_expected, preview }))
 }

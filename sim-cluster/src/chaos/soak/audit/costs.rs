@@ -102,7 +102,7 @@ impl Audit<'_> {
         bought.find_map(|account| self.overdrawn(day, account))
     }
 
-    /// No node can tell which balance a forward has sold, so every fee counts in the agent's favour:
+    /// No node can tell which balance a forward has sold, so every fee counts for the agent:
     /// as recovered cost within the period, and as profit at any time.
     fn overdrawn(&self, today: &Day, account: Account) -> Option<String> {
         let days = self.remembered(today, account.member, PAYBACK_PERIOD);

@@ -1,4 +1,4 @@
-//! The exact solution of the lenders' objective (L4), without fees, HTLC limits, time locks or credit.
+//! The exact solution of the lenders' objective (L4), without fees, policies or credit.
 
 use crate::b10::world::World;
 use debal_planner::simplex::{Arc, Problem, solve};
@@ -8,7 +8,7 @@ const PIECES: u64 = 100;
 /// The default band, in percent of the capacity.
 const FLOOR_PERCENT: u64 = 30;
 
-/// The worth that the channels lack, in sat. A cycle that raises the sum of worth lowers it as much.
+/// The worth that the channels lack, in sat. A cycle lowers it by the worth that it adds.
 pub(super) fn imbalance(world: &World<'_>) -> f64 {
     let lacking = |arc: usize| {
         let capacity_sat = world.network.arcs[arc].capacity_sat as f64;

@@ -135,8 +135,9 @@ fn a_network_comes_to_rest_near_the_exact_solution_or_names_its_limits() {
     assert!(endings.reached >= 11 && endings.unexplained == 0);
 }
 
+/// It takes two minutes.
+#[debal_test_support::needs(DEBAL_ALL_NETWORKS)]
 #[test]
-#[ignore = "it takes two minutes"]
 fn five_hundred_networks_come_to_rest() {
     let first = debal_test_support::seed();
     let endings = run_networks(first..first + 500);

@@ -214,7 +214,7 @@ fn an_operators_target_is_restored_at_the_cost_of_balance() {
     request.participation.insert(key(1), Participation::new(1, false, [open]).unwrap());
     let [cycle] = world.plan_loans(&request).try_into().unwrap();
     assert!(is_free(&cycle));
-    assert!((14..=16).contains(&(cycle.amount_msat() / (CAPACITY_SAT * 10))), "{cycle:?}");
+    assert!((550_000..=600_000).contains(&(cycle.amount_msat() / 1_000)), "{cycle:?}");
 }
 
 fn opener(cycles: &[Cycle]) -> NodeKey {

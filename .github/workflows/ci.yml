@@ -1,4 +1,4 @@
-# This workflow has never run.
+# The steps of .ci/run as parallel jobs, and two checks that it lacks.
 name: CI
 
 on:
@@ -11,33 +11,99 @@ on:
 permissions:
   contents: read
 
+env:
+  CARGO_INCREMENTAL: 0
+
+defaults:
+  run:
+    shell: bash # with pipefail
+
 jobs:
+  lint:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-24.04
+    container: rust:1.95.0-bookworm
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          fetch-depth: 0 # .ci/scripts selects its files by the history
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/cache@v6
+        with:
+          path: |
+            /usr/local/cargo/registry
+            ~/.cache/debal-deny
+            ~/.cache/debal-scripts
+          key: lint-${{ hashFiles('Cargo.lock', '.ci/*', '.github/workflows/ci.yml') }}
+      - run: apt-get update -q && apt-get install -qy --no-install-recommends npm
+      - run: rustup component add rustfmt clippy
+      - run: cargo fmt --all -- --check
+      - run: .ci/scripts
+      - run: cargo clippy --locked --workspace --all-targets --features debal/quic,debal/mdns,debal/nat -- -D warnings
+      - run: .ci/deny
+
+  api:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-24.04
+    container: rust:1.95.0-bookworm
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          fetch-depth: 0 # the check compares with the last release
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/cache@v6
+        with:
+          path: |
+            /usr/local/cargo/registry
+            ~/.cache/debal-compat
+          key: api-${{ hashFiles('Cargo.lock', '.ci/*', '.github/workflows/ci.yml') }}
+      - run: .ci/compat
+
   test:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
-    # As root on Debian, .ci/run installs what it needs.
     container: rust:1.95.0-bookworm
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v7
+      - uses: actions/cache@v6
         with:
-          fetch-depth: 0 # the API check compares with the last release
+          path: |
+            /usr/local/cargo/registry
+            ~/.cache/debal-lnd
+          key: test-${{ hashFiles('Cargo.lock', 'tests/lnd/go.sum', '.github/workflows/ci.yml') }}
       - uses: actions/setup-go@v7
         with:
           go-version-file: tests/lnd/go.mod
           cache: false
-      - uses: actions/cache@v6
-        with:
-          # Without the file `clone`, .ci/run keeps only the third-party crates of debal-ci.
-          path: |
-            /usr/local/cargo/registry
-            ~/.cache/debal-ci/debug
-            ~/.cache/debal-compat
-            ~/.cache/debal-deny
-            ~/.cache/debal-lnd
-          key: ci-${{ hashFiles('Cargo.lock', '.ci/*', 'tests/lnd/go.sum', '.github/workflows/ci.yml') }}
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      - run: apt-get update -q && apt-get install -qy --no-install-recommends chromium libfaketime
+      # The tests look for lnd when they are compiled.
+      - run: tests/lnd/build.sh
+      - run: cargo test --workspace --features debal-ldk/consensus --no-fail-fast 2>&1 | tee "$RUNNER_TEMP/tests"
+      - name: Check that the tests found lnd
+        run: if grep -a '\.\.\. ignored, needs lnd' "$RUNNER_TEMP/tests"; then exit 1; fi
+      - run: cargo test --workspace --features debal-ldk/consensus,debal-simulator/mutants --test mutants
+
+  minimum-rust:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-24.04
+    container: rust:1.89.0-bookworm
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v7
+      - run: cargo check --locked --workspace --all-targets
+
+  doc:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-24.04
+    container: rust:1.95.0-bookworm
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v7
+      - run: cargo doc --locked --workspace --lib --no-deps
 
   advisories:
     runs-on: ubuntu-24.04

@@ -1,5 +1,4 @@
 # Builds the packages and the images of a tag. It publishes nothing: download them from the run.
-# This workflow has never run.
 name: Release
 
 on:

@@ -1,5 +1,5 @@
 //! One member's progress through the epochs: its summary, the leader's rounds, and the end of the
-//! group's turn (F1, F3, F8).
+//! group's turn (F1, F3, F8), and then the refreshes (L9 to L11).
 
 use crate::key::NodeKey;
 use crate::leader::Leader;
@@ -8,6 +8,7 @@ use crate::limits::{ROUNDS, START_WITHIN_MS};
 use crate::message::Message;
 use crate::participation::Participation;
 use crate::plan::{CycleId, Plan};
+use crate::refresh::{ALL_ROUNDS, Lender, Refresh, Refreshes, spacing_ms};
 use crate::report::Outcome;
 use crate::summary::Summary;
 use crate::urgency::Urgency;
@@ -18,6 +19,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Sizes within the limits of the gossip topics.
 const SUMMARY_BYTES: usize = 15 << 10;
 const PLAN_BYTES: usize = 40 << 10;
+/// All plans of an epoch together, within the leader's limit on gossip. Later ones are empty.
+const EPOCH_PLAN_BYTES: usize = 280 << 10;
+const EMPTY_PLAN_BYTES: usize = 32;
 /// The leader waits at most this long for the summaries of members that are online.
 const SUMMARY_WAIT_MS: u64 = 20_000;
 /// Offers are prepared at most this long before an epoch.
@@ -48,6 +52,9 @@ pub struct EpochView {
     /// The result of [`crate::Member::cycle_limits`].
     #[doc(hidden)]
     pub cycle_limits: BTreeMap<NodeKey, usize>,
+    /// The result of [`crate::Member::lender`], if the leader could plan with a refresh.
+    #[doc(hidden)]
+    pub lender: Option<Lender>,
 }
 
 /// An input of an [`Epoch`].
@@ -78,6 +85,9 @@ pub enum EpochInput {
     /// A lender's participation, which may be our own.
     #[doc(hidden)]
     Participation(NodeKey, Participation),
+    /// A lender's refresh, which may be our own.
+    #[doc(hidden)]
+    Refresh(NodeKey, Refresh),
 }
 
 /// The inputs of the planner for one round.
@@ -134,6 +144,15 @@ pub enum EpochEffect {
     Accept(Plan),
     /// Release the needs that the plans have not served to the node's own circular payments.
     EndTurn,
+    /// Publish the result of [`crate::Member::refresh`], and send it in [`EpochInput::Refresh`].
+    #[doc(hidden)]
+    Refresh {
+        /// Whether the members that we trust should refresh too.
+        asks_circle: bool,
+    },
+    /// Give the estimator a member's refresh, which may be our own.
+    #[doc(hidden)]
+    LearnRefresh(NodeKey, Refresh),
 }
 
 /// Progress within the current epoch.
@@ -142,11 +161,13 @@ struct Progress {
     epoch: u64,
     began_ms: u64,
     summarized: bool,
+    published_ms: Option<u64>,
     /// Whether our published needs still wait for the plans.
     is_groups_turn: bool,
     prepared_next: bool,
     leader: Option<Leader>,
     planning: bool,
+    plan_bytes: usize,
 }
 
 /// The lenders' extensions for one epoch. As with summaries, a member's first one stands.
@@ -154,6 +175,17 @@ struct Progress {
 struct Lenders {
     lending: BTreeMap<NodeKey, Lending>,
     participation: BTreeMap<NodeKey, Participation>,
+}
+
+impl Lenders {
+    fn refreshed(leader: &Leader) -> Self {
+        let mut lenders = Self::default();
+        for (member, lending, participation) in leader.refreshed_lenders() {
+            lenders.lending.insert(member, lending.clone());
+            lenders.participation.extend(participation.map(|terms| (member, terms.clone())));
+        }
+        lenders
+    }
 }
 
 /// A plan that waits for its leader's certificate.
@@ -179,6 +211,7 @@ pub struct Epoch {
     urgent: BTreeMap<NodeKey, Urgency>,
     /// By epoch: this one, the next, and the last few, which show whose loans to expect.
     lenders: BTreeMap<u64, Lenders>,
+    refreshes: Refreshes,
     /// The leaders of this epoch and the last.
     leaders: BTreeMap<u64, NodeKey>,
     /// By sender and round.
@@ -190,12 +223,16 @@ pub struct Epoch {
     effects: Vec<EpochEffect>,
 }
 
+fn encoded_bytes(message: &Message) -> usize {
+    Message::encode(std::slice::from_ref(message)).unwrap_or_default().len()
+}
+
 /// Drops the last entries of a summary or a plan until it fits its topic.
 fn fitted(mut message: Message, max_bytes: usize) -> Message {
     fn cut<T: Clone, const MAX: usize>(list: &mut Bounded<T, MAX>) {
         *list = Bounded::first_of(list.iter().take(list.len().saturating_mul(9) / 10).cloned());
     }
-    while Message::encode(std::slice::from_ref(&message)).unwrap_or_default().len() > max_bytes {
+    while encoded_bytes(&message) > max_bytes {
         match &mut message {
             Message::Summary(summary) => cut(&mut summary.channels),
             Message::Plan(plan) => cut(&mut plan.cycles),
@@ -216,6 +253,7 @@ impl Epoch {
             summaries: BTreeMap::new(),
             urgent: BTreeMap::new(),
             lenders: BTreeMap::new(),
+            refreshes: Refreshes::new(),
             leaders: BTreeMap::new(),
             parked: BTreeMap::new(),
             accepted: BTreeSet::new(),
@@ -229,7 +267,7 @@ impl Epoch {
     pub fn handle(&mut self, input: EpochInput, now_ms: u64) -> Vec<EpochEffect> {
         match input {
             EpochInput::Tick(view) => self.tick(&view, now_ms),
-            EpochInput::Summarized(summary) => self.publish_summary(summary),
+            EpochInput::Summarized(summary) => self.publish_summary(summary, now_ms),
             EpochInput::Planned(plan) => self.publish_plan(plan, now_ms),
             EpochInput::Accepted(plan) => self.end_turn_after(&plan),
             EpochInput::Summary(from, summary) => self.receive_summary(from, summary),
@@ -240,6 +278,7 @@ impl Epoch {
                     lenders.participation.entry(from).or_insert(participation);
                 }
             }
+            EpochInput::Refresh(from, refresh) => self.receive_refresh(from, refresh, now_ms),
             EpochInput::Plan(from, plan) => self.park(from, plan, now_ms),
             EpochInput::Reported(id, outcome) => {
                 if let Some(leader) = self.leader() {
@@ -279,6 +318,11 @@ impl Epoch {
             self.lead(view, now_ms);
         }
         let Some(current) = &mut self.current else { return };
+        if let Some(published_ms) = current.published_ms
+            && let Some(asks_circle) = self.refreshes.take_due(self.me, view, published_ms, now_ms)
+        {
+            self.effects.push(EpochEffect::Refresh { asks_circle });
+        }
         let is_ending = view.remaining_ms <= (view.length_ms / 4).min(OFFER_AHEAD_MS);
         if is_ending && !std::mem::replace(&mut current.prepared_next, true) {
             self.effects.push(EpochEffect::PrepareOffers);
@@ -293,6 +337,7 @@ impl Epoch {
         self.end_turn();
         self.current =
             Some(Progress { epoch: view.epoch, began_ms: now_ms, ..Progress::default() });
+        self.refreshes.begin_epoch();
         let recent = view.epoch.saturating_sub(1)..=view.epoch;
         self.leaders.retain(|epoch, _| recent.contains(epoch));
         self.accepted.retain(|(epoch, _)| recent.contains(epoch));
@@ -315,12 +360,13 @@ impl Epoch {
         }
     }
 
-    fn publish_summary(&mut self, summary: Summary) {
+    fn publish_summary(&mut self, summary: Summary, now_ms: u64) {
         let Some(current) = &mut self.current else { return };
         let Message::Summary(summary) = fitted(Message::Summary(summary), SUMMARY_BYTES) else {
             return;
         };
         current.is_groups_turn = true;
+        current.published_ms = Some(now_ms);
         self.has_offers = true;
         self.effects.push(EpochEffect::Publish(Message::Summary(summary.clone())));
         self.receive_summary(self.me, summary);
@@ -362,6 +408,18 @@ impl Epoch {
         }
     }
 
+    fn receive_refresh(&mut self, from: NodeKey, mut refresh: Refresh, now_ms: u64) {
+        let current = self.current.as_ref().filter(|current| current.epoch == refresh.epoch());
+        let Some(current) = current else { return };
+
+        // A member cannot have seen a round that is not planned yet.
+        let rounds = current.leader.as_ref().map_or(0, Leader::rounds);
+        refresh.next_round = refresh.next_round.min(rounds);
+        if self.refreshes.receive(self.me, from, refresh.clone(), now_ms) {
+            self.effects.push(EpochEffect::LearnRefresh(from, refresh));
+        }
+    }
+
     /// Whether an online member has lent recently, and its loans for this epoch are missing (L1).
     fn awaits_loans(&self, view: &EpochView) -> bool {
         let current = self.lenders.get(&view.epoch);
@@ -372,6 +430,10 @@ impl Epoch {
 
     fn lead(&mut self, view: &EpochView, now_ms: u64) {
         let awaits_loans = self.leader().is_none() && self.awaits_loans(view);
+        let lenders = self.lenders.get(&view.epoch);
+        let has_lent =
+            |member: &NodeKey| lenders.is_some_and(|lenders| lenders.lending.contains_key(member));
+        let has_refreshes = self.refreshes.is_plan_due(view, has_lent, now_ms);
         let Some(current) = self.current.as_mut().filter(|current| !current.planning) else {
             return;
         };
@@ -383,15 +445,24 @@ impl Epoch {
             let is_ready = (view.online.is_subset(&received) && !awaits_loans)
                 || now_ms.saturating_sub(current.began_ms) >= wait_ms;
             // With one summary there is nothing that its member could not do alone.
-            if !is_ready || !received.contains(&self.me) || received.len() < 2 {
+            let has_summaries = received.contains(&self.me) && received.len() >= 2;
+            if !is_ready || !(has_summaries || has_refreshes) {
                 return;
             }
             let leader = current.leader.insert(Leader::default());
             summaries.for_each(|(member, summary)| leader.add(*member, summary.clone()));
         }
         let Some(leader) = &mut current.leader else { return };
+        if has_refreshes && leader.make_room_for_refreshes(spacing_ms(view.length_ms), now_ms) {
+            leader.take_refreshes(self.refreshes.take_for_plan(view));
+        }
         let Some(round) = leader.next_round(now_ms) else { return };
         current.planning = true;
+        self.request_plan(view, round);
+    }
+
+    fn request_plan(&mut self, view: &EpochView, round: u8) {
+        let Some(Progress { leader: Some(leader), .. }) = &self.current else { return };
         let mut offers = leader.offers().clone();
         for opener in &view.suspended_openers {
             if let Some(summary) = offers.get_mut(opener) {
@@ -400,8 +471,11 @@ impl Epoch {
         }
         let mut urgent = self.urgent.clone();
         urgent.retain(|_, urgency| urgency.epoch() == view.epoch);
-        let Lenders { lending, participation } =
-            self.lenders.get(&view.epoch).cloned().unwrap_or_default();
+        let Lenders { lending, participation } = if leader.is_refreshing() {
+            Lenders::refreshed(leader)
+        } else {
+            self.lenders.get(&view.epoch).cloned().unwrap_or_default()
+        };
         let lending = (lending.into_iter())
             .map(|(member, loans)| (member, leader.remaining_loans(member, loans)))
             .collect();
@@ -422,8 +496,13 @@ impl Epoch {
 
     fn publish_plan(&mut self, plan: Plan, now_ms: u64) {
         let current = self.current.as_mut().filter(|current| current.epoch == plan.epoch);
-        let Some(Progress { leader: Some(leader), planning, .. }) = current else { return };
-        let Message::Plan(plan) = fitted(Message::Plan(plan), PLAN_BYTES) else { return };
+        let Some(Progress { leader: Some(leader), planning, plan_bytes, .. }) = current else {
+            return;
+        };
+        let left_bytes = EPOCH_PLAN_BYTES.saturating_sub(*plan_bytes);
+        let message = fitted(Message::Plan(plan), left_bytes.clamp(EMPTY_PLAN_BYTES, PLAN_BYTES));
+        *plan_bytes = plan_bytes.saturating_add(encoded_bytes(&message));
+        let Message::Plan(plan) = message else { return };
         *planning = false;
         leader.planned(&plan, now_ms);
         self.effects.push(EpochEffect::Publish(Message::Plan(plan.clone())));
@@ -432,7 +511,7 @@ impl Epoch {
     }
 
     fn park(&mut self, from: NodeKey, plan: Plan, now_ms: u64) {
-        if plan.round < ROUNDS {
+        if plan.round < if self.refreshes.is_empty() { ROUNDS } else { ALL_ROUNDS } {
             self.parked.insert((from, plan.round), Parked { arrived_ms: now_ms, plan });
         }
     }
@@ -456,6 +535,9 @@ impl Epoch {
     /// The member has reserved the cycles of a last plan by now, so its own payments leave their
     /// channels alone.
     fn end_turn_after(&mut self, plan: &Plan) {
+        if plan.round >= ROUNDS {
+            return self.refreshes.note_plan();
+        }
         let is_last = plan.cycles.is_empty() || plan.round == ROUNDS - 1;
         let current = self.current.as_mut().filter(|current| current.epoch == plan.epoch);
         let Some(current) = current.filter(|_| is_last) else { return };

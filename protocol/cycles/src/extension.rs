@@ -37,6 +37,12 @@ pub enum Capability {
     /// Names its open requests and whether it forwards, and follows those as the leader.
     #[doc(hidden)]
     Participation = 7,
+    /// Renews its loans within an epoch, and plans with such loans as the leader.
+    #[doc(hidden)]
+    Refresh = 8,
+    /// Shares private channels with trusted members, and plans over those of others.
+    #[doc(hidden)]
+    PrivateChannels = 9,
 }
 
 impl Capability {
@@ -50,6 +56,8 @@ impl Capability {
         Self::CycleLimit,
         Self::Lending,
         Self::Participation,
+        Self::Refresh,
+        Self::PrivateChannels,
     ];
 
     /// Its number on the wire.
@@ -70,6 +78,8 @@ impl Capability {
             Self::CycleLimit => "cycle_limit",
             Self::Lending => "lending",
             Self::Participation => "participation",
+            Self::Refresh => "refresh",
+            Self::PrivateChannels => "private_channels",
         }
     }
 

@@ -1,9 +1,12 @@
-//! The leader's bookkeeping in one epoch: the remaining offers and the time of the next plan (F8).
+//! The leader's bookkeeping in one epoch: the remaining offers and the time of the next plan
+//! (F8, L11).
 
 use crate::key::NodeKey;
 use crate::lending::Lending;
 use crate::limits::{REDUCED_CREDITS, ROUNDS, START_WITHIN_MS};
+use crate::participation::Participation;
 use crate::plan::{Cycle, CycleId, Plan};
+use crate::refresh::{ALL_ROUNDS, Refresh};
 use crate::report::{Outcome, Refusal};
 use crate::summary::{Summary, Tiers};
 use debal_types::{Bounded, ChannelId};
@@ -27,7 +30,13 @@ pub struct Leader {
     /// The summaries as they were taken.
     published: BTreeMap<NodeKey, Summary>,
     cycles: BTreeMap<CycleId, Planned>,
+    /// The number of the next round.
     rounds: u8,
+    /// The first round of the present turn; 0 until one follows refreshes.
+    first_round: u8,
+    turn_began_ms: u64,
+    /// The refreshes that have taken the place of the summaries.
+    refreshes: BTreeMap<NodeKey, Refresh>,
     planned_ms: u64,
     exhausted: bool,
     /// Whether loans have arrived since the last round was begun.
@@ -43,7 +52,8 @@ pub struct Leader {
 impl Leader {
     /// Takes a member's summary. Once a plan is out, a newer one could count a cycle twice.
     pub fn add(&mut self, member: NodeKey, summary: Summary) {
-        if self.rounds == 0 || !self.published.contains_key(&member) {
+        let is_new = self.rounds == 0 || !self.published.contains_key(&member);
+        if is_new && !self.is_refreshing() {
             self.published.insert(member, summary.clone());
             self.offers.insert(member, summary);
             self.exhausted = false;
@@ -60,6 +70,7 @@ impl Leader {
     pub(crate) fn remaining_loans(&self, member: NodeKey, mut lending: Lending) -> Lending {
         let Some(summary) = self.published.get(&member) else { return lending };
         let mut cycles: Vec<&Planned> = self.cycles.values().collect();
+        cycles.retain(|planned| self.is_newer_than_offers(planned.round, member));
         cycles.sort_by_key(|planned| planned.round);
 
         for Planned { cycle, outcome, .. } in cycles {
@@ -89,8 +100,62 @@ impl Leader {
 
     /// Loans travel apart from their summary, and may follow an empty plan (L1).
     pub(crate) const fn note_new_loans(&mut self) {
-        self.has_new_loans = true;
-        self.exhausted = false;
+        if !self.is_refreshing() {
+            self.has_new_loans = true;
+            self.exhausted = false;
+        }
+    }
+
+    /// The rounds before this number have been planned.
+    pub(crate) const fn rounds(&self) -> u8 {
+        self.rounds
+    }
+
+    /// Whether the epoch's ordinary rounds are over, and refreshes have replaced the summaries.
+    pub(crate) const fn is_refreshing(&self) -> bool {
+        self.first_round > 0
+    }
+
+    const fn has_rounds_left(&self) -> bool {
+        self.rounds < self.first_round.saturating_add(ROUNDS)
+    }
+
+    /// Whether a round could follow refreshes now. It begins a turn if the last one is old enough.
+    pub(crate) fn make_room_for_refreshes(&mut self, spacing_ms: u64, now_ms: u64) -> bool {
+        let has_ordinary_round = !self.is_refreshing() && !self.exhausted && self.has_rounds_left();
+        if has_ordinary_round || self.waiting().next().is_some() {
+            return false;
+        }
+
+        let is_spaced = now_ms.saturating_sub(self.turn_began_ms) >= spacing_ms;
+        let first_round = self.first_round.saturating_add(ROUNDS);
+        if (is_spaced || !self.is_refreshing()) && first_round < ALL_ROUNDS {
+            self.first_round = first_round;
+            self.rounds = first_round;
+            self.turn_began_ms = now_ms;
+        }
+        self.has_rounds_left()
+    }
+
+    /// Replaces the summaries, after [`Self::make_room_for_refreshes`].
+    pub(crate) fn take_refreshes(&mut self, refreshes: BTreeMap<NodeKey, Refresh>) {
+        let summaries = refreshes.iter().map(|(member, refresh)| (*member, refresh.summary(None)));
+        self.published = summaries.collect();
+        self.refreshes = refreshes;
+        self.replay();
+    }
+
+    /// The loans and the participation of each member that has refreshed.
+    pub(crate) fn refreshed_lenders(
+        &self,
+    ) -> impl Iterator<Item = (NodeKey, &Lending, Option<&Participation>)> {
+        (self.refreshes.iter())
+            .map(|(member, refresh)| (*member, refresh.lending(), refresh.participation()))
+    }
+
+    /// Whether a member's summary or refresh does not show the cycles of `round` yet.
+    fn is_newer_than_offers(&self, round: u8, member: NodeKey) -> bool {
+        self.refreshes.get(&member).is_none_or(|refresh| round >= refresh.next_round)
     }
 
     /// The members whose channels a free cycle of this epoch has refilled, with those channels.
@@ -120,7 +185,7 @@ impl Leader {
             let silent: Vec<CycleId> = self.waiting().collect();
             silent.into_iter().for_each(|id| self.ended(id, Outcome::Stuck));
         }
-        let is_due = self.waiting().next().is_none() && !self.exhausted && self.rounds < ROUNDS;
+        let is_due = self.waiting().next().is_none() && !self.exhausted && self.has_rounds_left();
         self.has_new_loans &= !is_due;
         is_due.then_some(self.rounds)
     }
@@ -157,6 +222,11 @@ impl Leader {
             return self.ended(id, outcome);
         }
         planned.outcome = Some(outcome);
+        self.replay();
+    }
+
+    /// Derives the offers anew from the summaries and all outcomes.
+    fn replay(&mut self) {
         self.exhausted = false;
         self.offers = self.published.clone();
         self.stuck.clear();
@@ -171,13 +241,14 @@ impl Leader {
         let Some(outcome) = *outcome else { return };
         match outcome {
             Outcome::Committed => {
-                self.use_up(cycle);
+                self.use_up(cycle, *round);
                 self.served.extend(cycle.parties.iter().map(|party| party.node));
             }
             Outcome::Stuck => {
-                self.use_up(cycle);
+                self.use_up(cycle, *round);
                 self.stuck.extend(cycle.hops.iter().map(|hop| hop.channel));
             }
+            Outcome::Refused { node, .. } if !self.is_newer_than_offers(*round, node) => {}
             Outcome::Refused { node, reason } => {
                 self.refused(cycle, node, reason);
                 if let Some(party) = cycle.party(node) {
@@ -197,6 +268,9 @@ impl Leader {
     }
 
     fn spoil(&mut self, member: NodeKey, round: u8) {
+        if !self.is_newer_than_offers(round, member) {
+            return;
+        }
         let rounds = self.spoiled.entry(member).or_default();
         rounds.insert(round);
         if rounds.len() >= SPOILED_ROUNDS && !self.served.contains(&member) {
@@ -204,7 +278,7 @@ impl Leader {
         }
     }
 
-    fn use_up(&mut self, cycle: &Cycle) {
+    fn use_up(&mut self, cycle: &Cycle, round: u8) {
         for party in &cycle.parties {
             let (Some(summary), Some((into, out))) =
                 (self.offers.get_mut(&party.node), cycle.hops_of(party))
@@ -216,7 +290,8 @@ impl Leader {
             let cost_sat = party.share_msat.saturating_sub(party.price_msat).div_ceil(1_000);
             summary.budget_sat = summary.budget_sat.saturating_sub(cost_sat);
         }
-        let opener = cycle.opener().and_then(|opener| self.offers.get_mut(&opener.node));
+        let opener = cycle.opener().filter(|opener| self.is_newer_than_offers(round, opener.node));
+        let opener = opener.and_then(|opener| self.offers.get_mut(&opener.node));
         let Some(credit) = opener.and_then(|summary| summary.credit.as_mut()) else { return };
         let mut reduced: BTreeMap<NodeKey, u64> = credit.reduced.iter().copied().collect();
         for party in cycle.forwarders() {

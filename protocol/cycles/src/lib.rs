@@ -38,6 +38,10 @@ mod offers;
 #[doc(hidden)]
 pub mod participation;
 mod plan;
+#[doc(hidden)]
+pub mod private;
+#[doc(hidden)]
+pub mod refresh;
 mod report;
 mod state;
 mod summary;

@@ -98,6 +98,9 @@ pub struct Offers {
     /// The digits of the amounts that it forwards; draw new ones for each summary. Without them a
     /// dishonest leader can collect the fees of this node's customers.
     pub tag: Option<AmountTag>,
+    /// The names of the private channels, by the node's own ids, which are never published (U1).
+    #[doc(hidden)]
+    pub private_names: BTreeMap<ChannelId, ChannelId>,
 }
 
 impl Default for Offers {
@@ -111,11 +114,28 @@ impl Default for Offers {
             opens: true,
             opens_only: false,
             tag: None,
+            private_names: BTreeMap::new(),
         }
     }
 }
 
 impl Offers {
+    /// The id by which the group knows one of our channels.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn published_id(&self, own: ChannelId) -> ChannelId {
+        self.private_names.get(&own).copied().unwrap_or(own)
+    }
+
+    /// The node's own id for a channel of a plan. A plan cannot name a private one by that id.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn own_id(&self, published: ChannelId) -> Option<ChannelId> {
+        let named = self.private_names.iter().find(|(_, name)| **name == published);
+        let is_public = !self.private_names.contains_key(&published);
+        named.map(|(own, _)| *own).or(is_public.then_some(published))
+    }
+
     /// The peer of an offered channel.
     pub(crate) fn peer_of(&self, channel: ChannelId) -> Option<NodeKey> {
         self.peers.iter().find(|(_, it)| it.channels.contains(&channel)).map(|(peer, _)| *peer)

@@ -243,7 +243,7 @@ impl Cycle {
 pub struct Plan {
     /// The epoch.
     pub epoch: u64,
-    /// 0 for the first plan of the epoch; below [`ROUNDS`].
+    /// 0 for the first plan of the epoch; below [`ROUNDS`], unless it follows refreshes.
     pub round: u8,
     /// The cycles.
     pub cycles: Bounded<Cycle, PLAN_CYCLES>,

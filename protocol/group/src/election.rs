@@ -1,7 +1,7 @@
 //! The leader of each epoch: a lottery by VRF, confirmed by a majority of those who are present.
 //!
 //! Two leaders in one epoch cost some failed cycles and never funds (G15), so nothing here is
-//! stored and no vote is locked.
+//! stored and no vote is locked. Rule numbers refer to this crate's `SPEC.md`.
 
 use crate::announcements::Rules;
 use crate::council::{Admitted, is_majority};
@@ -328,6 +328,7 @@ impl Election {
     ) -> Option<NodeId> {
         let rest = if round < FIRST_ROUND_WITHOUT_REST { electorate.len() / 2 } else { 0 };
         let since = self.epoch.saturating_sub(rest.min(REST_EPOCHS) as u64);
+        // The office rotates: recent leaders rank last, unless the early rounds have failed (G14).
         let rests = |candidate: &NodeId| {
             self.results.iter().any(|(tally, _)| tally.epoch >= since && tally.leader == *candidate)
         };

@@ -53,6 +53,10 @@ impl Invitation {
         &self.addresses
     }
 
+    pub(crate) fn is_usable(&self) -> bool {
+        self.charter.check().is_ok() && self.addresses.iter().all(|address| is_address(address))
+    }
+
     /// The string to pass on. It holds the secret, so this is not `Display`.
     #[must_use]
     pub fn encode(&self) -> String {
@@ -79,11 +83,8 @@ impl FromStr for Invitation {
         let bytes = BASE32_NOPAD.decode(body.ok_or(InvitationError::Prefix)?).unwrap_or_default();
         let intact = bytes.split_last_chunk().filter(|(content, sum)| checksum(content) == **sum);
         let (content, _) = intact.ok_or(InvitationError::Damaged)?;
-        let is_usable = |it: &Self| {
-            it.charter.check().is_ok() && it.addresses.iter().all(|address| is_address(address))
-        };
         let invitation = codec::decode(content, TEXT_MAX_BYTES).ok();
-        invitation.filter(is_usable).ok_or(InvitationError::Unsupported)
+        invitation.filter(Self::is_usable).ok_or(InvitationError::Unsupported)
     }
 }
 

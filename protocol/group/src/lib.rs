@@ -26,6 +26,8 @@ mod error;
 mod finality;
 mod invitation;
 pub mod limits;
+#[doc(hidden)]
+pub mod list;
 mod machine;
 mod message;
 mod motions;

@@ -359,6 +359,24 @@ impl Roster {
         (self.members, self.positions) = (members, positions);
     }
 
+    /// The nodes whose last membership the voters have ended, without a departure of their own.
+    pub(crate) fn removed_nodes(&self) -> BTreeSet<NodeKey> {
+        let promoted = self.council.decisions.iter().filter_map(Decision::admission);
+        let mut newest = BTreeMap::<NodeKey, &Admission>::new();
+        for admission in promoted.chain(self.slots.values().map(|held| &held.admission)) {
+            if self.member_of_node(admission.profile.node).is_none() {
+                let known = newest.entry(admission.profile.node).or_insert(admission);
+                *known = std::cmp::max_by_key(*known, admission, |one| one.admitted_ms);
+            }
+        }
+
+        newest.retain(|_, admission| {
+            let id = admission.profile.id();
+            self.council.ended.contains_key(&id) && self.departure(&id).is_none()
+        });
+        newest.into_keys().collect()
+    }
+
     /// Former members, each with the number of decisions that show it that it is none (G9).
     pub(crate) fn former(&self) -> BTreeMap<NodeId, (NodeKey, usize)> {
         let promoted = self.council.decisions.iter().filter_map(Decision::admission);

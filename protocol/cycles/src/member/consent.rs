@@ -7,12 +7,13 @@ use crate::key::NodeKey;
 use crate::limits::{ACCOUNT_ITEMS, DEBT_MSAT, EXPIRY_MARGIN, PLAN_CYCLES, ROUNDS};
 use crate::mutant::{Mutant, planted};
 use crate::plan::{Cycle, CycleId, Hop, Party, Plan};
+use crate::refresh::ALL_ROUNDS;
 use crate::report::{Outcome, Refusal};
 use crate::state::{Attempt, Role};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Cycles remembered of two epochs, each of which may have had two leaders.
-const PLANNED_MAX: usize = 4 * ROUNDS as usize * PLAN_CYCLES;
+/// Cycles remembered of one epoch, which may have had two leaders.
+const PLANNED_MAX: usize = 2 * ALL_ROUNDS as usize * PLAN_CYCLES;
 
 fn require(holds: bool, refusal: Refusal) -> Result<(), Refusal> {
     if holds { Ok(()) } else { Err(refusal) }
@@ -40,15 +41,23 @@ impl Turn<'_> {
         let mut accepted = 0_usize;
         self.member.cycle_limits.retain(|_, limit| limit.epoch.abs_diff(epoch) <= 1);
         let mut room = self.member.cycle_limits(epoch);
-        for (id, cycle) in plan.identified() {
+        let known = self.member.planned.values().filter(|known| known.epoch == epoch).count();
+        let is_our_round = plan.round < ROUNDS || self.member.refreshed_epoch == Some(epoch);
+        for (id, cycle) in plan.identified().take(PLANNED_MAX.saturating_sub(known)) {
             let seen =
                 self.member.knows(id) || self.member.committed_since(0).any(|it| it.id == id);
-            if seen || self.member.planned.len() >= PLANNED_MAX {
+            if seen {
                 continue;
             }
             let route = own.remove(&id);
             let verdict = cycle.party(me).map(|_| {
                 require(accepted < self.member.offers.max_cycles, Refusal::Unavailable)?;
+                require(is_our_round, Refusal::Unavailable)?;
+                // The rounds after a refresh are for loans alone (L11).
+                require(
+                    plan.round < ROUNDS || self.member.lends_to(cycle, epoch),
+                    Refusal::Amount,
+                )?;
                 self.member.check((id, epoch), cycle, route.as_ref(), self.now_ms)
             });
             let refusal = verdict.as_ref().and_then(|it| it.as_ref().err().copied());
@@ -111,8 +120,10 @@ impl Member {
         require(party.hop == 0 || !self.offers.opens_only, Refusal::Credit)?;
         // Before the route, so that a refusal does not distinguish a private channel from an
         // unknown one.
+        let own_id = |hop: &Hop| self.offers.own_id(hop.channel).ok_or(Refusal::Amount);
+        let channels @ [incoming, outgoing] = [own_id(into)?, own_id(out)?];
         let peer = |channel| self.offers.peer_of(channel).ok_or(Refusal::Amount);
-        let peers @ [from, to] = [peer(into.channel)?, peer(out.channel)?];
+        let peers @ [from, to] = [peer(incoming)?, peer(outgoing)?];
         let role = match party.hop {
             0 => Role::Opener { hash: route.ok_or(Refusal::Route)?.hash },
             _ => {
@@ -130,7 +141,7 @@ impl Member {
             epoch,
             cycle: cycle.clone(),
             party,
-            channels: [into.channel, out.channel],
+            channels,
             peers,
             amounts_msat: [into.amount_msat, out.amount_msat],
             lone_cost_msat: self.available(from).lone.price_msat(into.amount_msat),

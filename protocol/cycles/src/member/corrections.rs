@@ -81,24 +81,31 @@ fn moved_sat<'a>(attempts: impl Iterator<Item = &'a Attempt>, peer: NodeKey) -> 
 }
 
 impl Member {
+    /// Begins the work on new requests. A threshold that is crossed anew gets its own wait.
+    pub(super) fn open_corrections(
+        &mut self,
+        requests: &BTreeMap<NodeKey, RequestTarget>,
+        now_ms: u64,
+    ) {
+        self.corrections.retain(|peer, correction| {
+            let continues = |target| correction.age_epochs == 0 && correction.target == target;
+            requests.get(peer).copied().is_none_or(continues)
+        });
+        for (peer, target) in requests {
+            self.corrections.entry(*peer).or_insert_with(|| Correction::new(*target, now_ms));
+        }
+    }
+
     /// Opens, samples and closes the corrections at the start of an epoch.
     pub(super) fn update_corrections(
         &mut self,
         requests: &BTreeMap<NodeKey, RequestTarget>,
         now_ms: u64,
     ) {
+        self.open_corrections(requests, now_ms);
         let mut corrections = std::mem::take(&mut self.corrections);
         if self.conditions.paused {
             return;
-        }
-
-        // A threshold that is crossed anew gets its own wait.
-        corrections.retain(|peer, correction| {
-            let continues = |target| correction.age_epochs == 0 && correction.target == target;
-            requests.get(peer).copied().is_none_or(continues)
-        });
-        for (peer, target) in requests {
-            corrections.entry(*peer).or_insert_with(|| Correction::new(*target, now_ms));
         }
 
         for (peer, correction) in &mut corrections {
@@ -118,8 +125,13 @@ impl Member {
         self.corrections = corrections;
     }
 
+    /// The peers with an open request, each with the local balance that would meet it.
+    pub(super) fn correction_targets_sat(&self) -> impl Iterator<Item = (NodeKey, u64)> {
+        self.corrections.iter().map(|(peer, correction)| (*peer, correction.target.local_sat))
+    }
+
     /// One point of the capacity with a peer: the least that counts as progress.
-    fn point_sat(&self, peer: NodeKey) -> u64 {
+    pub(super) fn point_sat(&self, peer: NodeKey) -> u64 {
         (self.sum_with(peer, |channel| channel.capacity_sat) / LOAN_STEPS).max(1)
     }
 
@@ -159,7 +171,8 @@ impl Member {
             let channels =
                 self.offers.peers.get(peer).into_iter().flat_map(|offer| &offer.channels);
             if self.recently_moved_sat(*peer, correction) == 0 {
-                correction.needed_ppm = channels.filter_map(|id| needed_ppm.get(id)).min().copied();
+                let ids = channels.map(|id| self.offers.published_id(*id));
+                correction.needed_ppm = ids.filter_map(|id| needed_ppm.get(&id)).min().copied();
             }
         }
         self.corrections = corrections;
@@ -171,7 +184,7 @@ impl Member {
     pub fn participation(&self, epoch: u64) -> Option<Participation> {
         let request = |(peer, correction): (&NodeKey, &Correction)| {
             let RequestTarget { local_sat: target_sat, is_operators } = correction.target;
-            let channel = *self.offers.peers.get(peer)?.channels.first()?;
+            let channel = self.offers.published_id(*self.offers.peers.get(peer)?.channels.first()?);
             let is_short = self.sum_with(*peer, |channel| channel.local_sat) < target_sat;
             is_short.then_some(OpenRequest {
                 channel,

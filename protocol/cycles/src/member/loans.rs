@@ -4,10 +4,14 @@ use super::Member;
 use crate::key::NodeKey;
 use crate::lending::{Band, Lending, LendingLimits, Loan, REQUEST_EPOCHS};
 use crate::node::ChannelState;
+use crate::offers::Offer;
 use crate::plan::{Cycle, CycleId};
 use crate::report::Refusal;
 use crate::state::Attempt;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// A balance that is this many points of the capacity from another differs enough for a refresh.
+const REFRESH_POINTS: u64 = 5;
 
 /// The loans of one epoch.
 #[derive(Clone, Debug)]
@@ -49,11 +53,15 @@ impl Member {
     /// publish. They end with the offers of [`Self::set_offers`], which comes first.
     #[doc(hidden)]
     pub fn lend(&mut self, epoch: u64, limits: LendingLimits, now_ms: u64) -> Lending {
+        self.update_corrections(&limits.requests, now_ms);
+        self.make_loans(epoch, limits, now_ms)
+    }
+
+    pub(super) fn make_loans(&mut self, epoch: u64, limits: LendingLimits, now_ms: u64) -> Lending {
         if limits.has_request {
             self.request_epoch = Some(epoch);
         }
         let age = self.request_epoch.and_then(|requested| epoch.checked_sub(requested));
-        self.update_corrections(&limits.requests, now_ms);
         let has_request =
             !self.corrections.is_empty() || age.is_some_and(|epochs| epochs < REQUEST_EPOCHS);
 
@@ -79,6 +87,58 @@ impl Member {
         self.loans.as_ref().is_some_and(|loans| !loans.limits.trusted.is_empty())
     }
 
+    /// Whether the manager's newer `offers` and `limits` have a goal, trust or request that the
+    /// published loans lack (L10).
+    pub(super) fn has_outdated_loans(
+        &self,
+        epoch: u64,
+        offers: &BTreeMap<NodeKey, Offer>,
+        made_ms: u64,
+        limits: &LendingLimits,
+    ) -> bool {
+        let Some(loans) = self.loans.as_ref().filter(|loans| loans.epoch == epoch) else {
+            return true;
+        };
+        // Payments can drain a channel again in the epoch in which cycles have refilled it.
+        let has_moved = |peer: NodeKey| {
+            let Some((loan, offer)) = loans.by_peer.get(&peer).zip(offers.get(&peer)) else {
+                return false;
+            };
+            let earlier =
+                self.commits().filter(|(at_ms, _)| (loans.made_ms..=made_ms).contains(at_ms));
+            let cycled = Moved::by(earlier.map(|(_, attempt)| attempt), peer);
+            let mut expected = *loan;
+            expected.received(cycled.received_msat);
+            expected.sent(cycled.sent_msat);
+            made_ms > loans.made_ms
+                && offer.local_sat.abs_diff(expected.local_sat) >= self.refresh_sat(peer)
+        };
+
+        let mut requested = limits.requests.keys().filter(|peer| limits.trusted.contains(peer));
+        limits.trusted != loans.limits.trusted
+            || requested.any(|peer| !loans.limits.requests.contains_key(peer) || has_moved(*peer))
+    }
+
+    /// Whether cycles have used the loans for a correction, and have left it far from its target.
+    pub(super) fn has_unfinished_correction(&self) -> bool {
+        let Some(loans) = &self.loans else { return false };
+        self.correction_targets_sat().any(|(peer, target_sat)| {
+            let cycled = Moved::by(self.committed_since(loans.made_ms), peer);
+            let cycled_sat = cycled.received_msat.abs_diff(cycled.sent_msat) / 1_000;
+            let Some(mut loan) = loans.by_peer.get(&peer).copied() else { return false };
+            loan.received(cycled.received_msat);
+            loan.sent(cycled.sent_msat);
+
+            loans.limits.trusted.contains(&peer)
+                && cycled_sat >= self.point_sat(peer)
+                && loan.local_sat.abs_diff(target_sat) >= self.refresh_sat(peer)
+        })
+    }
+
+    fn refresh_sat(&self, peer: NodeKey) -> u64 {
+        self.point_sat(peer).saturating_mul(REFRESH_POINTS)
+    }
+
     /// Names the author of the plans that follow.
     #[doc(hidden)]
     pub const fn set_leader(&mut self, leader: Option<NodeKey>) {
@@ -95,7 +155,7 @@ impl Member {
             return None;
         }
 
-        let channel = *self.available(peer).channels.first()?;
+        let channel = self.offers.published_id(*self.available(peer).channels.first()?);
         let capacity_sat = self.sum_with(peer, |channel| channel.capacity_sat);
         let local_sat = self.sum_with(peer, |channel| channel.local_sat);
         Some(self.unreserved(Loan::new(channel, capacity_sat, local_sat, band), peer))

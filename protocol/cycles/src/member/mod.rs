@@ -9,6 +9,7 @@ mod customers;
 mod io;
 mod loans;
 mod paying;
+mod refreshing;
 mod unverified;
 mod view;
 mod waste;
@@ -99,6 +100,8 @@ pub struct Member {
     corrections: BTreeMap<NodeKey, corrections::Correction>,
     /// The last epoch in which the node as a whole had a request.
     request_epoch: Option<u64>,
+    /// The last epoch in which we have refreshed the loans.
+    refreshed_epoch: Option<u64>,
     /// The author of the plan that is being handled.
     leader: Option<NodeKey>,
 }
@@ -143,6 +146,7 @@ impl Member {
             loans: None,
             corrections: BTreeMap::new(),
             request_epoch: None,
+            refreshed_epoch: None,
             leader: None,
         }
     }

@@ -200,8 +200,8 @@ impl Member {
             let (left, step_sat) = (self.available(*peer), self.step_sat(offer));
             let channels = offer.channels.iter().filter_map(|id| self.node.channel(*id));
             let summarise = |(index, channel): (usize, &crate::ChannelState)| {
-                let mut it =
-                    ChannelSummary::new(channel.id, channel.local_sat, channel.capacity_sat);
+                let id = self.offers.published_id(channel.id);
+                let mut it = ChannelSummary::new(id, channel.local_sat, channel.capacity_sat);
                 it.parallel = index > 0;
                 if index == 0 {
                     (it.receive, it.send) =

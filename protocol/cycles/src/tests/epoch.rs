@@ -3,6 +3,7 @@
 use super::*;
 use crate::lending::Lending;
 use crate::limits::{BUSY_CYCLES, KEPT_TURNS, ROUNDS, SUMMARY_CHANNELS};
+use crate::refresh::{ALL_ROUNDS, Lender, Refresh, RefreshCause};
 
 const LENGTH_MS: u64 = 600_000;
 
@@ -236,4 +237,121 @@ fn the_planner_is_given_only_this_epochs_urgencies() {
     }
     let [EpochEffect::Plan(request)] = &driver.pass(0)[..] else { panic!("no plan") };
     assert_eq!(request.urgent, [(key(B), urgency(1))].into());
+}
+
+fn refresh(member: u8, asks_circle: bool) -> EpochInput {
+    let trusted = [A, B, X].map(key).into();
+    let refresh = Refresh {
+        summary: Summary { budget_sat: 500, ..summary(1) },
+        lending: Lending::new(1, true, &trusted, []),
+        participation: None,
+        next_round: 0,
+        asks_circle,
+    };
+    EpochInput::Refresh(key(member), refresh)
+}
+
+impl Driver {
+    /// The leader a, after an empty first plan.
+    fn after_ordinary_rounds() -> Self {
+        let mut driver = Self::new(Some(A));
+        driver.give(EpochInput::Summary(key(B), summary(1)));
+        driver.give(EpochInput::Summary(key(X), summary(1)));
+        driver.requested(0).unwrap();
+        driver.give(EpochInput::Planned(Plan::new(1, 0, [])));
+        driver
+    }
+
+    /// The seconds of the rest of the epoch at which a refreshes.
+    fn refresh_times_s(&mut self, each_second: impl Fn(&mut Self)) -> Vec<u64> {
+        let mut times_s = Vec::new();
+        for second in 1..LENGTH_MS / 1_000 {
+            each_second(self);
+            for effect in self.pass(1_000) {
+                if let EpochEffect::Refresh { asks_circle } = effect {
+                    self.give(refresh(A, asks_circle));
+                    times_s.push(second);
+                }
+            }
+        }
+        times_s
+    }
+}
+
+#[test]
+fn a_lender_refreshes_only_for_a_cause_or_a_trusted_member_and_once_a_minute_at_most() {
+    let times_s = |cause, asker: Option<u8>| {
+        let mut driver = Driver::new(Some(B));
+        driver.view.lender = Some(Lender { trusted: [key(B)].into(), cause });
+        driver.refresh_times_s(|driver| {
+            if let Some(asker) = asker {
+                driver.give(refresh(asker, true));
+            }
+        })
+    };
+
+    assert_eq!(times_s(None, None), [0; 0]);
+    assert_eq!(times_s(None, Some(X)), [0; 0]);
+    assert_eq!(times_s(None, Some(B)), [1, 61], "b has used up its ten by then");
+    assert_eq!(times_s(Some(RefreshCause::News), None), Vec::from_iter((1..600).step_by(60)));
+    assert_eq!(
+        times_s(Some(RefreshCause::Unfinished), None),
+        Vec::from_iter((60..600).step_by(60))
+    );
+}
+
+#[test]
+fn a_lender_asks_twice_more_for_a_plan_that_does_not_come() {
+    for (is_planned, expected_s) in [(true, &[][..]), (false, &[60, 120])] {
+        let mut driver = Driver::new(Some(B));
+        let trusted = BTreeSet::from([key(B)]);
+        driver.view.lender = Some(Lender { trusted, cause: Some(RefreshCause::News) });
+        assert_eq!(driver.pass(0), [EpochEffect::Refresh { asks_circle: true }]);
+
+        driver.view.lender.as_mut().unwrap().cause = None;
+        if is_planned {
+            driver.give(EpochInput::Accepted(Plan::new(1, ROUNDS, [])));
+        }
+        assert_eq!(driver.refresh_times_s(|_| ()), expected_s);
+    }
+}
+
+#[test]
+fn a_round_after_refreshes_has_only_their_members_and_no_budget() {
+    let mut driver = Driver::after_ordinary_rounds();
+    driver.give(loans(X, 1));
+    driver.requested(0).unwrap();
+    driver.give(EpochInput::Planned(Plan::new(1, 1, [])));
+    driver.give(refresh(A, false));
+    driver.give(refresh(B, true));
+    assert_eq!(driver.requested(9_999), None, "x has lent, and was asked");
+
+    let [EpochEffect::Plan(request)] = &driver.pass(1)[..] else { panic!("no plan") };
+    assert_eq!(request.round, ROUNDS);
+    assert!(request.offers.keys().eq(&[key(A), key(B)]));
+    assert!(request.lending.keys().eq(request.offers.keys()));
+    assert!(request.offers.values().all(|summary| summary.budget_sat == 0));
+}
+
+#[test]
+fn members_that_refresh_all_the_time_get_four_rounds_a_minute() {
+    let mut driver = Driver::after_ordinary_rounds();
+    let mut rounds = Vec::new();
+    for second in 0..599 {
+        if second % 30 == 0 {
+            driver.give(refresh(if second % 60 == 0 { B } else { X }, true));
+        }
+        while let Some((round, _)) = driver.requested(0) {
+            let plan = Plan::new(1, round, [cycle(500_000, 400, 60)]);
+            let (id, _) = plan.identified().next().unwrap();
+            driver.give(EpochInput::Planned(plan));
+            driver.give(EpochInput::Reported(id, Outcome::Committed));
+            rounds.push((second, round));
+        }
+        driver.now_ms += 1_000;
+    }
+
+    assert!(rounds.iter().map(|(_, round)| *round).eq(ROUNDS..ALL_ROUNDS), "{rounds:?}");
+    let turns_s: Vec<u64> = rounds.iter().step_by(4).map(|(second, _)| *second).collect();
+    assert!(turns_s.windows(2).all(|pair| pair[1] - pair[0] >= 60), "{turns_s:?}");
 }

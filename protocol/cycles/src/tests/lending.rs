@@ -1,8 +1,11 @@
 //! Member b lends on its channels with x and y, which its ordinary offers sell at 10 ppm.
 
 use super::*;
-use crate::lending::{Band, Lending, LendingLimits, Loan};
+use crate::lending::{Band, Lending, LendingLimits, Loan, RequestTarget};
+use crate::limits::ROUNDS;
 use crate::participation::{OpenRequest, Participation};
+use crate::private::private_name;
+use crate::refresh::RefreshCause;
 
 const BAND: Band = Band { floor_sat: 600_000, ceiling_sat: 1_400_000 };
 const GUEST: u8 = 3;
@@ -141,4 +144,72 @@ fn the_extension_keeps_its_encoding() {
     let bytes = [&[0xff, 6, 9, 1, 1][..], &[A; 8], &[1, 7, 200, 180, 120, 0]].concat();
     assert_eq!(lending.to_payload(), bytes);
     assert_eq!(Lending::from_payload(&bytes), Some(lending));
+}
+
+fn accepted_in(mut lender: Member, round: u8, cycle: &Cycle) -> bool {
+    let _ = lender.handle(Input::Plan(Plan::new(1, round, [cycle.clone()]), BTreeMap::new()), NOW);
+    lender.in_flight().count() == 1
+}
+
+#[test]
+fn a_refresh_survives_a_withdrawal_and_renews_no_offer_or_tag() {
+    let mut lender = lender(A);
+    let offers = Offers { tag: Some(AmountTag::draw(6)), ..lender.offers().clone() };
+    lender.set_offers(offers.clone());
+    lender.withdraw_offers();
+    let fresh = Offers { tag: Some(AmountTag::draw(9)), ..offers.clone() };
+    let refresh = lender.refresh(1, fresh, limits(true), true, NOW);
+
+    assert_eq!(refresh.lending().loans().len(), 2);
+    assert_eq!(refresh.summary(None).tag(), offers.tag);
+    let summary = lender.summary(1, 0);
+    assert!(summary.credit.is_some() && summary.channels.len() == 2);
+    assert!(summary.channels.iter().all(|own| own.receive.total_sat() + own.send.total_sat() == 0));
+}
+
+#[test]
+fn only_a_member_that_has_refreshed_lends_in_a_fifth_round() {
+    let mut lender = lender(A);
+    assert!(!accepted_in(lender.clone(), ROUNDS, &loan(A, 500_000, 0)));
+
+    lender.refresh(1, lender.offers().clone(), limits(true), true, NOW);
+    assert!(accepted_in(lender.clone(), ROUNDS, &loan(A, 500_000, 0)));
+    lender.set_leader(Some(key(GUEST)));
+    assert!(accepted_in(lender.clone(), ROUNDS - 1, &cycle(500_000, 400, 60)));
+    assert!(!accepted_in(lender, ROUNDS, &cycle(500_000, 400, 60)));
+}
+
+#[test]
+fn a_new_request_or_trust_is_a_cause_for_a_refresh_and_rest_is_none() {
+    let lender = lender(A);
+    let cause = |limits: &LendingLimits| {
+        lender.lender(1, &lender.offers().peers, NOW + 1, limits, NOW + 1).unwrap().cause
+    };
+    let mut limits = limits(true);
+    limits.requests.insert(key(X), RequestTarget { local_sat: 1_000_000, is_operators: false });
+    assert_eq!(cause(&limits), None, "x is no member");
+
+    limits.trusted.insert(key(X));
+    assert_eq!(cause(&limits), Some(RefreshCause::News));
+}
+
+#[test]
+fn a_private_channel_is_published_and_planned_only_under_its_name() {
+    let name = private_name("ab:0");
+    let mut lender = Pair::new().b;
+    let private_names = [(ChannelId(3), name)].into();
+    lender.set_offers(Offers { private_names, ..lender.offers().clone() });
+    lender.set_leader(Some(key(A)));
+
+    let loans = lender.lend(1, limits(true), NOW);
+    assert!(loans.loans().iter().map(|loan| loan.channel).eq([ChannelId(2), name]));
+    assert!(lender.summary(1, 0).channels.iter().all(|own| own.channel != ChannelId(3)));
+
+    let mut cycle = loan(A, 500_000, 0);
+    assert!(!accepted_in(lender.clone(), 0, &cycle));
+    let mut hops = cycle.hops.into_vec();
+    hops[2].channel = name;
+    cycle.hops = hops.try_into().unwrap();
+    let _ = lender.handle(Input::Plan(Plan::new(1, 0, [cycle]), BTreeMap::new()), NOW);
+    assert_eq!(lender.in_flight().next().unwrap().channels, [ChannelId(2), ChannelId(3)]);
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod ballots;
 mod capabilities;
+mod listed;
 mod membership;
 mod receive;
 mod replacing;

@@ -1,10 +1,11 @@
-//! Groups by seed: half of the members gone, a partition that heals, lost identities, and members
-//! that cheat, the founder of a new group among them.
+//! Groups by seed: half of the members gone, a partition that heals, lost identities, members that
+//! cheat, the founder of a new group among them, and formation from a list.
 //!
 //! Every run has hops of up to 1.5 s, lost messages, and one member whose clock is 5 minutes off.
 //! In every other seed, about half of the members are old agents without capabilities, except where
 //! identities are replaced.
 
+mod listed;
 mod reinstall;
 mod world;
 
@@ -29,7 +30,7 @@ type Scenario = fn(&mut World) -> Result<u64, String>;
 /// Builds a group from a seed.
 type Setup = fn(u64) -> Option<World>;
 
-const SCENARIOS: [(&str, Setup, Scenario); 8] = [
+const SCENARIOS: [(&str, Setup, Scenario); 9] = [
     ("absence", all_voters, absence),
     ("absence in a new group", newly_founded, absence),
     ("partition", all_voters, partition),
@@ -38,6 +39,7 @@ const SCENARIOS: [(&str, Setup, Scenario); 8] = [
     ("promotion of all guests", newly_founded, promotion),
     ("upgrade", founded_with_old_agents, upgrade),
     ("reinstall", upgraded, reinstall::scenario),
+    ("formation from a list", |seed| World::without_group(seed, BTreeSet::new()), listed::scenario),
 ];
 
 /// The planted bugs, by name.

@@ -7,7 +7,8 @@ use crate::suite::FastSuite;
 use debal_crypto::{Digest, NodeId, Signature, Suite};
 use debal_group::limits::LINKS;
 use debal_group::{
-    Capabilities, Charter, Crypto, Effect, Group, NodeKey, Profile, Standing, Verdict, certificate,
+    Capabilities, Charter, Crypto, Effect, Group, Invitation, NodeKey, Profile, Standing, Verdict,
+    certificate,
 };
 use debal_types::Now;
 use rand::seq::IndexedRandom;
@@ -92,11 +93,10 @@ fn sign(crypto: &Crypto, subject: &Digest, node: NodeKey, at_ms: u64) -> Profile
 }
 
 impl World {
-    /// A group of `members` voters; host 0 is the founder.
-    pub(super) fn new(seed: u64, members: usize, old: BTreeSet<usize>) -> Option<Self> {
+    pub(super) fn without_group(seed: u64, old: BTreeSet<usize>) -> Option<Self> {
         let charter =
             Charter::new("simulated", EPOCH_MS, CREATED_MS, FastSuite::new(seed, 0).node());
-        let mut world = Self {
+        Some(Self {
             seed,
             old,
             rng: ChaCha8Rng::seed_from_u64(seed),
@@ -107,7 +107,12 @@ impl World {
             now_ms: 0,
             queue: BTreeMap::new(),
             sequence: 0,
-        };
+        })
+    }
+
+    /// A group of `members` voters; host 0 is the founder.
+    pub(super) fn new(seed: u64, members: usize, old: BTreeSet<usize>) -> Option<Self> {
+        let mut world = Self::without_group(seed, old)?;
         let founders = (0..members)
             .map(|keys| (crypto(seed, keys), world.profile(keys, node(keys))))
             .collect();
@@ -381,6 +386,32 @@ impl World {
         self.act(host, Group::tick);
         self.dial(host);
         Some(())
+    }
+
+    /// A new host founds a group of its own.
+    pub(super) fn found(&mut self, node: NodeKey, side: u8) -> Option<usize> {
+        let keys = self.hosts.len();
+        let identity = FastSuite::new(self.seed, keys).node();
+        // The runs count epochs from the start of the world.
+        let charter = Charter::new("listed", EPOCH_MS, CREATED_MS, identity).ok()?;
+        let profile = sign(&crypto(self.seed, keys), &charter.id(), node, self.now_ms);
+        let group = Group::found(crypto(self.seed, keys), charter, profile).ok()?;
+        Some(self.add(keys, group, side))
+    }
+
+    /// A new host begins to join.
+    pub(super) fn begin_join(
+        &mut self,
+        invitation: &Invitation,
+        node: NodeKey,
+        side: u8,
+    ) -> Option<usize> {
+        let keys = self.hosts.len();
+        let profile = sign(&crypto(self.seed, keys), &invitation.charter.id(), node, self.now_ms);
+        let group = Group::join(crypto(self.seed, keys), invitation, profile).ok()?;
+        let host = self.add(keys, group, side);
+        self.link_identity(host, invitation.inviter);
+        Some(host)
     }
 
     /// A newcomer on the inviter's side tries to join for 90 s; returns it if it is admitted.

@@ -1,0 +1,82 @@
+//! A member's refresh of its loans, and its reasons for one (L9, L10).
+
+use super::Member;
+use crate::key::NodeKey;
+use crate::lending::LendingLimits;
+use crate::limits::START_WITHIN_MS;
+use crate::offers::{Offer, Offers};
+use crate::refresh::{Lender, Refresh, RefreshCause};
+use std::collections::BTreeMap;
+
+impl Member {
+    /// Ends the offers and the loans. The tags stay, so that a refresh needs no new one.
+    #[doc(hidden)]
+    pub fn withdraw_offers(&mut self) {
+        self.offers = Offers { tag: self.offers.tag, ..Offers::default() };
+        self.loans = None;
+    }
+
+    /// Our state as a lender under the manager's newest `offers` and `limits`, which it made at
+    /// `made_ms`. `None` without a trusted member, or while a cycle is changing the balances.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lender(
+        &self,
+        epoch: u64,
+        offers: &BTreeMap<NodeKey, Offer>,
+        made_ms: u64,
+        limits: &LendingLimits,
+        now_ms: u64,
+    ) -> Option<Lender> {
+        let mut started_ms = self.in_flight().map(|attempt| attempt.started_ms);
+        let is_busy = started_ms.any(|ms| now_ms.saturating_sub(ms) < START_WITHIN_MS);
+        if is_busy || self.conditions.paused || limits.trusted.is_empty() {
+            return None;
+        }
+
+        let cause = if self.has_outdated_loans(epoch, offers, made_ms, limits) {
+            Some(RefreshCause::News)
+        } else {
+            self.has_unfinished_correction().then_some(RefreshCause::Unfinished)
+        };
+        Some(Lender { trusted: limits.trusted.clone(), cause })
+    }
+
+    /// Makes new loans from the last reading of the node, and returns the extension to publish.
+    ///
+    /// Only the channels and the limits of `offers` are taken. The ordinary offers in force keep
+    /// their remaining amounts, and the tag stays.
+    #[doc(hidden)]
+    pub fn refresh(
+        &mut self,
+        epoch: u64,
+        mut offers: Offers,
+        limits: LendingLimits,
+        asks_circle: bool,
+        now_ms: u64,
+    ) -> Refresh {
+        for (peer, offer) in &mut offers.peers {
+            let in_force = self.offers.peers.remove(peer);
+            let in_force = in_force.filter(|in_force| in_force.channels == offer.channels);
+            let channels = std::mem::take(&mut offer.channels);
+            *offer = in_force.unwrap_or(Offer { channels, ..Offer::default() });
+        }
+        self.offers = Offers { tag: self.offers.tag, made_ms: self.offers.made_ms, ..offers };
+
+        self.open_corrections(&limits.requests, now_ms);
+        let lending = self.make_loans(epoch, limits, now_ms);
+        self.refreshed_epoch = Some(epoch);
+
+        let of_epoch = self.planned.values().filter(|planned| planned.epoch == epoch);
+        let last_round = of_epoch.map(|planned| planned.round).max();
+        let mut refresh = Refresh {
+            summary: self.summary(epoch, now_ms / 1_000),
+            lending,
+            participation: self.participation(epoch),
+            next_round: last_round.map_or(0, |round| round.saturating_add(1)),
+            asks_circle,
+        };
+        refresh.summary = refresh.summary(None);
+        refresh
+    }
+}

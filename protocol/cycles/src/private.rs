@@ -1,0 +1,429 @@
+//! Private channels between members: their names, and the agreement of both ends (U1, U2, U3, U4).
+
+use crate::extension::{Capability, Extension};
+use crate::key::NodeKey;
+use crate::report::FeePolicy;
+use debal_crypto::{Digest, Domain};
+use debal_types::{Bounded, ChannelId};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The private channels that one member can share.
+pub const PRIVATE_CHANNELS: usize = 64;
+
+/// The first byte of every name. It stands for a block above lnd's aliases, three centuries away.
+const NAME_PREFIX: u8 = 0xff;
+/// A member's messages in one epoch, apart from a withdrawal.
+const MESSAGES_PER_EPOCH: u8 = 16;
+/// The least time between two of them, and after a change of the roster.
+const PAUSE_MS: u64 = 1_000;
+/// A newcomer may not receive gossip yet, so the first message is repeated after this time.
+const REPEAT_AFTER_MS: u64 = 3_000;
+
+/// The name of the private channel that `outpoint` has funded, written as `txid:index`.
+#[must_use]
+pub fn private_name(outpoint: &str) -> ChannelId {
+    let outpoint = outpoint.to_ascii_lowercase();
+    let digest = Digest::of(Domain::MessageDigest, &[b"debal/2/private;", outpoint.as_bytes()]);
+    let mut bytes = digest.0.first_chunk::<8>().copied().unwrap_or_default();
+    let [first, ..] = &mut bytes;
+    *first = NAME_PREFIX;
+    ChannelId(u64::from_be_bytes(bytes))
+}
+
+/// Whether an id in a message of the group names a private channel.
+#[must_use]
+pub const fn is_private_name(id: ChannelId) -> bool {
+    matches!(id.0.to_be_bytes(), [NAME_PREFIX, ..])
+}
+
+/// The terms on which one end forwards over a private channel.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Forwarding {
+    /// The id by which its node forwards. It serves only the sender's onion.
+    pub id: u64,
+    /// Its policy.
+    pub policy: FeePolicy,
+    /// Its base fee for an HTLC that arrives on the channel.
+    pub inbound_msat: i32,
+    /// Its rate for such an HTLC.
+    pub inbound_ppm: i32,
+}
+
+/// One end's description of a private channel.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Description {
+    /// See [`private_name`].
+    pub name: ChannelId,
+    /// The other end.
+    pub peer: NodeKey,
+    /// The capacity.
+    pub capacity_sat: u64,
+    /// The terms of the describing end.
+    pub forwarding: Forwarding,
+}
+
+/// A channel that both of its ends describe. A debtor keeps it for the routes of rebates (U5).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AgreedChannel {
+    /// See [`private_name`].
+    pub name: ChannelId,
+    /// The capacity.
+    pub capacity_sat: u64,
+    /// Its ends, the smaller key first.
+    pub ends: [NodeKey; 2],
+    /// The terms of each.
+    pub forwarding: [Forwarding; 2],
+}
+
+/// A member's agreement to share its private channels with one roster, and their descriptions.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PrivateChannels {
+    epoch: u64,
+    /// Orders a member's messages.
+    sequence: u64,
+    /// The digest of the members, all of which it trusts. `None` withdraws the agreement.
+    roster: Option<Digest>,
+    /// The channels whose other ends have agreed for the same roster.
+    channels: Bounded<Description, PRIVATE_CHANNELS>,
+    /// Whether it may have missed the others' messages.
+    asks_repeat: bool,
+}
+
+impl Extension for PrivateChannels {
+    const CAPABILITY: Capability = Capability::PrivateChannels;
+}
+
+/// The group and this member's private channels at one moment.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PrivateView {
+    /// The current epoch.
+    pub epoch: u64,
+    /// All members, this one included.
+    pub members: BTreeSet<NodeKey>,
+    /// The other members that the operator trusts.
+    pub trusted: BTreeSet<NodeKey>,
+    /// Our private channels, with any peer. Empty unless the operator has agreed to share them.
+    pub own: Vec<Description>,
+}
+
+impl PrivateView {
+    fn roster(&self) -> Digest {
+        let keys: Vec<u8> = self.members.iter().copied().flat_map(<[u8; 33]>::from).collect();
+        Digest::of(Domain::RosterDigest, &[b"debal/2/private;", &keys])
+    }
+
+    fn with_members(&self) -> impl Iterator<Item = &Description> {
+        self.own.iter().filter(|channel| self.members.contains(&channel.peer))
+    }
+}
+
+/// The reason that one of our private channels with a member is not shared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Obstacle {
+    /// Our operator does not trust this member.
+    Untrusted(NodeKey),
+    /// This peer has not agreed, or does not trust every member.
+    NotAgreed(NodeKey),
+}
+
+/// The members' descriptions, and the timing of our own. It keeps nothing across a restart.
+#[derive(Clone, Debug)]
+pub struct PrivateChannelBook {
+    me: NodeKey,
+    /// Each member's newest, including our own.
+    published: BTreeMap<NodeKey, PrivateChannels>,
+    roster: Option<Digest>,
+    /// The earliest time of our next message.
+    paused_until_ms: u64,
+    repeat_at_ms: Option<u64>,
+    /// Our messages for this roster.
+    roster_messages: u8,
+    /// Our messages in the epoch of the last one.
+    epoch_messages: u8,
+}
+
+impl PrivateChannelBook {
+    /// The book of the member `me`.
+    #[must_use]
+    pub const fn new(me: NodeKey) -> Self {
+        Self {
+            me,
+            published: BTreeMap::new(),
+            roster: None,
+            paused_until_ms: 0,
+            repeat_at_ms: None,
+            roster_messages: 0,
+            epoch_messages: 0,
+        }
+    }
+
+    /// Takes another member's message.
+    pub fn receive(&mut self, from: NodeKey, message: PrivateChannels, now_ms: u64) {
+        let order = |message: &PrivateChannels| (message.epoch, message.sequence);
+        let is_old = self.published.get(&from).is_some_and(|known| order(known) >= order(&message));
+        if is_old || from == self.me {
+            return;
+        }
+
+        if message.asks_repeat {
+            self.repeat_at_ms.get_or_insert(now_ms);
+        }
+        self.published.insert(from, message);
+    }
+
+    /// The message to publish at `now_ms`, Unix milliseconds, if one is due. Call it after every
+    /// change of the view.
+    pub fn poll(&mut self, view: &PrivateView, now_ms: u64) -> Option<PrivateChannels> {
+        let roster = view.roster();
+        self.published.retain(|member, message| {
+            view.members.contains(member) && message.epoch.abs_diff(view.epoch) <= 1
+        });
+        if self.roster.replace(roster) != Some(roster) {
+            self.roster_messages = 0;
+            self.paused_until_ms = now_ms.saturating_add(PAUSE_MS);
+        }
+        // The clock may have gone back.
+        self.paused_until_ms = self.paused_until_ms.min(now_ms.saturating_add(PAUSE_MS));
+
+        let message = self.own_message(view, roster, now_ms);
+        let last = self.published.get(&self.me);
+        if last.is_none_or(|last| last.epoch != view.epoch) {
+            self.epoch_messages = 0;
+        }
+        let is_due = if message.roster.is_none() {
+            // An agreement for another roster has ended by itself, and a guest learns nothing.
+            last.is_some_and(|last| last.roster == Some(roster))
+        } else {
+            let is_known = last.is_some_and(|last| {
+                last.epoch == message.epoch
+                    && last.roster == message.roster
+                    && last.channels == message.channels
+            });
+            (!is_known || self.repeat_at_ms.is_some_and(|at_ms| at_ms <= now_ms))
+                && now_ms >= self.paused_until_ms
+                && self.epoch_messages < MESSAGES_PER_EPOCH
+        };
+        if !is_due {
+            return None;
+        }
+
+        let is_first = self.roster_messages == 0;
+        self.repeat_at_ms = is_first.then(|| now_ms.saturating_add(REPEAT_AFTER_MS));
+        self.paused_until_ms = now_ms.saturating_add(PAUSE_MS);
+        self.roster_messages = self.roster_messages.saturating_add(1);
+        self.epoch_messages = self.epoch_messages.saturating_add(1);
+        self.published.insert(self.me, message.clone());
+        Some(message)
+    }
+
+    fn own_message(&self, view: &PrivateView, roster: Digest, now_ms: u64) -> PrivateChannels {
+        let agrees = view.with_members().next().is_some() && self.untrusted(view).next().is_none();
+        let shared = view.with_members().filter(|own| agrees && self.agrees(own.peer, roster));
+        let last_sequence = self.published.get(&self.me).map_or(0, |last| last.sequence);
+
+        PrivateChannels {
+            epoch: view.epoch,
+            sequence: now_ms.max(last_sequence.saturating_add(1)),
+            roster: agrees.then_some(roster),
+            channels: Bounded::first_of(shared.copied()),
+            asks_repeat: agrees && self.roster_messages < 2,
+        }
+    }
+
+    fn untrusted(&self, view: &PrivateView) -> impl Iterator<Item = NodeKey> {
+        view.members.difference(&view.trusted).copied().filter(|member| *member != self.me)
+    }
+
+    fn agrees(&self, member: NodeKey, roster: Digest) -> bool {
+        self.published.get(&member).is_some_and(|message| message.roster == Some(roster))
+    }
+
+    /// The channels that both ends describe for the present roster, by name. Only those of trusted
+    /// members count, since nobody else can see that such a channel exists.
+    #[must_use]
+    pub fn agreed(&self, view: &PrivateView) -> BTreeMap<ChannelId, AgreedChannel> {
+        let roster = view.roster();
+        let descriptions = |member: NodeKey| {
+            let is_trusted = member == self.me || view.trusted.contains(&member);
+            let message = self.published.get(&member);
+            let message = message.filter(|message| is_trusted && message.roster == Some(roster));
+            message.into_iter().flat_map(|message| &message.channels)
+        };
+
+        let mut agreed = BTreeMap::new();
+        for member in view.members.iter().copied() {
+            for own in descriptions(member).filter(|own| member < own.peer) {
+                let matches = |theirs: &&Description| {
+                    theirs.name == own.name
+                        && theirs.peer == member
+                        && theirs.capacity_sat == own.capacity_sat
+                };
+                let Some(theirs) = descriptions(own.peer).find(matches) else { continue };
+                if is_private_name(own.name) {
+                    agreed.entry(own.name).or_insert(AgreedChannel {
+                        name: own.name,
+                        capacity_sat: own.capacity_sat,
+                        ends: [member, own.peer],
+                        forwarding: [own.forwarding, theirs.forwarding],
+                    });
+                }
+            }
+        }
+        agreed
+    }
+
+    /// What keeps our private channels with members from being shared.
+    #[must_use]
+    pub fn obstacles(&self, view: &PrivateView) -> BTreeSet<Obstacle> {
+        let roster = view.roster();
+        let peers = || view.with_members().map(|channel| channel.peer);
+        let untrusted = self.untrusted(view).filter(|_| peers().next().is_some());
+
+        let mut obstacles: BTreeSet<Obstacle> = untrusted.map(Obstacle::Untrusted).collect();
+        if obstacles.is_empty() {
+            let silent = peers().filter(|peer| !self.agrees(*peer, roster));
+            obstacles.extend(silent.map(Obstacle::NotAgreed));
+        }
+        obstacles
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CUSTOMER: u8 = 8;
+    const GUEST: u8 = 9;
+
+    fn key(number: u8) -> NodeKey {
+        [number; 33].into()
+    }
+
+    fn description(own: u8, peer: u8) -> Description {
+        Description {
+            name: private_name(&format!("{}{}:0", own.min(peer), own.max(peer))),
+            peer: key(peer),
+            capacity_sat: 1_000_000,
+            // Every lnd counts its aliases from the same start.
+            forwarding: Forwarding { id: 16_000_000 << 40, ..Forwarding::default() },
+        }
+    }
+
+    /// Members 1 to 3 with private channels between all, and one of 1 with a customer.
+    struct Triangle {
+        books: Vec<PrivateChannelBook>,
+        views: Vec<PrivateView>,
+        now_ms: u64,
+    }
+
+    impl Triangle {
+        fn new() -> Self {
+            let view = |own: u8| {
+                let others = || (1..=3).filter(move |other| *other != own);
+                let peers = others().chain((own == 1).then_some(CUSTOMER));
+                PrivateView {
+                    epoch: 5,
+                    members: (1..=3).map(key).collect(),
+                    trusted: others().map(key).collect(),
+                    own: peers.map(|peer| description(own, peer)).collect(),
+                }
+            };
+            let books = (1..=3).map(key).map(PrivateChannelBook::new).collect();
+            Self { books, views: (1..=3).map(view).collect(), now_ms: 0 }
+        }
+
+        /// Returns everything that is published in twenty seconds.
+        fn run(&mut self) -> Vec<PrivateChannels> {
+            let mut published = Vec::new();
+            for sender in (0..3).cycle().take(3 * 80) {
+                self.now_ms += 84;
+                let Some(message) = self.books[sender].poll(&self.views[sender], self.now_ms)
+                else {
+                    continue;
+                };
+                for book in &mut self.books {
+                    book.receive(key(sender as u8 + 1), message.clone(), self.now_ms);
+                }
+                published.push(message);
+            }
+            published
+        }
+
+        fn agreed(&self) -> [usize; 3] {
+            [0, 1, 2].map(|member| self.books[member].agreed(&self.views[member]).len())
+        }
+    }
+
+    fn peers(messages: &[PrivateChannels]) -> BTreeSet<NodeKey> {
+        let channels = messages.iter().flat_map(|message| &message.channels);
+        channels.map(|channel| channel.peer).collect()
+    }
+
+    #[test]
+    fn a_name_depends_on_the_outpoint_alone_and_is_no_real_id() {
+        assert_eq!(private_name("AB:1"), private_name("ab:1"));
+        assert_ne!(private_name("ab:1"), private_name("ab:0"));
+        assert!(is_private_name(private_name("ab:1")));
+        assert!(!is_private_name(ChannelId(16_249_999 << 40)));
+    }
+
+    #[test]
+    fn only_channels_between_members_that_have_both_agreed_are_described() {
+        let mut triangle = Triangle::new();
+        let own = std::mem::take(&mut triangle.views[2].own);
+        assert_eq!(peers(&triangle.run()), [key(1), key(2)].into());
+        assert_eq!(triangle.agreed(), [1; 3]);
+        let obstacles = triangle.books[0].obstacles(&triangle.views[0]);
+        assert_eq!(obstacles, [Obstacle::NotAgreed(key(3))].into());
+
+        triangle.views[2].own = own;
+        assert!(!peers(&triangle.run()).contains(&key(CUSTOMER)));
+        assert_eq!(triangle.agreed(), [3; 3]);
+        assert_eq!(triangle.run(), []);
+    }
+
+    #[test]
+    fn a_guest_ends_the_sharing_at_once_until_both_ends_trust_it() {
+        let mut triangle = Triangle::new();
+        triangle.run();
+        for view in &mut triangle.views {
+            view.members.insert(key(GUEST));
+        }
+        assert_eq!(triangle.agreed(), [0; 3]);
+        assert_eq!(triangle.run(), []);
+        let obstacles = triangle.books[0].obstacles(&triangle.views[0]);
+        assert_eq!(obstacles, [Obstacle::Untrusted(key(GUEST))].into());
+
+        triangle.views[0].trusted.insert(key(GUEST));
+        assert_eq!(peers(&triangle.run()), BTreeSet::new());
+        triangle.views[1].trusted.insert(key(GUEST));
+        assert_eq!(peers(&triangle.run()), [key(1), key(2)].into());
+    }
+
+    #[test]
+    fn a_withdrawal_and_a_restart_take_effect_within_the_epoch() {
+        let mut triangle = Triangle::new();
+        triangle.run();
+        triangle.books[2] = PrivateChannelBook::new(key(3));
+        triangle.run();
+        assert_eq!(triangle.agreed(), [3; 3]);
+
+        triangle.views[2].trusted.remove(&key(1));
+        triangle.run();
+        assert_eq!(triangle.agreed(), [1, 1, 0]);
+    }
+
+    #[test]
+    fn a_channel_that_one_end_invents_or_that_has_a_real_id_does_not_count() {
+        let mut triangle = Triangle::new();
+        let invented = Description { name: private_name("invented:0"), ..description(1, 2) };
+        triangle.views[0].own.push(invented);
+        for (own, peer) in [(1, 2), (2, 1)] {
+            let public = Description { name: ChannelId(800_000 << 40), ..description(own, peer) };
+            triangle.views[usize::from(own) - 1].own.push(public);
+        }
+        triangle.run();
+        assert_eq!(triangle.agreed(), [3; 3]);
+    }
+}

@@ -1,0 +1,433 @@
+//! Forms a group from a list of node keys that is equal on every host (G29 to G33).
+//!
+//! [`Formation`] decides only when to found, invite and join. The membership itself is that of
+//! [`crate::Group`], as if an operator had run the commands.
+
+use crate::crypto::checksum;
+use crate::invitation::Invitation;
+use crate::limits::MESSAGE_BYTES;
+use debal_crypto::Digest;
+use debal_cycles::NodeKey;
+use debal_types::codec;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Bids and own payments wait at most this long for the group to form (G33).
+pub const FORMING_MS: u64 = 20 * 60_000;
+/// The validity of an invitation that the list issues.
+pub const INVITATION_MS: u64 = 5 * 60_000;
+
+/// A question is repeated after this time, until it is answered.
+const REPEAT_MS: u64 = 10_000;
+/// The answers of one round are at most this far apart. It covers a round trip over Tor.
+const ROUND_MS: u64 = 30_000;
+/// A node that has sent nothing for this long is silent.
+const SILENT_MS: u64 = 100_000;
+/// A newcomer asks the next voter after this time, and a voter invites a node no more often.
+const INVITE_EVERY_MS: u64 = 15_000;
+/// The pause after a failed join doubles up to this.
+const LONGEST_PAUSE_MS: u64 = 600_000;
+
+/// The keys of the nodes that belong in the group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberList {
+    keys: BTreeSet<NodeKey>,
+    digest: Digest,
+}
+
+impl MemberList {
+    /// The list of these keys, in any order.
+    #[must_use]
+    pub fn new(keys: BTreeSet<NodeKey>) -> Self {
+        let sorted = keys.iter().copied().flat_map(<[u8; 33]>::from);
+        let bytes: Vec<u8> = b"list;".iter().copied().chain(sorted).collect();
+        Self { keys, digest: checksum(&bytes) }
+    }
+
+    /// The keys.
+    #[must_use]
+    pub const fn keys(&self) -> &BTreeSet<NodeKey> {
+        &self.keys
+    }
+
+    /// Equal for two lists with the same keys.
+    #[must_use]
+    pub const fn digest(&self) -> Digest {
+        self.digest
+    }
+}
+
+/// A node's place with respect to any group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Position {
+    /// It is in no group, and would join one.
+    Outside,
+    /// It is founding or joining a group, or has one that it cannot take part in now.
+    #[default]
+    Busy,
+    /// It has left or was removed, and waits for its operator.
+    Withdrawn,
+    /// It is a member.
+    Member {
+        /// The group's id.
+        group: Digest,
+        /// Whether it can invite.
+        is_voter: bool,
+    },
+}
+
+/// This node's membership at one moment.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Situation {
+    /// Its own position.
+    pub position: Position,
+    /// The nodes on its roster.
+    pub members: BTreeSet<NodeKey>,
+    /// The nodes that the voters have removed.
+    pub removed: BTreeSet<NodeKey>,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Body {
+    Report {
+        position: Position,
+        /// The sender's round, if it wants a report in return.
+        question: Option<u64>,
+        /// The round of the question that this answers.
+        answer: Option<u64>,
+    },
+    RequestInvitation,
+    Invitation(Box<Invitation>),
+    /// The voters have removed the receiver, so it gets no invitation.
+    Removed,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Message {
+    list: Digest,
+    body: Body,
+}
+
+/// An action for the caller of a [`Formation`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ListEffect {
+    /// Send this payload to a listed node, over the nodes' own connection.
+    Send {
+        /// The receiver.
+        to: NodeKey,
+        /// The bytes, which may hold the secret of an invitation.
+        payload: Vec<u8>,
+    },
+    /// Found a group. The position must be [`Position::Busy`] from now until that has ended.
+    Found,
+    /// Issue an invitation, and pass it to [`Formation::send_invitation`].
+    Invite(NodeKey),
+    /// Join, in the same way as for [`Self::Found`]. Report a failure to [`Formation::join_failed`].
+    Join(Box<Invitation>),
+}
+
+/// The reason that a listed node is not in this node's group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Absence {
+    /// It sends no report: it runs no agent with a list that has this node, or is unreachable.
+    Silent,
+    /// Its list has other keys.
+    OtherList,
+    /// It is a member of another group.
+    OtherGroup,
+    /// It has left, or was removed.
+    Withdrawn,
+    /// It is a voter, and says that this node was removed.
+    HasRemovedUs,
+    /// It is a guest, and no voter of its group has reported.
+    CannotInvite,
+}
+
+/// A listed node's newest report.
+#[derive(Clone, Copy, Debug)]
+struct Report {
+    has_equal_list: bool,
+    position: Position,
+    heard_ms: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Peer {
+    report: Option<Report>,
+    /// The last of our rounds that it has answered.
+    answered: Option<u64>,
+    invited_ms: Option<u64>,
+    /// Whether we have asked it for an invitation since our last join.
+    is_asked: bool,
+    has_removed_us: bool,
+}
+
+impl Peer {
+    fn recent(&self, now_ms: u64) -> Option<Report> {
+        self.report.filter(|report| now_ms.saturating_sub(report.heard_ms) < SILENT_MS)
+    }
+
+    /// Its position, if that counts (G29).
+    fn position(&self, now_ms: u64) -> Option<Position> {
+        self.recent(now_ms).filter(|report| report.has_equal_list).map(|report| report.position)
+    }
+}
+
+/// One node's part in forming the group of one list. It keeps nothing across a restart.
+#[derive(Clone, Debug)]
+pub struct Formation {
+    me: NodeKey,
+    list: MemberList,
+    peers: BTreeMap<NodeKey, Peer>,
+    began_ms: u64,
+    /// The position that we last reported.
+    position: Option<Position>,
+    round: u64,
+    round_began_ms: u64,
+    asked_ms: u64,
+    /// Whether every node was outside in the round before this one.
+    is_confirming: bool,
+    /// `None` after a refusal that no further attempt can change.
+    next_request_ms: Option<u64>,
+    requests: usize,
+    pause_ms: u64,
+    effects: Vec<ListEffect>,
+}
+
+impl Formation {
+    /// `None` if the list lacks `me`. `entropy` keeps the answers to an earlier process from
+    /// counting. All times are of one monotonic clock.
+    #[must_use]
+    pub fn new(me: NodeKey, list: MemberList, entropy: u64, now_ms: u64) -> Option<Self> {
+        let others = list.keys.iter().filter(|key| **key != me);
+        let peers = others.map(|key| (*key, Peer::default())).collect();
+        list.keys.contains(&me).then_some(Self {
+            me,
+            list,
+            peers,
+            began_ms: now_ms,
+            position: None,
+            round: entropy,
+            round_began_ms: now_ms,
+            asked_ms: now_ms,
+            is_confirming: false,
+            next_request_ms: Some(now_ms),
+            requests: 0,
+            pause_ms: INVITE_EVERY_MS,
+            effects: Vec::new(),
+        })
+    }
+
+    /// The list.
+    #[must_use]
+    pub const fn list(&self) -> &MemberList {
+        &self.list
+    }
+
+    /// Does what is due. Call it about once a second.
+    #[must_use]
+    pub fn tick(&mut self, situation: &Situation, now_ms: u64) -> Vec<ListEffect> {
+        let has_moved = self.position.replace(situation.position) != Some(situation.position);
+        if has_moved || now_ms.saturating_sub(self.round_began_ms) >= ROUND_MS {
+            self.is_confirming = false;
+            self.begin_round(situation, has_moved, now_ms);
+        } else if now_ms.saturating_sub(self.asked_ms) >= REPEAT_MS {
+            self.ask(situation, false, now_ms);
+        }
+
+        if situation.position == Position::Outside {
+            self.found_if_agreed(situation, now_ms);
+            self.request_invitation(now_ms);
+        }
+        std::mem::take(&mut self.effects)
+    }
+
+    /// Takes a payload from a node that its connection has authenticated.
+    #[must_use]
+    pub fn receive(
+        &mut self,
+        situation: &Situation,
+        from: NodeKey,
+        payload: &[u8],
+        now_ms: u64,
+    ) -> Vec<ListEffect> {
+        if let Ok(Message { list, body }) = codec::decode(payload, MESSAGE_BYTES) {
+            self.handle(situation, from, list == self.list.digest, body, now_ms);
+        }
+        self.tick(situation, now_ms)
+    }
+
+    fn handle(
+        &mut self,
+        situation: &Situation,
+        from: NodeKey,
+        has_equal_list: bool,
+        body: Body,
+        now_ms: u64,
+    ) {
+        let Some(peer) = self.peers.get_mut(&from) else { return };
+        match body {
+            Body::Report { position, question, answer } => {
+                peer.report = Some(Report { has_equal_list, position, heard_ms: now_ms });
+                if answer == Some(self.round) {
+                    peer.answered = answer;
+                }
+                if question.is_some() {
+                    self.report(from, situation.position, question);
+                }
+            }
+            _ if !has_equal_list => {}
+            Body::RequestInvitation => {
+                let is_voter =
+                    matches!(situation.position, Position::Member { is_voter: true, .. });
+                let is_recent = |invited_ms| now_ms.saturating_sub(invited_ms) < INVITE_EVERY_MS;
+                if situation.removed.contains(&from) {
+                    self.send(from, Body::Removed);
+                } else if is_voter && !peer.invited_ms.is_some_and(is_recent) {
+                    peer.invited_ms = Some(now_ms);
+                    self.effects.push(ListEffect::Invite(from));
+                }
+            }
+            Body::Invitation(invitation) => {
+                let is_expected = peer.is_asked && situation.position == Position::Outside;
+                if is_expected && invitation.inviter_node == from && invitation.is_usable() {
+                    for peer in self.peers.values_mut() {
+                        peer.is_asked = false;
+                        peer.has_removed_us = false;
+                    }
+                    self.next_request_ms = Some(now_ms.saturating_add(INVITE_EVERY_MS));
+                    self.effects.push(ListEffect::Join(invitation));
+                }
+            }
+            Body::Removed => peer.has_removed_us = peer.is_asked,
+        }
+    }
+
+    /// Returns the effect that sends the invitation of a [`ListEffect::Invite`].
+    #[must_use]
+    pub fn send_invitation(&mut self, to: NodeKey, invitation: Invitation) -> Vec<ListEffect> {
+        self.send(to, Body::Invitation(Box::new(invitation)));
+        std::mem::take(&mut self.effects)
+    }
+
+    /// Notes a failed join. After a final refusal the node asks for no further invitation (G32).
+    pub fn join_failed(&mut self, is_final: bool, now_ms: u64) {
+        self.next_request_ms = (!is_final).then(|| now_ms.saturating_add(self.pause_ms));
+        self.pause_ms = self.pause_ms.saturating_mul(2).min(LONGEST_PAUSE_MS);
+    }
+
+    fn begin_round(&mut self, situation: &Situation, tells_all: bool, now_ms: u64) {
+        self.round = self.round.wrapping_add(1);
+        self.round_began_ms = now_ms;
+        self.ask(situation, tells_all, now_ms);
+    }
+
+    /// The members of a complete group, whose lists agree, send each other nothing.
+    fn ask(&mut self, situation: &Situation, tells_all: bool, now_ms: u64) {
+        self.asked_ms = now_ms;
+        let is_asked = |(key, peer): &(&NodeKey, &Peer)| {
+            let differs = peer.recent(now_ms).is_some_and(|report| !report.has_equal_list);
+            let is_absent = !situation.members.contains(key);
+            peer.answered != Some(self.round) && (tells_all || is_absent || differs)
+        };
+        let asked: Vec<NodeKey> = self.peers.iter().filter(is_asked).map(|(key, _)| *key).collect();
+        for key in asked {
+            self.report(key, situation.position, None);
+        }
+    }
+
+    fn report(&mut self, to: NodeKey, position: Position, answer: Option<u64>) {
+        let has_answered =
+            self.peers.get(&to).is_some_and(|peer| peer.answered == Some(self.round));
+        let question = (!has_answered).then_some(self.round);
+        self.send(to, Body::Report { position, question, answer });
+    }
+
+    fn send(&mut self, to: NodeKey, body: Body) {
+        // Encoding fails only for types that serde cannot size.
+        let payload = codec::encode(&Message { list: self.list.digest, body }).unwrap_or_default();
+        self.effects.push(ListEffect::Send { to, payload });
+    }
+
+    /// G30. In one round, a node could be admitted after its answer by a voter that loses its data
+    /// before its own. The second round shows that node.
+    fn found_if_agreed(&mut self, situation: &Situation, now_ms: u64) {
+        let is_outside = |peer: &Peer| {
+            peer.answered == Some(self.round) && peer.position(now_ms) == Some(Position::Outside)
+        };
+        if self.list.keys.first() != Some(&self.me) || !self.peers.values().all(is_outside) {
+            return;
+        }
+
+        self.is_confirming = !self.is_confirming;
+        if self.is_confirming {
+            self.begin_round(situation, true, now_ms);
+        } else {
+            // If founding fails, it is tried again after new rounds.
+            self.round = self.round.wrapping_add(1);
+            self.effects.push(ListEffect::Found);
+        }
+    }
+
+    /// G31. The newcomer chooses one voter at a time, so it gets one invitation.
+    fn request_invitation(&mut self, now_ms: u64) {
+        if self.next_request_ms.is_none_or(|at_ms| at_ms > now_ms) {
+            return;
+        }
+        let can_invite = |(_, peer): &(&NodeKey, &Peer)| {
+            matches!(peer.position(now_ms), Some(Position::Member { is_voter: true, .. }))
+        };
+        let voters: Vec<NodeKey> =
+            self.peers.iter().filter(can_invite).map(|(key, _)| *key).collect();
+        let place = self.requests.checked_rem(voters.len());
+        let Some(voter) = place.and_then(|place| voters.get(place)).copied() else { return };
+
+        self.peers.entry(voter).and_modify(|peer| peer.is_asked = true);
+        self.requests = self.requests.wrapping_add(1);
+        self.next_request_ms = Some(now_ms.saturating_add(INVITE_EVERY_MS));
+        self.send(voter, Body::RequestInvitation);
+    }
+
+    /// Whether bids and own payments should wait, because the group or a member is about to come.
+    #[must_use]
+    pub fn is_forming(&self, situation: &Situation, now_ms: u64) -> bool {
+        let is_coming = |(key, peer): (&NodeKey, &Peer)| {
+            let is_willing =
+                matches!(peer.position(now_ms), Some(Position::Outside | Position::Busy));
+            is_willing && !situation.members.contains(key) && !situation.removed.contains(key)
+        };
+        now_ms.saturating_sub(self.began_ms) < FORMING_MS
+            && match situation.position {
+                Position::Outside | Position::Busy => self.next_request_ms.is_some(),
+                Position::Withdrawn => false,
+                Position::Member { .. } => self.peers.iter().any(is_coming),
+            }
+    }
+
+    /// The listed nodes that keep the group from being complete.
+    #[must_use]
+    pub fn absences(&self, situation: &Situation, now_ms: u64) -> BTreeMap<NodeKey, Absence> {
+        let own_group = match situation.position {
+            Position::Member { group, .. } => Some(group),
+            _ => None,
+        };
+        let has_voter = self.peers.values().any(|peer| {
+            matches!(peer.position(now_ms), Some(Position::Member { is_voter: true, .. }))
+        });
+
+        let absence = |key: &NodeKey, peer: &Peer| match peer.recent(now_ms) {
+            Some(Report { has_equal_list: false, .. }) => Some(Absence::OtherList),
+            _ if situation.members.contains(key) => None,
+            _ if situation.removed.contains(key) => Some(Absence::Withdrawn),
+            None => Some(Absence::Silent),
+            Some(Report { position: Position::Withdrawn, .. }) => Some(Absence::Withdrawn),
+            Some(Report { position: Position::Member { group, .. }, .. }) => match own_group {
+                Some(own) => (own != group).then_some(Absence::OtherGroup),
+                None if peer.has_removed_us => Some(Absence::HasRemovedUs),
+                None => (!has_voter).then_some(Absence::CannotInvite),
+            },
+            Some(_) => None,
+        };
+        self.peers.iter().filter_map(|(key, peer)| Some((*key, absence(key, peer)?))).collect()
+    }
+}

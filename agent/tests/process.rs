@@ -41,7 +41,7 @@ fn start_both(a: &mut Agent, identity_of_a: &str, b: &mut Agent) -> [Value; 2] {
 }
 
 #[test]
-fn two_operators_follow_the_readme_and_nothing_is_lost_by_signals() {
+fn two_operators_found_a_version_1_network_and_nothing_is_lost_by_signals() {
     let mut a = Agent::with_limit(LIMIT);
     let mut b = Agent::with_limit(LIMIT);
     let identities = [&a, &b].map(|agent| agent.json("init")["node"].as_str().unwrap().to_owned());

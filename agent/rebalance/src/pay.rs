@@ -1,7 +1,8 @@
-//! One payment around: probe and payment in one HTLC.
+//! The atomic payment: one HTLC that leaves our node and returns to it.
 //!
-//! Our own node holds what arrives; only then is it known to be exactly what was sent, and taken.
-//! It must never show the preimage before [`crate::guard::check`] has agreed.
+//! The node holds the HTLC that arrives. The preimage is revealed only after
+//! [`crate::guard::check`] has matched it with the one that was sent. Every hop then settles;
+//! in any other case the HTLC is failed back, and no balance changes.
 
 use crate::guard::{Expected, check};
 use crate::map::Hop;
@@ -11,31 +12,29 @@ use sha2::{Digest, Sha256};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// A payment that has neither arrived nor come back after this long hangs somewhere. It is refused
-/// in advance then, so that it can only come back, and nobody waits for it.
+/// A payment that has neither arrived nor failed after this time is stuck. Its invoice is then
+/// cancelled, so that it can only fail, and nothing waits for it.
 pub const HANGS: Duration = Duration::from_secs(60);
 /// CLTV delta of the last hop.
 pub(crate) const FINAL_CLTV_DELTA: u32 = 40;
 /// The timeouts for a payment to arrive, and then to fail back, once the run is stopped. Both fit
 /// into the ten seconds after which `docker stop` kills.
 const GRACE: Duration = Duration::from_secs(2);
-/// How often a preimage is handed to a node that does not answer.
+/// The attempts to settle while the node does not respond.
 const CLAIMS: u32 = 20;
-/// [`Outcome`] is released, and cannot gain a variant for this.
-const SUPERSEDED: &str = "other payments were filling the channel at the same time";
 
-/// What is to be paid.
+/// A circular payment to send.
 #[derive(Clone, Debug)]
 pub struct Order {
-    /// The secret that opens it.
+    /// The preimage of its hash.
     pub preimage: Preimage,
-    /// The way.
+    /// Its route.
     pub hops: Vec<Hop>,
-    /// So much arrives.
+    /// The amount that must arrive.
     pub msat: u64,
-    /// By one of these channels.
+    /// The channels on which it may arrive.
     pub channels: Vec<u64>,
-    /// The newest block.
+    /// The block height.
     pub height: u32,
 }
 
@@ -50,7 +49,7 @@ impl std::fmt::Debug for Preimage {
 }
 
 impl Preimage {
-    /// Draws one.
+    /// Draws a random one.
     ///
     /// # Errors
     /// The system has no randomness to give.
@@ -59,57 +58,66 @@ impl Preimage {
         getrandom::fill(&mut bytes).map(|()| Self(bytes))
     }
 
-    /// The payment hash it opens.
+    /// Its payment hash.
     #[must_use]
     pub fn hash(&self) -> [u8; 32] {
         Sha256::digest(self.0).into()
     }
 }
 
-/// What became of it.
+/// The result of a payment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Paid; it came by this channel.
+    /// It has settled, and arrived on this channel.
     Paid(u64),
-    /// It came back.
+    /// A node on the route has failed it.
     Failed {
-        /// Who gave it back: 0 is our own node.
+        /// That node's place on the route; 0 is our own.
         at: usize,
-        /// Why.
+        /// The failure.
         why: Why,
     },
-    /// What arrived was not what was sent: given back.
+    /// The HTLC that arrived differed from the one that was sent, and was failed back.
     Refused(crate::guard::Refusal),
-    /// It is still somewhere. It cannot arrive any more.
+    /// It is stuck. Its invoice is cancelled, unless the preimage was revealed.
     Hangs,
-    /// Nothing left the node.
+    /// Nothing was paid, for this reason, and the route is not at fault.
     NotSent(String),
 }
 
-impl Outcome {
-    /// Whether it was failed back because its channel no longer needed it.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_superseded(&self) -> bool {
-        matches!(self, Self::NotSent(reason) if reason == SUPERSEDED)
+/// An [`Outcome`], or the one case for which that released type has no variant.
+pub(crate) enum Resolution {
+    Outcome(Outcome),
+    /// It arrived and was failed back, because other payments had filled its channel meanwhile.
+    Superseded,
+}
+
+impl From<Resolution> for Outcome {
+    fn from(resolution: Resolution) -> Self {
+        match resolution {
+            Resolution::Outcome(outcome) => outcome,
+            Resolution::Superseded => {
+                Self::NotSent("other payments were filling the channel at the same time".to_owned())
+            }
+        }
     }
 }
 
 /// The end of a payment.
 pub(crate) struct Ended {
-    pub(crate) outcome: Outcome,
+    pub(crate) resolution: Resolution,
     /// The preimage was handed to the node, so a stuck payment may still turn out to be paid.
     pub(crate) revealed: bool,
 }
 
 /// Pays, and waits for the end.
 pub async fn pay(node: &dyn Node, order: &Order) -> Outcome {
-    pay_until(node, order, &Stop::new(), None, None).await.outcome
+    pay_until(node, order, &Stop::new(), None, None).await.resolution.into()
 }
 
 /// As [`pay`], but leaves nothing that could be held once `stop` is requested.
 pub async fn pay_with(node: &dyn Node, order: &Order, stop: &Stop) -> Outcome {
-    pay_until(node, order, stop, None, None).await.outcome
+    pay_until(node, order, stop, None, None).await.resolution.into()
 }
 
 /// As [`pay_with`], with a label for the node's records.
@@ -120,7 +128,7 @@ pub async fn pay_labelled(
     stop: &Stop,
     label: Option<&str>,
 ) -> Outcome {
-    pay_until(node, order, stop, label, None).await.outcome
+    pay_until(node, order, stop, label, None).await.resolution.into()
 }
 
 /// The same, and tells whether the preimage was revealed.
@@ -131,7 +139,7 @@ pub(crate) async fn pay_until(
     label: Option<&str>,
     ceiling_sat: Option<u64>,
 ) -> Ended {
-    let unrevealed = |outcome| Ended { outcome, revealed: false };
+    let unrevealed = |outcome| Ended { resolution: Resolution::Outcome(outcome), revealed: false };
     let payment = match prepare(node, order, label).await {
         Ok(payment) => payment,
         Err(error) => return unrevealed(Outcome::NotSent(error.to_string())),
@@ -158,22 +166,23 @@ pub(crate) async fn pay_until(
     };
     let taken = if overshoots(node, &arrival, ceiling_sat).await {
         let cancelled = node.cancel(hash).await;
-        Err(cancelled.map_or(Outcome::Hangs, |()| Outcome::NotSent(SUPERSEDED.to_owned())))
+        cancelled.map_or(Resolution::Outcome(Outcome::Hangs), |()| Resolution::Superseded)
     } else {
-        take(node, order, payment.secret, &arrival).await
+        Resolution::Outcome(settle(node, order, payment.secret, &arrival).await)
     };
-    let revealed = !matches!(taken, Err(Outcome::Refused(_) | Outcome::NotSent(_)));
+    let revealed = matches!(taken, Resolution::Outcome(Outcome::Paid(_) | Outcome::Hangs));
     let end = tokio::select! {
         end = timeout(HANGS, sent) => end.ok(),
         () = stop.after(GRACE) => None,
     };
-    let outcome = match (taken, end) {
-        // Whoever has the preimage pays, even if our node has not heard the end of it yet.
-        (Ok(channel), _) => Outcome::Paid(channel),
-        (Err(Outcome::Hangs), Some(end)) => ended(node, hash, end).await,
-        (Err(refused), _) => refused,
+    let resolution = match (taken, end) {
+        (Resolution::Outcome(Outcome::Hangs), Some(end)) => {
+            Resolution::Outcome(ended(node, hash, end).await)
+        }
+        // A settled payment is paid, even if our outgoing HTLC is still pending.
+        (resolution, _) => resolution,
     };
-    Ended { outcome, revealed }
+    Ended { resolution, revealed }
 }
 
 /// Whether other payments have filled the channel since this one was planned.
@@ -216,37 +225,32 @@ async fn prepare(
     Ok(Payment { hash, secret, hops: order.hops.clone(), height })
 }
 
-/// Takes what arrived if it is exactly what was sent, else gives it back.
-async fn take(
-    node: &dyn Node,
-    order: &Order,
-    secret: [u8; 32],
-    arrival: &Arrival,
-) -> Result<u64, Outcome> {
+/// Settles the HTLC that has arrived if it matches the order, and otherwise fails it back.
+async fn settle(node: &dyn Node, order: &Order, secret: [u8; 32], arrival: &Arrival) -> Outcome {
     let hash = order.preimage.hash();
     let expected = Expected { hash, secret, msat: order.msat, channels: order.channels.clone() };
     let height = node.info().await.map_or(order.height, |info| info.height);
     if let Err(refusal) = check(&expected, arrival, height) {
-        return Err(match node.cancel(hash).await {
+        return match node.cancel(hash).await {
             Ok(()) => Outcome::Refused(refusal),
             // The HTLC may still be held, so the payment stays open until it is cancelled.
             Err(_) => Outcome::Hangs,
-        });
+        };
     }
     for again in 0..CLAIMS {
         match node.settle(order.preimage.0).await {
-            Ok(()) => return Ok(arrival.channel),
+            Ok(()) => return Outcome::Paid(arrival.channel),
             Err(Error::Refused(_)) => break,
             Err(Error::Lost(_)) => sleep(Duration::from_millis(250) * again).await,
         }
     }
     match node.standing(hash).await {
-        Ok(crate::node::Standing::Paid) => Ok(arrival.channel),
-        _ => Err(Outcome::Hangs),
+        Ok(crate::node::Standing::Paid) => Outcome::Paid(arrival.channel),
+        _ => Outcome::Hangs,
     }
 }
 
-/// The payment ended before it arrived: its invoice is of no use any more.
+/// Cancels the invoice of a payment that has ended without arriving.
 async fn ended(node: &dyn Node, hash: [u8; 32], end: crate::node::Result<End>) -> Outcome {
     match end {
         Ok(End::Failed { at, why }) => {
@@ -254,8 +258,8 @@ async fn ended(node: &dyn Node, hash: [u8; 32], end: crate::node::Result<End>) -
             let _ = node.cancel(hash).await;
             Outcome::Failed { at, why }
         }
-        // Paid without our preimage cannot be; what an answer that was lost hides is found out at
-        // the next start.
+        // Nobody can settle without our preimage. After a lost response, the next start queries the
+        // payment.
         Ok(End::Paid) | Err(Error::Lost(_)) => {
             let _ = node.cancel(hash).await;
             Outcome::Hangs

@@ -110,6 +110,9 @@ pub struct RunResult {
     pub attempts: Vec<Attempt>,
     /// By channel: the reason that it took no part, or as a target received less than requested.
     pub shortfalls: BTreeMap<u64, Shortfall>,
+    /// Whether a payment was failed back because others had filled its channel meanwhile.
+    #[doc(hidden)]
+    pub was_superseded: bool,
 }
 
 /// A payment of a run.
@@ -254,5 +257,6 @@ pub(crate) fn describe(
     };
     let attempt =
         |one: &Try| Some(Attempt { source: arc_id(one.ways.first())?, payment: one.clone() });
-    RunResult { report, attempts: tries.iter().filter_map(attempt).collect(), shortfalls }
+    let attempts = tries.iter().filter_map(attempt).collect();
+    RunResult { report, attempts, shortfalls, was_superseded: false }
 }

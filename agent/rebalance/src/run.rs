@@ -399,12 +399,14 @@ pub(crate) async fn search(
     let mut session = Session::new(node, journal, &mut each, start).with_rules(rules.clone());
     let cut = drive(&mut session, terms.dry_run).await.map_err(RunError::Aborted)?;
     let (ended_s, given_up) = (session.now_s(), session.given_up().clone());
+    let was_superseded = session.was_superseded;
     let (now, tries, broke) = session.finish();
     journal.learn(&now.beliefs, &read.seen, ended_s).map_err(RunError::Aborted)?;
     let Rules { fees, lowest_sat, .. } = rules;
     let requested_sat = request.goal.requested_sat(&places, options);
     let ending = RunOutcome { requested_sat, broke, cut, given_up, avoided, fees, lowest_sat };
     let mut result = describe((read, request.goal), &places, (&now, &tries), &ending);
+    result.was_superseded = was_superseded;
     read.map = now.map;
     result.report.dry_run = terms.dry_run;
     Ok(result)

@@ -1,10 +1,10 @@
-//! BalanceAwareGNN (a): the probability that an arc carries an amount, for every arc of a graph and
-//! every amount in one pass.
+//! The GNN: for every direction of every channel, the probability that it carries an amount.
 //!
-//! The network passes messages along arcs, conditioned on what is known of each; its answer is one
-//! falling curve per arc. Plain loops over plain numbers: the crate that trains it checks that they
-//! agree with its own. It must never see a balance, answer with a curve that rises with the amount,
-//! or fail because of a model: without one the uniform prior answers and says why.
+//! It estimates the balances that nobody has published, from the public graph, the balances that
+//! are known and the results of earlier HTLCs. One pass gives each direction (*arc*) a curve that
+//! falls with the amount. A group's leader scores its cycles with these curves, and a lone agent
+//! its routes. Inference is plain arithmetic; the training crate checks that it agrees with its
+//! own. If a model cannot be loaded, the uniform prior takes its place, and the reason is reported.
 
 pub mod balances;
 mod curve;

@@ -1,8 +1,8 @@
-//! The network: arcs and nodes carry [`WIDTH`] numbers each; a layer tells a node the means over
-//! the arcs that leave and enter it, and an arc its way back and both its ends.
+//! The GNN's layers. Each arc and each node has a state of [`WIDTH`] numbers. A layer updates a
+//! node from the means of its outgoing and incoming arcs, and an arc from its reverse and its ends.
 //!
-//! Only + - * / and square roots in a fixed order, for several rows at once (`rows`), so one file
-//! gives one answer everywhere. It must never take tensors of other shapes than [`shapes`] says.
+//! Only basic arithmetic and square roots are used, in a fixed order, so a model gives the same
+//! result on every machine. Tensors of other shapes than [`shapes`] are refused.
 
 use super::curve::{Curve, RAMPS};
 use super::features::{ARC_FEATURES, Features, NODE_FEATURES};

@@ -199,11 +199,9 @@ impl Keeper<'_> {
             }
         }
         let moved = report.moved_sat > 0;
-        let is_superseded =
-            result.attempts.iter().any(|attempt| attempt.payment.outcome.is_superseded());
         let outcome = if moved {
             Outcome::Moved { cost_msat }
-        } else if is_superseded && cost_msat == 0 {
+        } else if result.was_superseded && cost_msat == 0 {
             // The route works, and the other payments may have been failed back too.
             Outcome::Released
         } else {

@@ -13,7 +13,7 @@ use crate::map::Hop;
 use crate::moves;
 use crate::node::{End, Error, Node, Payment, Why};
 use crate::options::Options;
-use crate::pay::{HANGS, Order, Outcome, Preimage, delete_failed, pay_until};
+use crate::pay::{HANGS, Order, Outcome, Preimage, delete_failed, pay_with};
 use crate::show::thousands;
 use std::time::Duration;
 
@@ -241,7 +241,7 @@ pub(super) async fn move_within(
         let channels = hops.last().map(|hop| hop.id).into_iter().collect();
         let msat = sat.saturating_mul(1_000);
         let order = Order { preimage, hops, msat, channels, height: read.info.height };
-        let outcome = pay_until(node, &order, &stop, None, None).await.outcome;
+        let outcome = pay_with(node, &order, &stop).await;
         let mark = match outcome {
             Outcome::Paid(_) => Mark::Paid,
             Outcome::Hangs => Mark::Open,

@@ -14,7 +14,9 @@ use crate::limits::FeeLimits;
 use crate::map::{Hop, Map};
 use crate::moves;
 use crate::node::Node;
-use crate::pay::{Ended, FINAL_CLTV_DELTA, Order, Outcome, Preimage, delete_failed, pay_until};
+use crate::pay::{
+    Ended, FINAL_CLTV_DELTA, Order, Outcome, Preimage, Resolution, delete_failed, pay_until,
+};
 use crate::routes::{MAX_DELTA, Route};
 use crate::stop::Stop;
 use futures::StreamExt;
@@ -148,6 +150,8 @@ pub struct Session<'a> {
     deleting: FuturesUnordered<BoxFuture<'a, ()>>,
     /// What was tried, in the order of the ends.
     pub tries: Vec<Try>,
+    /// Whether a payment was failed back because others had filled its channel.
+    pub(crate) was_superseded: bool,
     /// A budget ended the run.
     pub broke: bool,
 }
@@ -191,6 +195,7 @@ impl<'a> Session<'a> {
             deleting: FuturesUnordered::new(),
             running: FuturesUnordered::new(),
             tries: Vec::new(),
+            was_superseded: false,
             broke: false,
         }
     }
@@ -442,7 +447,9 @@ impl<'a> Session<'a> {
     }
 
     fn ended(&mut self, under: Under, ended: Ended) -> Result<(), JournalError> {
-        let Ended { outcome, revealed } = ended;
+        let Ended { resolution, revealed } = ended;
+        self.was_superseded |= matches!(resolution, Resolution::Superseded);
+        let outcome = Outcome::from(resolution);
         let Under { choice, hash, fee_msat } = under;
         let mark = match outcome {
             Outcome::Paid(_) => Mark::Paid,

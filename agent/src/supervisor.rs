@@ -33,6 +33,7 @@ pub(crate) enum Task {
     GroupDialer,
     GroupMarker,
     DirectLink,
+    MemberList,
     ControlSocket,
     Dashboard,
     Notifications,
@@ -59,6 +60,7 @@ impl Task {
             Self::GroupDialer => "group dialer",
             Self::GroupMarker => "group's node marker",
             Self::DirectLink => "rebate link",
+            Self::MemberList => "member list",
             Self::ControlSocket => "control socket",
             Self::Dashboard => "dashboard",
             Self::Notifications => "notification service",
@@ -88,6 +90,7 @@ impl Task {
                 | Self::GroupDialer
                 | Self::GroupMarker
                 | Self::DirectLink
+                | Self::MemberList
                 | Self::Baking
                 | Self::Books
                 | Self::Discovery

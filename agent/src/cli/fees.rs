@@ -78,7 +78,7 @@ fn configured_rules(directory: &Path) -> Option<PathBuf> {
 }
 
 /// The connection options of the running agent, or else of its configuration file.
-fn node_options(target: &Target, directory: &Path) -> Option<Vec<String>> {
+pub(super) fn node_options(target: &Target, directory: &Path) -> Option<Vec<String>> {
     if let Some(options) = running_node_options(target) {
         return Some(options);
     }

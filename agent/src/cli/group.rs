@@ -88,6 +88,11 @@ enum Action {
         #[command(flatten)]
         target: Target,
     },
+    /// Let `group.members` apply again, after this node has left or was removed.
+    Rejoin {
+        #[command(flatten)]
+        target: Target,
+    },
 }
 
 #[derive(Debug, clap::Args)]
@@ -143,6 +148,10 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
         }
         Action::Trust(args) => trust::run(args),
         Action::Leave { yes, target } => leave(&target, yes),
+        Action::Rejoin { target } => {
+            let text = "The list applies again; `debal group status` shows the progress.\n";
+            Ok(Shown::new(client::ask(&target, &Request::Rejoin {})?, text.to_owned()))
+        }
     }
 }
 
@@ -200,12 +209,12 @@ fn invite(target: &Target, hours: u64, addresses: Vec<String>) -> Result<Shown, 
 }
 
 /// Prints to standard error, so that scripts can parse standard output.
-fn print_stderr(text: &str) {
+pub(super) fn print_stderr(text: &str) {
     let _ = std::io::stderr().write_all(text.as_bytes());
 }
 
 /// Asks on a terminal; a script is not asked.
-fn confirm(question: &str) -> bool {
+pub(super) fn confirm(question: &str) -> bool {
     if !std::io::stdin().is_terminal() {
         return true;
     }
@@ -240,6 +249,9 @@ fn leave(target: &Target, yes: bool) -> Result<Shown, Failure> {
     let mut text = "Left the group. The agent continues in standalone mode.\n".to_owned();
     if number(&answer, "members_told") == 0 {
         text += "No member has confirmed that. The others may list this node as offline until\nthe voters remove it.\n";
+    }
+    if answer["listed"] == true {
+        text += "This outranks group.members, until you run `debal group rejoin`.\n";
     }
     text.extend(unsettled(&answer["cycles"]));
     Ok(Shown::new(answer, text))

@@ -4,7 +4,7 @@ use super::Shown;
 use super::show::table;
 use debal_cycles::NodeKey;
 use debal_group::certificate::VerifiedCertificate;
-use debal_liquidity::status::{GroupMember, GroupState, GroupStatus};
+use debal_liquidity::status::{GroupMember, GroupState, GroupStatus, MemberTrust};
 use debal_text::wrapped;
 use serde_json::{Value, json};
 
@@ -56,6 +56,7 @@ pub(crate) fn text(answer: &Value) -> String {
     text += &upgrades(&status.members);
     let mut sections = vec![text + &problems, members(&status)];
     if let Some(cycles) = &status.cycles {
+        sections.extend(cycles.network.as_ref().map(super::group_network::text));
         sections.push(cycles.lines.iter().map(|line| wrapped(line, 2)).collect());
     }
     sections.join("\n")
@@ -76,6 +77,18 @@ fn upgrades(members: &[GroupMember]) -> String {
     advise(older, |member| member.should_upgrade) + &advise(newer, |member| member.newer)
 }
 
+/// What keeps a member and this node from lending to each other, under the goal `balance`.
+fn lending_note(status: &GroupStatus, member: &GroupMember) -> &'static str {
+    let mut others = status.cycles.iter().flat_map(|cycles| &cycles.trust);
+    match others.find(|other| other.key == member.key) {
+        Some(MemberTrust { has_goal: Some(false), .. }) => "lacks the goal",
+        Some(MemberTrust { trusted: false, .. }) => "not trusted",
+        Some(MemberTrust { trusts_us: Some(false), .. }) => "does not trust you",
+        Some(MemberTrust { trusts_us: Some(true), .. }) => "lends to you",
+        _ => "",
+    }
+}
+
 fn members(status: &GroupStatus) -> String {
     let mut rows = table(&["member", "node", "role", "state", ""]);
     let majority = status.majority;
@@ -91,7 +104,7 @@ fn members(status: &GroupStatus) -> String {
             (_, votes @ 1..) => format!("promotion: {votes}/{majority}"),
             _ if member.bypassed => "withholds its vote".to_owned(),
             _ if member.barred => "may not lead yet".to_owned(),
-            _ => String::new(),
+            _ => lending_note(status, member).to_owned(),
         };
         rows.add_row([
             member.alias.chars().take(ALIAS_CHARS).collect(),

@@ -103,7 +103,7 @@ fn may_exist(path: &Path) -> bool {
 }
 
 /// The best of lnd's gRPC listeners, or `None` for its default.
-fn grpc_address(conf: &LndConf) -> Result<Option<String>, &'static str> {
+pub(super) fn grpc_address(conf: &LndConf) -> Result<Option<String>, &'static str> {
     let addresses = conf.list("rpclisten").filter_map(dial_address);
     // lnd's certificate always names the loopback addresses.
     let is_loopback = |address: &String| {

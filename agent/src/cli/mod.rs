@@ -18,6 +18,7 @@ mod fees;
 mod filter;
 mod goal;
 mod group;
+mod group_network;
 mod group_statement;
 pub(crate) mod group_status;
 #[cfg(test)]
@@ -38,6 +39,7 @@ mod plan;
 mod profit;
 mod rebalance;
 mod report;
+mod ring;
 mod routes;
 mod set;
 pub(crate) mod show;
@@ -200,7 +202,11 @@ fn handed_on(command: &Command, json: bool) -> Option<ExitCode> {
         Command::Fees { words } => (fees, json, words),
         Command::ChargeLnd { words } => (debal_fees_cli::run, Some("charge-lnd"), words),
         Command::Import { words } => (import, json, words),
-        Command::Ring { words } => (debal_rebalance::ring::run, json, words),
+        Command::Ring { words } => {
+            return Some(ring::run(
+                json.map(str::to_owned).into_iter().chain(words.clone()).collect(),
+            ));
+        }
         Command::Learn { words } => {
             let words = ["learn"].into_iter().chain(json).chain(words.iter().map(String::as_str));
             return Some(lab::run(words.map(OsString::from)));

@@ -10,7 +10,7 @@ use debal_settle::permission::{
 use serde_json::json;
 use std::path::PathBuf;
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 pub struct Args {
     /// Tasks to allow, combined into one credential: observe, fees, settle or rebalance (moves
     /// funds), group (all that a member needs; can pay invoices), join (version 1 networks)
@@ -77,6 +77,11 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
         commands(&needs.advised_tasks(), needs.joins_cycles(), needs.swaps, args.profit);
     shown.text.insert_str(0, &format!("The configuration needs: {}\n\n", needs.arguments()));
     Ok(shown)
+}
+
+/// Bakes the macaroon that a configuration file needs.
+pub(super) fn bake_for(config: &std::path::Path) -> Result<Shown, Failure> {
+    bake(Args { config: Some(config.to_owned()), ..Args::default() })
 }
 
 fn bake(args: Args) -> Result<Shown, Failure> {

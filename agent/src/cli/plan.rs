@@ -163,6 +163,9 @@ pub(super) fn epoch(target: &Target) -> Result<Shown, Failure> {
         out += &wrapped(&format!("Reason: {reason}."), 2);
     }
     out += &cycles;
+    if let loans @ [_, ..] = list(&plan, "loans") {
+        out += &format!("\nLoans that these cycles have used:\n{}\n", loan_table(loans));
+    }
     if let Some(limits) = plan["slowed_by"].as_str() {
         out += &wrapped(&format!("Note: {limits}."), 2);
     }
@@ -171,6 +174,15 @@ pub(super) fn epoch(target: &Target) -> Result<Shown, Failure> {
         out += &wrapped(&format!("{}: {}.", channels.join(", "), text(bid, "text")), 2);
     }
     Ok(Shown::new(plan, out))
+}
+
+fn loan_table(loans: &[Value]) -> String {
+    let mut shown = table(&["member", "channel", "lent sat"]);
+    for loan in loans {
+        let lent = right(thousands(number(loan, "lent_sat")));
+        shown.add_row([name(&plain(text(loan, "alias"))), Cell::new(text(loan, "channel")), lent]);
+    }
+    shown.trim_fmt()
 }
 
 fn offer_table(members: &[Value]) -> String {

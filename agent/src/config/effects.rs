@@ -108,6 +108,11 @@ fn missing_condition(read: &Reader, key: &str) -> Option<String> {
         {
             "has no effect while rebalancing.payback is off"
         }
+        "group.trusted_band" | "group.private_channels"
+            if Goal::named(&read.text(GOAL)) != Some(Goal::Balance) =>
+        {
+            "has no effect unless the goal is balance"
+        }
         "rebalancing.policy"
             if Goal::named(&read.text(GOAL)) == Some(Goal::Balance)
                 && GoalScope::named(&read.text(GoalScope::KEY)) == Some(GoalScope::All) =>

@@ -1,13 +1,68 @@
 //! A member's limits for the forwarded cycles of its group.
 
 use super::AgentConfig;
+use super::raw::{ConfigError, Value};
 use super::reader::Reader;
-use debal_cycles::CreditLimits;
+use debal_cycles::{CreditLimits, NodeKey};
+use debal_htlc::LightningKey;
 use debal_joint::Prior;
 use debal_liquidity::{Goal, Mode};
+use std::sync::Arc;
 
-#[derive(Clone, Copy, Debug)]
+pub(crate) const MEMBERS: &str = "group.members";
+
+/// An entry of `group.members`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ListedNode {
+    pub(crate) key: NodeKey,
+    /// `HOST:PORT`, for a node whose address the graph lacks.
+    pub(crate) address: Option<String>,
+}
+
+impl ListedNode {
+    fn parse(text: &str) -> Option<Self> {
+        let (key, address) =
+            text.split_once('@').map_or((text, None), |(key, rest)| (key, Some(rest)));
+        let LightningKey(key @ [2 | 3, ..]) = key.trim().to_ascii_lowercase().parse().ok()? else {
+            return None;
+        };
+        let address = address.map(|address| address.trim().to_owned());
+        let is_usable =
+            |address: &String| !address.starts_with('/') && crate::group::is_address(address);
+        address.iter().all(is_usable).then(|| Self { key: key.into(), address })
+    }
+
+    /// The entries in the order of their keys.
+    pub(super) fn read_all(read: &Reader) -> Result<Arc<[Self]>, ConfigError> {
+        let Some(Value::List(texts)) = read.value(MEMBERS) else { return Ok(Arc::default()) };
+        let invalid = |reason: String| ConfigError::Invalid(format!("{MEMBERS} {reason}"));
+        let parse = |text: &String| {
+            Self::parse(text).ok_or_else(|| {
+                let found = debal_lnd::redacted(text);
+                invalid(format!(
+                    "must list full node keys, as KEY or KEY@HOST:PORT; found {found:?}"
+                ))
+            })
+        };
+        let mut nodes = texts.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
+        nodes.sort_by_key(|node| node.key);
+
+        if let Some([node, _]) = nodes.windows(2).find(|pair| pair[0].key == pair[1].key) {
+            return Err(invalid(format!("has {} twice", node.key)));
+        }
+        let most = debal_group::limits::MEMBERS;
+        if nodes.len() == 1 || nodes.len() > most {
+            return Err(invalid(format!("must have 2 to {most} keys, with this node's own")));
+        }
+        Ok(nodes.into())
+    }
+}
+
+#[derive(Clone, Debug)]
 pub(crate) struct GroupConfig {
+    /// The nodes that form the group by themselves. Empty without a list.
+    pub(crate) members: Arc<[ListedNode]>,
+    pub(crate) shares_private_channels: bool,
     /// `rebalancing.mode`, if the operator has set it.
     pub(crate) mode: Option<Mode>,
     pub(crate) goal: Goal,
@@ -17,6 +72,7 @@ pub(crate) struct GroupConfig {
     pub(crate) has_rules: bool,
     pub(crate) credit: CreditLimits,
     pub(crate) lend_band_ppm: u32,
+    pub(crate) trusted_band_ppm: u32,
     pub(crate) price_ppm: u32,
     pub(crate) exposure_sat: u64,
     pub(crate) min_cycle_sat: u64,
@@ -44,7 +100,12 @@ impl GroupConfig {
         self.mode.unwrap_or(Mode::Act)
     }
 
-    pub(super) fn read(read: &Reader, config: &AgentConfig, goal: Goal) -> Self {
+    pub(super) fn read(
+        read: &Reader,
+        config: &AgentConfig,
+        goal: Goal,
+        members: Arc<[ListedNode]>,
+    ) -> Self {
         let mut credit = CreditLimits::default();
         credit.per_member_msat = read.sat("group.credit_member_sat").0;
         credit.total_msat = read.sat("group.credit_total_sat").0;
@@ -53,6 +114,9 @@ impl GroupConfig {
         let total_msat = if read.is_set(total) { read.sat(total).0 } else { u64::MAX };
         Self {
             mode: Mode::named(&read.text("rebalancing.mode")),
+            members,
+            shares_private_channels: read.switch("group.private_channels"),
+            trusted_band_ppm: read.share("group.trusted_band"),
             goal,
             budget_day_msat: caps.fees_day_msat.0.min(total_msat),
             has_rules: config.fees.is_some(),
@@ -64,6 +128,30 @@ impl GroupConfig {
             max_cycle_sat: caps.cycle_max_msat.0 / 1_000,
             cycles_per_plan: caps.cycles_per_plan as usize,
             prior: if read.switch("group.gnn") { Prior::Model } else { Prior::Fixed },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Sources;
+
+    fn members(list: &str) -> Result<Arc<[ListedNode]>, ConfigError> {
+        let flags = vec![format!("{MEMBERS}={list}")];
+        ListedNode::read_all(&Reader::of(&Sources { flags, ..Sources::default() })?)
+    }
+
+    #[test]
+    fn the_list_takes_full_keys_in_any_order_and_case() {
+        let [a, b] = ["02", "03"].map(|parity| format!("{parity}{}", "ab".repeat(32)));
+        let read = members(&format!("{}@node.example:9735, {a}", b.to_uppercase())).unwrap();
+        let entries: Vec<_> =
+            read.iter().map(|node| (node.key.to_string(), node.address.as_deref())).collect();
+        assert_eq!(entries, [(a.clone(), None), (b.clone(), Some("node.example:9735"))]);
+
+        for wrong in [a.clone(), format!("{a},bob"), format!("{a},{a}"), format!("{a},{b}@host")] {
+            assert!(members(&wrong).unwrap_err().to_string().contains(MEMBERS), "{wrong}");
         }
     }
 }

@@ -3,12 +3,13 @@
 use super::keeping::{self, KeepingConfig};
 use super::raw::{ConfigError, Value};
 use super::reader::Reader;
-use super::{AgentConfig, FeeOptions, GOAL, Sources};
+use super::{AgentConfig, FeeOptions, GOAL, ListedNode, Sources};
 use debal_htlc::LightningKey;
 use debal_liquidity::capacity::Role;
 use debal_liquidity::payback::{PaybackLimits, Scope};
 use debal_liquidity::{Goal, GoalScope, Mode, Policy, Settings, Thresholds};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The value of `rebalancing.policy` under which requests make needs.
@@ -31,6 +32,8 @@ pub(crate) struct LiquidityConfig {
     pub(crate) fee_options: FeeOptions,
     pub(crate) goal: Goal,
     goal_scope: GoalScope,
+    /// `group.members`.
+    pub(crate) listed: Arc<[ListedNode]>,
     role: Option<Role>,
     pub(crate) swap_providers: Vec<[u8; 33]>,
     payback: Scope,
@@ -90,6 +93,7 @@ impl LiquidityConfig {
             learned: learned && (goal == Goal::Earnings || goal_scope == GoalScope::Members),
             goal,
             goal_scope,
+            listed: ListedNode::read_all(&read)?,
             role: role(&read)?,
             swap_providers: swap_providers(&read)?,
             fee_options,
@@ -153,7 +157,7 @@ impl LiquidityConfig {
 
     /// The limits of forwarded cycles.
     pub(crate) fn group(&self, config: &AgentConfig) -> super::GroupConfig {
-        super::GroupConfig::read(&self.read, config, self.goal)
+        super::GroupConfig::read(&self.read, config, self.goal, Arc::clone(&self.listed))
     }
 
     /// The policy in force. Cycles and swaps follow `group_mode`.

@@ -26,7 +26,7 @@ pub use crate::compat::config_paths::*;
 pub(crate) use baking::{BAKED_NAME, Baking};
 pub(crate) use edit::{Changes, EditError, PROVISIONAL_MODE, SettingsFile};
 pub(crate) use effects::{BUDGET, GOAL, MODE};
-pub(crate) use group::GroupConfig;
+pub(crate) use group::{GroupConfig, ListedNode, MEMBERS};
 pub use keeping::KeepingConfig;
 pub use lightning::NodeAccess;
 pub(crate) use liquidity::{LiquidityConfig, SwapBudget};

@@ -27,7 +27,7 @@ pub use debal_types::ChannelId;
 pub use error::Error;
 pub use events::{Event, EventKind, Events};
 pub use operations::{Rebalanced, Vote};
-pub use status::{ChannelStatus, GroupStatus, MemberStatus, Status};
+pub use status::{ChannelStatus, GroupStatus, MemberChannel, MemberStatus, Network, Status};
 pub use todo::Earnings;
 
 use crate::api::{self, Admin, DaemonApi};
@@ -132,7 +132,7 @@ impl Daemon {
         let failure_handled = services.start_watchdog(&api, &context.metrics);
         services.spawn(Task::ControlSocket, Arc::clone(&api).serve(listener));
         services.start_books(&context, Arc::clone(&api.manager));
-        services.tasks.extend([group.resume(), group.serve_direct_link()]);
+        services.tasks.extend([group.resume(), group.serve_direct_link(), group.follow_list()]);
         services.tasks.extend(discovery::start(&config, None, &api.feed, &context.supervisor));
         if let Some(listener) = metrics_listener {
             let serving = serve_metrics(listener, Arc::clone(&api), context.metrics);

@@ -69,7 +69,7 @@ impl Daemon {
     /// # Errors
     /// [`Error::Unavailable`] if the inviter does not respond; [`Error::Refused`] if it declines.
     pub async fn join(&self, invitation: Invitation) -> Result<(), Error> {
-        Ok(self.group.join(invitation).await?)
+        Ok(self.group.join(invitation).await.map_err(crate::error::ApiError::from)?)
     }
 
     /// Votes to make a guest a voter, which can lead and invite. `member` is its node key or alias.

@@ -144,6 +144,7 @@ pub(super) async fn serve_metrics(
         });
         let led_epoch = view.filter(|view| view.leader.is_some()).map(|view| view.epoch);
         metrics.observe_group(others_online, led_epoch);
+        metrics.observe_network(api.cycles.as_ref().and_then(|cycles| cycles.network()).as_ref());
         let api = Arc::clone(&api);
         let metrics = Arc::clone(&metrics);
         async move {

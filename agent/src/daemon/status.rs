@@ -2,6 +2,8 @@
 
 use super::{ChannelId, Daemon, NodeKey, Request};
 use crate::group::cycles::Handle;
+use debal_htlc::LightningKey;
+use debal_liquidity::status::{NetworkChannel, NetworkStatus};
 use std::time::Duration;
 
 /// The node as of the liquidity manager's last pass, and its group as of now.
@@ -70,6 +72,40 @@ pub struct GroupStatus {
     pub leader: Option<NodeKey>,
     /// All members, including this node.
     pub members: Vec<MemberStatus>,
+    /// The members' channels, under the goal `balance`.
+    pub network: Option<Network>,
+}
+
+/// The members' channels as they have published them, after the cycles since.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Network {
+    /// The channels between two members. Parallel ones are added up.
+    pub channels: Vec<MemberChannel>,
+    /// 0 if every lent channel is at half, and a million if all are one-sided.
+    pub imbalance_ppm: u32,
+    /// At least this much of it follows from the nodes' totals, which no cycle changes.
+    pub irreducible_ppm: u32,
+    /// The members whose totals are more than 5 % of their capacity from half.
+    pub unbalanced_totals: Vec<NodeKey>,
+    /// The time until the next epoch's plan. A request brings an earlier one.
+    pub next_plan: Duration,
+}
+
+/// The channels between two members.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemberChannel {
+    /// The member that has published the balance.
+    pub from: NodeKey,
+    /// Its peer.
+    pub to: NodeKey,
+    /// The capacity.
+    pub capacity_sat: u64,
+    /// The balance of `from`, to 1 % of the capacity.
+    pub local_sat: u64,
+    /// The time since it was published.
+    pub age: Duration,
 }
 
 /// A member of the group.
@@ -144,5 +180,27 @@ fn group_status(cycles: &Handle) -> Option<GroupStatus> {
         epoch_length: Duration::from_millis(view.epoch_ms),
         leader: view.leader,
         members: members.collect(),
+        network: cycles.network().as_ref().map(network),
     })
+}
+
+fn network(status: &NetworkStatus) -> Network {
+    let key = |text: &str| text.parse().ok().map(|LightningKey(key)| NodeKey::from(key));
+    let channel = |channel: &NetworkChannel| {
+        Some(MemberChannel {
+            from: key(&channel.from)?,
+            to: key(&channel.to)?,
+            capacity_sat: channel.capacity_sat,
+            local_sat: channel.local_sat,
+            age: Duration::from_secs(channel.age_s),
+        })
+    };
+    let causes = status.nodes.iter().filter(|node| node.causes_imbalance);
+    Network {
+        channels: status.channels.iter().filter_map(channel).collect(),
+        imbalance_ppm: status.imbalance_ppm,
+        irreducible_ppm: status.irreducible_ppm,
+        unbalanced_totals: causes.filter_map(|node| key(&node.key)).collect(),
+        next_plan: Duration::from_secs(status.next_plan_s),
+    }
 }

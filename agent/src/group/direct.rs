@@ -1,14 +1,15 @@
-//! Rebates with nodes that the group does not reach: former members, and members that seem
-//! offline because they left while this agent was stopped.
+//! Custom messages with nodes that the group does not reach. The Lightning connection
+//! authenticates them.
 //!
-//! Statements then travel as custom messages between the two nodes, whose Lightning connection
-//! authenticates them. Only a node with an open account is heard.
+//! They carry the rebates of former members and of members that seem offline, and the messages by
+//! which listed nodes form their group. Only a node with an open account, or on the list, is heard.
 
 use super::addresses::AddressPolicy;
 use super::link::Inbound;
 use super::node::Node;
 use super::node_dial::{KnownAddresses, NodeDialer};
 use super::settings::Settings;
+use crate::config::ListedNode;
 use crate::discovery::transport::RETRY_AFTER;
 use debal_cycles::NodeKey;
 use debal_htlc::LightningKey;
@@ -24,21 +25,26 @@ use tokio::sync::{mpsc, watch};
 const PING: u8 = 0x40;
 const PONG: u8 = 0x41;
 const PAYLOAD: u8 = 0x42;
+const LIST: u8 = 0x43;
 
 /// A member that is only reconnecting to the group is back by then.
 const FIRST_PING_AFTER: Duration = Duration::from_secs(15);
 const PING_EVERY: Duration = Duration::from_secs(60);
 const ONLINE_FOR: Duration = Duration::from_secs(150);
 const DIAL_EVERY: Duration = Duration::from_secs(600);
+/// The hosts of a list are started within minutes of each other.
+const DIAL_LISTED_EVERY: Duration = Duration::from_secs(25);
 /// Frames that wait in each direction. More are dropped, and their senders repeat them.
 const QUEUE: usize = 256;
 /// A contact's frames beyond this number in [`PING_EVERY`] are dropped. Settling takes a few.
 const FRAMES_PER_PERIOD: u32 = 30;
 const CONCURRENT_SENDS: usize = 16;
 
-/// A node with an open account.
+/// A node with an open account, or on the list.
 #[derive(Default)]
 struct Contact {
+    /// From the operator.
+    address: Option<String>,
     /// `None` while there is no reason to look for it.
     next_ping: Option<Instant>,
     heard_at: Option<Instant>,
@@ -68,10 +74,20 @@ impl Allowance {
 struct Outbound {
     to: NodeKey,
     frame: Vec<u8>,
+    may_dial: bool,
+}
+
+type Contacts = Mutex<BTreeMap<NodeKey, Contact>>;
+
+fn lock(contacts: &Contacts) -> MutexGuard<'_, BTreeMap<NodeKey, Contact>> {
+    contacts.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 pub(crate) struct DirectLink {
-    contacts: Mutex<BTreeMap<NodeKey, Contact>>,
+    contacts: Contacts,
+    listed: Contacts,
+    list_inbound: mpsc::Sender<Inbound>,
+    list_receiver: Mutex<Option<mpsc::Receiver<Inbound>>>,
     inbound: mpsc::Sender<Inbound>,
     inbound_receiver: Mutex<Option<mpsc::Receiver<Inbound>>>,
     outbound: mpsc::Sender<Outbound>,
@@ -85,12 +101,13 @@ pub(crate) struct DirectLink {
 #[derive(Clone, Copy, Default)]
 struct Listeners {
     has_contacts: bool,
+    has_list: bool,
     sessions: usize,
 }
 
 impl Listeners {
     const fn needs_own(&self) -> bool {
-        self.has_contacts && self.sessions == 0
+        (self.has_contacts || self.has_list) && self.sessions == 0
     }
 }
 
@@ -107,8 +124,12 @@ impl DirectLink {
     pub(super) fn new() -> Arc<Self> {
         let (inbound, inbound_receiver) = mpsc::channel(QUEUE);
         let (outbound, outbound_receiver) = mpsc::channel(QUEUE);
+        let (list_inbound, list_receiver) = mpsc::channel(QUEUE);
         Arc::new(Self {
             contacts: Mutex::default(),
+            listed: Mutex::default(),
+            list_inbound,
+            list_receiver: Mutex::new(Some(list_receiver)),
             node_dialer: Arc::default(),
             inbound,
             inbound_receiver: Mutex::new(Some(inbound_receiver)),
@@ -119,7 +140,32 @@ impl DirectLink {
     }
 
     fn contacts(&self) -> MutexGuard<'_, BTreeMap<NodeKey, Contact>> {
-        self.contacts.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.contacts)
+    }
+
+    /// The listed nodes' payloads. `None` after the first call.
+    pub(super) fn take_list_inbound(&self) -> Option<mpsc::Receiver<Inbound>> {
+        self.list_receiver.lock().unwrap_or_else(PoisonError::into_inner).take()
+    }
+
+    pub(super) fn set_listed(&self, nodes: &[ListedNode]) {
+        let contact = |node: &ListedNode| {
+            (node.key, Contact { address: node.address.clone(), ..Contact::default() })
+        };
+        *lock(&self.listed) = nodes.iter().map(contact).collect();
+        self.listeners.send_modify(|listeners| listeners.has_list = !nodes.is_empty());
+    }
+
+    /// Sends a payload of the list's formation, best effort.
+    pub(super) fn send_to_listed(&self, to: NodeKey, payload: &[u8], may_dial: bool) {
+        // The formation repeats what is dropped.
+        let _ =
+            self.outbound.try_send(Outbound { to, frame: [&[LIST], payload].concat(), may_dial });
+    }
+
+    /// Why our node cannot reach a listed node, if it cannot.
+    pub(super) fn list_error(&self, node: NodeKey) -> Option<String> {
+        lock(&self.listed).get(&node)?.error.clone()
     }
 
     /// The contacts' payloads, with an empty one for each ping or reply. `None` after the first
@@ -185,13 +231,17 @@ impl DirectLink {
     }
 
     fn enqueue(&self, to: NodeKey, frame: Vec<u8>) {
-        if self.outbound.try_send(Outbound { to, frame }).is_err() {
+        if self.outbound.try_send(Outbound { to, frame, may_dial: true }).is_err() {
             tracing::debug!("a message about rebates was dropped: the queue is full");
         }
     }
 
     /// Takes a custom message. Returns `false` if it is for the group's transport.
     pub(super) fn receive(&self, from: NodeKey, frame: &[u8]) -> bool {
+        if let Some((&LIST, payload)) = frame.split_first() {
+            self.receive_listed(from, payload);
+            return true;
+        }
         let Some((kind @ (&PING | &PONG | &PAYLOAD), payload)) = frame.split_first() else {
             return false;
         };
@@ -207,6 +257,15 @@ impl DirectLink {
             let _ = self.inbound.try_send(Inbound { from, payload: payload.to_vec() });
         }
         true
+    }
+
+    fn receive_listed(&self, from: NodeKey, payload: &[u8]) {
+        if let Some(contact) = lock(&self.listed).get_mut(&from) {
+            contact.error = None;
+            if contact.allowance.admit(Instant::now()) {
+                let _ = self.list_inbound.try_send(Inbound { from, payload: payload.to_vec() });
+            }
+        }
     }
 
     pub(super) fn session_listens(self: &Arc<Self>) -> SessionListens {
@@ -264,48 +323,53 @@ impl DirectLink {
     }
 
     async fn deliver(&self, settings: &Settings, peers: &dyn PeerLink, outbound: Outbound) {
-        let Outbound { to, frame } = outbound;
+        let Outbound { to, frame, may_dial } = outbound;
+        let is_listed = frame.first() == Some(&LIST);
+        let contacts = if is_listed { &self.listed } else { &self.contacts };
+        let pause = if is_listed { DIAL_LISTED_EVERY } else { DIAL_EVERY };
+
         let mut sent = send_frame(peers, to, &frame).await;
         if sent.is_err() {
-            if !self.take_dial(to) {
+            let Some(known) = may_dial.then(|| take_dial(contacts, to, pause)).flatten() else {
                 return;
-            }
-            sent = match dial(&self.node_dialer, settings, peers, to).await {
+            };
+            sent = match dial(&self.node_dialer, settings, peers, to, known).await {
                 Ok(()) => send_frame(peers, to, &frame).await,
                 Err(error) => Err(error),
             };
         }
-        if let Some(contact) = self.contacts().get_mut(&to) {
+        if let Some(contact) = lock(contacts).get_mut(&to) {
             contact.error = sent.err();
         }
     }
+}
 
-    fn take_dial(&self, node: NodeKey) -> bool {
-        let mut contacts = self.contacts();
-        let is_due =
-            |contact: &&mut Contact| contact.dialled_at.is_none_or(|at| at.elapsed() >= DIAL_EVERY);
-        let Some(contact) = contacts.get_mut(&node).filter(is_due) else { return false };
-        contact.dialled_at = Some(Instant::now());
-        true
-    }
+/// The addresses for dialling a node, unless it was dialled within `pause`.
+fn take_dial(contacts: &Contacts, node: NodeKey, pause: Duration) -> Option<KnownAddresses> {
+    let mut contacts = lock(contacts);
+    let is_due = |contact: &&mut Contact| contact.dialled_at.is_none_or(|at| at.elapsed() >= pause);
+    let contact = contacts.get_mut(&node).filter(is_due)?;
+    contact.dialled_at = Some(Instant::now());
+    Some(KnownAddresses { invited: Vec::from_iter(contact.address.clone()), announced: Vec::new() })
 }
 
 async fn send_frame(peers: &dyn PeerLink, to: NodeKey, frame: &[u8]) -> Result<(), String> {
     peers.send_frame(LightningKey(to.into()), frame).await.map_err(|error| error.to_string())
 }
 
-/// Connects to a node at its addresses in the channel graph.
+/// Connects to a node at its known addresses, and at those in the channel graph.
 async fn dial(
     dialer: &NodeDialer,
     settings: &Settings,
     peers: &dyn PeerLink,
     node: NodeKey,
+    known: KnownAddresses,
 ) -> Result<(), String> {
     let own = Node::connect(&settings.node).await.map_err(|error| error.to_string())?;
     let mut own_addresses = peers.addresses_of(own.info.key).await.unwrap_or_default();
     own_addresses.extend_from_slice(&settings.transport.announce);
     let policy = AddressPolicy::new(settings.transport.is_local_group, &own_addresses);
-    dialer.connect(peers, LightningKey(node.into()), KnownAddresses::default(), policy).await
+    dialer.connect(peers, LightningKey(node.into()), known, policy).await
 }
 
 #[cfg(test)]
@@ -329,6 +393,19 @@ mod tests {
         assert_eq!((reply.to, reply.frame), (creditor, vec![0x41]));
         assert!(outbound.is_empty());
         assert_eq!(link.online(), [creditor]);
+    }
+
+    #[test]
+    fn only_a_listed_node_is_heard_about_the_list() {
+        let link = DirectLink::new();
+        let mut inbound = link.take_list_inbound().unwrap();
+        let [listed, creditor] = [1, 2].map(|byte| NodeKey::from([byte; 33]));
+        link.set_contacts(&[(creditor, false)].into());
+        link.set_listed(&[ListedNode { key: listed, address: None }]);
+
+        assert!(link.receive(creditor, &[0x43, 7]) && link.receive(listed, &[0x43, 8]));
+        let heard: Vec<Inbound> = std::iter::from_fn(|| inbound.try_recv().ok()).collect();
+        assert_eq!(heard, [Inbound { from: listed, payload: vec![8] }]);
     }
 
     #[test]

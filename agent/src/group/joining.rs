@@ -1,11 +1,11 @@
 //! The wait for an inviter's answer: its stages, their deadlines, and the reason for a failure.
 
 use super::connections::LastDial;
-use super::node::{Keys, Node};
+use super::node::{Keys, Node, NodeError};
 use super::session::{Session, SessionHandle};
 use crate::error::ApiError;
 use debal_crypto::Digest;
-use debal_group::{Invitation, JoinRefusal, Standing};
+use debal_group::{Invitation, JoinRefusal, ReplacementRefusal, Standing};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -16,6 +16,35 @@ const TOTAL_DEADLINE: Duration = Duration::from_secs(280);
 /// An inviter's request for a replacement can arrive after its refusal for earlier agents.
 const REPLACEMENT_WAIT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(100);
+
+/// A failed join, by what can be done about it.
+pub(crate) enum JoinError {
+    /// The node's seat has had all its replacements (G24).
+    SeatUsedUp(ApiError),
+    /// Too few voters have confirmed the node's new identity.
+    NoMajority(ApiError),
+    Other(ApiError),
+}
+
+impl From<ApiError> for JoinError {
+    fn from(error: ApiError) -> Self {
+        Self::Other(error)
+    }
+}
+
+impl From<NodeError> for JoinError {
+    fn from(error: NodeError) -> Self {
+        Self::Other(error.into())
+    }
+}
+
+impl From<JoinError> for ApiError {
+    fn from(error: JoinError) -> Self {
+        let (JoinError::SeatUsedUp(error) | JoinError::NoMajority(error) | JoinError::Other(error)) =
+            error;
+        error
+    }
+}
 
 /// What a joining node waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,7 +76,7 @@ struct Progress {
     dial_error: Option<String>,
     receive_error: Option<String>,
     replacement_to_sign: Option<Digest>,
-    replacement_refusal: Option<String>,
+    replacement_refusal: Option<ReplacementRefusal>,
 }
 
 impl Session {
@@ -75,7 +104,7 @@ impl Session {
             // With a port of its own, the agent does not depend on custom messages.
             receive_error: self.filter.problem().filter(|_| !self.listens()),
             replacement_to_sign: self.group.replacement_to_sign(),
-            replacement_refusal: self.group.replacement_refusal().map(ToString::to_string),
+            replacement_refusal: self.group.replacement_refusal().cloned(),
         }
     }
 }
@@ -86,7 +115,7 @@ pub(super) async fn await_admission(
     invitation: &Invitation,
     node: &Node,
     keys: &Keys,
-) -> Result<(), ApiError> {
+) -> Result<(), JoinError> {
     let started = Instant::now();
     let mut furthest = Stage::InvitersNode;
     let mut advanced = started;
@@ -99,20 +128,18 @@ pub(super) async fn await_admission(
             advanced = Instant::now();
         }
         if let Some(refusal) = &progress.replacement_refusal {
-            let refusal = debal_text::visible(refusal);
-            let text = format!("this node's earlier identity cannot be replaced: {refusal}");
-            return Err(ApiError::new("refused", text));
+            return Err(refused_replacement(refusal));
         }
         match progress.standing {
             Standing::Member => return Ok(()),
             Standing::Refused(JoinRefusal::AlreadyMember) => {
                 let since = *refused.get_or_insert_with(Instant::now);
                 if since.elapsed() >= REPLACEMENT_WAIT {
-                    return Err(ApiError::new("refused", INVITER_CANNOT_REPLACE));
+                    return Err(ApiError::new("refused", INVITER_CANNOT_REPLACE).into());
                 }
             }
             Standing::Refused(refusal) => {
-                return Err(ApiError::new("refused", refusal.to_string()));
+                return Err(ApiError::new("refused", refusal.to_string()).into());
             }
             _ => {}
         }
@@ -124,13 +151,30 @@ pub(super) async fn await_admission(
                 .await;
         }
         if let Some(error) = &progress.receive_error {
-            return Err(ApiError::failed(format!("custom messages cannot be received: {error}")));
+            let text = format!("custom messages cannot be received: {error}");
+            return Err(ApiError::failed(text).into());
         }
         let is_late = advanced.elapsed() >= STAGE_DEADLINE && !progress.is_dialling;
         if is_late || started.elapsed() >= TOTAL_DEADLINE {
-            return Err(unanswered(invitation, progress.stage, progress.dial_error));
+            let error = unanswered(invitation, progress.stage, progress.dial_error);
+            let is_replacing = progress.stage == Stage::Replacement;
+            return Err(if is_replacing { JoinError::NoMajority(error) } else { error.into() });
         }
         sleep(POLL).await;
+    }
+}
+
+fn refused_replacement(refusal: &ReplacementRefusal) -> JoinError {
+    let reason = refusal.to_string();
+    let text = format!(
+        "this node's earlier identity cannot be replaced: {}",
+        debal_text::visible(&reason)
+    );
+    let error = ApiError::new("refused", text);
+    if matches!(refusal, ReplacementRefusal::TooMany) {
+        JoinError::SeatUsedUp(error)
+    } else {
+        error.into()
     }
 }
 

@@ -66,6 +66,7 @@ struct Shared {
     inbound: Mutex<Option<mpsc::Receiver<Inbound>>>,
     cycles_status: OnceLock<CyclesStatus>,
     settlement: OnceLock<Settlement>,
+    is_forming: watch::Sender<bool>,
 }
 
 /// Exists in every lone agent, in a group or not.
@@ -105,6 +106,21 @@ impl GroupLink {
     /// `None` outside a group.
     pub(crate) fn view(&self) -> watch::Receiver<Option<GroupView>> {
         self.view.clone()
+    }
+
+    /// Whether the group of `group.members` is forming, so that nothing is bought yet (G33).
+    pub(crate) fn is_forming(&self) -> bool {
+        *self.shared.is_forming.borrow()
+    }
+
+    pub(super) fn forming(&self) -> watch::Receiver<bool> {
+        self.shared.is_forming.subscribe()
+    }
+
+    pub(super) fn set_forming(&self, is_forming: bool) {
+        self.shared
+            .is_forming
+            .send_if_modified(|was| std::mem::replace(was, is_forming) != is_forming);
     }
 
     /// Gossips a payload to all other members, best effort.

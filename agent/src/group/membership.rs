@@ -1,7 +1,7 @@
 //! The life of a membership: created or joined, resumed after a restart, and left.
 
 use super::alerts::{NEWS, PROBLEM};
-use super::joining::await_admission;
+use super::joining::{JoinError, await_admission};
 use super::link::{GroupLink, LinkEnd};
 use super::node::{self, Keys, Node, NodeError};
 use super::session::{Parts, Session, SessionHandle};
@@ -19,6 +19,7 @@ use debal_net::{NetCounters, NetHandle};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
@@ -42,11 +43,13 @@ struct State {
 /// This agent's place in a group, or outside one.
 pub(crate) struct Membership {
     pub(super) settings: Settings,
-    link: GroupLink,
+    pub(super) link: GroupLink,
     link_end: Arc<tokio::sync::Mutex<LinkEnd>>,
-    feed: Feed,
+    pub(super) feed: Feed,
     file: StateFile,
     state: Mutex<State>,
+    /// What keeps the group of `group.members` from being complete.
+    list_problems: watch::Sender<Vec<String>>,
     /// Held while a session is being started or ended.
     changing: tokio::sync::Mutex<()>,
 }
@@ -71,8 +74,10 @@ impl Membership {
     pub(crate) fn new(settings: Settings, link: GroupLink, end: LinkEnd, feed: Feed) -> Arc<Self> {
         let (file, link_end) =
             (DataDir::new(&settings.directory).group_state(), Arc::new(end.into()));
-        let (state, changing) = Default::default();
-        Arc::new(Self { settings, link, link_end, feed, file, state, changing })
+        let (state, list_problems, changing) = Default::default();
+        // The manager's first pass may come before the list's first step.
+        link.set_forming(!settings.limits.borrow().members.is_empty());
+        Arc::new(Self { settings, link, link_end, feed, file, state, list_problems, changing })
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -81,6 +86,15 @@ impl Membership {
 
     fn session(&self) -> Option<SessionHandle> {
         self.state().session.clone().filter(|session| !session.has_ended())
+    }
+
+    /// Whether the node is a member, or is joining.
+    pub(super) fn has_membership(&self) -> bool {
+        self.file.exists() || self.session().is_some()
+    }
+
+    pub(super) fn set_list_problems(&self, problems: Vec<String>) {
+        self.list_problems.send_replace(problems);
     }
 
     /// Runs `call` in the session, and fails if its result could not be saved.
@@ -111,21 +125,26 @@ impl Membership {
             .unwrap_or_else(|| "Connecting to the Lightning node".to_owned())
     }
 
-    /// Null outside a group.
+    /// Null outside a group, unless a list is to form one.
     pub(crate) async fn status(&self) -> Option<GroupStatus> {
         let running = match self.session() {
             Some(session) => session.call(|session| session.status()).await,
             None => None,
         };
+        let list_problems = self.list_problems.borrow().clone();
         let mut status = match running {
             Some(status) => status,
-            None if !self.file.exists() => return None,
+            None if !self.file.exists() && list_problems.is_empty() => return None,
+            None if !self.file.exists() => {
+                GroupStatus { state: GroupState::Waiting, ..GroupStatus::default() }
+            }
             None => GroupStatus {
                 state: GroupState::Waiting,
                 problems: vec![self.problem()],
                 ..GroupStatus::default()
             },
         };
+        status.problems.extend(list_problems);
         status.cycles = self.link.cycles_status();
         Some(status)
     }
@@ -249,7 +268,7 @@ impl Membership {
 
     /// Checks the preconditions for creating or joining a group.
     pub(super) async fn check(&self) -> Result<Node, ApiError> {
-        if self.file.exists() || self.session().is_some() {
+        if self.has_membership() {
             let name = self.link.view().borrow().as_ref().map(|view| format!(" ({})", view.name));
             let text = format!(
                 "this node is already in a group{}. It can be in only one, because both would plan \
@@ -291,7 +310,7 @@ impl Membership {
         Ok(())
     }
 
-    pub(crate) async fn join(&self, invitation: Invitation) -> Result<(), ApiError> {
+    pub(crate) async fn join(&self, invitation: Invitation) -> Result<(), JoinError> {
         self.check().await?;
         let _changing = self.changing.lock().await;
         let (node, keys) = (self.check().await?, Keys::open_or_create(&self.settings.directory)?);
@@ -306,7 +325,7 @@ impl Membership {
         }
         let name = debal_text::visible(&invitation.charter.name);
         report(&self.feed, NEWS, format!("Joined group {name}"));
-        self.call(|_| Ok(())).await
+        Ok(self.call(|_| Ok(())).await?)
     }
 
     /// Returns how many members have acknowledged the departure, and the rebates that stay open.
@@ -315,6 +334,11 @@ impl Membership {
             return Err(self.no_session());
         }
         let _changing = self.changing.lock().await;
+        let is_listed = !self.settings.limits.borrow().members.is_empty();
+        if is_listed {
+            let directory = DataDir::new(&self.settings.directory);
+            directory.store_list_followed(true).map_err(ApiError::failed)?;
+        }
         let mut told = 0;
         if let Some(session) = self.session() {
             // Debts that stay open stay in the books.
@@ -325,7 +349,9 @@ impl Membership {
         }
         self.file.remove().map_err(ApiError::failed)?;
         report(&self.feed, NEWS, "This node has left its group".to_owned());
-        Ok(json!({ "members_told": told, "cycles": self.link.cycles_status() }))
+        Ok(
+            json!({ "members_told": told, "listed": is_listed, "cycles": self.link.cycles_status() }),
+        )
     }
 }
 

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 /// The addresses to try before those in the channel graph.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct KnownAddresses {
-    /// From the invitation that the operator has used.
+    /// From the operator's list, or from the invitation that the operator has used.
     pub(super) invited: Vec<String>,
     /// From the member itself.
     pub(super) announced: Vec<String>,

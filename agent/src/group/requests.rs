@@ -42,6 +42,8 @@ pub(crate) enum Request {
     Remove { member: String },
     #[serde(rename = "group_leave")]
     Leave {},
+    #[serde(rename = "group_rejoin")]
+    Rejoin {},
 }
 
 fn parse(invitation: &str) -> Result<Invitation, ApiError> {
@@ -56,11 +58,12 @@ impl Membership {
             }
             Request::Join { invitation } => self.join(parse(&invitation)?).await?,
             Request::Status {} => {}
+            Request::Rejoin {} => self.rejoin()?,
             Request::Check { invitation } => {
                 let invitation = invitation.as_deref().map(parse).transpose()?;
                 let node = self.check().await?;
                 invitation.iter().try_for_each(|it| Self::check_invitation(it, &node))?;
-                let limits = *self.settings.limits.borrow();
+                let limits = self.settings.limits.borrow().clone();
                 let mode = limits.mode.map(|mode| mode.name());
                 return Ok(json!({ "mode": mode, "budget_day_msat": limits.budget_day_msat }));
             }

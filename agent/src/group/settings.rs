@@ -90,18 +90,19 @@ pub(super) enum AddressError {
     TooMany(usize),
 }
 
-/// Checks that each address is `host:port` of the node or a multiaddr of the agent.
-pub(super) fn check_addresses(addresses: &[String]) -> Result<(), AddressError> {
-    let is_usable = |text: &String| {
-        let is_host = |(host, port): (&str, &str)| {
-            !host.is_empty() && !host.contains(['@', '/']) && port.parse::<u16>().is_ok()
-        };
-        text.len() <= ADDRESS_BYTES
-            && text.bytes().all(|byte| byte.is_ascii_graphic())
-            && (text.rsplit_once(':').is_some_and(is_host)
-                || (text.starts_with('/') && text.parse::<Multiaddr>().is_ok()))
+/// Whether it is `host:port` of a node or a multiaddr of an agent.
+pub(crate) fn is_address(text: &str) -> bool {
+    let is_host = |(host, port): (&str, &str)| {
+        !host.is_empty() && !host.contains(['@', '/']) && port.parse::<u16>().is_ok()
     };
-    match addresses.iter().find(|text| !is_usable(text)) {
+    text.len() <= ADDRESS_BYTES
+        && text.bytes().all(|byte| byte.is_ascii_graphic())
+        && (text.rsplit_once(':').is_some_and(is_host)
+            || (text.starts_with('/') && text.parse::<Multiaddr>().is_ok()))
+}
+
+pub(super) fn check_addresses(addresses: &[String]) -> Result<(), AddressError> {
+    match addresses.iter().find(|text| !is_address(text)) {
         Some(text) => Err(AddressError::Invalid(text.clone())),
         None if addresses.len() > ADDRESSES => Err(AddressError::TooMany(ADDRESSES)),
         None => Ok(()),

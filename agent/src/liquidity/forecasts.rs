@@ -1,5 +1,7 @@
-//! When each channel will be depleted or full, by the demand model.
+//! When each channel will be depleted or full, by the demand model or by a new drain.
 
+use super::drains::RecentForwards;
+use debal_fees_history::ForwardRow;
 use debal_fees_learn::traffic::{NodeDemand, Outlook, Passage};
 use debal_rebalance::node::Channel;
 use serde::Serialize;
@@ -13,6 +15,8 @@ const AHEAD_S: [u64; 3] = [600, 3_600, 10_800];
 const QUANTILES: [f64; 3] = [0.1, 0.5, 0.9];
 /// The forecast of a channel on which nothing has happened is renewed after this time.
 const KEPT_S: u64 = 3_600;
+/// An hour's drain says nothing about a time beyond this.
+const DRAIN_HORIZON_S: u64 = 86_400;
 
 /// A forecast for people.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -82,6 +86,9 @@ struct ChannelForecast {
 #[derive(Clone, Default)]
 pub struct Forecasts {
     channels: BTreeMap<u64, Arc<ChannelForecast>>,
+    recent: RecentForwards,
+    /// The seconds that the recent drain of a channel leaves it.
+    drained_in_s: BTreeMap<u64, u64>,
 }
 
 impl Forecasts {
@@ -117,6 +124,23 @@ impl Forecasts {
         self.channels = channels.iter().filter_map(forecast).collect();
     }
 
+    /// Takes the newest forwards, and shortens the forecasts of the `channels` that they drain.
+    pub(super) fn note_drains<'a>(
+        &mut self,
+        forwards: &[ForwardRow],
+        channels: impl Iterator<Item = &'a Channel>,
+        now_s: u64,
+    ) {
+        self.recent.add(forwards, now_s);
+        let drains = self.recent.drains_sat_per_hour(now_s);
+        let left_s = |channel: &Channel| {
+            let left_s =
+                Balances::new(channel).send_sat.saturating_mul(3_600) / drains.get(&channel.id)?;
+            (left_s < DRAIN_HORIZON_S).then_some((channel.id, left_s))
+        };
+        self.drained_in_s = channels.filter_map(left_s).collect();
+    }
+
     /// The median of each channel that is more likely than not to be depleted within a week.
     pub fn times_to_depletion(&self) -> BTreeMap<u64, Duration> {
         let median = |id: &u64| Some((*id, self.current(*id)?.time_to_depletion()?));
@@ -129,8 +153,16 @@ impl Forecasts {
         let times_s = |passage: &Passage| QUANTILES.map(|quantile| passage.quantile_s(quantile));
         let odds_ppm =
             |passage: &Passage| AHEAD_S.map(|ahead_s| (1e6 * passage.probability(ahead_s)) as u32);
+
+        let mut depletion_s = times_s(depletion);
+        if let Some(drained_s) = self.drained_in_s.get(&channel).copied() {
+            let [early_s, median_s, _] = &mut depletion_s;
+            for time_s in [early_s, median_s] {
+                *time_s = Some(time_s.map_or(drained_s, |time_s| time_s.min(drained_s)));
+            }
+        }
         Some(DepletionForecast {
-            depletion_s: times_s(depletion),
+            depletion_s,
             saturation_s: times_s(saturation),
             depleted_ppm: odds_ppm(depletion),
             saturated_ppm: odds_ppm(saturation),

@@ -153,6 +153,13 @@ impl StateSource for Inputs<'_> {
         // The views need not wait for the simulation.
         let mut forecasts = self.shared.forecasts().clone();
         forecasts.update(&self.demand().unwrap_or_default(), channels, super::now_s());
+        // Under `earnings`, the policy `thresholds` would buy for an hour's drain.
+        let policy = self.shared.approvals.policy();
+        let may_notice = |channel: &&Channel| {
+            let effects = policy.effects(&channel.peer);
+            effects.finishes_requests || !effects.serves_requests
+        };
+        forecasts.note_drains(&self.forwards, channels.iter().filter(may_notice), super::now_s());
         let times = forecasts.times_to_depletion();
         *self.shared.forecasts() = forecasts;
         times

@@ -5,6 +5,7 @@
 //! what a rebalance is worth.
 
 mod connectivity;
+mod drains;
 mod fee_rates;
 mod fee_rules;
 mod forecasts;

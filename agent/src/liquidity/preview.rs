@@ -17,6 +17,7 @@ const FIRST_PASS_POLL: Duration = Duration::from_millis(100);
 pub(crate) fn group_terms(config: &GroupConfig) -> GroupTerms {
     let mut terms = GroupTerms::default();
     terms.lend_band_ppm = config.lend_band_ppm;
+    terms.trusted_band_ppm = config.trusted_band_ppm;
     terms.price_ppm = config.price_ppm;
     terms.exposure_sat = config.exposure_sat;
     terms

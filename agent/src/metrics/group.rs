@@ -1,11 +1,77 @@
 //! The metrics of a group's member. They have the names that a version 1 network uses, so the
 //! same alerts and panels work for both.
 
-use super::{Metrics, seconds, signed};
+use super::{Labels, Metrics, seconds, signed};
 use crate::clock;
 use debal_cycles::Event;
+use debal_liquidity::status::NetworkStatus;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+
+/// The digits by which a label names a member. An alias can change, and need not be unique.
+const KEY_DIGITS: usize = 16;
+
+/// The members' network. These have samples only under the goal `balance`.
+#[derive(Default)]
+pub(super) struct NetworkGauges {
+    imbalance_ppm: Family<Labels, Gauge>,
+    irreducible_ppm: Family<Labels, Gauge>,
+    next_plan_s: Family<Labels, Gauge>,
+    local_ppm: Family<Labels, Gauge>,
+    age_s: Family<Labels, Gauge>,
+}
+
+impl NetworkGauges {
+    fn all(&self) -> [(&'static str, &'static str, &Family<Labels, Gauge>); 5] {
+        [
+            (
+                "group_imbalance_ppm",
+                "Distance of the members' channels from half",
+                &self.imbalance_ppm,
+            ),
+            (
+                "group_irreducible_imbalance_ppm",
+                "Part of the imbalance that no cycle can remove, at least",
+                &self.irreducible_ppm,
+            ),
+            ("group_next_plan_seconds", "Time until the next epoch's plan", &self.next_plan_s),
+            ("group_channel_local_ppm", "Share of a channel that `from` holds", &self.local_ppm),
+            ("group_channel_age_seconds", "Age of that figure", &self.age_s),
+        ]
+    }
+
+    pub(super) fn register(&self, registry: &mut Registry) {
+        for (name, help, family) in self.all() {
+            registry.register(name, help, family.clone());
+        }
+    }
+}
 
 impl Metrics {
+    pub(crate) fn observe_network(&self, network: Option<&NetworkStatus>) {
+        let gauges = &self.network;
+        gauges.all().into_iter().for_each(|(.., family)| family.clear());
+        let Some(network) = network else { return };
+
+        gauges.imbalance_ppm.get_or_create(&Labels::new()).set(network.imbalance_ppm.into());
+        gauges.irreducible_ppm.get_or_create(&Labels::new()).set(network.irreducible_ppm.into());
+        gauges.next_plan_s.get_or_create(&Labels::new()).set(signed(network.next_plan_s));
+        for channel in &network.channels {
+            let local_ppm =
+                channel.local_sat.saturating_mul(1_000_000) / channel.capacity_sat.max(1);
+            // Either end may have published the newer figure, and the series must not change by it.
+            let [from, to] = [&channel.from, &channel.to].map(|key| format!("{key:.KEY_DIGITS$}"));
+            let (labels, local_ppm) = if from < to {
+                (vec![("from", from), ("to", to)], local_ppm)
+            } else {
+                (vec![("from", to), ("to", from)], 1_000_000_u64.saturating_sub(local_ppm))
+            };
+            gauges.local_ppm.get_or_create(&labels).set(signed(local_ppm));
+            gauges.age_s.get_or_create(&labels).set(signed(channel.age_s));
+        }
+    }
+
     /// Counts this member's own cycles, and what they and their rebates cost.
     pub(crate) fn cycle_event(&self, event: &Event) {
         match event {

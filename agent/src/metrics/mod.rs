@@ -63,6 +63,7 @@ pub struct Metrics {
     pub(crate) plans: Labelled,
     flush: Mutex<Window>,
     pub(crate) gauges: Gauges,
+    network: group::NetworkGauges,
 }
 
 /// Values that are set at each scrape.
@@ -199,6 +200,7 @@ impl Default for Metrics {
             plans: Labelled::default(),
             flush: Mutex::new(Window::new(4_096)),
             gauges: Gauges::default(),
+            network: group::NetworkGauges::default(),
         };
         metrics.with_registry(|registry| metrics.register(registry));
         metrics
@@ -244,6 +246,7 @@ impl Metrics {
         );
         registry.register("rebalance_htlcs_per_success", "HTLCs per cycle", self.hops.clone());
         self.gauges.register(registry);
+        self.network.register(registry);
     }
 
     /// Counts one protocol message on its way `in` or `out`.

@@ -122,6 +122,30 @@ impl DataDir {
         StateFile(self.0.join("group.state"))
     }
 
+    fn list_marker(&self) -> PathBuf {
+        self.0.join("group.listed")
+    }
+
+    /// Whether the node has been a member under `group.members`. Without a group's state, it has
+    /// then left or was removed.
+    pub(crate) fn has_followed_list(&self) -> bool {
+        self.list_marker().try_exists().unwrap_or(true)
+    }
+
+    pub(crate) fn store_list_followed(&self, has_followed: bool) -> io::Result<()> {
+        if has_followed {
+            return debal_text::replace(&self.list_marker(), &[]);
+        }
+        std::fs::remove_file(self.list_marker()).or_else(|error| {
+            if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) }
+        })
+    }
+
+    /// The members' private channels, for routing rebates.
+    pub(crate) fn rebate_channels(&self) -> PathBuf {
+        self.0.join("private-channels.json")
+    }
+
     /// The journal of cycles and rebates, which outlives a membership.
     pub(crate) fn cycle_journal(&self) -> PathBuf {
         self.0.join("cycles")

@@ -42,6 +42,9 @@ pub(crate) struct Trusted {
     /// The members whose trust the operator has ended. Only `debal group trust` renews it.
     #[serde(default)]
     pub(crate) revoked: BTreeSet<StoredKey>,
+    /// The keys of `group.members` as it was last in force.
+    #[serde(default)]
+    pub(crate) listed: BTreeSet<StoredKey>,
     /// Whether the goal has been `balance` and was then left.
     #[serde(default)]
     pub(crate) has_left_goal: bool,

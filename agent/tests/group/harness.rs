@@ -45,9 +45,27 @@ impl Harness {
         let runtime = Runtime::new().unwrap();
         let lnd = directory.path().join("lnd");
         let mut network = runtime.block_on(LndNetwork::start(&programs, &lnd, nodes)).unwrap();
-        runtime.block_on(network.open(channels)).unwrap();
+        if !channels.is_empty() {
+            runtime.block_on(network.open(channels)).unwrap();
+        }
         let agents = (0..nodes).map(|_| Agent::with_limit(LIMIT)).collect();
         Self { agents, network, runtime, _directory: directory }
+    }
+
+    /// The same with channels that are not announced. Each node charges the rate of its first one.
+    pub fn with_private_channels(nodes: usize, channels: &[NewChannel]) -> Self {
+        let harness = Self::new(nodes, &[]);
+        harness.runtime.block_on(harness.network.open_private(channels)).unwrap();
+
+        for node in 0..nodes {
+            let own = channels.iter().find(|channel| channel.ends.contains(&node)).unwrap();
+            let rate = format!("--fee_rate_ppm={}", own.policies[0].ppm);
+            let words = ["updatechanpolicy", "--base_fee_msat=0", &rate, "--time_lock_delta=40"];
+            harness.until("the policies", || {
+                harness.lncli(node, &words)["failed_updates"][0].is_null()
+            });
+        }
+        harness
     }
 
     pub fn key(&self, node: usize) -> &str {

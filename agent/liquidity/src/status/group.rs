@@ -11,7 +11,7 @@ pub enum GroupState {
     /// The node is in no group.
     #[default]
     None,
-    /// A member cannot take part; only [`GroupStatus::problems`] is known.
+    /// A member cannot take part, or a listed node has no group yet; only [`GroupStatus::problems`] is known.
     Waiting,
     /// The inviter has not responded yet.
     Joining,
@@ -146,6 +146,8 @@ pub struct CycleStatus {
     pub unverified: Vec<UnverifiedRebate>,
     /// Under the goal `balance`, the other members and whether the node lends to them.
     pub trust: Vec<MemberTrust>,
+    /// Under that goal, the members' channels.
+    pub network: Option<super::NetworkStatus>,
     /// Why cycles have stopped.
     pub failure: Option<String>,
     /// The record of the route estimators.
@@ -164,6 +166,12 @@ pub struct MemberTrust {
     pub trusted: bool,
     /// Whether the operator has ended that trust.
     pub revoked: bool,
+    /// Whether it is in `group.members`.
+    pub listed: bool,
+    /// Whether it lends under the goal `balance`; `None` while it has published nothing.
+    pub has_goal: Option<bool>,
+    /// Whether it lends to this node; `None` unless it has the goal.
+    pub trusts_us: Option<bool>,
 }
 
 /// The node's cycles that have ended.

@@ -7,6 +7,7 @@ mod capacity;
 mod election;
 mod explanation;
 mod group;
+mod network;
 mod proposals;
 mod scid;
 pub mod todo;
@@ -18,6 +19,7 @@ pub use group::{
     BidSummary, CycleStatus, CycleSummary, CycleTotals, EstimatorScores, GroupMember, GroupState,
     GroupStatus, MemberTrust, UnverifiedRebate,
 };
+pub use network::{ImbalanceSample, NetworkChannel, NetworkNode, NetworkStatus};
 pub use proposals::{Change, FeePolicy, FeeProposal, Proposals, Proposed, RebalanceProposal};
 pub use scid::Scid;
 pub use todo::TodoItem;

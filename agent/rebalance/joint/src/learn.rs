@@ -3,6 +3,7 @@
 use crate::Planner;
 use crate::failures::Source;
 use debal_cycles::limits::{BUCKETS, OBSERVATIONS};
+use debal_cycles::private::is_private_name;
 use debal_cycles::{Cycle, FeePolicy, HopFailure, NodeKey, Observation, Outcome, Refusal, Summary};
 use debal_rebalance::belief::{FADE_S, Way, Witness};
 use debal_rebalance::map::Policy;
@@ -22,7 +23,9 @@ const fn source(by: Option<Witness>) -> Source {
 impl Planner {
     /// Takes in a summary as it was published, our own included. A repeat changes nothing.
     pub fn learn_summary(&mut self, member: NodeKey, summary: &Summary, now_s: u64) {
-        let Some(node) = self.network.node(member) else { return };
+        if self.network.node(member).is_none() {
+            return;
+        }
         let (order, witness) = ((summary.epoch, summary.sequence), Witness::of(&member.into()));
         let (last, seen) = self.heard.get(&member).cloned().unzip();
         if last.is_some_and(|last| order <= last) {
@@ -37,6 +40,14 @@ impl Planner {
         for one in others.iter().filter(is_new) {
             self.learn_observation(witness, one, now_s);
         }
+        self.learn_balances(member, summary, now_s);
+    }
+
+    /// Takes in only the balances of a summary, as a refresh repeats them.
+    #[doc(hidden)]
+    pub fn learn_balances(&mut self, member: NodeKey, summary: &Summary, now_s: u64) {
+        let Some(node) = self.network.node(member) else { return };
+        let witness = Witness::of(&member.into());
         let mut balances = Vec::new();
         for channel in summary.channels.iter().filter(|channel| channel.bucket < BUCKETS) {
             // A member states the balances of its own channels only.
@@ -198,14 +209,15 @@ impl Planner {
         }
     }
 
-    /// Unpublished observations from our own circular payments, rounded. Our own
-    /// channels are never among them, so neither is a private one.
+    /// Unpublished observations from our own circular payments, rounded. Neither our own channels
+    /// nor the members' private ones are among them.
     pub fn observations(&mut self, now_s: u64) -> Vec<Observation> {
         let Self { published, beliefs, network, me, .. } = self;
         published.retain(|id, _| beliefs.own_finding(*id).is_some());
         let me = network.node(*me);
         let mut news: Vec<_> = beliefs
             .own_findings(now_s)
+            .filter(|found| !is_private_name(ChannelId(found.id)))
             .filter(|found| published.get(&found.id) != Some(&(found.at_s, found.moved_sat)))
             .filter_map(|found| Some((found, network.arc(network.number((found.id, false))?))))
             .filter(|(_, arc)| me != Some(arc.from) && me != Some(arc.to))

@@ -14,7 +14,8 @@
 //! | `search` | the part of the graph that cheap and likely routes between offers pass |
 //! | `flow` | a minimum-cost circulation on that part, cut into cycles |
 //! | `terms` | each cycle's opener, amount, fees and cost shares |
-//! | `rebates` | whether a rebate has a route |
+//! | `rebates` | the route of a rebate |
+//! | `private` | the members' private channels as edges, and their ids in an onion |
 //! | `amounts` | the last digits that its forwarders require |
 //! | `check` | the opener's check of a route |
 //! | `refusals` | the routes that failed an opener's check |
@@ -40,6 +41,7 @@ mod lenders;
 mod limit;
 mod market;
 mod network;
+mod private;
 mod rebates;
 mod refusals;
 mod relax;
@@ -57,6 +59,10 @@ pub use debal_rebalance::belief::{Calibration, Prior};
 pub use empty::EmptyPlan;
 #[doc(hidden)]
 pub use limit::{Limit, LimitKind};
+#[doc(hidden)]
+pub use private::PrivateGraph;
+#[doc(hidden)]
+pub use rebates::rebate_route;
 #[doc(hidden)]
 pub use source::HopSource;
 

@@ -1,8 +1,8 @@
-//! Whether the known policies leave a route for a rebate (D11).
+//! The route that the known policies leave for a rebate (D11, U5).
 
 use crate::network::Network;
-use debal_cycles::rebate_fee_cap_msat;
-use debal_rebalance::map::{Arc, Map};
+use debal_cycles::{NodeKey, rebate_fee_cap_msat};
+use debal_rebalance::map::{Arc, Edge, Hop, Map};
 use std::cell::RefCell;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
@@ -29,8 +29,61 @@ impl RebateRoutes {
         let unit_msat = 10_u64.pow(rebate.msat.checked_ilog10().unwrap_or(0).saturating_sub(1));
         let rounded = Rebate { msat: rebate.msat / unit_msat * unit_msat, ..rebate };
 
-        *self.0.borrow_mut().entry(rounded).or_insert_with(|| search(&network.map, rounded))
+        let is_reachable = || {
+            let found = search(&network.map, rounded, rebate_fee_cap_msat(rounded.msat));
+            !matches!(found, Found::Nothing)
+        };
+        *self.0.borrow_mut().entry(rounded).or_insert_with(is_reachable)
     }
+}
+
+/// A cheap route over `edges` that delivers `msat`. Its CLTV deltas count from the last hop's.
+#[must_use]
+pub fn rebate_route(
+    edges: &[Edge],
+    debtor: NodeKey,
+    creditor: NodeKey,
+    msat: u64,
+    max_fee_msat: u64,
+) -> Option<Vec<Hop>> {
+    let map = Map::new([0; 33], edges);
+    let debtor = map.node(&debtor.into())?;
+    let creditor = map.node(&creditor.into())?;
+    let Found::Route(arcs) = search(&map, Rebate { debtor, creditor, msat }, max_fee_msat) else {
+        return None;
+    };
+
+    let mut hops = Vec::new();
+    let mut amount_msat = msat;
+    let mut delta = 0_u32;
+    let mut next: Option<&Arc> = None;
+    for arc in arcs.into_iter().rev() {
+        if let Some(next) = next {
+            amount_msat =
+                amount_msat.saturating_add(Map::toll_msat(arc.counted, next, amount_msat));
+            delta = delta.saturating_add(next.policy.delta);
+        }
+        hops.insert(0, Hop { id: arc.id, to: map.key(arc.to), amount_msat, delta });
+        next = Some(arc);
+    }
+    // The search leaves out inbound fees.
+    (amount_msat.saturating_sub(msat) <= max_fee_msat).then_some(hops)
+}
+
+enum Found<'a> {
+    /// From the debtor on.
+    Route(Vec<&'a Arc>),
+    /// The search has reached [`SEARCHED_ARCS`].
+    ManyWays,
+    Nothing,
+}
+
+/// The cheapest known way from a node to the creditor.
+struct Way<'a> {
+    /// The amount that the node must receive.
+    msat: u64,
+    /// `None` at the creditor.
+    next: Option<&'a Arc>,
 }
 
 fn accepts(arc: &Arc, msat: u64) -> bool {
@@ -38,42 +91,45 @@ fn accepts(arc: &Arc, msat: u64) -> bool {
 }
 
 /// Searches backwards from the creditor, because each fee depends on the amount after it.
-fn search(map: &Map, Rebate { debtor, creditor, msat }: Rebate) -> bool {
-    let most_msat = msat.saturating_add(rebate_fee_cap_msat(msat));
+fn search(map: &Map, Rebate { debtor, creditor, msat }: Rebate, max_fee_msat: u64) -> Found<'_> {
+    let most_msat = msat.saturating_add(max_fee_msat);
     let mut first_hops = HashMap::<u32, Vec<&Arc>>::new();
     for arc in map.entering(debtor).iter().filter_map(|into| map.arc(into ^ 1)) {
         first_hops.entry(arc.to).or_default().push(arc);
     }
     if !first_hops.values().flatten().any(|arc| arc.policy.min_msat <= most_msat) {
-        return false;
+        return Found::Nothing;
     }
-    let is_reached = |node: u32, msat: u64| {
-        first_hops.get(&node).is_some_and(|arcs| arcs.iter().any(|arc| accepts(arc, msat)))
+    let first_hop = |node: u32, msat: u64| {
+        first_hops.get(&node)?.iter().copied().find(|arc| accepts(arc, msat))
     };
-    if is_reached(creditor, msat) {
-        return true;
+    if let Some(arc) = first_hop(creditor, msat) {
+        return Found::Route(vec![arc]);
     }
 
-    // By node: the least that it must receive.
-    let mut needed_msat = HashMap::from([(creditor, msat)]);
+    let mut ways = HashMap::from([(creditor, Way { msat, next: None })]);
     let mut queue = BinaryHeap::from([Reverse((msat, creditor))]);
     let mut searched = 0;
     while let Some(Reverse((msat, node))) = queue.pop() {
         for arc in map.entering(node).iter().filter_map(|number| map.arc(*number)) {
             let received_msat = msat.saturating_add(Map::toll_msat((0, 0), arc, msat));
             let is_usable = !arc.policy.disabled && accepts(arc, msat) && arc.from != debtor;
-            let is_cheaper = needed_msat.get(&arc.from).is_none_or(|known| received_msat < *known);
+            let is_cheaper = ways.get(&arc.from).is_none_or(|known| received_msat < known.msat);
             if !is_usable || !is_cheaper || received_msat > most_msat {
                 continue;
             }
 
-            searched += 1;
-            if is_reached(arc.from, received_msat) || searched == SEARCHED_ARCS {
-                return true;
+            ways.insert(arc.from, Way { msat: received_msat, next: Some(arc) });
+            if let Some(first) = first_hop(arc.from, received_msat) {
+                let route = std::iter::successors(Some(first), |arc| ways.get(&arc.to)?.next);
+                return Found::Route(route.collect());
             }
-            needed_msat.insert(arc.from, received_msat);
+            searched += 1;
+            if searched == SEARCHED_ARCS {
+                return Found::ManyWays;
+            }
             queue.push(Reverse((received_msat, arc.from)));
         }
     }
-    false
+    Found::Nothing
 }

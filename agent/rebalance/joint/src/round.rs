@@ -7,7 +7,7 @@ use crate::flow::Circulation;
 use crate::market::Market;
 use crate::network::Network;
 use crate::search::{Risks, Search};
-use debal_cycles::limits::PLAN_CYCLES;
+use debal_cycles::limits::{PLAN_CYCLES, ROUNDS};
 use debal_cycles::{Cycle, NodeKey, PlanRequest, Summary};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -60,7 +60,8 @@ impl Round<'_> {
         let is_one_circle =
             circles.iter().any(|circle| circle.contains_all(summaries.keys().copied()));
         // Loans cost nothing to claim, and must leave room for all other members.
-        let circles_limit = if is_one_circle { PLAN_CYCLES } else { PLAN_CYCLES / 2 };
+        let has_whole_plan = is_one_circle || self.request.round >= ROUNDS;
+        let circles_limit = if has_whole_plan { PLAN_CYCLES } else { PLAN_CYCLES / 2 };
         let share = if is_one_circle { PLAN_CYCLES } else { circles_limit / circles.len().max(1) };
         let mut cycles = Vec::new();
 
@@ -71,6 +72,10 @@ impl Round<'_> {
             market.max_cycles = circles_limit.min(market.cycles.len() + share);
             plan_loans(&mut market);
             cycles = self.planner.take_cycles(&mut market);
+        }
+        // A refresh has no bids (L11).
+        if self.request.round >= ROUNDS {
+            return cycles;
         }
         for circle in &circles {
             let offers = circle.offers(summaries);

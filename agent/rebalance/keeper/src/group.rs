@@ -25,7 +25,7 @@ const BLOCKS_PER_DAY: u32 = 144;
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct GroupTerms {
-    /// The node's announced channels. No other is offered.
+    /// The node's announced channels, and the private ones that it shares. No other is offered.
     pub public: BTreeSet<u64>,
     /// Whether another member is online.
     pub has_partners: bool,
@@ -34,6 +34,9 @@ pub struct GroupTerms {
     /// The maximum distance from its target to which cycles may move a channel, in ppm of its
     /// capacity.
     pub lend_band_ppm: u32,
+    /// The same for loans on the channels with trusted members, if that is wider.
+    #[doc(hidden)]
+    pub trusted_band_ppm: u32,
     /// The least that is charged for lending below the target.
     pub price_ppm: u32,
     /// The most that is offered in each direction of one peer.

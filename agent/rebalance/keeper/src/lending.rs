@@ -14,6 +14,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The band of a peer that the operator has excluded in both directions.
 const CLOSED: Band = Band { floor_sat: u64::MAX, ceiling_sat: 0 };
 
+/// The wider band stops this far from theta, so that neither end has a request after a loan.
+const THETA_MARGIN_PPM: u32 = 20_000;
+
 /// The other members, as the goal `balance` divides them. It is empty under another goal.
 #[derive(Clone, Debug, Default)]
 pub struct Partners {
@@ -178,8 +181,14 @@ impl Survey<'_> {
         let ChannelState { capacity_sat, local_sat, .. } = *channel;
         let settings = self.policy.settings.channel(channel.id, &channel.peer);
         let target_sat = self.target_sat(channel);
-        let width_sat = part(capacity_sat, terms.lend_band_ppm);
-        let theta_sat = self.policy.thresholds.theta_sat(capacity_sat);
+        let mut width_sat = part(capacity_sat, terms.lend_band_ppm);
+        let mut theta_sat = self.policy.thresholds.theta_sat(capacity_sat);
+        if terms.trusted_band_ppm > terms.lend_band_ppm
+            && terms.partners.trusted.contains(&channel.peer.into())
+        {
+            width_sat = part(capacity_sat, terms.trusted_band_ppm);
+            theta_sat = theta_sat.saturating_add(part(capacity_sat, THETA_MARGIN_PPM));
+        }
 
         let node_floor_sat = Some(part(capacity_sat, self.policy.floor_ppm));
         let set_floor_sat =

@@ -1,13 +1,15 @@
 //! Rebates on Core Lightning. They need no hold plugin.
 
 use super::{
-    DecodedInvoice, Forward, InvoiceState, MAX_CLTV_DELTA, PaymentState, RETRY_S, RebateNode,
-    check_invoice_text,
+    DecodedInvoice, Forward, InvoiceState, MAX_CLTV_DELTA, PaymentState, PrivateChannel, RETRY_S,
+    RebateNode, RouteAttempt, check_invoice_text, complete_route,
 };
 use crate::cln::{bytes, hex};
+use crate::map::Hop;
 use crate::node::{Error, Result};
 use async_trait::async_trait;
 use debal_cln::Limits;
+use debal_cln::payments::around;
 use debal_cln::payments::rebates::{Invoice, InvoiceStatus, PayStatus, Rebates};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
@@ -56,6 +58,37 @@ impl RebateNode for ClnRebates {
     async fn public_channels(&self) -> Result<BTreeSet<u64>> {
         let channels = self.cln.channels().await?.into_iter();
         Ok(channels.filter(|channel| !channel.private).map(|channel| channel.channel_id).collect())
+    }
+
+    async fn private_channels(&self) -> Result<Vec<PrivateChannel>> {
+        let aliases = self.cln.local_aliases().await?;
+        let read = |channel: debal_cln::Channel| {
+            Some(PrivateChannel {
+                id: channel.channel_id,
+                peer: bytes(&channel.peer)?,
+                forward_id: aliases.get(&channel.channel_id).copied().unwrap_or(channel.channel_id),
+                max_forward_msat: channel.our_policy.max_htlc_msat,
+                outpoint: channel.point,
+            })
+        };
+        let channels = self.cln.channels().await?.into_iter();
+        Ok(channels.filter(|channel| channel.private).filter_map(read).collect())
+    }
+
+    async fn pay_over(&self, invoice: &str, hops: &[Hop], _height: u32) -> Result<RouteAttempt> {
+        let terms = self.decode_invoice(invoice).await?;
+        let (secret, hops) = complete_route(invoice, &terms, hops)?;
+        let hop = |hop: &Hop| around::Hop {
+            channel_id: hop.id,
+            to: hex(&hop.to),
+            amount_msat: hop.amount_msat,
+            delay: hop.delta,
+        };
+        let hops: Vec<around::Hop> = hops.iter().map(hop).collect();
+
+        let hash = hex(&terms.hash);
+        let failed_hop = self.cln.pay_over(invoice, &hops, &hash, &hex(&secret), RETRY_S).await?;
+        Ok(RouteAttempt { state: self.payment_state(terms.hash).await?, failed_hop })
     }
 
     async fn create_invoice(

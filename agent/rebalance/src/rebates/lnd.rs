@@ -1,10 +1,11 @@
 //! Rebates on lnd.
 
 use super::{
-    DecodedInvoice, Forward, InvoiceState, MAX_CLTV_DELTA, PaymentState, RETRY_S, RebateNode,
-    check_invoice_text,
+    DecodedInvoice, Forward, InvoiceState, MAX_CLTV_DELTA, PaymentState, PrivateChannel, RETRY_S,
+    RebateNode, RouteAttempt, check_invoice_text, complete_route,
 };
 use crate::lnd::own_ids;
+use crate::map::Hop;
 use crate::node::{Error, Result};
 use async_trait::async_trait;
 use debal_lnd::payments::rebates::Rebates;
@@ -79,6 +80,46 @@ impl RebateNode for LndRebates {
         let public =
             channels.filter(|(open, aliases)| !open.channel.private && confirmed(open, aliases));
         Ok(public.map(|(open, _)| open.public_id()).collect())
+    }
+
+    async fn private_channels(&self) -> Result<Vec<PrivateChannel>> {
+        let channels = self.lnd.channels().await?.into_iter();
+        let read = |(open, aliases): (lnd::OpenChannel, lnd::Aliases)| PrivateChannel {
+            id: open.public_id(),
+            peer: open.channel.peer.0,
+            outpoint: open.channel.point.to_string(),
+            forward_id: aliases.local.iter().min().copied().unwrap_or(open.public_id()),
+            max_forward_msat: u64::MAX,
+        };
+        Ok(channels.filter(|(open, _)| open.channel.private).map(read).collect())
+    }
+
+    async fn pay_over(&self, invoice: &str, hops: &[Hop], height: u32) -> Result<RouteAttempt> {
+        let terms = self.decode_invoice(invoice).await?;
+        let (secret, mut hops) = complete_route(invoice, &terms, hops)?;
+        // lnd sends over a zero-conf channel by its alias.
+        let channels = self.lnd.channels().await?;
+        if let Some(first) = hops.first_mut()
+            && let Some((open, _)) = channels.iter().find(|(open, _)| open.public_id() == first.id)
+        {
+            first.id = open.channel.channel_id;
+        }
+
+        let hop = |hop: &Hop| lnd::Hop {
+            channel: hop.id,
+            to: debal_lnd::NodeKey(hop.to),
+            amount_msat: hop.amount_msat,
+            expiry: height.saturating_add(hop.delta),
+        };
+        let route =
+            lnd::Route::new(hops.iter().map(hop).collect(), lnd::PaymentAddress::new(secret))?;
+        let sent = self.lnd.send_to_route(PaymentHash(terms.hash), &route);
+        let failed_hop = match tokio::time::timeout(WAIT, sent).await {
+            Err(_) => return Ok(RouteAttempt { state: PaymentState::Pending, failed_hop: None }),
+            Ok(Ok(lnd::Outcome::Failed(failure))) => usize::try_from(failure.at).ok(),
+            Ok(outcome) => outcome.map(|_| None)?,
+        };
+        Ok(RouteAttempt { state: self.payment_state(terms.hash).await?, failed_hop })
     }
 
     async fn create_invoice(

@@ -4,13 +4,14 @@
 //! Unlike [`crate::node::Node`], this can pay other nodes. The node never pays one hash twice, but
 //! it cannot detect two invoices for the same debt: the caller must check that.
 
+mod bolt11;
 mod cln;
 mod lnd;
 
 pub use cln::ClnRebates;
 pub use lnd::LndRebates;
 
-use crate::map::Key;
+use crate::map::{Hop, Key};
 use crate::node::{Error, Result};
 use async_trait::async_trait;
 use std::collections::BTreeSet;
@@ -103,6 +104,57 @@ pub enum PaymentState {
     },
 }
 
+/// One of our channels that is not announced.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PrivateChannel {
+    /// Its id in [`crate::node::Node::channels`].
+    pub id: u64,
+    /// The other end.
+    pub peer: Key,
+    /// Its funding output, `txid:index`.
+    pub outpoint: String,
+    /// The id by which our node forwards over it: our alias, if it has one. Both lnd and Core
+    /// Lightning refuse the real id of a channel that has negotiated aliases.
+    pub forward_id: u64,
+    /// A limit on forwards that our edge in the graph does not show.
+    pub max_forward_msat: u64,
+}
+
+/// The result of a payment over a given route.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RouteAttempt {
+    /// The state of the payment.
+    pub state: PaymentState,
+    /// The hop that could not be sent, if the node says.
+    pub failed_hop: Option<usize>,
+}
+
+/// The blocks that a route's last hop gets beyond the invoice's delta, as a new one may be found.
+const PADDING_BLOCKS: u32 = 3;
+
+/// The payment secret of an invoice, and `hops` with its final CLTV delta.
+fn complete_route(
+    invoice: &str,
+    terms: &DecodedInvoice,
+    hops: &[Hop],
+) -> Result<([u8; 32], Vec<Hop>)> {
+    let last = bolt11::FinalHop::of(invoice)?;
+    let blocks = last.cltv_delta.saturating_add(PADDING_BLOCKS);
+    let hops: Vec<Hop> =
+        hops.iter().map(|hop| Hop { delta: hop.delta.saturating_add(blocks), ..*hop }).collect();
+
+    let pays_invoice = |hop: &Hop| hop.to == terms.payee && hop.amount_msat == terms.amount_msat;
+    if !hops.last().is_some_and(pays_invoice) {
+        return Err(Error::Refused("the route does not pay the invoice".to_owned()));
+    }
+    if hops.iter().any(|hop| hop.delta > MAX_CLTV_DELTA) {
+        return Err(Error::Refused("the route would lock the amount for over a week".to_owned()));
+    }
+    Ok((last.secret, hops))
+}
+
 /// A Lightning node that issues and pays rebate invoices.
 ///
 /// After an error, the state of a payment or an invoice is unknown: query it.
@@ -116,6 +168,19 @@ pub trait RebateNode: Send + Sync {
 
     /// Our open channels that are public.
     async fn public_channels(&self) -> Result<BTreeSet<u64>>;
+
+    /// Our open channels that are private.
+    #[doc(hidden)]
+    async fn private_channels(&self) -> Result<Vec<PrivateChannel>> {
+        Ok(Vec::new())
+    }
+
+    /// Pays an invoice over `hops`, whose CLTV deltas count from the last one's. If its hash is
+    /// pending or paid, the node sends nothing.
+    #[doc(hidden)]
+    async fn pay_over(&self, _invoice: &str, _hops: &[Hop], _height: u32) -> Result<RouteAttempt> {
+        Err(Error::Refused("this node pays only over routes of its own choice".to_owned()))
+    }
 
     /// Creates an invoice and returns its BOLT 11 text. Repeatable: while the node has an invoice
     /// for this preimage, that one is returned.

@@ -3,8 +3,9 @@
 //! Exit codes: 0 done or ready, 1 failed, 2 wrong usage, 3 invalid input, 4 members have something
 //! to do first, 5 nothing moved.
 
-use super::commands::{balance, check, kept};
+use super::commands::{balance, check, kept, look};
 use super::limits::Limits;
+use super::listed::{self, ListedMember};
 use super::{file, keep, show};
 use crate::access::{Access, node};
 use crate::failure::Failure;
@@ -19,7 +20,8 @@ const MAX_BYTES: u64 = 1 << 20;
 /// Balance a ring of fire: members whose channels form a circle.
 ///
 /// FILE is igniter.conf, or a list with one key or alias per line, in ring order. Only you need
-/// DEBAL: one payment goes around all members and comes back to your node.
+/// DEBAL: one payment goes around all members and comes back to your node. Without a connection
+/// option, that is the node in ~/.lnd, or else your agent's; --data-dir DIR selects an agent.
 #[derive(Debug, Parser)]
 #[command(name = "debal ring", max_term_width = 80)]
 #[command(
@@ -55,10 +57,18 @@ enum Command {
         #[arg(long, value_name = "DIR")]
         state_dir: Option<PathBuf>,
     },
-    /// Show how to keep the ring balanced with the members' agents.
+    /// Keep the ring balanced with the members' agents: show the steps, or write the set-up.
     Keep {
         #[command(flatten)]
         ring: Ring,
+        /// Make this node's agent form a group with the listed nodes, trust them, and balance the
+        /// channels with them. FILE must have the full key of every member, as KEY or
+        /// KEY@HOST:PORT.
+        #[arg(long, conflicts_with_all = ["name", "genesis_unix_ms"])]
+        write: bool,
+        /// Skip the confirmation prompt of --write, which is shown only on a terminal.
+        #[arg(long, short, requires = "write")]
+        yes: bool,
         /// The group's name.
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
@@ -120,22 +130,28 @@ fn text_of(path: &Path) -> Result<String, Failure> {
     debal_text::decode(bytes, MAX_BYTES).map_err(named)
 }
 
+fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|error| Failure::failed("failed", error.to_string()))
+}
+
 fn work(args: Args) -> Result<Shown, Failure> {
     let (Command::Check { ring, .. } | Command::Balance { ring, .. } | Command::Keep { ring, .. }) =
         &args.command;
     let listed = file::read(&text_of(&ring.file)?)?;
     let node = node(&ring.access)?;
     let node = node.as_ref();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| Failure::failed("failed", error.to_string()))?;
-    runtime.block_on(async {
+    runtime()?.block_on(async {
         match args.command {
             Command::Check { ring, no_probe } => check(node, (&ring, &listed), no_probe).await,
             Command::Balance { ring, dry_run, state_dir } => {
                 let paying = Paying { handles_signals: true, dry_run, state: state_dir };
                 balance(node, (&ring, &listed), paying).await
             }
-            Command::Keep { ring, name, genesis_unix_ms, lines } => {
+            Command::Keep { write: true, .. } => {
+                Err(Failure::usage("--write is an option of the program `debal`"))
+            }
+            Command::Keep { ring, name, genesis_unix_ms, lines, .. } => {
                 let lines = lines.map(|path| keep::lines(&text_of(&path)?)).transpose()?;
                 let founding = (name, genesis_unix_ms);
                 kept(node, (&ring, &listed), founding, lines.as_deref()).await
@@ -144,15 +160,58 @@ fn work(args: Args) -> Result<Shown, Failure> {
     })
 }
 
-/// Runs one command line, without the words `debal ring`; returns the exit code.
-pub fn run(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let mut args = match debal_text::command::<Args>("debal ring", words, out, err) {
-        Ok(args) => args,
-        Err(code) => return code,
-    };
+/// The node is needed only to look up the lines that are refused.
+fn read_members(ring: &Ring) -> Result<Vec<ListedMember>, Failure> {
+    let text = text_of(&ring.file)?;
+    let file = file::read(&text)?;
+    if let Some(members) = listed::members(&file, &text) {
+        return Ok(members);
+    }
+
+    let read = node(&ring.access).and_then(|node| runtime()?.block_on(look(node.as_ref())));
+    Err(listed::refusal(&file, read.ok().as_ref()))
+}
+
+fn parse(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> Result<Args, u8> {
+    let mut args = debal_text::command::<Args>("debal ring", words, out, err)?;
     let (Command::Check { ring, .. } | Command::Balance { ring, .. } | Command::Keep { ring, .. }) =
         &mut args.command;
     ring.access.ignore_environment_if_named(words);
+    Ok(args)
+}
+
+/// Prints a failure, and returns its exit code.
+fn report(failure: &Failure, as_json: bool, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+    if as_json {
+        let _ = writeln!(out, "{}", failure.to_json());
+    }
+    let text = format!("debal ring: {}", failure.message);
+    let text: String = text.lines().map(show::wrapped).collect();
+    let _ = err.write_all(text.as_bytes());
+    failure.code
+}
+
+/// The members of a command line with `keep --write`.
+///
+/// # Errors
+/// The exit code, after the failure has been printed.
+pub fn listed_members(
+    words: &[String],
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> Result<Vec<ListedMember>, u8> {
+    let args = parse(words, out, err)?;
+    let (Command::Check { ring, .. } | Command::Balance { ring, .. } | Command::Keep { ring, .. }) =
+        &args.command;
+    read_members(ring).map_err(|failure| report(&failure, args.json, out, err))
+}
+
+/// Runs one command line, without the words `debal ring`; returns the exit code.
+pub fn run(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+    let args = match parse(words, out, err) {
+        Ok(args) => args,
+        Err(code) => return code,
+    };
     let as_json = args.json;
     match work(args) {
         Ok(Shown { code, text, json }) => {
@@ -161,14 +220,6 @@ pub fn run(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
             let _ = out.write_all(text.as_bytes());
             code
         }
-        Err(failure) => {
-            if as_json {
-                let _ = writeln!(out, "{}", failure.to_json());
-            }
-            let text = format!("debal ring: {}", failure.message);
-            let text: String = text.lines().map(show::wrapped).collect();
-            let _ = err.write_all(text.as_bytes());
-            failure.code
-        }
+        Err(failure) => report(&failure, as_json, out, err),
     }
 }

@@ -26,7 +26,7 @@ use std::time::Duration;
 const NEAR: u64 = 1;
 
 /// The node as it is now.
-async fn look(node: &dyn Node) -> Result<Read, Failure> {
+pub(super) async fn look(node: &dyn Node) -> Result<Read, Failure> {
     let info = node.info().await.map_err(|error| around::node_failed(&error))?;
     Ok(run::read(node, info, Default::default(), unix_s()).await?)
 }
@@ -336,7 +336,7 @@ pub(super) async fn kept(
     let text = if founds_network {
         keep::text_with(&plan, &file_and_node(ring, &Path::to_owned), &cron)
     } else {
-        keep::group_text(&plan, &crate::names::hex(&read.info.key), &cron)
+        keep::group_text(&plan, &crate::names::hex(&read.info.key), &ring.file, &cron)
     };
     Ok(Shown { code, text, json: json!(plan) })
 }

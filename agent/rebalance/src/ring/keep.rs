@@ -1,6 +1,6 @@
 //! How the members' agents keep the ring in the middle from then on, each beside its own node.
 //!
-//! It only explains and checks: a group is formed by `debal group`, a version 1 network by `debal
+//! It only explains and checks: a group is formed by its agents, a version 1 network by `debal
 //! member` and `debal genesis`.
 
 use super::circle::Circle;
@@ -8,6 +8,7 @@ use crate::ask::Read;
 use crate::failure::Failure;
 use crate::names::hex;
 use serde::Serialize;
+use std::path::Path;
 
 /// An epoch is as long as `debal member` has it.
 const HOUR_MS: u64 = 3_600_000;
@@ -96,21 +97,26 @@ pub fn plan(
 }
 
 /// Instructions for the ring's members to form a group; `own` is this node's key.
-pub(super) fn group_text(plan: &Plan, own: &str, cron: &str) -> String {
+pub(super) fn group_text(plan: &Plan, own: &str, file: &Path, cron: &str) -> String {
     let invitation = |member: &Founder| {
         let name: String = debal_text::visible(&member.name).chars().take(40).collect();
         format!("     debal group invite     # for {name}\n")
     };
     let invitations: String =
         plan.members.iter().filter(|it| it.key != own).map(invitation).collect();
+    let file = debal_text::shell_word(&file.to_string_lossy()).to_string();
     format!(
         "If the members run DEBAL in a group, their agents keep the ring balanced.\n\n\
-         1. Each member starts `debal agent` beside its node (docs/guide/groups.md).\n\n\
-         2. You create the group, and send each member its own invitation:\n\n     debal group \
+         1. Each member starts `debal agent` beside its node (docs/guide/groups.md).\n\n   \
+         With the same list of all node keys, one command on each does the rest:\n\n     debal \
+         ring keep {file} --write\n\n\
+         2. Or you create the group, and send each member its own invitation:\n\n     debal group \
          create {}\n\
          {invitations}\n\
          3. Each runs `debal group join INVITATION`; `debal group status` shows who has \
          joined.\n\n\
+         4. Once all have joined, each lets the others borrow free of charge:\n\n     debal set \
+         goal balance mode act rebalancing.goal_scope members\n\n\
          Until then, cron can balance the ring from your node:\n\n  0 4 * * 1  {cron}\n",
         debal_text::shell_word(&plan.network)
     )

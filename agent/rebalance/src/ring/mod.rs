@@ -18,9 +18,14 @@ mod commands;
 pub mod file;
 pub mod keep;
 mod limits;
+mod listed;
 mod show;
 pub mod step;
 #[cfg(test)]
 mod tests;
 
+#[doc(hidden)]
+pub use cli::listed_members;
 pub use cli::run;
+#[doc(hidden)]
+pub use listed::ListedMember;

@@ -2,7 +2,7 @@
 
 use super::Admin;
 use crate::api::history::Result;
-use crate::config::{BUDGET, Changes, GOAL, MODE, SettingsFile, telling};
+use crate::config::{BUDGET, Changes, GOAL, MEMBERS, MODE, SettingsFile, telling};
 use crate::error::ApiError;
 use debal_fees::learned::LearningStart;
 use debal_liquidity::Mode;
@@ -23,7 +23,8 @@ const LIMITS: [&str; 8] = [
     "rebalancing.payback_node_sat",
     "policy.lend_band",
 ];
-const OTHER_KEYS: [&str; 4] = [MODE, GOAL, Role::KEY, "policy.price_ppm"];
+/// Changing any but the mode always needs the password.
+const OTHER_KEYS: [&str; 5] = [MODE, GOAL, MEMBERS, Role::KEY, "policy.price_ppm"];
 /// These explain the terms of a group.
 const READ_ONLY_KEYS: [&str; 5] = [
     RULES,

@@ -33,15 +33,22 @@ pub(super) fn run(Args { member, all, revoke, target }: Args) -> Result<Shown, F
 
     let cycles: Option<CycleStatus> = typed(&client::ask(&target, &Op::Status)?["cycles"])?;
     let members = cycles.unwrap_or_default().trust;
-    let mut rows = table(&["member", "key", "trusted"]);
+    let mut rows = table(&["member", "key", "trusted", "trusts you"]);
     for member in &members {
         let key = member.key.chars().take(KEY_DIGITS).collect();
         let trusted = match member {
+            MemberTrust { trusted: true, listed: true, .. } => "yes, listed",
             MemberTrust { trusted: true, .. } => "yes",
             MemberTrust { revoked: true, .. } => "no, revoked",
             _ => "no",
         };
-        rows.add_row([plain(&member.alias), key, trusted.to_owned()]);
+        let trusts_us = match member {
+            MemberTrust { trusts_us: Some(true), .. } => "yes",
+            MemberTrust { trusts_us: Some(false), .. } => "no",
+            MemberTrust { has_goal: Some(false), .. } => "lacks goal",
+            _ => "unknown",
+        };
+        rows.add_row([plain(&member.alias), key, trusted.to_owned(), trusts_us.to_owned()]);
     }
 
     let text = if members.is_empty() {

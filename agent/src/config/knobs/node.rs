@@ -129,6 +129,30 @@ pub(super) const KNOBS: &[Knob] = &[
          estimate.",
     ),
     knob(
+        "group.members",
+        Kind::List,
+        "",
+        "[]",
+        "The keys of all nodes of the group, as KEY or KEY@HOST:PORT, equal on every host. Their \
+         agents form the group by themselves, and trust each other under the goal balance.",
+    ),
+    knob(
+        "group.trusted_band",
+        SHARE,
+        "share",
+        "0",
+        "Widens policy.lend_band for loans on the channels with trusted members. It stops short of \
+         policy.theta and policy.tau_s.",
+    ),
+    knob(
+        "group.private_channels",
+        Kind::Switch,
+        "",
+        "false",
+        "Under the goal balance, share the private channels with members that set this too, while \
+         both ends trust every member.",
+    ),
+    knob(
         "group.credit_member_sat",
         SAT,
         "sat",

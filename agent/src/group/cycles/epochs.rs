@@ -10,12 +10,13 @@ use crate::events::report;
 use crate::group::link::Topic;
 use debal_cycles::lending::Lending;
 use debal_cycles::participation::Participation;
+use debal_cycles::private::is_private_name;
 use debal_cycles::{
     AmountTag, Cycle, CycleId, CycleLimit, Epoch, EpochEffect, EpochInput, EpochView,
-    Extension as _, Input, Message, NodeKey, NodeState, Observation, Offers, OwnCycle, PartyRole,
-    Plan, PlanRequest, Urgency,
+    Extension as _, Input, Message, NodeKey, NodeState, Observation, Offers, OwnCycle, Party,
+    PartyRole, Plan, PlanRequest, Tiers, Urgency,
 };
-use debal_liquidity::Mode;
+use debal_liquidity::Policy;
 use debal_rebalance::pay::{Order, Preimage};
 use debal_types::{Bounded, ChannelId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +28,10 @@ pub(super) struct Epochs {
     clock: clock::Clock,
     /// The pass that the member's offers come from.
     offered: Option<Arc<Pass>>,
+    /// The policy that the offers and the loans follow. A refresh renews it.
+    pub(super) policy: Option<Arc<Policy>>,
+    /// The last change of the trusted members or the private channels.
+    pub(super) changed_at: Option<Instant>,
     /// The channels that have bids in our summary.
     bidding: BTreeSet<u64>,
 }
@@ -37,15 +42,15 @@ impl Epochs {
             machine: Epoch::new(me),
             clock: clock::Clock::start(),
             offered: None,
+            policy: None,
+            changed_at: None,
             bidding: BTreeSet::new(),
         }
     }
 
     /// Whether the operator has changed a setting since the offers were made.
     pub(super) fn has_outdated_offers(&self, handle: &Handle) -> bool {
-        self.offered
-            .as_ref()
-            .is_some_and(|pass| !Arc::ptr_eq(&pass.offers.policy, &handle.desk.policy()))
+        self.policy.as_ref().is_some_and(|policy| !Arc::ptr_eq(policy, &handle.desk.policy()))
     }
 }
 
@@ -55,11 +60,10 @@ impl Service<'_> {
         let Some(group) = &self.view else { return };
         let remaining = group.epoch_ends.saturating_duration_since(Instant::now());
         let online = group.members.iter().filter(|member| member.online);
-        let policy = self.handle.desk.policy();
-        let state = self.handle.state();
-        let pass = state.pass.clone();
-        let pass = pass.filter(|pass| Arc::ptr_eq(&pass.offers.policy, &policy));
+        let pass = self.handle.current_pass();
         let mut view = EpochView::default();
+        view.lender = pass.as_ref().and_then(|pass| self.lender(group, pass));
+        let state = self.handle.state();
         view.epoch = group.epoch;
         view.length_ms = group.epoch_ms;
         view.remaining_ms = u64::try_from(remaining.as_millis()).unwrap_or(u64::MAX);
@@ -90,6 +94,7 @@ impl Service<'_> {
     pub(super) fn receive_lending(&mut self, from: NodeKey, lending: Lending) {
         let Some(view) = &self.view else { return };
         let mut state = self.handle.state();
+        state.network.note_loans(from, &lending, clock::unix_ms());
         if state.lending.insert(from, lending.clone()).is_none() {
             state.lending.retain(|key, _| view.members.iter().any(|member| member.key == *key));
         }
@@ -111,6 +116,16 @@ impl Service<'_> {
     pub(super) fn use_up_loans(&self, cycle: &Cycle) {
         let me = self.view.as_ref().map(|view| view.me);
         let state = &mut *self.handle.state();
+        state.network.note_cycle(cycle);
+        let lends =
+            |party: &Party| party.price_msat == 0 && state.lending.contains_key(&party.node);
+        if cycle.parties.iter().all(lends) {
+            for party in &cycle.parties {
+                let Some((_, out)) = cycle.hops_of(party) else { continue };
+                let sat = state.borrowed_sat.entry((party.node, out.channel)).or_default();
+                *sat = sat.saturating_add(out.amount_msat / 1_000);
+            }
+        }
         for member in cycle.parties.iter().map(|party| party.node).filter(|node| Some(*node) != me)
         {
             if let Some(lending) = state.lending.get_mut(&member)
@@ -138,10 +153,12 @@ impl Service<'_> {
             }
             EpochEffect::WithdrawOffers => {
                 epochs.offered = None;
+                epochs.policy = None;
                 handle.state().member.set_offers(Offers::default());
             }
             EpochEffect::Publish(message) => self.publish(message),
             EpochEffect::Learn(member, summary) => {
+                handle.state().network.note_summary(member, &summary);
                 let summaries = &mut handle.state().summaries;
                 summaries.retain(|_, known| known.epoch.saturating_add(1) >= view.epoch);
                 summaries.insert(member, summary.clone());
@@ -159,8 +176,11 @@ impl Service<'_> {
                 });
             }
             EpochEffect::Accept(plan) => {
-                handle.state().plan_epoch = Some(plan.epoch);
-                if plan.round == 0 {
+                if handle.state().plan_epoch.replace(plan.epoch) != Some(plan.epoch) {
+                    handle.state().borrowed_sat.clear();
+                }
+                let follows_refresh = std::mem::take(&mut handle.state().awaits_plan);
+                if plan.round == 0 || follows_refresh {
                     handle.state().plan_was_empty = plan.cycles.is_empty();
                     self.explain(&plan);
                 }
@@ -173,6 +193,10 @@ impl Service<'_> {
                 });
             }
             EpochEffect::EndTurn => self.end_turn(),
+            EpochEffect::Refresh { asks_circle } => {
+                self.readers.push(Reader::Refresh { asks_circle })
+            }
+            EpochEffect::LearnRefresh(member, refresh) => self.learn_refresh(member, &refresh),
             _ => {}
         }
     }
@@ -259,8 +283,12 @@ impl Service<'_> {
             handle.desk.wake();
             if let Some(needed) = needed {
                 let Ok(needed_ppm) = needed.await else { return Done::Nothing };
+                let member = &mut handle.state().member;
+                member.note_needed_prices(&needed_ppm);
+                let by_own_id =
+                    |(id, ppm): (ChannelId, u32)| Some((member.offers().own_id(id)?, ppm));
+                let needed_ppm = needed_ppm.into_iter().filter_map(by_own_id).collect();
                 bids.iter_mut().for_each(|bid| bid.set_needed(&needed_ppm));
-                handle.state().member.note_needed_prices(&needed_ppm);
             }
             handle.state().bids = bids;
             Done::Nothing
@@ -279,28 +307,29 @@ impl Service<'_> {
 
     /// The offers stay as they are published until the next summary, so that the plans fit them.
     pub(super) fn publish_summary(&mut self, observations: Vec<Observation>) {
+        self.update_private_channels();
         let Some((view, epochs)) = self.view.as_ref().zip(self.epochs.as_mut()) else { return };
         let config = self.handle.config();
         let Some(pass) = self.handle.state().pass.clone() else { return };
         let Ok(entropy) = getrandom::u64() else {
             return tracing::error!("no summary is published: the system has no random numbers");
         };
-        let mut offers = Offers::default();
+        let mut offers = self.handle.offers_of(&pass);
         offers.tag = Some(AmountTag::draw(entropy));
-        (offers.made_ms, offers.peers) = (pass.started_ms, pass.offers.peers.clone());
-        offers.min_amount_sat = config.min_cycle_sat.max(pass.offers.policy.min_payment_sat());
-        offers.max_amount_sat = config.max_cycle_sat;
-        offers.max_cycles = config.cycles_per_plan;
-        offers.opens = pass.offers.policy.group_mode != Mode::Observe;
-        offers.opens_only = pass.offers.opens_only;
+        let is_forming = self.handle.link.is_forming();
+        for offer in offers.peers.values_mut().filter(|_| is_forming) {
+            offer.receive = Tiers::default();
+        }
+        let urgent = pass.offers.urgent.iter().copied().map(ChannelId);
+        let is_offered =
+            |id: &ChannelId| offers.peers.values().any(|offer| offer.channels.contains(id));
+        let urgent = urgent.filter(is_offered).map(|id| offers.published_id(id));
+        let urgency = Urgency::new(view.epoch, urgent);
+
         let mut unreported = Vec::new();
         let mut lending = None;
         let mut participation = None;
-        let mut limits = pass.offers.lending.clone();
-        // The operator may have revoked a member's trust during the pass.
-        if let Some(limits) = &mut limits {
-            limits.trusted.retain(|member| self.handle.trust.contains(*member));
-        }
+        let limits = self.handle.lending_limits(&pass);
         let mut summary = self.handle.with_budget(|state| {
             unreported = state.log.expire(view.epoch, &state.member);
             state.member.set_offers(offers);
@@ -320,10 +349,10 @@ impl Service<'_> {
         }
         summary.observations = Bounded::first_of(observations);
         // The summary of a paused member has no bids, so the group has yet to see its needs.
-        let is_paused = self.handle.desk.is_paused();
-        epochs.bidding = if is_paused { BTreeSet::new() } else { pass.offers.bidding.clone() };
+        let has_no_bids = self.handle.desk.is_paused() || is_forming;
+        epochs.bidding = if has_no_bids { BTreeSet::new() } else { pass.offers.bidding.clone() };
         let me = view.me;
-        let urgency = Urgency::new(view.epoch, pass.offers.urgent.iter().copied().map(ChannelId));
+        epochs.policy = Some(Arc::clone(&pass.offers.policy));
         epochs.offered = Some(pass);
         // The leader may plan as soon as it has the summary.
         if let Some(limit) = CycleLimit::new(view.epoch, config.cycles_per_plan) {
@@ -346,7 +375,16 @@ impl Service<'_> {
         self.drive_epoch(EpochInput::Summarized(summary));
     }
 
-    pub(super) fn publish_plan(&mut self, plan: Plan) {
+    pub(super) fn publish_plan(&mut self, mut plan: Plan) {
+        // A guest may have joined while the planner was at work (U4).
+        self.update_private_channels();
+        let private = self.sharing.as_ref().map(|sharing| &sharing.graph.channels);
+        let is_allowed = |channel: &ChannelId| {
+            !is_private_name(*channel)
+                || private.is_some_and(|private| private.contains_key(channel))
+        };
+        plan.cycles.retain(|cycle| cycle.hops.iter().all(|hop| is_allowed(&hop.channel)));
+
         let me = self.view.as_ref().map(|view| view.me);
         if let Some(Message::Plan(plan)) =
             interceptor::outgoing(me, None, Message::Plan(plan)).pop()

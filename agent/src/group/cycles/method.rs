@@ -45,9 +45,13 @@ impl Method for Handle {
     fn reconfigure(&self, config: &AgentConfig, liquidity: &LiquidityConfig) -> Option<Mode> {
         // The member has taken its credit limits at the start.
         let fresh = GroupConfig { credit: self.config().credit, ..liquidity.group(config) };
-        self.trust.set_goal(fresh.goal, Occasion::Reload);
-        self.config.send_replace(fresh);
-        self.view().map(|_| fresh.cycle_mode())
+        let mode = fresh.cycle_mode();
+        self.trust.configure(&fresh, Occasion::Reload);
+        // The pass that follows this reload may come before the list's first step.
+        if self.config.send_replace(fresh.clone()).members != fresh.members {
+            self.link.set_forming(!fresh.members.is_empty());
+        }
+        self.view().map(|_| mode)
     }
 
     /// Tells the budget what cycles have paid for, so that it is not sold for less.
@@ -61,7 +65,12 @@ impl Method for Handle {
         let view = self.view()?;
         let mut terms = group_terms(&self.config());
         // If the node does not say which channels are public, none is offered.
-        terms.public = self.rebates.public_channels().await.unwrap_or_default();
+        if let Ok(public) = self.rebates.public_channels().await {
+            let mut state = self.state();
+            terms.public = state.private_names.keys().map(|own| own.0).collect();
+            terms.public.extend(&public);
+            state.public = public;
+        }
         terms.has_partners = view.members.iter().any(|it| it.online && it.key != view.me);
         terms.partners = self.partners(&view);
         // After a restart, trusted members must have the time to come online.
@@ -96,6 +105,10 @@ impl Method for Handle {
     /// needs no hold.
     async fn hold(&self, channel: Option<u64>) -> Result<(), Reason> {
         let Some(channel) = channel else { return Ok(()) };
+        if self.link.is_forming() {
+            let text = "the group of group.members is forming".to_owned();
+            return Err(Reason::Unavailable { method: MethodKind::Cycle, text });
+        }
         self.with_budget(|state| {
             let peers = state.pass.iter().flat_map(|pass| &pass.offers.peers);
             let peer = peers

@@ -13,11 +13,15 @@ mod interceptor;
 mod journal;
 mod log;
 mod method;
+mod network;
 mod news;
 mod node;
 mod plan;
 mod planning;
+mod private;
+mod rebate_channels;
 mod rebates;
+mod refreshes;
 mod refusals;
 mod service;
 mod show;
@@ -32,11 +36,13 @@ use crate::liquidity::Context;
 use crate::supervisor::{Supervisor, Task};
 use debal_cycles::lending::Lending;
 use debal_cycles::participation::Participation;
+use debal_cycles::private::Obstacle;
 use debal_cycles::{Conditions, Input, Member, NodeKey, Summary, Urgency};
 use debal_keeper::{ApprovalQueue, GroupOffers, payback};
 use debal_liquidity::{Book, Method, Policy, Spent};
 use debal_rebalance::node::Graph;
 use debal_rebalance::rebates::RebateNode;
+use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -67,6 +73,8 @@ struct State {
     urgency: Option<Urgency>,
     /// Whether the last plan had a cycle for anybody.
     plan_was_empty: bool,
+    /// Whether a member has refreshed its loans since.
+    awaits_plan: bool,
     /// Why it had none, by our own graph.
     empty_reason: Option<debal_joint::EmptyPlan>,
     /// The limits that kept it from doing a correction within the epoch.
@@ -80,6 +88,15 @@ struct State {
     lending: BTreeMap<NodeKey, Lending>,
     /// The same for the extension that precedes the loans.
     participation: BTreeMap<NodeKey, Participation>,
+    /// The amounts that this epoch's cycles have borrowed, by lender and channel.
+    borrowed_sat: BTreeMap<(NodeKey, ChannelId), u64>,
+    network: network::NetworkMap,
+    /// The node's announced channels, as of the last pass.
+    public: BTreeSet<u64>,
+    /// The names of the private channels that we share, by the node's ids.
+    private_names: BTreeMap<ChannelId, ChannelId>,
+    /// What keeps the others with members from being shared.
+    private_obstacles: BTreeSet<Obstacle>,
     /// What became of our bids in the group's last turn.
     bids: Vec<bids::BidResult>,
     failed: customers::FailedCycles,
@@ -103,6 +120,7 @@ impl State {
             published: None,
             urgency: None,
             plan_was_empty: false,
+            awaits_plan: false,
             empty_reason: None,
             slowing_limits: Vec::new(),
             plan_epoch: None,
@@ -110,6 +128,11 @@ impl State {
             summaries: BTreeMap::new(),
             lending: BTreeMap::new(),
             participation: BTreeMap::new(),
+            borrowed_sat: BTreeMap::new(),
+            network: network::NetworkMap::default(),
+            public: BTreeSet::new(),
+            private_names: BTreeMap::new(),
+            private_obstacles: BTreeSet::new(),
             bids: Vec::new(),
             failed: customers::FailedCycles::default(),
             unroutable: BTreeSet::new(),
@@ -136,6 +159,7 @@ pub(crate) struct Handle {
     supervisor: Supervisor,
     config: watch::Sender<GroupConfig>,
     rebates: Arc<dyn RebateNode>,
+    rebate_channels: rebate_channels::RebateChannels,
     commands: mpsc::Sender<Command>,
     stop: watch::Sender<bool>,
     ended: watch::Receiver<bool>,
@@ -162,8 +186,8 @@ impl Handle {
         let mut log = books.read(&member);
         log.resume(&member);
         let state = State::new(member, log);
-        let goal = config.borrow().goal;
-        let trust = trust::TrustStore::open(store.directory.clone(), feed.clone(), goal);
+        let trust =
+            trust::TrustStore::open(store.directory.clone(), feed.clone(), &config.borrow());
         let ((commands, received), (ending, ended)) = (mpsc::channel(8), watch::channel(false));
         let (state, stop) = (Mutex::new(state), watch::Sender::new(false));
         let handle = Arc::new(Self {
@@ -174,6 +198,9 @@ impl Handle {
             supervisor: supervisor.clone(),
             config,
             rebates,
+            rebate_channels: rebate_channels::RebateChannels::open(
+                store.directory.rebate_channels(),
+            ),
             commands,
             stop,
             ended,
@@ -214,7 +241,7 @@ impl Handle {
     }
 
     fn config(&self) -> GroupConfig {
-        *self.config.borrow()
+        self.config.borrow().clone()
     }
 
     pub(crate) fn view(&self) -> Option<GroupView> {

@@ -1,6 +1,8 @@
 //! Calls to the Lightning node for cycles. Each function turns the node's responses into an input
 //! of the member, or into none if nothing is certain yet.
 
+use super::private::OwnChannel;
+use super::rebate_channels::RebateChannels;
 use super::refusals::{Call, Refusals};
 use crate::clock;
 use debal_cycles::limits::{INVOICE_BYTES, INVOICE_EXPIRY_S};
@@ -10,11 +12,13 @@ use debal_cycles::{
 };
 use debal_keeper::graph::GraphCache;
 use debal_rebalance::Stop;
+use debal_rebalance::map::{Edge, Key};
 use debal_rebalance::node::{Error, Node, Result, Standing, Why};
 use debal_rebalance::pay::{self, Order};
 use debal_rebalance::rebates::{InvoiceState, PaymentState, RebateNode};
 use debal_types::ChannelId;
 use sha2::{Digest, Sha256};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -24,6 +28,10 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 const STOP_MARGIN_MS: u64 = 5_000;
 /// After an invoice's expiry, a request to pay it can be on its way to the node for this long.
 const REQUEST_LIFETIME_S: u64 = 120;
+/// The routes that one attempt at a rebate tries over private channels.
+const PRIVATE_ROUTES: usize = 4;
+/// The most nodes whose public channels are read for such a route.
+const ROUTE_NODES: usize = 64;
 /// A failure whose place is not known. It tells the estimator nothing about other channels.
 const UNKNOWN_FAILURE: Outcome = Outcome::RolledBack { hop: 0, failure: HopFailure::Other };
 
@@ -32,6 +40,7 @@ pub(super) struct Lightning<'a> {
     pub(super) payer: &'a dyn Node,
     pub(super) graph: &'a GraphCache,
     pub(super) rebates: &'a dyn RebateNode,
+    pub(super) rebate_channels: &'a RebateChannels,
     pub(super) refusals: &'a Refusals,
 }
 
@@ -65,6 +74,29 @@ impl Lightning<'_> {
             Ok(NodeState::new(height, channels.collect(), forwards.collect()))
         })
         .await
+    }
+
+    /// Our private channels with `members`.
+    pub(super) async fn private_channels(
+        self,
+        members: BTreeSet<NodeKey>,
+    ) -> Result<Vec<OwnChannel>> {
+        let mut channels = self.rebates.private_channels().await?;
+        channels.retain(|channel| members.contains(&channel.peer.into()));
+        if channels.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        let edges = self.edges_of(&[]).await?;
+        Ok(channels.iter().filter_map(|channel| OwnChannel::new(channel, &edges)).collect())
+    }
+
+    /// At least our own channels, and the public ones of `nodes`.
+    async fn edges_of(self, nodes: &[Key]) -> Result<Vec<Edge>> {
+        match self.payer.edges(nodes, &[]).await {
+            Ok(Some(edges)) => Ok(edges),
+            _ => Ok(self.payer.graph().await?.edges),
+        }
     }
 
     /// Sends a cycle. It is failed back unless it returns by `deadline_ms` and before `shutdown`.
@@ -181,10 +213,62 @@ impl Lightning<'_> {
         match self.rebates.payment_state(hash).await? {
             // A node never pays one invoice twice, so repeating the request is safe.
             PaymentState::Unknown | PaymentState::Failed { .. } if !expired => {
-                self.rebates.pay_invoice(invoice, max_fee_msat).await
+                match self.rebates.pay_invoice(invoice, max_fee_msat).await? {
+                    failed @ PaymentState::Failed { .. } => {
+                        Ok(self.pay_over_private(invoice, max_fee_msat).await?.unwrap_or(failed))
+                    }
+                    state => Ok(state),
+                }
             }
             state => Ok(state),
         }
+    }
+
+    /// Pays a rebate over the members' private channels (U5). `None` if no such route carried it.
+    async fn pay_over_private(
+        self,
+        invoice: &str,
+        max_fee_msat: u64,
+    ) -> Result<Option<PaymentState>> {
+        let private = self.rebate_channels.graph(clock::unix_ms());
+        if private.channels.is_empty() {
+            return Ok(None);
+        }
+        let terms = self.rebates.decode_invoice(invoice).await?;
+        let info = self.payer.info().await?;
+        let ends = private.edges().flat_map(|edge| edge.ends).collect::<BTreeSet<Key>>();
+        let nodes: Vec<Key> = [terms.payee].into_iter().chain(ends).take(ROUTE_NODES).collect();
+
+        // Our own edges are in the node's graph, under ids that it sends by.
+        let mut edges = self.edges_of(&nodes).await?;
+        edges.extend(private.edges().filter(|edge| !edge.ends.contains(&info.key)));
+        for own in self.payer.channels().await? {
+            if !own.usable || own.can_send_sat.saturating_mul(1_000) < terms.amount_msat {
+                edges.retain(|edge| edge.id != own.id);
+            }
+        }
+
+        for _ in 0..PRIVATE_ROUTES {
+            let [debtor, creditor] = [info.key, terms.payee].map(NodeKey::from);
+            let route = debal_joint::rebate_route(
+                &edges,
+                debtor,
+                creditor,
+                terms.amount_msat,
+                max_fee_msat,
+            );
+            let Some(named) = route else { break };
+            let mut hops = named.clone();
+            private.resolve(&mut hops);
+
+            let attempt = self.rebates.pay_over(invoice, &hops, info.height).await?;
+            if !matches!(attempt.state, PaymentState::Failed { .. }) {
+                return Ok(Some(attempt.state));
+            }
+            let Some(failed) = named.get(attempt.failed_hop.unwrap_or(0)) else { break };
+            edges.retain(|edge| edge.id != failed.id);
+        }
+        Ok(None)
     }
 
     async fn resolve(self, id: CycleId, hash: PaymentHash) -> Result<Input> {

@@ -5,9 +5,10 @@ use super::bids::BidResult;
 use super::news::{empty_plan, member_name, slow_correction};
 use crate::error::ApiError;
 use crate::group::link::{GroupView, MemberView};
-use debal_cycles::{Summary, Tier};
+use debal_cycles::{NodeKey, Summary, Tier};
 use debal_joint::EmptyPlan;
 use debal_liquidity::status::{BidSummary, Scid};
+use debal_liquidity::{Goal, Mode};
 use debal_rebalance::belief::BalanceEstimate;
 use debal_types::ChannelId;
 use serde::Serialize;
@@ -64,6 +65,8 @@ impl Handle {
         let no_group = || ApiError::new("unsupported", "this agent is not in a group");
         let view = self.view().ok_or_else(no_group)?;
         let open_channels = self.desk.picture(|pass| pass.channels.len()).unwrap_or(0);
+        let lends =
+            self.config().goal == Goal::Balance && self.desk.policy().group_mode != Mode::Observe;
         let state = self.state();
         let member = |member: &MemberView| {
             let summary = state.summaries.get(&member.key);
@@ -77,16 +80,27 @@ impl Handle {
         let planned = state.plan_epoch == Some(view.epoch);
         let shared = state.published.as_ref().map_or(open_channels, |own| own.channels.len());
         let explained = |reason| explanation(reason, &view, open_channels.saturating_sub(shared));
+        // A plan from before the operator chose the goal says nothing about it.
+        let is_current = planned && (!lends || state.own_lending(&view).is_some());
+        let loan = |((lender, channel), sat): (&(NodeKey, ChannelId), &u64)| {
+            json!({
+                "key": lender.to_string(),
+                "alias": member_name(Some(&view), *lender),
+                "channel": channel.to_string(),
+                "lent_sat": sat,
+            })
+        };
         Ok(json!({
             "epoch": view.epoch,
             "remaining_s": view.epoch_ends.saturating_duration_since(Instant::now()).as_secs(),
             "leader_alias": view.leader.map(|leader| member_name(Some(&view), leader)),
             "planned": planned,
-            "empty_reason": state.empty_reason.as_ref().filter(|_| planned).map(explained),
+            "empty_reason": state.empty_reason.as_ref().filter(|_| is_current).map(explained),
             "slowed_by": slow_correction(&state.slowing_limits, &view).filter(|_| planned),
             "estimates": state.estimates,
             "members": view.members.iter().map(member).collect::<Vec<_>>(),
             "cycles": cycles.collect::<Vec<_>>(),
+            "loans": state.borrowed_sat.iter().filter(|_| planned).map(loan).collect::<Vec<_>>(),
             "bids": state.bids.iter().map(BidResult::to_json).collect::<Vec<_>>(),
         }))
     }

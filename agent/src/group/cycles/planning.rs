@@ -5,19 +5,25 @@ use crate::supervisor::{Supervisor, Task};
 use debal_cycles::{
     Cycle, CycleId, NodeKey, Observation, Outcome, Plan, PlanRequest, RefusedChannels, Summary,
 };
-use debal_joint::{Calibration, EmptyPlan, HopSource, Limit, Planner};
+use debal_joint::{Calibration, EmptyPlan, HopSource, Limit, Planner, PrivateGraph};
 use debal_rebalance::belief::BalanceEstimate;
-use debal_rebalance::map::Hop;
+use debal_rebalance::map::{Edge, Hop};
 use debal_rebalance::node::Graph;
 use debal_types::ChannelId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::{mpsc, oneshot};
 
 /// Jobs that wait. The summaries and reports of a full group's round fit.
 const QUEUE: usize = 2_048;
 
 struct Worker {
+    me: NodeKey,
     planner: Planner,
+    /// The node's graph, which also has its own private channels.
+    edges: Vec<Edge>,
+    /// The node's announced channels.
+    public: BTreeSet<u64>,
+    private: PrivateGraph,
     aliases: BTreeMap<NodeKey, String>,
 }
 
@@ -47,10 +53,17 @@ pub(super) struct Planning(mpsc::Sender<Job>);
 
 impl Planning {
     /// The thread ends when this is dropped.
-    pub(super) fn start(planner: Planner, supervisor: &Supervisor) -> Option<Self> {
+    pub(super) fn start(me: NodeKey, planner: Planner, supervisor: &Supervisor) -> Option<Self> {
         let (jobs, mut queue) = mpsc::channel::<Job>(QUEUE);
         let started = supervisor.spawn_thread(Task::Planner, async move || {
-            let mut worker = Worker { planner, aliases: BTreeMap::new() };
+            let mut worker = Worker {
+                me,
+                planner,
+                edges: Vec::new(),
+                public: BTreeSet::new(),
+                private: PrivateGraph::default(),
+                aliases: BTreeMap::new(),
+            };
             while let Some(job) = queue.recv().await {
                 job(&mut worker, clock::unix_ms() / 1_000);
             }
@@ -74,12 +87,30 @@ impl Planning {
         answered
     }
 
-    pub(super) fn set_graph(&self, graph: Graph) {
+    /// Takes the node's announced channels, and its graph if that was read anew.
+    pub(super) fn set_graph(&self, graph: Option<Graph>, public: BTreeSet<u64>) {
         self.submit(move |worker, now_s| {
-            worker.planner.set_graph(&graph, now_s);
-            worker.aliases =
-                graph.names.into_iter().map(|(key, name)| (key.into(), name)).collect();
+            if graph.is_none() && worker.public == public {
+                return;
+            }
+            worker.public = public;
+            if let Some(Graph { edges, names }) = graph {
+                worker.edges = edges;
+                worker.aliases = names.into_iter().map(|(key, name)| (key.into(), name)).collect();
+            }
+            worker.update_graph(now_s);
         });
+    }
+
+    pub(super) fn set_private_graph(&self, private: PrivateGraph) {
+        self.submit(move |worker, now_s| {
+            worker.private = private;
+            worker.update_graph(now_s);
+        });
+    }
+
+    pub(super) fn learn_balances(&self, member: NodeKey, summary: Summary) {
+        self.submit(move |worker, now_s| worker.planner.learn_balances(member, &summary, now_s));
     }
 
     pub(super) fn learn_summary(&self, member: NodeKey, summary: Summary) {
@@ -158,6 +189,16 @@ impl Planning {
 }
 
 impl Worker {
+    /// A plan goes to all members, so the planner must not know a private channel by its own id.
+    fn update_graph(&mut self, now_s: u64) {
+        let me = self.me.into();
+        let is_public = |edge: &&Edge| !edge.ends.contains(&me) || self.public.contains(&edge.id);
+        let public = self.edges.iter().filter(is_public).cloned();
+        let graph =
+            Graph { edges: public.chain(self.private.edges()).collect(), ..Graph::default() };
+        self.planner.set_graph(&graph, now_s);
+    }
+
     fn sync(&mut self, now_s: u64) -> Calibration {
         if let Err(error) = self.planner.sync(now_s) {
             tracing::debug!(%error, "the estimator's state was not saved");
@@ -174,7 +215,7 @@ impl Worker {
         let mut route =
             Route { senders, probabilities_ppm, sources, hops: None, refused_channel: None };
         match opened.map(|_| self.planner.route(cycle)) {
-            Some(Ok(hops)) => route.hops = Some(hops),
+            Some(Ok(hops)) => self.private.resolve(route.hops.insert(hops)),
             Some(Err(error)) => {
                 tracing::info!(%error, "a planned route does not match our graph");
                 route.refused_channel = error.channel();

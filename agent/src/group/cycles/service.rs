@@ -5,6 +5,7 @@ use super::epochs::Epochs;
 use super::journal::{self, Journal};
 use super::node::{CheckedStatement, Lightning};
 use super::planning::{Planning, Route};
+use super::private::{OwnChannel, Sharing};
 use super::refusals::Refusals;
 use super::{Command, Handle, interceptor};
 use crate::clock;
@@ -16,6 +17,8 @@ use crate::node::NodeClient;
 use crate::supervisor;
 use debal_cycles::lending::Lending;
 use debal_cycles::participation::Participation;
+use debal_cycles::private::{PrivateChannels, is_private_name};
+use debal_cycles::refresh::Refresh;
 use debal_cycles::{
     CycleId, CycleLimit, Effect, EpochInput, Event, Extension as _, Input, Message, NodeKey,
     NodeState, Observation, Outcome, PaymentHash, Plan, RefusedChannels, Task, Urgency,
@@ -59,6 +62,7 @@ pub(super) enum Reader {
     Summary(Vec<Observation>),
     Plan(Plan, BTreeMap<CycleId, Route>),
     Forwards,
+    Refresh { asks_circle: bool },
 }
 
 /// The result of an asynchronous task.
@@ -69,6 +73,7 @@ pub(super) enum Done {
     Paid(CycleId, Input),
     Checked(NodeKey, Option<CheckedStatement>),
     Task(Task, Option<Input>),
+    PrivateChannels(Vec<OwnChannel>),
     Nothing,
 }
 
@@ -81,7 +86,7 @@ struct Runs {
 
 pub(super) struct Service<'a> {
     pub(super) handle: &'a Handle,
-    node: Lightning<'a>,
+    pub(super) node: Lightning<'a>,
     directory: PathBuf,
     journal: Journal,
     pub(super) books: Books,
@@ -91,6 +96,8 @@ pub(super) struct Service<'a> {
     pub(super) planning: Option<Planning>,
     /// `None` outside a group.
     pub(super) epochs: Option<Epochs>,
+    /// `None` outside a group.
+    pub(super) sharing: Option<Sharing>,
     /// The payments of the cycles that we may open.
     pub(super) orders: BTreeMap<CycleId, Order>,
     pub(super) pending: FuturesUnordered<LocalBoxFuture<'a, Done>>,
@@ -117,6 +124,7 @@ pub(super) async fn run(parts: Parts, mut commands: mpsc::Receiver<Command>) {
             payer: &*payer,
             graph: &graph,
             rebates: &*handle.rebates,
+            rebate_channels: &handle.rebate_channels,
             refusals: &refusals,
         },
         directory,
@@ -127,6 +135,7 @@ pub(super) async fn run(parts: Parts, mut commands: mpsc::Receiver<Command>) {
         view: None,
         planning: None,
         epochs: None,
+        sharing: None,
         orders: BTreeMap::new(),
         pending: FuturesUnordered::new(),
         readers: Vec::new(),
@@ -166,6 +175,7 @@ impl<'a> Service<'a> {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut idle_ticks = interval(IDLE_TICK);
         idle_ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut forming = self.handle.link.forming();
         views.mark_changed();
         while !(*stop.borrow_and_update() && self.paying.is_empty()) {
             let idle = self.view.is_none()
@@ -178,6 +188,8 @@ impl<'a> Service<'a> {
                     self.on_view(view);
                     self.handle.update_contacts();
                 }
+                // Own payments may have waited.
+                Ok(()) = forming.changed() => self.handle.desk.wake(),
                 Some(message) = inbound.recv() => self.receive(message)?,
                 Some(message) = direct.recv() => self.receive_direct(message)?,
                 Some(done) = self.pending.next() => self.finish(done)?,
@@ -194,6 +206,10 @@ impl<'a> Service<'a> {
 
     fn tick(&mut self) -> Result {
         self.handle.update_contacts();
+        self.update_private_channels();
+        if let Some(view) = &self.view {
+            self.handle.state().network.sample(view, clock::unix_ms());
+        }
         self.apply(Input::Tick)
     }
 
@@ -201,12 +217,13 @@ impl<'a> Service<'a> {
         let identity = |view: &Option<GroupView>| view.as_ref().map(|it| (it.id, it.me));
         if identity(&view) != identity(&self.view) {
             self.epochs = view.as_ref().map(|view| Epochs::new(view.me));
+            self.sharing = view.as_ref().map(|view| Sharing::new(view.me));
             self.planning = view.as_ref().and_then(|view| {
                 self.handle.state().member.restart_as(view.me);
                 let planner = Planner::new(view.me, Some(&self.directory));
                 let planner = planner.with_prior(self.handle.config().prior);
                 let planner = planner.with_inbound_fees(self.node.payer.sees_inbound_fees());
-                Planning::start(planner, &self.handle.supervisor)
+                Planning::start(view.me, planner, &self.handle.supervisor)
             });
             self.handle.desk.update_policy(|policy| {
                 let of_member = self.handle.config().cycle_mode();
@@ -219,18 +236,33 @@ impl<'a> Service<'a> {
             state.lending.clear();
             state.participation.clear();
             state.bids.clear();
+            state.network = Default::default();
+            state.private_names.clear();
+            state.private_obstacles.clear();
             drop(state);
             self.handle.desk.wake();
         }
         if let Some(view) = &view {
             self.handle.trust.follow_roster(view);
         }
+
+        let trusted =
+            |view: &Option<GroupView>| view.as_ref().map(|view| self.handle.trusted_members(view));
+        if trusted(&view) != trusted(&self.view) {
+            // A listed node has joined, and the loans must name it.
+            self.handle.desk.wake();
+            self.note_change();
+        }
         self.view = view;
+        self.update_private_channels();
     }
 
     fn on_command(&mut self, command: Command) -> Result {
         match command {
-            Command::Pass(graph) => self.set_graph(graph),
+            Command::Pass(graph) => {
+                self.set_graph(graph);
+                self.read_private_channels();
+            }
             Command::Operator(input, done) => {
                 self.apply(input)?;
                 // The operator may have stopped waiting.
@@ -241,12 +273,16 @@ impl<'a> Service<'a> {
     }
 
     fn set_graph(&self, graph: Option<Graph>) {
-        if let Some((planning, graph)) = self.planning.as_ref().zip(graph) {
-            planning.set_graph(graph);
+        if let Some(planning) = &self.planning {
+            planning.set_graph(graph, self.handle.state().public.clone());
         }
     }
 
     fn receive(&mut self, Inbound { from, payload }: Inbound) -> Result {
+        // Shows an operator all that the group tells this node.
+        let in_hex = || payload.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+        tracing::trace!(target: "group_payloads", ?from, payload = in_hex(), "received a payload");
+
         if let Some(refused) = RefusedChannels::from_payload(&payload) {
             self.learn_refused(from, refused);
             return Ok(());
@@ -261,6 +297,16 @@ impl<'a> Service<'a> {
         }
         if let Some(participation) = Participation::from_payload(&payload) {
             self.receive_participation(from, participation);
+            return Ok(());
+        }
+        if let Some(refresh) = Refresh::from_payload(&payload) {
+            self.drive_epoch(EpochInput::Refresh(from, refresh));
+            return Ok(());
+        }
+        if let Some((message, sharing)) =
+            PrivateChannels::from_payload(&payload).zip(self.sharing.as_mut())
+        {
+            sharing.book.receive(from, message, clock::unix_ms());
             return Ok(());
         }
         if let Some(limit) = CycleLimit::from_payload(&payload) {
@@ -307,6 +353,7 @@ impl<'a> Service<'a> {
     /// Tells the group at which channels our graph differs from the routes that we were to open.
     fn name_refused_channels(&self, routes: &BTreeMap<CycleId, Route>) {
         let channels = routes.values().filter_map(|route| route.refused_channel);
+        let channels = channels.filter(|channel| !is_private_name(*channel));
         if let Some((refused, view)) = RefusedChannels::new(channels).zip(self.view.as_ref()) {
             self.handle.link.publish(Topic::Receipts, refused.to_payload());
             self.learn_refused(view.me, refused);
@@ -326,6 +373,7 @@ impl<'a> Service<'a> {
                             self.name_refused_channels(&routes);
                             self.consider(plan, routes, &node)?;
                         }
+                        Reader::Refresh { asks_circle } => self.publish_refresh(asks_circle),
                         Reader::Forwards => {}
                     }
                 }
@@ -355,6 +403,11 @@ impl<'a> Service<'a> {
                     }
                     (_, Some(input)) => self.apply(input)?,
                     (_, None) => {}
+                }
+            }
+            Done::PrivateChannels(own) => {
+                if let Some(sharing) = &mut self.sharing {
+                    sharing.own = own;
                 }
             }
             Done::Nothing => {}
@@ -390,7 +443,7 @@ impl<'a> Service<'a> {
         let is_failed_rebate = matches!(input, Input::RebateFailed(_));
         let step = self.handle.with_budget(|state| {
             if stale {
-                state.member.set_offers(debal_cycles::Offers::default());
+                state.member.withdraw_offers();
             }
             if let Input::InvoicePaid(hash) | Input::RebatePaid(hash, _) = input {
                 state.rebate_hashes.insert(hash);

@@ -2,15 +2,15 @@
 
 use super::entry::Entry;
 use super::news::{empty_plan, member_name, sat, slow_correction, suspended};
-use super::{Handle, State};
+use super::{Handle, State, private};
 use crate::clock;
 use crate::group::link::GroupView;
 use debal_cycles::lending::{Lending, Loan};
 use debal_cycles::limits::BUCKETS;
 use debal_cycles::participation::{OpenRequest, Participation};
 use debal_cycles::{Balance, ChannelSummary, Tiers};
-use debal_liquidity::Mode;
-use debal_liquidity::status::{CycleStatus, EstimatorScores, MemberTrust};
+use debal_liquidity::status::{CycleStatus, EstimatorScores, MemberTrust, NetworkStatus};
+use debal_liquidity::{Goal, Mode};
 use serde_json::{Value, json};
 
 const NO_NEED: &str = "no public channel needs a rebalance";
@@ -20,7 +20,13 @@ fn sum(balances: &[Balance], of: fn(&Balance) -> u64) -> u64 {
 }
 
 /// The state of cycles, or the reason why there are none.
-fn situation(state: &State, view: Option<&GroupView>, mode: Mode, paused: bool) -> String {
+fn situation(
+    state: &State,
+    view: Option<&GroupView>,
+    mode: Mode,
+    paused: bool,
+    lends: bool,
+) -> String {
     let open = state.member.in_flight().count();
     let offers = |of: fn(&ChannelSummary) -> &Tiers| {
         let channels = state.published.iter().flat_map(|summary| summary.channels.iter());
@@ -40,6 +46,9 @@ fn situation(state: &State, view: Option<&GroupView>, mode: Mode, paused: bool) 
             "all other members are offline"
         }
         _ if state.published.is_none() => "waiting for the first poll of the node",
+        (Some(view), _) if lends && (state.awaits_plan || state.own_lending(view).is_none()) => {
+            "waiting for a plan with the members' new loans"
+        }
         (Some(view), _) if state.own_lending(view).is_some() => match &state.empty_reason {
             _ if view.leader.is_none() => "waiting for a leader",
             Some(reason) => return empty_plan(reason, view),
@@ -101,7 +110,7 @@ fn participation_rows(participation: Participation) -> Value {
 
 impl State {
     /// The loans that were published with the last summary.
-    fn own_lending(&self, view: &GroupView) -> Option<&Lending> {
+    pub(super) fn own_lending(&self, view: &GroupView) -> Option<&Lending> {
         let epoch = self.published.as_ref()?.epoch;
         self.lending.get(&view.me).filter(|lending| lending.epoch() == epoch)
     }
@@ -115,6 +124,8 @@ impl Handle {
         let awaits_approval = self.desk.book(|book| book.read().waiting().next().is_some());
         let trust = self.member_trust();
         let unverified = self.unverified_rebates();
+        let network = self.network();
+        let lends = self.config().goal == Goal::Balance;
         let state = self.state();
         let (balances, totals) = (state.member.balances(clock::unix_ms()), state.log.totals);
         if view.is_none() && balances.is_empty() && state.log.entries.is_empty() {
@@ -123,9 +134,13 @@ impl Handle {
         let to_us = sum(&balances, |it| it.net_msat.max(0).unsigned_abs());
         let by_us = sum(&balances, |it| it.net_msat.min(0).unsigned_abs());
         let disputed = sum(&balances, |it| it.disputed_msat);
-        let situation = situation(&state, view.as_ref(), mode, paused);
+        let situation = situation(&state, view.as_ref(), mode, paused, lends);
         let mut lines = vec![format!("Cycles: {situation}")];
         lines.extend(trust_line(&trust));
+        if let Some(view) = &view {
+            let shared = state.private_names.len();
+            lines.extend(private::status_lines(shared, &state.private_obstacles, view));
+        }
         if !balances.is_empty() {
             let (to_us, by_us, disputed) = (sat(to_us), sat(by_us), sat(disputed));
             lines.push(format!(
@@ -163,9 +178,16 @@ impl Handle {
             overdue_msat: sum(&balances, overdue),
             unverified,
             trust,
+            network,
             failure: state.failure.clone(),
             estimator: state.calibration.map(scores),
         })
+    }
+
+    /// The members' channels, under the goal `balance`.
+    pub(crate) fn network(&self) -> Option<NetworkStatus> {
+        let view = self.view().filter(|_| self.config().goal == Goal::Balance)?;
+        self.state().network.status(&view, clock::unix_ms())
     }
 
     /// The newest cycles of the group, oldest first.
@@ -185,15 +207,21 @@ impl Handle {
         let urgent = urgency.as_ref().map_or(&[][..], |urgency| urgency.channels());
         let participation = self.state().participation.get(&view.me).cloned();
         let participation = participation.filter(|own| own.epoch() == summary.epoch);
+        let private_names = self.state().private_names.clone();
+        let published_id = |own: &debal_rebalance::node::Channel| {
+            private_names.get(&debal_types::ChannelId(own.id)).map_or(own.id, |name| name.0)
+        };
         let step = 100 / u64::from(BUCKETS);
         let shared = |it: &ChannelSummary| {
-            let alias = channels.iter().find(|own| own.id == it.channel.0).map(|own| &own.name);
+            let alias =
+                channels.iter().find(|own| published_id(own) == it.channel.0).map(|own| &own.name);
             let percent = [0, 1].map(|end| (u64::from(it.bucket) + end) * step);
             json!({ "channel": it.channel.to_string(), "alias": alias, "local_percent": percent,
                 "receive": it.receive, "send": it.send })
         };
-        let kept =
-            channels.iter().filter(|own| summary.channels.iter().all(|it| it.channel.0 != own.id));
+        let kept = channels
+            .iter()
+            .filter(|own| summary.channels.iter().all(|it| it.channel.0 != published_id(own)));
         let kept = kept.map(|own| json!({ "channel": debal_types::ChannelId(own.id).to_string(), "alias": own.name }));
         let observed = |it: &debal_cycles::Observation| {
             let mut shown = json!(it);

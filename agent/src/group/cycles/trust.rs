@@ -1,9 +1,10 @@
 //! The members that may borrow free of charge under the goal `balance`.
 //!
-//! Only the operator adds to them: by choosing the goal, which confirms the present members, or by
-//! naming one. Nothing that the group sends does.
+//! Only the operator adds to them: by `group.members`, by choosing the goal without such a list,
+//! which confirms the present members, or by naming one. Nothing that the group sends does.
 
 use super::Handle;
+use crate::config::GroupConfig;
 use crate::error::ApiError;
 use crate::events::{Feed, report};
 use crate::group::Membership;
@@ -47,6 +48,18 @@ impl Trusted {
         }
     }
 
+    /// A revocation outranks the list.
+    fn contains(&self, key: StoredKey) -> bool {
+        let is_listed = self.goal == Some(Goal::Balance) && self.listed.contains(&key);
+        self.members.contains(&key) || (is_listed && !self.revoked.contains(&key))
+    }
+
+    /// A key that leaves the list loses its trust, even if the operator has also confirmed it.
+    fn set_list(&mut self, listed: BTreeSet<StoredKey>) {
+        self.members.retain(|key| listed.contains(key) || !self.listed.contains(key));
+        self.listed = listed;
+    }
+
     fn revoke(&mut self, named: &BTreeSet<StoredKey>) {
         self.members.retain(|key| !named.contains(key));
         self.revoked.extend(named);
@@ -56,6 +69,7 @@ impl Trusted {
     /// neither is a start that only brings back an earlier choice.
     fn is_confirmed_by(&self, goal: Goal, occasion: Occasion) -> bool {
         goal == Goal::Balance
+            && self.listed.is_empty()
             && self.goal == Some(Goal::Earnings)
             && (occasion == Occasion::Reload || !self.has_left_goal)
     }
@@ -65,6 +79,7 @@ impl Trusted {
         *self = Self {
             goal: Some(goal),
             revoked: std::mem::take(&mut self.revoked),
+            listed: std::mem::take(&mut self.listed),
             has_left_goal: self.has_left_goal || self.goal == Some(Goal::Balance),
             ..Self::default()
         };
@@ -102,16 +117,18 @@ pub(super) struct TrustStore {
 }
 
 impl TrustStore {
-    pub(super) fn open(directory: DataDir, feed: Feed, goal: Goal) -> Self {
+    pub(super) fn open(directory: DataDir, feed: Feed, config: &GroupConfig) -> Self {
+        let listed = || config.members.iter().map(|node| StoredKey(node.key)).collect();
         let trusted = directory.trusted().unwrap_or_else(|error| {
             let path = directory.trusted_file();
             let text = format!("No member is trusted: cannot read {}: {error}", path.display());
             report(&feed, "group_problem", text);
-            Trusted::default()
+            // The file may have had revocations.
+            Trusted { revoked: listed(), ..Trusted::default() }
         });
 
         let store = Self { directory, feed, trusted: Mutex::new(trusted) };
-        store.set_goal(goal, Occasion::Start);
+        store.configure(config, Occasion::Start);
         store
     }
 
@@ -120,14 +137,20 @@ impl TrustStore {
     }
 
     pub(super) fn contains(&self, member: NodeKey) -> bool {
-        self.trusted().members.contains(&StoredKey(member))
+        self.trusted().contains(StoredKey(member))
     }
 
     fn is_revoked(&self, member: NodeKey) -> bool {
         self.trusted().revoked.contains(&StoredKey(member))
     }
 
-    pub(super) fn set_goal(&self, goal: Goal, occasion: Occasion) {
+    pub(super) fn configure(&self, config: &GroupConfig, occasion: Occasion) {
+        let listed = config.members.iter().map(|node| StoredKey(node.key)).collect();
+        self.change_or_report(|trusted| trusted.set_list(listed));
+        self.set_goal(config.goal, occasion);
+    }
+
+    fn set_goal(&self, goal: Goal, occasion: Occasion) {
         let before = self.trusted().clone();
         if before.goal == Some(goal) {
             return;
@@ -189,6 +212,10 @@ fn others(view: &GroupView) -> impl Iterator<Item = &MemberView> {
 }
 
 impl Handle {
+    pub(super) fn trusted_members(&self, view: &GroupView) -> BTreeSet<NodeKey> {
+        others(view).map(|member| member.key).filter(|key| self.trust.contains(*key)).collect()
+    }
+
     pub(super) fn partners(&self, view: &GroupView) -> Partners {
         if self.config().goal != Goal::Balance {
             return Partners::default();
@@ -216,14 +243,30 @@ impl Handle {
 
     /// Empty unless the goal is `balance`.
     pub(super) fn member_trust(&self) -> Vec<MemberTrust> {
-        let view = self.view().filter(|_| self.config().goal == Goal::Balance);
-        let row = |member: &MemberView| MemberTrust {
-            key: member.key.to_string(),
-            alias: member.alias.clone(),
-            trusted: self.trust.contains(member.key),
-            revoked: self.trust.is_revoked(member.key),
+        let config = self.config();
+        let Some(view) = self.view().filter(|_| config.goal == Goal::Balance) else {
+            return Vec::new();
         };
-        view.iter().flat_map(others).map(row).collect()
+
+        let row = |member: &MemberView| {
+            let trusted = self.trust.contains(member.key);
+            let revoked = self.trust.is_revoked(member.key);
+            let state = self.state();
+            let published_epoch = state.summaries.get(&member.key).map(|summary| summary.epoch);
+            let lending = (state.lending.get(&member.key))
+                .filter(|lending| published_epoch.is_none_or(|epoch| lending.epoch() >= epoch));
+            MemberTrust {
+                key: member.key.to_string(),
+                alias: member.alias.clone(),
+                trusted,
+                revoked,
+                listed: config.members.iter().any(|node| node.key == member.key),
+                has_goal: (lending.is_some() || published_epoch.is_some())
+                    .then(|| lending.is_some()),
+                trusts_us: lending.map(|lending| lending.trusts(view.me)),
+            }
+        };
+        others(&view).map(row).collect()
     }
 
     /// Trusts the member with this alias or key, or all present ones; or revokes that trust.
@@ -315,6 +358,27 @@ mod tests {
         assert!(!trusts_after(&[member(ME, 1, None), member(BOB, 3, None)]));
         assert!(!trusts_after(&[member(ME, 1, None), member(BOB, 4, Some(3))]));
         assert!(!trusts_after(&[member(ME, 3, None), member(BOB, 2, None)]));
+    }
+
+    #[test]
+    fn the_list_grants_trust_until_the_key_leaves_it_or_is_revoked() {
+        let listed = || BTreeSet::from([key(ME), key(BOB)]);
+        let mut trusted = Trusted::default();
+        trusted.change_goal(Goal::Earnings);
+        trusted.set_list(listed());
+        assert!(!trusted.contains(key(BOB)));
+        assert!(!trusted.is_confirmed_by(Goal::Balance, Occasion::Reload), "a guest is not listed");
+
+        trusted.change_goal(Goal::Balance);
+        assert!(trusted.contains(key(BOB)));
+        trusted.revoke(&[key(BOB)].into());
+        trusted.set_list(listed());
+        assert!(!trusted.contains(key(BOB)));
+
+        let mut confirmed = trusting_bob();
+        confirmed.set_list(listed());
+        confirmed.set_list([key(ME), key(3)].into());
+        assert!(!confirmed.contains(key(BOB)));
     }
 
     #[test]

@@ -197,12 +197,7 @@ impl LndNetwork {
     /// # Errors
     /// The first step that a node refuses.
     pub async fn open(&mut self, channels: &[NewChannel]) -> Result<Vec<Opened>> {
-        self.pay_openers(channels).await?;
-        let points: Vec<String> = stream::iter(channels.iter().map(|new| self.open_one(new)))
-            .buffered(AT_ONCE)
-            .try_collect()
-            .await?;
-        self.mine(ANNOUNCED_AFTER).await?;
+        let points = self.fund(channels, false).await?;
         let ids = self.usable(&points).await?;
         let opened = channels
             .iter()
@@ -211,6 +206,21 @@ impl LndNetwork {
         self.opened = opened.collect();
         self.tell_policies().await?;
         Ok(self.opened.clone())
+    }
+
+    /// Opens channels that are not announced, and keep lnd's default policies.
+    #[doc(hidden)]
+    pub async fn open_private(&self, channels: &[NewChannel]) -> Result<()> {
+        self.usable(&self.fund(channels, true).await?).await.map(drop)
+    }
+
+    /// Returns the funding outpoints, once they are confirmed.
+    async fn fund(&self, channels: &[NewChannel], is_private: bool) -> Result<Vec<String>> {
+        self.pay_openers(channels).await?;
+        let opening = channels.iter().map(|new| self.open_one(new, is_private));
+        let points = stream::iter(opening).buffered(AT_ONCE).try_collect().await?;
+        self.mine(ANNOUNCED_AFTER).await?;
+        Ok(points)
     }
 
     /// The coins of all blocks are the first node's: each opener gets one for each of its channels.
@@ -265,7 +275,7 @@ impl LndNetwork {
         self.mine(1).await
     }
 
-    async fn open_one(&self, new: &NewChannel) -> Result<String> {
+    async fn open_one(&self, new: &NewChannel, is_private: bool) -> Result<String> {
         let [from, to] = new.opener();
         let (from, other) = (&self.member(from)?.rest, self.member(to)?);
         let host = format!("127.0.0.1:{}", self.ground(|ground| ground.node_ports(to)[2]));
@@ -275,6 +285,7 @@ impl LndNetwork {
             "node_pubkey_string": other.key,
             "local_funding_amount": new.capacity_sat,
             "push_sat": pushed_sat,
+            "private": is_private,
             // lnd takes its largest coin first: a large channel may need a small one's change.
             "spend_unconfirmed": true,
             "sat_per_vbyte": 2,

@@ -53,6 +53,17 @@ pub fn allow_list() -> impl Iterator<Item = &'static str> {
     METHODS.iter().map(|method| method.name)
 }
 
+/// A route as `sendpay` takes it.
+pub(super) fn route(hops: &[Hop]) -> Vec<Value> {
+    let hop = |hop: &Hop| {
+        json!({
+            "id": hop.to, "channel": channel_text(hop.channel_id),
+            "amount_msat": hop.amount_msat, "delay": hop.delay,
+        })
+    };
+    hops.iter().map(hop).collect()
+}
+
 /// One node that pays itself.
 #[derive(Debug)]
 pub struct Around {
@@ -175,7 +186,7 @@ impl Half {
 }
 
 /// What the node says of a payment that came back.
-fn failed(refusal: &Refusal) -> Course {
+pub(super) fn failed(refusal: &Refusal) -> Course {
     let data = &refusal.data;
     let at = data.get("erring_index").and_then(Value::as_u64).unwrap_or(0);
     let name = data.get("failcodename").and_then(Value::as_str).unwrap_or(&refusal.message);
@@ -288,14 +299,8 @@ impl Around {
         secret: &str,
         label: Option<&str>,
     ) -> Result<Course> {
-        let hop = |hop: &Hop| {
-            json!({
-                "id": hop.to, "channel": channel_text(hop.channel_id),
-                "amount_msat": hop.amount_msat, "delay": hop.delay,
-            })
-        };
         let mut params = json!({
-            "route": hops.iter().map(hop).collect::<Vec<_>>(), "payment_hash": payment_hash,
+            "route": route(hops), "payment_hash": payment_hash,
             "payment_secret": secret, "groupid": GROUP,
         });
         if let Some(label) = label {

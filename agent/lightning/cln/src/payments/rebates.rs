@@ -3,16 +3,19 @@
 //! lightningd refuses to send a hash that is pending or paid, whichever plugin requests it. Hashes,
 //! keys and preimages are in hex.
 
+use super::around::{Course, Hop, failed, route};
+use super::method::{SEND_PAY, WAIT_SEND_PAY};
 use crate::channel::Channel;
 use crate::client::Cln;
 use crate::error::{Error, Result};
 use crate::forward::Forward;
 use crate::method::{AllowList, Kind, LIST_FORWARDS, LIST_PEER_CHANNELS, MIB, Method, read};
-use crate::number::Msat;
+use crate::number::{Msat, channel_number};
 use crate::socket::Limits;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -30,7 +33,7 @@ const LOST_AFTER_S: u64 = 600;
 /// Most forwards of one reading.
 const MAX_FORWARDS: usize = 10_000_000;
 
-static METHODS: [Method; 9] = [
+static METHODS: [Method; 11] = [
     read(LIST_PEER_CHANNELS, 128 * MIB, 4),
     read(LIST_FORWARDS, 64 * MIB, 4),
     Method { kind: Kind::Repeatable, ..read(INVOICE, MIB, 1) },
@@ -40,6 +43,8 @@ static METHODS: [Method; 9] = [
     Method { kind: Kind::Write, ..read(XPAY, MIB, 2) },
     Method { kind: Kind::Write, ..read(PAY, MIB, 2) },
     read(LIST_PAYS, 16 * MIB, 1),
+    Method { kind: Kind::Write, ..read(SEND_PAY, MIB, 1) },
+    read(WAIT_SEND_PAY, MIB, 4),
 ];
 
 /// Names of the methods a [`Rebates`] may call.
@@ -106,6 +111,22 @@ pub enum PayStatus {
 #[derive(Deserialize)]
 struct Created {
     bolt11: String,
+}
+
+#[derive(Deserialize)]
+struct AliasedChannels {
+    channels: Vec<AliasedChannel>,
+}
+
+#[derive(Deserialize)]
+struct AliasedChannel {
+    short_channel_id: Option<String>,
+    alias: Option<LocalAlias>,
+}
+
+#[derive(Deserialize)]
+struct LocalAlias {
+    local: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -204,6 +225,19 @@ impl Rebates {
         self.cln.list_channels().await
     }
 
+    /// The aliases by which our node forwards, by the ids of the confirmed channels.
+    ///
+    /// # Errors
+    /// Those of any read.
+    #[doc(hidden)]
+    pub async fn local_aliases(&self) -> Result<BTreeMap<u64, u64>> {
+        let listed: AliasedChannels = self.cln.call(LIST_PEER_CHANNELS, json!({})).await?;
+        let ids = |channel: AliasedChannel| {
+            channel_number(&channel.short_channel_id?).zip(channel_number(&channel.alias?.local?))
+        };
+        Ok(listed.channels.into_iter().filter_map(ids).collect())
+    }
+
     /// The forwards that settled at or after a Unix second, oldest first.
     ///
     /// # Errors
@@ -236,6 +270,8 @@ impl Rebates {
         let params = json!({
             "label": label, "preimage": preimage, "amount_msat": amount_msat,
             "description": description, "expiry": expiry_s,
+            // A node without public channels would otherwise name those of its customers.
+            "exposeprivatechannels": false,
         });
         Ok(self.cln.call::<Created>(INVOICE, params).await?.bolt11)
     }
@@ -303,6 +339,37 @@ impl Rebates {
             paid => paid,
         };
         paid.map(drop)
+    }
+
+    /// Pays an invoice over a route that the node's own graph lacks, and waits up to `wait_s`
+    /// seconds. Returns the hop that has failed, if any; [`Rebates::payment`] has the state.
+    ///
+    /// # Errors
+    /// [`Error::Ambiguous`] when the payment may have left; those of any read.
+    #[doc(hidden)]
+    pub async fn pay_over(
+        &self,
+        invoice: &str,
+        hops: &[Hop],
+        hash: &str,
+        secret: &str,
+        wait_s: u32,
+    ) -> Result<Option<usize>> {
+        // Without a group, lightningd begins the next one, and refuses while another is pending.
+        let params = json!({
+            "route": route(hops), "payment_hash": hash, "payment_secret": secret,
+            "bolt11": invoice, "amount_msat": hops.last().map(|hop| hop.amount_msat),
+        });
+        let mut answer = self.cln.ask::<IgnoredAny>(SEND_PAY, params).await?;
+        if answer.is_ok() {
+            let params = json!({ "payment_hash": hash, "timeout": wait_s });
+            answer = self.cln.ask(WAIT_SEND_PAY, params).await?;
+        }
+
+        Ok(answer.err().and_then(|refusal| match failed(&refusal) {
+            Course::Failed { at, .. } => Some(at),
+            _ => None,
+        }))
     }
 
     /// The state of a payment.

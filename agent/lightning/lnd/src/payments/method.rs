@@ -15,6 +15,10 @@ pub(crate) const SUBSCRIBE_INVOICE: &str = "/invoicesrpc.Invoices/SubscribeSingl
 pub(crate) const SETTLE_INVOICE: &str = "/invoicesrpc.Invoices/SettleInvoice";
 pub(crate) const CANCEL_INVOICE: &str = "/invoicesrpc.Invoices/CancelInvoice";
 pub(crate) const SEND_TO_ROUTE: &str = "/routerrpc.Router/SendToRouteV2";
+pub(crate) const SEND_TO_ROUTE_METHOD: Method = Method {
+    patience: UNTIL_ENDED,
+    ..write(SEND_TO_ROUTE, "/v2/router/route/send", "send to a route")
+};
 pub(crate) const TRACK_PAYMENT: &str = "/routerrpc.Router/TrackPaymentV2";
 pub(crate) const QUERY_MISSION_CONTROL: &str = "/routerrpc.Router/QueryMissionControl";
 pub(crate) const DELETE_PAYMENT: &str = "/lnrpc.Lightning/DeletePayment";
@@ -60,10 +64,7 @@ static METHODS: [Method; 17] = [
     ),
     repeatable(SETTLE_INVOICE, "/v2/invoices/settle", "settle a hold invoice"),
     repeatable(CANCEL_INVOICE, "/v2/invoices/cancel", "cancel a hold invoice"),
-    Method {
-        patience: UNTIL_ENDED,
-        ..write(SEND_TO_ROUTE, "/v2/router/route/send", "send to a route")
-    },
+    SEND_TO_ROUTE_METHOD,
     read(TRACK_PAYMENT, Get("/v2/router/track/{payment_hash}"), OffchainRead, "track a payment"),
     read(
         ESTIMATE_FEE,

@@ -2,8 +2,12 @@
 //!
 //! LND refuses to pay a hash that is in flight or paid, and tries a failed one again.
 
-use super::method::{CANCEL_INVOICE, LOOKUP_INVOICE, TRACK_PAYMENT, repeatable};
-use super::{Aliases, InvoiceState, OpenChannel, Payment, PaymentHash, Payments, Preimage};
+use super::method::{
+    CANCEL_INVOICE, LOOKUP_INVOICE, SEND_TO_ROUTE_METHOD, TRACK_PAYMENT, repeatable,
+};
+use super::{
+    Aliases, InvoiceState, OpenChannel, Outcome, Payment, PaymentHash, Payments, Preimage, Route,
+};
 use crate::client::Lnd;
 use crate::config::Config;
 use crate::convert::Reading;
@@ -27,7 +31,7 @@ const AMP_BITS: [u32; 2] = [30, 31];
 /// The end of every history query. LND counts nanoseconds in an `i64`, which ends in 2262.
 const FAR_FUTURE_S: u64 = 9_000_000_000;
 
-static METHODS: [Method; 8] = [
+static METHODS: [Method; 9] = [
     large(read(LIST_CHANNELS, Get("/v1/channels"), OffchainRead, "public channels"), 64 * MIB, 4),
     large(
         read(FORWARDING_HISTORY, Post("/v1/switch"), OffchainRead, "list forwarded cycles"),
@@ -39,6 +43,7 @@ static METHODS: [Method; 8] = [
     repeatable(CANCEL_INVOICE, "/v2/invoices/cancel", "cancel a rebate invoice"),
     read(DECODE_INVOICE, Get("/v1/payreq/{pay_req}"), OffchainRead, "check a rebate invoice"),
     write(SEND_PAYMENT, "/v2/router/send", "pay a rebate"),
+    SEND_TO_ROUTE_METHOD,
     read(TRACK_PAYMENT, Get("/v2/router/track/{payment_hash}"), OffchainRead, "track a payment"),
 ];
 
@@ -215,6 +220,15 @@ impl Rebates {
             return Ok(stream::empty().boxed());
         };
         Ok(stream::iter([Ok(first)]).chain(updates).boxed())
+    }
+
+    /// Pays an invoice over a route that LND's own graph lacks.
+    ///
+    /// # Errors
+    /// Those of [`Payments::send_to_route`].
+    #[doc(hidden)]
+    pub async fn send_to_route(&self, hash: PaymentHash, route: &Route) -> Result<Outcome> {
+        self.calls.send_to_route(hash, route).await
     }
 
     /// A payment as it stands now.

@@ -1,0 +1,71 @@
+//! The group's network as one member knows it from the members' loans.
+
+use serde::{Deserialize, Serialize};
+
+/// The members' channels, and how far they are from half.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NetworkStatus {
+    /// All members.
+    pub nodes: Vec<NetworkNode>,
+    /// The channels between two members. Parallel ones are added up.
+    pub channels: Vec<NetworkChannel>,
+    /// Of all lent channels, also with non-members: 0 at half, and a million if all are one-sided.
+    pub imbalance_ppm: u32,
+    /// At least this much of it follows from the nodes' totals, which no cycle changes.
+    pub irreducible_ppm: u32,
+    /// Both figures since the agent's start, oldest first.
+    pub history: Vec<ImbalanceSample>,
+    /// The time until the next epoch's plan. A request brings an earlier one.
+    pub next_plan_s: u64,
+}
+
+/// A member, and the totals of its lent channels.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NetworkNode {
+    /// Its node's key.
+    pub key: String,
+    /// Its alias, or else the beginning of its key.
+    pub alias: String,
+    /// Whether it is this node.
+    pub me: bool,
+    /// Whether its agent was heard from recently.
+    pub online: bool,
+    /// Their capacity.
+    pub capacity_sat: u64,
+    /// Their local balance.
+    pub local_sat: u64,
+    /// Its peers that are no members, or do not share the channel.
+    pub outside_channels: usize,
+    /// Whether its total is so far from half that no cycle can balance its channels.
+    pub causes_imbalance: bool,
+}
+
+/// The channels between two members.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NetworkChannel {
+    /// The key of the member that has published the figure.
+    pub from: String,
+    /// The key of its peer.
+    pub to: String,
+    /// The capacity.
+    pub capacity_sat: u64,
+    /// The balance of `from`, to 1 % of the capacity.
+    pub local_sat: u64,
+    /// The time since it was published. Later cycles are included, and later payments are not.
+    pub age_s: u64,
+}
+
+/// The imbalance at one time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ImbalanceSample {
+    /// The time.
+    pub unix_ms: u64,
+    /// See [`NetworkStatus::imbalance_ppm`].
+    pub imbalance_ppm: u32,
+    /// See [`NetworkStatus::irreducible_ppm`].
+    pub irreducible_ppm: u32,
+}

@@ -1,0 +1,165 @@
+//! The sharing of private channels: ours as the node has them, and the members' as they agree.
+
+use super::Handle;
+use super::news::member_name;
+use super::service::{Done, Service};
+use crate::clock;
+use crate::group::link::{GroupView, Topic};
+use debal_cycles::private::{
+    Description, Forwarding, Obstacle, PrivateChannelBook, PrivateView, private_name,
+};
+use debal_cycles::{Extension as _, FeePolicy, NodeKey};
+use debal_joint::PrivateGraph;
+use debal_liquidity::{Goal, Mode};
+use debal_rebalance::map::{Edge, Policy};
+use debal_rebalance::rebates::PrivateChannel;
+use debal_types::ChannelId;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// One of our private channels with a member.
+#[derive(Clone, Copy)]
+pub(super) struct OwnChannel {
+    id: ChannelId,
+    description: Description,
+}
+
+impl OwnChannel {
+    /// `None` until our graph has our policy for it.
+    pub(super) fn new(channel: &PrivateChannel, own_edges: &[Edge]) -> Option<Self> {
+        let edge = own_edges.iter().find(|edge| edge.id == channel.id)?;
+        let own_end = edge.ends.iter().position(|end| *end != channel.peer)?;
+        let policy = (*edge.policies.get(own_end)?)?;
+
+        let description = Description {
+            name: private_name(&channel.outpoint),
+            peer: channel.peer.into(),
+            capacity_sat: edge.capacity_sat,
+            forwarding: forwarding(channel, policy),
+        };
+        Some(Self { id: ChannelId(channel.id), description })
+    }
+}
+
+fn forwarding(channel: &PrivateChannel, own: Policy) -> Forwarding {
+    // The limit shrinks with each pending HTLC, which is nobody's business.
+    let max_msat = own.max_msat.min(channel.max_forward_msat);
+    let unit_msat = 10_u64.pow(max_msat.checked_ilog10().unwrap_or(0).saturating_sub(1));
+
+    let mut policy = FeePolicy::default();
+    policy.base_msat = own.base_msat;
+    policy.ppm = own.ppm;
+    policy.cltv_delta = own.delta;
+    policy.min_msat = own.min_msat;
+    policy.max_msat = max_msat / unit_msat * unit_msat;
+    policy.disabled = own.disabled;
+    Forwarding {
+        id: channel.forward_id,
+        policy,
+        inbound_msat: own.inbound_msat.try_into().unwrap_or(0),
+        inbound_ppm: own.inbound_ppm.try_into().unwrap_or(0),
+    }
+}
+
+/// The service's state for one membership.
+pub(super) struct Sharing {
+    pub(super) book: PrivateChannelBook,
+    pub(super) own: Vec<OwnChannel>,
+    /// The channels that count now.
+    pub(super) graph: PrivateGraph,
+}
+
+impl Sharing {
+    pub(super) fn new(me: NodeKey) -> Self {
+        Self { book: PrivateChannelBook::new(me), own: Vec::new(), graph: PrivateGraph::default() }
+    }
+}
+
+impl Handle {
+    fn shares_private_channels(&self) -> bool {
+        let config = self.config();
+        config.shares_private_channels
+            && config.goal == Goal::Balance
+            && config.cycle_mode() != Mode::Observe
+    }
+}
+
+impl Service<'_> {
+    /// Reads our private channels with members, if the operator has agreed to share them.
+    pub(super) fn read_private_channels(&self) {
+        let Some(view) = self.view.as_ref().filter(|_| self.handle.shares_private_channels())
+        else {
+            return;
+        };
+        let members = view.members.iter().map(|member| member.key).collect();
+        let read = self.node.private_channels(members);
+        self.spawn(async move {
+            let warn = |error| tracing::debug!(%error, "cannot read the private channels");
+            read.await.map_err(warn).map_or(Done::Nothing, Done::PrivateChannels)
+        });
+    }
+
+    /// Publishes our descriptions when they are due, and follows the channels that count. It must
+    /// precede everything that could name one, and so takes the newest roster itself (U4).
+    pub(super) fn update_private_channels(&mut self) {
+        let handle = self.handle;
+        let Some((sharing, group)) = self.sharing.as_mut().zip(handle.view()) else { return };
+        let own = sharing.own.iter().filter(|_| handle.shares_private_channels());
+        let view = PrivateView {
+            epoch: group.epoch,
+            members: group.members.iter().map(|member| member.key).collect(),
+            trusted: handle.trusted_members(&group),
+            own: own.map(|channel| channel.description).collect(),
+        };
+        if let Some(message) = sharing.book.poll(&view, clock::unix_ms()) {
+            handle.link.publish(Topic::Summaries, message.to_payload());
+        }
+
+        let channels = sharing.book.agreed(&view);
+        let is_shared = |own: &&OwnChannel| {
+            let agreed = channels.get(&own.description.name);
+            view.own.contains(&own.description)
+                && agreed.is_some_and(|agreed| agreed.ends.contains(&group.me))
+        };
+        let shared = sharing.own.iter().filter(is_shared);
+        let own_ids = shared.map(|own| (own.description.name, own.id)).collect();
+        let graph = PrivateGraph { channels, own_ids };
+        handle.state().private_obstacles = sharing.book.obstacles(&view);
+        if graph == sharing.graph {
+            return;
+        }
+
+        if graph.own_ids != sharing.graph.own_ids {
+            let names = graph.own_ids.iter().map(|(name, own)| (*own, *name));
+            handle.state().private_names = names.collect::<BTreeMap<_, _>>();
+            // A new policy outdates the published offers, and a refresh follows.
+            handle.desk.update_policy(|_| ());
+            handle.desk.wake();
+        }
+        handle.rebate_channels.remember(&graph, clock::unix_ms());
+        self.planning.iter().for_each(|planning| planning.set_private_graph(graph.clone()));
+        sharing.graph = graph;
+        self.note_change();
+    }
+}
+
+/// The status's lines on our private channels with members.
+pub(super) fn status_lines(
+    shared: usize,
+    obstacles: &BTreeSet<Obstacle>,
+    view: &GroupView,
+) -> impl Iterator<Item = String> {
+    let obstacle = move |obstacle: &Obstacle| match *obstacle {
+        Obstacle::Untrusted(member) => format!(
+            "Private channels are not shared while you do not trust {}; see `debal group trust`",
+            member_name(Some(view), member)
+        ),
+        Obstacle::NotAgreed(peer) => format!(
+            "A private channel is not shared until {} sets group.private_channels, has the goal \
+             balance and trusts every member",
+            member_name(Some(view), peer)
+        ),
+    };
+    let shared =
+        (shared > 0).then(|| format!("Private channels shared with the members: {shared}"));
+    shared.into_iter().chain(obstacles.iter().map(obstacle))
+}

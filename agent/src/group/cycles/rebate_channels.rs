@@ -1,0 +1,98 @@
+//! The private channels over which a rebate can be routed (U5).
+//!
+//! They are stored, because a debt outlives the agreement, the membership and the process.
+
+use debal_cycles::private::AgreedChannel;
+use debal_joint::PrivateGraph;
+use debal_types::ChannelId;
+use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// A channel is kept for this long after it last counted.
+const KEPT_MS: u64 = 90 * 86_400_000;
+/// Beyond this number the oldest are dropped.
+const CHANNELS: usize = 4_096;
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+struct Known {
+    channel: AgreedChannel,
+    own_id: Option<ChannelId>,
+    /// `None` while it counts.
+    ended_ms: Option<u64>,
+}
+
+pub(super) struct RebateChannels {
+    file: PathBuf,
+    known: Mutex<Vec<Known>>,
+}
+
+impl RebateChannels {
+    /// A missing or damaged file costs only the routes to former members.
+    pub(super) fn open(file: PathBuf) -> Self {
+        let known = std::fs::read(&file).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
+        Self { file, known: Mutex::new(known.unwrap_or_default()) }
+    }
+
+    fn known(&self) -> MutexGuard<'_, Vec<Known>> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes the channels that count now.
+    pub(super) fn remember(&self, graph: &PrivateGraph, now_ms: u64) {
+        let current = graph.channels.iter().map(|(name, channel)| Known {
+            channel: *channel,
+            own_id: graph.own_ids.get(name).copied(),
+            ended_ms: None,
+        });
+
+        let mut known = self.known();
+        known.retain_mut(|earlier| {
+            let ended_ms = *earlier.ended_ms.get_or_insert(now_ms);
+            !graph.channels.contains_key(&earlier.channel.name)
+                && now_ms.saturating_sub(ended_ms) < KEPT_MS
+        });
+        known.splice(..0, current);
+        known.truncate(CHANNELS);
+
+        let bytes = serde_json::to_vec(&*known).unwrap_or_default();
+        if let Err(error) = debal_text::replace(&self.file, &bytes) {
+            tracing::warn!(%error, "cannot store the private channels for routing rebates");
+        }
+    }
+
+    pub(super) fn graph(&self, now_ms: u64) -> PrivateGraph {
+        let mut graph = PrivateGraph::default();
+        for Known { channel, own_id, ended_ms } in self.known().iter().copied() {
+            if ended_ms.is_none_or(|ended_ms| now_ms.saturating_sub(ended_ms) < KEPT_MS) {
+                graph.channels.insert(channel.name, channel);
+                graph.own_ids.extend(own_id.map(|id| (channel.name, id)));
+            }
+        }
+        graph
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use debal_cycles::private::private_name;
+
+    #[test]
+    fn a_channel_outlasts_its_agreement_and_a_restart_by_ninety_days() {
+        let directory = tempfile::tempdir().unwrap();
+        let open = || RebateChannels::open(directory.path().join("channels.json"));
+        let name = private_name("ab:0");
+        let ends = [[2; 33].into(), [3; 33].into()];
+        let channel = AgreedChannel { name, capacity_sat: 1, ends, forwarding: Default::default() };
+        let graph = PrivateGraph {
+            channels: [(name, channel)].into(),
+            own_ids: [(name, ChannelId(7))].into(),
+        };
+
+        open().remember(&graph, 0);
+        open().remember(&PrivateGraph::default(), KEPT_MS);
+        assert_eq!(open().graph(2 * KEPT_MS - 1), graph);
+        assert_eq!(open().graph(2 * KEPT_MS), PrivateGraph::default());
+    }
+}

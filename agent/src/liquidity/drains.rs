@@ -1,0 +1,104 @@
+//! Notices a channel that customers have begun to drain, which the demand model takes days to learn.
+
+use debal_fees_history::ForwardRow;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The forwards of this time count: six epochs of the default length.
+const WINDOW_S: u64 = 3_600;
+/// The forwards of one interval count as one payment, which may come in parts or be retried.
+const INTERVAL_S: u64 = 300;
+/// A drain has net outflow in at least this many intervals.
+const INTERVALS: usize = 3;
+
+/// A forward, ordered by time. A pass reads the last ones again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Forward {
+    at_ns: u64,
+    channel_in: u64,
+    channel_out: u64,
+    msat: u64,
+}
+
+/// The customers' forwards of the last hour. Cycles are not among them.
+#[derive(Clone, Debug, Default)]
+pub(super) struct RecentForwards(BTreeSet<Forward>);
+
+impl RecentForwards {
+    pub(super) fn add(&mut self, rows: &[ForwardRow], now_s: u64) {
+        self.0.extend(rows.iter().map(|row| Forward {
+            at_ns: row.timestamp_ns.try_into().unwrap_or(0),
+            channel_in: row.channel_in,
+            channel_out: row.channel_out,
+            msat: row.out_msat.try_into().unwrap_or(0),
+        }));
+        self.0.retain(|forward| now_s.abs_diff(forward.at_ns / 1_000_000_000) < WINDOW_S);
+    }
+
+    /// The net outflow of each channel that is being drained, in sat an hour.
+    pub(super) fn drains_sat_per_hour(&self, now_s: u64) -> BTreeMap<u64, u64> {
+        // By channel, and by the interval's distance from now.
+        let mut net_msat = BTreeMap::<u64, BTreeMap<u64, i128>>::new();
+        for Forward { at_ns, channel_in, channel_out, msat } in self.0.iter().copied() {
+            let interval = now_s.saturating_sub(at_ns / 1_000_000_000) / INTERVAL_S;
+            *net_msat.entry(channel_out).or_default().entry(interval).or_default() +=
+                i128::from(msat);
+            *net_msat.entry(channel_in).or_default().entry(interval).or_default() -=
+                i128::from(msat);
+        }
+        net_msat.iter().filter_map(|(id, intervals)| Some((*id, drain(intervals)?))).collect()
+    }
+}
+
+fn drain(net_msat: &BTreeMap<u64, i128>) -> Option<u64> {
+    let outflows = || net_msat.iter().filter(|(_, msat)| **msat > 0);
+    let (oldest, _) = outflows().next_back().filter(|_| outflows().count() >= INTERVALS)?;
+    let gross_msat: i128 = outflows().map(|(_, msat)| msat).sum();
+    let largest_msat = outflows().map(|(_, msat)| *msat).max()?;
+
+    // Without the largest, one payment among small ones is no drain. Traffic in both directions
+    // has a net flow by chance, which the demand model judges better.
+    let rest_msat = net_msat.values().sum::<i128>() - largest_msat;
+    let span_s = i128::from(oldest * INTERVAL_S);
+    let is_one_way = 2 * rest_msat > gross_msat - largest_msat;
+    u64::try_from(rest_msat * 3_600 / 1_000 / span_s).ok().filter(|sat| is_one_way && *sat > 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW_S: u64 = 1_800_000_000;
+
+    /// The drain of channel 2. Each forward has its age in minutes, and leaves by 2 if positive.
+    fn drain_of(forwards: &[(u64, i64)]) -> Option<u64> {
+        let row = |(minutes, sat): &(u64, i64)| ForwardRow {
+            timestamp_ns: (NOW_S - minutes * 60).cast_signed() * 1_000_000_000,
+            channel_in: if *sat > 0 { 1 } else { 2 },
+            channel_out: if *sat > 0 { 2 } else { 1 },
+            in_msat: sat.abs() * 1_000,
+            out_msat: sat.abs() * 1_000,
+            fee_msat: 0,
+        };
+        let rows: Vec<ForwardRow> = forwards.iter().map(row).collect();
+        let mut recent = RecentForwards::default();
+        recent.add(&rows, NOW_S);
+        recent.add(&rows, NOW_S);
+        recent.drains_sat_per_hour(NOW_S).get(&2).copied()
+    }
+
+    #[test]
+    fn a_steady_outflow_is_a_drain_after_three_payments() {
+        assert_eq!(drain_of(&[(10, 300_000), (0, 300_000)]), None);
+        assert_eq!(drain_of(&[(20, 300_000), (10, 300_000), (0, 300_000)]), Some(1_800_000));
+        assert_eq!(drain_of(&[(80, 300_000), (70, 300_000), (0, 300_000)]), None);
+    }
+
+    #[test]
+    fn one_payment_and_traffic_in_both_directions_are_no_drain() {
+        assert_eq!(drain_of(&[(3, 900_000), (2, 900_000), (1, 900_000)]), None);
+        assert_eq!(drain_of(&[(20, 100), (10, 100), (0, 4_000_000)]), Some(600));
+
+        let both = [(50, 500_000), (40, -400_000), (30, 500_000), (20, -300_000), (0, 500_000)];
+        assert_eq!(drain_of(&both), None);
+    }
+}

@@ -1,0 +1,137 @@
+//! A group that forms from `group.members`, at the default epoch, on real lnd nodes.
+
+use crate::common::Agent;
+use crate::cycles::number;
+use crate::harness::{CAPACITY_SAT, Harness, ring};
+use debal_test_support::needs;
+use serde_json::Value;
+
+/// Writes a ring's file with the keys and addresses of `members`, and returns its path.
+pub fn ring_file(harness: &Harness, members: &[usize]) -> String {
+    let line = |node: &usize| {
+        let port = harness.network.ground(|ground| ground.node_ports(*node)[2]);
+        format!("{}@127.0.0.1:{port}\n", harness.key(*node))
+    };
+    let path = harness.network.ground(|ground| ground.node_directory(0)).join("ring.txt");
+    std::fs::write(&path, members.iter().map(line).collect::<String>()).unwrap();
+    path.display().to_string()
+}
+
+/// The share that each node of a ring holds of its channel with the next.
+pub fn percents(harness: &Harness, nodes: usize) -> Vec<i64> {
+    let percent = |node: usize| {
+        let listed =
+            harness.lncli(node, &["listchannels", "--peer", harness.key((node + 1) % nodes)]);
+        number(&listed["channels"][0]["local_balance"]) * 100 / CAPACITY_SAT.cast_signed()
+    };
+    (0..nodes).map(percent).collect()
+}
+
+pub fn wait_for_balance(harness: &Harness, nodes: usize) {
+    harness.until("the ring to be balanced", || {
+        let percents = percents(harness, nodes);
+        let is_balanced = percents.iter().all(|percent| (45..=55).contains(percent));
+        if is_balanced { Ok(()) } else { Err(format!("{percents:?}")) }
+    });
+}
+
+fn wait_for_voters(harness: &Harness, node: usize, count: usize) -> Value {
+    harness.until("the voters", || {
+        let status = harness.group_status(node);
+        let members = status["members"].as_array().into_iter().flatten();
+        let voters = members.filter(|member| member["role"] == "voter").count();
+        if voters == count { Ok(status) } else { Err(status.to_string()) }
+    })
+}
+
+fn wait_for_problem(harness: &Harness, node: usize, words: &str) -> String {
+    harness.until(words, || {
+        let problems = harness.group_status(node)["problems"].to_string();
+        if problems.contains(words) { Ok(problems) } else { Err(problems) }
+    })
+}
+
+#[needs(lnd)]
+#[test]
+fn one_command_on_each_agent_balances_a_ring_and_only_the_operator_ends_a_membership() {
+    let mut harness = Harness::new(3, &ring(3, 100));
+    let file = ring_file(&harness, &[0, 1, 2]);
+    let write = ["ring", "keep", &file, "--write"];
+    for node in 0..3 {
+        harness.configure(node, "group", "");
+        harness.start(node);
+    }
+
+    for node in [0, 1] {
+        harness.text(node, &write);
+    }
+    let problems = wait_for_problem(&harness, 0, &format!("the listed {:.20}.", harness.key(2)));
+    assert!(problems.contains("debal group create"), "{problems}");
+    assert_eq!(harness.group_status(1)["state"], "waiting");
+
+    harness.text(2, &write);
+    wait_for_balance(&harness, 3);
+    let group = wait_for_voters(&harness, 0, 3);
+    assert_eq!(group["epoch"], 0);
+    harness.until("the map", || {
+        let network = &harness.group_status(0)["cycles"]["network"];
+        let is_shown =
+            network["channels"][2].is_object() && number(&network["imbalance_ppm"]) < 100_000;
+        if is_shown { Ok(()) } else { Err(network.to_string()) }
+    });
+
+    harness.agents[2].stop();
+    harness.agents[2] = Agent::new();
+    harness.configure(2, "group", "");
+    harness.text(2, &write);
+    harness.start(2);
+    assert_eq!(wait_for_voters(&harness, 2, 3)["id"], group["id"]);
+
+    assert!(harness.text(2, &["group", "leave"]).contains("debal group rejoin"));
+    harness.kill(2);
+    harness.start(2);
+    wait_for_problem(&harness, 2, "debal group rejoin");
+    wait_for_problem(&harness, 0, "left the group");
+    harness.text(2, &["group", "rejoin"]);
+    assert_eq!(wait_for_voters(&harness, 2, 3)["id"], group["id"]);
+}
+
+#[needs(lnd)]
+#[test]
+fn an_alias_or_another_list_forms_nothing_and_a_later_drain_is_answered_within_the_epoch() {
+    let mut harness = Harness::new(4, &ring(3, 100));
+    for node in 0..4 {
+        harness.configure(node, "group", "");
+        harness.start(node);
+    }
+
+    let alias = harness.lncli(1, &["getinfo"])["alias"].as_str().unwrap().to_owned();
+    harness.agents[0].write("ring.txt", &format!("{}\n{alias}\n", harness.key(0)));
+    let file = harness.agents[0].path("ring.txt").display().to_string();
+    let refusal = harness.agents[0].refusal(&["ring", "keep", &file, "--write"]);
+    assert!(refusal.contains(harness.key(1)), "{refusal}");
+    assert!(!harness.agents[0].read("debal.toml").contains("members"));
+
+    for node in [2, 3] {
+        harness.text(node, &["ring", "keep", &ring_file(&harness, &[0, 1, 2, 3]), "--write"]);
+    }
+    let file = ring_file(&harness, &[0, 1, 2]);
+    for node in [0, 1] {
+        harness.text(node, &["ring", "keep", &file, "--write"]);
+    }
+    wait_for_problem(&harness, 0, "has other keys");
+
+    // An epoch of two minutes has a refresh every twelve seconds.
+    harness.text(1, &["group", "create", "ring", "--epoch-ms", "120000"]);
+    wait_for_voters(&harness, 0, 2);
+    assert_eq!(harness.group_status(2)["state"], "waiting");
+    harness.text(2, &["ring", "keep", &file, "--write"]);
+    wait_for_balance(&harness, 3);
+
+    for node in 0..3 {
+        harness.pay(node, (node + 2) % 3, 400_000);
+    }
+    wait_for_balance(&harness, 3);
+    assert_eq!(wait_for_voters(&harness, 1, 3)["members"].as_array().unwrap().len(), 3);
+    assert_eq!(harness.group_status(3)["state"], "waiting");
+}

@@ -1,6 +1,6 @@
 //! The page or the terminal over an agent that is none, to look at; or over a running one.
 //!
-//! `cargo run -p debal-web --example look -- [CHANNELS | member | first | top | CONTROL.SOCK]`
+//! `cargo run -p debal-web --example look -- [CHANNELS | member | ring-MEMBERS | first | top | CONTROL.SOCK]`
 
 #[allow(dead_code, clippy::unwrap_used, reason = "it is shared with the tests")]
 #[path = "../tests/suite/fake/mod.rs"]
@@ -20,6 +20,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "first" => Fake::first_start(),
         "member" => Fake::member(),
         "top" => Fake::with_channels(40),
+        ring if ring.starts_with("ring-") => Fake::ring(ring["ring-".len()..].parse()?),
         count => Fake::with_channels(count.parse()?),
     });
     if what == "top" {

@@ -12,6 +12,7 @@ import * as fees from "./fees.js";
 import * as forms from "./forms.js";
 import * as group from "./group.js";
 import * as map from "./map.js";
+import * as network from "./network.js";
 import * as panels from "./panels.js";
 import * as settings from "./settings.js";
 import * as tasks from "./tasks.js";
@@ -106,6 +107,7 @@ function render() {
   if (!status) return;
   head();
   if (status.cluster) return cluster.show(status.cluster);
+  network.show(status.cycles?.network);
   capacity.show(status);
   earnings.show(known, status, all, names);
   panels.requests(status);

@@ -7,15 +7,14 @@
 // A group adds `members`, `spare`, `slowdown`, `settings`, each arm's `succeeded_at_once` and final `earnings_msat`,
 // and the fields of faults.js, imbalance.js and timeline.js.
 
+import { drawChannels, isDrained } from "./balances.js";
 import * as faults from "./faults.js";
 import * as imbalance from "./imbalance.js";
-import { line, travel } from "./map.js";
+import { travel } from "./map.js";
 import * as timeline from "./timeline.js";
 import { byId, draw, el, number, percent, put, sat } from "./words.js";
 
 const NAMED_MAX = 24;
-/** An end with less than this share is drained, as in the report. */
-const DRAINED = 0.1;
 const [lines, dots, trails] = [draw("g"), draw("g"), draw("g")];
 const played = new Set();
 const part = name => byId("cluster").querySelector(name);
@@ -68,25 +67,6 @@ function build(cluster) {
   });
   const said = `${nodes.length} nodes and their channels; the node list has the same data`;
   part(".drawing").append(draw("svg", { viewBox: `0 24 ${side} ${side - 64}`, role: "img", "aria-label": said }, lines, trails, dots));
-}
-
-const isDrained = ({ first_msat, capacity_msat }) => Math.min(first_msat, capacity_msat - first_msat) < DRAINED * capacity_msat;
-
-/** A channel is a line with a mark across it: each end owns the part up to it. */
-function channel(one, nodes, largest) {
-  const [a, b] = one.ends.map(end => nodes[end]);
-  const [dx, dy] = [b.at[0] - a.at[0], b.at[1] - a.at[1]];
-  const at = (share, across = 0) => {
-    const aside = (across + one.offset * Math.sign(one.ends[1] - one.ends[0])) / (Math.hypot(dx, dy) || 1);
-    return [a.at[0] + dx * share - dy * aside, a.at[1] + dy * share + dx * aside];
-  };
-  // The nodes cover both ends of the line.
-  const split = 0.14 + (0.72 * one.first_msat) / one.capacity_msat;
-  const width = 2 + 5 * Math.sqrt(one.capacity_msat / largest);
-  const side = end => line(at(end), at(split), { "stroke-width": width, class: Math.abs(end - split) < 0.49 ? "smaller" : "larger" });
-  const said = `${a.alias} ${sat(one.first_msat)}, ${b.alias} ${sat(one.capacity_msat - one.first_msat)}`;
-  return draw("g", { class: isDrained(one) ? "drained" : "usable" }, draw("title", {}, said),
-    side(0), side(1), line(at(split, -7), at(split, 7), { class: "split" }));
 }
 
 /** The fault in force against a node, if any. */
@@ -148,8 +128,7 @@ export function show(cluster) {
   if (!isEndless) part("progress").value = arms.reduce((sum, arm) => sum + arm.elapsed_ms / arm.total_ms, 0) / arms.length;
   put(part(".about"), about(cluster));
   put(part(".who"), leadership(cluster));
-  const largest = Math.max(...channels.map(one => one.capacity_msat));
-  lines.replaceChildren(...channels.map(one => channel(one, nodes, largest)));
+  lines.replaceChildren(...drawChannels(channels, nodes));
   part("thead").replaceChildren(el("tr", {}, el("th", { scope: "col" }, "Rebalancing"), ...arms.map(arm => el("th", { scope: "col" }, arm.name))));
   part("tbody").replaceChildren(...(cluster.members ? GROUP_ROWS : VERSION_1_ROWS).map(([name, of]) =>
     el("tr", {}, el("th", { scope: "row" }, name), ...arms.map(arm => el("td", {}, arm.elapsed_ms ? of(arm) : "–")))));

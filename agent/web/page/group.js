@@ -3,13 +3,15 @@
 import { administer, isAdmin, onSubmit, order } from "./admin.js";
 import { ask } from "./agent.js";
 import * as cycle from "./cycle.js";
+import { hasList } from "./listed.js";
 import { showElection, showMembers } from "./members.js";
 import { confirmed, say, sure } from "./panels.js";
 import * as statement from "./statement.js";
-import { ago, byId, capitalized, counted, el, fillTable, keep, number, put, sat, short } from "./words.js";
+import { ago, byId, capitalized, counted, el, fillTable, keep, number, put, sat, short, withCode } from "./words.js";
 
 const part = name => byId("group").querySelector(name);
 let unsettledMsat = 0;
+let isListed = false;
 const nameOf = ({ alias, key, member }) => alias || short(key ?? member);
 
 /** Who leads the epoch, or why nobody does. */
@@ -75,7 +77,8 @@ onSubmit(byId("create"), async ({ group: { value: name } }) => {
 });
 byId("group-leave").addEventListener("click", async () => {
   const debts = unsettledMsat >= 1000 ? ` Rebates of ${sat(unsettledMsat)} are open; they stay in the books until they are settled.` : "";
-  const left = await administer({ op: "leave_group" }, `Leave the group. To return, you need a new invitation.${debts}`).catch(error => say(error.message));
+  const toReturn = isListed ? 'run "debal group rejoin"' : "you need a new invitation";
+  const left = await administer({ op: "leave_group" }, `Leave the group. To return, ${toReturn}.${debts}`).catch(error => say(error.message));
   if (left) say("Left the group.");
 });
 byId("invite").addEventListener("click", invite);
@@ -91,6 +94,17 @@ function showPlan(plan) {
   const lines = plan.cycles.map(one => `${sat(one.amount_msat)}: ${one.route.map(cycle.nameOf).join(" → ")}. ${cycle.state(one)}.`);
   if (!lines.length) lines.push(plan.planned ? "The leader has planned no cycle." : "No plan has arrived yet.");
   keep(byId("plan").querySelector(".items"), lines.map(line => el("li", {}, line)), JSON.stringify(lines));
+
+  const loans = (plan.loans ?? []).toSorted((a, b) => b.lent_sat - a.lent_sat);
+  byId("plan").querySelector(".loans").hidden = loans.length === 0;
+  fillTable(byId("plan").querySelector(".loans table"), ["Member", "Channel", "Lent, sat"], loans.map(loan => [nameOf(loan), loan.channel, number(loan.lent_sat)]));
+}
+
+/** A node that waits for its group, or cannot take part in it, has only these sentences. */
+function showProblems(group) {
+  const problems = group?.state === "waiting" ? (group.problems ?? []) : [];
+  const items = problems.map(problem => el("li", {}, el("div", {}, ...withCode(problem.replace(/\.?$/, ".")))));
+  keep(part(".problems"), items, JSON.stringify(problems));
 }
 
 function showLastCycle(cycles) {
@@ -104,15 +118,18 @@ function showLastCycle(cycles) {
 }
 
 /** A node that has left its group may still have rebates to pay or collect. */
-export function show({ group, cycles, read_only, todo }, { rebates, plan, lastCycles, groupStatement }) {
+export function show({ group, cycles, read_only, todo }, { rebates, plan, lastCycles, groupStatement, settings }) {
+  const isWaiting = group?.state === "waiting";
+  isListed = hasList(settings);
   unsettledMsat = (cycles?.owed_to_us_msat ?? 0) + (cycles?.owed_by_us_msat ?? 0);
   byId("alone").hidden = group !== null;
   byId("alone").querySelector(".commands").hidden = isAdmin();
   byId("join").hidden = byId("create").hidden = !isAdmin();
-  byId("group-leave").hidden = !group || !isAdmin();
-  statement.show(groupStatement, Boolean(group));
+  // A listed node that waits usually has no group to leave yet.
+  byId("group-leave").hidden = !group || !isAdmin() || (isWaiting && isListed);
+  statement.show(groupStatement, Boolean(group) && !isWaiting);
   showElection(group);
-  showPlan(group && plan);
+  showPlan(group && !isWaiting && plan);
   showLastCycle(lastCycles?.cycles);
   const accounts = (rebates?.accounts ?? []).filter(one => one.net_msat || one.disputed_msat);
   byId("group").hidden = !group && accounts.length === 0;
@@ -120,10 +137,11 @@ export function show({ group, cycles, read_only, todo }, { rebates, plan, lastCy
   const online = `${members.filter(member => member.online).length} of ${counted(members.length, "member")} online.`;
   const states = { member: () => `${online} ${leadership(group)}`, joining: () => "Joining: waiting for the inviter." };
   put(byId("group-head"), group?.name ? `Group: ${group.name}` : "Group");
-  put(byId("members-head"), group ? "Members" : "Rebates");
-  put(part(".who"), states[group?.state]?.() ?? group?.problems?.join(" ") ?? "");
+  put(byId("members-head"), isWaiting ? "Waiting for the group" : group ? "Members" : "Rebates");
+  put(part(".who"), states[group?.state]?.() ?? "");
+  showProblems(group);
   byId("group-certificate").hidden = !group?.leader;
-  put(part(".state"), group && cycles?.summary ? capitalized(cycles.summary) : "");
+  put(part(".state"), group && !isWaiting && cycles?.summary ? capitalized(cycles.summary) : "");
   put(byId("plan").querySelector(".estimator"), group && cycles?.estimator ? record(cycles.estimator) : "");
   const votes = !read_only && members.some(member => member.me && member.role === "voter");
   showMembers(group, votes);

@@ -7,10 +7,11 @@ import { byId, el, keep, put, short, span } from "./words.js";
 
 /**
  * @typedef {{ key: string, alias: string, role: string, me: boolean, online: boolean, promotion_votes: number, removal_votes: number }} Member
+ * @typedef {{ key: string, trusted: boolean, revoked?: boolean, listed?: boolean, has_goal?: boolean | null, trusts_us?: boolean | null }} Trust
  * @typedef {object} Group
  * @property {Member[]} [members]
  * @property {number} majority The votes that a promotion or removal needs.
- * @property {{ trust?: { key: string, trusted: boolean }[] } | null} [cycles]
+ * @property {{ trust?: Trust[] } | null} [cycles]
  * @property {number} epoch
  * @property {number} epoch_remaining_ms
  * @property {import("./election.js").Election | null} [election]
@@ -67,6 +68,17 @@ function voteButton(label, member, vote) {
   return el("button", { type: "button", "aria-label": `${label} ${nameOf(member)}`, onclick }, `${label}…`);
 }
 
+/** Whether a member and this node lend to each other. An agent of an earlier release reports only its own side. @param {Trust} lending */
+function lendingFacts({ trusted, revoked, listed, has_goal, trusts_us }) {
+  return [
+    listed && "listed",
+    trusted ? "trusted" : revoked ? "trust revoked" : "not trusted",
+    has_goal === null && "goal not yet known",
+    typeof has_goal === "boolean" && (has_goal ? "has the goal balance" : "lacks the goal balance"),
+    typeof trusts_us === "boolean" && (trusts_us ? "trusts you" : "does not trust you"),
+  ];
+}
+
 /** @param {Group | null} group @param {boolean} canVote */
 export function showMembers(group, canVote) {
   const members = group?.members ?? [];
@@ -75,10 +87,11 @@ export function showMembers(group, canVote) {
   /** A voter has no vote on its own removal. @param {Member} member */
   const isRemovable = member => !member.me && (member.role !== "voter" || voters > majority);
   const rows = members.map(member => {
-    const trusted = group?.cycles?.trust?.find(({ key }) => key === member.key)?.trusted;
+    const lending = group?.cycles?.trust?.find(({ key }) => key === member.key);
+    const trusted = lending?.trusted;
     const facts = [
       member.role,
-      trusted !== undefined && (trusted ? "trusted" : "not trusted"),
+      ...(lending ? lendingFacts(lending) : []),
       member.me ? "this node" : short(member.key),
       member.promotion_votes && `promotion: ${member.promotion_votes} of ${majority} votes`,
       member.removal_votes && `removal: ${member.removal_votes} of ${majority} votes`,

@@ -2,6 +2,7 @@
 
 import { administer, isAdmin, onSubmit } from "./admin.js";
 import { choice, chosenSource, fillChooser, fixedNote, sourceName } from "./fees.js";
+import { MEMBERS, isListEdited, membersField, readMembers } from "./listed.js";
 import { say, sure } from "./panels.js";
 import { changeLine, readNumber } from "./typed.js";
 import { current, go, onChange } from "./views.js";
@@ -16,7 +17,7 @@ const MODES = [
 const GOAL = "rebalancing.goal";
 const GOALS = [
   ["earnings", "Earnings", "Liquidity is bought where fees pay for it, and sold at its value."],
-  ["balance", "Balance", "Depleted channels are rebalanced within the limits. Choosing this lets your group's present members borrow free of charge."],
+  ["balance", "Balance", "Depleted channels are rebalanced within the limits. Choosing this lets the listed nodes, or without a list your group's present members, borrow free of charge."],
 ];
 const ROLE = "policy.role";
 const ROLES = [
@@ -61,7 +62,7 @@ let isEditable = false;
 
 const canEdit = settings => isAdmin() && Boolean(settings?.has_file);
 /** Whether this page has an enabled field for a key. */
-export const canSet = key => isEditable && (key in LABELS || key === DAY_CAP) && !values[key].fixed_by;
+export const canSet = key => isEditable && (key in LABELS || [DAY_CAP, MEMBERS].includes(key)) && !values[key].fixed_by;
 export const isFirstVisit = (settings, status) => canEdit(settings) && status.todo?.some(item => item.kind === "setup");
 
 function choiceField(key, choices, chosen) {
@@ -98,17 +99,22 @@ function showSuggestion() {
 
 /** A field's new value for the configuration, and its line in the confirmation. */
 async function readField(input) {
+  if (input.name === MEMBERS) return readMembers(input, values[MEMBERS]);
+
   const old = input.name === BUDGET ? budgetInForce() : values[input.name].value;
   const typed = input.dataset.unit ? await readNumber(input, old) : null;
   const value = String(typed?.value ?? input.value);
   const words = text => (typed && text >= 1 ? number(text) : (text ?? "not set"));
   // The setup replaces a default, which nobody has chosen.
   const isLargeCut = typed?.is_large_cut && input.form !== setup;
-  return { key: input.name === BUDGET ? "budget" : input.name, value, isLargeCut, line: changeLine(LABELS[input.name], words(old), words(value), isLargeCut) };
+  return { key: input.name === BUDGET ? "budget" : input.name, value, text: value, isLargeCut, line: changeLine(LABELS[input.name], words(old), words(value), isLargeCut) };
 }
 
 const inputsOf = form => [...form.querySelectorAll("input:enabled:is([data-unit], :checked)")].filter(input => input.name in LABELS);
-const editedLimits = () => inputsOf(limits).filter(input => (input.type === "radio" ? !input.defaultChecked : input.value !== input.defaultValue));
+const editedLimits = () => [
+  ...inputsOf(limits).filter(input => (input.type === "radio" ? !input.defaultChecked : input.value !== input.defaultValue)),
+  ...[...limits.querySelectorAll("textarea:enabled")].filter(isListEdited),
+];
 
 /** Returns whether the fields are saved. */
 async function save(inputs, source) {
@@ -117,8 +123,9 @@ async function save(inputs, source) {
   const what = [...edited.map(({ line }) => line), source && `Fees: ${sourceName(source)}.`].filter(Boolean).join("\n");
   // A lower limit needs no password, so nothing else would show a typing error.
   if (edited.some(({ isLargeCut }) => isLargeCut) && !(await sure(what, "Save"))) return false;
-  if (what && !(await administer({ op: "save_settings", changes, fees: source }, what))) return false;
-  inputs.forEach((input, index) => { input.value = edited[index].value; });
+  const inFull = [what, ...edited.flatMap(({ details }) => details ?? [])].join("\n");
+  if (what && !(await administer({ op: "save_settings", changes, fees: source }, inFull))) return false;
+  inputs.forEach((input, index) => { input.value = edited[index].text; });
   say(what ? `Saved. ${what}` : "Nothing has changed.");
   return true;
 }
@@ -134,6 +141,7 @@ function buildLimits() {
   limits.querySelector(".fields").replaceChildren(el("fieldset", { disabled: !isEditable },
     el("h2", {}, "Mode"), choiceField(MODE, MODES, values[MODE].value),
     el("h2", {}, "Goal"), choiceField(GOAL, GOALS, values[GOAL].value.toLowerCase()),
+    ...(values[MEMBERS] ? [el("h2", {}, "Group"), membersField(values[MEMBERS])] : []),
     ...roleFields(),
     el("h2", {}, "Limits"), budgetField(budgetInForce()), numberField(feeLimit),
     el("details", { open: wasOpen }, el("summary", {}, "More limits"), ...more.map(key => numberField(key)))));
@@ -213,7 +221,7 @@ export function show(settings, status, books) {
   if (!settings) return;
   const { view } = current();
   if (view === "setup" && !isEditable) return go("#/settings");
-  const state = view === "setup" ? view : JSON.stringify([[...Object.keys(LABELS), DAY_CAP].map(key => values[key]), isEditable]);
+  const state = view === "setup" ? view : JSON.stringify([[...Object.keys(LABELS), DAY_CAP, MEMBERS].map(key => values[key]), isEditable]);
   if (built !== state && view === "setup") buildSetup();
   if (built !== state && view === "settings") buildLimits();
   built = state;

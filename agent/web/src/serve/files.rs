@@ -48,6 +48,9 @@ pub fn file(name: &str) -> Option<File> {
         "typed.js" => (SCRIPT, include_str!("../../page/typed.js")),
         "views.js" => (SCRIPT, include_str!("../../page/views.js")),
         "map.js" => (SCRIPT, include_str!("../../page/map.js")),
+        "balances.js" => (SCRIPT, include_str!("../../page/balances.js")),
+        "network.js" => (SCRIPT, include_str!("../../page/network.js")),
+        "listed.js" => (SCRIPT, include_str!("../../page/listed.js")),
         "panels.js" => (SCRIPT, include_str!("../../page/panels.js")),
         _ => return None,
     };

@@ -14,8 +14,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 
-const WIDE: u32 = 1_280;
-const PHONE: u32 = 360;
+pub const WIDE: u32 = 1_280;
+pub const PHONE: u32 = 360;
 const READY: &str = "document.querySelector('#verdict').textContent";
 
 /// What another site's page can try: a request that needs nobody's leave, and one with an answer.
@@ -35,7 +35,7 @@ const ELSEWHERE: &str = r#"(async () => {
   return told.join("");
 })()"#;
 
-fn serve(runtime: &Runtime, fake: &Arc<impl Source>) -> Door {
+pub fn serve(runtime: &Runtime, fake: &Arc<impl Source>) -> Door {
     let setup = Setup { listen: "127.0.0.1:0".parse().unwrap(), ..Setup::default() };
     let web = runtime.block_on(Web::open(setup, Arc::clone(fake) as Arc<_>)).unwrap();
     let door = web.door();
@@ -44,7 +44,7 @@ fn serve(runtime: &Runtime, fake: &Arc<impl Source>) -> Door {
 }
 
 /// A page that was opened by its link and shows the node.
-fn enter(browser: &mut Browser, door: &Door, width: u32, dark: bool) -> Page {
+pub fn enter(browser: &mut Browser, door: &Door, width: u32, dark: bool) -> Page {
     let page = browser.open(&door.link(None).unwrap(), width, dark);
     browser.until(&page, READY);
     assert_eq!(browser.eval(&page, "location.hash"), "", "the key leaves the address");
@@ -52,7 +52,7 @@ fn enter(browser: &mut Browser, door: &Door, width: u32, dark: bool) -> Page {
 }
 
 /// Nothing went wrong on the page, and it asked nobody else.
-fn is_clean(browser: &mut Browser, page: &Page, door: &Door) {
+pub fn is_clean(browser: &mut Browser, page: &Page, door: &Door) {
     assert_eq!(browser.faults(page), Vec::<String>::new());
     let own = format!("http://{}/", door.address());
     let asked = browser.asked(page);
@@ -62,7 +62,7 @@ fn is_clean(browser: &mut Browser, page: &Page, door: &Door) {
 }
 
 /// Runs checks in a browser that they share.
-fn in_browser(checks: &[fn(&mut Browser, &Runtime)]) {
+pub fn in_browser(checks: &[fn(&mut Browser, &Runtime)]) {
     let mut browser = Browser::start().expect("Chromium starts");
     let runtime = Runtime::new().unwrap();
     for check in checks {
@@ -465,7 +465,7 @@ fn shop(browser: &mut Browser, runtime: &Runtime) {
 }
 
 /// Nothing is wider than a phone.
-fn fits(browser: &mut Browser, page: &Page, name: &str) {
+pub fn fits(browser: &mut Browser, page: &Page, name: &str) {
     let wide = "[...document.querySelectorAll('body *')].filter(one => \
         one.getBoundingClientRect().right > innerWidth + 1 && !one.closest('svg')).map(one => \
         one.id + one.className)";

@@ -6,5 +6,6 @@ mod browser;
 mod chrome;
 mod fake;
 mod grafana;
+mod network;
 mod secure;
 mod server;

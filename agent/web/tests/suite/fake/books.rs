@@ -146,7 +146,8 @@ pub(super) fn answer(state: &mut State, request: Request) -> Answer {
         Request::GroupCycles { .. } => cycles(),
         Request::GroupStatement { days } => statement(days),
         Request::GroupPlan {} => {
-            json!({ "planned": true, "cycles": cycles()["cycles"], "members": [
+            let loan = json!({ "alias": "alice", "channel": "800000x10x0", "lent_sat": 120_000 });
+            json!({ "planned": true, "cycles": cycles()["cycles"], "loans": [loan], "members": [
                 { "alias": "alice", "offers": { "bid_sat": 250_000, "highest_bid_ppm": 300 } },
             ]})
         }

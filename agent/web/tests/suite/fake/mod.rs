@@ -2,6 +2,7 @@
 //! operator decided. Tests use it, and `cargo run -p debal-web --example look` shows it.
 
 mod books;
+mod ring;
 
 use debal_web::{AdminRequest, Answer, Ask, Refusal, Request, Source};
 use serde_json::{Value, json};

@@ -1,0 +1,261 @@
+//! A group of listed nodes in a real browser: its network, its members, and the list.
+
+use crate::browser::{PHONE, WIDE, enter, fits, in_browser, is_clean, serve};
+use crate::chrome::{Browser, Page};
+use crate::fake::{Fake, HOSTILE, node};
+use debal_test_support::needs;
+use debal_web::{
+    AdminAction, AdminRequest, Answer, Ask, Door, NEEDS_PASSWORD, Options, Refusal, Request,
+    Secret, Setup, Source, Web,
+};
+use serde_json::{Value, json};
+use std::sync::{Arc, Mutex};
+use tokio::runtime::Runtime;
+
+const MEMBERS: &str = "group.members";
+const PASSWORD: &str = "correct horse";
+
+/// Whether one part of the network's card covers another.
+const PARTS_OVERLAP: &str = "[...document.querySelectorAll('#group-network > :not([hidden])')]
+  .map(part => part.getBoundingClientRect())
+  .some((a, index, boxes) => boxes.slice(0, index).some(b =>
+    a.left < b.right && b.left < a.right && a.top + 1 < b.bottom && b.top + 1 < a.bottom))";
+
+#[needs(chromium)]
+#[test]
+fn every_member_sees_the_network() {
+    in_browser(&[figures, any_size, lending]);
+}
+
+#[needs(chromium)]
+#[test]
+fn an_operator_edits_the_list_and_waits_for_its_group() {
+    in_browser(&[editing, waiting]);
+}
+
+fn count(browser: &mut Browser, page: &Page, selector: &str) -> Value {
+    let matches = format!("[...document.querySelectorAll({selector:?})]");
+    browser.eval(page, &format!("{matches}.filter(element => element.checkVisibility()).length"))
+}
+
+fn figures(browser: &mut Browser, runtime: &Runtime) {
+    let fake = Arc::new(Fake::ring(3));
+    let door = serve(runtime, &fake);
+    let page = enter(browser, &door, WIDE, false);
+    for (place, text) in [
+        (".figures", "Imbalance\n18\u{a0}%"),
+        (".figures", "Next plan\nin 4 min\nor sooner on a request"),
+        (".causes", "below 12\u{a0}%, because of the nodes' totals: "),
+        (".causes", "ACINQ holds 67\u{a0}%"),
+        (".causes", "Boltz holds 33\u{a0}%"),
+        (".balances li", "ACINQ\n94\u{a0}%\nBoltz\n6\u{a0}%\n2,000,000 sat · 40 s old · drained"),
+        // The other end has published this figure.
+        (".balances", &format!("ACINQ\n40\u{a0}%\n{HOSTILE}\n60\u{a0}%")),
+        (".imbalance", "40 min ago"),
+    ] {
+        browser.shows(&page, &format!("#group-network {place}"), text);
+    }
+    assert_eq!(count(browser, &page, "#group-network g.drained"), 1);
+    assert_eq!(count(browser, &page, "#group-network circle.cause"), 2);
+    assert_eq!(count(browser, &page, "img[src=x], bdi b"), 0);
+
+    // Nothing has been sampled yet, and no total is far from half.
+    let member = json!({ "key": node(0), "alias": "ACINQ", "me": true, "online": true });
+    let network = json!({ "nodes": [member], "channels": [], "history": [], "imbalance_ppm": 0,
+        "irreducible_ppm": 0, "next_plan_s": 5 });
+    fake.set("cycles", json!({ "network": network }));
+    browser.shows(&page, "#group-network", "No channel between members is known");
+    assert_eq!(count(browser, &page, "#group-network :is(.map, .causes span, [points*=NaN])"), 0);
+
+    fake.set("cycles", json!({ "network": null }));
+    browser.until(&page, "document.querySelector('#group-network').hidden");
+    is_clean(browser, &page, &door);
+}
+
+fn any_size(browser: &mut Browser, runtime: &Runtime) {
+    for (size, circles, rows) in [(3, 3, 3), (12, 12, 4), (50, 0, 8)] {
+        let door = serve(runtime, &Arc::new(Fake::ring(size)));
+        for width in [WIDE, PHONE] {
+            let page = enter(browser, &door, width, size == 12);
+            browser.shows(&page, "#group-network", &format!("Network of {size} members"));
+            assert_eq!(count(browser, &page, "#group-network circle"), circles);
+            assert_eq!(count(browser, &page, ".balances li"), rows);
+            assert_eq!(browser.nameless(&page), Vec::<String>::new());
+
+            let top = |id| format!("document.getElementById('{id}').getBoundingClientRect().top");
+            browser.until(&page, &format!("{} < {}", top("group-network"), top("tasks")));
+            assert_eq!(browser.eval(&page, PARTS_OVERLAP), false);
+            if width == PHONE {
+                fits(browser, &page, &format!("phone-network-{size}"));
+            } else {
+                browser.shoot(&page, &format!("network-{size}"));
+            }
+
+            if size > rows {
+                browser.click(&page, "#group-network button");
+                assert_eq!(count(browser, &page, ".balances li"), size);
+            }
+            is_clean(browser, &page, &door);
+            browser.close(page);
+        }
+    }
+}
+
+fn lending(browser: &mut Browser, runtime: &Runtime) {
+    let door = serve(runtime, &Arc::new(Fake::ring(5)));
+    let page = enter(browser, &door, PHONE, false);
+    browser.visit(&page, "group");
+    for (place, text) in [
+        (".roster", "Boltz\nvoter · listed · trusted · has the goal balance · trusts you"),
+        (".roster", "voter · not trusted · lacks the goal balance"),
+        (".roster", "has the goal balance · does not trust you"),
+        (".roster", "(offline)\nvoter · listed · trusted · goal not yet known"),
+        ("#plan .loans", "alice\t800000x10x0\t120,000"),
+    ] {
+        browser.shows(&page, place, text);
+    }
+    fits(browser, &page, "phone-lending");
+    is_clean(browser, &page, &door);
+}
+
+/// An agent whose list can be saved, with the password.
+struct Listed {
+    fake: Fake,
+    /// The entries, separated by commas.
+    list: Mutex<Option<String>>,
+}
+
+impl Listed {
+    fn of_two() -> Arc<Self> {
+        let list = Some(format!("{},{}@[::1]:9735", node(0), node(1)));
+        Arc::new(Self { fake: Fake::ring(3), list: Mutex::new(list) })
+    }
+
+    fn list(&self) -> Option<String> {
+        self.list.lock().unwrap().clone()
+    }
+
+    fn settings(&self) -> Value {
+        let literal =
+            self.list().map(|list| json!(list.split(',').collect::<Vec<_>>()).to_string());
+        let mut values = json!({ MEMBERS: { "value": literal }, "policy.role": {}, "fees.rules": {},
+            "rebalancing.mode": { "value": "act" }, "rebalancing.goal": { "value": "balance" } });
+        for key in [
+            "rebalancing.budget_day_sat",
+            "caps.fees_day_sat",
+            "caps.fees_hour_sat",
+            "caps.fee_max_ppm",
+            "rebalancing.fees_peer_sat",
+            "rebalancing.payback_peer_sat",
+            "rebalancing.payback_node_sat",
+            "policy.lend_band",
+            "policy.price_ppm",
+        ] {
+            values[key] = json!({ "value": "1" });
+        }
+        json!({ "values": values, "held_fees": [], "has_file": true })
+    }
+}
+
+#[async_trait::async_trait]
+impl Source for Listed {
+    async fn ask(&self, ask: Ask) -> Answer {
+        self.fake.ask(ask).await
+    }
+
+    async fn request(&self, request: Request) -> Answer {
+        match request {
+            Request::Settings {} => Ok(self.settings()),
+            other => self.fake.request(other).await,
+        }
+    }
+
+    async fn administer(&self, request: AdminRequest) -> Answer {
+        let AdminAction::SaveSettings { mut changes, .. } = request.action else {
+            return Err(Refusal::absent());
+        };
+        if !request.has_password {
+            return Err(Refusal::new(NEEDS_PASSWORD, "this needs the password"));
+        }
+
+        let list = changes.remove(MEMBERS).unwrap();
+        if list.as_deref().is_some_and(|list| list.contains("bob")) {
+            return Err(Refusal::new("invalid", "group.members must list full node keys"));
+        }
+        *self.list.lock().unwrap() = list;
+        Ok(self.settings())
+    }
+}
+
+fn serve_admin(runtime: &Runtime, agent: &Arc<Listed>) -> Door {
+    let password = Some(Secret::new(PASSWORD.to_owned()));
+    let setup = Setup { listen: "127.0.0.1:0".parse().unwrap(), password, ..Setup::default() };
+    let mut options = Options::default();
+    options.admin = true;
+
+    let web =
+        runtime.block_on(Web::open_with(setup, Arc::clone(agent) as Arc<_>, options)).unwrap();
+    let door = web.door();
+    runtime.spawn(web.run());
+    door
+}
+
+fn save_list(browser: &mut Browser, page: &Page, text: &str, confirmation: &str) {
+    browser.fill(page, "#listed textarea", text);
+    browser.click(page, "#limits .main");
+    browser.shows(page, "#confirm", confirmation);
+    browser.fill(page, "#confirm [name=password]", PASSWORD);
+    browser.click(page, "#confirm [value=yes]");
+}
+
+fn editing(browser: &mut Browser, runtime: &Runtime) {
+    let agent = Listed::of_two();
+    let door = serve_admin(runtime, &agent);
+    let page = enter(browser, &door, PHONE, false);
+    let [own, second, third] = [node(0), format!("{}@[::1]:9735", node(1)), node(2)];
+    let field = "document.querySelector('#listed textarea')";
+
+    browser.visit(&page, "settings");
+    browser.shows(&page, "#listed", "Listed nodes are trusted");
+    assert_eq!(browser.eval(&page, &format!("{field}.value")), format!("{own}\n{second}"));
+    assert_eq!(browser.nameless(&page), Vec::<String>::new());
+    fits(browser, &page, "phone-list");
+
+    browser.fill(&page, "#listed textarea", &format!(" {own}\n\n{second}\n"));
+    browser.click(&page, "#limits .main");
+    browser.shows(&page, "#said", "Nothing has changed.");
+
+    save_list(browser, &page, &format!("{own}\nbob"), &format!("Removed:\n{second}"));
+    browser.shows(&page, "#limits .result", "must list full node keys");
+
+    let added = format!("trusted under the goal Balance:\n{third}");
+    save_list(browser, &page, &format!("{own}\n{second}, {third}\n"), &added);
+    browser.shows(&page, "#said", "Listed nodes: 2 keys → 3 keys.");
+    assert_eq!(agent.list(), Some(format!("{own},{second},{third}")));
+
+    browser.until(&page, &format!("{field}.defaultValue.endsWith({third:?})"));
+    save_list(browser, &page, "", "3 keys → none");
+    browser.shows(&page, "#said", "3 keys → none");
+    assert_eq!(agent.list(), None);
+}
+
+fn waiting(browser: &mut Browser, runtime: &Runtime) {
+    let agent = Listed::of_two();
+    let problems = ["The group is forming", "No report from bob. Run `debal group create NAME`"];
+    agent.fake.set("group", json!({ "state": "waiting", "members": [], "problems": problems }));
+    agent.fake.set("cycles", json!({ "network": null }));
+
+    let door = serve_admin(runtime, &agent);
+    let page = enter(browser, &door, PHONE, false);
+    browser.shows(&page, "#alerts", "No report from bob");
+    assert_eq!(count(browser, &page, "#group-network"), 0);
+
+    browser.visit(&page, "group");
+    browser.shows(&page, "#group", "Waiting for the group\n\nThe group is forming.\nNo report");
+    browser.shows(&page, "#group code", "debal group create NAME");
+    // There is no group to leave yet.
+    browser.until(&page, "document.querySelector('#group-leave').hidden");
+    assert_eq!(count(browser, &page, "#alone, #plan, #election, #invite"), 0);
+    fits(browser, &page, "phone-waiting");
+    is_clean(browser, &page, &door);
+}

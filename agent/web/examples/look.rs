@@ -1,6 +1,7 @@
 //! The page or the terminal over an agent that is none, to look at; or over a running one.
 //!
-//! `cargo run -p debal-web --example look -- [CHANNELS | member | ring-MEMBERS | first | top | CONTROL.SOCK]`
+//! `cargo run -p debal-web --example look -- WHAT`, where WHAT is a number of channels, `member`,
+//! `ring-MEMBERS`, `first`, `top` or the path of a control socket.
 
 #[allow(dead_code, clippy::unwrap_used, reason = "it is shared with the tests")]
 #[path = "../tests/suite/fake/mod.rs"]

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 const CAPACITY_SAT: usize = 2_000_000;
 
 impl Fake {
-    /// A member of a ring of three or more. The third has a hostile alias, and the fifth is offline.
+    /// A member of a ring of three or more. The third has a hostile alias; the fifth is offline.
     pub fn ring(size: usize) -> Self {
         let fake = Self::member();
         let member = |index: usize| {

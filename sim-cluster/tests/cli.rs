@@ -71,6 +71,21 @@ fn the_help_names_version_1_commands_in_one_line() {
 }
 
 #[test]
+fn a_run_of_version_1_names_the_command_for_a_group() {
+    refused(&["run", "--backend", "ledger", "--knowing-arm"], 2, "use `sim-cluster run`");
+    refused(&["chaos", "--backend", "lnd"], 2, "use `sim-cluster chaos --group`");
+
+    let directory = tempfile::tempdir().unwrap();
+    let has_note = |line: &str| {
+        let output = sim_cluster(directory.path(), &line.split(' ').collect::<Vec<_>>());
+        String::from_utf8(output.stderr).unwrap().contains("version 1")
+    };
+    assert!(has_note("simulate --seeds 1 --nodes 3"));
+    assert!(!has_note("simulate --seeds 1 --groups"));
+    assert!(!has_note("run --members 13"));
+}
+
+#[test]
 fn the_agent_is_in_the_same_executable() {
     let directory = tempfile::tempdir().unwrap();
     let output = sim_cluster(directory.path(), &["debal", "--version"]);

@@ -72,6 +72,10 @@ pub fn main() -> ExitCode {
 }
 
 fn run_released(command: Command, workload: workload::WorkloadOptions, swaps: bool) -> ExitCode {
+    if let Some(note) = crate::v1::cli::note(&command) {
+        drop(writeln!(debal_text::stderr(), "note: {note}"));
+    }
+
     exit_code(match command {
         Command::Simulate { arguments } => {
             let texts = arguments.into_iter().map(|text| text.to_string_lossy().into_owned());

@@ -4,7 +4,9 @@ pub(crate) mod fairness;
 pub(crate) mod models;
 pub(crate) mod rings;
 
+use crate::cli::{self, BenchCommand};
 use clap::Command;
+use std::ffi::OsString;
 
 /// Options of `run` that select a version 1 network.
 pub(crate) const RUN_OPTIONS: [&str; 8] = [
@@ -17,6 +19,30 @@ pub(crate) const RUN_OPTIONS: [&str; 8] = [
     "scores",
     "attempts",
 ];
+
+/// For a command line that runs version 1, a note that names its counterpart for a group.
+pub(crate) fn note(command: &cli::Command) -> Option<String> {
+    use BenchCommand::Alone;
+    use cli::Command::{Bench, Chaos, Fairness, Models, Report, Rings, Run, Simulate};
+
+    let counterpart = match command {
+        Report(_) | Bench { command: Alone(_) } => return None,
+        Simulate { arguments } if !simulates_version_1(arguments) => return None,
+        Run(_) | Rings(_) | Models(_) => "run",
+        Chaos(_) => "chaos --group",
+        Simulate { .. } | Fairness(_) => "simulate --groups",
+        Bench { .. } => "bench b10",
+    };
+    Some(format!(
+        "this runs version 1 of the protocol; for a group, use `sim-cluster {counterpart}`"
+    ))
+}
+
+/// The simulator parses its own arguments.
+fn simulates_version_1(arguments: &[OsString]) -> bool {
+    let others = ["--groups", "forwarded", "--group-traffic", "--help", "-h"];
+    !arguments.iter().any(|argument| others.iter().any(|other| argument == other))
+}
 
 /// Replaces the commands of version 1 in the help with one line, and lists its options apart.
 pub(crate) fn set_aside_in_help(parser: Command) -> Command {

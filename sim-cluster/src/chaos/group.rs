@@ -78,8 +78,16 @@ impl<'a> GroupPlan<'a> {
         let (network, graph) = start_lightning(&plan.graph, &plan.first_msat, &directory).await?;
 
         let links = Links::between_agents(members.len()).await?;
-        let setup =
-            Setup { nodes: members, spare: None, seed, epoch_ms, tuning, goal, links: &links };
+        let setup = Setup {
+            nodes: members,
+            spare: None,
+            seed,
+            epoch_ms,
+            tuning,
+            preset: None,
+            goal,
+            links: &links,
+        };
         let specs = setup.prepare(&network, &plan.directory.join("agents"))?;
         let cluster = Cluster::start(specs, starter).await?;
 

@@ -79,9 +79,10 @@ pub(super) enum Invocation {
 }
 
 /// The benchmarks whose options the laboratory parses, with their help.
-const LABORATORY: [(&str, &str); 2] = [
+const LABORATORY: [(&str, &str); 3] = [
     ("b10", "What do members gain by rebalancing together instead of alone?"),
     ("b11", "What do members earn from customers in a month, alone and together?"),
+    ("b12", "How well does a group with the goal `balance` balance a network?"),
 ];
 
 /// Whether a command line runs one of them.

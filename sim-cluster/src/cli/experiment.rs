@@ -146,7 +146,7 @@ impl GroupCommand {
             ..self.run.clone()
         };
         let ((mut plan, settings), mut members) = match self.scenario {
-            Scenario::Economy => (economy_plan(run)?, economy::MEMBERS.collect()),
+            Scenario::Economy => (economy_plan(run, is_interactive)?, economy::MEMBERS.collect()),
             Scenario::Network => (network_plan(run)?, (0..network::NODES).collect()),
             Scenario::Mainnet => {
                 let network = topology::for_group(&run.network, self.overrides)?;
@@ -252,11 +252,16 @@ fn network_plan(mut options: RunOptions) -> Result<(RunPlan, SettingsReport), Cl
     Ok((plan, settings))
 }
 
-fn economy_plan(mut options: RunOptions) -> Result<(RunPlan, SettingsReport), ClusterError> {
+fn economy_plan(
+    mut options: RunOptions,
+    is_interactive: bool,
+) -> Result<(RunPlan, SettingsReport), ClusterError> {
     options.network.balances = StartingBalances::Half;
     options.dag_share = 0.0;
     options.duration = options.duration.or(Some(economy::DURATION_S));
-    let (mut plan, mut settings) = plan_on(&options, economy::graph())?;
+
+    let graph = if is_interactive { economy::lasting_graph() } else { economy::graph() };
+    let (mut plan, mut settings) = plan_on(&options, graph)?;
     plan.first_msat = economy::first_balances_msat(&plan.graph, plan.seed);
     plan.payments = economy::payments(options.payments_per_second, plan.duration_ms, plan.seed)
         .map_err(ClusterError::Usage)?;

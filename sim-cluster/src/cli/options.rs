@@ -46,7 +46,7 @@ pub enum Command {
     Fairness(FairnessOptions),
     /// Run the same payments with models off, then on, on subgraphs of a network, and compare
     Models(ModelsOptions),
-    /// Measure the rebalancing of one node (b7 to b9) or of a group (b10, b11)
+    /// Measure the rebalancing of one node (b7 to b9) or of a group (b10 to b12)
     Bench {
         /// The experiment.
         #[command(subcommand)]

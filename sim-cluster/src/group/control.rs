@@ -5,7 +5,7 @@ use crate::launch::{Agent, READ_LIMIT};
 use crate::nodes::{Hop, Htlc};
 use debal_cycles::Scorer;
 use debal_ldk_client::wire::routing::RouteHtlc;
-use debal_liquidity::status::{ElectionStatus, RequestStatus, Scid};
+use debal_liquidity::status::{ElectionStatus, Explanation, RequestStatus, Scid};
 use debal_protocol::ChannelId;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -248,6 +248,10 @@ impl Agent {
 
     pub(crate) async fn lone_status(&self) -> Result<LoneStatus> {
         self.call("status", (), READ_LIMIT).await
+    }
+
+    pub(crate) async fn explain(&self, channel: Scid) -> Result<Explanation> {
+        self.call("why", json!({ "channel": channel }), READ_LIMIT).await
     }
 
     pub(crate) async fn group_plan(&self) -> Result<EpochPlan> {

@@ -13,7 +13,7 @@ pub(crate) use accounts::{Accounts, LAPSE_LIMIT, RebalancingFigures, SettledCycl
 pub(crate) use control::{CycleRow, Outcome};
 pub(crate) use members::{default_count, draw_members};
 pub(crate) use settings::{AgentSettings, Goal, RecordedSettings, RouteScorer};
-pub(crate) use setup::{Links, Setup, Tuning};
+pub(crate) use setup::{Links, Preset, Setup, Tuning};
 
 use crate::control::ControlError;
 use crate::error::ClusterError;

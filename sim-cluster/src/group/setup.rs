@@ -97,6 +97,35 @@ impl Tuning {
     }
 }
 
+/// The keys that one of `debal`'s commands would have written for an operator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Preset {
+    /// The policy of `debal init`.
+    LearnedPolicy,
+    /// Those of `debal ring keep --write`. Its list needs custom messages, which the embedded nodes
+    /// lack, so the launcher invites the members instead.
+    Ring,
+}
+
+impl Preset {
+    fn rebalancing(self) -> toml::Table {
+        match self {
+            Self::LearnedPolicy => toml::toml! { policy = "learned" },
+            Self::Ring => toml::toml! { goal_scope = "members" },
+        }
+    }
+
+    fn group(self) -> toml::Table {
+        match self {
+            Self::LearnedPolicy => toml::Table::new(),
+            Self::Ring => toml::toml! {
+                trusted_band = 0.5
+                private_channels = true
+            },
+        }
+    }
+}
+
 #[derive(Clone, Copy)]
 pub(crate) struct Setup<'a> {
     /// The nodes that get a data directory, in the order of their `links`.
@@ -106,6 +135,7 @@ pub(crate) struct Setup<'a> {
     pub(crate) seed: u64,
     pub(crate) epoch_ms: u64,
     pub(crate) tuning: Tuning,
+    pub(crate) preset: Option<Preset>,
     pub(crate) goal: Goal,
     pub(crate) links: &'a Links,
 }
@@ -135,7 +165,10 @@ impl Setup<'_> {
         let interval_s = u32::try_from(self.epoch_ms.div_ceil(1_000)).unwrap_or(u32::MAX);
         let enabled = self.spare == Some(spec.index);
         let caps = self.tuning.caps();
+        let group = self.preset.map(Preset::group).unwrap_or_default();
+
         let mut rebalancing = self.tuning.rebalancing();
+        rebalancing.extend(self.preset.map(Preset::rebalancing).unwrap_or_default());
         rebalancing.extend(toml::toml! {
             enabled = enabled
             mode = "act"
@@ -144,8 +177,10 @@ impl Setup<'_> {
         if self.goal != Goal::default() {
             rebalancing.insert("goal".to_owned(), self.goal.name().into());
         }
+
         toml::toml! {
             rebalancing = rebalancing
+            group = group
             caps = caps
             lightning = lightning
             data_dir = data_dir

@@ -1,5 +1,6 @@
 //! The arms of a group's run side by side, and the sentences that explain them.
 
+use super::contributions::Contribution;
 use super::data::{ArmReport, Report};
 use super::group::{GroupReport, MemberFigures};
 use super::table::{dash, gini, number, percent, ppm, sat};
@@ -153,9 +154,15 @@ impl GroupReport {
                               100 % if all are one-sided",
             },
             Row {
+                name: "imbalance under traffic",
+                values: self
+                    .each_arm(|arm| arm.mean_imbalance_ratio.map_or("-".to_owned(), percent)),
+                description: "the same, averaged while payments ran",
+            },
+            Row {
                 name: "imbalance after",
                 values: imbalance(|samples| samples.last().map(Imbalance::ratio)),
-                description: "the same once everything had settled",
+                description: "the same once the payments had ended and everything had settled",
             },
             Row {
                 name: "imbalance no cycle can remove",
@@ -327,6 +334,15 @@ impl GroupReport {
             prose += &wrapped(&format!("{arm:<10}{text}"), 10);
         }
         prose.extend(self.conditions().into_iter().map(|condition| wrapped(condition, 0)));
+
+        let contributions = self.contributions(report);
+        if !contributions.is_empty() {
+            prose.push('\n');
+        }
+        for Contribution { component, text } in contributions {
+            prose += &wrapped(&format!("{component:<10}{text}"), 10);
+        }
+
         if !remarks.is_empty() {
             prose += &format!("\n{remarks}");
         }

@@ -60,7 +60,10 @@ pub(super) fn write(
 }
 
 /// `None` unless the prior has estimated every channel, so that all means cover the same ones.
-fn mean_loss(epochs: &[&EpochRecord], of_prior: impl Fn(&Losses) -> Option<u32>) -> Option<f64> {
+pub(super) fn mean_loss(
+    epochs: &[&EpochRecord],
+    of_prior: impl Fn(&Losses) -> Option<u32>,
+) -> Option<f64> {
     let balances = epochs.iter().flat_map(|record| &record.hidden_balances);
     let losses = balances.clone().map(|balance| of_prior(&balance.loss_millinats).map(f64::from));
     Some(losses.sum::<Option<f64>>()? / balances.count() as f64 / 1e3)

@@ -110,6 +110,8 @@ pub(super) struct MemberFigures {
     /// From before the first payment until everything had settled. Earlier reports lack it.
     #[serde(default)]
     pub(super) imbalance_over_time: Vec<Imbalance>,
+    /// Its mean while payments ran.
+    pub(super) mean_imbalance_ratio: Option<f64>,
     #[serde(flatten)]
     pub(super) rebalancing: RebalancingFigures,
 }
@@ -123,6 +125,7 @@ impl MemberFigures {
             net_earnings_msat: arm.net_earnings_msat,
             lost_msat: arm.outcome.audit.lost_msat,
             imbalance_over_time: arm.imbalance.clone(),
+            mean_imbalance_ratio: Some(build::rounded(arm.mean_imbalance_ratio)),
             was_overloaded: arm.was_overloaded,
             rebalancing: arm.rebalancing.clone(),
         }

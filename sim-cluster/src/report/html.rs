@@ -4,6 +4,7 @@
 //! from outside (aliases, file names, reasons) is escaped.
 
 use super::comparison::{Explanation, Row};
+use super::contributions::Contribution;
 use super::data::{ArmReport, ChannelDetail, GainReport, Report};
 use super::figures::{DrawingError, imbalance, leadership, members_imbalance, success};
 use super::group::{ExperimentSettings, GroupReport};
@@ -121,6 +122,9 @@ fn group_summary(
     }
     for condition in group.conditions() {
         write!(page, "<p>{condition}</p>")?;
+    }
+    for Contribution { component, text } in group.contributions(report) {
+        write!(page, "<p><strong>{component}:</strong> {text}</p>")?;
     }
     Ok(())
 }
@@ -386,6 +390,13 @@ fn group_legend(group: &GroupReport) -> String {
     format!("<p class=\"legend\">{}</p>", group.finished_arms().map(key).collect::<String>())
 }
 
+/// Whether all arms delivered the same share at all times.
+fn is_success_flat<'a>(arms: impl Iterator<Item = &'a ArmReport>) -> bool {
+    let mut shares = arms.flat_map(|arm| &arm.success_over_time).map(|(_, share)| share);
+    let first = shares.next();
+    shares.all(|share| Some(share) == first)
+}
+
 fn curves(
     page: &mut String,
     report: &Report,
@@ -393,13 +404,15 @@ fn curves(
 ) -> Result<(), DrawingError> {
     let legend = group.map_or_else(|| LEGEND.to_owned(), group_legend);
     let alone = group.map(|group| &group.arms.alone);
-    write!(
-        page,
-        "<h2>Payments over time</h2>{legend}<figure>{}<figcaption>Each point is the share of \
-         payments delivered among those sent around that moment (a fifth of the run).\
-         </figcaption></figure>",
-        success(report, alone)?
-    )?;
+    if !is_success_flat([&report.arms.off, &report.arms.on].into_iter().chain(alone)) {
+        write!(
+            page,
+            "<h2>Payments over time</h2>{legend}<figure>{}<figcaption>Each point is the share of \
+             payments delivered among those sent around that moment (a fifth of the run).\
+             </figcaption></figure>",
+            success(report, alone)?
+        )?;
+    }
 
     if let Some(group) = group
         && let Some(last) = group.finished_arms().last()

@@ -5,6 +5,7 @@
 
 mod build;
 mod comparison;
+mod contributions;
 mod data;
 mod epoch;
 mod estimates;

@@ -14,17 +14,24 @@ pub(super) struct TimelineWriter<'a> {
     pub(super) report: &'a Report,
 }
 
-fn chance(ppm: u32) -> String {
+pub(super) fn chance(ppm: u32) -> String {
     format!("{:.0} %", f64::from(ppm) / 1e4)
 }
 
 /// A cycle's probability is an estimate only if a balance on its route is hidden.
 fn score(cycle: &CycleRecord) -> String {
-    let chance = chance(cycle.probability_ppm);
+    if !cycle.has_hidden_hop() {
+        return "all balances known".to_owned();
+    }
+
+    let estimate =
+        chance(cycle.factors.map_or(cycle.probability_ppm, |factors| factors.liquidity_ppm));
+    let allowance = cycle.factors.map_or_else(String::new, |factors| {
+        format!(", times {} that all non-members are online", chance(factors.online_ppm))
+    });
     match cycle.scorer {
-        _ if !cycle.has_hidden_hop() => "all balances known".to_owned(),
-        Scorer::Model => format!("GNN score {chance}"),
-        _ => format!("score {chance} from observations or a prior"),
+        Scorer::Model => format!("GNN score {estimate}{allowance}"),
+        _ => format!("score {estimate} from observations or a prior{allowance}"),
     }
 }
 

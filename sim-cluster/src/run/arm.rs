@@ -43,6 +43,8 @@ pub(crate) struct GroupArm {
     pub(crate) net_earnings_msat: i64,
     /// From before the first payment until everything has settled.
     pub(crate) imbalance: Vec<Imbalance>,
+    /// The mean of its samples while payments ran. Cycles go on afterwards, and lower the last one.
+    pub(crate) mean_imbalance_ratio: f64,
     /// Whether payments queued for the CPU.
     pub(crate) was_overloaded: bool,
     pub(crate) cycles: Vec<CycleRow>,
@@ -309,7 +311,7 @@ impl<'a> Sampler<'a> {
         }
         // The page's field stays the Gini coefficient, but the line matches the final table.
         let imbalance = self.imbalance.last().map_or(0.0, Imbalance::ratio);
-        progress.show(&Live { imbalance, ..live });
+        progress.show_line(live.line_with(&format!("{:.1} %", 100.0 * imbalance)));
     }
 
     async fn finish(mut self, payments: Vec<PaymentResult>) -> Result<GroupArm, ClusterError> {
@@ -319,6 +321,7 @@ impl<'a> Sampler<'a> {
         let balances = testbed.nodes.balances().await?;
         let final_msat = balances.first_ends(graph);
         self.count_restored(&final_msat).await?;
+        let mean_imbalance_ratio = Imbalance::mean_ratio(&self.imbalance);
         let at_ms = self.samples.last().map_or(0, |sample| sample.at_ms);
         self.record_imbalance(at_ms, &final_msat)?;
         let cycles: Vec<CycleRow> = accounts.cycles.values().cloned().collect();
@@ -355,6 +358,7 @@ impl<'a> Sampler<'a> {
             restored_msat: self.restored.map(|restored| restored.msat),
             net_earnings_msat,
             imbalance: self.imbalance,
+            mean_imbalance_ratio,
             was_overloaded: self.has_warned,
             cycles,
             settled: accounts.settled_cycles(keys),

@@ -3,9 +3,10 @@
 //! An agent may be killed at any moment, so a query that fails is skipped. The audit queries again.
 
 use super::testbed::Testbed;
-use super::timeline::RequestRecord;
-use crate::group::CycleRow;
+use super::timeline::{LearnedNeed, RequestRecord};
+use crate::group::{CycleRow, Goal};
 use crate::launch::Agent;
+use debal_liquidity::status::{PolicyRequest, Scid};
 use futures::future::join_all;
 
 /// Records the current epoch, and returns the cycles that it has seen.
@@ -63,10 +64,27 @@ async fn requests_of(testbed: &Testbed<'_>, agent: &Agent) -> Vec<RequestRecord>
         channel.ends.into_iter().find(|end| *end != node)
     };
     let requests = agent.lone_status().await.map(|status| status.requests).unwrap_or_default();
-    let records = requests.into_iter().map(|request| RequestRecord {
-        node,
-        peer: request.channel.and_then(|channel| peer_in(channel.0)),
-        cause: request.cause,
-    });
-    records.collect()
+    let has_policy = testbed.session.experiment.agents.recorded.goal == Goal::Earnings;
+
+    let mut records = Vec::new();
+    for request in requests {
+        let learned_need = match request.channel {
+            Some(channel) if has_policy => learned_need(agent, channel).await,
+            _ => None,
+        };
+        let peer = request.channel.and_then(|channel| peer_in(channel.0));
+        records.push(RequestRecord { node, peer, cause: request.cause, learned_need });
+    }
+    records
+}
+
+/// `None` unless the channel is below its target, and the learned policy decides.
+async fn learned_need(agent: &Agent, channel: Scid) -> Option<LearnedNeed> {
+    let advice = agent.explain(channel).await.ok()?.advice?;
+    let amount_msat = |need: Option<PolicyRequest>| need.map_or(0, |need| need.amount_msat);
+
+    (advice.decided_by == "learned").then(|| LearnedNeed {
+        amount_msat: amount_msat(advice.learned),
+        rule_amount_msat: amount_msat(advice.rule),
+    })
 }

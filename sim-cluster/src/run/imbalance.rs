@@ -52,6 +52,10 @@ impl Imbalance {
         ratio(self.msat, self.max_msat)
     }
 
+    pub(super) fn mean_ratio(samples: &[Self]) -> f64 {
+        samples.iter().map(Self::ratio).sum::<f64>() / samples.len().max(1) as f64
+    }
+
     /// Whether the channels are far from half, and cycles could remove under a tenth of that.
     pub(crate) fn is_mostly_irreducible(&self) -> bool {
         self.ratio() > 0.2 && self.irreducible_ratio() > 0.9 * self.ratio()

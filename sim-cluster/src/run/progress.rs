@@ -37,6 +37,11 @@ impl Live {
     /// The line shown.
     #[must_use]
     pub fn line(&self) -> String {
+        self.line_with(&format!("{:.3}", self.imbalance))
+    }
+
+    /// The same with another measure of the imbalance.
+    pub(super) fn line_with(&self, imbalance: &str) -> String {
         let epoch = self.epoch.map_or_else(|| "-".to_owned(), |epoch| epoch.to_string());
         let leader: String = self.leader.as_deref().unwrap_or("-").chars().take(16).collect();
         let percent = match self.payments {
@@ -47,12 +52,11 @@ impl Live {
             if self.total_ms == 0 { String::new() } else { format!("/{}", self.total_ms / 1_000) };
         format!(
             "{}  {:>3}{total} s  epoch {epoch} leader {leader}  cycles {}  payments {} ok \
-             {percent}  imbalance {:.3}",
+             {percent}  imbalance {imbalance}",
             self.arm,
             self.elapsed_ms / 1_000,
             self.cycles,
             self.payments,
-            self.imbalance,
         )
     }
 }
@@ -134,14 +138,18 @@ impl Progress {
 
     /// Shows the state of the run.
     pub fn show(&self, live: &Live) {
+        self.show_line(live.line());
+    }
+
+    pub(super) fn show_line(&self, line: String) {
         match &self.mode {
             Mode::Silent => {}
-            Mode::Terminal(bar) => bar.set_message(live.line()),
+            Mode::Terminal(bar) => bar.set_message(line),
             Mode::Lines(last) => {
                 let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
                 if last.is_none_or(|shown| shown.elapsed() >= LINE_PAUSE) {
                     *last = Some(Instant::now());
-                    eprintln!("{}", live.line());
+                    eprintln!("{line}");
                 }
             }
         }

@@ -112,6 +112,7 @@ impl<'a> Testbed<'a> {
             seed: plan.seed,
             epoch_ms: plan.epoch_ms,
             tuning: if experiment.is_interactive { Tuning::Interactive } else { Tuning::Defaults },
+            preset: experiment.scenario.preset(experiment.agents.recorded.goal, arm),
             goal: experiment.agents.recorded.goal,
             links: &links,
         };

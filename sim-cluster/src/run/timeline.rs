@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 
 /// A cluster that stays up forgets older epochs and their faults.
 const EPOCHS_KEPT: usize = 500;
+/// The planner multiplies a cycle's probability by this for each non-member on its route.
+const ONLINE: f64 = 0.98;
 
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Timeline {
@@ -51,6 +53,15 @@ pub(crate) struct RequestRecord {
     pub(crate) peer: Option<usize>,
     /// As in the agent's status.
     pub(crate) cause: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) learned_need: Option<LearnedNeed>,
+}
+
+/// The amount that the learned policy set for a request, beside the rule's. Either may be 0.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct LearnedNeed {
+    pub(crate) amount_msat: u64,
+    pub(crate) rule_amount_msat: u64,
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -60,6 +71,9 @@ pub(crate) struct CycleRecord {
     pub(crate) amount_msat: u64,
     /// The leader's estimate that it succeeds.
     pub(crate) probability_ppm: u32,
+    /// Earlier reports lack them.
+    #[serde(default)]
+    pub(crate) factors: Option<ScoreFactors>,
     pub(crate) scorer: Scorer,
     pub(crate) route: Vec<HopRecord>,
     pub(crate) outcome: Outcome,
@@ -68,6 +82,25 @@ pub(crate) struct CycleRecord {
     pub(crate) failed_hop: Option<usize>,
     /// Whether `fail-hop` failed it. Only then did other payments wait between the two readings.
     pub(crate) injected: bool,
+}
+
+/// The two probabilities whose product is a cycle's.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct ScoreFactors {
+    /// That every hop has the balance. Only this one is the estimator's.
+    pub(crate) liquidity_ppm: u32,
+    /// That every non-member is online: a fixed allowance.
+    pub(crate) online_ppm: u32,
+}
+
+impl ScoreFactors {
+    fn of(row: &CycleRow) -> Self {
+        let online = ONLINE.powi(row.hops.saturating_sub(row.members) as i32);
+        Self {
+            liquidity_ppm: (f64::from(row.probability_ppm) / online).min(1e6).round() as u32,
+            online_ppm: (1e6 * online).round() as u32,
+        }
+    }
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -110,6 +143,7 @@ impl CycleRecord {
             round: row.round.unwrap_or(0),
             amount_msat: row.amount_msat,
             probability_ppm: row.probability_ppm,
+            factors: Some(ScoreFactors::of(row)),
             scorer: row.scorer,
             route: route.collect(),
             outcome: Outcome::Pending,
@@ -200,7 +234,7 @@ impl Timeline {
         }
     }
 
-    fn cycles(&self) -> impl Iterator<Item = (u64, &CycleRecord)> {
+    pub(crate) fn cycles(&self) -> impl Iterator<Item = (u64, &CycleRecord)> {
         self.epochs
             .iter()
             .flat_map(|record| record.cycles.iter().map(|cycle| (record.epoch, cycle)))
@@ -246,6 +280,18 @@ mod tests {
         let mut balances = Balances::default();
         balances.set(0, ChannelId(1), msat);
         timeline.record_balances(balances);
+    }
+
+    #[test]
+    fn the_allowance_for_offline_nodes_is_no_part_of_the_estimate() {
+        let row = json!({
+            "id": "1", "epoch": 7, "amount_msat": 9, "route": [], "hops": 5, "members": 3,
+            "through_non_members": true, "scorer": "model", "probability_ppm": 480_200,
+            "outcome": "committed",
+        });
+
+        let factors = ScoreFactors::of(&serde_json::from_value(row).unwrap());
+        assert_eq!(factors, ScoreFactors { liquidity_ppm: 500_000, online_ppm: 960_400 });
     }
 
     #[test]

@@ -3,8 +3,8 @@
 //! On three legs, two members connect the payer with its recipient. On the fourth, from the shop
 //! to its supplier, there are only channels between non-members, so every cycle has to choose
 //! among balances that the leader cannot see. A hub connects all businesses at a higher fee rate,
-//! and gets the payments that nobody else can forward. The members' capacities and rates are
-//! medians of real routing nodes; the rest is chosen.
+//! and gets the payments that nobody else can forward. The members' capacities and rates, and the
+//! relays' capacities, are medians of real routing nodes; the rest is chosen.
 
 use crate::balances::StartingBalances;
 use crate::demand::{Amounts, Payment, arrivals};
@@ -28,9 +28,12 @@ const LEGS: [[usize; 2]; 3] = [[EXCHANGE, WALLET], [WALLET, SHOP], [SUPPLIER, EX
 
 const MEMBER_CAPACITY_SAT: u64 = 5_000_000;
 const HUB_CAPACITY_SAT: u64 = 50_000_000;
-/// Of each channel on the fourth leg. Bounds fade in real time, so the leader of a cluster that
-/// stays up would soon take a small channel for exhausted by its own cycles.
-const RELAY_CAPACITY_SAT: u64 = 500_000_000;
+/// Of each channel on the fourth leg: the most common capacity in the shipped graph of 200 nodes,
+/// and the median between those with ten channels or more.
+const RELAY_CAPACITY_SAT: u64 = 10_000_000;
+/// The same in a cluster that stays up. Bounds fade in real time, so its leader would soon take a
+/// usual channel for exhausted by its own cycles.
+const LASTING_RELAY_CAPACITY_SAT: u64 = 500_000_000;
 /// A member's rate towards the recipient.
 pub(crate) const MEMBER_PPM: u32 = 600;
 /// The hub's rate towards every business.
@@ -52,6 +55,15 @@ pub(crate) const AMOUNTS_NAME: &str =
     "fitted to published Lightning amounts, from 10,000 to 1,000,000 sat";
 
 pub(crate) fn graph() -> Graph {
+    graph_with_relays_of(RELAY_CAPACITY_SAT)
+}
+
+/// The graph for payments that do not end.
+pub(crate) fn lasting_graph() -> Graph {
+    graph_with_relays_of(LASTING_RELAY_CAPACITY_SAT)
+}
+
+fn graph_with_relays_of(relay_capacity_sat: u64) -> Graph {
     let members = (1..=MEMBERS.len()).map(|number| format!("member {number}"));
     let aliases = ["exchange", "wallet", "shop"].map(str::to_owned).into_iter().chain(members);
     let aliases = aliases.chain(["hub", "supplier", "relay 1", "relay 2"].map(str::to_owned));
@@ -83,10 +95,10 @@ pub(crate) fn graph() -> Graph {
         open([payer, member], MEMBER_CAPACITY_SAT, [OTHER_PPM, OTHER_PPM]);
         open([member, recipient], MEMBER_CAPACITY_SAT, [MEMBER_PPM, OTHER_PPM]);
     }
-    open([SUPPLIER, SHOP], RELAY_CAPACITY_SAT, [OTHER_PPM, OTHER_PPM]);
+    open([SUPPLIER, SHOP], relay_capacity_sat, [OTHER_PPM, OTHER_PPM]);
     for (relay, rates_ppm) in RELAYS.into_iter().zip(RELAY_PPM) {
-        open([SUPPLIER, relay], RELAY_CAPACITY_SAT, rates_ppm);
-        open([relay, SHOP], RELAY_CAPACITY_SAT, rates_ppm);
+        open([SUPPLIER, relay], relay_capacity_sat, rates_ppm);
+        open([relay, SHOP], relay_capacity_sat, rates_ppm);
     }
 
     Graph {

@@ -3,8 +3,9 @@
 pub(crate) mod economy;
 pub(crate) mod network;
 
-use crate::group::Goal;
+use crate::group::{Goal, Preset};
 use crate::nodes::Senders;
+use crate::run::experiment::Arm;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +29,15 @@ impl Scenario {
         match self {
             Self::Economy => Goal::Earnings,
             Self::Network | Self::Mainnet => Goal::Balance,
+        }
+    }
+
+    /// A lone agent has no members, so a ring's scope would keep it from balancing any channel.
+    pub(crate) const fn preset(self, goal: Goal, arm: Arm) -> Option<Preset> {
+        match (self, goal, arm) {
+            (Self::Economy, Goal::Earnings, _) => Some(Preset::LearnedPolicy),
+            (Self::Network, Goal::Balance, Arm::Together) => Some(Preset::Ring),
+            _ => None,
         }
     }
 

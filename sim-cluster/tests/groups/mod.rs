@@ -94,6 +94,8 @@ fn assert_the_stored_report_shows_the_run(run: &Run) {
     assert_eq!(run.number("/cycles/scored_by_model"), 0);
     for text in [page, table] {
         assert!(text.contains("imbalance no cycle can remove"), "{text}");
+        assert!(text.contains("imbalance under traffic"), "{text}");
+        assert!(text.contains("had a leader") && !text.contains("learned policy"), "{text}");
         assert!(!text.contains("GNN") && !text.contains("neural"), "{text}");
     }
 }

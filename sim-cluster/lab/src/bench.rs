@@ -13,7 +13,7 @@ use debal_bench::report::{Column, Report, csv, json, jsons, page, plots, table};
 use debal_bench::{BenchError, b1, b2, b3, b4, b5};
 use debal_learn::needs::{self, NeedModel};
 use debal_train::experiment::Experiment;
-use debal_train::{b10, b11};
+use debal_train::{b10, b11, b12};
 use indicatif::{ProgressBar, ProgressStyle};
 use sim_cluster::cli::{
     AddedToB9, AloneCommand, B9Node, BenchCommand, BenchOptions, Family, OutputOptions,
@@ -224,6 +224,12 @@ pub fn membership(options: &b10::Options) -> Result<(), ClusterError> {
 pub fn earnings(options: &b11::Options, needs_model: Option<&Path>) -> Result<(), ClusterError> {
     let model = need_model(needs_model)?;
     let report = counted(|watch| b11::run(options, &model, watch))?;
+    print(&report, options.json.then(|| serde_json::to_string_pretty(&report)))
+}
+
+/// B12, whose rows are methods on pieces of a graph.
+pub fn balancing(options: &b12::Options) -> Result<(), ClusterError> {
+    let report = counted(|watch| b12::run(options, &debal_bench::b12::RIVALS, watch))?;
     print(&report, options.json.then(|| serde_json::to_string_pretty(&report)))
 }
 

@@ -29,7 +29,7 @@ struct Line {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Measure version 1 (b1 to b6), one node (b7 to b9) and groups (b10, b11)
+    /// Measure version 1 (b1 to b6), one node (b7 to b9) and groups (b10 to b12)
     Bench {
         /// For b9 and b11: a model from `debal learn train --what needs`, not the built-in one
         #[arg(long, value_name = "FILE")]
@@ -63,6 +63,8 @@ enum Experiment {
     B10(debal_train::b10::Options),
     /// What do members earn from customers in a month, alone and together?
     B11(debal_train::b11::Options),
+    /// How well does a group with the goal `balance` balance a network?
+    B12(debal_train::b12::Options),
 }
 
 impl Experiment {
@@ -71,6 +73,7 @@ impl Experiment {
             Self::Single(command) => bench::run(command, extras),
             Self::B10(options) => bench::membership(options),
             Self::B11(options) => bench::earnings(options, extras.needs_model),
+            Self::B12(options) => bench::balancing(options),
         }
     }
 }

@@ -13,10 +13,30 @@ fn bench(arguments: &[&str]) -> Output {
 }
 
 #[test]
-fn the_benchmarks_are_b1_to_b11() {
-    for number in 1..=11 {
+fn the_benchmarks_are_b1_to_b12() {
+    for number in 1..=12 {
         let help = bench(&[&format!("b{number}"), "--help"]);
         assert!(String::from_utf8(help.stdout).unwrap().contains("--json"), "b{number}");
     }
-    assert_eq!(bench(&["b12"]).status.code(), Some(2));
+    assert_eq!(bench(&["b13"]).status.code(), Some(2));
+}
+
+#[test]
+fn b12_balances_twelve_nodes_beside_its_rivals() {
+    let output = bench(&["b12", "--nodes", "12", "--seeds", "1", "--arms", "default", "--json"]);
+    let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    let methods = report["pieces"][0]["methods"].as_array().unwrap();
+    let removed = |name: &str| {
+        let method = methods.iter().find(|method| method["name"] == name).unwrap();
+        method["removed_of_optimum"]["mean"].as_f64().unwrap()
+    };
+
+    assert_eq!(removed("no rebalancing"), 0.0);
+    assert!(removed("DEBAL") >= 0.85 * removed("our objective, exact"), "{report:#}");
+    for name in ["DEBAL", "Revive, ideal", "Revive, model", "Pickhardt-Nowostawski"] {
+        assert!(removed(name) > 0.0 && removed(name) <= 1.001, "{name}: {report:#}");
+    }
+
+    let too_large = bench(&["b12", "--nodes", "201"]);
+    assert!(String::from_utf8(too_large.stderr).unwrap().contains("fewer than 201"));
 }

@@ -23,6 +23,8 @@
 //! | [`report`] | table, CSV, JSON, SVG, page |
 
 pub mod b1;
+#[doc(hidden)]
+pub mod b12;
 pub mod b2;
 pub mod b3;
 pub mod b4;

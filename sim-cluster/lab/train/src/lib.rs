@@ -1,4 +1,4 @@
-//! Simulators and training behind `debal learn`, and experiments B3, B10 and B11.
+//! Simulators and training behind `debal learn`, and experiments B3 and B10 to B12.
 //!
 //! Deterministic by seed on any number of threads. It must never be needed for a decision of a
 //! running node: what it makes are model files, and a node without them has its rule.
@@ -8,6 +8,8 @@
 pub mod arcs;
 pub mod b10;
 pub mod b11;
+#[doc(hidden)]
+pub mod b12;
 pub mod b3;
 pub mod cli;
 pub mod draw;

@@ -3,6 +3,8 @@
 //! Each member has its own planner, which remembers its own failures and receives the gossip. Each
 //! epoch draws the member whose planner leads. No message is lost, so one [`Epoch`] serves for all.
 
+mod refreshes;
+
 use super::arm::{EPOCH_S, EPOCHS, Lone, START_S, Tally, blank};
 use super::rebates::Router;
 use super::world::{World, channel, key};
@@ -11,19 +13,27 @@ use debal_cycles::lending::LendingLimits;
 use debal_cycles::limits::{INVOICE_EXPIRY_S, OBSERVATIONS};
 use debal_cycles::{
     AmountTag, ChannelState, Conditions, CreditLimits, Cycle, CycleId, Effect, Epoch, EpochEffect,
-    EpochInput, EpochView, Forward, Input, InvoiceTerms, LoneQuote, Member, Message, NodeKey,
-    NodeState, Observation, Offers, Outcome, OwnCycle, PaybackRoom, PaymentHash, Plan, PlanRequest,
-    Summary, Task,
+    EpochInput, EpochView, Event, Forward, Input, InvoiceTerms, LoneQuote, Member, Message,
+    NodeKey, NodeState, Observation, Offer, Offers, Outcome, OwnCycle, PaybackRoom, PaymentHash,
+    Plan, PlanRequest, Summary, Task,
 };
 use debal_joint::{Planner, Prior};
 use debal_topology::random::stream;
 use debal_types::Bounded;
 use rand::Rng;
+use refreshes::Timeline;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Instant;
 
-/// The time that a round of cycles takes.
+/// The time that a round of cycles takes over Tor.
 const ROUND_S: u64 = 30;
+
+/// The results of a manager's last pass, under the goal `balance`.
+pub(crate) struct LendingPass<'a> {
+    pub(crate) peers: &'a BTreeMap<NodeKey, Offer>,
+    pub(crate) made_ms: u64,
+    pub(crate) limits: &'a LendingLimits,
+}
 
 /// A member's liquidity manager, which owns its offers and its budget.
 pub(crate) trait Manager {
@@ -36,8 +46,8 @@ pub(crate) trait Manager {
         PaybackRoom::default()
     }
 
-    /// The limits of its loans, under the goal `balance`.
-    fn lending_limits(&self) -> Option<LendingLimits> {
+    /// `None` if the member does not lend.
+    fn lending_pass(&self) -> Option<LendingPass<'_>> {
         None
     }
 }
@@ -59,6 +69,8 @@ pub(crate) struct Agent<M> {
     pub(crate) planner: Planner,
     /// Whether policies may have changed since the planner read the graph.
     pub(crate) has_old_graph: bool,
+    /// Whether its planner receives summaries and reports. One that never plans needs none.
+    pub(crate) follows_gossip: bool,
     unpublished: Vec<Observation>,
     /// The forwards that its node has not shown yet.
     forwards: Vec<Forward>,
@@ -101,6 +113,8 @@ pub(crate) struct Run<'a, M> {
     hashes: u64,
     router: Router,
     is_turn_over: bool,
+    /// `None` until [`Self::tick`] runs the clock. Until then, a round includes its rebates.
+    timeline: Option<Timeline>,
     pub(crate) now_s: u64,
     pub(crate) tally: Tally,
 }
@@ -133,6 +147,7 @@ impl<'a, M: Manager> Run<'a, M> {
             lone,
             planner: blank.fork(key(*node)),
             has_old_graph: false,
+            follows_gossip: true,
             unpublished: Vec::new(),
             forwards: Vec::new(),
         };
@@ -147,6 +162,7 @@ impl<'a, M: Manager> Run<'a, M> {
             hashes: 0,
             router: Router::default(),
             is_turn_over: false,
+            timeline: None,
             now_s: START_S,
             tally: Tally::new(&world),
             world,
@@ -165,7 +181,7 @@ impl<'a, M: Manager> Run<'a, M> {
     }
 
     fn gossip_summary(&mut self, member: NodeKey, summary: &Summary) {
-        for agent in &mut self.agents {
+        for agent in self.agents.iter_mut().filter(|agent| agent.follows_gossip) {
             agent.planner.learn_summary(member, summary, self.now_s);
         }
     }
@@ -173,6 +189,13 @@ impl<'a, M: Manager> Run<'a, M> {
     /// Runs an epoch. Returns whether it has left the unserved needs to the members.
     pub(crate) fn epoch(&mut self, epoch: u64) -> Result<bool, Error> {
         self.now_s = START_S + epoch * EPOCH_S;
+        let view = self.view(epoch);
+        while self.drive(epoch, EpochInput::Tick(view.clone()))? {}
+        Ok(std::mem::take(&mut self.is_turn_over))
+    }
+
+    /// The group at the start of an epoch.
+    fn view(&self, epoch: u64) -> EpochView {
         let members: BTreeSet<NodeKey> = self.places.keys().copied().collect();
         let mut view = EpochView::default();
         view.epoch = epoch;
@@ -182,8 +205,12 @@ impl<'a, M: Manager> Run<'a, M> {
         view.members = &members | &self.offline;
         view.online = members;
         view.offers_age_ms = Some(0);
-        while self.drive(epoch, EpochInput::Tick(view.clone()))? {}
-        Ok(std::mem::take(&mut self.is_turn_over))
+        view
+    }
+
+    /// The place of the member whose planner leads.
+    pub(crate) fn leader(&self, epoch: u64) -> usize {
+        stream(0, "leader", epoch).random_range(0..self.agents.len())
     }
 
     /// Gives the epoch an input, and runs its effects. Returns whether it had any.
@@ -207,14 +234,20 @@ impl<'a, M: Manager> Run<'a, M> {
                     let plan = self.plan(request);
                     self.drive(epoch, EpochInput::Planned(plan))?;
                 }
+                EpochEffect::Accept(plan) if self.timeline.is_some() => {
+                    self.begin_round(plan)?;
+                    self.drive(epoch, EpochInput::Accepted(plan.clone()))?;
+                }
                 EpochEffect::Accept(plan) => {
-                    self.execute(plan)?;
+                    let parties = self.distribute(plan)?;
+                    parties.into_iter().for_each(|place| self.read_node(place));
+                    self.planned.clear();
                     self.now_s += ROUND_S;
                     self.settle();
                     self.drive(epoch, EpochInput::Accepted(plan.clone()))?;
                 }
                 EpochEffect::EndTurn => self.is_turn_over = true,
-                _ => {}
+                other => self.run_timed_effect(epoch, other),
             }
         }
         Ok(!effects.is_empty())
@@ -223,9 +256,9 @@ impl<'a, M: Manager> Run<'a, M> {
     /// Publishes a member's loans, after [`Self::summary`] has given it its offers.
     fn lend(&mut self, place: usize, epoch: u64) -> Result<(), Error> {
         let agent = &mut self.agents[place];
-        let Some(limits) = agent.lone.lending_limits() else { return Ok(()) };
+        let Some(pass) = agent.lone.lending_pass() else { return Ok(()) };
         let member = key(agent.node);
-        let lending = agent.member.lend(epoch, limits, self.now_s * 1_000);
+        let lending = agent.member.lend(epoch, pass.limits.clone(), self.now_s * 1_000);
 
         if let Some(participation) = agent.member.participation(epoch) {
             self.drive(epoch, EpochInput::Participation(member, participation))?;
@@ -239,7 +272,7 @@ impl<'a, M: Manager> Run<'a, M> {
             self.first_request = request.clone();
         }
 
-        let place = stream(0, "leader", *epoch).random_range(0..self.agents.len());
+        let place = self.leader(*epoch);
         let leader_key = key(self.agents[place].node);
         self.agents.iter_mut().for_each(|agent| agent.member.set_leader(Some(leader_key)));
 
@@ -248,7 +281,11 @@ impl<'a, M: Manager> Run<'a, M> {
         let began = Instant::now();
         let cycles =
             leader.planner.plan_request(request, epoch << 8 | u64::from(*round), self.now_s);
-        self.tally.slowest_plan_s = self.tally.slowest_plan_s.max(began.elapsed().as_secs_f64());
+        let took_s = began.elapsed().as_secs_f64();
+        self.tally.slowest_plan_s = self.tally.slowest_plan_s.max(took_s);
+        self.tally.planning_s += took_s;
+        self.tally.plans += 1;
+
         if *epoch == 1 && *round == 0 {
             let route = |cycle: &Cycle| cycle.hops.iter().map(|hop| hop.channel.0).collect();
             self.tally.first_routes = cycles.iter().map(route).collect();
@@ -297,7 +334,8 @@ impl<'a, M: Manager> Run<'a, M> {
     }
 
     /// Gives each member its part of a plan. All have reserved their cycles before one is paid.
-    fn execute(&mut self, plan: &Plan) -> Result<(), Error> {
+    /// Returns the places of the parties.
+    fn distribute(&mut self, plan: &Plan) -> Result<Vec<usize>, Error> {
         let mut parts: BTreeMap<usize, (Vec<Cycle>, BTreeMap<CycleId, OwnCycle>)> = BTreeMap::new();
         for (id, cycle) in plan.identified() {
             let Some(opener) = cycle.opener() else { continue };
@@ -320,9 +358,7 @@ impl<'a, M: Manager> Run<'a, M> {
             (place, Input::Plan(Plan::new(plan.epoch, plan.round, cycles), opened))
         });
         self.deliver(plans.collect());
-        places.into_iter().for_each(|place| self.read_node(place));
-        self.planned.clear();
-        Ok(())
+        Ok(places)
     }
 
     fn give(&mut self, place: usize, input: Input) {
@@ -352,21 +388,28 @@ impl<'a, M: Manager> Run<'a, M> {
                     }
                     Effect::Publish(Message::Report(id, outcome)) => {
                         let cycle = &self.planned[&id];
-                        for agent in &mut self.agents {
+                        for agent in self.agents.iter_mut().filter(|agent| agent.follows_gossip) {
                             agent.planner.learn_outcome(cycle, &outcome, self.now_s);
                         }
                         // A report has no effect before the next tick.
                         let _ = self
                             .epoch
                             .handle(EpochInput::Reported(id, outcome), self.now_s * 1_000);
-                        self.tally.refused += f64::from(matches!(outcome, Outcome::Refused { .. }));
+                        self.tally.count_refusal(outcome);
                         let report = || Input::Message(from, Message::Report(id, outcome));
                         inputs
                             .extend(cycle.forwarders().map(|it| (self.places[&it.node], report())));
                     }
-                    Effect::Pay(id, _) => {
-                        inputs.push_back((place, Input::CycleEnded(id, self.pay(id, place))))
+                    Effect::Event(Event::Declined(id, forwarder)) if self.timeline.is_some() => {
+                        let declined = EpochInput::Declined(id, forwarder);
+                        let _ = self.epoch.handle(declined, self.now_s * 1_000);
                     }
+                    Effect::Pay(id, _) => match &mut self.timeline {
+                        Some(timeline) => timeline.send_cycle(id, place),
+                        None => {
+                            inputs.push_back((place, Input::CycleEnded(id, self.pay(id, place))));
+                        }
+                    },
                     _ => {}
                 }
             }
@@ -405,7 +448,7 @@ impl<'a, M: Manager> Run<'a, M> {
                         self.invoices.remove(&hash);
                         self.give(place, Input::InvoiceCancelled(hash));
                     }
-                    Task::PayInvoice { hash, max_fee_msat, .. } => {
+                    Task::PayInvoice { hash, max_fee_msat, .. } if self.has_rebate_ended(hash) => {
                         self.pay_invoice(place, hash, max_fee_msat)
                     }
                     _ => {}
@@ -422,6 +465,7 @@ impl<'a, M: Manager> Run<'a, M> {
             Some((creditor, fee_msat?))
         });
         let Some((creditor, fee_msat)) = paid else {
+            self.tally.undelivered_rebates += 1;
             return self.give(debtor, Input::RebateFailed(hash));
         };
         self.give(debtor, Input::RebatePaid(hash, fee_msat));
@@ -430,6 +474,7 @@ impl<'a, M: Manager> Run<'a, M> {
 
     /// After a day every debt is due.
     pub(crate) fn settle_debts(&mut self) {
+        self.end_timeline();
         self.now_s += 86_400;
         (0..self.agents.len()).for_each(|place| self.read_node(place));
         self.settle();

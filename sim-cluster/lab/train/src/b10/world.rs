@@ -75,9 +75,14 @@ pub(crate) fn generated(nodes: usize) -> Result<debal_topology::Graph, Error> {
 
 impl Network {
     pub(crate) fn new(graph: &debal_topology::Graph) -> Self {
+        Self::with_smallest(graph, SMALLEST_SAT)
+    }
+
+    /// Channels below `smallest_sat` are left out.
+    pub(crate) fn with_smallest(graph: &debal_topology::Graph, smallest_sat: u64) -> Self {
         let mut widest = BTreeMap::new();
         let usable = graph.channels.iter().filter(|it| it.enabled_both_ways());
-        for channel in usable.filter(|channel| channel.capacity_sat >= SMALLEST_SAT) {
+        for channel in usable.filter(|channel| channel.capacity_sat >= smallest_sat) {
             let [one, other] = channel.ends;
             let kept = widest.entry((one.min(other), one.max(other))).or_insert(channel);
             let size =

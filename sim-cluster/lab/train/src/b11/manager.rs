@@ -7,12 +7,11 @@ use super::history::{Histories, History};
 use super::{DAY_S, failure};
 use crate::Error;
 use crate::b10::arm::{EPOCH_S, PLANS, START_S};
-use crate::b10::group::Manager;
+use crate::b10::group::{LendingPass, Manager};
 use crate::b10::world::{World, channel, key};
 use crate::fees::{self, FeeManager};
 use crate::keeper::{TERMS, node_state};
 use async_trait::async_trait;
-use debal_cycles::lending::LendingLimits;
 use debal_cycles::{
     Attempt, ChannelSummary, Credit, Cycle, Member, Offers, Outcome, PaybackRoom, Summary, Tiers,
 };
@@ -112,10 +111,14 @@ impl LoneOffers {
     }
 }
 
-pub(super) struct LiquidityManager {
+pub(crate) struct LiquidityManager {
     pub(super) node: usize,
     /// The other members, under the goal `balance`.
     pub(super) partners: Partners,
+    /// `group.trusted_band`.
+    pub(super) trusted_band_ppm: u32,
+    /// The most that one pass offers in each direction of a peer.
+    pub(super) exposure_sat: u64,
     queue: ApprovalQueue,
     memory: Memory,
     rules: Rules,
@@ -154,6 +157,8 @@ impl LiquidityManager {
         Ok(Self {
             node,
             partners: Partners::default(),
+            trusted_band_ppm: 0,
+            exposure_sat: GroupTerms::with_default_limits().exposure_sat,
             queue,
             memory: Memory::default(),
             rules: fees::compile(rules).map_err(failure)?,
@@ -245,6 +250,8 @@ impl LiquidityManager {
         let mut terms = GroupTerms::with_default_limits();
         terms.public = snapshot.channels.iter().map(|channel| channel.id).collect();
         terms.has_partners = member.is_some();
+        terms.trusted_band_ppm = self.trusted_band_ppm;
+        terms.exposure_sat = self.exposure_sat;
         if let Some(member) = member {
             terms.partners =
                 Partners { corrections: member.corrections(), ..self.partners.clone() };
@@ -455,8 +462,9 @@ impl Manager for LiquidityManager {
         offers
     }
 
-    fn lending_limits(&self) -> Option<LendingLimits> {
-        self.offers.lending.clone()
+    fn lending_pass(&self) -> Option<LendingPass<'_>> {
+        let limits = self.offers.lending.as_ref()?;
+        Some(LendingPass { peers: &self.offers.peers, made_ms: self.passed_s * 1_000, limits })
     }
 
     fn cycle_budget_msat(&self, member: &Member, now_s: u64) -> u64 {

@@ -4,8 +4,7 @@
 //! The world is fixed: all arms of a seed start from the same state and get the same payments.
 
 mod arms;
-#[cfg(test)]
-mod balancing;
+pub(crate) mod balancing;
 mod cheapest;
 mod competitors;
 mod demand;
@@ -274,6 +273,6 @@ fn measure(
     Ok(Report::new(network, options, &results))
 }
 
-fn failure(error: impl ToString) -> Error {
+pub(crate) fn failure(error: impl ToString) -> Error {
     Error::Usage(error.to_string())
 }

@@ -1,6 +1,8 @@
-//! The exact solution of the lenders' objective (L4), without fees, policies or credit.
+//! The best circulation with every balance known, and without fees, HTLC limits or credit.
 
+use crate::Error;
 use crate::b10::world::World;
+use crate::b11::failure;
 use debal_planner::simplex::{Arc, Problem, solve};
 
 /// The linear pieces of a channel's capacity.
@@ -8,61 +10,72 @@ const PIECES: u64 = 100;
 /// The default band, in percent of the capacity.
 const FLOOR_PERCENT: u64 = 30;
 
-/// The worth that the channels lack, in sat. A cycle lowers it by the worth that it adds.
-pub(super) fn imbalance(world: &World<'_>) -> f64 {
-    let lacking = |arc: usize| {
-        let capacity_sat = world.network.arcs[arc].capacity_sat as f64;
-        (world.local_share(arc) - 0.5).powi(2) * capacity_sat
-    };
-    (0..world.local_msat.len()).step_by(2).map(lacking).sum()
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Objective {
+    /// The lenders' own (L4): the most worth within the bands.
+    Worth,
+    /// The least sum of distances from half, by any circulation.
+    Distance,
+    /// The same if no channel moves away from half or past it, as in Revive.
+    TowardsHalf,
 }
 
-/// The most that cycles may send over an arc: up to the edge of the band, and for a bystander's
-/// channel up to half.
-fn room_sat(world: &World<'_>, number: usize) -> u64 {
+/// A part of an arc's balance, and the cost of sending a sat of it.
+struct Piece {
+    sat: u64,
+    cost: i64,
+}
+
+/// Loans reach to the edge of the band, and on a bystander's channel to half.
+fn pieces_of_worth(world: &World<'_>, number: usize) -> Vec<Piece> {
     let arc = world.network.arcs[number];
     let is_between_members = world.members.contains(&arc.from) && world.members.contains(&arc.to);
     let floor_percent = if is_between_members { FLOOR_PERCENT } else { 50 };
 
-    let room_sat = world.local_sat(number).saturating_sub(arc.capacity_sat * floor_percent / 100);
-    if arc.policy.disabled { 0 } else { room_sat }
+    let local_sat = world.local_sat(number);
+    let room_sat = local_sat.saturating_sub(arc.capacity_sat * floor_percent / 100);
+    let piece_sat = arc.capacity_sat.div_ceil(PIECES);
+
+    let piece = |start_sat: u64| {
+        let sat = piece_sat.min(room_sat - start_sat);
+        let share = (local_sat - start_sat - sat / 2) as f64 / arc.capacity_sat as f64;
+        Piece { sat, cost: ((1.0 - 2.0 * share) * 1e4).ceil() as i64 }
+    };
+    (0..room_sat).step_by(piece_sat as usize).map(piece).collect()
 }
 
-/// The best circulation over the usable directions.
-pub(super) struct Solution {
-    /// The amount by which it lowers the [`imbalance`].
-    pub(super) gain: f64,
-    /// The most that it moves in one channel.
-    pub(super) moved_sat: u64,
+fn pieces(world: &World<'_>, number: usize, objective: Objective) -> Vec<Piece> {
+    let local_sat = world.local_sat(number);
+    let surplus_sat = local_sat.saturating_sub(world.network.arcs[number].capacity_sat / 2);
+    let surplus = Piece { sat: surplus_sat, cost: -1 };
+
+    match objective {
+        Objective::Worth => pieces_of_worth(world, number),
+        Objective::Distance => vec![surplus, Piece { sat: local_sat - surplus_sat, cost: 1 }],
+        Objective::TowardsHalf => vec![surplus],
+    }
 }
 
-pub(super) fn best(world: &World<'_>) -> Solution {
+/// The world after the best circulation over its enabled directions.
+pub(crate) fn best<'a>(world: &World<'a>, objective: Objective) -> Result<World<'a>, Error> {
     let nodes = world.network.leaving.len();
     let mut problem =
         Problem { nodes: nodes as u32, supplies: vec![0; nodes], ..Problem::default() };
     let mut owners = Vec::new();
 
-    for (number, arc) in world.network.arcs.iter().enumerate() {
-        let room_sat = room_sat(world, number);
-        let piece_sat = arc.capacity_sat.div_ceil(PIECES);
-        for start_sat in (0..room_sat).step_by(piece_sat as usize) {
-            let sat = piece_sat.min(room_sat - start_sat);
-            let share = (world.local_sat(number) - start_sat - sat / 2) as f64;
-            let cost = ((1.0 - 2.0 * share / arc.capacity_sat as f64) * 1e4).ceil() as i64;
-
-            let [tail, head] = [arc.from, arc.to].map(|node| node as u32);
-            problem.arcs.push(Arc { tail, head, capacity: sat as i64, cost });
+    let arcs = world.network.arcs.iter().enumerate();
+    for (number, arc) in arcs.filter(|(_, arc)| !arc.policy.disabled) {
+        let [tail, head] = [arc.from, arc.to].map(|node| node as u32);
+        for piece in pieces(world, number, objective).into_iter().filter(|piece| piece.sat > 0) {
+            problem.arcs.push(Arc { tail, head, capacity: piece.sat as i64, cost: piece.cost });
             owners.push(number);
         }
     }
 
     let mut best = world.clone();
-    for (arc, sat) in owners.into_iter().zip(solve(&problem).unwrap().flows) {
+    for (arc, sat) in owners.into_iter().zip(solve(&problem).map_err(failure)?.flows) {
         best.local_msat[arc] -= sat as u64 * 1_000;
         best.local_msat[arc ^ 1] += sat as u64 * 1_000;
     }
-
-    let moved =
-        (0..best.local_msat.len()).map(|arc| best.local_sat(arc).abs_diff(world.local_sat(arc)));
-    Solution { gain: imbalance(world) - imbalance(&best), moved_sat: moved.max().unwrap_or(0) }
+    Ok(best)
 }

@@ -1,184 +1,156 @@
-//! Properties of the goal `balance`, on the members' own managers, consent and planner.
+//! A group with the goal `balance`, on the members' own managers, consent and planner. B12 measures
+//! it, and the tests check its properties.
 //!
 //! Only cycles move liquidity here. The members' own circular payments are left out.
 
-mod exact;
+pub(crate) mod exact;
+#[cfg(test)]
 mod networks;
+#[cfg(test)]
 mod reasons;
+#[cfg(test)]
+mod tests;
 
 use super::history::History;
 use super::manager::{LiquidityManager, Quotes};
+use crate::Error;
 use crate::b10::arm::{EPOCH_S, START_S};
 use crate::b10::group::Run;
 use crate::b10::world::{World, key};
 use crate::keeper::FIXED_FEES;
-use debal_cycles::NodeKey;
-use debal_cycles::lending::{REQUEST_EPOCHS, WAIT_EPOCHS};
+use debal_cycles::{CreditLimits, Member, NodeKey};
 use debal_fees_learn::pricing::Tuning;
 use debal_joint::Prior;
-use debal_keeper::{Advisor, Terms};
+use debal_keeper::{Advisor, GroupTerms, Terms};
 use debal_liquidity::{Goal, Policy};
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
+use std::collections::BTreeSet;
 
-/// An hourly budget can hold a correction up for six epochs, and a request then waits anew.
-const QUIET_EPOCHS: u64 = 3_600 / EPOCH_S + WAIT_EPOCHS + REQUEST_EPOCHS;
-/// Two days.
-const MOST_EPOCHS: u64 = 288;
+/// The settings of every member.
+#[derive(Clone)]
+pub(crate) struct Settings {
+    pub(crate) policy: Policy,
+    pub(crate) prior: Prior,
+    pub(crate) credit: CreditLimits,
+    pub(crate) trusted_band_ppm: u32,
+    pub(crate) exposure_sat: u64,
+    /// Whether the world's other nodes are members whose agents are offline, or non-members.
+    pub(crate) are_others_offline: bool,
+}
 
-/// Members that all trust each other, with the goal `balance`.
-struct Lenders<'a> {
-    run: Run<'a, LiquidityManager>,
+impl Default for Settings {
+    /// Those of `debal init` with the goal `balance`. A network of members needs no GNN.
+    fn default() -> Self {
+        let mut policy = Terms::default_policy();
+        policy.set_goal(Goal::Balance);
+        Self {
+            policy,
+            prior: Prior::Fixed,
+            credit: CreditLimits::default(),
+            trusted_band_ppm: 0,
+            exposure_sat: GroupTerms::with_default_limits().exposure_sat,
+            are_others_offline: true,
+        }
+    }
+}
+
+/// Members that all trust each other.
+pub(crate) struct Lenders<'a> {
+    pub(crate) run: Run<'a, LiquidityManager>,
     epoch: u64,
+    /// The balances that the last passes have read.
+    passed_msat: Vec<u64>,
 }
 
 impl<'a> Lenders<'a> {
-    /// The nodes of `world` that are not among its members are members whose agents are offline.
-    fn new(world: World<'a>, mut policy: Policy) -> Self {
-        policy.set_goal(Goal::Balance);
-        let roster: BTreeSet<NodeKey> = (0..world.network.leaving.len()).map(key).collect();
+    pub(crate) fn new(world: World<'a>, settings: &Settings) -> Result<Self, Error> {
+        let online: BTreeSet<NodeKey> = world.members.iter().copied().map(key).collect();
+        let mut roster = online.clone();
+        if settings.are_others_offline {
+            roster.extend((0..world.network.leaving.len()).map(key));
+        }
+
         let manager = |node: &usize| {
+            let policy = settings.policy.clone();
             let advisor = Advisor::default();
             let tuning = Tuning::default();
             let mut manager =
-                LiquidityManager::new(&world, *node, policy.clone(), advisor, FIXED_FEES, tuning)
-                    .unwrap();
+                LiquidityManager::new(&world, *node, policy, advisor, FIXED_FEES, tuning)?;
             manager.partners.trusted = &roster - &BTreeSet::from([key(*node)]);
-            manager
+            manager.trusted_band_ppm = settings.trusted_band_ppm;
+            manager.exposure_sat = settings.exposure_sat;
+            Ok(manager)
         };
+        let managers = world.members.iter().map(manager).collect::<Result<_, Error>>()?;
 
-        let managers = world.members.iter().map(manager).collect();
-        let online = world.members.iter().copied().map(key).collect();
-        let mut run = Run::new(world, Prior::Fixed, managers);
+        let mut run = Run::new(world, settings.prior, managers);
         run.offline = &roster - &online;
-        Self { run, epoch: 0 }
+        run.now_s = START_S + EPOCH_S;
+        for agent in &mut run.agents {
+            agent.member = Member::new(key(agent.lone.node), settings.credit, []);
+        }
+
+        let mut lenders = Self { run, epoch: 0, passed_msat: Vec::new() };
+        lenders.pass()?;
+        Ok(lenders)
     }
 
     /// Runs the next epoch, and returns whether a cycle has committed.
-    fn step(&mut self) -> bool {
+    pub(crate) fn step(&mut self) -> Result<bool, Error> {
         self.epoch += 1;
-        let now_s = START_S + self.epoch * EPOCH_S;
+        let moved_sat = self.run.tally.moved_sat;
+
+        while self.run.now_s < START_S + (self.epoch + 1) * EPOCH_S {
+            let wakeup = self.run.tick()?;
+            if wakeup.is_turn_over && self.has_use_for_bids() {
+                self.note_needed_prices();
+            }
+
+            let has_new_balances = self.passed_msat != self.run.world.local_msat;
+            if wakeup.needs_offers || (wakeup.is_turn_over && has_new_balances) {
+                self.pass()?;
+            }
+            self.run.advance();
+        }
+        Ok(self.run.tally.moved_sat > moved_sat)
+    }
+
+    /// The members that have used up `group.rebate_fees_sat`, and so forward no cycle (L8).
+    pub(crate) fn members_at_fee_limit(&self) -> usize {
+        self.run.agents.iter().filter(|agent| agent.member.offers().opens_only).count()
+    }
+
+    /// Saves the time of the planners that a run of `epochs` will not use.
+    pub(crate) fn mute_idle_planners(&mut self, epochs: u64) {
+        if !self.has_use_for_bids() {
+            let leaders: BTreeSet<usize> =
+                (1..=epochs).map(|epoch| self.run.leader(epoch)).collect();
+            for (place, agent) in self.run.agents.iter_mut().enumerate() {
+                agent.follows_gossip = leaders.contains(&place);
+            }
+        }
+    }
+
+    /// A bid pays only nodes that do not lend.
+    fn has_use_for_bids(&self) -> bool {
+        self.run.agents.len() < self.run.world.network.leaving.len()
+    }
+
+    fn pass(&mut self) -> Result<(), Error> {
         let run = &mut self.run;
         for agent in &mut run.agents {
             let member = Some(&agent.member);
-            agent.lone.pass(&run.world, &History::default(), member, Quotes::new(), now_s).unwrap();
+            agent.lone.pass(&run.world, &History::default(), member, Quotes::new(), run.now_s)?;
         }
+        self.passed_msat.clone_from(&run.world.local_msat);
+        Ok(())
+    }
 
-        let moved_sat = run.tally.moved_sat;
-        run.epoch(self.epoch).unwrap();
-
+    fn note_needed_prices(&mut self) {
+        let run = &mut self.run;
         for agent in run.agents.iter_mut().filter(|agent| !agent.member.corrections().is_empty()) {
             let leader = key(agent.lone.node);
             let needed_ppm = agent.planner.needed_bids_in(&run.first_request, leader, run.now_s);
             agent.member.note_needed_prices(&needed_ppm);
         }
-        run.tally.moved_sat > moved_sat
     }
-
-    /// Returns whether the network has come to rest.
-    fn run_to_rest(&mut self) -> bool {
-        let mut quiet_epochs = 0;
-        while quiet_epochs < QUIET_EPOCHS && self.epoch < MOST_EPOCHS {
-            quiet_epochs = if self.step() { 0 } else { quiet_epochs + 1 };
-        }
-        quiet_epochs == QUIET_EPOCHS
-    }
-}
-
-/// The networks of a run, by how they have ended.
-#[derive(Debug, Default)]
-struct Endings {
-    /// Those with 0.9 of the exact solution's gain.
-    reached: usize,
-    /// The others, by the kind of a limit that they name and whose removal lets a cycle through.
-    limited: BTreeMap<&'static str, usize>,
-    unexplained: usize,
-    /// The misses whose remainder is less than the smallest cycle.
-    negligible: usize,
-}
-
-/// Checks that each network of `seeds` comes to rest.
-fn run_networks(seeds: Range<u64>) -> Endings {
-    let channels = networks::mainnet_channels();
-    let policy = Terms::default_policy();
-    let mut endings = Endings::default();
-
-    for seed in seeds {
-        let start = networks::draw(&channels, seed);
-        let mut lenders = Lenders::new(start.clone(), policy.clone());
-        assert!(lenders.run_to_rest(), "network {seed} does not come to rest");
-
-        let gain = exact::imbalance(&start) - exact::imbalance(&lenders.run.world);
-        if gain >= 0.9 * exact::best(&start).gain {
-            endings.reached += 1;
-            continue;
-        }
-
-        let left_sat = exact::best(&lenders.run.world).moved_sat;
-        endings.negligible += usize::from(left_sat < policy.min_payment_sat());
-        match reasons::verified_limit(&lenders) {
-            Ok(kind) => *endings.limited.entry(kind).or_default() += 1,
-            Err(reasons) => {
-                println!("network {seed} leaves {left_sat} sat: {reasons:?}");
-                endings.unexplained += 1;
-            }
-        }
-    }
-
-    println!("{endings:#?}");
-    endings
-}
-
-#[test]
-fn a_network_comes_to_rest_near_the_exact_solution_or_names_its_limits() {
-    let endings = run_networks(0..12);
-    assert!(endings.reached >= 11 && endings.unexplained == 0);
-}
-
-/// It takes two minutes.
-#[debal_test_support::needs(DEBAL_ALL_NETWORKS)]
-#[test]
-fn five_hundred_networks_come_to_rest() {
-    let first = debal_test_support::seed();
-    let endings = run_networks(first..first + 500);
-    assert!(endings.reached >= 420 && endings.unexplained <= 20);
-}
-
-/// To the others, a trusted member that reports progress and undoes it looks the same.
-#[test]
-fn a_customer_that_undoes_every_correction_costs_no_more_than_the_limits() {
-    let mut policy = Terms::default_policy();
-    // The default takes hundreds of epochs to reach.
-    policy.rebate_fees_msat = 20_000;
-    // The debts that are open at the limit are still paid.
-    let rebate_fees_msat = policy.rebate_fees_msat + 30_000;
-
-    for (has_bystander, limit_msat) in
-        [(false, rebate_fees_msat), (true, rebate_fees_msat + policy.payback.peer_msat)]
-    {
-        let start = networks::ring(6, has_bystander);
-        let mut lenders = Lenders::new(start.clone(), policy.clone());
-        let mut corrected = Vec::new();
-        for _ in 0..40 {
-            corrected.push(lenders.step());
-            drain_ring(&mut lenders.run.world, &start);
-        }
-        lenders.run.settle_debts();
-        assert!(corrected.contains(&true) && corrected.ends_with(&[false; 10]), "{corrected:?}");
-
-        for node in &start.members {
-            let funds_msat = lenders.run.world.funds_msat(*node);
-            let lost_msat = start.funds_msat(*node).saturating_sub(funds_msat);
-            assert!(lost_msat <= limit_msat, "member {node} has lost {lost_msat} msat");
-        }
-    }
-}
-
-/// Takes a ring back to its `start`. It pays no fee, so that nothing pays the corrections back.
-fn drain_ring(world: &mut World<'_>, start: &World<'_>) {
-    let backwards = (1..world.local_msat.len()).step_by(2);
-    let gained_msat = |arc: usize| world.local_msat[arc].saturating_sub(start.local_msat[arc]);
-    let msat = backwards.clone().map(gained_msat).min().unwrap();
-
-    world.send(&backwards.map(|arc| (arc, msat)).collect::<Vec<_>>());
 }

@@ -1,0 +1,153 @@
+//! What B12 reads from the balances and from a group's books.
+
+use crate::b10::arm::Tally;
+use crate::b10::world::World;
+use crate::b11::balancing::Lenders;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+/// The default threshold: an end with less of the capacity is depleted.
+const THETA: f64 = 0.2;
+/// The amount of the payments that test the balances.
+pub(super) const PAYMENT_SAT: u64 = 300_000;
+
+/// One method on one seed. Only channels with a member at an end count.
+pub(super) struct Sample {
+    pub(super) name: &'static str,
+    pub(super) has_non_members: bool,
+    /// The sum of the channels' distances from half, at the start.
+    pub(super) imbalance_sat: f64,
+    pub(super) removed_sat: f64,
+    /// The share of channels with an end below theta.
+    pub(super) below_theta: f64,
+    /// The share of payments between any two nodes that their one route can carry.
+    pub(super) delivered: f64,
+    /// `None` for an exact solution, which is not cut into cycles.
+    pub(super) effort: Option<Effort>,
+    /// `None` for all methods but DEBAL.
+    pub(super) group: Option<GroupRun>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Effort {
+    pub(super) cycles: u64,
+    pub(super) htlcs: u64,
+}
+
+pub(super) struct GroupRun {
+    /// After each epoch.
+    pub(super) removed_sat: Vec<f64>,
+    pub(super) tally: Tally,
+    /// The fees that have left the group.
+    pub(super) external_fees_sat: f64,
+    /// The rebates that are not paid yet.
+    pub(super) open_debts_sat: f64,
+    pub(super) members_at_fee_limit: usize,
+}
+
+impl Sample {
+    pub(super) fn new(name: &'static str, start: &World<'_>, end: &World<'_>) -> Self {
+        let channels = members_channels(end);
+        let is_depleted = |arc: &&usize| !(THETA..=1.0 - THETA).contains(&end.local_share(**arc));
+
+        Self {
+            name,
+            has_non_members: start.members.len() < start.network.leaving.len(),
+            imbalance_sat: imbalance_sat(start),
+            removed_sat: removed_sat(start, end),
+            below_theta: channels.iter().filter(is_depleted).count() as f64 / channels.len() as f64,
+            delivered: delivered(end),
+            effort: None,
+            group: None,
+        }
+    }
+}
+
+impl GroupRun {
+    pub(super) fn new(start: &World<'_>, lenders: &Lenders<'_>, removed_sat: Vec<f64>) -> Self {
+        let run = &lenders.run;
+        let funds_msat = |world: &World<'_>| -> u64 {
+            world.members.iter().map(|node| world.funds_msat(*node)).sum()
+        };
+        let accounts = run.agents.iter().flat_map(|agent| agent.member.balances(run.now_s * 1_000));
+        let debts_msat: i64 = accounts.map(|account| account.net_msat.max(0)).sum();
+
+        Self {
+            removed_sat,
+            tally: run.tally.clone(),
+            external_fees_sat: funds_msat(start).saturating_sub(funds_msat(&run.world)) as f64
+                / 1e3,
+            open_debts_sat: debts_msat as f64 / 1e3,
+            members_at_fee_limit: lenders.members_at_fee_limit(),
+        }
+    }
+}
+
+/// The first arc of each channel that has a member at an end.
+fn members_channels(world: &World<'_>) -> Vec<usize> {
+    let has_member = |number: &usize| {
+        let arc = world.network.arcs[*number];
+        world.members.contains(&arc.from) || world.members.contains(&arc.to)
+    };
+    (0..world.local_msat.len()).step_by(2).filter(has_member).collect()
+}
+
+fn imbalance_sat(world: &World<'_>) -> f64 {
+    let distance_sat =
+        |arc: usize| world.local_sat(arc).abs_diff(world.network.arcs[arc].capacity_sat / 2);
+    members_channels(world).into_iter().map(distance_sat).sum::<u64>() as f64
+}
+
+pub(super) fn removed_sat(start: &World<'_>, end: &World<'_>) -> f64 {
+    imbalance_sat(start) - imbalance_sat(end)
+}
+
+/// A route from the sender, in the order of preference. No balance affects that order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Route {
+    hops: u32,
+    ppm: u64,
+    to: usize,
+    last_arc: usize,
+    has_liquidity: bool,
+}
+
+/// For each node that a payment of `sender` can reach: whether its route has the liquidity.
+fn payments_from(world: &World<'_>, sender: usize) -> Vec<bool> {
+    let msat = PAYMENT_SAT * 1_000;
+    let network = &world.network;
+    let mut is_reached = vec![false; network.leaving.len()];
+    let mut results = Vec::new();
+
+    let empty = Route { hops: 0, ppm: 0, to: sender, last_arc: 0, has_liquidity: true };
+    let mut routes = BinaryHeap::from([Reverse(empty)]);
+    while let Some(Reverse(route)) = routes.pop() {
+        if std::mem::replace(&mut is_reached[route.to], true) {
+            continue;
+        }
+        if route.to != sender {
+            results.push(route.has_liquidity);
+        }
+
+        for number in network.leaving[route.to].iter().copied() {
+            let arc = network.arcs[number];
+            if !is_reached[arc.to] && (arc.policy.min_msat..=arc.policy.max_msat).contains(&msat) {
+                routes.push(Reverse(Route {
+                    hops: route.hops + 1,
+                    ppm: route.ppm + if route.to == sender { 0 } else { arc.policy.ppm },
+                    to: arc.to,
+                    last_arc: number,
+                    has_liquidity: route.has_liquidity && world.spendable_msat(number) >= msat,
+                }));
+            }
+        }
+    }
+    results
+}
+
+/// Each payment is tried on the same balances, and moves nothing.
+fn delivered(world: &World<'_>) -> f64 {
+    let senders = 0..world.network.leaving.len();
+    let results: Vec<bool> = senders.flat_map(|sender| payments_from(world, sender)).collect();
+    results.iter().filter(|is_delivered| **is_delivered).count() as f64 / results.len() as f64
+}

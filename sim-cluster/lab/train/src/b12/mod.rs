@@ -1,0 +1,241 @@
+//! Experiment B12: how well does a group with the goal `balance` balance a network?
+//!
+//! DEBAL runs its own managers, members, epochs and planner, and routes its rebates. The other
+//! methods know every balance, move at once, and have neither fees nor HTLC limits.
+
+mod measures;
+mod report;
+mod world;
+
+pub use report::Report;
+
+use crate::b10::report::word;
+use crate::b10::world::Network;
+use crate::b11::balancing::exact::{self, Objective};
+use crate::b11::balancing::{Lenders, Settings};
+use crate::b11::failure;
+use crate::world::State;
+use crate::{Error, Progress, Watch, pool};
+use clap::{Args, ValueEnum, value_parser};
+use debal_joint::Prior;
+use measures::{Effort, GroupRun, Sample};
+use std::path::PathBuf;
+
+/// A raised limit is this many times its default.
+const RAISED: u64 = 25;
+/// `group.trusted_band`, as `debal ring keep --write` sets it.
+const WIDE_BAND_PPM: u32 = 500_000;
+
+const NOTHING: &str = "no rebalancing";
+const OPTIMUM: &str = "optimum";
+const OBJECTIVE: &str = "our objective, exact";
+const IDEAL_REVIVE: &str = "Revive, ideal";
+
+/// A run of DEBAL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Arm {
+    /// Every node is a member, with the default settings
+    Default,
+    /// The same with 25 times the credit limits
+    Credit,
+    /// The same with 25 times the exposure limit as well
+    Exposure,
+    /// The default limits, and the wider band of `debal ring keep`
+    Band,
+    /// A third of the nodes are members, and the GNN estimates the others' balances
+    Gnn,
+    /// The same with the rule "the dearer side is empty"
+    Rule,
+    /// The same with the fixed prior
+    Fixed,
+}
+
+impl Arm {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Default => "DEBAL",
+            Self::Credit => "DEBAL, raised credit",
+            Self::Exposure => "DEBAL, and exposure",
+            Self::Band => "DEBAL, wider band",
+            Self::Gnn => "GNN",
+            Self::Rule => "one-line rule",
+            Self::Fixed => "fixed prior",
+        }
+    }
+
+    const fn has_non_members(self) -> bool {
+        matches!(self, Self::Gnn | Self::Rule | Self::Fixed)
+    }
+
+    fn settings(self) -> Settings {
+        let mut settings = Settings { are_others_offline: false, ..Settings::default() };
+        match self {
+            Self::Default | Self::Fixed => {}
+            Self::Credit => {
+                settings.credit.per_member_msat *= RAISED;
+                settings.credit.total_msat *= RAISED;
+            }
+            Self::Exposure => {
+                settings = Self::Credit.settings();
+                settings.exposure_sat *= RAISED;
+            }
+            Self::Band => settings.trusted_band_ppm = WIDE_BAND_PPM,
+            Self::Gnn => settings.prior = Prior::Model,
+            Self::Rule => settings.prior = Prior::DearerSideEmpty,
+        }
+        settings
+    }
+}
+
+/// The selection of a piece's nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Cut {
+    /// The nodes with the most peers
+    Hubs,
+    /// A random walk, which gives a small piece few cycles
+    Walk,
+}
+
+/// Options of `bench b12`.
+#[derive(Clone, Debug, Args)]
+pub struct Options {
+    /// Graph file: lngraph or lnd describegraph, gzip or plain [default: the shipped 200 nodes]
+    #[arg(long, value_name = "FILE")]
+    graph: Option<PathBuf>,
+    /// Sizes of the pieces that are cut from the graph (separated by commas)
+    #[arg(long, value_name = "N", value_delimiter = ',', default_value = "12,50,200")]
+    #[arg(value_parser = value_parser!(u16).range(6..=256))]
+    nodes: Vec<u16>,
+    /// Selection of a piece's nodes
+    #[arg(long, value_enum, default_value = "hubs")]
+    cut: Cut,
+    /// Runs of DEBAL
+    #[arg(long, value_enum, value_delimiter = ',')]
+    #[arg(default_value = "default,credit,gnn,rule,fixed")]
+    arms: Vec<Arm>,
+    /// Epochs of ten minutes
+    #[arg(long, value_name = "N", default_value_t = 6)]
+    #[arg(value_parser = value_parser!(u16).range(1..=288))]
+    epochs: u16,
+    /// Seeds per row
+    #[arg(long, value_name = "N", default_value_t = 3)]
+    #[arg(value_parser = value_parser!(u32).range(1..=1_000))]
+    seeds: u32,
+    /// The first seed
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    first_seed: u32,
+    /// Threads [default: two, if the machine has them]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..))]
+    threads: Option<u8>,
+    /// Print JSON instead of the tables
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// A model of another method. The crate that has the models depends on this one.
+#[derive(Clone, Copy, Debug)]
+pub struct Rival {
+    /// The name of its row.
+    pub name: &'static str,
+    /// Rebalances a state once, with a seed.
+    pub rebalance: fn(&State, u64) -> Result<RivalResult, Error>,
+}
+
+/// The result of a [`Rival`].
+#[derive(Clone, Debug)]
+pub struct RivalResult {
+    /// The balance of each channel's first end.
+    pub held_msat: Vec<u64>,
+    /// The number of its cycles.
+    pub cycles: u64,
+    /// The sum of their hops.
+    pub htlcs: u64,
+}
+
+/// The methods that need no simulation, on one seed.
+fn references(network: &Network, rivals: &[Rival], seed: u64) -> Result<Vec<Sample>, Error> {
+    let start = world::start(network, seed);
+    let mut samples = vec![Sample::new(NOTHING, &start, &start)];
+
+    for (name, objective) in [
+        (OPTIMUM, Objective::Distance),
+        (OBJECTIVE, Objective::Worth),
+        (IDEAL_REVIVE, Objective::TowardsHalf),
+    ] {
+        samples.push(Sample::new(name, &start, &exact::best(&start, objective)?));
+    }
+
+    for rival in rivals {
+        let result = (rival.rebalance)(&world::state(&start), seed)?;
+        let end = world::with_balances(&start, &result.held_msat);
+        let effort = Some(Effort { cycles: result.cycles, htlcs: result.htlcs });
+        samples.push(Sample { effort, ..Sample::new(rival.name, &start, &end) });
+    }
+    Ok(samples)
+}
+
+fn run_arm(network: &Network, arm: Arm, epochs: u16, seed: u64) -> Result<Sample, Error> {
+    let mut start = world::start(network, seed);
+    if arm.has_non_members() {
+        world::keep_third_of_members(&mut start, seed);
+    }
+
+    let mut lenders = Lenders::new(start.clone(), &arm.settings())?;
+    lenders.mute_idle_planners(epochs.into());
+
+    let mut removed_sat = Vec::new();
+    for _ in 0..epochs {
+        lenders.step()?;
+        removed_sat.push(measures::removed_sat(&start, &lenders.run.world));
+    }
+
+    let tally = &lenders.run.tally;
+    Ok(Sample {
+        effort: Some(Effort { cycles: tally.committed as u64, htlcs: tally.htlcs }),
+        group: Some(GroupRun::new(&start, &lenders, removed_sat)),
+        ..Sample::new(arm.name(), &start, &lenders.run.world)
+    })
+}
+
+/// Runs the pieces and arms that `options` name.
+///
+/// # Errors
+/// A graph that cannot be read, or that is smaller than a piece.
+pub fn run(options: &Options, rivals: &[Rival], watch: &mut Watch<'_>) -> Result<Report, Error> {
+    let graph = match &options.graph {
+        Some(path) => debal_topology::load(path).map_err(failure)?,
+        None => world::shipped_graph()?,
+    };
+    let pieces =
+        options.nodes.iter().map(|nodes| world::piece(&graph, options.cut, (*nodes).into()));
+    let pieces = pieces.collect::<Result<Vec<Network>, Error>>()?;
+
+    let threads = options.threads.map_or_else(pool::threads, usize::from);
+    let seeds: Vec<u64> = (options.first_seed.into()..).take(options.seeds as usize).collect();
+    let arms = Arm::value_variants().iter().filter(|arm| options.arms.contains(arm));
+    let arms: Vec<Arm> = arms.copied().collect();
+    let total = pieces.len() * seeds.len() * arms.len();
+    let mut report = Report::new(options);
+    let mut done = 0;
+
+    for network in &pieces {
+        let mut by_seed = Vec::new();
+        for seed in seeds.iter().copied() {
+            let mut samples = references(network, rivals, seed)?;
+
+            for batch in arms.chunks(threads) {
+                let note = format!("{}, seed {seed}, {}", network.name, word(&batch[0]));
+                watch(&Progress { stage: "runs", done, total, note });
+
+                let sample = |index: usize| run_arm(network, batch[index], options.epochs, seed);
+                for result in pool::map(batch.len(), threads, sample) {
+                    samples.push(result?);
+                }
+                done += batch.len();
+            }
+            by_seed.push(samples);
+        }
+        report.add(network, &by_seed);
+    }
+    Ok(report)
+}

@@ -1,0 +1,113 @@
+//! The start of B12: a piece of a public graph in which every channel is nearly empty at one end.
+
+use super::Cut;
+use crate::Error;
+use crate::b10::world::{Network, World};
+use crate::b11::failure;
+use crate::world::{Channel, State};
+use debal_topology::Graph;
+use debal_topology::random::stream;
+use rand::Rng;
+use rand::seq::SliceRandom;
+use std::borrow::Cow;
+use std::cmp::Reverse;
+
+/// `agent/topology/data/NOTICE` says where it is from.
+static SHIPPED: &[u8] =
+    include_bytes!("../../../../../agent/topology/data/ln-2026-02-03-0200-walk-1.jsonl.gz");
+
+/// The share of a channel's capacity that its full end holds.
+const FULL_PERCENT: u64 = 97;
+/// The share of channels whose cheaper end is the full one, as on mainnet.
+const CHEAPER_END_FULL: f64 = 0.8;
+
+pub(super) fn shipped_graph() -> Result<Graph, Error> {
+    let name = "ln-2026-02-03-0200-walk-1 (shipped)";
+    let text = debal_topology::unpack(name, SHIPPED).map_err(failure)?;
+    debal_topology::lngraph::parse(name, &text).map_err(failure)
+}
+
+/// A node without a channel to another hub is left out.
+fn hubs(graph: &Graph, nodes: usize) -> Graph {
+    let whole = Network::with_smallest(graph, 0);
+    let mut chosen: Vec<usize> = (0..graph.nodes.len()).collect();
+    chosen.sort_by_key(|node| Reverse(whole.leaving[*node].len()));
+    chosen.truncate(nodes);
+
+    let is_joined =
+        |node: &usize| whole.leaving[*node].iter().any(|arc| chosen.contains(&whole.arcs[*arc].to));
+    let mut joined: Vec<usize> = chosen.iter().copied().filter(is_joined).collect();
+    joined.sort_unstable();
+    graph.induced(&joined)
+}
+
+/// The same piece for every seed. Each end of a channel keeps a reserve of 1 %.
+pub(super) fn piece(graph: &Graph, cut: Cut, nodes: usize) -> Result<Network, Error> {
+    let available = graph.nodes.len();
+    if available < nodes {
+        return Err(failure(format!(
+            "the graph has {available} nodes, fewer than {nodes}; use a larger --graph or fewer \
+             --nodes"
+        )));
+    }
+
+    let piece = match cut {
+        Cut::Hubs => hubs(graph, nodes),
+        Cut::Walk => debal_topology::cut(graph, nodes, 1).map_err(failure)?,
+    };
+    let mut network = Network::with_smallest(&piece, 0);
+    if network.arcs.is_empty() {
+        return Err(failure("the piece has no channel that is enabled in both directions"));
+    }
+
+    for arc in &mut network.arcs {
+        arc.reserve_msat = arc.capacity_sat * 10;
+    }
+    Ok(network)
+}
+
+/// Every node is a member.
+pub(super) fn start(network: &Network, seed: u64) -> World<'_> {
+    let rng = &mut stream(seed, "b12 balances", 0);
+    let mut local_msat = Vec::new();
+
+    for [there, back] in network.arcs.as_chunks::<2>().0 {
+        let is_first_cheaper = there.policy.ppm < back.policy.ppm;
+        let is_first_full = rng.random_bool(CHEAPER_END_FULL) == is_first_cheaper;
+        let percent = if is_first_full { FULL_PERCENT } else { 100 - FULL_PERCENT };
+
+        let first_sat = there.capacity_sat * percent / 100;
+        local_msat.extend([first_sat * 1_000, (there.capacity_sat - first_sat) * 1_000]);
+    }
+
+    let members = (0..network.leaving.len()).collect();
+    World { network: Cow::Borrowed(network), members, local_msat }
+}
+
+pub(super) fn keep_third_of_members(world: &mut World<'_>, seed: u64) {
+    world.members.shuffle(&mut stream(seed, "b12 members", 0));
+    world.members.truncate(world.members.len().div_ceil(3));
+}
+
+/// The world as the models of other methods take it.
+pub(super) fn state(world: &World<'_>) -> State {
+    let channel = |number: usize| {
+        let arc = world.network.arcs[number];
+        Channel {
+            ends: [arc.from as u32, arc.to as u32],
+            capacity_msat: arc.capacity_sat * 1_000,
+            held_msat: world.local_msat[number],
+        }
+    };
+    let channels = (0..world.local_msat.len()).step_by(2).map(channel).collect();
+    State { nodes: world.network.leaving.len() as u32, channels }
+}
+
+/// `held_msat` has the balance of each channel's first end.
+pub(super) fn with_balances<'a>(world: &World<'a>, held_msat: &[u64]) -> World<'a> {
+    let mut local_msat = Vec::new();
+    for (arc, first_msat) in world.network.arcs.iter().step_by(2).zip(held_msat) {
+        local_msat.extend([*first_msat, arc.capacity_sat * 1_000 - first_msat]);
+    }
+    World { local_msat, ..world.clone() }
+}

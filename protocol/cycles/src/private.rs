@@ -13,8 +13,10 @@ pub const PRIVATE_CHANNELS: usize = 64;
 
 /// The first byte of every name. It stands for a block above lnd's aliases, three centuries away.
 const NAME_PREFIX: u8 = 0xff;
-/// A member's messages in one epoch, apart from a withdrawal.
+/// A member's messages for one roster in one epoch, apart from withdrawals.
 const MESSAGES_PER_EPOCH: u8 = 16;
+/// With a withdrawal after each, and with a restart.
+const RECEIVED_PER_EPOCH: u8 = 3 * MESSAGES_PER_EPOCH;
 /// The least time between two of them, and after a change of the roster.
 const PAUSE_MS: u64 = 1_000;
 /// A newcomer may not receive gossip yet, so the first message is repeated after this time.
@@ -133,13 +135,16 @@ pub struct PrivateChannelBook {
     me: NodeKey,
     /// Each member's newest, including our own.
     published: BTreeMap<NodeKey, PrivateChannels>,
+    /// The number of each member's messages in this epoch, for this roster.
+    received: BTreeMap<NodeKey, u8>,
+    epoch: u64,
     roster: Option<Digest>,
     /// The earliest time of our next message.
     paused_until_ms: u64,
     repeat_at_ms: Option<u64>,
     /// Our messages for this roster.
     roster_messages: u8,
-    /// Our messages in the epoch of the last one.
+    /// Those of them in this epoch.
     epoch_messages: u8,
 }
 
@@ -150,6 +155,8 @@ impl PrivateChannelBook {
         Self {
             me,
             published: BTreeMap::new(),
+            received: BTreeMap::new(),
+            epoch: 0,
             roster: None,
             paused_until_ms: 0,
             repeat_at_ms: None,
@@ -166,6 +173,14 @@ impl PrivateChannelBook {
             return;
         }
 
+        // Each change costs us our offers and a new graph, so one that keeps changing is withdrawn.
+        let count = self.received.entry(from).or_default();
+        *count = count.saturating_add(1);
+        if *count > RECEIVED_PER_EPOCH {
+            self.published.remove(&from);
+            return;
+        }
+
         if message.asks_repeat {
             self.repeat_at_ms.get_or_insert(now_ms);
         }
@@ -179,7 +194,12 @@ impl PrivateChannelBook {
         self.published.retain(|member, message| {
             view.members.contains(member) && message.epoch.abs_diff(view.epoch) <= 1
         });
-        if self.roster.replace(roster) != Some(roster) {
+        let is_new_roster = self.roster.replace(roster) != Some(roster);
+        if std::mem::replace(&mut self.epoch, view.epoch) != view.epoch || is_new_roster {
+            self.received.clear();
+            self.epoch_messages = 0;
+        }
+        if is_new_roster {
             self.roster_messages = 0;
             self.paused_until_ms = now_ms.saturating_add(PAUSE_MS);
         }
@@ -188,9 +208,6 @@ impl PrivateChannelBook {
 
         let message = self.own_message(view, roster, now_ms);
         let last = self.published.get(&self.me);
-        if last.is_none_or(|last| last.epoch != view.epoch) {
-            self.epoch_messages = 0;
-        }
         let is_due = if message.roster.is_none() {
             // An agreement for another roster has ended by itself, and a guest learns nothing.
             last.is_some_and(|last| last.roster == Some(roster))
@@ -412,6 +429,19 @@ mod tests {
         triangle.views[2].trusted.remove(&key(1));
         triangle.run();
         assert_eq!(triangle.agreed(), [1, 1, 0]);
+    }
+
+    #[test]
+    fn a_member_that_keeps_changing_its_agreement_is_withdrawn_for_the_epoch() {
+        let mut triangle = Triangle::new();
+        let mut message = triangle.run().into_iter().rfind(|own| own.channels.len() == 2).unwrap();
+        let sender = (1..=3).map(key).find(|node| !peers(&[message.clone()]).contains(node));
+        let receiver = usize::from(sender == Some(key(1)));
+        for _ in 0..RECEIVED_PER_EPOCH {
+            message.sequence += 1_000_000;
+            triangle.books[receiver].receive(sender.unwrap(), message.clone(), 0);
+        }
+        assert_eq!(triangle.agreed()[receiver], 1);
     }
 
     #[test]

@@ -120,9 +120,9 @@ pub enum ListEffect {
     },
     /// Found a group. The position must be [`Position::Busy`] from now until that has ended.
     Found,
-    /// Issue an invitation, and pass it to [`Formation::send_invitation`].
+    /// Call [`crate::Group::invite_listed`], and then [`Formation::send_invitation`].
     Invite(NodeKey),
-    /// Join, in the same way as for [`Self::Found`]. Report a failure to [`Formation::join_failed`].
+    /// Join, as for [`Self::Found`]. Report a failure to [`Formation::join_failed`].
     Join(Box<Invitation>),
 }
 

@@ -359,31 +359,16 @@ impl Roster {
         (self.members, self.positions) = (members, positions);
     }
 
-    /// The nodes whose last membership the voters have ended, without a departure of their own.
-    pub(crate) fn removed_nodes(&self) -> BTreeSet<NodeKey> {
+    /// The admissions that are still known, including those of former members.
+    pub(crate) fn known_admissions(&self) -> impl Iterator<Item = &Admission> {
         let promoted = self.council.decisions.iter().filter_map(Decision::admission);
-        let mut newest = BTreeMap::<NodeKey, &Admission>::new();
-        for admission in promoted.chain(self.slots.values().map(|held| &held.admission)) {
-            if self.member_of_node(admission.profile.node).is_none() {
-                let known = newest.entry(admission.profile.node).or_insert(admission);
-                *known = std::cmp::max_by_key(*known, admission, |one| one.admitted_ms);
-            }
-        }
-
-        newest.retain(|_, admission| {
-            let id = admission.profile.id();
-            self.council.ended.contains_key(&id) && self.departure(&id).is_none()
-        });
-        newest.into_keys().collect()
+        promoted.chain(self.slots.values().map(|held| &held.admission))
     }
 
     /// Former members, each with the number of decisions that show it that it is none (G9).
     pub(crate) fn former(&self) -> BTreeMap<NodeId, (NodeKey, usize)> {
-        let promoted = self.council.decisions.iter().filter_map(Decision::admission);
         let mut former = BTreeMap::<NodeId, (NodeKey, usize)>::new();
-        for Admission { profile, inviter, .. } in
-            promoted.chain(self.slots.values().map(|it| &it.admission))
-        {
+        for Admission { profile, inviter, .. } in self.known_admissions() {
             let with_inviter = former.get(inviter).map(|(_, height)| *height);
             let height = self.council.ended.get(&profile.id()).copied().or(with_inviter);
             if let Some(height) = height.filter(|_| self.member(&profile.identity).is_none()) {

@@ -4,6 +4,7 @@
 mod capabilities;
 mod dishonest;
 mod forks;
+mod list;
 mod promotions;
 mod released;
 mod replacement;

@@ -23,7 +23,7 @@ use std::sync::Arc;
 /// An invitation as its issuer remembers it.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Issued {
-    secret: Digest,
+    pub(super) secret: Digest,
     expires_ms: u64,
     used: bool,
 }
@@ -216,6 +216,9 @@ impl Group {
         let (secret, time_ms) = (checksum(&secret), self.clock.time_ms(now));
         let is_it = |issued: &Issued| issued.secret == secret && issued.expires_ms > time_ms;
         let issued = self.invitations.iter().find(|it| is_it(it)).ok_or(JoinRefusal::Expired)?;
+        if !self.admits(&secret, profile.node) {
+            return Err(JoinRefusal::Expired.into());
+        }
         // A member may repeat its request: it may have missed the response.
         if self.roster.member(&profile.identity).is_some_and(|it| it.node() == profile.node) {
             return Ok(());

@@ -134,6 +134,8 @@ pub struct Group {
     /// The operator's votes. They are kept after a decision, in case it is rolled back.
     wishes: Vec<Change>,
     invitations: Vec<Issued>,
+    /// By the digest of its secret: the one node that an invitation of the list admits.
+    invited_nodes: BTreeMap<Digest, NodeKey>,
     /// The inviter and the secret, until this node is admitted.
     joining: Option<(NodeId, [u8; 16])>,
     refusal: Option<JoinRefusal>,
@@ -175,6 +177,7 @@ impl Group {
             clock: Clock::default(),
             wishes: Vec::new(),
             invitations: Vec::new(),
+            invited_nodes: BTreeMap::new(),
             joining: None,
             refusal: None,
             rejoining: None,

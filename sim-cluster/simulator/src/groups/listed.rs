@@ -3,7 +3,7 @@
 
 use super::world::{EPOCH_MS, World, node};
 use super::{nodes_of, recover};
-use debal_group::list::{Formation, INVITATION_MS, ListEffect, MemberList, Position, Situation};
+use debal_group::list::{Formation, ListEffect, MemberList, Position, Situation};
 use debal_group::{NodeKey, Standing};
 use rand::Rng;
 use rand::seq::SliceRandom;
@@ -178,7 +178,8 @@ impl RollOut<'_> {
             ListEffect::Invite(newcomer) => {
                 let secret = self.world.rng.random();
                 let issued = host.map(|host| {
-                    self.world.act(host, |group, now| group.invite(secret, INVITATION_MS, &[], now))
+                    self.world
+                        .act(host, |group, now| group.invite_listed(newcomer, secret, &[], now))
                 });
                 if let Some(Ok(invitation)) = issued {
                     self.call(agent, |own, _, _| own.send_invitation(newcomer, invitation));

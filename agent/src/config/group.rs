@@ -11,6 +11,16 @@ use std::sync::Arc;
 
 pub(crate) const MEMBERS: &str = "group.members";
 
+/// Whether it is `host:port`.
+pub(crate) fn is_node_address(text: &str) -> bool {
+    let is_host = |(host, port): (&str, &str)| {
+        !host.is_empty() && !host.contains(['@', '/']) && port.parse::<u16>().is_ok()
+    };
+    text.len() <= debal_group::limits::ADDRESS_BYTES
+        && text.bytes().all(|byte| byte.is_ascii_graphic())
+        && text.rsplit_once(':').is_some_and(is_host)
+}
+
 /// An entry of `group.members`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ListedNode {
@@ -27,9 +37,10 @@ impl ListedNode {
             return None;
         };
         let address = address.map(|address| address.trim().to_owned());
-        let is_usable =
-            |address: &String| !address.starts_with('/') && crate::group::is_address(address);
-        address.iter().all(is_usable).then(|| Self { key: key.into(), address })
+        address
+            .iter()
+            .all(|address| is_node_address(address))
+            .then(|| Self { key: key.into(), address })
     }
 
     /// The entries in the order of their keys.

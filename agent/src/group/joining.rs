@@ -40,9 +40,10 @@ impl From<NodeError> for JoinError {
 
 impl From<JoinError> for ApiError {
     fn from(error: JoinError) -> Self {
-        let (JoinError::SeatUsedUp(error) | JoinError::NoMajority(error) | JoinError::Other(error)) =
-            error;
-        error
+        match error {
+            JoinError::SeatUsedUp(error) | JoinError::NoMajority(error) => error,
+            JoinError::Other(error) => error,
+        }
     }
 }
 

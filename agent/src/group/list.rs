@@ -14,7 +14,7 @@ use crate::store::DataDir;
 use crate::supervisor::Task;
 use debal_cycles::NodeKey;
 use debal_group::list::{
-    Absence, FORMING_MS, Formation, INVITATION_MS, ListEffect, MemberList, Position, Situation,
+    Absence, FORMING_MS, Formation, ListEffect, MemberList, Position, Situation,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -207,16 +207,14 @@ impl Follower {
         let Some(formation) = &mut self.formation else { return };
         let sends = match effect {
             ListEffect::Send { .. } => vec![effect],
-            ListEffect::Invite(node) => {
-                match membership.invite(INVITATION_MS / 1_000, vec![]).await {
-                    Ok(invitation) => formation.send_invitation(node, invitation),
-                    Err(error) => {
-                        let name = short_key(node);
-                        self.failure = Some(format!("{name} cannot be invited: {}", error.message));
-                        return;
-                    }
+            ListEffect::Invite(node) => match membership.invite_listed(node).await {
+                Ok(invitation) => formation.send_invitation(node, invitation),
+                Err(error) => {
+                    let name = short_key(node);
+                    self.failure = Some(format!("{name} cannot be invited: {}", error.message));
+                    return;
                 }
-            }
+            },
             ListEffect::Found => {
                 let name = format!("list-{:.8}", formation.list().digest().to_string());
                 self.work

@@ -27,5 +27,5 @@ pub(crate) use link::GroupLink;
 pub(crate) use membership::Membership;
 pub(crate) use node::verify_certificate;
 pub(crate) use requests::{DEFAULT_EPOCH_MS, DEFAULT_INVITATION_S, IN_NETWORK, Request};
-pub(crate) use settings::{Settings, is_address};
+pub(crate) use settings::Settings;
 pub(crate) use status::stored_members;

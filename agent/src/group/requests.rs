@@ -16,6 +16,8 @@ const MAX_INVITATION_S: u64 = 30 * 86_400;
 /// The kind of the error with which a member of a version 1 network answers these requests.
 pub(crate) const IN_NETWORK: &str = "in_network";
 
+type Issued = Result<Invitation, GroupError>;
+
 /// It has no `Debug` form, because an invitation is a secret.
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "op", deny_unknown_fields)]
@@ -96,6 +98,25 @@ impl Membership {
             ));
         }
         check_addresses(&addresses).map_err(|error| ApiError::invalid(error.to_string()))?;
+        self.issue(addresses, move |group, secret, addresses, now| {
+            group.invite(secret, valid_s * 1_000, addresses, now)
+        })
+        .await
+    }
+
+    /// An invitation for one node of `group.members`.
+    pub(super) async fn invite_listed(&self, node: NodeKey) -> Result<Invitation, ApiError> {
+        self.issue(Vec::new(), move |group, secret, addresses, now| {
+            group.invite_listed(node, secret, addresses, now)
+        })
+        .await
+    }
+
+    async fn issue(
+        &self,
+        addresses: Vec<String>,
+        invite: impl FnOnce(&mut Group, [u8; 16], &[String], Now) -> Issued + Send + 'static,
+    ) -> Result<Invitation, ApiError> {
         let mut secret = [0; 16];
         getrandom::fill(&mut secret).map_err(|it| ApiError::new("failed", it.to_string()))?;
         self.call(move |session| {
@@ -109,7 +130,7 @@ impl Membership {
             }
             let addresses = if addresses.is_empty() { session.addresses() } else { addresses };
             let (group, now) = (&mut session.group, session.clock.now());
-            let invitation = group.invite(secret, valid_s * 1_000, &addresses, now);
+            let invitation = invite(group, secret, &addresses, now);
             invitation.map_err(|error| explain(group, error))
         })
         .await

@@ -1,6 +1,8 @@
 //! The configuration of group membership.
 
-use crate::config::{AgentConfig, ConfigError, GroupConfig, LiquidityConfig, NodeAccess};
+use crate::config::{
+    AgentConfig, ConfigError, GroupConfig, LiquidityConfig, NodeAccess, is_node_address,
+};
 use crate::liquidity::Context;
 use crate::node::{NodeClient, Requirements};
 use crate::supervisor::Supervisor;
@@ -90,18 +92,14 @@ pub(super) enum AddressError {
     TooMany(usize),
 }
 
-/// Whether it is `host:port` of a node or a multiaddr of an agent.
-pub(crate) fn is_address(text: &str) -> bool {
-    let is_host = |(host, port): (&str, &str)| {
-        !host.is_empty() && !host.contains(['@', '/']) && port.parse::<u16>().is_ok()
-    };
-    text.len() <= ADDRESS_BYTES
-        && text.bytes().all(|byte| byte.is_ascii_graphic())
-        && (text.rsplit_once(':').is_some_and(is_host)
-            || (text.starts_with('/') && text.parse::<Multiaddr>().is_ok()))
-}
-
+/// Checks that each address is `host:port` of the node or a multiaddr of the agent.
 pub(super) fn check_addresses(addresses: &[String]) -> Result<(), AddressError> {
+    let is_address = |text: &str| {
+        let is_plain =
+            text.len() <= ADDRESS_BYTES && text.bytes().all(|byte| byte.is_ascii_graphic());
+        is_node_address(text)
+            || (is_plain && text.starts_with('/') && text.parse::<Multiaddr>().is_ok())
+    };
     match addresses.iter().find(|text| !is_address(text)) {
         Some(text) => Err(AddressError::Invalid(text.clone())),
         None if addresses.len() > ADDRESSES => Err(AddressError::TooMany(ADDRESSES)),

@@ -1,4 +1,4 @@
-//! Notices a channel that customers have begun to drain, which the demand model takes days to learn.
+//! Notices that customers have begun to drain a channel. The demand model takes days to learn it.
 
 use debal_fees_history::ForwardRow;
 use std::collections::{BTreeMap, BTreeSet};

@@ -6,7 +6,7 @@ use debal_fees_learn::traffic::{NodeDemand, Outlook, Passage};
 use debal_rebalance::node::Channel;
 use serde::Serialize;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -89,6 +89,8 @@ pub struct Forecasts {
     recent: RecentForwards,
     /// The seconds that the recent drain of a channel leaves it.
     drained_in_s: BTreeMap<u64, u64>,
+    /// The channels whose drain is shown, and raises no request.
+    only_shown: BTreeSet<u64>,
 }
 
 impl Forecasts {
@@ -125,10 +127,11 @@ impl Forecasts {
     }
 
     /// Takes the newest forwards, and shortens the forecasts of the `channels` that they drain.
-    pub(super) fn note_drains<'a>(
+    pub(super) fn note_drains(
         &mut self,
         forwards: &[ForwardRow],
-        channels: impl Iterator<Item = &'a Channel>,
+        channels: &[Channel],
+        only_shown: BTreeSet<u64>,
         now_s: u64,
     ) {
         self.recent.add(forwards, now_s);
@@ -138,31 +141,39 @@ impl Forecasts {
                 Balances::new(channel).send_sat.saturating_mul(3_600) / drains.get(&channel.id)?;
             (left_s < DRAIN_HORIZON_S).then_some((channel.id, left_s))
         };
-        self.drained_in_s = channels.filter_map(left_s).collect();
+        self.drained_in_s = channels.iter().filter_map(left_s).collect();
+        self.only_shown = only_shown;
     }
 
     /// The median of each channel that is more likely than not to be depleted within a week.
     pub fn times_to_depletion(&self) -> BTreeMap<u64, Duration> {
-        let median = |id: &u64| Some((*id, self.current(*id)?.time_to_depletion()?));
+        let median = |id: &u64| {
+            let forecast =
+                if self.only_shown.contains(id) { self.modelled(*id) } else { self.current(*id) };
+            Some((*id, forecast?.time_to_depletion()?))
+        };
         self.channels.keys().filter_map(median).collect()
     }
 
     /// Nothing for a channel that has had no traffic.
     pub fn current(&self, channel: u64) -> Option<DepletionForecast> {
-        let Outlook { depletion, saturation, .. } = &self.channels.get(&channel)?.outlook;
-        let times_s = |passage: &Passage| QUANTILES.map(|quantile| passage.quantile_s(quantile));
-        let odds_ppm =
-            |passage: &Passage| AHEAD_S.map(|ahead_s| (1e6 * passage.probability(ahead_s)) as u32);
-
-        let mut depletion_s = times_s(depletion);
+        let mut forecast = self.modelled(channel)?;
         if let Some(drained_s) = self.drained_in_s.get(&channel).copied() {
-            let [early_s, median_s, _] = &mut depletion_s;
+            let [early_s, median_s, _] = &mut forecast.depletion_s;
             for time_s in [early_s, median_s] {
                 *time_s = Some(time_s.map_or(drained_s, |time_s| time_s.min(drained_s)));
             }
         }
+        Some(forecast)
+    }
+
+    fn modelled(&self, channel: u64) -> Option<DepletionForecast> {
+        let Outlook { depletion, saturation, .. } = &self.channels.get(&channel)?.outlook;
+        let times_s = |passage: &Passage| QUANTILES.map(|quantile| passage.quantile_s(quantile));
+        let odds_ppm =
+            |passage: &Passage| AHEAD_S.map(|ahead_s| (1e6 * passage.probability(ahead_s)) as u32);
         Some(DepletionForecast {
-            depletion_s,
+            depletion_s: times_s(depletion),
             saturation_s: times_s(saturation),
             depleted_ppm: odds_ppm(depletion),
             saturated_ppm: odds_ppm(saturation),

@@ -155,11 +155,12 @@ impl StateSource for Inputs<'_> {
         forecasts.update(&self.demand().unwrap_or_default(), channels, super::now_s());
         // Under `earnings`, the policy `thresholds` would buy for an hour's drain.
         let policy = self.shared.approvals.policy();
-        let may_notice = |channel: &&Channel| {
+        let would_buy = |channel: &&Channel| {
             let effects = policy.effects(&channel.peer);
-            effects.finishes_requests || !effects.serves_requests
+            effects.serves_requests && !effects.finishes_requests
         };
-        forecasts.note_drains(&self.forwards, channels.iter().filter(may_notice), super::now_s());
+        let only_shown = channels.iter().filter(would_buy).map(|channel| channel.id).collect();
+        forecasts.note_drains(&self.forwards, channels, only_shown, super::now_s());
         let times = forecasts.times_to_depletion();
         *self.shared.forecasts() = forecasts;
         times

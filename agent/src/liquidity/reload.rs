@@ -2,7 +2,9 @@
 
 use super::warnings::Topic;
 use super::{Reloaded, Shared, policy};
-use crate::config::{AgentConfig, ConfigError, ConfigText, LiquidityConfig, table, telling};
+use crate::config::{
+    AgentConfig, ConfigError, ConfigText, Ineffective, LiquidityConfig, table, telling,
+};
 use crate::events::report;
 use debal_keeper::Mode;
 use std::path::Path;
@@ -46,7 +48,9 @@ pub(super) async fn watch(shared: &Shared) {
 
 fn warn_of_ineffective(config: &LiquidityConfig) {
     let settings = config.sources.ineffective().unwrap_or_default();
-    for setting in settings.iter().filter(|setting| setting.is_set) {
+    // `debal init` writes the policy, and choosing the goal has already said what that changes.
+    let is_chosen = |setting: &&Ineffective| setting.is_set && setting.key != "rebalancing.policy";
+    for setting in settings.iter().filter(is_chosen) {
         tracing::warn!("{setting}");
     }
 }

@@ -58,12 +58,15 @@ impl Harness {
         harness.runtime.block_on(harness.network.open_private(channels)).unwrap();
 
         for node in 0..nodes {
-            let own = channels.iter().find(|channel| channel.ends.contains(&node)).unwrap();
-            let rate = format!("--fee_rate_ppm={}", own.policies[0].ppm);
-            let words = ["updatechanpolicy", "--base_fee_msat=0", &rate, "--time_lock_delta=40"];
-            harness.until("the policies", || {
-                harness.lncli(node, &words)["failed_updates"][0].is_null()
+            let own = || channels.iter().filter(|channel| channel.ends.contains(&node));
+            // An update leaves out a channel that is active, but not in the node's graph yet.
+            harness.until("the node's own edges", || {
+                let report = harness.lncli(node, &["feereport"]);
+                report["channel_fees"].as_array().unwrap().len() == own().count()
             });
+            let rate = format!("--fee_rate_ppm={}", own().next().unwrap().policies[0].ppm);
+            let words = ["updatechanpolicy", "--base_fee_msat=0", &rate, "--time_lock_delta=40"];
+            harness.lncli(node, &words);
         }
         harness
     }

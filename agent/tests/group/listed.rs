@@ -2,7 +2,7 @@
 
 use crate::common::Agent;
 use crate::cycles::number;
-use crate::harness::{CAPACITY_SAT, Harness, ring};
+use crate::harness::{CAPACITY_SAT, Harness, channel, ring};
 use debal_test_support::needs;
 use serde_json::Value;
 
@@ -99,7 +99,8 @@ fn one_command_on_each_agent_balances_a_ring_and_only_the_operator_ends_a_member
 #[needs(lnd)]
 #[test]
 fn an_alias_or_another_list_forms_nothing_and_a_later_drain_is_answered_within_the_epoch() {
-    let mut harness = Harness::new(4, &ring(3, 100));
+    let channels = [ring(3, 100), vec![channel(3, 2, 500_000, 100)]].concat();
+    let mut harness = Harness::new(4, &channels);
     for node in 0..4 {
         harness.configure(node, "group", "");
         harness.start(node);

@@ -84,7 +84,8 @@ fn a_ring_without_a_public_channel_is_balanced_and_settled_and_a_guest_learns_no
     // The opener's opposite has no route but over channels that are no longer shared.
     let opener = MEMBERS.into_iter().find(|node| total(&harness, *node, "owed_to_us_msat") > 0);
     let opposite = (opener.unwrap() + 2) % MEMBERS.len();
-    assert!(total(&harness, opposite, "owed_by_us_msat") > 100_000);
+    let owed_msat = total(&harness, opposite, "owed_by_us_msat");
+    assert!(owed_msat > 100_000, "{owed_msat}");
     harness.text(opposite, &["group", "leave"]);
     harness.until("all rebates", || {
         harness.run(opener.unwrap(), &["rebates", "--settle"]);

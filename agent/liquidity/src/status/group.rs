@@ -11,7 +11,8 @@ pub enum GroupState {
     /// The node is in no group.
     #[default]
     None,
-    /// A member cannot take part, or a listed node has no group yet; only [`GroupStatus::problems`] is known.
+    /// A member cannot take part, or a listed node has no group yet. Only
+    /// [`GroupStatus::problems`] is known.
     Waiting,
     /// The inviter has not responded yet.
     Joining,

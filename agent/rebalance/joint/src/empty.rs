@@ -103,7 +103,7 @@ pub enum EmptyPlan {
     },
     /// No cycle of loans adds enough worth.
     #[error(
-        "no cycle over the members' public channels improves the balances, and no bid pays for \
+        "no cycle over the members' shared channels improves the balances, and no bid pays for \
          another route; the rest takes a swap or a channel"
     )]
     NoImprovement,

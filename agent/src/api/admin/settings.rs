@@ -163,11 +163,11 @@ mod tests {
     }
 
     #[test]
-    fn every_key_of_the_dashboard_is_a_number_or_a_choice() {
+    fn every_key_of_the_dashboard_is_a_number_a_choice_or_the_list() {
         for key in LIMITS
             .into_iter()
             .chain(OTHER_KEYS)
-            .filter(|key| ![MODE, GOAL, Role::KEY].contains(key))
+            .filter(|key| ![MODE, GOAL, MEMBERS, Role::KEY].contains(key))
         {
             let kind = table::find(key).unwrap().kind;
             assert!(matches!(kind, Kind::Whole { .. } | Kind::Share { .. }), "{key}");

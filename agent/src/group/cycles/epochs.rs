@@ -9,8 +9,8 @@ use crate::clock;
 use crate::events::report;
 use crate::group::link::Topic;
 use debal_cycles::lending::Lending;
+use debal_cycles::limits::ROUNDS;
 use debal_cycles::participation::Participation;
-use debal_cycles::private::is_private_name;
 use debal_cycles::{
     AmountTag, Cycle, CycleId, CycleLimit, Epoch, EpochEffect, EpochInput, EpochView,
     Extension as _, Input, Message, NodeKey, NodeState, Observation, Offers, OwnCycle, Party,
@@ -185,6 +185,10 @@ impl Service<'_> {
                     self.explain(&plan);
                 }
                 if plan.cycles.is_empty() {
+                    // Without a pass, the status would still show the request.
+                    if plan.round >= ROUNDS && !handle.state().borrowed_sat.is_empty() {
+                        handle.desk.wake();
+                    }
                     return self.drive_epoch(EpochInput::Accepted(plan));
                 }
                 let routes = planning.routes(plan.clone(), view.me);
@@ -378,12 +382,7 @@ impl Service<'_> {
     pub(super) fn publish_plan(&mut self, mut plan: Plan) {
         // A guest may have joined while the planner was at work (U4).
         self.update_private_channels();
-        let private = self.sharing.as_ref().map(|sharing| &sharing.graph.channels);
-        let is_allowed = |channel: &ChannelId| {
-            !is_private_name(*channel)
-                || private.is_some_and(|private| private.contains_key(channel))
-        };
-        plan.cycles.retain(|cycle| cycle.hops.iter().all(|hop| is_allowed(&hop.channel)));
+        plan.cycles.retain(|cycle| self.may_publish(cycle));
 
         let me = self.view.as_ref().map(|view| view.me);
         if let Some(Message::Plan(plan)) =
@@ -398,10 +397,18 @@ impl Service<'_> {
     pub(super) fn consider(
         &mut self,
         plan: Plan,
-        routes: BTreeMap<CycleId, Route>,
+        mut routes: BTreeMap<CycleId, Route>,
         node: &NodeState,
     ) -> Result {
-        let Some(me) = self.view.as_ref().map(|view| view.me) else { return Ok(()) };
+        let Some(view) = &self.view else { return Ok(()) };
+        let me = view.me;
+        // The graph has no alias for a member without a public channel.
+        let senders = routes.values_mut().flat_map(|route| &mut route.senders);
+        for (key, alias) in senders.filter(|(_, alias)| alias.is_empty()) {
+            alias.extend(
+                view.members.iter().find(|member| member.key == *key).map(|member| &*member.alias),
+            );
+        }
         self.handle.state().log.planned(&plan, &routes, me, node.height);
         let mut own = BTreeMap::new();
         for (id, route) in routes {

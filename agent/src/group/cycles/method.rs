@@ -15,8 +15,30 @@ use debal_rebalance::node::Graph;
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// The time that members get to agree on a private channel, and for a pass to offer it (G33).
+const AGREEMENT_TIME: Duration = Duration::from_secs(60);
 
 impl Handle {
+    /// Whether an own payment into a channel would buy what is about to be free.
+    fn awaits_members(&self, channel: u64) -> bool {
+        if self.link.is_forming() {
+            return true;
+        }
+
+        let peer = self.desk.picture(|pass| {
+            pass.channels.iter().find(|(own, _)| own.id == channel).map(|(own, _)| own.peer)
+        });
+        let is_private = !self.state().public.contains(&channel);
+        // A proposal can be from a pass before the last member joined.
+        let may_join_loans =
+            !self.config().members.is_empty() || (is_private && self.shares_private_channels());
+        may_join_loans
+            && self.regrouped_at.borrow().elapsed() < AGREEMENT_TIME
+            && peer.flatten().is_some_and(|peer| self.trust.contains(peer.into()))
+    }
+
     /// Tells the policy which peers are trusted members, if the scope of the goal depends on that.
     fn update_goal_scope(&self) {
         let policy = self.desk.policy();
@@ -48,8 +70,12 @@ impl Method for Handle {
         let mode = fresh.cycle_mode();
         self.trust.configure(&fresh, Occasion::Reload);
         // The pass that follows this reload may come before the list's first step.
+        let shared_before = self.shares_private_channels();
         if self.config.send_replace(fresh.clone()).members != fresh.members {
             self.link.set_forming(!fresh.members.is_empty());
+        }
+        if self.shares_private_channels() != shared_before {
+            self.regrouped_at.send_replace(Instant::now());
         }
         self.view().map(|_| mode)
     }
@@ -105,8 +131,8 @@ impl Method for Handle {
     /// needs no hold.
     async fn hold(&self, channel: Option<u64>) -> Result<(), Reason> {
         let Some(channel) = channel else { return Ok(()) };
-        if self.link.is_forming() {
-            let text = "the group of group.members is forming".to_owned();
+        if self.awaits_members(channel) {
+            let text = "the members are forming their group, or agreeing on a channel".to_owned();
             return Err(Reason::Unavailable { method: MethodKind::Cycle, text });
         }
         self.with_budget(|state| {

@@ -45,6 +45,7 @@ use debal_rebalance::rebates::RebateNode;
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 use tokio::sync::{mpsc, oneshot, watch};
 
 const HOUR_MS: u64 = 3_600_000;
@@ -158,6 +159,8 @@ pub(crate) struct Handle {
     link: GroupLink,
     supervisor: Supervisor,
     config: watch::Sender<GroupConfig>,
+    /// The agent's start, or the last change of the trusted members or of their terms.
+    regrouped_at: watch::Sender<Instant>,
     rebates: Arc<dyn RebateNode>,
     rebate_channels: rebate_channels::RebateChannels,
     commands: mpsc::Sender<Command>,
@@ -197,6 +200,7 @@ impl Handle {
             link,
             supervisor: supervisor.clone(),
             config,
+            regrouped_at: watch::Sender::new(Instant::now()),
             rebates,
             rebate_channels: rebate_channels::RebateChannels::open(
                 store.directory.rebate_channels(),

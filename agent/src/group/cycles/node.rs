@@ -15,7 +15,7 @@ use debal_rebalance::Stop;
 use debal_rebalance::map::{Edge, Key};
 use debal_rebalance::node::{Error, Node, Result, Standing, Why};
 use debal_rebalance::pay::{self, Order};
-use debal_rebalance::rebates::{InvoiceState, PaymentState, RebateNode};
+use debal_rebalance::rebates::{InvoiceState, MAX_CLTV_DELTA, PaymentState, RebateNode};
 use debal_types::ChannelId;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
@@ -30,6 +30,8 @@ const STOP_MARGIN_MS: u64 = 5_000;
 const REQUEST_LIFETIME_S: u64 = 120;
 /// The routes that one attempt at a rebate tries over private channels.
 const PRIVATE_ROUTES: usize = 4;
+/// The most blocks of such a route. The invoice's own delta must fit into the rest of a week.
+const ROUTE_CLTV_DELTA: u32 = MAX_CLTV_DELTA - 150;
 /// The most nodes whose public channels are read for such a route.
 const ROUTE_NODES: usize = 64;
 /// A failure whose place is not known. It tells the estimator nothing about other channels.
@@ -258,11 +260,21 @@ impl Lightning<'_> {
                 max_fee_msat,
             );
             let Some(named) = route else { break };
+            // A member can state any delta, and must not block the other way round by it.
+            if named.first().is_some_and(|first| first.delta > ROUTE_CLTV_DELTA) {
+                let deltas = named.iter().zip(named.iter().skip(1));
+                let longest = deltas.max_by_key(|(into, out)| into.delta.saturating_sub(out.delta));
+                edges.retain(|edge| Some(edge.id) != longest.map(|(_, out)| out.id));
+                continue;
+            }
             let mut hops = named.clone();
             private.resolve(&mut hops);
 
             let attempt = self.rebates.pay_over(invoice, &hops, info.height).await?;
-            if !matches!(attempt.state, PaymentState::Failed { .. }) {
+            // Core Lightning records nothing of a payment whose first hop fails at once.
+            let has_failed = matches!(attempt.state, PaymentState::Failed { .. })
+                || (attempt.state == PaymentState::Unknown && attempt.failed_hop.is_some());
+            if !has_failed {
                 return Ok(Some(attempt.state));
             }
             let Some(failed) = named.get(attempt.failed_hop.unwrap_or(0)) else { break };

@@ -6,9 +6,12 @@ use super::service::{Done, Service};
 use crate::clock;
 use crate::group::link::{GroupView, Topic};
 use debal_cycles::private::{
-    Description, Forwarding, Obstacle, PrivateChannelBook, PrivateView, private_name,
+    Description, Forwarding, Obstacle, PrivateChannelBook, PrivateView, is_private_name,
+    private_name,
 };
-use debal_cycles::{Extension as _, FeePolicy, NodeKey};
+use debal_cycles::{
+    Capabilities, Capability, Cycle, Extension as _, FeePolicy, Hop, NodeKey, Party,
+};
 use debal_joint::PrivateGraph;
 use debal_liquidity::{Goal, Mode};
 use debal_rebalance::map::{Edge, Policy};
@@ -75,7 +78,7 @@ impl Sharing {
 }
 
 impl Handle {
-    fn shares_private_channels(&self) -> bool {
+    pub(super) fn shares_private_channels(&self) -> bool {
         let config = self.config();
         config.shares_private_channels
             && config.goal == Goal::Balance
@@ -139,6 +142,41 @@ impl Service<'_> {
         self.planning.iter().for_each(|planning| planning.set_private_graph(graph.clone()));
         sharing.graph = graph;
         self.note_change();
+    }
+}
+
+impl Service<'_> {
+    /// Whether a cycle's private channels count now, and for the parties that depend on them (U4).
+    pub(super) fn may_publish(&self, cycle: &Cycle) -> bool {
+        let Some((sharing, view)) = self.sharing.as_ref().zip(self.view.as_ref()) else {
+            return false;
+        };
+        let is_private = |hop: &Hop| is_private_name(hop.channel);
+        let channels = cycle.hops.iter().filter(|hop| is_private(hop));
+        let channels = channels.map(|hop| sharing.graph.channels.get(&hop.channel));
+        let Some(channels) = channels.collect::<Option<Vec<_>>>() else { return false };
+        if channels.is_empty() {
+            return true;
+        }
+
+        let state = self.handle.state();
+        let knows_them = |node: NodeKey| {
+            let member = view.members.iter().find(|member| member.key == node);
+            // A newcomer's capabilities may not have arrived yet.
+            let is_able = member.map(|member| member.capabilities).is_some_and(|theirs| {
+                theirs == Capabilities::NONE || theirs.contains(Capability::PrivateChannels)
+            });
+            let trusts = |end: NodeKey| state.lending.get(&node).is_some_and(|own| own.trusts(end));
+            is_able
+                && channels.iter().flat_map(|one| one.ends).all(|end| end == node || trusts(end))
+        };
+        let has_public_way = |party: &Party| {
+            let ways = cycle.hops.split_at_checked(party.hop.into()).filter(|_| party.hop > 0);
+            ways.is_some_and(|(back, on)| {
+                !back.iter().any(is_private) || !on.iter().any(is_private)
+            })
+        };
+        cycle.parties.iter().all(|party| knows_them(party.node) || has_public_way(party))
     }
 }
 

@@ -251,6 +251,7 @@ impl<'a> Service<'a> {
         if trusted(&view) != trusted(&self.view) {
             // A listed node has joined, and the loans must name it.
             self.handle.desk.wake();
+            self.handle.regrouped_at.send_replace(Instant::now().into_std());
             self.note_change();
         }
         self.view = view;

@@ -54,9 +54,11 @@ impl Trusted {
         self.members.contains(&key) || (is_listed && !self.revoked.contains(&key))
     }
 
-    /// A key that leaves the list loses its trust, even if the operator has also confirmed it.
+    /// A key that leaves the list loses its trust, even if the operator has also confirmed it. So
+    /// does one that a first list leaves out.
     fn set_list(&mut self, listed: BTreeSet<StoredKey>) {
-        self.members.retain(|key| listed.contains(key) || !self.listed.contains(key));
+        let is_first = self.listed.is_empty() && !listed.is_empty();
+        self.members.retain(|key| listed.contains(key) || !(is_first || self.listed.contains(key)));
         self.listed = listed;
     }
 
@@ -379,6 +381,10 @@ mod tests {
         confirmed.set_list(listed());
         confirmed.set_list([key(ME), key(3)].into());
         assert!(!confirmed.contains(key(BOB)));
+
+        let mut left_out = trusting_bob();
+        left_out.set_list([key(ME), key(3)].into());
+        assert!(!left_out.contains(key(BOB)));
     }
 
     #[test]

@@ -10,7 +10,8 @@ import { capitalized, counted, el, keep, number, sat, span } from "./words.js";
  * @typedef {import("./election.js").Election} Election
  * @typedef {{ from: number, to: number, probability_ppm: number | null, before_msat: number | null, after_msat: number | null }} Hop
  * @typedef {{ round: number, amount_msat: number, probability_ppm: number, scorer: string, route: Hop[], outcome: string,
- *   reason: string | null, failed_hop: number | null, injected: boolean }} Cycle
+ *   reason: string | null, failed_hop: number | null, injected: boolean,
+ *   factors?: { liquidity_ppm: number, online_ppm: number } | null }} Cycle
  * @typedef {{ node: number, peer: number | null, cause: string }} Request
  * @typedef {{ epoch: number, requests: Request[], election: Election | null, minority_election: Election | null,
  *   empty_reason: string | null, cycles: Cycle[] }} Epoch
@@ -53,8 +54,10 @@ const hasHiddenHop = cycle => cycle.route.some(hop => hop.probability_ppm != nul
 /** A cycle's probability is an estimate only if a balance on its route is hidden. @param {Cycle} cycle */
 function score(cycle) {
   if (!hasHiddenHop(cycle)) return "all balances known";
-  const value = `score\u00a0${chance(cycle.probability_ppm)}`;
-  return cycle.scorer === "model" ? `GNN\u00a0${value}` : `${value} from observations or a prior`;
+  const { factors, probability_ppm, scorer } = cycle;
+  const value = `score\u00a0${chance(factors?.liquidity_ppm ?? probability_ppm)}`;
+  const allowance = factors ? `, times ${chance(factors.online_ppm)} that all non-members are online` : "";
+  return (scorer === "model" ? `GNN\u00a0${value}` : `${value} from observations or a prior`) + allowance;
 }
 
 /** @param {Cycle[]} cycles */
@@ -62,7 +65,7 @@ function aboutScores(cycles) {
   const scored = cycles.filter(hasHiddenHop);
   if (!scored.length) return "The members' summaries gave the leader every balance on these routes.";
   const estimator = scored.some(cycle => cycle.scorer === "model") ? "The leader's graph neural network (GNN)" : "The leader";
-  return `A score is the chance that a cycle succeeds. ${estimator} estimates the channels between non-members. The figures on those hops are one member's own estimates.`;
+  return `A score is the chance that a cycle's channels have enough liquidity. ${estimator} estimates the channels between non-members. The figures on those hops are one member's own estimates.`;
 }
 
 /** @param {Cycle} cycle */

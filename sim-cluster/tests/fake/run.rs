@@ -55,8 +55,11 @@ async fn two_arms_over_the_same_payments_make_a_full_report() {
     let files = report::write(&report, directory.path()).unwrap();
     assert_eq!(report::read(directory.path()).unwrap(), report);
     let page = std::fs::read_to_string(&files[1]).unwrap();
-    assert_eq!(page.matches("<svg").count(), 6);
-    assert_eq!(page.matches("http").count(), 6, "only the name of SVG, nothing fetched");
+    // Both arms deliver every payment, so that chart would be flat.
+    assert_eq!([off.succeeded, on.succeeded], [off.payments; 2]);
+    assert!(!page.contains("Payments over time"));
+    assert_eq!(page.matches("<svg").count(), 5);
+    assert_eq!(page.matches("http").count(), 5, "only the name of SVG, nothing fetched");
     let table = report::table(&report);
     assert!(table.lines().all(|line| line.chars().count() <= 80), "{table}");
 }

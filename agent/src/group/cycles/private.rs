@@ -171,8 +171,8 @@ impl Service<'_> {
                 && channels.iter().flat_map(|one| one.ends).all(|end| end == node || trusts(end))
         };
         let has_public_way = |party: &Party| {
-            let ways = cycle.hops.split_at_checked(party.hop.into()).filter(|_| party.hop > 0);
-            ways.is_some_and(|(back, on)| {
+            let sides = cycle.hops.split_at_checked(party.hop.into()).filter(|_| party.hop > 0);
+            sides.is_some_and(|(back, on)| {
                 !back.iter().any(is_private) || !on.iter().any(is_private)
             })
         };

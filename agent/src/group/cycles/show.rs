@@ -219,9 +219,9 @@ impl Handle {
             json!({ "channel": it.channel.to_string(), "alias": alias, "local_percent": percent,
                 "receive": it.receive, "send": it.send })
         };
-        let kept = channels
-            .iter()
-            .filter(|own| summary.channels.iter().all(|it| it.channel.0 != published_id(own)));
+        let kept = channels.iter().filter(|own| {
+            summary.channels.iter().all(|offer| offer.channel.0 != published_id(own))
+        });
         let kept = kept.map(|own| json!({ "channel": debal_types::ChannelId(own.id).to_string(), "alias": own.name }));
         let observed = |it: &debal_cycles::Observation| {
             let mut shown = json!(it);

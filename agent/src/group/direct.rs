@@ -386,8 +386,8 @@ mod tests {
             assert!(link.receive(node, &[0x40]) && link.receive(node, &[0x42, 7]));
             assert!(!link.receive(node, &[0x81, 0]) && !link.receive(node, &[]));
         }
-        let heard: Vec<Inbound> = std::iter::from_fn(|| inbound.try_recv().ok()).collect();
-        assert_eq!(heard, [vec![], vec![7]].map(|payload| Inbound { from: creditor, payload }));
+        let received: Vec<Inbound> = std::iter::from_fn(|| inbound.try_recv().ok()).collect();
+        assert_eq!(received, [vec![], vec![7]].map(|payload| Inbound { from: creditor, payload }));
         let mut outbound = link.outbound_receiver.try_lock().unwrap();
         let reply = outbound.try_recv().unwrap();
         assert_eq!((reply.to, reply.frame), (creditor, vec![0x41]));
@@ -404,8 +404,8 @@ mod tests {
         link.set_listed(&[ListedNode { key: listed, address: None }]);
 
         assert!(link.receive(creditor, &[0x43, 7]) && link.receive(listed, &[0x43, 8]));
-        let heard: Vec<Inbound> = std::iter::from_fn(|| inbound.try_recv().ok()).collect();
-        assert_eq!(heard, [Inbound { from: listed, payload: vec![8] }]);
+        let received: Vec<Inbound> = std::iter::from_fn(|| inbound.try_recv().ok()).collect();
+        assert_eq!(received, [Inbound { from: listed, payload: vec![8] }]);
     }
 
     #[test]
@@ -418,8 +418,8 @@ mod tests {
             link.receive(flooder, &[0x42, 7]);
         }
         link.receive(creditor, &[0x42, 7]);
-        let heard: Vec<Inbound> = std::iter::from_fn(|| inbound.try_recv().ok()).collect();
-        assert_eq!(heard.len(), 31);
-        assert_eq!(heard[30].from, creditor);
+        let received: Vec<Inbound> = std::iter::from_fn(|| inbound.try_recv().ok()).collect();
+        assert_eq!(received.len(), 31);
+        assert_eq!(received[30].from, creditor);
     }
 }

@@ -78,8 +78,8 @@ enum Found<'a> {
     Nothing,
 }
 
-/// The cheapest known way from a node to the creditor.
-struct Way<'a> {
+/// The cheapest known route from a node to the creditor.
+struct PartialRoute<'a> {
     /// The amount that the node must receive.
     msat: u64,
     /// `None` at the creditor.
@@ -107,21 +107,21 @@ fn search(map: &Map, Rebate { debtor, creditor, msat }: Rebate, max_fee_msat: u6
         return Found::Route(vec![arc]);
     }
 
-    let mut ways = HashMap::from([(creditor, Way { msat, next: None })]);
+    let mut routes = HashMap::from([(creditor, PartialRoute { msat, next: None })]);
     let mut queue = BinaryHeap::from([Reverse((msat, creditor))]);
     let mut searched = 0;
     while let Some(Reverse((msat, node))) = queue.pop() {
         for arc in map.entering(node).iter().filter_map(|number| map.arc(*number)) {
             let received_msat = msat.saturating_add(Map::toll_msat((0, 0), arc, msat));
             let is_usable = !arc.policy.disabled && accepts(arc, msat) && arc.from != debtor;
-            let is_cheaper = ways.get(&arc.from).is_none_or(|known| received_msat < known.msat);
+            let is_cheaper = routes.get(&arc.from).is_none_or(|known| received_msat < known.msat);
             if !is_usable || !is_cheaper || received_msat > most_msat {
                 continue;
             }
 
-            ways.insert(arc.from, Way { msat: received_msat, next: Some(arc) });
+            routes.insert(arc.from, PartialRoute { msat: received_msat, next: Some(arc) });
             if let Some(first) = first_hop(arc.from, received_msat) {
-                let route = std::iter::successors(Some(first), |arc| ways.get(&arc.to)?.next);
+                let route = std::iter::successors(Some(first), |arc| routes.get(&arc.to)?.next);
                 return Found::Route(route.collect());
             }
             searched += 1;

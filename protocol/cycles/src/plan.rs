@@ -107,6 +107,10 @@ pub enum CycleError {
 }
 
 impl Cycle {
+    /// The probability that a non-member is online, which a cycle's includes once for each.
+    #[doc(hidden)]
+    pub const ONLINE_PPM: u32 = 980_000;
+
     /// A cycle that passes [`Self::check`].
     ///
     /// # Errors

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 /// A cluster that stays up forgets older epochs and their faults.
 const EPOCHS_KEPT: usize = 500;
 /// The planner multiplies a cycle's probability by this for each non-member on its route.
-const ONLINE: f64 = 0.98;
+const ONLINE: f64 = debal_cycles::Cycle::ONLINE_PPM as f64 / 1e6;
 
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Timeline {

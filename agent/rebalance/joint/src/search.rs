@@ -19,7 +19,7 @@ const HOPED_SAT: [u64; 2] = [1_000_000, 6_000_000];
 /// No channel is tried that is less likely to pass.
 const UNLIKELY: f64 = 0.1;
 /// Any non-member may be offline.
-pub(crate) const ONLINE: f64 = 0.98;
+pub(crate) const ONLINE: f64 = debal_cycles::Cycle::ONLINE_PPM as f64 / 1e6;
 /// A search treats all of a group's offers as one pool, in which one bid can pay for another's
 /// route. It follows routes up to this multiple of the highest bid.
 const POOLED: f64 = 1.5;

@@ -2,7 +2,7 @@
 
 use crate::network::Network;
 use debal_cycles::lending::{Lending, Loan};
-use debal_cycles::{ChannelSummary, NodeKey, Summary, Tier, Tiers};
+use debal_cycles::{ChannelSummary, NodeKey, PlanRequest, Summary, Tier, Tiers};
 use debal_types::Bounded;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -161,6 +161,39 @@ pub(crate) fn completed(
     network: &Network,
 ) -> BTreeMap<NodeKey, Lending> {
     with_loans(&Circle::of(lending), network, |loan| loan)
+}
+
+/// For explanations: a circle's part of `request` as it would be if the group's other members lent
+/// as much as their peers, at any amount.
+pub(crate) fn with_bystanders(
+    request: &PlanRequest,
+    circle: &Circle<'_>,
+    network: &Network,
+) -> Option<PlanRequest> {
+    let model = circle.members.keys().find_map(|member| request.offers.get(member))?;
+    let no_loans = Lending::new(0, true, &BTreeSet::new(), []);
+    let mut group: Circle<'_> = circle.clone();
+    for member in &request.members {
+        group.members.entry(*member).or_insert(&no_loans);
+    }
+
+    let mut wider = request.clone();
+    wider.lending = with_loans(&group, network, |loan| loan);
+    for (member, lending) in &mut wider.lending {
+        if let Some(published) = circle.members.get(member) {
+            lending.clone_from(published);
+            continue;
+        }
+
+        let listed =
+            |loan: &Loan| ChannelSummary::new(loan.channel, loan.local_sat, loan.capacity_sat);
+        let mut summary = model.clone();
+        summary.channels = Bounded::first_of(lending.loans().iter().map(listed));
+        summary.min_amount_sat = 1;
+        wider.offers.insert(*member, summary);
+        wider.participation.remove(member);
+    }
+    (group.members.len() > circle.members.len()).then_some(wider)
 }
 
 /// For explanations: the loans as they would be if, beyond that, no member had a band.

@@ -31,6 +31,13 @@ pub(crate) struct Diagnosis<'a> {
     now_s: u64,
 }
 
+/// Whether a search for the cycles that would help stays within the members' bands.
+#[derive(Clone, Copy)]
+enum Bands {
+    Kept,
+    Lifted,
+}
+
 fn is_near_half(loan: &Loan) -> bool {
     let distance_sat = loan.local_sat.abs_diff(loan.capacity_sat / 2);
     distance_sat <= loan.capacity_sat / 100 * BALANCED_POINTS
@@ -136,6 +143,32 @@ impl<'a> Diagnosis<'a> {
         reason(&market).or_else(|| market.admit_bystanders().then(|| reason(&market))?)
     }
 
+    /// The members outside `circle` whose loans would close a cycle, and that cycle's other limits.
+    fn unpaid_bystanders(&self, circle: &Circle<'_>, bands: Bands) -> Option<EmptyPlan> {
+        let network = &self.planner.network;
+        let request = circle::with_bystanders(self.request, circle, network)?;
+        let lending = match bands {
+            Bands::Kept => request.lending.clone(),
+            Bands::Lifted => circle::unbounded(&Circle::of(&request.lending), network),
+        };
+        let group = Circle::of(&lending);
+        let diagnosis = Diagnosis { request: &request, circles: Vec::new(), ..*self };
+        let is_outside = |member: &NodeKey| !circle.members.contains_key(member);
+
+        diagnosis.ideal_cycles(&group).ok()?.iter().find_map(|cycle| {
+            let bystanders = cycle.arcs.iter().map(|arc| network.sender(*arc)).filter(is_outside);
+            let kind = LimitKind::UnpaidBystander;
+            let mut limits: Vec<Limit> = bystanders.map(|member| Limit { member, kind }).collect();
+            if limits.is_empty() {
+                return None;
+            }
+
+            let relaxation = Relaxation::new(self.planner, &request, &group, cycle, self.now_s);
+            limits.extend(relaxation.binding_limits(1)?);
+            Some(EmptyPlan::Blocked(limits))
+        })
+    }
+
     /// By our channel: the bid that its cheapest cycle in a circle needs.
     pub(crate) fn needed_bids_ppm(&self) -> BTreeMap<ChannelId, u32> {
         let mut needed_ppm = BTreeMap::new();
@@ -202,7 +235,11 @@ impl<'a> Diagnosis<'a> {
             self.blocked(&Circle::of(&unbounded))
         };
         let unlent = || Some(EmptyPlan::Unlent { channel: self.unlent_channel(circle)? });
-        let reason = self.unpaid_route(circle).or_else(beyond_bands).or_else(unlent);
+        let reason = (self.unpaid_route(circle))
+            .or_else(|| self.unpaid_bystanders(circle, Bands::Kept))
+            .or_else(beyond_bands)
+            .or_else(unlent)
+            .or_else(|| self.unpaid_bystanders(circle, Bands::Lifted));
         Some(reason.unwrap_or(EmptyPlan::NoImprovement))
     }
 }

@@ -137,15 +137,16 @@ fn offered_costs(market: &Market<'_>, number: u32, caution_ppm: f64) -> Costs {
     ends.into_iter().filter(|_| room_sat >= market.least_sat).filter_map(sum).collect()
 }
 
-/// The costs of an arc between two members of a circle, in units of worth.
-fn loan_costs(market: &Market<'_>, number: u32, steps: u64) -> Costs {
-    let room_sat = market.room_sat(number);
+/// The costs of an arc between two members of a circle, in units of worth. Every amount is a
+/// multiple of `unit_sat`.
+fn loan_costs(market: &Market<'_>, number: u32, steps: u64, unit_sat: u64) -> Costs {
+    let room_sat = market.room_sat(number) / unit_sat * unit_sat;
     let Some(ends) = Ends::of(market, number).filter(|_| room_sat >= market.least_sat) else {
         return Costs::new();
     };
 
     // A member can claim any capacity.
-    let step_sat = ends.capacity_sat.max(room_sat).div_ceil(steps);
+    let step_sat = ends.capacity_sat.max(room_sat).div_ceil(steps).next_multiple_of(unit_sat);
     let step = |index: u64| {
         let start_sat = index * step_sat;
         let end_sat = room_sat.min(start_sat + step_sat);
@@ -157,11 +158,16 @@ fn loan_costs(market: &Market<'_>, number: u32, steps: u64) -> Costs {
 impl Circulation {
     /// The circulation between the members of a circle that adds the most worth.
     pub(crate) fn of_loans(market: &Market<'_>) -> Self {
+        Self::of_loans_in_units(market, 1)
+    }
+
+    /// The best one in which every arc carries a multiple of `unit_sat`, and so does every cycle.
+    pub(crate) fn of_loans_in_units(market: &Market<'_>, unit_sat: u64) -> Self {
         let arcs = market.offered.iter().copied().filter(|arc| market.is_between_members(*arc));
         let count = arcs.clone().count().max(1) as u64;
         let steps = (LOAN_STEPS_TOTAL / count).clamp(PULL_STEPS, LOAN_STEPS);
 
-        let all: Vec<_> = arcs.map(|arc| (arc, loan_costs(market, arc, steps))).collect();
+        let all: Vec<_> = arcs.map(|arc| (arc, loan_costs(market, arc, steps, unit_sat))).collect();
         Self::cheapest(market, &all)
     }
 
@@ -213,6 +219,12 @@ impl Circulation {
         let mut leaving = vec![Vec::new(); numbers.len()];
         edges.iter().enumerate().for_each(|(index, edge)| leaving[edge.ends[0]].push(index));
         Self { edges, leaving }
+    }
+
+    /// A unit that keeps its widest flow in one piece, and leaves the smallest cycle room for fees.
+    pub(crate) fn unsplit_unit_sat(&self, least_sat: u64) -> u64 {
+        let widest_sat = self.edges.iter().map(|edge| edge.sat).max().unwrap_or(0);
+        widest_sat.clamp(least_sat + least_sat / 50, 2 * least_sat)
     }
 
     /// The cycle through an edge with the fewest hops, over edges that carry at least `sat`.

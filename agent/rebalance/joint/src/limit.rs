@@ -45,6 +45,8 @@ pub enum LimitKind {
     Trust { other: NodeKey },
     /// The only route passes this member, which does not lend.
     Bystander,
+    /// The same, where no request has a bid that would pay it.
+    UnpaidBystander,
     /// The member's bid does not pay for the cheapest route.
     Bid { channel: ChannelId, bid_ppm: u32, needed_ppm: u32 },
 }
@@ -92,7 +94,7 @@ impl Limit {
             }
             LimitKind::OpensOnly => format!("{member} forwards no cycle"),
             LimitKind::Trust { other } => format!("{member} does not trust {}", name(other)),
-            LimitKind::Bystander => {
+            LimitKind::Bystander | LimitKind::UnpaidBystander => {
                 format!("it passes {member}, which is offline, observing or outside the circle")
             }
             LimitKind::Bid { channel, bid_ppm, needed_ppm } => format!(
@@ -134,6 +136,10 @@ impl Limit {
                     "it is paid like any other node once the request has waited {WAIT_EPOCHS} \
                      epochs, and lends after `debal set goal balance mode act` and mutual trust"
                 );
+            }
+            LimitKind::UnpaidBystander => {
+                "no bid pays it, and it lends after `debal set goal balance mode act` and mutual \
+                 trust"
             }
             LimitKind::Bid { .. } => {
                 "its `debal why` names the approval, fee limit, budget or payback limit that binds"

@@ -147,11 +147,18 @@ impl Round<'_> {
 fn plan_loans(market: &mut Market<'_>) {
     let progress = |market: &Market<'_>| market.cycles.len() + market.banned.len();
     let earlier = market.cycles.len();
-    for circulation in 1..=BLOCKED_CIRCULATIONS {
+    for count in 1..=BLOCKED_CIRCULATIONS {
         let before = progress(market);
-        Circulation::of_loans(market).plan(market);
+        let circulation = Circulation::of_loans(market);
+        let unit_sat = circulation.unsplit_unit_sat(market.least_sat);
+        circulation.plan(market);
 
-        let has_enough = circulation >= LOAN_CIRCULATIONS && market.cycles.len() > earlier;
+        // The optimum may spread a flow over routes that each get less than the smallest cycle.
+        if progress(market) == before && market.cycles.len() == earlier {
+            Circulation::of_loans_in_units(market, unit_sat).plan(market);
+        }
+
+        let has_enough = count >= LOAN_CIRCULATIONS && market.cycles.len() > earlier;
         if has_enough || progress(market) == before {
             break;
         }

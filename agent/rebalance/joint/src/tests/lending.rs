@@ -387,3 +387,26 @@ fn every_cycle_adds_worth_keeps_the_totals_and_stays_within_the_bands() {
     }
     assert!(checked > 20);
 }
+
+#[test]
+fn a_bystander_that_no_request_would_pay_is_named() {
+    let world = ring(&[90; 4]);
+    let mut request = with_bystander(&world, false);
+    request.participation.clear();
+
+    let limit = Limit { member: key(3), kind: LimitKind::UnpaidBystander };
+    assert_eq!(world.empty_reason(&request), EmptyPlan::Blocked(vec![limit]));
+}
+
+/// Channel 0 lends 600,000 sat, and two equal routes lead back.
+#[test]
+fn a_loan_is_not_split_into_cycles_below_the_smallest() {
+    let channel = |(one, other, percent)| (one, other, percent, 100, 100);
+    let channels = [(1, 2, 46), (2, 3, 95), (3, 1, 95), (2, 4, 95), (4, 1, 95)];
+    let world = world(&channels.map(channel), 4);
+    let mut request = world.request(&[]);
+    request.offers.values_mut().for_each(|summary| summary.min_amount_sat = 400_000);
+
+    let cycles = world.plan_loans(&request);
+    assert!(cycles.len() == 1 && cycles[0].amount_msat() > 590_000_000, "{cycles:?}");
+}

@@ -1,6 +1,6 @@
 //! Checks the reason that the members give for a network at rest, by doing what it says.
 
-use super::Lenders;
+use super::{Lenders, Settings};
 use crate::b10::world::{World, channel, key};
 use debal_cycles::lending::{Lending, Loan};
 use debal_cycles::{Credit, NodeKey, PlanRequest, Tier};
@@ -30,6 +30,18 @@ impl Inputs<'_> {
         for member in self.request.lending.clone().into_keys() {
             self.change_lending(member, |loan| loan);
         }
+    }
+
+    /// Adds the summary and the loans that a member's agent would publish.
+    fn start_agent(&mut self, member: NodeKey) {
+        let members = (0..self.world.network.leaving.len()).collect();
+        let world = World { members, ..self.world.clone() };
+        let mut everyone = Lenders::new(world, &Settings::default()).unwrap();
+        everyone.step().unwrap();
+
+        let published = &everyone.run.first_request;
+        self.request.offers.insert(member, published.offers[&member].clone());
+        self.request.lending.insert(member, published.lending[&member].clone());
     }
 
     /// Returns the name of its kind.
@@ -81,6 +93,7 @@ impl Inputs<'_> {
                 summary.budget_sat = PLENTY_SAT;
                 "bid"
             }
+            LimitKind::UnpaidBystander => "bystander",
             _ => "other",
         }
     }
@@ -98,11 +111,13 @@ impl Inputs<'_> {
     /// The kind of the first limit of `reason`, if lifting all of them lets a cycle through.
     fn verify(mut self, member: NodeKey, reason: &EmptyPlan) -> Option<&'static str> {
         let kind = match reason {
-            EmptyPlan::Blocked(limits) => limits
-                .iter()
-                .rev()
-                .map(|limit| self.lift(*limit))
-                .fold(None, |_, kind| Some(kind))?,
+            EmptyPlan::Blocked(limits) => {
+                for limit in limits.iter().filter(|own| own.kind == LimitKind::UnpaidBystander) {
+                    self.start_agent(limit.member);
+                }
+                let kinds: Vec<_> = limits.iter().map(|limit| self.lift(*limit)).collect();
+                *kinds.first()?
+            }
             EmptyPlan::NoRequest => {
                 self.open_requests();
                 "threshold"

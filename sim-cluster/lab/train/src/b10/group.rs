@@ -22,6 +22,7 @@ use debal_topology::random::stream;
 use debal_types::Bounded;
 use rand::Rng;
 use refreshes::Timeline;
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Instant;
 
@@ -62,6 +63,24 @@ impl Manager for Lone {
     }
 }
 
+/// The ways in which a member cheats. The default is an honest one.
+#[derive(Default)]
+pub(crate) struct Cheating {
+    /// The balances that it reports in place of the true ones, by arc.
+    pub(crate) local_msat: Option<Vec<u64>>,
+    pub(crate) keeps_rebates: bool,
+}
+
+impl Cheating {
+    /// The world as the member's agent reads it.
+    pub(crate) fn view<'w, 'a>(&self, world: &'w World<'a>) -> Cow<'w, World<'a>> {
+        match self.local_msat.clone() {
+            Some(local_msat) => Cow::Owned(World { local_msat, ..world.clone() }),
+            None => Cow::Borrowed(world),
+        }
+    }
+}
+
 pub(crate) struct Agent<M> {
     node: usize,
     pub(crate) member: Member,
@@ -71,6 +90,7 @@ pub(crate) struct Agent<M> {
     pub(crate) has_old_graph: bool,
     /// Whether its planner receives summaries and reports. One that never plans needs none.
     pub(crate) follows_gossip: bool,
+    pub(crate) cheating: Cheating,
     unpublished: Vec<Observation>,
     /// The forwards that its node has not shown yet.
     forwards: Vec<Forward>,
@@ -148,6 +168,7 @@ impl<'a, M: Manager> Run<'a, M> {
             planner: blank.fork(key(*node)),
             has_old_graph: false,
             follows_gossip: true,
+            cheating: Cheating::default(),
             unpublished: Vec::new(),
             forwards: Vec::new(),
         };
@@ -296,7 +317,7 @@ impl<'a, M: Manager> Run<'a, M> {
     fn summary(&mut self, place: usize, epoch: u64) -> Summary {
         self.read_node(place);
         let agent = &mut self.agents[place];
-        let mut offers = agent.lone.offers(&self.world, self.now_s);
+        let mut offers = agent.lone.offers(&agent.cheating.view(&self.world), self.now_s);
         offers.tag = Some(AmountTag::draw(epoch * 389 + place as u64 * 97));
         agent.member.set_offers(offers);
         let mut summary = agent.member.summary(epoch, 0);
@@ -307,7 +328,8 @@ impl<'a, M: Manager> Run<'a, M> {
 
     /// Gives a member its node's state and its remaining budget.
     fn read_node(&mut self, place: usize) {
-        let (world, agent) = (&self.world, &mut self.agents[place]);
+        let agent = &mut self.agents[place];
+        let world = agent.cheating.view(&self.world);
         let mut conditions = Conditions::default();
         conditions.budget_msat = agent.budget_msat(self.now_s);
         conditions.payback = agent.lone.payback_room(&agent.member, self.now_s);
@@ -458,7 +480,8 @@ impl<'a, M: Manager> Run<'a, M> {
     }
 
     fn pay_invoice(&mut self, debtor: usize, hash: PaymentHash, max_fee_msat: u64) {
-        let paid = self.invoices.remove(&hash).and_then(|(creditor, msat)| {
+        let pays = !self.agents[debtor].cheating.keeps_rebates;
+        let paid = self.invoices.remove(&hash).filter(|_| pays).and_then(|(creditor, msat)| {
             let ends = [debtor, creditor].map(|place| self.agents[place].node);
             let fee_msat =
                 self.router.pay(&mut self.world, ends, (msat, max_fee_msat), &mut self.tally);

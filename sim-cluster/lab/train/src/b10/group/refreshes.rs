@@ -193,7 +193,7 @@ impl<M: Manager> Run<'_, M> {
 
         let agent = &mut self.agents[due.place];
         let limits = agent.lone.lending_pass()?.limits.clone();
-        let offers = agent.lone.offers(&self.world, self.now_s);
+        let offers = agent.lone.offers(&agent.cheating.view(&self.world), self.now_s);
         Some(agent.member.refresh(epoch, offers, limits, due.asks_circle, self.now_s * 1_000))
     }
 

@@ -3,6 +3,8 @@
 //!
 //! Only cycles move liquidity here. The members' own circular payments are left out.
 
+#[cfg(test)]
+mod bounds;
 pub(crate) mod exact;
 #[cfg(test)]
 mod networks;
@@ -139,7 +141,8 @@ impl<'a> Lenders<'a> {
         let run = &mut self.run;
         for agent in &mut run.agents {
             let member = Some(&agent.member);
-            agent.lone.pass(&run.world, &History::default(), member, Quotes::new(), run.now_s)?;
+            let world = agent.cheating.view(&run.world);
+            agent.lone.pass(&world, &History::default(), member, Quotes::new(), run.now_s)?;
         }
         self.passed_msat.clone_from(&run.world.local_msat);
         Ok(())

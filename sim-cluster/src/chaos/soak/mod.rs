@@ -26,7 +26,7 @@ use crate::random;
 use crate::run::{ClusterAudit, Progress};
 use crate::topology::Graph;
 use audit::{Audit, Finding, Rule, Tested};
-use calendar::Agenda;
+use calendar::{Agenda, Step};
 use operators::Operators;
 use records::{Day, Ending, Mark, Recorder};
 use serde::Serialize;
@@ -43,6 +43,8 @@ const DAY: Duration = HOUR.saturating_mul(24);
 /// After outages, the agents avoid the failed hops for up to an hour.
 const RECOVERY: Duration = HOUR.saturating_mul(2);
 const OUTAGE_EPOCHS: u32 = 3;
+/// After a jump, agents keep the group's earlier time until they have each other's next tickets.
+const CLOCK_EPOCHS: usize = 2;
 /// The idle epochs that end a day without a shortage.
 const REST_EPOCHS: usize = 3;
 /// With a shortage, own payments follow the loans after three epochs.
@@ -138,6 +140,11 @@ impl Soak<'_> {
         let started = Instant::now();
         self.faults.network.mine_block().await?;
 
+        // An inviter whose time is a day behind refuses a node that returns (G24).
+        if agenda.steps.iter().any(|step| matches!(step, Step::Join { .. } | Step::Reinstall(_))) {
+            let mut watch = Watch::new(self.epoch(), self.recorder().liquidity().await?);
+            watch.until_idle(CLOCK_EPOCHS, self.recorder()).await?;
+        }
         for step in &agenda.steps {
             self.progress.notice(&format!("day {number}: {}", self.operators.describe(*step)));
             self.operators.take(*step, &mut self.faults.cluster).await?;

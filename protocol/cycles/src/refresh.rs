@@ -16,8 +16,12 @@ pub const REFRESHES: u8 = 10;
 /// The rounds of an epoch, including those that follow refreshes.
 pub const ALL_ROUNDS: u8 = ROUNDS * (REFRESHES + 1);
 
-/// The least time between refreshes, however short the epoch is. A round takes about as long.
-const MIN_SPACING_MS: u64 = 3_000;
+/// A round on real nodes takes about this long, so closer refreshes would gain little.
+const ROUND_MS: u64 = 3_000;
+/// An epoch of a few seconds has faster rounds, and keeps room for this many turns.
+const SHORT_EPOCH_TURNS: u64 = 4;
+/// The least time between refreshes, however short the epoch is.
+const MIN_SPACING_MS: u64 = 1_000;
 /// A member sends no further refresh in an epoch once they have taken this much of its gossip.
 const BYTES_PER_EPOCH: usize = 96 << 10;
 /// The leader waits at most this long for the rest of a circle.
@@ -30,7 +34,8 @@ const REPEATS: u8 = 2;
 /// The least time between two refreshes of a member, and between two turns of the leader.
 #[must_use]
 pub fn spacing_ms(epoch_ms: u64) -> u64 {
-    epoch_ms.checked_div(REFRESHES.into()).unwrap_or(0).max(MIN_SPACING_MS)
+    let least_ms = (epoch_ms / SHORT_EPOCH_TURNS).clamp(MIN_SPACING_MS, ROUND_MS);
+    epoch_ms.checked_div(REFRESHES.into()).unwrap_or(0).max(least_ms)
 }
 
 /// A lender's channels, loans and credit in the middle of an epoch.

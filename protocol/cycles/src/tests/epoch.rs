@@ -3,7 +3,7 @@
 use super::*;
 use crate::lending::Lending;
 use crate::limits::{BUSY_CYCLES, KEPT_TURNS, ROUNDS, SUMMARY_CHANNELS};
-use crate::refresh::{ALL_ROUNDS, Lender, Refresh, RefreshCause};
+use crate::refresh::{ALL_ROUNDS, Lender, Refresh, RefreshCause, spacing_ms};
 
 const LENGTH_MS: u64 = 600_000;
 
@@ -298,6 +298,12 @@ fn a_lender_refreshes_only_for_a_cause_or_a_trusted_member_and_once_a_minute_at_
         times_s(Some(RefreshCause::Unfinished), None),
         Vec::from_iter((60..600).step_by(60))
     );
+}
+
+#[test]
+fn a_short_epoch_has_room_for_refreshes() {
+    let spacings_ms = [600_000, 15_000, 5_000, 2_000].map(spacing_ms);
+    assert_eq!(spacings_ms, [60_000, 3_000, 1_250, 1_000]);
 }
 
 #[test]

@@ -94,6 +94,8 @@ impl<M: Manager> Run<'_, M> {
         let mut view = self.view(epoch);
         view.remaining_ms -= (now_s - START_S) % EPOCH_S * 1_000;
         self.tick_followers(&view);
+        // An agent refreshes in the tick that finds it due, before it can accept another plan.
+        self.publish_refreshes(epoch)?;
 
         loop {
             view.lender = self.lender(0, epoch);

@@ -27,7 +27,9 @@ const DEFAULT_LND_DIR: &str = "~/.lnd";
 /// Runs the arguments after `ring`.
 pub(super) fn run(mut words: Vec<String>) -> ExitCode {
     let data_dir = take(&mut words, "--data-dir").map(super::args::expand_home);
-    words.extend(node_options(&words, data_dir.clone()));
+    if let Some(end) = end_of_options(&words) {
+        words.splice(end..end, node_options(&words, data_dir.clone()));
+    }
     if !has(&words, &["--write"]) || has(&words, &["-h", "--help"]) {
         return super::own_line(ring::run, &words);
     }
@@ -48,6 +50,13 @@ pub(super) fn run(mut words: Vec<String>) -> ExitCode {
         }
         Err(failure) => failure.report(is_json),
     }
+}
+
+/// The position for further options; `None` if the command line has no command that takes them.
+fn end_of_options(words: &[String]) -> Option<usize> {
+    let command = words.iter().find(|word| !word.starts_with('-'))?;
+    let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
+    (command != "help").then_some(end)
 }
 
 /// The connection options that the command line leaves to the agent, or to `lnd.conf`.
@@ -225,4 +234,18 @@ fn bake_if_needed(sources: &Sources, path: &Path) -> Result<Option<String>, Fail
             2,
         ),
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connection_options_follow_only_a_command_and_precede_a_double_dash() {
+        let end = |line: &str| end_of_options(&Vec::from_iter(line.split(' ').map(str::to_owned)));
+
+        assert_eq!(end("--json check ring.txt"), Some(3));
+        assert_eq!(end("check --no-probe -- ring.txt"), Some(2));
+        assert_eq!([end("help"), end("help check"), end("--json")], [None; 3]);
+    }
 }

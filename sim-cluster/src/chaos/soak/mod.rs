@@ -43,8 +43,9 @@ const DAY: Duration = HOUR.saturating_mul(24);
 /// After outages, the agents avoid the failed hops for up to an hour.
 const RECOVERY: Duration = HOUR.saturating_mul(2);
 const OUTAGE_EPOCHS: u32 = 3;
-/// After a jump, agents keep the group's earlier time until they have each other's next tickets.
-const CLOCK_EPOCHS: usize = 2;
+/// The paused epochs of a night. After them, the agents have followed the jump of each other's
+/// clocks, and have closed the requests of the day before.
+const NIGHT_EPOCHS: usize = 2;
 /// The idle epochs that end a day without a shortage.
 const REST_EPOCHS: usize = 3;
 /// With a shortage, own payments follow the loans after three epochs.
@@ -140,10 +141,12 @@ impl Soak<'_> {
         let started = Instant::now();
         self.faults.network.mine_block().await?;
 
-        // An inviter whose time is a day behind refuses a node that returns (G24).
-        if agenda.steps.iter().any(|step| matches!(step, Step::Join { .. } | Step::Reinstall(_))) {
+        // An inviter whose time is a day behind refuses a node that returns (G24). A bid can last
+        // into the fourth epoch after a cycle (L2), and would then break a quiet day's rest.
+        let admits = |step: &Step| matches!(step, Step::Join { .. } | Step::Reinstall(_));
+        if agenda.steps.iter().any(admits) || !agenda.has_traffic {
             let mut watch = Watch::new(self.epoch(), self.recorder().liquidity().await?);
-            watch.until_idle(CLOCK_EPOCHS, self.recorder()).await?;
+            watch.until_idle(NIGHT_EPOCHS, self.recorder()).await?;
         }
         for step in &agenda.steps {
             self.progress.notice(&format!("day {number}: {}", self.operators.describe(*step)));

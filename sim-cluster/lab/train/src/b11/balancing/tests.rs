@@ -89,7 +89,7 @@ fn a_network_comes_to_rest_near_the_exact_solution_or_names_its_limits() {
     assert!(endings.reached >= 11 && endings.unexplained == 0);
 }
 
-/// It takes two minutes. The bounds are for any seed; 2000 gives 448 and 2.
+/// It takes two minutes. The bounds are for any seed; 2000 gives 449 and 0.
 #[debal_test_support::needs(DEBAL_ALL_NETWORKS)]
 #[test]
 fn five_hundred_networks_come_to_rest() {

@@ -60,7 +60,7 @@ fn a_customer_that_undoes_every_correction_costs_no_more_than_the_limits() {
     }
 }
 
-/// Two neighbours claim that their channels are one-sided, and swap the sides after each correction.
+/// Two neighbours claim that their channels are one-sided, and swap sides after each correction.
 #[test]
 fn members_that_report_false_balances_cost_no_more_than_the_limits() {
     let liars = [2, 3];

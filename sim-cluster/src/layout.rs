@@ -11,6 +11,10 @@ pub(crate) const SIDE: u32 = 560;
 const MARGIN: f64 = 66.0;
 /// Steps of the layout.
 const STEPS: u32 = 500;
+/// Least distance of a node from others' channels, as a share of a channel's ideal length.
+const CLEARANCE: f64 = 0.5;
+/// The push on a node within that distance, per unit that is missing.
+const CLEARING_FORCE: f64 = 20.0;
 /// Distance between parallel channels, drawing units.
 const PARALLEL_GAP: f64 = 12.0;
 
@@ -84,6 +88,10 @@ pub(crate) fn layout(nodes: usize, channels: &[[usize; 2]]) -> Vec<Point> {
             pushes[b].0 += dx * pull;
             pushes[b].1 += dy * pull;
         }
+        // Earlier, this would keep nodes from crossing channels on the way to their places.
+        if step >= STEPS / 2 {
+            clear_channels(&places, channels, CLEARANCE * ideal, &mut pushes);
+        }
         for (place, push) in places.iter_mut().zip(pushes) {
             let length = push.0.hypot(push.1).max(1e-9);
             place.0 += push.0 / length * length.min(reach);
@@ -91,6 +99,42 @@ pub(crate) fn layout(nodes: usize, channels: &[[usize; 2]]) -> Vec<Point> {
         }
     }
     fitted(&places)
+}
+
+/// Pushes nodes and others' channels apart, so that no route seems to pass a node that it does not.
+fn clear_channels(places: &[Point], channels: &[[usize; 2]], clearance: f64, pushes: &mut [Point]) {
+    for ends in channels {
+        let Some(line) = line(places, *ends) else { continue };
+        for (node, place) in places.iter().enumerate().filter(|(node, _)| !ends.contains(node)) {
+            let (dx, dy) = offset_from(line, *place);
+            let distance = dx.hypot(dy).max(1e-3);
+            let force = CLEARING_FORCE * (clearance - distance).max(0.0) / distance;
+
+            for (pushed, share) in [(node, 1.0), (ends[0], -0.5), (ends[1], -0.5)] {
+                pushes[pushed].0 += dx * force * share;
+                pushes[pushed].1 += dy * force * share;
+            }
+        }
+    }
+}
+
+/// The places of a channel's ends.
+pub(crate) fn line(places: &[Point], [from, to]: [usize; 2]) -> Option<[Point; 2]> {
+    Some([*places.get(from)?, *places.get(to)?])
+}
+
+/// The vector from the nearest point of a line to `point`.
+fn offset_from([from, to]: [Point; 2], point: Point) -> Point {
+    let dx = to.0 - from.0;
+    let dy = to.1 - from.1;
+    let along = ((point.0 - from.0) * dx + (point.1 - from.1) * dy) / (dx * dx + dy * dy).max(1e-9);
+    let along = along.clamp(0.0, 1.0);
+    (point.0 - from.0 - along * dx, point.1 - from.1 - along * dy)
+}
+
+pub(crate) fn distance_from(line: [Point; 2], point: Point) -> f64 {
+    let (dx, dy) = offset_from(line, point);
+    dx.hypot(dy)
 }
 
 /// Scales a layout into the picture.
@@ -122,6 +166,26 @@ mod tests {
             assert!((0.0..=f64::from(SIDE)).contains(&a.1), "{a:?}");
             for b in places.iter().skip(index + 1) {
                 assert!((a.0 - b.0).hypot(a.1 - b.1) > 30.0, "{a:?} {b:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn no_channel_passes_over_a_node() {
+        // The first run's channels: those of the hub 9, and two paths on each of the four legs.
+        let mut channels = vec![[0, 9], [1, 9], [2, 9], [10, 9], [10, 2]];
+        for [payer, recipient, first, second] in
+            [[0, 1, 3, 6], [1, 2, 4, 7], [10, 0, 5, 8], [10, 2, 11, 12]]
+        {
+            channels.extend([first, second].map(|middle| [payer, middle]));
+            channels.extend([first, second].map(|middle| [middle, recipient]));
+        }
+        let places = layout(13, &channels);
+
+        for ends in channels {
+            for node in (0..13).filter(|node| !ends.contains(node)) {
+                let distance = distance_from(line(&places, ends).unwrap(), places[node]);
+                assert!(distance > 30.0, "node {node} is {distance} from {ends:?}");
             }
         }
     }

@@ -4,7 +4,7 @@
 use super::data::Report;
 use super::figures::DrawingError;
 use super::svg::{BALANCED, INK, ON, ONE_SIDED, between, inline};
-use crate::layout::{Point, SIDE, layout, parallel_offsets, shifted};
+use crate::layout::{Point, SIDE, distance_from, layout, line, parallel_offsets, shifted};
 use crate::measure::ratio;
 use plotters::coord::Shift;
 use plotters::element::{Circle, PathElement, Polygon, Text};
@@ -57,7 +57,7 @@ pub(super) fn route(
 ) -> Result<String, DrawingError> {
     let ends: Vec<[usize; 2]> = report.detail.channels.iter().map(|channel| channel.ends).collect();
     let places = layout(report.detail.nodes.len(), &ends);
-    let line = |[from, to]: [usize; 2]| Some([*places.get(from)?, *places.get(to)?]);
+    let line = |ends| line(&places, ends);
     let recipients = senders.iter().cycle().skip(1);
     let hops = senders.iter().zip(recipients).map(|(from, to)| [*from, *to]);
     let mut svg = String::new();
@@ -97,16 +97,45 @@ pub(super) fn draw_nodes(
 ) -> Result<(), DrawingError> {
     let nodes = &report.detail.nodes;
     let name = ("sans-serif", 19).into_font().color(&INK);
-    let name = name.pos(Pos::new(HPos::Center, VPos::Bottom));
+    let name = name.pos(Pos::new(HPos::Center, VPos::Center));
+    let channels = report.detail.channels.iter();
+    let lines: Vec<_> = channels.filter_map(|channel| line(places, channel.ends)).collect();
+
     for (node, place) in nodes.iter().zip(places) {
-        let (x, y) = pixel(*place);
-        area.draw(&Circle::new((x, y), 11, INK.mix(0.85).filled()))?;
+        area.draw(&Circle::new(pixel(*place), 11, INK.mix(0.85).filled()))?;
         if nodes.len() <= MAX_NAMED {
             let alias: String = node.alias.chars().take(13).collect();
-            area.draw(&Text::new(alias, (x, y - 17), name.clone()))?;
+            let centre = label_centre(*place, &alias, &lines);
+            area.draw(&Text::new(alias, pixel(centre), name.clone()))?;
         }
     }
     Ok(())
+}
+
+/// The position beside a node in which its label is furthest from the channels.
+fn label_centre(node: Point, label: &str, lines: &[[Point; 2]]) -> Point {
+    const LETTER_WIDTH: f64 = 10.5;
+    /// From the node's centre, with room for the leader's ring.
+    const GAP: f64 = 30.0;
+    /// A label that is this far from every channel gains nothing by moving.
+    const ENOUGH: f64 = 14.0;
+
+    let half_width = label.chars().map(|_| LETTER_WIDTH).sum::<f64>() / 2.0;
+    let clearance = |centre: &Point| {
+        let samples =
+            (-4..=4).map(|step| (centre.0 + half_width * f64::from(step) / 4.0, centre.1));
+        let distances = |sample| lines.iter().map(move |line| distance_from(*line, sample));
+        samples.flat_map(distances).fold(ENOUGH, f64::min)
+    };
+
+    // Of equally good positions, the last is taken: centred above the node.
+    let shifts = [half_width + 8.0, -half_width - 8.0, 0.0];
+    let centres =
+        shifts.into_iter().flat_map(|dx| [GAP, -GAP].map(|dy| (node.0 + dx, node.1 + dy)));
+    centres
+        .filter(|centre| (half_width..f64::from(SIDE) - half_width).contains(&centre.0))
+        .max_by(|first, second| clearance(first).total_cmp(&clearance(second)))
+        .unwrap_or((node.0, node.1 - GAP))
 }
 
 #[allow(clippy::cast_possible_truncation)]

@@ -184,7 +184,7 @@ mod tests {
 
         for ends in channels {
             for node in (0..13).filter(|node| !ends.contains(node)) {
-                let distance = distance_from(line(&places, ends).unwrap(), places[node]);
+                let distance = distance_from(ends.map(|end| places[end]), places[node]);
                 assert!(distance > 30.0, "node {node} is {distance} from {ends:?}");
             }
         }

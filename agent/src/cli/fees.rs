@@ -1,6 +1,7 @@
 //! Points `debal fees` at the agent's node and history, unless its command line names others.
 
 use super::args::Target;
+use super::group::print_stderr;
 use super::{client, rebalance};
 use crate::api::Extension;
 use crate::config::{AgentConfig, Sources};
@@ -29,6 +30,7 @@ pub(super) fn with_agent(mut words: Vec<String>) -> Vec<String> {
     if named.is_none() && (names_node || names_history || Path::new(OWN_HISTORY).exists()) {
         return words;
     }
+    let is_named = named.is_some();
     let data_dir = named.or_else(super::args::data_dir_from_environment);
     let target = Target { data_dir, ..Target::default() };
     let Ok(directory) = client::directory_of(&target) else { return words };
@@ -36,16 +38,40 @@ pub(super) fn with_agent(mut words: Vec<String>) -> Vec<String> {
     let adds_history = !names_history && history.exists();
     let has_network = has("--network");
     if needs_node && !names_node {
-        let options = node_options(&target, &directory).unwrap_or_default().into_iter();
+        let options = node_options(&target, &directory);
+        // Not an error, because a script may name a directory only for its history.
+        if options.is_none() && is_named {
+            warn(&format!("{}. Using the default node.", unknown_node(&directory)));
+        }
+        let options = options.into_iter().flatten();
         words.extend(options.filter(|word| !(has_network && word.starts_with("--network="))));
     }
     if adds_history && subcommand(&words) == Some("rollback") && !names_rules(&words) {
-        words.extend(
-            configured_rules(&directory).map(|file| format!("--config={}", file.display())),
-        );
+        if let Some(file) = configured_rules(&directory) {
+            words.push(format!("--config={}", file.display()));
+        } else if !rebalance::has(&words, &["--last-run", "--threshold"]) {
+            warn(&format!(
+                "cannot read fees.rules from {}, so the default threshold applies to every \
+                 channel. Pass your rule file with -c.",
+                directory.join(CONFIG_NAME).display()
+            ));
+        }
     }
     words.extend(adds_history.then(|| format!("--history={}", history.display())));
     words
+}
+
+fn warn(text: &str) {
+    print_stderr(&debal_text::wrapped(&format!("warning: {text}"), 2));
+}
+
+/// The message for a data directory that has no [`node_options`].
+pub(super) fn unknown_node(directory: &Path) -> String {
+    format!(
+        "cannot find the node of the agent in {}; check that path, its permissions and its \
+         {CONFIG_NAME}",
+        directory.display()
+    )
 }
 
 fn subcommand(words: &[String]) -> Option<&str> {

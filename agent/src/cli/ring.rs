@@ -27,14 +27,22 @@ const DEFAULT_LND_DIR: &str = "~/.lnd";
 /// Runs the arguments after `ring`.
 pub(super) fn run(mut words: Vec<String>) -> ExitCode {
     let data_dir = take(&mut words, "--data-dir").map(super::args::expand_home);
-    if let Some(end) = end_of_options(&words) {
-        words.splice(end..end, node_options(&words, data_dir.clone()));
-    }
-    if !has(&words, &["--write"]) || has(&words, &["-h", "--help"]) {
+    let is_json = has(&words, &["--json"]);
+    if has(&words, &["-h", "--help"]) {
         return super::own_line(ring::run, &words);
     }
 
-    let is_json = has(&words, &["--json"]);
+    if !has(&words, &["--write"]) {
+        if let Some(end) = end_of_options(&words) {
+            let options = match node_options(&words, data_dir) {
+                Ok(options) => options,
+                Err(failure) => return failure.report(is_json),
+            };
+            words.splice(end..end, options);
+        }
+        return super::own_line(ring::run, &words);
+    }
+
     let members =
         match ring::listed_members(&words, &mut std::io::stdout(), &mut debal_text::stderr()) {
             Ok(members) => members,
@@ -60,26 +68,35 @@ fn end_of_options(words: &[String]) -> Option<usize> {
 }
 
 /// The connection options that the command line leaves to the agent, or to `lnd.conf`.
-fn node_options(words: &[String], data_dir: Option<PathBuf>) -> Vec<String> {
+fn node_options(words: &[String], data_dir: Option<PathBuf>) -> Result<Vec<String>, Failure> {
     let has_network = has(words, &["--network"]);
     let mut options = Vec::new();
     if let Some(directory) = take(&mut words.to_vec(), "--lnddir") {
         let has_address = has(words, &["--grpc", "--lnd-grpc-host", "--rest", "--lnd-rest-url"]);
         options = lnd_conf_options(&super::args::expand_home(directory), has_address);
     } else if !debal_access::names_node(words.iter().map(String::as_str)) {
-        // A cron job has always used these nodes, whose macaroons can pay.
-        let has_default_node = debal_access::environment_names_node()
-            || debal_access::expand_home(DEFAULT_LND_DIR.as_ref()).join("tls.cert").exists();
-        let is_agent_meant = data_dir.is_some() || !has_default_node;
-        let data_dir = data_dir.or_else(super::args::data_dir_from_environment);
-        let target = Target { data_dir, ..Target::default() };
-        if let Some(directory) = client::directory_of(&target).ok().filter(|_| is_agent_meant) {
-            options = super::fees::node_options(&target, &directory).unwrap_or_default();
+        if let Some(directory) = data_dir {
+            // The default node may be another member of the ring, and would pay instead.
+            options = agent_options(Some(directory.clone()))
+                .ok_or_else(|| Failure::failed(super::fees::unknown_node(&directory)))?;
+        } else if !has_default_node() {
+            options = agent_options(super::args::data_dir_from_environment()).unwrap_or_default();
         }
     }
 
     options.retain(|option| !(has_network && option.starts_with("--network=")));
-    options
+    Ok(options)
+}
+
+/// Such a node precedes the agent's: cron jobs have always used it, and its macaroon can pay.
+fn has_default_node() -> bool {
+    debal_access::environment_names_node()
+        || debal_access::expand_home(DEFAULT_LND_DIR.as_ref()).join("tls.cert").exists()
+}
+
+fn agent_options(data_dir: Option<PathBuf>) -> Option<Vec<String>> {
+    let target = Target { data_dir, ..Target::default() };
+    super::fees::node_options(&target, &client::directory_of(&target).ok()?)
 }
 
 fn lnd_conf_options(directory: &Path, has_address: bool) -> Vec<String> {

@@ -1,4 +1,4 @@
-//! The table "Which agent and node a command uses" of `docs/guide/agent.md`.
+//! The table of `docs/spec/precedence.md`.
 
 use crate::common::{Agent, free_address};
 use crate::{found, now_s};
@@ -235,6 +235,34 @@ async fn variables_that_name_another_node_precede_the_installed_agent() {
     shell.export("LND_GRPC_HOST", &offline);
     shell.assert_all_print(&["profit", "advise"], "--json", "{\"error\":");
     shell.assert_all_print(&[REBALANCE, "profit", "advise"], "", &offline);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn another_node_does_not_silently_replace_that_of_a_named_agent() {
+    let mut shell = Shell::new();
+    let key = format!("02{}", "7".repeat(64));
+    let other = shell.start_node("other", Some(key.clone())).await;
+    shell.export("LND_DIR", "other");
+    shell.export("LND_GRPC_HOST", other.grpc());
+    shell.home.write("ring.txt", &format!("{}\n{key}\n", debal_lnd_fake::PEERS.join("\n")));
+    shell.create("damaged", "debal.toml", "not TOML");
+
+    for directory in ["mistyped", "damaged"] {
+        let option = format!("--data-dir {directory}");
+        let message = format!("cannot find the node of the agent in {directory}");
+
+        other.forget_calls();
+        shell.assert_all_print(
+            &["ring check ring.txt", "ring balance ring.txt"],
+            &option,
+            &message,
+        );
+        assert!(other.calls().is_empty());
+        shell.assert_all_print(&["ring balance --help"], &option, "Usage:");
+
+        shell.assert_all_print(&["fees snapshot"], &option, &message);
+        assert!(!other.calls().is_empty(), "released scripts keep their node");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -77,7 +77,8 @@ async fn rollback_follows_the_keys_that_the_rule_file_states_unless_an_option_is
     node.forwards.clear();
     let lnd = Fake::start(node).await;
     let place = tempfile::tempdir().unwrap();
-    let operator = Operator::after_a_loss(&found(&lnd, place.path(), &Task::ALL));
+    let lightning = found(&lnd, place.path(), &Task::ALL);
+    let operator = Operator::after_a_loss(&lightning);
 
     for keys in ["rollback_threshold = 0.95", "enable_auto_rollback = false"] {
         assert_eq!(operator.due(keys, "--execute"), 0, "{keys}");
@@ -95,6 +96,16 @@ async fn rollback_follows_the_keys_that_the_rule_file_states_unless_an_option_is
     let report = operator.0.text("fees report --json --data-dir .");
     let report: serde_json::Value = serde_json::from_str(&report).unwrap();
     assert_eq!(report["sections"][0]["effect"]["earned_msat"], 9_600_000, "{report}");
+
+    let warns = |options: &str| {
+        let output = operator.0.run(&format!("fees rollback --data-dir . {options}"));
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stderr).unwrap().contains("cannot read fees.rules")
+    };
+    assert!(!warns(""));
+    operator.0.write("debal.toml", &format!("[lightning]\n{lightning}\n"));
+    assert!(warns(""));
+    assert!(!["-c rules.conf", "--threshold 0.3", "--last-run"].into_iter().any(warns));
 }
 
 #[needs(lnd)]

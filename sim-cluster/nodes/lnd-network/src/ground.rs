@@ -156,6 +156,8 @@ impl Ground {
             "--accept-keysend",
             "--trickledelay=50",
             "--gossip.sub-batch-delay=50ms",
+            // By default, each announcement waits half a second at every hop.
+            "--db.batch-commit-interval=10ms",
             "--debuglevel=info",
         ];
         let mut arguments: Vec<String> = words.map(str::to_owned).to_vec();

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 
 /// Longest wait for one step, on a busy machine.
 const LIMIT: Duration = Duration::from_secs(300);
-const PAUSE: Duration = Duration::from_millis(200);
+const PAUSE: Duration = Duration::from_millis(100);
 /// A fee that somebody has not heard of after this time is announced again: lnd refuses a change
 /// until its own graph has the channel, and now and then one is lost on the way.
 const TELL_AGAIN: Duration = Duration::from_secs(3);
@@ -204,6 +204,9 @@ impl LndNetwork {
             .zip(points)
             .filter_map(|(new, point)| Some(Opened { id: *ids.get(&point)?, point, new: *new }));
         self.opened = opened.collect();
+        // lnd ignores a policy for a channel that is active but not in its graph yet. An
+        // announcement that is late or lost is left to the retries of the next step.
+        drop(tokio::time::timeout(TELL_AGAIN, self.wait_for_announcements()).await);
         self.tell_policies().await?;
         Ok(self.opened.clone())
     }
@@ -320,6 +323,24 @@ impl LndNetwork {
             Ok(points.iter().map(usable).collect())
         })
         .await
+    }
+
+    /// Waits until every node's graph has the opened channels, with a policy for both ends.
+    async fn wait_for_announcements(&self) -> Result<()> {
+        for member in &self.members {
+            until("the channels to be announced", || async {
+                let graph = member.rest.get("/v1/graph").await?;
+                let announced: BTreeSet<u64> = list(&graph, "edges")
+                    .filter(|edge| {
+                        edge["node1_policy"].is_object() && edge["node2_policy"].is_object()
+                    })
+                    .map(|edge| number(edge, "channel_id"))
+                    .collect();
+                Ok(self.opened.iter().all(|opened| announced.contains(&opened.id)).then_some(()))
+            })
+            .await?;
+        }
+        Ok(())
     }
 
     /// Announces every policy and waits until all nodes have heard of all. One that gets lost on

@@ -1,6 +1,6 @@
 //! Finds the configuration and the data directory that a command line does not name.
 //!
-//! The order is the table in `docs/guide/agent.md`.
+//! The order is the table in `docs/spec/precedence.md`.
 
 use super::DATA_DIR;
 use super::args::{Target, data_dir_from_environment};

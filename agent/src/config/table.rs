@@ -306,8 +306,10 @@ pub fn document() -> String {
          each setting that has no effect.\n\n\
          A running agent applies a saved file within seconds: the mode, the budgets and all else\n\
          in `[rebalancing]` except `interval_s`; `[caps]`; `[policy]`; `rules`, `margin`,\n\
-         `auto_rollback` and `circuitbreaker` in `[fees]`; `[tell]`; and the tables of channels\n\
-         and peers. A rebalance that has begun ends within its reservation. For any other change,\n\
+         `auto_rollback` and `circuitbreaker` in `[fees]`; `members`, `trusted_band`,\n\
+         `private_channels` and `rebate_fees_sat` in `[group]`; `[tell]`;\n\
+         and the tables of channels and peers.\n\
+         A rebalance that has begun ends within its reservation. For any other change,\n\
          and for an invalid file, the agent keeps the old values, and says so in a warning and in\n\
          `debal status`. So it does for a file that has been\n\
          [emptied or cut off](guide/node.md#a-damaged-configuration-file).\n\n\

@@ -167,8 +167,9 @@ fn settings(doctor: &Doctor, conf: &LndConf, version: Version) -> Result<Vec<Fin
         _ => {}
     }
     if conf.switch("rejecthtlc")? {
-        let text = "rejecthtlc: the node forwards nothing, so it takes no part in a group's cycles";
-        found(Severity::Warning, text.to_owned(), "Remove it from lnd.conf before joining a group");
+        let text = "rejecthtlc: the node forwards nothing, so it takes part in a group's cycles \
+                    only by opening them, under the goal balance";
+        found(Severity::Warning, text.to_owned(), "Remove it from lnd.conf to forward for a group");
     }
     if conf.switch("no-macaroons")? {
         let text = "no-macaroons: anyone who can reach lnd's RPC port can spend its funds";

@@ -15,7 +15,7 @@ const REAL_EPOCH_MS: u64 = 600_000;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Scenario {
-    /// A constructed example: three businesses, six members and a competing hub
+    /// A constructed example: four businesses, six members and a competing hub
     Economy,
     /// Eight generated nodes, all members, whose channels start one-sided
     Network,

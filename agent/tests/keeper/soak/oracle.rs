@@ -90,7 +90,7 @@ impl Oracle {
         Knowledge { flows: world.flows.len(), lost: self.lost.clone(), ids: self.ids.clone() }
     }
 
-    /// Notes the exceptions that SECURITY.md names for a restored or new data directory.
+    /// Notes the exceptions of `docs/spec/data-loss.md` for a restored or new data directory.
     pub fn data_was_lost(&mut self, world: &World, left: Knowledge) {
         self.rebuilt_s = world.now_s;
         self.lost_until_s = self.deleted_until_s;

@@ -49,7 +49,12 @@ pub(crate) fn set_aside_in_help(parser: Command) -> Command {
     hide(parser, &["rings", "fairness", "models"])
         .after_help("For version 1 networks: rings, fairness, models (docs/v1/cluster.md)")
         .mut_subcommand("run", |run| {
-            list_apart(list_apart(run, &RUN_OPTIONS), &["backend", "no_swaps"])
+            list_apart(list_apart(run, &RUN_OPTIONS), &["no_swaps"]).mut_arg("backend", |backend| {
+                backend.help(
+                    "The embedded `ldk` nodes, or `lnd` as built by tests/lnd/build.sh. `ledger` \
+                     selects version 1; so does `lnd` without a group's option, such as --members",
+                )
+            })
         })
         .mut_subcommand("chaos", |chaos| {
             list_apart(chaos, &["backend", "plan_mode", "plan_rounds"])

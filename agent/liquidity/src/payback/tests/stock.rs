@@ -251,7 +251,7 @@ proptest! {
             match step {
                 Step::Buy { ppm, method } => drop(world.buy(peer, ppm, method)),
                 // It shows only as the difference of two readings, so other flows of that peer
-                // between them could hide it. SECURITY.md says so.
+                // between them could hide it; see `docs/spec/data-loss.md`.
                 Step::Send { amount_sat, exit: Exit::Unrecorded } => {
                     world.pass();
                     world.send(peer, amount_sat, Exit::Unrecorded);

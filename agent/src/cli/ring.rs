@@ -32,14 +32,17 @@ pub(super) fn run(mut words: Vec<String>) -> ExitCode {
         return super::own_line(ring::run, &words);
     }
 
-    if !has(&words, &["--write"]) {
-        if let Some(end) = end_of_options(&words) {
-            let options = match node_options(&words, data_dir) {
-                Ok(options) => options,
-                Err(failure) => return failure.report(is_json),
-            };
-            words.splice(end..end, options);
-        }
+    let is_write = has(&words, &["--write"]);
+    if let Some(end) = end_of_options(&words) {
+        let options = match node_options(&words, data_dir.clone()) {
+            Ok(options) => options,
+            // The set-up uses a node only to suggest the key behind an alias.
+            Err(_) if is_write => Vec::new(),
+            Err(failure) => return failure.report(is_json),
+        };
+        words.splice(end..end, options);
+    }
+    if !is_write {
         return super::own_line(ring::run, &words);
     }
 

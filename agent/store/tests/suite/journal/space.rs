@@ -197,11 +197,12 @@ fn a_real_full_disk_is_met_by_the_allocation_and_loses_nothing() {
         .args(["--user", "--map-root-user", "--mount", "sh", "-c", script, "sh"])
         .arg(dir.path())
         .arg(std::env::current_exe().unwrap())
-        .args(["--exact", "space::child_on_a_small_disk", "--nocapture"])
+        .args(["--exact", "journal::space::child_on_a_small_disk", "--nocapture"])
         .env(SMALL_DISK, dir.path())
         .output();
     match output {
-        Ok(output) if String::from_utf8_lossy(&output.stdout).contains("running 1 test") => {
+        // Only the child writes to standard output. Once it has started, nothing is a reason to skip.
+        Ok(output) if !output.stdout.is_empty() => {
             let text = String::from_utf8_lossy(&output.stdout);
             assert!(text.contains("the small disk was filled"), "{text}");
         }

@@ -1,6 +1,5 @@
 //! A few days of a group under `sim-cluster chaos --group --days`. The command fails on any finding
 //! of its daily audit.
-#![allow(clippy::unwrap_used)]
 
 use debal_test_support::{command, needs};
 use serde_json::{Value, json};

@@ -201,7 +201,7 @@ fn a_real_full_disk_is_met_by_the_allocation_and_loses_nothing() {
         .env(SMALL_DISK, dir.path())
         .output();
     match output {
-        // Only the child writes to standard output. Once it has started, nothing is a reason to skip.
+        // Only the child writes to standard output. Once it has started, it must pass.
         Ok(output) if !output.stdout.is_empty() => {
             let text = String::from_utf8_lossy(&output.stdout);
             assert!(text.contains("the small disk was filled"), "{text}");

@@ -191,3 +191,39 @@ async fn forwards_are_read_from_where_their_time_begins_over_pages_and_gaps() {
     let none = cln.forwards(ForwardStatus::Failed, from_s, u64::MAX).await.unwrap();
     assert_eq!(none, []);
 }
+
+#[tokio::test]
+async fn no_route_of_more_than_twenty_hops_reaches_the_node() {
+    use debal_cln::payments::around::{Around, Hop};
+    use debal_cln::payments::rebates::Rebates;
+
+    let fake = Fake::start(sample());
+    let circular = Around::new(fake.socket(), Limits::default());
+    let rebates = Rebates::new(fake.socket(), Limits::default());
+    let hash = "ab".repeat(32);
+    let hop = Hop { channel_id: 1, to: format!("02{hash}"), amount_msat: 1_000, delay: 40 };
+
+    for (length, calls) in [(21, 0), (20, 2)] {
+        let hops = vec![hop.clone(); length];
+        let sent = circular.send_labelled(&hops, &hash, &hash, None).await.map(drop);
+        let paid = rebates.pay_over("lnbc1", &hops, &hash, &hash, 1).await.map(drop);
+
+        assert_eq!(
+            [sent, paid].map(|result| matches!(result, Err(Error::Invalid(_)))),
+            [calls == 0; 2]
+        );
+        assert_eq!(fake.count("sendpay"), calls);
+    }
+}
+
+#[tokio::test]
+async fn a_rebates_invoice_excludes_every_route_hint() {
+    let fake = Fake::start(sample());
+    fake.intercept(|method, params| {
+        let hints = params["exposeprivatechannels"].to_string();
+        (method == "invoice").then(|| serde_json::json!({ "bolt11": hints }))
+    });
+
+    let rebates = debal_cln::payments::rebates::Rebates::new(fake.socket(), Limits::default());
+    assert_eq!(rebates.add_invoice("label", "00", 1_000, "", 60).await.unwrap(), "[]");
+}

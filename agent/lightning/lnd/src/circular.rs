@@ -77,7 +77,7 @@ impl CircularPayments {
     }
 
     async fn memo(&self, hash: &str) -> Result<String> {
-        let hash = lnrpc::PaymentHash { r_hash_str: hash.to_owned(), r_hash: Vec::new() };
+        let hash = hash.parse::<crate::payments::PaymentHash>()?.lookup_request();
         match self.lnd.call::<lnrpc::InvoiceRecord>(LOOKUP_INVOICE, &hash).await {
             Ok(invoice) => Ok(crate::convert::text(&invoice.memo, 200)),
             Err(Error::NotFound { .. }) => Ok(String::new()),

@@ -9,6 +9,8 @@ use std::collections::{BinaryHeap, HashMap};
 
 /// A creditor that this many directions lead to within the fee cap counts as reachable.
 const SEARCHED_ARCS: usize = 5_000;
+/// The longest route that the node clients send.
+const MAX_HOPS: usize = 20;
 
 /// A payment between two nodes of the graph.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -78,20 +80,40 @@ enum Found<'a> {
     Nothing,
 }
 
-/// The cheapest known route from a node to the creditor.
+/// A route from a node to the creditor.
+#[derive(Clone, Copy)]
 struct PartialRoute<'a> {
-    /// The amount that the node must receive.
-    msat: u64,
     /// `None` at the creditor.
-    next: Option<&'a Arc>,
+    first: Option<&'a Arc>,
+    /// The index of the route that continues it.
+    rest: usize,
+    hops: usize,
+}
+
+/// The order in which a search extends its routes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Order {
+    Cheapest,
+    /// No long route can then displace a dearer one that is within [`MAX_HOPS`].
+    Shortest,
 }
 
 fn accepts(arc: &Arc, msat: u64) -> bool {
     (arc.policy.min_msat..=arc.policy.max_msat).contains(&msat)
 }
 
+fn search(map: &Map, rebate: Rebate, max_fee_msat: u64) -> Found<'_> {
+    match search_in(Order::Cheapest, map, rebate, max_fee_msat) {
+        Found::Route(arcs) if arcs.len() > MAX_HOPS => {
+            search_in(Order::Shortest, map, rebate, max_fee_msat)
+        }
+        found => found,
+    }
+}
+
 /// Searches backwards from the creditor, because each fee depends on the amount after it.
-fn search(map: &Map, Rebate { debtor, creditor, msat }: Rebate, max_fee_msat: u64) -> Found<'_> {
+fn search_in(order: Order, map: &Map, rebate: Rebate, max_fee_msat: u64) -> Found<'_> {
+    let Rebate { debtor, creditor, msat } = rebate;
     let most_msat = msat.saturating_add(max_fee_msat);
     let mut first_hops = HashMap::<u32, Vec<&Arc>>::new();
     for arc in map.entering(debtor).iter().filter_map(|into| map.arc(into ^ 1)) {
@@ -107,29 +129,68 @@ fn search(map: &Map, Rebate { debtor, creditor, msat }: Rebate, max_fee_msat: u6
         return Found::Route(vec![arc]);
     }
 
-    let mut routes = HashMap::from([(creditor, PartialRoute { msat, next: None })]);
-    let mut queue = BinaryHeap::from([Reverse((msat, creditor))]);
-    let mut searched = 0;
-    while let Some(Reverse((msat, node))) = queue.pop() {
+    let mut routes = vec![PartialRoute { first: None, rest: 0, hops: 0 }];
+    let mut least_msat = HashMap::from([(creditor, msat)]);
+    let mut queue = BinaryHeap::from([Reverse((0, msat, creditor, 0))]);
+    while let Some(Reverse((_, msat, node, rest))) = queue.pop() {
+        let hops = routes.get(rest).map_or(0, |route: &PartialRoute<'_>| route.hops) + 1;
+        let rank = if order == Order::Shortest { hops } else { 0 };
+        // The debtor's own hop comes on top.
+        if rank == MAX_HOPS {
+            break;
+        }
+
         for arc in map.entering(node).iter().filter_map(|number| map.arc(*number)) {
             let received_msat = msat.saturating_add(Map::toll_msat((0, 0), arc, msat));
             let is_usable = !arc.policy.disabled && accepts(arc, msat) && arc.from != debtor;
-            let is_cheaper = routes.get(&arc.from).is_none_or(|known| received_msat < known.msat);
+            let is_cheaper = least_msat.get(&arc.from).is_none_or(|known| received_msat < *known);
             if !is_usable || !is_cheaper || received_msat > most_msat {
                 continue;
             }
 
-            routes.insert(arc.from, PartialRoute { msat: received_msat, next: Some(arc) });
-            if let Some(first) = first_hop(arc.from, received_msat) {
-                let route = std::iter::successors(Some(first), |arc| routes.get(&arc.to)?.next);
-                return Found::Route(route.collect());
+            let route = PartialRoute { first: Some(arc), rest, hops };
+            if let Some(own) = first_hop(arc.from, received_msat) {
+                let parts = std::iter::successors(Some(&route), |part| routes.get(part.rest));
+                let arcs = parts.map_while(|part| part.first);
+                return Found::Route(std::iter::once(own).chain(arcs).collect());
             }
-            searched += 1;
-            if searched == SEARCHED_ARCS {
+            if routes.len() == SEARCHED_ARCS {
                 return Found::ManyWays;
             }
-            queue.push(Reverse((received_msat, arc.from)));
+            least_msat.insert(arc.from, received_msat);
+            queue.push(Reverse((rank, received_msat, arc.from, routes.len())));
+            routes.push(route);
         }
     }
     Found::Nothing
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use debal_rebalance::map::Policy;
+
+    fn edge(from: u8, to: u8, base_msat: u64) -> Edge {
+        Edge {
+            id: u16::from_be_bytes([from, to]).into(),
+            capacity_sat: 1_000_000,
+            ends: [[from; 33], [to; 33]],
+            policies: [Some(Policy { base_msat, max_msat: u64::MAX, ..Policy::default() }); 2],
+        }
+    }
+
+    fn hops(edges: &[Edge], creditor: u8) -> Option<usize> {
+        let route = rebate_route(edges, [1; 33].into(), [creditor; 33].into(), 500_000, 5_000);
+        route.map(|hops| hops.len())
+    }
+
+    #[test]
+    fn a_route_has_at_most_twenty_hops_even_if_a_longer_one_is_cheaper() {
+        let mut edges: Vec<Edge> = (1..30).map(|node| edge(node, node + 1, 0)).collect();
+        assert_eq!(hops(&edges, 21), Some(20));
+        assert_eq!(hops(&edges, 22), None);
+
+        edges.push(edge(15, 25, 1_000));
+        assert_eq!(hops(&edges, 30), Some(20));
+    }
 }

@@ -9,7 +9,7 @@ use super::method::{LIST_SEND_PAYS, SEND_PAY, WAIT_SEND_PAY};
 use super::{ChannelUpdate, LastHop, OpenChannel, Payments};
 use crate::channel::{Channel, Policy};
 use crate::client::{Cln, Identity};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::method::{
     AllowList, GET_INFO, Kind, LIST_CHANNELS, LIST_NODES, LIST_PEER_CHANNELS, MIB, Method, read,
 };
@@ -25,6 +25,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 const GROUP: u64 = 1;
 /// A payment that no channel has an HTLC of after this time never left.
 const LOST_AFTER: Duration = Duration::from_secs(600);
+/// The onion overflows at about 25 hops, which crashes lightningd 26.06.
+const MAX_HOPS: usize = 20;
 
 const DELETE_PAYMENT: &str = "delpay";
 const LIST_LAYERS: &str = "askrene-listlayers";
@@ -54,14 +56,18 @@ pub fn allow_list() -> impl Iterator<Item = &'static str> {
 }
 
 /// A route as `sendpay` takes it.
-pub(super) fn route(hops: &[Hop]) -> Vec<Value> {
+pub(super) fn route(hops: &[Hop]) -> Result<Vec<Value>> {
+    if !(1..=MAX_HOPS).contains(&hops.len()) {
+        return Err(Error::Invalid(format!("a route must have 1 to {MAX_HOPS} hops")));
+    }
+
     let hop = |hop: &Hop| {
         json!({
             "id": hop.to, "channel": channel_text(hop.channel_id),
             "amount_msat": hop.amount_msat, "delay": hop.delay,
         })
     };
-    hops.iter().map(hop).collect()
+    Ok(hops.iter().map(hop).collect())
 }
 
 /// One node that pays itself.
@@ -300,7 +306,7 @@ impl Around {
         label: Option<&str>,
     ) -> Result<Course> {
         let mut params = json!({
-            "route": route(hops), "payment_hash": payment_hash,
+            "route": route(hops)?, "payment_hash": payment_hash,
             "payment_secret": secret, "groupid": GROUP,
         });
         if let Some(label) = label {

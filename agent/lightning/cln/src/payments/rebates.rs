@@ -270,8 +270,9 @@ impl Rebates {
         let params = json!({
             "label": label, "preimage": preimage, "amount_msat": amount_msat,
             "description": description, "expiry": expiry_s,
-            // A node without public channels would otherwise name those of its customers.
-            "exposeprivatechannels": false,
+            // Only an empty list excludes every route hint. With `false`, the private channels
+            // with a `payment-fronting-node` would still be named.
+            "exposeprivatechannels": [],
         });
         Ok(self.cln.call::<Created>(INVOICE, params).await?.bolt11)
     }
@@ -357,7 +358,7 @@ impl Rebates {
     ) -> Result<Option<usize>> {
         // Without a group, lightningd begins the next one, and refuses while another is pending.
         let params = json!({
-            "route": route(hops), "payment_hash": hash, "payment_secret": secret,
+            "route": route(hops)?, "payment_hash": hash, "payment_secret": secret,
             "bolt11": invoice, "amount_msat": hops.last().map(|hop| hop.amount_msat),
         });
         let mut answer = self.cln.ask::<IgnoredAny>(SEND_PAY, params).await?;

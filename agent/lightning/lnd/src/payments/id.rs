@@ -5,12 +5,20 @@
 
 use crate::convert::{read_hex, text, write_hex};
 use crate::error::{Error, Result};
+use crate::proto::lnrpc;
 use std::fmt;
 use std::str::FromStr;
 
 /// A payment's hash; prints as 64 hex digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PaymentHash(pub [u8; 32]);
+
+impl PaymentHash {
+    /// `r_hash_str` is deprecated, but the REST path is still made of it.
+    pub(crate) fn lookup_request(self) -> lnrpc::PaymentHash {
+        lnrpc::PaymentHash { r_hash_str: self.to_string(), r_hash: self.0.to_vec() }
+    }
+}
 
 impl fmt::Display for PaymentHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

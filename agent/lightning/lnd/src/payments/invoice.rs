@@ -164,8 +164,7 @@ impl Payments {
         &self,
         hash: PaymentHash,
     ) -> Result<Option<lnrpc::InvoiceRecord>> {
-        let request = lnrpc::PaymentHash { r_hash_str: hash.to_string(), r_hash: Vec::new() };
-        match self.lnd.call(LOOKUP_INVOICE, &request).await {
+        match self.lnd.call(LOOKUP_INVOICE, &hash.lookup_request()).await {
             Ok(record) => Ok(Some(record)),
             Err(Error::NotFound { .. }) => Ok(None),
             Err(error) => Err(error),

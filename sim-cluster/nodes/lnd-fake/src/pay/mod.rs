@@ -83,13 +83,8 @@ pub(crate) fn dispatch(
             })
         }
         "/lnrpc.Lightning/LookupInvoice" => read(request).and_then(|asked: lnrpc::PaymentHash| {
-            let bytes = if asked.r_hash_str.is_empty() {
-                asked.r_hash
-            } else {
-                crate::answer::unhex(asked.r_hash_str.as_bytes())
-                    .ok_or_else(|| invalid("encoding/hex: invalid byte"))?
-            };
-            Ok(network.invoice(&key, hash(&bytes)?)?.encode_to_vec())
+            // As lnd will be once it has removed the deprecated `r_hash_str`.
+            Ok(network.invoice(&key, hash(&asked.r_hash)?)?.encode_to_vec())
         }),
         "/invoicesrpc.Invoices/AddHoldInvoice" => {
             read(request).and_then(|asked: invoicesrpc::AddHoldInvoiceRequest| {

@@ -164,12 +164,6 @@ impl RollbackKeys {
 }
 
 impl Decision {
-    /// Whether the rules state `enable_auto_rollback = false` for the channel.
-    #[doc(hidden)]
-    pub fn forbids_rollback(&self) -> bool {
-        self.rollback.enabled == Some(false)
-    }
-
     /// Whether anything is to be sent for the channel.
     pub fn is_change(&self) -> bool {
         self.update.is_some() || self.status.is_some()

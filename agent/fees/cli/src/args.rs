@@ -137,7 +137,7 @@ pub enum Command {
         #[arg(long)]
         execute: bool,
         /// Tolerated revenue loss, as a share from 0 to 1. If given, it replaces the rule file's
-        /// rollback_threshold and enable_auto_rollback.
+        /// rollback_threshold.
         #[arg(long, default_value_t = 0.3)]
         threshold: f64,
     },

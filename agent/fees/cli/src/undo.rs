@@ -59,17 +59,8 @@ pub fn last_run(access: &Access, as_json: bool, execute: bool) -> Result<Shown, 
     })
 }
 
-/// Why the rules keep `rollback` away from a channel.
-fn exemption(decision: &Decision) -> Option<String> {
-    if let Some(error) = &decision.error {
-        return Some(error.fault.to_string());
-    }
-    let section = decision.inner_section.as_ref().or(decision.section.as_ref())?;
-    decision.forbids_rollback().then(|| format!("enable_auto_rollback = false in [{section}]"))
-}
-
 /// Judges each recent change by the section that now applies to its channel, or else by `default`.
-/// The changes that the rules exempt are listed in `notes` instead.
+/// The changes of channels whose rules fail are listed in `notes` instead.
 fn judge(
     manager: &Manager<'_>,
     rules: Option<&Rules>,
@@ -90,16 +81,16 @@ fn judge(
     };
     let mut judged = manager.judge(watch_of, state.node.now).map_err(|error| stopped(&error))?;
     judged.retain(|Candidate { change, .. }| {
-        let exemption = decisions.get(&change.channel).and_then(|decision| exemption(decision));
-        if let Some(why) = &exemption {
-            *notes += &format!("{} skipped: {why}\n", scid::show(change.channel));
+        let error = decisions.get(&change.channel).and_then(|decision| decision.error.as_ref());
+        if let Some(error) = error {
+            *notes += &format!("{} skipped: {}\n", scid::show(change.channel), error.fault);
         }
-        exemption.is_none()
+        error.is_none()
     });
     Ok(judged)
 }
 
-/// `rollback`. A threshold other than the default replaces the rule file's keys.
+/// `rollback`. A threshold other than the default replaces the rule file's.
 pub fn rollback(
     access: &Access,
     common: &Common,

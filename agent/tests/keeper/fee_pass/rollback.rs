@@ -72,7 +72,7 @@ impl Operator {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rollback_follows_the_keys_that_the_rule_file_states_unless_an_option_is_given() {
+async fn rollback_follows_only_the_threshold_of_the_rule_file_unless_an_option_is_given() {
     let mut node = lopsided(now_s());
     node.forwards.clear();
     let lnd = Fake::start(node).await;
@@ -80,10 +80,8 @@ async fn rollback_follows_the_keys_that_the_rule_file_states_unless_an_option_is
     let lightning = found(&lnd, place.path(), &Task::ALL);
     let operator = Operator::after_a_loss(&lightning);
 
-    for keys in ["rollback_threshold = 0.95", "enable_auto_rollback = false"] {
-        assert_eq!(operator.due(keys, "--execute"), 0, "{keys}");
-        assert_eq!(operator.due(keys, "--threshold 0.3"), 2, "{keys}");
-    }
+    assert_eq!(operator.due("rollback_threshold = 0.95", "--execute"), 0);
+    assert_eq!(operator.due("rollback_threshold = 0.95", "--threshold 0.3"), 2);
     assert_eq!(operator.rates(), NEW_RATES);
     assert_eq!(operator.due("rollback_threshold = 0.1", "--threshold 0.6"), 0);
 
@@ -91,6 +89,7 @@ async fn rollback_follows_the_keys_that_the_rule_file_states_unless_an_option_is
     operator.0.write("outer.conf", "[all]\nstrategy = use_config\nconfig_file = inner.conf\n");
     assert_eq!(operator.due("", "-c outer.conf"), 0);
     assert_eq!(operator.due("", ""), 2);
+    assert_eq!(operator.due("enable_auto_rollback = false", ""), 2);
 
     operator.reverts_both_changes_and_reports_them();
     let report = operator.0.text("fees report --json --data-dir .");
@@ -117,7 +116,9 @@ fn a_loss_on_all_channels_is_reverted_on_a_real_node() {
         "grpc = \"127.0.0.1:{port}\"\nnetwork = \"regtest\"\nlnddir = \"{}\"",
         directory.display()
     );
-    Operator::after_a_loss(&lightning).reverts_both_changes_and_reports_them();
+    let operator = Operator::after_a_loss(&lightning);
+    operator.0.write("rules.conf", &format!("{RULES}enable_auto_rollback = false\n"));
+    operator.reverts_both_changes_and_reports_them();
 
     let fees = lab.try_cli(0, &["feereport"]).unwrap();
     let rates = fees["channel_fees"].as_array().unwrap().iter().map(|fee| &fee["fee_per_mil"]);

@@ -166,6 +166,17 @@ impl Reading {
         self.doubts.get(direction).filter(|_| self.declares(direction).is_none())
     }
 
+    /// The doubt about a shortage. It ends once a usual payment no longer fits, unless the node has
+    /// undoubted payments in the other direction: these may then be its own swaps, which a warning
+    /// would undo.
+    fn shortage_doubt(&self, direction: Direction, available_sat: u64) -> Option<Doubt> {
+        let opposite = direction.opposite();
+        let has_happened = available_sat < self.usage.get(direction).usual_payment_sat();
+        let may_be_intended =
+            self.usage.get(opposite).exceeds_dust() && self.doubt(opposite).is_none();
+        self.doubt(direction).filter(|_| !has_happened || may_be_intended)
+    }
+
     fn is_outage(&self) -> bool {
         !self.channels.is_empty() && self.channels.iter().all(|access| !access.channel.online)
     }

@@ -135,6 +135,10 @@ impl Usage {
         if self.payments >= LEAST_PAYMENTS { self.payment_sat } else { ASSUMED_PAYMENT_SAT }
     }
 
+    pub(super) const fn exceeds_dust(&self) -> bool {
+        self.volume_sat >= DUST_VOLUME_SAT
+    }
+
     /// Whether a usual one has the size of a swap.
     #[must_use]
     pub fn has_large_payments(&self, total_sat: u64) -> bool {
@@ -144,7 +148,7 @@ impl Usage {
     /// Whether they are enough to take the node for more than a router.
     #[must_use]
     pub fn matters(&self, available_sat: u64, total_sat: u64) -> bool {
-        let is_established = self.payments >= LEAST_PAYMENTS && self.volume_sat >= DUST_VOLUME_SAT;
+        let is_established = self.payments >= LEAST_PAYMENTS && self.exceeds_dust();
         let is_large = self.volume_sat >= scale(total_sat, LEAST_VOLUME_PERCENT, 100);
         let runs_out = self.payment_sat >= DUST_SAT
             && available_sat < self.volume_sat.saturating_mul(VOLUMES_LEFT);

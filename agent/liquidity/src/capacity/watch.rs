@@ -8,7 +8,7 @@
 //! 4. a total that lasts for months raises none;
 //! 5. a script whose swaps all fail gets a second id after a day, and no third one.
 //!
-//! A shortage in doubt is a question instead. An id that has been issued stays a warning, because a
+//! A forecast in doubt is a question instead. An id that has been issued stays a warning, because a
 //! full shop's sales become rare too.
 
 use super::episode::Episode;
@@ -156,7 +156,7 @@ impl CapacityWatch {
             }
         }
 
-        if let Some(doubt) = reading.doubt(direction) {
+        if let Some(doubt) = reading.shortage_doubt(direction, supply.expected_sat) {
             let question =
                 CapacityQuestion { direction, available_sat: supply.expected_sat, doubt };
             self.questions.insert(direction, question);
@@ -176,7 +176,7 @@ impl CapacityWatch {
         reading: &Reading,
     ) {
         let is_low = present.is_some_and(|levels| supply.certain_sat < levels.all_clear_sat);
-        if !is_low || reading.doubt(direction).is_none() {
+        if !is_low || reading.shortage_doubt(direction, supply.expected_sat).is_none() {
             self.questions.remove(&direction);
         } else if let Some(question) = self.questions.get_mut(&direction) {
             question.available_sat = supply.expected_sat;
@@ -218,7 +218,9 @@ impl CapacityWatch {
         } else {
             let is_id_due = episode.advance(direction, supply, reading);
             let was_checked = std::mem::replace(&mut episode.is_checked_for_doubt, true);
-            if (is_id_due || !was_checked) && reading.doubt(direction).is_some() {
+            if (is_id_due || !was_checked)
+                && reading.shortage_doubt(direction, supply.expected_sat).is_some()
+            {
                 self.withdraw(direction, id, now_s);
             } else if is_id_due {
                 self.end(direction, now_s);

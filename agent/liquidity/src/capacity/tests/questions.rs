@@ -65,3 +65,28 @@ fn a_doubtful_warning_of_an_earlier_release_is_withdrawn() {
     assert!(shop.watch.withdrawn().eq([&id]));
     assert_eq!(shop.watch.questions().count(), 1);
 }
+
+#[test]
+fn a_shortage_that_has_happened_is_a_warning_until_the_all_clear_level() {
+    let mut shop = doubtful_shop();
+    assert_eq!(shop.at(9_950_000), None);
+
+    let id = shop.at(9_950_001).unwrap().id;
+    assert!(!shop.watch.is_role_declared());
+    assert_eq!(shop.watch.questions().count(), 0);
+    assert_eq!(shop.pass().unwrap().id, id);
+    assert_eq!(shop.at(9_900_000).unwrap().id, id);
+
+    assert_eq!(shop.at(1_500_000), None);
+    assert_eq!(shop.watch.withdrawn().count(), 0);
+}
+
+#[test]
+fn a_shop_that_has_swapped_out_is_not_told_to_swap_back_in() {
+    let swaps = Usage { payment_sat: 2_400_000, ..BUSY };
+    let mut shop = Node::new(ByDirection { send: swaps, receive: BUSY });
+    shop.reading.doubts.send = Some(Doubt::PaymentsMayBeSwaps);
+
+    assert_eq!(shop.at(1_500_000), None);
+    assert_eq!(shop.watch.questions().count(), 1);
+}

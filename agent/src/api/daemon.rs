@@ -104,6 +104,7 @@ impl DaemonApi {
         if let Some(teller) = &*self.teller.borrow() {
             status.messages = teller.services().into_iter().map(str::to_owned).collect();
             status.refusing_services = teller.refusing_services();
+            status.new_telegram_chat = teller.new_telegram_chat();
         }
         status.pid = std::process::id();
         status.rss_bytes = common::rss_bytes();

@@ -107,6 +107,8 @@ pub struct Status {
     pub messages: Vec<String>,
     /// The HTTP status with which each of those refuses messages for good, by its name.
     pub refusing_services: BTreeMap<String, u16>,
+    /// The id that the refusing Telegram chat has now, if it has become a supergroup.
+    pub new_telegram_chat: Option<i64>,
     /// `None` outside a group.
     pub group: Option<GroupStatus>,
     /// `None` for an agent that was never a member.

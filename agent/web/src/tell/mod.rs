@@ -42,13 +42,28 @@ pub struct Fault {
     text: String,
     /// The service wants no request for this long.
     retry_after: Option<Duration>,
-    /// The HTTP status of a refusal that only the operator can end.
-    lasting_status: Option<u16>,
+    /// `None` without an HTTP response.
+    rejection: Option<Rejection>,
+}
+
+/// An HTTP error response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Rejection {
+    http_status: u16,
+    /// The id of the supergroup that a Telegram group has become.
+    new_chat: Option<i64>,
+}
+
+impl Rejection {
+    /// Whether the token, address or chat may be invalid. Services ban clients that keep using one.
+    fn is_refusal(self, service: &str) -> bool {
+        matches!((self.http_status, service), (401 | 403 | 404 | 410, _) | (400, "telegram"))
+    }
 }
 
 impl Fault {
     fn new(text: impl Into<String>) -> Self {
-        Self { text: text.into(), retry_after: None, lasting_status: None }
+        Self { text: text.into(), retry_after: None, rejection: None }
     }
 }
 
@@ -180,7 +195,16 @@ impl Notifier {
     #[doc(hidden)]
     #[must_use]
     pub fn refusing_services(&self) -> BTreeMap<String, u16> {
-        self.refusals.statuses()
+        let status =
+            |service: &str| Some((service.to_owned(), self.refusals.lasting(service)?.http_status));
+        self.services().into_iter().filter_map(status).collect()
+    }
+
+    /// The chat to which Telegram's lasting refusal refers the operator.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn new_telegram_chat(&self) -> Option<i64> {
+        self.refusals.lasting("telegram")?.new_chat
     }
 
     /// Only a webhook receives `data`.
@@ -224,8 +248,8 @@ impl Notifier {
         }
         match &result {
             Ok(()) => self.refusals.end(service),
-            Err(Fault { lasting_status: Some(status), .. }) => {
-                self.refusals.record(service, *status, now_s());
+            Err(Fault { rejection: Some(rejection), .. }) if rejection.is_refusal(service) => {
+                self.refusals.record(service, *rejection, now_s());
             }
             Err(_) => {}
         }

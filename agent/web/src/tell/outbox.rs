@@ -84,6 +84,8 @@ impl Outbox {
         }
         if self.waiting.is_empty() {
             self.first_s = now_s;
+            // The lines that failed have been dropped.
+            self.backoff = Backoff::default();
         }
 
         // A repeat moves to the end, so that a second outage follows the all-clear of the first.
@@ -104,7 +106,7 @@ impl Outbox {
     }
 
     /// The message to send now. Report its outcome before adding a line.
-    pub fn due(&mut self, now_s: u64) -> Option<Message> {
+    pub fn due(&mut self, now_s: u64, is_refusing: bool) -> Option<Message> {
         // The clock may have been set back.
         self.first_s = self.first_s.min(now_s);
         self.sent_s = self.sent_s.min(now_s);
@@ -114,19 +116,31 @@ impl Outbox {
         let quiet = self.quiet.is_some_and(|quiet| quiet.is_at(now_s));
         let gathered = now_s >= self.first_s.saturating_add(GATHER_S);
         let rested = self.sent_s == 0 || now_s >= self.sent_s.saturating_add(rest_s);
-        if !rested || !self.backoff.is_over(now_s) || !alarm && (quiet || !gathered) {
+        let may_retry =
+            self.backoff.is_over(now_s, is_refusing) || self.has_news(now_s, is_refusing);
+        if !rested || !may_retry || !alarm && (quiet || !gathered) {
             return None;
         }
+        compose(self.waiting.clone(), self.more, now_s)
+    }
 
-        let mut lines = self.waiting.clone();
-        let more = keep_most_important(&mut lines, LINES_MAX).saturating_add(self.more);
-        // What matters most comes first; of the same weight, what happened first.
-        lines.sort_by_key(|line| std::cmp::Reverse(line.weight));
-        let mut text = lines.iter().map(|line| line.shown(now_s)).collect::<Vec<_>>().join("\n");
-        if more > 0 {
-            text = format!("{text}\nand {more} more");
-        }
-        Some(Message { weight, title: format!("DEBAL: {}", weight.name()), text })
+    /// Whether a new line need not wait for the next retry of the old ones.
+    fn has_news(&self, now_s: u64, is_refusing: bool) -> bool {
+        let least = if is_refusing { Weight::Warning } else { self.floor };
+        let is_news = |line: &Line| !line.is_delayed && line.times == 1 && line.weight >= least;
+        self.backoff.since_failure_s(now_s) >= BETWEEN_S && self.waiting.iter().any(is_news)
+    }
+
+    /// The message without the lines that had failed before, in case those are why it was rejected.
+    /// All lines are tried together first, to keep them in order after an outage.
+    pub fn new_lines(&self, now_s: u64) -> Option<Message> {
+        let new: Vec<Line> = self.waiting.iter().filter(|line| !line.is_delayed).cloned().collect();
+        if new.len() < self.waiting.len() { compose(new, 0, now_s) } else { None }
+    }
+
+    pub fn delivered_new_lines(&mut self, now_s: u64) {
+        self.waiting.retain(|line| line.is_delayed);
+        self.sent_s = now_s;
     }
 
     pub fn delivered(&mut self, now_s: u64) {
@@ -137,6 +151,20 @@ impl Outbox {
         self.backoff.fail(now_s);
         self.waiting.iter_mut().for_each(|line| line.is_delayed = true);
     }
+}
+
+/// `dropped` counts the lines that did not fit into the queue.
+fn compose(mut lines: Vec<Line>, dropped: u64, now_s: u64) -> Option<Message> {
+    let more = keep_most_important(&mut lines, LINES_MAX).saturating_add(dropped);
+    // The most severe come first, and otherwise the oldest.
+    lines.sort_by_key(|line| std::cmp::Reverse(line.weight));
+    let weight = lines.first()?.weight;
+
+    let mut text = lines.iter().map(|line| line.shown(now_s)).collect::<Vec<_>>().join("\n");
+    if more > 0 {
+        text = format!("{text}\nand {more} more");
+    }
+    Some(Message { weight, title: format!("DEBAL: {}", weight.name()), text })
 }
 
 /// Keeps the most severe lines and, of those, the newest. Returns the number of the others.
@@ -158,7 +186,7 @@ mod tests {
 
     impl Outbox {
         fn take(&mut self, now_s: u64) -> Option<Message> {
-            self.due(now_s).inspect(|_| self.delivered(now_s))
+            self.due(now_s, false).inspect(|_| self.delivered(now_s))
         }
     }
 
@@ -228,12 +256,31 @@ mod tests {
             outbox.add(Some(key.to_owned()), said(Weight::Warning, key), 0);
         }
         let attempts_s: Vec<u64> = (0..1_000)
-            .filter(|now_s| outbox.due(*now_s).inspect(|_| outbox.failed(*now_s)).is_some())
+            .filter(|now_s| outbox.due(*now_s, false).inspect(|_| outbox.failed(*now_s)).is_some())
             .collect();
         assert_eq!(attempts_s, [5, 10, 20, 40, 80, 160, 320, 620, 920]);
 
         outbox.retain_conditions(&["lasts".to_owned()].into());
         let text = "online (5 h ago)\noffline (2 times) (5 h ago)\nlasts (5 h ago)";
         assert_eq!(outbox.take(5 * 3_600).unwrap().text, text);
+    }
+
+    #[test]
+    fn a_lasting_refusal_holds_back_no_new_alarm_or_warning() {
+        for (weight, wait_s) in [(Weight::Alarm, 0), (Weight::Warning, 60), (Weight::Notice, 3_600)]
+        {
+            let mut outbox = Outbox::new(Weight::Notice, None, Vec::new());
+            outbox.hear(said(Weight::Warning, "refused"), 0);
+            outbox.failed(5);
+            outbox.failed(700);
+            assert_eq!(outbox.new_lines(700), None);
+
+            outbox.hear(said(weight, "new"), 700);
+            assert_eq!(
+                (700..).find(|now_s| outbox.due(*now_s, true).is_some()),
+                Some(700 + wait_s)
+            );
+            assert_eq!(outbox.new_lines(700).unwrap().text, "new");
+        }
     }
 }

@@ -3,14 +3,14 @@
 //! One request, one answer. Addresses can hold secrets, so no error repeats one.
 
 use super::way::connect;
-use super::{Fault, Message, Ntfy, Telegram, Webhook, fields, format, now_s, retry};
+use super::{Fault, Message, Ntfy, Rejection, Telegram, Webhook, fields, format, now_s, retry};
 use crate::secret::Secret;
 use crate::words::Weight;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Bytes;
-use hyper::{Request, StatusCode, Uri, header};
+use hyper::{Request, Uri, header};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -27,10 +27,6 @@ const ANSWER_MAX_BYTES: usize = 16 * 1024;
 const SHOWN_MAX: usize = 200;
 /// Discord's message flag that keeps links from being previewed.
 const SUPPRESS_EMBEDS: u32 = 1 << 2;
-
-/// The token or the address is no longer valid. Services ban clients that keep sending to it.
-const LASTING_REFUSALS: [StatusCode; 4] =
-    [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN, StatusCode::NOT_FOUND, StatusCode::GONE];
 
 /// Where a proxy listens, if there is one.
 pub type Proxy<'a> = Option<&'a str>;
@@ -180,9 +176,11 @@ async fn exchange(
             let text: String = text.chars().take(SHOWN_MAX).collect();
             let wait = wait.as_ref().and_then(|value| value.to_str().ok());
             let retry_after = retry::requested(wait, &bytes, now_s());
-            let lasting_status = LASTING_REFUSALS.contains(&status).then_some(status.as_u16());
+            let fields: Value = serde_json::from_slice(&bytes).unwrap_or_default();
+            let new_chat = fields["parameters"]["migrate_to_chat_id"].as_i64();
+            let rejection = Some(Rejection { http_status: status.as_u16(), new_chat });
             let text = format!("refused with {status}: {text}");
-            Err(Fault { text, retry_after, lasting_status })
+            Err(Fault { text, retry_after, rejection })
         }
     };
     driven.abort();

@@ -6,7 +6,7 @@ use super::outbox::Outbox;
 use super::retry::Backoff;
 use super::state::{ServiceState, StateFile};
 use super::watch::{self, Watch};
-use super::{Data, Message, Notifier, now_s};
+use super::{Data, Fault, Message, Notifier, now_s};
 use crate::source::{Ask, Source};
 use crate::words::{self, Names, Said, Weight};
 use debal_liquidity::capacity::Direction;
@@ -20,11 +20,14 @@ const POLL_STATUS_S: u64 = 30;
 /// The same while a capacity warning has yet to be delivered.
 const POLL_STATUS_SOON_S: u64 = 5;
 const POLL_EVENTS: Duration = Duration::from_secs(1);
+const TOO_MANY_REQUESTS: u16 = 429;
 
 /// The attempts to deliver one [`Announcement`].
 #[derive(Default)]
 struct Retry {
     key: Option<String>,
+    /// The id of the open warning, which may be waiting for the last one to be closed.
+    warning: Option<String>,
     backoff: Backoff,
 }
 
@@ -85,14 +88,27 @@ impl Recipient {
         }
         self.save();
 
-        if let Some(message) = self.outbox.due(now_s()).filter(|_| !self.is_paused()) {
-            if self.send(&message, &Data::new()).await {
-                self.outbox.delivered(now_s());
-            } else {
-                self.outbox.failed(now_s());
-            }
+        if let Some(message) =
+            self.outbox.due(now_s(), self.is_refusing()).filter(|_| !self.is_paused())
+        {
+            self.deliver(&message).await;
             self.save();
         }
+    }
+
+    async fn deliver(&mut self, message: &Message) {
+        let Err(fault) = self.send(message, &Data::new()).await else {
+            return self.outbox.delivered(now_s());
+        };
+
+        if fault.rejection.is_some_and(|rejection| rejection.http_status != TOO_MANY_REQUESTS)
+            && !self.is_paused()
+            && let Some(new_lines) = self.outbox.new_lines(now_s())
+            && self.send(&new_lines, &Data::new()).await.is_ok()
+        {
+            self.outbox.delivered_new_lines(now_s());
+        }
+        self.outbox.failed(now_s());
     }
 
     async fn read_events(&mut self, source: &dyn Source) {
@@ -135,7 +151,7 @@ impl Recipient {
             && (status.stale || status.can_receive_msat.is_none());
         self.poll_after_s = match self.notifier.node() {
             None => 0,
-            Some(_) if self.is_paused() => POLL_STATUS_S,
+            Some(_) if self.is_paused() || self.is_refusing() => POLL_STATUS_S,
             Some(_) if awaits_pass || !self.retries.is_empty() => POLL_STATUS_SOON_S,
             Some(_) => POLL_STATUS_S,
         };
@@ -158,6 +174,8 @@ impl Recipient {
     /// Each attempt is built from a new status, so a retry never names an outdated amount.
     async fn announce(&mut self, status: &Status, direction: Direction) {
         let mut retry = self.retries.remove(&direction);
+        let warning = status.capacity_warnings.iter().find(|open| open.direction == direction);
+        let warning = warning.map(|open| open.id.clone());
         while let Some(news) = capacity::due(status, direction, &self.watch.told) {
             if news.is_for_programs && !self.is_webhook() {
                 news.record(&mut self.watch.told);
@@ -167,19 +185,20 @@ impl Recipient {
                 return;
             }
 
-            let earlier = retry.take().filter(|retry| retry.key == news.key);
+            let earlier =
+                retry.take().filter(|retry| retry.key == news.key && retry.warning == warning);
             let mut backoff = earlier.unwrap_or_default().backoff;
-            if backoff.is_over(now_s()) && !self.is_paused() {
+            if backoff.is_over(now_s(), self.is_refusing()) && !self.is_paused() {
                 let Said { weight, text } = news.said.clone();
                 let message = Message { weight, title: format!("DEBAL: {}", weight.name()), text };
-                if self.send(&message, &news.data).await {
+                if self.send(&message, &news.data).await.is_ok() {
                     news.record(&mut self.watch.told);
                     self.save();
                     continue;
                 }
                 backoff.fail(now_s());
             }
-            self.retries.insert(direction, Retry { key: news.key, backoff });
+            self.retries.insert(direction, Retry { key: news.key, warning, backoff });
             return;
         }
     }
@@ -203,16 +222,17 @@ impl Recipient {
 
     fn is_paused(&self) -> bool {
         self.notifier.pauses.left(self.service).is_some()
-            || self.notifier.refusals.is_recent(self.service, now_s())
     }
 
-    /// Returns whether the service has accepted it.
-    async fn send(&self, message: &Message, data: &Data) -> bool {
+    fn is_refusing(&self) -> bool {
+        self.notifier.refusals.lasting(self.service).is_some()
+    }
+
+    async fn send(&self, message: &Message, data: &Data) -> Result<(), Fault> {
         let result = self.notifier.send_by(self.service, message, data).await;
-        if let Err(fault) = &result {
+        result.inspect_err(|fault| {
             tracing::warn!(service = self.service, %fault, "notification failed, will retry");
-        }
-        result.is_ok()
+        })
     }
 
     fn save(&self) {

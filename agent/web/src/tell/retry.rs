@@ -1,6 +1,7 @@
 //! When to try again: a back-off after a failure, the pause that a service requests, and the long
 //! one after it has refused for good.
 
+use super::Rejection;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -9,6 +10,8 @@ use tokio::time::Instant;
 
 /// A longer wait is taken for an error of the service.
 const LONGEST_S: f64 = 86_400.0;
+/// A refusal is lasting after this long. A reverse proxy responds with 404 during a restart.
+const LASTING_AFTER_S: u64 = 600;
 
 /// The retry delay of an error response: by its `Retry-After` header, by Telegram's
 /// `parameters.retry_after` or by Discord's `retry_after`, whichever is longest.
@@ -31,18 +34,28 @@ fn until(text: &str, now_s: u64) -> Option<f64> {
 pub(super) struct Backoff {
     failed_s: u64,
     wait_s: u64,
+    first_failed_s: Option<u64>,
 }
 
 impl Backoff {
     const FIRST_S: u64 = 5;
     const MAX_S: u64 = 300;
+    const REFUSED_S: u64 = 3_600;
+
+    /// Even a service that `is_refusing` gets the usual retries of each new message.
+    pub(super) fn is_over(&self, now_s: u64, is_refusing: bool) -> bool {
+        let failing_s = self.first_failed_s.map_or(0, |first_s| self.failed_s.abs_diff(first_s));
+        let is_refused = is_refusing && failing_s >= LASTING_AFTER_S;
+        self.since_failure_s(now_s) >= if is_refused { Self::REFUSED_S } else { self.wait_s }
+    }
 
     /// The clock may have been set back.
-    pub(super) const fn is_over(&self, now_s: u64) -> bool {
-        now_s.abs_diff(self.failed_s) >= self.wait_s
+    pub(super) const fn since_failure_s(&self, now_s: u64) -> u64 {
+        now_s.abs_diff(self.failed_s)
     }
 
     pub(super) fn fail(&mut self, now_s: u64) {
+        self.first_failed_s.get_or_insert(now_s);
         self.failed_s = now_s;
         self.wait_s = (2 * self.wait_s).clamp(Self::FIRST_S, Self::MAX_S);
     }
@@ -68,39 +81,37 @@ impl Pauses {
 
 #[derive(Debug)]
 struct Refusal {
-    http_status: u16,
-    at_s: u64,
+    rejection: Rejection,
+    first_s: u64,
+    last_s: u64,
 }
 
-/// The last lasting refusal of each service that has accepted nothing since. New settings make a
-/// new notifier, which starts without any.
+/// The refusals of each service since it last accepted a message. New settings make a new notifier,
+/// which starts without any.
 #[derive(Debug, Default)]
 pub(super) struct Refusals(Mutex<BTreeMap<&'static str, Refusal>>);
 
 impl Refusals {
-    const RETRY_AFTER_S: u64 = 3_600;
-
     fn lock(&self) -> MutexGuard<'_, BTreeMap<&'static str, Refusal>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn record(&self, service: &'static str, http_status: u16, now_s: u64) {
-        self.lock().insert(service, Refusal { http_status, at_s: now_s });
+    pub(super) fn record(&self, service: &'static str, rejection: Rejection, now_s: u64) {
+        let mut refusals = self.lock();
+        // The clock may have been set back.
+        let first_s = refusals.get(service).map_or(now_s, |earlier| earlier.first_s.min(now_s));
+        refusals.insert(service, Refusal { rejection, first_s, last_s: now_s });
     }
 
     pub(super) fn end(&self, service: &str) {
         self.lock().remove(service);
     }
 
-    /// Whether the next attempt has to wait. The clock may have been set back.
-    pub(super) fn is_recent(&self, service: &str, now_s: u64) -> bool {
+    /// The last response of a service whose refusal is lasting.
+    pub(super) fn lasting(&self, service: &str) -> Option<Rejection> {
         let refusals = self.lock();
-        refusals.get(service).is_some_and(|last| last.at_s.abs_diff(now_s) < Self::RETRY_AFTER_S)
-    }
-
-    pub(super) fn statuses(&self) -> BTreeMap<String, u16> {
-        let refusals = self.lock();
-        refusals.iter().map(|(service, last)| ((*service).to_owned(), last.http_status)).collect()
+        let refusal = refusals.get(service)?;
+        (refusal.last_s - refusal.first_s >= LASTING_AFTER_S).then_some(refusal.rejection)
     }
 }
 
@@ -120,5 +131,30 @@ mod tests {
         assert_eq!(seconds(Some("1"), r#"{"retry_after":64.5}"#), Some(64.5));
         assert_eq!(seconds(Some("1e30"), ""), Some(LONGEST_S));
         assert_eq!([Some("-5"), Some("soon"), None].map(|it| seconds(it, "{}")), [None; 3]);
+    }
+
+    #[test]
+    fn a_refusal_is_lasting_after_ten_minutes_and_then_slows_only_the_old_messages() {
+        let refusals = Refusals::default();
+        let rejection = Rejection { http_status: 404, new_chat: None };
+        let attempts_s = |seconds: std::ops::Range<u64>| {
+            let mut backoff = Backoff::default();
+            let attempt = |now_s: &u64| {
+                let is_due = backoff.is_over(*now_s, refusals.lasting("ntfy").is_some());
+                if is_due {
+                    backoff.fail(*now_s);
+                    refusals.record("ntfy", rejection, *now_s);
+                }
+                is_due
+            };
+            seconds.filter(attempt).collect::<Vec<_>>()
+        };
+
+        assert_eq!(attempts_s(0..5_000), [0, 5, 15, 35, 75, 155, 315, 615, 4_215]);
+        assert_eq!(attempts_s(5_000..5_020), [5_000, 5_005, 5_015]);
+
+        refusals.end("ntfy");
+        refusals.record("ntfy", rejection, 6_000);
+        assert_eq!(refusals.lasting("ntfy"), None);
     }
 }

@@ -6,32 +6,43 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
+const NOT_FOUND: Rejection = Rejection { http_status: 404, new_chat: None };
+
 /// A server that takes one request, answers with `status` and tells what came.
 async fn server(status: &'static str) -> (String, JoinHandle<(String, Value)>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let heard = tokio::spawn(async move {
-        let (stream, _) = listener.accept().await.unwrap();
-        let mut stream = BufReader::new(stream);
-        let (mut head, mut length) = (String::new(), 0);
-        loop {
-            let start = head.len();
-            stream.read_line(&mut head).await.unwrap();
-            let line = head[start..].trim().to_lowercase();
-            if line.is_empty() {
-                break;
-            }
-            if let Some(value) = line.strip_prefix("content-length:") {
-                length = value.trim().parse().unwrap();
-            }
-        }
-        let mut body = vec![0; length];
-        stream.read_exact(&mut body).await.unwrap();
-        let answer = format!("HTTP/1.1 {status}\r\ncontent-length: 9\r\n\r\nthe cause");
-        stream.write_all(answer.as_bytes()).await.unwrap();
-        (head, serde_json::from_slice(&body).unwrap())
-    });
+    let heard = tokio::spawn(async move { respond(&listener, |_| status, "the cause").await });
     (format!("http://{address}"), heard)
+}
+
+/// Responds to one request, and returns its head and body.
+async fn respond(
+    listener: &TcpListener,
+    status: impl Fn(&Value) -> &'static str,
+    text: &str,
+) -> (String, Value) {
+    let (stream, _) = listener.accept().await.unwrap();
+    let mut stream = BufReader::new(stream);
+    let (mut head, mut length) = (String::new(), 0);
+    loop {
+        let start = head.len();
+        stream.read_line(&mut head).await.unwrap();
+        let line = head[start..].trim().to_lowercase();
+        if line.is_empty() {
+            break;
+        }
+        if let Some(value) = line.strip_prefix("content-length:") {
+            length = value.trim().parse().unwrap();
+        }
+    }
+    let mut body = vec![0; length];
+    stream.read_exact(&mut body).await.unwrap();
+    let body = serde_json::from_slice(&body).unwrap();
+    let answer =
+        format!("HTTP/1.1 {}\r\ncontent-length: {}\r\n\r\n{text}", status(&body), text.len());
+    stream.write_all(answer.as_bytes()).await.unwrap();
+    (head, body)
 }
 
 fn telling(value: Value) -> Telling {
@@ -336,12 +347,10 @@ async fn a_service_that_refuses_for_good_is_listed_and_keeps_its_queue_for_new_s
         let (url, _heard) = server(response).await;
         let notifier = Notifier::new(telling(json!({ "webhook": { "url": url } }))).unwrap();
         let file = Arc::new(StateFile::open(Some(path.clone()), &notifier.services()));
+        notifier.refusals.record("webhook", NOT_FOUND, now_s() - 600);
         Recipient::new(notifier.clone(), "webhook", file).step(&Happening).await;
 
         assert_eq!(notifier.refusing_services().remove("webhook"), listed);
-        let waits =
-            [1_800, 3_600].map(|age_s| notifier.refusals.is_recent("webhook", now_s() + age_s));
-        assert_eq!(waits, [listed.is_some(), false]);
         let kept = after_restart(&path, "webhook", "200 OK", &DeletedWebhook).await;
         assert!(kept.unwrap().starts_with("Channel 2x2x2 is frozen"));
     }
@@ -365,8 +374,62 @@ async fn a_refusal_is_queued_for_the_other_services_only() {
     let file = Arc::new(StateFile::open(None, &notifier.services()));
     for (service, queued) in [("ntfy", 1), ("webhook", 0)] {
         // The pause keeps the message in its queue.
-        notifier.refusals.record(service, 404, now_s());
+        notifier.pauses.begin(service, Duration::from_secs(3_600));
         Recipient::new(notifier.clone(), service, Arc::clone(&file)).step(&DeletedWebhook).await;
         assert_eq!(file.get(service).waiting.len(), queued);
     }
+}
+
+#[tokio::test]
+async fn a_capacity_warning_is_tried_during_a_lasting_refusal_and_its_success_ends_that() {
+    let (url, _heard) = server("200 OK").await;
+    let notifier = Notifier::new(telling(json!({ "webhook": { "url": url } }))).unwrap();
+    for age_s in [600, 0] {
+        notifier.refusals.record("webhook", NOT_FOUND, now_s() - age_s);
+    }
+    assert_eq!(notifier.refusing_services().len(), 1);
+
+    let file = Arc::new(StateFile::open(None, &notifier.services()));
+    Recipient::new(notifier.clone(), "webhook", file).step(&FullShop).await;
+    assert!(notifier.refusing_services().is_empty());
+}
+
+#[tokio::test]
+async fn a_line_that_the_service_rejects_does_not_keep_an_alarm_from_it() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let notifier = Notifier::new(telling(json!({ "webhook": { "url": url } }))).unwrap();
+    tokio::spawn(async move {
+        let filter =
+            |body: &Value| if body.to_string().contains("blocked") { "403 No" } else { "200 OK" };
+        loop {
+            respond(&listener, filter, "").await;
+        }
+    });
+
+    let mut earlier = outbox::Outbox::default();
+    earlier.hear(words::Said { weight: Weight::Warning, text: "blocked".to_owned() }, now_s());
+    earlier.failed(now_s());
+    let file = Arc::new(StateFile::open(None, &notifier.services()));
+    let waiting = earlier.waiting().to_vec();
+    file.set("webhook", state::ServiceState { waiting, ..file.get("webhook") });
+
+    Recipient::new(notifier, "webhook", Arc::clone(&file)).step(&Happening).await;
+    assert_eq!(file.get("webhook").waiting, earlier.waiting());
+}
+
+#[tokio::test]
+async fn telegrams_lasting_400_is_listed_with_the_new_chat() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let api = format!("http://{}", listener.local_addr().unwrap());
+    let to = json!({ "telegram": { "token": "12:ab", "chat": -12, "api": api } });
+    let notifier = Notifier::new(telling(to)).unwrap();
+    let moved = r#"{"ok":false,"error_code":400,"parameters":{"migrate_to_chat_id":-10034}}"#;
+
+    for (age_s, chat) in [(0, None), (600, Some(-10_034))] {
+        notifier.refusals.record("telegram", NOT_FOUND, now_s() - age_s);
+        tokio::join!(notifier.test(), respond(&listener, |_| "400 Bad Request", moved));
+        assert_eq!(notifier.new_telegram_chat(), chat);
+    }
+    assert_eq!(notifier.refusing_services()["telegram"], 400);
 }

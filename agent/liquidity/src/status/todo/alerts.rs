@@ -9,11 +9,15 @@ fn alert(kind: TodoKind, id: &str, title: &str, detail: String) -> TodoItem {
     TodoItem { priority: Priority::Alert, detail, ..TodoItem::new(kind, id, title) }
 }
 
-fn refusal(service: &str, http_status: u16) -> TodoItem {
+fn refusal(service: &str, http_status: u16, new_telegram_chat: Option<i64>) -> TodoItem {
     let title = format!("The notification service {service} refuses messages");
+    let remedy = match new_telegram_chat.filter(|_| service == "telegram") {
+        Some(chat) => format!("the group has a new id, so set tell.telegram.chat to {chat}"),
+        None => format!("check tell.{service}"),
+    };
     let detail = format!(
-        "It responds with HTTP {http_status}; check tell.{service}. The messages are kept, and \
-         retried hourly and when that setting changes"
+        "It responds with HTTP {http_status}; {remedy}. The messages are kept, and retried hourly \
+         and when that setting changes"
     );
     TodoItem {
         command: Some("debal test-message".to_owned()),
@@ -57,7 +61,12 @@ impl Rules<'_> {
             let id = format!("warning-{digest:08x}");
             alerts.push(alert(TodoKind::Warning, &id, "Warning", warning.clone()));
         }
-        alerts.extend(status.refusing_services.iter().map(|(name, code)| refusal(name, *code)));
+        alerts.extend(
+            status
+                .refusing_services
+                .iter()
+                .map(|(name, code)| refusal(name, *code, status.new_telegram_chat)),
+        );
         alerts.extend(self.stuck_htlcs());
         if let Some(disputed_msat @ 1..) = status.cycles.as_ref().map(|cycles| cycles.disputed_msat)
         {
@@ -177,5 +186,16 @@ impl Rules<'_> {
             command: Some("debal rebates --settle".to_owned()),
             ..TodoItem::new(TodoKind::OverdueRebates, "rebates", "Rebates are overdue")
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_telegrams_item_names_the_new_chat() {
+        assert!(refusal("telegram", 400, Some(-10_034)).detail.contains("chat to -10034"));
+        assert!(refusal("ntfy", 404, Some(-10_034)).detail.contains("check tell.ntfy"));
     }
 }

@@ -288,7 +288,7 @@ impl Formation {
                     self.effects.push(ListEffect::Invite(from));
                 }
             }
-            Body::Invitation(invitation) => {
+            Body::Invitation(mut invitation) => {
                 let is_expected = peer.is_asked && situation.position == Position::Outside;
                 if is_expected && invitation.inviter_node == from && invitation.is_usable() {
                     for peer in self.peers.values_mut() {
@@ -296,6 +296,9 @@ impl Formation {
                         peer.has_removed_us = false;
                     }
                     self.next_request_ms = Some(now_ms.saturating_add(INVITE_EVERY_MS));
+                    // They would be dialled as if the operator had chosen them, even local ones.
+                    // The nodes are connected, and the roster has the inviter's addresses.
+                    invitation.addresses = Default::default();
                     self.effects.push(ListEffect::Join(invitation));
                 }
             }

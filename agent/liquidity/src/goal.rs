@@ -74,7 +74,9 @@ impl Policy {
     }
 
     /// Whether the goal decides the purchases for the channels with `peer`.
-    pub(crate) fn balances(&self, peer: &[u8; 33]) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn balances(&self, peer: &[u8; 33]) -> bool {
         self.lends() && (self.goal_scope == GoalScope::All || self.members.contains(peer))
     }
 

@@ -130,6 +130,22 @@ pub(super) fn privacy(privacy: &Value) -> String {
          or Core Lightning's askrene layers), which is read where permitted but never published.",
         0,
     );
+    out + &channel_disclosure(privacy)
+}
+
+/// The private channels that the group knows, and the channels that this node keeps to itself.
+fn channel_disclosure(privacy: &Value) -> String {
+    let mut out = String::new();
+    let described = list(privacy, "private_channels");
+    if !described.is_empty() {
+        out += "\nPrivate channels whose ends, capacity, policy and forwarding id are published:\n";
+    }
+    for channel in described {
+        let peer = words::plain(text(channel, "alias"));
+        let author = if channel["by"] == "you" { "you" } else { "that peer" };
+        out += &format!("  {} with {peer}, by {author}\n", text(channel, "channel"));
+    }
+
     let kept = list(privacy, "not_shared");
     out += &format!(
         "\nNot published by you (private, share = false, or parallel to one): {}\n",

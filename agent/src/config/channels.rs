@@ -23,7 +23,7 @@ const fn key(key: &'static str, kind: Kind, unit: &'static str, reason: &'static
 }
 
 /// The keys of one channel or peer.
-pub(super) const KEYS: &[Knob] = &[
+pub(crate) const KEYS: &[Knob] = &[
     key("managed", Kind::Switch, "", "`false`: never used as a source or a target."),
     key("never_source", Kind::Switch, "", "Never use the channel as the source of a rebalance."),
     key("never_target", Kind::Switch, "", "Never use the channel as the target of a rebalance."),

@@ -197,7 +197,7 @@ pub(crate) const STARTER_KEYS: [&str; 10] = [
     "lightning.cln_rpc",
 ];
 
-pub(super) fn is_version_1(knob: &Knob) -> bool {
+pub(crate) fn is_version_1(knob: &Knob) -> bool {
     VERSION_1_KEYS.iter().any(|start| knob.key.starts_with(start))
 }
 

@@ -31,12 +31,12 @@ pub use status::{ChannelStatus, GroupStatus, MemberChannel, MemberStatus, Networ
 pub use todo::Earnings;
 
 use crate::api::{self, Admin, DaemonApi};
-use crate::config::{AgentConfig, ConfigError, LiquidityConfig};
+use crate::config::{AgentConfig, ConfigError, GroupConfig, LiquidityConfig};
 use crate::discovery;
 use crate::error::StartError;
 use crate::events::{EVENTS_KEPT, Feed};
 use crate::group::{self, GroupLink, Membership, cycles};
-use crate::liquidity::{Context, ManagerBuilder, ManagerConfig};
+use crate::liquidity::{Context, LiquidityManager, ManagerBuilder, ManagerConfig};
 use crate::node::NodeClient;
 use crate::shutdown::{self, PATIENCE, Signals};
 use crate::store::{DataDir, Store};
@@ -75,6 +75,39 @@ pub(crate) fn configured_node(config: &AgentConfig) -> Result<NodeClient, Config
     Ok(NodeClient::new(lightning.node.clone()))
 }
 
+fn starts_paused(config: &AgentConfig, context: &Context) -> bool {
+    !config.rebalancing || context.store.directory.is_paused()
+}
+
+/// The liquidity manager and the cycle service, which share one budget.
+pub(crate) struct Rebalancing {
+    pub(crate) manager: Arc<LiquidityManager>,
+    pub(crate) cycles: Arc<cycles::Handle>,
+}
+
+impl Rebalancing {
+    pub(crate) fn start(
+        context: &Context,
+        config: &AgentConfig,
+        liquidity: LiquidityConfig,
+        link: GroupLink,
+        cycle_config: watch::Sender<GroupConfig>,
+    ) -> Result<Self, StartError> {
+        let keeping = liquidity.of_member(config, Duration::MAX);
+        let manager_config = ManagerConfig::new(config, liquidity, keeping);
+        let mut builder =
+            ManagerBuilder::new(context.clone(), manager_config, context.node.payer()?)?;
+        let approvals = Arc::clone(builder.approvals());
+        if starts_paused(config, context) {
+            approvals.pause(true);
+        }
+
+        let cycles = cycles::Handle::start(context, link, cycle_config, approvals)?;
+        builder.add_method(Arc::clone(&cycles) as _);
+        Ok(Self { manager: builder.start()?, cycles })
+    }
+}
+
 impl Daemon {
     pub(crate) async fn start_with(
         config: AgentConfig,
@@ -103,19 +136,10 @@ impl Daemon {
         let settings = group::Settings::of(&config, &liquidity, &context, limits)?;
         let group = Membership::new(settings, link.clone(), link_end, context.feed.clone());
         let mode = mode_for_log(&liquidity, &context.store.directory);
-        let keeping = liquidity.of_member(&config, Duration::MAX);
-        let manager_config = ManagerConfig::new(&config, liquidity, keeping);
-        let mut builder =
-            ManagerBuilder::new(context.clone(), manager_config, context.node.payer()?)?;
-        let approvals = Arc::clone(builder.approvals());
-        let paused = !config.rebalancing || context.store.directory.is_paused();
-        if paused {
-            approvals.pause(true);
-        }
-        let cycles = cycles::Handle::start(&context, link, cycle_config, approvals)?;
-        builder.add_method(Arc::clone(&cycles) as _);
+        let paused = starts_paused(&config, &context);
+        let Rebalancing { manager, cycles } =
+            Rebalancing::start(&context, &config, liquidity, link, cycle_config)?;
 
-        let manager = builder.start()?;
         let api = Arc::new(DaemonApi {
             admin: Some(Admin::new(&manager, &group, &cycles, &context)),
             manager,

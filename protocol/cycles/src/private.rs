@@ -107,6 +107,11 @@ pub struct PrivateView {
     pub trusted: BTreeSet<NodeKey>,
     /// Our private channels, with any peer. Empty unless the operator has agreed to share them.
     pub own: Vec<Description>,
+    /// The peers with which a private channel must stay unknown. An agreement covers the whole
+    /// roster, and would let such a peer describe the channel.
+    pub withheld: BTreeSet<NodeKey>,
+    /// Whether this agent has no connection to another member, so that no message would arrive.
+    pub is_isolated: bool,
 }
 
 impl PrivateView {
@@ -127,9 +132,58 @@ pub enum Obstacle {
     Untrusted(NodeKey),
     /// This peer has not agreed, or does not trust every member.
     NotAgreed(NodeKey),
+    /// Our operator has set `share = false` for a private channel with this member.
+    Withheld(NodeKey),
 }
 
-/// The members' descriptions, and the timing of our own. It keeps nothing across a restart.
+/// One end's published description of one of our private channels.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Disclosure {
+    /// See [`private_name`].
+    pub name: ChannelId,
+    /// Our peer.
+    pub peer: NodeKey,
+    /// Whether the description is ours, and not the peer's.
+    pub is_ours: bool,
+}
+
+/// An agreement of ours that other members may still hold.
+#[derive(Clone, Copy, Debug)]
+struct Outstanding {
+    /// `None` if an earlier process may have made it.
+    roster: Option<Digest>,
+    last_epoch: u64,
+    /// The time of the last withdrawal.
+    withdrawn_ms: u64,
+    /// The wait for the next one. It doubles, because nothing confirms that gossip has arrived.
+    wait_ms: u64,
+}
+
+impl Outstanding {
+    const fn new(roster: Option<Digest>, epoch: u64) -> Self {
+        Self { roster, last_epoch: epoch.saturating_add(1), withdrawn_ms: 0, wait_ms: 0 }
+    }
+
+    fn take_withdrawal(&mut self, view: &PrivateView, roster: Digest, now_ms: u64) -> bool {
+        if view.is_isolated {
+            self.withdrawn_ms = now_ms;
+            self.wait_ms = PAUSE_MS;
+        }
+
+        // An agreement for another roster has ended by itself, and a guest learns nothing.
+        let is_due = self.roster.is_none_or(|agreed| agreed == roster)
+            && view.epoch <= self.last_epoch
+            && now_ms.abs_diff(self.withdrawn_ms) >= self.wait_ms;
+        if is_due {
+            self.withdrawn_ms = now_ms;
+            self.wait_ms = self.wait_ms.saturating_mul(2).max(PAUSE_MS);
+        }
+        is_due
+    }
+}
+
+/// The members' descriptions, and the timing of our own. It keeps nothing across a restart, so it
+/// begins by withdrawing the agreement that an earlier process may have made.
 #[derive(Clone, Debug)]
 pub struct PrivateChannelBook {
     me: NodeKey,
@@ -146,6 +200,8 @@ pub struct PrivateChannelBook {
     roster_messages: u8,
     /// Those of them in this epoch.
     epoch_messages: u8,
+    /// `None` until the first poll.
+    outstanding: Option<Outstanding>,
 }
 
 impl PrivateChannelBook {
@@ -162,6 +218,7 @@ impl PrivateChannelBook {
             repeat_at_ms: None,
             roster_messages: 0,
             epoch_messages: 0,
+            outstanding: None,
         }
     }
 
@@ -207,24 +264,25 @@ impl PrivateChannelBook {
         self.paused_until_ms = self.paused_until_ms.min(now_ms.saturating_add(PAUSE_MS));
 
         let message = self.own_message(view, roster, now_ms);
-        let last = self.published.get(&self.me);
-        let is_due = if message.roster.is_none() {
-            // An agreement for another roster has ended by itself, and a guest learns nothing.
-            last.is_some_and(|last| last.roster == Some(roster))
-        } else {
-            let is_known = last.is_some_and(|last| {
-                last.epoch == message.epoch
-                    && last.roster == message.roster
-                    && last.channels == message.channels
-            });
-            (!is_known || self.repeat_at_ms.is_some_and(|at_ms| at_ms <= now_ms))
-                && now_ms >= self.paused_until_ms
-                && self.epoch_messages < MESSAGES_PER_EPOCH
-        };
+        let outstanding = self.outstanding.get_or_insert(Outstanding::new(None, view.epoch));
+        if message.roster.is_none() {
+            self.published.insert(self.me, message.clone());
+            return outstanding.take_withdrawal(view, roster, now_ms).then_some(message);
+        }
+
+        let is_known = self.published.get(&self.me).is_some_and(|last| {
+            last.epoch == message.epoch
+                && last.roster == message.roster
+                && last.channels == message.channels
+        });
+        let is_due = (!is_known || self.repeat_at_ms.is_some_and(|at_ms| at_ms <= now_ms))
+            && now_ms >= self.paused_until_ms
+            && self.epoch_messages < MESSAGES_PER_EPOCH;
         if !is_due {
             return None;
         }
 
+        *outstanding = Outstanding::new(Some(roster), view.epoch);
         let is_first = self.roster_messages == 0;
         self.repeat_at_ms = is_first.then(|| now_ms.saturating_add(REPEAT_AFTER_MS));
         self.paused_until_ms = now_ms.saturating_add(PAUSE_MS);
@@ -235,7 +293,8 @@ impl PrivateChannelBook {
     }
 
     fn own_message(&self, view: &PrivateView, roster: Digest, now_ms: u64) -> PrivateChannels {
-        let agrees = view.with_members().next().is_some() && self.untrusted(view).next().is_none();
+        let agrees =
+            view.with_members().next().is_some() && self.own_obstacles(view).next().is_none();
         let shared = view.with_members().filter(|own| agrees && self.agrees(own.peer, roster));
         let last_sequence = self.published.get(&self.me).map_or(0, |last| last.sequence);
 
@@ -248,8 +307,10 @@ impl PrivateChannelBook {
         }
     }
 
-    fn untrusted(&self, view: &PrivateView) -> impl Iterator<Item = NodeKey> {
-        view.members.difference(&view.trusted).copied().filter(|member| *member != self.me)
+    fn own_obstacles(&self, view: &PrivateView) -> impl Iterator<Item = Obstacle> {
+        let untrusted = view.members.difference(&view.trusted).filter(|member| **member != self.me);
+        let withheld = view.members.intersection(&view.withheld);
+        untrusted.copied().map(Obstacle::Untrusted).chain(withheld.copied().map(Obstacle::Withheld))
     }
 
     fn agrees(&self, member: NodeKey, roster: Digest) -> bool {
@@ -290,14 +351,30 @@ impl PrivateChannelBook {
         agreed
     }
 
+    /// The descriptions of our channels in the members' newest messages, whether or not they count.
+    #[must_use]
+    pub fn disclosures(&self) -> Vec<Disclosure> {
+        let mut disclosures = Vec::new();
+        for (author, message) in &self.published {
+            let is_ours = *author == self.me;
+            for channel in
+                message.channels.iter().filter(|channel| is_ours || channel.peer == self.me)
+            {
+                let peer = if is_ours { channel.peer } else { *author };
+                disclosures.push(Disclosure { name: channel.name, peer, is_ours });
+            }
+        }
+        disclosures
+    }
+
     /// What keeps our private channels with members from being shared.
     #[must_use]
     pub fn obstacles(&self, view: &PrivateView) -> BTreeSet<Obstacle> {
         let roster = view.roster();
         let peers = || view.with_members().map(|channel| channel.peer);
-        let untrusted = self.untrusted(view).filter(|_| peers().next().is_some());
+        let own = self.own_obstacles(view).filter(|_| peers().next().is_some());
 
-        let mut obstacles: BTreeSet<Obstacle> = untrusted.map(Obstacle::Untrusted).collect();
+        let mut obstacles: BTreeSet<Obstacle> = own.collect();
         if obstacles.is_empty() {
             let silent = peers().filter(|peer| !self.agrees(*peer, roster));
             obstacles.extend(silent.map(Obstacle::NotAgreed));
@@ -307,153 +384,4 @@ impl PrivateChannelBook {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const CUSTOMER: u8 = 8;
-    const GUEST: u8 = 9;
-
-    fn key(number: u8) -> NodeKey {
-        [number; 33].into()
-    }
-
-    fn description(own: u8, peer: u8) -> Description {
-        Description {
-            name: private_name(&format!("{}{}:0", own.min(peer), own.max(peer))),
-            peer: key(peer),
-            capacity_sat: 1_000_000,
-            // Every lnd counts its aliases from the same start.
-            forwarding: Forwarding { id: 16_000_000 << 40, ..Forwarding::default() },
-        }
-    }
-
-    /// Members 1 to 3 with private channels between all, and one of 1 with a customer.
-    struct Triangle {
-        books: Vec<PrivateChannelBook>,
-        views: Vec<PrivateView>,
-        now_ms: u64,
-    }
-
-    impl Triangle {
-        fn new() -> Self {
-            let view = |own: u8| {
-                let others = || (1..=3).filter(move |other| *other != own);
-                let peers = others().chain((own == 1).then_some(CUSTOMER));
-                PrivateView {
-                    epoch: 5,
-                    members: (1..=3).map(key).collect(),
-                    trusted: others().map(key).collect(),
-                    own: peers.map(|peer| description(own, peer)).collect(),
-                }
-            };
-            let books = (1..=3).map(key).map(PrivateChannelBook::new).collect();
-            Self { books, views: (1..=3).map(view).collect(), now_ms: 0 }
-        }
-
-        /// Returns everything that is published in twenty seconds.
-        fn run(&mut self) -> Vec<PrivateChannels> {
-            let mut published = Vec::new();
-            for sender in (0..3).cycle().take(3 * 80) {
-                self.now_ms += 84;
-                let Some(message) = self.books[sender].poll(&self.views[sender], self.now_ms)
-                else {
-                    continue;
-                };
-                for book in &mut self.books {
-                    book.receive(key(sender as u8 + 1), message.clone(), self.now_ms);
-                }
-                published.push(message);
-            }
-            published
-        }
-
-        fn agreed(&self) -> [usize; 3] {
-            [0, 1, 2].map(|member| self.books[member].agreed(&self.views[member]).len())
-        }
-    }
-
-    fn peers(messages: &[PrivateChannels]) -> BTreeSet<NodeKey> {
-        let channels = messages.iter().flat_map(|message| &message.channels);
-        channels.map(|channel| channel.peer).collect()
-    }
-
-    #[test]
-    fn a_name_depends_on_the_outpoint_alone_and_is_no_real_id() {
-        assert_eq!(private_name("AB:1"), private_name("ab:1"));
-        assert_ne!(private_name("ab:1"), private_name("ab:0"));
-        assert!(is_private_name(private_name("ab:1")));
-        assert!(!is_private_name(ChannelId(16_249_999 << 40)));
-    }
-
-    #[test]
-    fn only_channels_between_members_that_have_both_agreed_are_described() {
-        let mut triangle = Triangle::new();
-        let own = std::mem::take(&mut triangle.views[2].own);
-        assert_eq!(peers(&triangle.run()), [key(1), key(2)].into());
-        assert_eq!(triangle.agreed(), [1; 3]);
-        let obstacles = triangle.books[0].obstacles(&triangle.views[0]);
-        assert_eq!(obstacles, [Obstacle::NotAgreed(key(3))].into());
-
-        triangle.views[2].own = own;
-        assert!(!peers(&triangle.run()).contains(&key(CUSTOMER)));
-        assert_eq!(triangle.agreed(), [3; 3]);
-        assert_eq!(triangle.run(), []);
-    }
-
-    #[test]
-    fn a_guest_ends_the_sharing_at_once_until_both_ends_trust_it() {
-        let mut triangle = Triangle::new();
-        triangle.run();
-        for view in &mut triangle.views {
-            view.members.insert(key(GUEST));
-        }
-        assert_eq!(triangle.agreed(), [0; 3]);
-        assert_eq!(triangle.run(), []);
-        let obstacles = triangle.books[0].obstacles(&triangle.views[0]);
-        assert_eq!(obstacles, [Obstacle::Untrusted(key(GUEST))].into());
-
-        triangle.views[0].trusted.insert(key(GUEST));
-        assert_eq!(peers(&triangle.run()), BTreeSet::new());
-        triangle.views[1].trusted.insert(key(GUEST));
-        assert_eq!(peers(&triangle.run()), [key(1), key(2)].into());
-    }
-
-    #[test]
-    fn a_withdrawal_and_a_restart_take_effect_within_the_epoch() {
-        let mut triangle = Triangle::new();
-        triangle.run();
-        triangle.books[2] = PrivateChannelBook::new(key(3));
-        triangle.run();
-        assert_eq!(triangle.agreed(), [3; 3]);
-
-        triangle.views[2].trusted.remove(&key(1));
-        triangle.run();
-        assert_eq!(triangle.agreed(), [1, 1, 0]);
-    }
-
-    #[test]
-    fn a_member_that_keeps_changing_its_agreement_is_withdrawn_for_the_epoch() {
-        let mut triangle = Triangle::new();
-        let mut message = triangle.run().into_iter().rfind(|own| own.channels.len() == 2).unwrap();
-        let sender = (1..=3).map(key).find(|node| !peers(&[message.clone()]).contains(node));
-        let receiver = usize::from(sender == Some(key(1)));
-        for _ in 0..RECEIVED_PER_EPOCH {
-            message.sequence += 1_000_000;
-            triangle.books[receiver].receive(sender.unwrap(), message.clone(), 0);
-        }
-        assert_eq!(triangle.agreed()[receiver], 1);
-    }
-
-    #[test]
-    fn a_channel_that_one_end_invents_or_that_has_a_real_id_does_not_count() {
-        let mut triangle = Triangle::new();
-        let invented = Description { name: private_name("invented:0"), ..description(1, 2) };
-        triangle.views[0].own.push(invented);
-        for (own, peer) in [(1, 2), (2, 1)] {
-            let public = Description { name: ChannelId(800_000 << 40), ..description(own, peer) };
-            triangle.views[usize::from(own) - 1].own.push(public);
-        }
-        triangle.run();
-        assert_eq!(triangle.agreed(), [3; 3]);
-    }
-}
+mod tests;

@@ -153,6 +153,7 @@ impl GroupTerms {
     pub(crate) fn lends_for(&self, survey: &Survey<'_>, channel: &Channel) -> bool {
         self.has_partners
             && !self.partners.trusted.is_empty()
+            && !self.partners.revoked.contains(&channel.peer.into())
             && survey.policy.group_mode != Mode::Observe
             && survey.policy.effects(&channel.peer).finishes_requests
             && self.offers(survey, channel)

@@ -24,6 +24,8 @@ pub struct Partners {
     pub trusted: BTreeSet<NodeKey>,
     /// The rest. A channel with them is lent only towards half.
     pub untrusted: BTreeSet<NodeKey>,
+    /// Those of the rest whose trust the operator has revoked. A channel with them is not lent.
+    pub revoked: BTreeSet<NodeKey>,
     /// The recent loans of the trusted ones.
     pub loans: BTreeMap<NodeKey, Lending>,
     /// Whether a member that is online would, as the leader, ignore that a node only opens cycles.
@@ -77,7 +79,9 @@ impl Survey<'_> {
         let mut limits =
             LendingLimits { trusted: terms.partners.trusted.clone(), ..LendingLimits::default() };
         let mut balanced = Vec::new();
-        for peer in offers.peers.keys().copied() {
+        for peer in
+            offers.peers.keys().copied().filter(|peer| !terms.partners.revoked.contains(peer))
+        {
             let Some(band) = self.peer_band(terms, peer, needs) else { continue };
             limits.bands.insert(peer, band);
 
@@ -172,9 +176,13 @@ impl Survey<'_> {
         let left = self.times_to_depletion.get(&channel.id);
         let tau_sat =
             left.map_or(0, |left| self.policy.thresholds.tau_sat(channel.local_sat, *left));
-        let demand_sat = if follows_demand { self.expected_outflow_sat(channel.id) } else { 0 };
         // The forecast is not quite proportional to the balance.
-        tau_sat.saturating_add(tau_sat / 4).max(demand_sat)
+        tau_sat.saturating_add(tau_sat / 4)
+    }
+
+    /// The balance that customers are expected to buy, on a channel outside the goal's scope.
+    fn expected_sales_sat(&self, channel: &ChannelState) -> u64 {
+        if self.policy.balances(&channel.peer) { 0 } else { self.expected_outflow_sat(channel.id) }
     }
 
     fn channel_band(&self, terms: &GroupTerms, channel: &ChannelState, has_need: bool) -> Band {
@@ -199,6 +207,7 @@ impl Survey<'_> {
         Band {
             floor_sat: lowest_sat
                 .max(theta_sat)
+                .max(self.expected_sales_sat(channel))
                 .max(set_floor_sat.unwrap_or(0))
                 .max(local_sat.saturating_sub(channel.can_send_sat)),
             ceiling_sat: (target_sat.saturating_add(width_sat))

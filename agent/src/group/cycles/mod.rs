@@ -25,6 +25,8 @@ mod refreshes;
 mod refusals;
 mod service;
 mod show;
+#[cfg(test)]
+mod tests;
 mod trust;
 
 pub use interceptor::intercept_messages;
@@ -36,7 +38,7 @@ use crate::liquidity::Context;
 use crate::supervisor::{Supervisor, Task};
 use debal_cycles::lending::Lending;
 use debal_cycles::participation::Participation;
-use debal_cycles::private::Obstacle;
+use debal_cycles::private::{Disclosure, Obstacle};
 use debal_cycles::{Conditions, Input, Member, NodeKey, Summary, Urgency};
 use debal_keeper::{ApprovalQueue, GroupOffers, payback};
 use debal_liquidity::{Book, Method, Policy, Spent};
@@ -98,6 +100,10 @@ struct State {
     private_names: BTreeMap<ChannelId, ChannelId>,
     /// What keeps the others with members from being shared.
     private_obstacles: BTreeSet<Obstacle>,
+    /// Our private channels that either end describes to the group.
+    disclosures: Vec<Disclosure>,
+    /// The name of each of our private channels that has been read, shared or not.
+    known_names: BTreeMap<ChannelId, ChannelId>,
     /// What became of our bids in the group's last turn.
     bids: Vec<bids::BidResult>,
     failed: customers::FailedCycles,
@@ -134,6 +140,8 @@ impl State {
             public: BTreeSet::new(),
             private_names: BTreeMap::new(),
             private_obstacles: BTreeSet::new(),
+            disclosures: Vec::new(),
+            known_names: BTreeMap::new(),
             bids: Vec::new(),
             failed: customers::FailedCycles::default(),
             unroutable: BTreeSet::new(),
@@ -291,6 +299,7 @@ impl Handle {
             let next = state.pass.iter().flat_map(|pass| &pass.offers.peers);
             let offers = state.member.offers().peers.iter().chain(next);
             conditions.payback = payback::cycle_room(book.read(), &policy, offers, now_ms / 1_000);
+            conditions.opens_only = book.read().exceeds_rebate_fees(&policy, now_ms / 1_000);
             state.member.set_conditions(conditions);
             let result = act(&mut state);
             mirror(book, &state);

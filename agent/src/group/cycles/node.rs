@@ -15,7 +15,9 @@ use debal_rebalance::Stop;
 use debal_rebalance::map::{Edge, Key};
 use debal_rebalance::node::{Error, Node, Result, Standing, Why};
 use debal_rebalance::pay::{self, Order};
-use debal_rebalance::rebates::{InvoiceState, MAX_CLTV_DELTA, PaymentState, RebateNode};
+use debal_rebalance::rebates::{
+    InvoiceState, MAX_CLTV_DELTA, PaymentState, PrivateChannel, RebateNode,
+};
 use debal_types::ChannelId;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
@@ -78,19 +80,25 @@ impl Lightning<'_> {
         .await
     }
 
-    /// Our private channels with `members`.
+    /// All our private channels. Only those with `members` have a description.
     pub(super) async fn private_channels(
         self,
         members: BTreeSet<NodeKey>,
     ) -> Result<Vec<OwnChannel>> {
-        let mut channels = self.rebates.private_channels().await?;
-        channels.retain(|channel| members.contains(&channel.peer.into()));
-        if channels.is_empty() {
-            return Ok(Vec::new());
-        }
+        let channels = self.rebates.private_channels().await?;
+        let is_with_member = |channel: &PrivateChannel| members.contains(&channel.peer.into());
+        let edges = if channels.iter().any(is_with_member) {
+            self.edges_of(&[]).await?
+        } else {
+            Vec::new()
+        };
 
-        let edges = self.edges_of(&[]).await?;
-        Ok(channels.iter().filter_map(|channel| OwnChannel::new(channel, &edges)).collect())
+        let own = |channel: &PrivateChannel| {
+            let edge =
+                is_with_member(channel).then(|| edges.iter().find(|edge| edge.id == channel.id));
+            OwnChannel::new(channel, edge.flatten())
+        };
+        Ok(channels.iter().map(own).collect())
     }
 
     /// At least our own channels, and the public ones of `nodes`.

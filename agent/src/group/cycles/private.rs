@@ -19,28 +19,35 @@ use debal_rebalance::rebates::PrivateChannel;
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// One of our private channels with a member.
+/// No channel has this id, so its settings are those of the peer.
+const FUTURE_CHANNEL: ChannelId = ChannelId(0);
+
+/// One of our private channels. Its peer may join the group at any time.
 #[derive(Clone, Copy)]
 pub(super) struct OwnChannel {
-    id: ChannelId,
-    description: Description,
+    pub(super) id: ChannelId,
+    pub(super) name: ChannelId,
+    peer: NodeKey,
+    /// `None` until our policy for it has been read.
+    description: Option<Description>,
 }
 
 impl OwnChannel {
-    /// `None` until our graph has our policy for it.
-    pub(super) fn new(channel: &PrivateChannel, own_edges: &[Edge]) -> Option<Self> {
-        let edge = own_edges.iter().find(|edge| edge.id == channel.id)?;
-        let own_end = edge.ends.iter().position(|end| *end != channel.peer)?;
-        let policy = (*edge.policies.get(own_end)?)?;
-
-        let description = Description {
-            name: private_name(&channel.outpoint),
-            peer: channel.peer.into(),
-            capacity_sat: edge.capacity_sat,
-            forwarding: forwarding(channel, policy),
-        };
-        Some(Self { id: ChannelId(channel.id), description })
+    pub(super) fn new(channel: &PrivateChannel, edge: Option<&Edge>) -> Self {
+        let name = private_name(&channel.outpoint);
+        let peer = channel.peer.into();
+        let description = edge.and_then(|edge| {
+            let own_end = edge.ends.iter().position(|end| *end != channel.peer)?;
+            let forwarding = forwarding(channel, (*edge.policies.get(own_end)?)?);
+            Some(Description { name, peer, capacity_sat: edge.capacity_sat, forwarding })
+        });
+        Self { id: ChannelId(channel.id), name, peer, description }
     }
+}
+
+/// Whether the operator has set `share = false` for a channel.
+pub(super) fn is_withheld(policy: &debal_liquidity::Policy, id: ChannelId, peer: NodeKey) -> bool {
+    policy.settings.channel(id.0, &peer.into()).share == Some(false)
 }
 
 fn forwarding(channel: &PrivateChannel, own: Policy) -> Forwarding {
@@ -84,10 +91,47 @@ impl Handle {
             && config.goal == Goal::Balance
             && config.cycle_mode() != Mode::Observe
     }
+
+    fn private_view(&self, group: &GroupView, own: &[OwnChannel]) -> PrivateView {
+        let mut view = PrivateView {
+            epoch: group.epoch,
+            members: group.members.iter().map(|member| member.key).collect(),
+            trusted: self.trusted_members(group),
+            is_isolated: !group
+                .members
+                .iter()
+                .any(|member| member.connected && member.key != group.me),
+            ..PrivateView::default()
+        };
+        if !self.shares_private_channels() {
+            return view;
+        }
+
+        let policy = self.desk.policy();
+        let withheld = own.iter().filter(|channel| is_withheld(&policy, channel.id, channel.peer));
+        view.withheld = withheld.map(|channel| channel.peer).collect();
+        // Such a peer would describe a new channel before our next pass has found it.
+        let peers = view.members.iter().filter(|peer| is_withheld(&policy, FUTURE_CHANNEL, **peer));
+        view.withheld.extend(peers);
+        view.own = own.iter().filter_map(|channel| channel.description).collect();
+
+        // A peer's loan sums its parallel channels, so it would show a withheld public one too.
+        self.desk.picture(|pass| {
+            for (channel, _) in &pass.channels {
+                let peer = channel.peer.into();
+                if is_withheld(&policy, ChannelId(channel.id), peer)
+                    && !view.withheld.contains(&peer)
+                {
+                    view.own.retain(|description| description.peer != peer);
+                }
+            }
+        });
+        view
+    }
 }
 
 impl Service<'_> {
-    /// Reads our private channels with members, if the operator has agreed to share them.
+    /// Reads our private channels, if the operator has agreed to share them.
     pub(super) fn read_private_channels(&self) {
         let Some(view) = self.view.as_ref().filter(|_| self.handle.shares_private_channels())
         else {
@@ -106,27 +150,22 @@ impl Service<'_> {
     pub(super) fn update_private_channels(&mut self) {
         let handle = self.handle;
         let Some((sharing, group)) = self.sharing.as_mut().zip(handle.view()) else { return };
-        let own = sharing.own.iter().filter(|_| handle.shares_private_channels());
-        let view = PrivateView {
-            epoch: group.epoch,
-            members: group.members.iter().map(|member| member.key).collect(),
-            trusted: handle.trusted_members(&group),
-            own: own.map(|channel| channel.description).collect(),
-        };
+        let view = handle.private_view(&group, &sharing.own);
         if let Some(message) = sharing.book.poll(&view, clock::unix_ms()) {
             handle.link.publish(Topic::Summaries, message.to_payload());
         }
 
         let channels = sharing.book.agreed(&view);
         let is_shared = |own: &&OwnChannel| {
-            let agreed = channels.get(&own.description.name);
-            view.own.contains(&own.description)
+            let agreed = channels.get(&own.name);
+            own.description.is_some_and(|description| view.own.contains(&description))
                 && agreed.is_some_and(|agreed| agreed.ends.contains(&group.me))
         };
         let shared = sharing.own.iter().filter(is_shared);
-        let own_ids = shared.map(|own| (own.description.name, own.id)).collect();
+        let own_ids = shared.map(|own| (own.name, own.id)).collect();
         let graph = PrivateGraph { channels, own_ids };
         handle.state().private_obstacles = sharing.book.obstacles(&view);
+        handle.state().disclosures = sharing.book.disclosures();
         if graph == sharing.graph {
             return;
         }
@@ -146,6 +185,13 @@ impl Service<'_> {
 }
 
 impl Service<'_> {
+    /// Stored channels expire while nothing changes too, and outside a group.
+    pub(super) fn expire_private_channels(&self) {
+        let outside = PrivateGraph::default();
+        let graph = self.sharing.as_ref().map_or(&outside, |sharing| &sharing.graph);
+        self.handle.rebate_channels.remember(graph, clock::unix_ms());
+    }
+
     /// Whether a cycle's private channels count now, and for the parties that depend on them (U4).
     pub(super) fn may_publish(&self, cycle: &Cycle) -> bool {
         let Some((sharing, view)) = self.sharing.as_ref().zip(self.view.as_ref()) else {
@@ -190,6 +236,11 @@ pub(super) fn status_lines(
         Obstacle::Untrusted(member) => format!(
             "Private channels are not shared while you do not trust {}; see `debal group trust`",
             member_name(Some(view), member)
+        ),
+        Obstacle::Withheld(peer) => format!(
+            "No private channel is shared while share = false covers a private channel with {}, or \
+             that peer, because its agent would describe the channel",
+            member_name(Some(view), peer)
         ),
         Obstacle::NotAgreed(peer) => format!(
             "A private channel is not shared until {} sets group.private_channels, has the goal \

@@ -14,7 +14,7 @@ const KEPT_MS: u64 = 90 * 86_400_000;
 /// Beyond this number the oldest are dropped.
 const CHANNELS: usize = 4_096;
 
-#[derive(Clone, Copy, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
 struct Known {
     channel: AgreedChannel,
     own_id: Option<ChannelId>,
@@ -38,7 +38,7 @@ impl RebateChannels {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes the channels that count now.
+    /// Takes the channels that count now, and deletes those that have expired.
     pub(super) fn remember(&self, graph: &PrivateGraph, now_ms: u64) {
         let current = graph.channels.iter().map(|(name, channel)| Known {
             channel: *channel,
@@ -47,6 +47,7 @@ impl RebateChannels {
         });
 
         let mut known = self.known();
+        let before = known.clone();
         known.retain_mut(|earlier| {
             let ended_ms = *earlier.ended_ms.get_or_insert(now_ms);
             !graph.channels.contains_key(&earlier.channel.name)
@@ -54,6 +55,9 @@ impl RebateChannels {
         });
         known.splice(..0, current);
         known.truncate(CHANNELS);
+        if *known == before {
+            return;
+        }
 
         let bytes = serde_json::to_vec(&*known).unwrap_or_default();
         if let Err(error) = debal_text::replace(&self.file, &bytes) {
@@ -94,5 +98,8 @@ mod tests {
         open().remember(&PrivateGraph::default(), KEPT_MS);
         assert_eq!(open().graph(2 * KEPT_MS - 1), graph);
         assert_eq!(open().graph(2 * KEPT_MS), PrivateGraph::default());
+
+        open().remember(&PrivateGraph::default(), 2 * KEPT_MS);
+        assert!(open().known().is_empty());
     }
 }

@@ -1,5 +1,6 @@
 //! The manager's newest pass as the member's offers and loans, also within an epoch (L9, L10).
 
+use super::private::is_withheld;
 use super::service::Service;
 use super::{Handle, Pass};
 use crate::clock;
@@ -35,6 +36,12 @@ impl Handle {
         offers.opens = pass.offers.policy.group_mode != Mode::Observe;
         offers.opens_only = pass.offers.opens_only;
 
+        // The operator may have set `share = false` since the pass began.
+        let policy = self.desk.policy();
+        offers.peers.retain(|peer, offer| {
+            !offer.channels.iter().any(|id| is_withheld(&policy, *id, *peer))
+        });
+
         // A private channel may have ceased to count during the pass (U4).
         let state = self.state();
         let is_public = |id: &ChannelId| state.public.contains(&id.0);
@@ -52,6 +59,11 @@ impl Handle {
         let mut limits = pass.offers.lending.clone()?;
         // The operator may have revoked a member's trust during the pass.
         limits.trusted.retain(|member| self.trust.contains(*member));
+        for member in self.view()?.members.iter().filter(|member| self.trust.is_revoked(member.key))
+        {
+            limits.bands.remove(&member.key);
+            limits.requests.remove(&member.key);
+        }
         Some(limits)
     }
 }

@@ -23,7 +23,7 @@ use debal_cycles::{
     CycleId, CycleLimit, Effect, EpochInput, Event, Extension as _, Input, Message, NodeKey,
     NodeState, Observation, Outcome, PaymentHash, Plan, RefusedChannels, Task, Urgency,
 };
-use debal_joint::Planner;
+use debal_joint::{Planner, PrivateGraph};
 use debal_rebalance::node::{Graph, Node};
 use debal_rebalance::pay::{self, Order};
 use futures::future::LocalBoxFuture;
@@ -195,7 +195,10 @@ impl<'a> Service<'a> {
                 Some(done) = self.pending.next() => self.finish(done)?,
                 Some(command) = commands.recv() => self.on_command(command)?,
                 _ = ticks.tick(), if !idle => self.tick()?,
-                _ = idle_ticks.tick() => self.tick()?,
+                _ = idle_ticks.tick() => {
+                    self.expire_private_channels();
+                    self.tick()?;
+                }
                 _ = stop.changed() => {}
             }
             self.tick_epoch();
@@ -239,7 +242,9 @@ impl<'a> Service<'a> {
             state.network = Default::default();
             state.private_names.clear();
             state.private_obstacles.clear();
+            state.disclosures.clear();
             drop(state);
+            self.handle.rebate_channels.remember(&PrivateGraph::default(), clock::unix_ms());
             self.handle.desk.wake();
         }
         if let Some(view) = &view {
@@ -407,6 +412,8 @@ impl<'a> Service<'a> {
                 }
             }
             Done::PrivateChannels(own) => {
+                self.handle.state().known_names =
+                    own.iter().map(|channel| (channel.id, channel.name)).collect();
                 if let Some(sharing) = &mut self.sharing {
                     sharing.own = own;
                 }

@@ -197,7 +197,7 @@ impl Handle {
         json!({ "cycles": entries.iter().skip(entries.len().saturating_sub(last)).collect::<Vec<_>>() })
     }
 
-    /// Everything that the last summary told the group; `None` outside a group.
+    /// The last summary, its extensions and the described private channels; `None` outside a group.
     pub(crate) fn privacy(&self) -> Option<Value> {
         let view = self.view()?;
         let channels = self.desk.picture(|it| it.channels.iter().map(|it| it.0.clone()).collect());
@@ -207,7 +207,9 @@ impl Handle {
         let urgent = urgency.as_ref().map_or(&[][..], |urgency| urgency.channels());
         let participation = self.state().participation.get(&view.me).cloned();
         let participation = participation.filter(|own| own.epoch() == summary.epoch);
-        let private_names = self.state().private_names.clone();
+        // The summary can still name a channel whose sharing has ended.
+        let private_names = self.state().known_names.clone();
+        let disclosures = self.state().disclosures.clone();
         let published_id = |own: &debal_rebalance::node::Channel| {
             private_names.get(&debal_types::ChannelId(own.id)).map_or(own.id, |name| name.0)
         };
@@ -221,8 +223,18 @@ impl Handle {
         };
         let kept = channels.iter().filter(|own| {
             summary.channels.iter().all(|offer| offer.channel.0 != published_id(own))
+                && !disclosures
+                    .iter()
+                    .any(|described| described.is_ours && described.name.0 == published_id(own))
         });
         let kept = kept.map(|own| json!({ "channel": debal_types::ChannelId(own.id).to_string(), "alias": own.name }));
+        let described = disclosures.iter().map(|disclosure| {
+            json!({
+                "channel": disclosure.name.to_string(),
+                "alias": member_name(Some(&view), disclosure.peer),
+                "by": if disclosure.is_ours { "you" } else { "peer" },
+            })
+        });
         let observed = |it: &debal_cycles::Observation| {
             let mut shown = json!(it);
             shown["channel"] = json!(it.channel.to_string());
@@ -237,6 +249,7 @@ impl Handle {
             "epoch": summary.epoch,
             "shared": summary.channels.iter().map(shared).collect::<Vec<_>>(),
             "not_shared": kept.collect::<Vec<_>>(),
+            "private_channels": described.collect::<Vec<_>>(),
             "observations": summary.observations.iter().map(observed).collect::<Vec<_>>(),
             "tag": summary.tag().map(|tag| tag.to_string()),
             "urgent": urgent.iter().map(ToString::to_string).collect::<Vec<_>>(),

@@ -142,7 +142,7 @@ impl TrustStore {
         self.trusted().contains(StoredKey(member))
     }
 
-    fn is_revoked(&self, member: NodeKey) -> bool {
+    pub(super) fn is_revoked(&self, member: NodeKey) -> bool {
         self.trusted().revoked.contains(&StoredKey(member))
     }
 
@@ -222,7 +222,7 @@ impl Handle {
         if self.config().goal != Goal::Balance {
             return Partners::default();
         }
-        let (trusted, untrusted): (BTreeSet<NodeKey>, _) =
+        let (trusted, untrusted): (BTreeSet<NodeKey>, BTreeSet<NodeKey>) =
             others(view).map(|member| member.key).partition(|key| self.trust.contains(*key));
 
         let corrections = self.state().member.corrections();
@@ -234,6 +234,7 @@ impl Handle {
             member.online && !member.capabilities.contains(Capability::Participation)
         });
         Partners {
+            revoked: untrusted.iter().copied().filter(|key| self.trust.is_revoked(*key)).collect(),
             trusted,
             untrusted,
             has_old_member,

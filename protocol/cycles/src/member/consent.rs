@@ -117,7 +117,7 @@ impl Member {
         let (into, out) = cycle.hops_of(&party).ok_or(Refusal::Malformed)?;
         require(!self.has_suspended_party(cycle, &party, epoch), Refusal::Credit)?;
         // A decline makes every leader choose another opener, even one that does not know L8.
-        require(party.hop == 0 || !self.offers.opens_only, Refusal::Credit)?;
+        require(party.hop == 0 || !self.opens_only(), Refusal::Credit)?;
         // Before the route, so that a refusal does not distinguish a private channel from an
         // unknown one.
         let own_id = |hop: &Hop| self.offers.own_id(hop.channel).ok_or(Refusal::Amount);
@@ -164,6 +164,10 @@ impl Member {
             require(!self.resembles_customer(&attempt), Refusal::Amount)?;
         }
         Ok(attempt)
+    }
+
+    pub(super) const fn opens_only(&self) -> bool {
+        self.offers.opens_only || self.conditions.opens_only
     }
 
     fn check_offers(&self, attempt: &Attempt) -> Result<(), Refusal> {

@@ -195,6 +195,6 @@ impl Member {
 
         // Without a trusted member, there is nothing free to wait for.
         let requests = self.corrections.iter().filter(|_| self.has_partners()).filter_map(request);
-        Participation::new(epoch, self.offers.opens_only, requests)
+        Participation::new(epoch, self.opens_only(), requests)
     }
 }

@@ -51,6 +51,10 @@ pub struct Conditions {
     /// The members to which this agent has no connection of its own (F11).
     #[doc(hidden)]
     pub disconnected: BTreeSet<NodeKey>,
+    /// Whether the routing fees of rebates have passed their limit, which the offers show only
+    /// after the next pass (L8).
+    #[doc(hidden)]
+    pub opens_only: bool,
 }
 
 /// The most that further cycles may cost before forwards have recovered earlier ones (F4).

@@ -128,6 +128,19 @@ fn a_member_that_only_opens_declines_to_forward() {
 }
 
 #[test]
+fn the_limit_on_rebate_fees_binds_loans_that_are_already_published() {
+    for (opens_only, cycles) in [(false, 1), (true, 0)] {
+        let mut lender = lender(A);
+        lender.set_conditions(Conditions {
+            opens_only,
+            budget_msat: u64::MAX,
+            ..Conditions::default()
+        });
+        assert_eq!(accepted(lender, 1, &[loan(A, 500_000, 0)]), cycles);
+    }
+}
+
+#[test]
 fn participation_keeps_its_encoding() {
     let request = OpenRequest { channel: ChannelId(7), is_overdue: true, target_sat: Some(140) };
     let participation = Participation::new(9, false, [request]).unwrap();

@@ -72,6 +72,10 @@ async fn a_band_ends_at_theta_and_at_the_operators_settings() {
     member.terms.partners.untrusted.insert(full.peer.into());
     member.pass(&mut keeper, false).await;
     assert_eq!(member.band(&full), Some(Band { floor_sat: percent(50), ceiling_sat: percent(50) }));
+
+    member.terms.partners.revoked.insert(full.peer.into());
+    member.pass(&mut keeper, false).await;
+    assert_eq!(member.band(&full), None);
 }
 
 #[tokio::test(start_paused = true)]
@@ -119,6 +123,27 @@ async fn a_router_buys_for_non_members_only_what_sells_and_still_lends_there() {
 
     keeper.desk.update_policy(|policy| _ = policy.members.insert(idle.peer));
     assert!(targets(member.pass(&mut keeper, false).await).contains(&idle.id));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_routers_expected_sales_are_not_lent_above_the_target_under_any_policy() {
+    let world = World::new(&[("cyd", 5_000_000)]);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    let mut member = Member::with_partner(&world).await;
+    let selling = world.with("cyd").await;
+    choose_goal(&keeper, 200_000);
+    member.pass(&mut keeper, false).await;
+    assert!(member.band(&selling).unwrap().floor_sat <= selling.capacity_sat / 2);
+
+    for serves_requests in [false, true] {
+        keeper.desk.update_policy(|policy| {
+            policy.goal_scope = GoalScope::Members;
+            policy.serves_requests = serves_requests;
+        });
+        member.pass(&mut keeper, false).await;
+        assert!(member.band(&selling).unwrap().floor_sat >= selling.capacity_sat);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,0 +1,189 @@
+//! Every limit that an operator sets binds everything that a member publishes, however it is set.
+
+mod limits;
+mod member;
+
+use crate::config::{SettingsFile, Sources, channels, table};
+use debal_cln_fake::Fake;
+use futures::future::join_all;
+use limits::{Limit, Row, WITHOUT_LIMIT, rows};
+use member::{Agent, Group, Peer, member_list, start_node};
+use std::collections::BTreeSet;
+
+/// The ways to change a setting. All but the first take a restart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Change {
+    /// `debal set`, the dashboard and an editor all change the file of the running agent.
+    Reload,
+    File,
+    Variable,
+    /// `--set`, or the library's builder.
+    Flag,
+}
+
+/// A member of a ring as `debal ring keep --write` leaves it, but with the goal on all channels.
+struct Operator {
+    sources: Sources,
+    group: Group,
+    directory: tempfile::TempDir,
+    _node: Fake,
+}
+
+impl Operator {
+    fn new() -> Self {
+        let node = start_node();
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("debal.toml");
+        std::fs::write(&file, format!("[lightning]\ncln_rpc = {:?}\n", node.socket())).unwrap();
+
+        let sources = Sources { file: Some(file), ..Sources::default() };
+        let operator = Self { sources, group: Group::new(), directory, _node: node };
+        operator.set("rebalancing.mode", "act");
+        operator.set("rebalancing.goal", "balance");
+        operator.set("group.members", &member_list(&Peer::MEMBERS));
+        operator.set("group.trusted_band", "0.5");
+        operator.set("group.private_channels", "true");
+        operator
+    }
+
+    fn set(&self, key: &str, value: &str) {
+        let changes = [(key.to_owned(), Some(value.to_owned()))].into();
+        SettingsFile::new(self.sources.clone()).set(&changes).unwrap();
+    }
+
+    /// Returns once both private channels are shared.
+    async fn start(&mut self) -> Agent {
+        let mut agent = Agent::start(&self.sources, &self.group);
+        agent.observe(&mut self.group, 2, "the start").await;
+        agent
+    }
+
+    async fn change(&mut self, mut agent: Agent, row: &Row, change: Change) -> Agent {
+        let Row { key, value, .. } = row;
+        if change == Change::Reload {
+            self.set(key, value);
+            agent.run_until(&mut self.group, key, |agent, _| agent.has_reloaded()).await;
+            return agent;
+        }
+
+        agent.stop().await;
+        match change {
+            Change::Variable => {
+                self.sources.environment.push((table::find(key).unwrap().variable(), value.clone()))
+            }
+            Change::Flag => self.sources.flags.push(format!("{key}={value}")),
+            Change::File | Change::Reload => self.set(key, value),
+        }
+        Agent::start(&self.sources, &self.group)
+    }
+}
+
+/// Returns the limits of a row that do not bind.
+async fn failures(row: &Row, change: Change) -> Vec<String> {
+    let case = format!("{} = {} by {change:?}", row.key, row.value);
+    let mut operator = Operator::new();
+    let mut agent = Agent::start(&operator.sources, &operator.group);
+    agent.pay_rebate_fees(10);
+    let before = agent.observe(&mut operator.group, 2, &case).await;
+
+    let mut agent = operator.change(agent, row, change).await;
+    let private = if row.limits.contains(&Limit::NoPrivateChannels) { 0 } else { 2 };
+    let after = agent.observe(&mut operator.group, private, &case).await;
+    agent.stop().await;
+
+    let mut failures = Vec::new();
+    for limit in row.limits.iter().copied() {
+        if before.iter().all(|published| published.keeps(limit)) {
+            failures.push(format!("{case}: {limit:?} holds without the setting: {before:?}"));
+        }
+        let exceeding = after.iter().find(|published| !published.keeps(limit));
+        failures
+            .extend(exceeding.map(|published| format!("{case}: exceeds {limit:?}: {published:?}")));
+    }
+    failures
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_limit_binds_summaries_offers_loans_refreshes_and_private_channels() {
+    let rows = rows();
+    // Each agent has about 30 open files, and the usual limit is 1,024.
+    let agents = &tokio::sync::Semaphore::new(20);
+    let mut cases = Vec::new();
+    for row in &rows {
+        let is_node_wide = table::find(&row.key).is_some();
+        let is_possible = |change: &Change| match change {
+            Change::Reload => !is_node_wide || !table::needs_restart(&row.key, false),
+            Change::Variable => is_node_wide,
+            Change::File | Change::Flag => true,
+        };
+        for change in [Change::Reload, Change::File, Change::Variable, Change::Flag]
+            .into_iter()
+            .filter(is_possible)
+        {
+            cases.push(async move {
+                let _running = agents.acquire().await;
+                failures(row, change).await
+            });
+        }
+    }
+
+    let failures = join_all(cases).await.concat();
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
+fn every_setting_has_a_row() {
+    let node_keys = table::KNOBS.iter().filter(|knob| !table::is_version_1(knob));
+    let keys: BTreeSet<&str> = node_keys.chain(channels::KEYS).map(|knob| knob.key).collect();
+
+    let rows = rows();
+    let limiting = rows.iter().map(|row| row.key.splitn(3, '.').nth(2).unwrap_or(&row.key));
+    let listed: BTreeSet<&str> = limiting.chain(WITHOUT_LIMIT.iter().copied()).collect();
+    assert_eq!(&keys ^ &listed, BTreeSet::new(), "add these to `limits.rs`, or delete them there");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_limit_on_rebate_fees_needs_no_pass() {
+    let mut operator = Operator::new();
+    let agent = operator.start().await;
+    let opens_only = || {
+        let terms = agent.parts.cycles.with_budget(|state| state.member.participation(1));
+        terms.is_some_and(|terms| terms.opens_only())
+    };
+
+    assert!(!opens_only());
+    agent.pay_rebate_fees(1_501);
+    assert!(opens_only());
+    agent.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn privacy_lists_the_descriptions_of_both_ends_until_one_channel_is_withheld() {
+    let mut operator = Operator::new();
+    let mut agent = operator.start().await;
+    let counts = |agent: &Agent| {
+        let privacy = agent.parts.cycles.privacy().unwrap();
+        ["shared", "private_channels", "not_shared"]
+            .map(|list| privacy[list].as_array().unwrap().len())
+    };
+    assert_eq!(counts(&agent), [5, 4, 0]);
+
+    operator.set(&format!("channels.{}.share", Peer::Carol.channel()), "false");
+    agent.observe(&mut operator.group, 0, "share").await;
+    assert_eq!(counts(&agent), [3, 0, 2]);
+    assert!(agent.parts.cycles.status().unwrap().lines.concat().contains("share = false"));
+    agent.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leaving_starts_the_expiry_of_the_stored_private_channels() {
+    let mut operator = Operator::new();
+    let mut agent = operator.start().await;
+    let file = crate::store::DataDir::new(operator.directory.path()).rebate_channels();
+    let has_no_end = || std::fs::read_to_string(&file).unwrap().contains(r#""ended_ms":null"#);
+    assert!(has_no_end());
+
+    agent.link.view.send_replace(None);
+    agent.run_until(&mut operator.group, "the end", |_, _| !has_no_end()).await;
+    agent.stop().await;
+}

@@ -12,7 +12,7 @@
 //! prints the command that joins this example to it.
 
 use debal::Daemon;
-use debal::daemon::{EventKind, Mode};
+use debal::daemon::{ErrorKind, Event, EventKind, Mode};
 use std::time::Duration;
 
 #[tokio::main]
@@ -36,7 +36,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     match entered {
         Ok(()) => {}
         // A node that is in a group already resumes its membership by itself.
-        Err(debal::daemon::Error::Refused(reason)) => println!("{reason}"),
+        Err(error) if error.kind() == ErrorKind::Refused => println!("{error}"),
         Err(error) => return Err(error.into()),
     }
     if let Ok(invitation) = daemon.invite(Duration::from_secs(3_600)).await {
@@ -53,13 +53,28 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut events = daemon.events();
     loop {
         tokio::select! {
-            Some(event) = events.next() => match event.kind {
-                EventKind::CycleRolledBack => println!("{}. No funds moved", event.message),
-                _ => println!("{}", event.message),
-            },
+            Some(event) = events.next() => print_event(&event),
             _ = tokio::signal::ctrl_c() => break,
         }
     }
     daemon.stop().await;
     Ok(())
+}
+
+fn print_event(event: &Event) {
+    match (event.kind, &event.cycle) {
+        (EventKind::LeaderElected { epoch, leader: Some(leader), .. }, _) => {
+            println!("Epoch {epoch} has the leader {leader}")
+        }
+        (EventKind::CycleCommitted, Some(cycle)) => println!(
+            "Cycle {:.8} moved {} sat from {} to {}, and cost {} msat",
+            cycle.id,
+            cycle.amount_msat / 1_000,
+            cycle.source,
+            cycle.target,
+            cycle.cost_msat.unwrap_or(0),
+        ),
+        (EventKind::CycleRolledBack, _) => println!("{}. No funds moved", event.message),
+        _ => println!("{}", event.message),
+    }
 }

@@ -12,6 +12,8 @@ mod docs;
 mod features;
 #[path = "tidy/isolation.rs"]
 mod isolation;
+#[path = "tidy/released_node.rs"]
+mod released_node;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -248,7 +250,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/store", ""),
     ("agent/web", "text liquidity"),
     ("agent/liquidity", "types"),
-    ("agent/rebalance", "access fees learn liquidity types lnd cln text"),
+    ("agent/rebalance", "access cycles fees learn liquidity types lnd cln text"),
     ("agent/rebalance/joint", "cycles learn planner types rebalance"),
     ("agent/rebalance/keeper", "cycles fees fees-learn learn liquidity types rebalance text"),
     ("agent/lightning", "protocol crypto"),

@@ -13,13 +13,19 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
-pub mod arcs;
 pub mod forecast;
+#[doc(hidden)]
+pub mod gnn;
 pub mod model;
 pub mod needs;
 pub mod net;
 pub mod policy;
 pub mod rounds;
+
+/// The released name of `gnn`.
+pub mod arcs {
+    pub use crate::gnn::*;
+}
 
 /// One whole in parts per million.
 pub const MILLION: u32 = 1_000_000;

@@ -1,9 +1,9 @@
 //! A paying client for the node that the connection options name.
 
-use crate::cln::ClnPayer;
+use crate::engine::Payer;
+use crate::engine::cln::ClnPayer;
+use crate::engine::lnd::LndPayer;
 use crate::failure::Failure;
-use crate::lnd::LndPayer;
-use crate::node::Node;
 use debal_lnd::Prefer;
 use debal_lnd::payments::Payments;
 
@@ -13,7 +13,7 @@ pub use debal_access::Access;
 ///
 /// # Errors
 /// Two nodes, or an address, a certificate or a macaroon that cannot be used.
-pub fn node(access: &Access) -> Result<Box<dyn Node>, Failure> {
+pub fn node(access: &Access) -> Result<Box<dyn Payer>, Failure> {
     if let Some(socket) = access.cln_socket() {
         if access.names_lnd() {
             let text =

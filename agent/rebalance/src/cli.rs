@@ -4,15 +4,15 @@
 //! 5 nothing moved.
 
 use crate::access::{Access, node};
-use crate::ask::{Aim, Ask, LEAST_SAT};
+use crate::engine::stop::Stop;
 use crate::failure::Failure;
-use crate::map::Map;
-use crate::names::Names;
-use crate::options::Options;
-use crate::report::{Report, payment};
-use crate::run::{Terms, execute_ask, unix_s, usual_state};
-use crate::session::{Budget, Try};
-use crate::stop::Stop;
+use crate::search::graph::Map;
+use crate::search::names::Names;
+use crate::search::options::Options;
+use crate::search::report::{Report, payment};
+use crate::search::run::{Terms, execute_ask, unix_s, usual_state};
+use crate::search::session::{Budget, Try};
+use crate::search::targets::{Aim, Ask, LEAST_SAT};
 use crate::{moves, show};
 use clap::{CommandFactory, Parser};
 use debal_liquidity::Settings;
@@ -328,7 +328,16 @@ fn work(args: &Args, mut options: Options, err: &mut dyn Write) -> Result<Report
                 err.borrow_mut().write_all(show::wrapped(&format!("skipped: {text}")).as_bytes());
         };
         let request = (&ask, &terms, &options);
-        Ok(execute_ask(node.as_ref(), request, unix_s(), &mut tell, &mut note).await?.0.report)
+        Ok(execute_ask(
+            crate::search::RunNode::new(&*node),
+            request,
+            unix_s(),
+            &mut tell,
+            &mut note,
+        )
+        .await?
+        .0
+        .report)
     })
 }
 
@@ -384,7 +393,7 @@ mod tests {
     fn an_alias_with_an_exclamation_mark_is_named_and_not_excluded() {
         command().debug_assert();
         let drain = ask(&parse("--to-half --max-ppm 1 --from !ada").unwrap()).unwrap();
-        assert_eq!(drain.goal(), crate::request::Goal::Drain(50));
+        assert_eq!(drain.goal(), crate::search::request::Goal::Drain(50));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //!
 //! It must never show a figure without its unit.
 
-use crate::report::{Payment, Report, Row};
+use crate::search::report::{Payment, Report, Row};
 use debal_text::visible;
 
 pub(crate) fn wrapped(text: &str) -> String {
@@ -94,7 +94,7 @@ pub fn report(report: &Report) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::Reason;
+    use crate::search::report::Reason;
 
     #[test]
     fn a_channel_says_what_it_got_and_what_stands_in_the_way() {

@@ -5,8 +5,8 @@
 //! that payment. Nothing here may call a payment worth its fee because of today's fee rates: a
 //! refill lowers them.
 
-use crate::ask::{Aim, Ask};
-use crate::report::Report;
+use crate::search::report::Report;
+use crate::search::targets::{Aim, Ask};
 use debal_fees::Rules;
 use debal_fees::state::{Channel, NodeState};
 use debal_fees::worth::{Move, observed_demand, worth};
@@ -37,7 +37,7 @@ impl Suggestion {
     /// The order for this payment alone, at no more than it was to cost.
     #[must_use]
     pub fn ask(&self) -> Ask {
-        let max_ppm = crate::report::ppm(self.fee_msat, self.sat).saturating_add(1);
+        let max_ppm = crate::search::report::ppm(self.fee_msat, self.sat).saturating_add(1);
         let (from, to) = (vec![self.from.clone()], vec![self.to.clone()]);
         Ask { from, to, avoid: Vec::new(), aim: Aim::Amount(self.sat), max_ppm }
     }

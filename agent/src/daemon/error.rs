@@ -23,6 +23,45 @@ pub enum Error {
     Failed(String),
 }
 
+/// The kind of an [`Error`], which says what a program can do about it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum ErrorKind {
+    /// The configuration is invalid.
+    Config,
+    /// Another agent holds the data directory, or it cannot be locked.
+    Locked,
+    /// Stored data cannot be read or written.
+    Storage,
+    /// A file, socket or port cannot be used.
+    Io,
+    /// See [`Error::InvalidInput`].
+    InvalidInput,
+    /// See [`Error::Refused`].
+    Refused,
+    /// The same call may succeed later; see [`Error::Unavailable`].
+    Unavailable,
+    /// Any other failure.
+    Other,
+}
+
+impl Error {
+    /// Returns the kind of this error.
+    #[must_use]
+    pub const fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Start(error) if error.is_input() => ErrorKind::Config,
+            Self::Start(StartError::Lock(_)) => ErrorKind::Locked,
+            Self::Start(StartError::Io { .. } | StartError::Net(_)) => ErrorKind::Io,
+            Self::Start(_) => ErrorKind::Storage,
+            Self::InvalidInput(_) => ErrorKind::InvalidInput,
+            Self::Refused(_) => ErrorKind::Refused,
+            Self::Unavailable(_) => ErrorKind::Unavailable,
+            Self::Failed(_) => ErrorKind::Other,
+        }
+    }
+}
+
 impl From<ApiError> for Error {
     fn from(ApiError { kind, message }: ApiError) -> Self {
         match kind {

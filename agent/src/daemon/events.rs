@@ -1,6 +1,7 @@
 //! The daemon's events, as typed values.
 
-use super::Daemon;
+use super::{CycleReport, Daemon, NodeKey};
+use crate::events::detail::Detail;
 use crate::events::{AGENT_FAILED, Entry, Feed, FeedEvent, PASS_OVERDUE, TASK_FAILED};
 use std::time::{Duration, SystemTime};
 
@@ -14,6 +15,8 @@ pub struct Event {
     pub kind: EventKind,
     /// The details, for people.
     pub message: String,
+    /// The cycle that has committed, rolled back or become stuck.
+    pub cycle: Option<CycleReport>,
 }
 
 /// The kind of an [`Event`].
@@ -25,6 +28,8 @@ pub enum EventKind {
     LeaderElected {
         /// The epoch that it leads.
         epoch: u64,
+        /// The leader's node. It is `None` in an event that was converted from a bare log entry.
+        leader: Option<NodeKey>,
     },
     /// An epoch has ended without a leader.
     #[non_exhaustive]
@@ -68,9 +73,23 @@ pub enum EventKind {
 
 impl From<Entry> for Event {
     fn from(entry: Entry) -> Self {
+        Self::new(entry, None)
+    }
+}
+
+impl Event {
+    fn new(entry: Entry, detail: Option<Detail>) -> Self {
+        let mut leader = None;
+        let mut cycle = None;
+        match detail {
+            Some(Detail::Leader(node)) => leader = Some(node),
+            Some(Detail::Cycle(report)) => cycle = Some(report),
+            None => {}
+        }
+
         let (kind, message) = match (entry.what.election(), entry.what) {
             (Some((epoch, true)), _) => {
-                (EventKind::LeaderElected { epoch }, format!("Epoch {epoch} has a leader"))
+                (EventKind::LeaderElected { epoch, leader }, format!("Epoch {epoch} has a leader"))
             }
             (Some((epoch, false)), _) => {
                 (EventKind::EpochSkipped { epoch }, format!("Epoch {epoch} had no leader"))
@@ -79,7 +98,7 @@ impl From<Entry> for Event {
             (None, other) => (EventKind::Other, crate::events::kind(&other)),
         };
         let time = SystemTime::UNIX_EPOCH + Duration::from_millis(entry.at_unix_ms);
-        Self { time, kind, message }
+        Self { time, kind, message, cycle }
     }
 }
 
@@ -118,7 +137,10 @@ impl Events {
     pub async fn next(&mut self) -> Option<Event> {
         let page = self.feed.follow(self.cursor, 1).await;
         self.cursor = page.cursor;
-        page.entries.into_iter().next().map(|(_, entry)| entry.into())
+        page.entries
+            .into_iter()
+            .next()
+            .map(|(number, entry)| Event::new(entry, self.feed.detail(number)))
     }
 }
 

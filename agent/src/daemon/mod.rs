@@ -21,10 +21,11 @@ pub use debal_liquidity::Goal;
 pub use debal_liquidity::status::todo::{Priority, Remedy, TodoItem, TodoKind, TodoPeer};
 pub use debal_liquidity::{Mode, Request};
 // The estimates in the answer to `group_plan`, which `sim-cluster` reads.
+pub use crate::events::detail::CycleReport;
 #[doc(hidden)]
 pub use debal_rebalance::belief::{BalanceEstimate, Prediction};
 pub use debal_types::ChannelId;
-pub use error::Error;
+pub use error::{Error, ErrorKind};
 pub use events::{Event, EventKind, Events};
 pub use operations::{Rebalanced, Vote};
 pub use status::{ChannelStatus, GroupStatus, MemberChannel, MemberStatus, Network, Status};

@@ -1,6 +1,6 @@
 //! A daemon whose tasks panic.
 
-use super::{Builder, Daemon, EventKind, Mode};
+use super::{Builder, Daemon, ErrorKind, EventKind, Mode};
 use crate::supervisor::Task;
 use debal_cln_fake::{Fake, sample};
 use debal_lnd_lab::Lab;
@@ -132,4 +132,17 @@ async fn the_panic_of_each_task_of_a_group_ends_the_daemon() {
         daemon.create_group("test").await.unwrap();
         operator.make_panic(daemon, task).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_error_has_the_kind_of_its_cause() {
+    let fake = Fake::start(sample());
+    let operator = Operator::new().await;
+    let builder = operator.builder().core_lightning(fake.socket());
+    let kind = async |builder: Builder| builder.start().await.err().map(|error| error.kind());
+    assert_eq!(kind(builder.clone().theta(7.0)).await, Some(ErrorKind::Config));
+
+    let daemon = builder.clone().start().await.unwrap();
+    assert_eq!(kind(builder).await, Some(ErrorKind::Locked));
+    daemon.stop().await;
 }

@@ -1,5 +1,6 @@
 //! The event log. The history, metrics, notifications and the control socket all read it.
 
+pub(crate) mod detail;
 mod ring;
 
 pub use crate::compat::event::FeedEvent;
@@ -7,6 +8,7 @@ pub use ring::{Page, Ring};
 
 use crate::clock;
 use crate::compat::event::core_json;
+use detail::Detail;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -50,6 +52,10 @@ impl Entry {
 
 /// Logs an event and adds it to the feed, from where it reaches history and notifications.
 pub(crate) fn report(feed: &Feed, kind: &'static str, text: String) {
+    report_with(feed, kind, text, None);
+}
+
+pub(crate) fn report_with(feed: &Feed, kind: &'static str, text: String, detail: Option<Detail>) {
     // A program's own log may panic, and the report of that panic must still arrive.
     let _ = std::panic::catch_unwind(|| {
         if matches!(weight(kind), Some("warning" | "alarm")) {
@@ -58,7 +64,7 @@ pub(crate) fn report(feed: &Feed, kind: &'static str, text: String) {
             tracing::info!(kind, "{text}");
         }
     });
-    feed.push(Entry::now(FeedEvent::Agent { kind, text }));
+    feed.push_with(Entry::now(FeedEvent::Agent { kind, text }), detail);
 }
 
 /// The entries after a cursor. Waits up to a second if there are none.

@@ -1,6 +1,7 @@
 //! Turns changes of the group's state into events, each reported once.
 
 use super::status::{list, name_of};
+use crate::events::detail::Detail;
 use crate::events::report;
 use crate::events::{Entry, Feed, FeedEvent};
 use crate::node::NodeClient;
@@ -94,7 +95,7 @@ impl Alerts {
             let elapsed_ms = group.charter().epoch_ms.saturating_sub(group.epoch_remaining_ms(now));
             let round = group.leader_round().unwrap_or(0);
             let event = FeedEvent::epoch_certified(epoch, leader.identity, round, elapsed_ms);
-            self.feed.push(Entry::now(event));
+            self.feed.push_with(Entry::now(event), Some(Detail::Leader(leader.node)));
             if std::mem::take(&mut self.leaderless) >= LEADERLESS_EPOCHS {
                 report(&self.feed, NEWS, "The group has a leader again".to_owned());
             }

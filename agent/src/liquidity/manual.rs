@@ -15,13 +15,15 @@ use debal_keeper::ApprovalQueue;
 use debal_liquidity::{Book, Method, Outcome, Reservation, Settings};
 use debal_rebalance::Options;
 use debal_rebalance::ask::{Aim, Ask};
+use debal_rebalance::engine::Payer;
 use debal_rebalance::journal::Journal;
 use debal_rebalance::map::{Key, Map};
 use debal_rebalance::moves;
 use debal_rebalance::names::Names;
-use debal_rebalance::node::{ChannelAliases, Node};
+use debal_rebalance::node::ChannelAliases;
 use debal_rebalance::report::Report;
-use debal_rebalance::run::{self, rebalance_with, usual_state};
+use debal_rebalance::search::RunNode;
+use debal_rebalance::search::run::{self, execute_ask, usual_state};
 use debal_rebalance::session::{Budget, Try};
 use debal_store::history::MoveRow;
 use debal_types::ChannelId;
@@ -109,7 +111,7 @@ pub(crate) struct OrderReport {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum IdentifyError {
     #[error(transparent)]
-    Node(#[from] debal_rebalance::node::Error),
+    Node(#[from] debal_rebalance::engine::PayerError),
     #[error("{}: {source}", .path.display())]
     Directory { path: PathBuf, source: std::io::Error },
 }
@@ -172,7 +174,7 @@ impl Manual {
     }
 
     /// Learns the node's key. Its state directory tells `debal profit` whose payments are ours.
-    pub(super) async fn identify(&self, node: &dyn Node) -> Result<(), IdentifyError> {
+    pub(super) async fn identify(&self, node: &dyn Payer) -> Result<(), IdentifyError> {
         if self.key.get().is_none() {
             let key = node.info().await?.key;
             let path = moves::place(&self.directory, &key);
@@ -344,9 +346,10 @@ impl Manual {
                 tracing::warn!(%error, "failed to record a manual payment");
             }
         };
-        let payer = self.node.graph.payer(&*node, now_s());
-        let report = rebalance_with(&payer, ask, &terms, &options, now_s(), &mut log).await;
-        report.map_err(|failure| match failure.code {
+        let node = RunNode::new(&*node).with_graph(&self.node.graph);
+        let ended =
+            execute_ask(node, (ask, &terms, &options), now_s(), &mut log, &mut |_| {}).await;
+        ended.map(|(result, _)| result.report).map_err(|failure| match failure.code {
             1 => ApiError::failed(failure.message),
             _ => ApiError::invalid(failure.message),
         })

@@ -48,7 +48,7 @@ use crate::supervisor::{Supervisor, Task};
 use debal_fees_manager::FeeMetrics;
 use debal_keeper::{ApprovalQueue, ChannelIds, Mode};
 use debal_liquidity::status::todo::PaymentFindings;
-use debal_rebalance::node::Node;
+use debal_rebalance::engine::Payer;
 use debal_types::ChannelId;
 use manual::Manual;
 use method::Methods;
@@ -118,7 +118,7 @@ impl ManagerConfig {
 pub(crate) struct ManagerBuilder {
     context: Context,
     config: ManagerConfig,
-    payer: Box<dyn Node + Send>,
+    payer: Box<dyn Payer>,
     approvals: Arc<ApprovalQueue>,
     fee_approvals: Arc<Approvals>,
     methods: Methods,
@@ -132,7 +132,7 @@ impl ManagerBuilder {
     pub(crate) fn new(
         context: Context,
         config: ManagerConfig,
-        payer: Box<dyn Node + Send>,
+        payer: Box<dyn Payer>,
     ) -> Result<Self, ConfigError> {
         let directory = &context.store.directory;
         let budget = directory.open_budget().map_err(invalid)?;

@@ -6,7 +6,8 @@ use super::{LiquidityManager, Shared};
 use debal_fees_manager::Heard;
 use debal_keeper::judge::channel_state;
 use debal_liquidity::{ChannelState, PassCause, PassTrigger, Request};
-use debal_rebalance::node::{Channel, Node};
+use debal_rebalance::engine::Payer;
+use debal_rebalance::node::Channel;
 use debal_types::ChannelId;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,13 +25,13 @@ const INSUFFICIENT_BALANCE: &str = "INSUFFICIENT_BALANCE";
 
 pub(super) struct RequestWatcher<'a> {
     shared: &'a Shared,
-    node: &'a dyn Node,
+    node: &'a dyn Payer,
     trigger: RefCell<PassTrigger>,
     started: Instant,
 }
 
 impl<'a> RequestWatcher<'a> {
-    pub(super) fn new(shared: &'a Shared, node: &'a dyn Node) -> Self {
+    pub(super) fn new(shared: &'a Shared, node: &'a dyn Payer) -> Self {
         Self { shared, node, trigger: RefCell::default(), started: Instant::now() }
     }
 

@@ -146,7 +146,7 @@ impl<'a> Rounds<'a> {
 
     async fn round(&mut self) -> Result<(), KeeperError> {
         self.is_staggered = false;
-        let identified = self.shared.manual.identify(self.keeper.node).await;
+        let identified = self.shared.manual.identify(&*self.keeper.payer()).await;
         identified.map_err(|error| KeeperError::Node(error.to_string()))?;
         self.resolve_open_payments().await;
         self.shared.manual.refresh();

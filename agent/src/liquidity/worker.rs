@@ -13,7 +13,8 @@ use debal_fees_manager::{FIRST_PAUSE, FeeNode, Listener, listen};
 use debal_keeper::Keeper;
 use debal_keeper::keeper::{Last, News};
 use debal_keeper::pass::OwnRecords;
-use debal_rebalance::node::Node;
+use debal_rebalance::compat::PayerRef;
+use debal_rebalance::engine::Payer;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -24,7 +25,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// Failed forwards queued for the history; a full queue makes the stream wait.
 const FAILED_FORWARDS_QUEUE: usize = 10_000;
 
-pub(super) async fn run(shared: &Shared, node: &dyn Node, stopping: watch::Receiver<bool>) {
+pub(super) async fn run(shared: &Shared, node: &dyn Payer, stopping: watch::Receiver<bool>) {
     let probe = shared.context.node.probe();
     tokio::select! {
         () = manage(shared, node, &probe, stopping) => {}
@@ -36,7 +37,7 @@ pub(super) async fn run(shared: &Shared, node: &dyn Node, stopping: watch::Recei
 
 async fn manage(
     shared: &Shared,
-    node: &dyn Node,
+    node: &dyn Payer,
     probe: &Probe,
     mut stopping: watch::Receiver<bool>,
 ) {
@@ -67,7 +68,7 @@ async fn manage(
     }
     let keeper = Keeper {
         desk: Arc::clone(approvals),
-        node,
+        node: &PayerRef::new(node),
         state: Some(context.store.directory.path().to_owned()),
         tell: Box::new(|News { kind, text }| report(&context.feed, kind, text)),
         // Other nodes' fees change slowly, and a failed HTLC corrects them.

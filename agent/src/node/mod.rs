@@ -28,8 +28,8 @@ use debal_lnd::payments::Payments;
 use debal_lnd::payments::rebates::Rebates;
 use debal_lnd::{ClosedChannel, Config, Grant, Lnd, Place, PlaceError, Prefer};
 use debal_rebalance::cln::ClnPayer;
+use debal_rebalance::engine::Payer;
 use debal_rebalance::lnd::LndPayer;
-use debal_rebalance::node::Node;
 use debal_rebalance::rebates::{ClnRebates, LndRebates, RebateNode};
 use debal_settle::peers::PeerLink;
 use ldk::{LdkFees, LdkPayer, LdkRebates};
@@ -100,7 +100,7 @@ impl NodeClient {
     }
 
     /// Sends circular payments.
-    pub(crate) fn payer(&self) -> Result<Box<dyn Node + Send>, ConfigError> {
+    pub(crate) fn payer(&self) -> Result<Box<dyn Payer>, ConfigError> {
         Ok(match &self.access {
             NodeAccess::Lnd(place) => {
                 Box::new(LndPayer::new(Payments::new(client_config(place)?).map_err(invalid)?))
@@ -113,7 +113,7 @@ impl NodeClient {
     }
 
     /// The same, but an LDK node shows no graph, so that no circular payment is quoted for it.
-    pub(crate) fn payer_without_ldk_routes(&self) -> Result<Box<dyn Node + Send>, ConfigError> {
+    pub(crate) fn payer_without_ldk_routes(&self) -> Result<Box<dyn Payer>, ConfigError> {
         let NodeAccess::Ldk { address, token } = &self.access else { return self.payer() };
         Ok(Box::new(LdkPayer::without_graph(LdkNode::at(address, token).map_err(invalid)?)))
     }

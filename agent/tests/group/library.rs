@@ -3,7 +3,7 @@
 use crate::cycles::has_htlcs;
 use crate::harness::{Harness, ring};
 use debal::Daemon;
-use debal::daemon::{ChannelId, Error, EventKind, Events, Mode, Request, Status, Vote};
+use debal::daemon::{ChannelId, Error, Event, EventKind, Events, Mode, Request, Status, Vote};
 use debal_test_support::{needs, wait_for_async};
 use std::time::Duration;
 
@@ -20,9 +20,16 @@ async fn start(harness: &Harness, node: usize) -> Daemon {
     builder.start().await.unwrap()
 }
 
-async fn next_of(events: &mut Events, is_wanted: impl Fn(EventKind) -> bool) {
-    let found = async { while !is_wanted(events.next().await.unwrap().kind) {} };
-    tokio::time::timeout(LIMIT, found).await.unwrap();
+async fn next_of(events: &mut Events, is_wanted: impl Fn(EventKind) -> bool) -> Event {
+    let found = async {
+        loop {
+            let event = events.next().await.unwrap();
+            if is_wanted(event.kind) {
+                return event;
+            }
+        }
+    };
+    tokio::time::timeout(LIMIT, found).await.unwrap()
 }
 
 fn emptiest(status: &Status) -> ChannelId {
@@ -67,7 +74,10 @@ fn a_program_forms_a_group_follows_its_events_and_rebalances() {
         assert!(matches!(founder.create_group("second").await, Err(Error::Refused(_))));
         let invitation = founder.invite(Duration::from_secs(600)).await.unwrap().encode();
         guest.join(invitation.parse().unwrap()).await.unwrap();
-        next_of(&mut events, |kind| matches!(kind, EventKind::LeaderElected { .. })).await;
+        next_of(&mut events, |kind| {
+            matches!(kind, EventKind::LeaderElected { leader: Some(_), .. })
+        })
+        .await;
 
         let status = guest.request_rebalance().await.unwrap();
         let group = status.group.as_ref().unwrap();
@@ -87,6 +97,44 @@ fn a_program_forms_a_group_follows_its_events_and_rebalances() {
 
         guest.leave_group().await.unwrap();
         assert!(guest.status().group.is_none());
+        guest.stop().await;
+        founder.stop().await;
+    });
+}
+
+#[needs(lnd)]
+#[test]
+fn a_program_learns_the_leader_and_its_part_in_a_cycle_as_typed_values() {
+    let harness = Harness::new(3, &ring(3, 100));
+    harness.configure(0, "group", &harness.targets(1, 2));
+    harness.configure(2, "group", &harness.targets(0, 1));
+    let start = async |node| {
+        // Without a mode, only cycles run.
+        let builder = Daemon::builder().config_file(harness.data_dir(node).join("debal.toml"));
+        builder.epoch_length(Duration::from_secs(6)).start().await.unwrap()
+    };
+
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let founder = start(0).await;
+        let guest = start(2).await;
+        let depleted = emptiest(&founder.request_rebalance().await.unwrap());
+        founder.create_group("typed").await.unwrap();
+        let mut events = founder.events();
+        let elected =
+            next_of(&mut events, |kind| matches!(kind, EventKind::LeaderElected { .. })).await;
+        let EventKind::LeaderElected { leader, .. } = elected.kind else { unreachable!() };
+        assert_eq!(leader.unwrap().to_string(), harness.key(0));
+
+        guest.join(founder.invite(LIMIT).await.unwrap()).await.unwrap();
+        let cycle =
+            next_of(&mut events, |kind| kind == EventKind::CycleCommitted).await.cycle.unwrap();
+        let listed = crate::cycles::cycles(&harness, 0);
+        let listed = listed.iter().find(|listed| listed["id"] == cycle.id).unwrap();
+        assert_eq!(cycle.target, depleted);
+        assert_eq!(listed["from"], cycle.source.to_string());
+        assert_eq!(listed["amount_msat"], cycle.amount_msat);
+        assert_eq!(listed["cost_msat"], cycle.cost_msat.unwrap());
+
         guest.stop().await;
         founder.stop().await;
     });

@@ -1,6 +1,6 @@
 //! Selects the rule or the learned policy to set a channel's need, and keeps the other's advice.
 
-use crate::judge::Wish;
+use crate::survey::Wish;
 use debal_learn::needs::NeedModel;
 use debal_liquidity::status::{PolicyAdvice, PolicyRequest};
 

@@ -2,9 +2,9 @@
 //!
 //! A change counts only once it is on disk, so no crash lets a budget be exceeded.
 
-use crate::identity::ChannelIds;
+use crate::channel_ids::ChannelIds;
 use debal_liquidity::Proposal;
-use debal_rebalance::node::ChannelAliases;
+use debal_rebalance::engine::node::ChannelAliases;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs::File;

@@ -1,7 +1,7 @@
 //! The book across crashes.
 
 use super::*;
-use crate::terms::{Mode, Terms};
+use crate::config::{Mode, Terms};
 
 const HOUR_S: u64 = 3_600;
 const DAY_S: u64 = 86_400;

@@ -1,8 +1,8 @@
 //! The node's own payments in a pass: the liquidity that is kept for them, and the node's totals.
 
-use crate::judge::{Survey, channel_state};
 use crate::outages::{Link, Outages};
 use crate::pass::{Deletion, OwnRecords};
+use crate::survey::{Survey, channel_state};
 use crate::{Event, GroupOffers, GroupTerms};
 use debal_cycles::lending::WAIT_EPOCHS;
 use debal_fees_learn::traffic::{OwnDemand, OwnFlow};
@@ -11,8 +11,8 @@ use debal_liquidity::capacity::{
     Reading, RoleProposal, Usage,
 };
 use debal_liquidity::{Book, ChannelState};
-use debal_rebalance::map::{Edge, Key};
-use debal_rebalance::node::Channel;
+use debal_rebalance::engine::node::Channel;
+use debal_rebalance::search::graph::{Edge, Key};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A reserve is a multiple of this part of the capacity, because a group sees what is withheld.

@@ -1,19 +1,21 @@
 //! Executes a circular payment: check again, reserve on disk, pay, record the cost.
 
 use crate::book::BookError;
-use crate::judge::channel_state;
-use crate::keeper::{Done, Keeper, KeeperError};
-use crate::look::{Floored, LONG_S};
-use crate::terms::{Mode, part};
+use crate::config::{Mode, part};
+use crate::runner::{Done, Keeper, KeeperError};
+use crate::snapshot::STUCK_AFTER_S;
+use crate::survey::channel_state;
 use debal_liquidity::payback::Bought;
 use debal_liquidity::{
     Method, Need, Origin, Outcome, Policy, Proposal, Reason, Reservation, fee_text,
 };
-use debal_rebalance::map::Key;
-use debal_rebalance::node::{Channel, Info};
-use debal_rebalance::report::{Attempt, ppm};
-use debal_rebalance::session::Budget;
-use debal_rebalance::{Options, Request, pay, run};
+use debal_rebalance::engine::node::{Channel, Info};
+use debal_rebalance::engine::{self, PayerError};
+use debal_rebalance::search::graph::Key;
+use debal_rebalance::search::report::{Attempt, ppm};
+use debal_rebalance::search::session::Budget;
+use debal_rebalance::search::{RunNode, run};
+use debal_rebalance::{Options, Request};
 use std::collections::BTreeMap;
 
 /// The options of a route search. Its channels and its fee limit are decided before it.
@@ -67,10 +69,10 @@ impl Keeper<'_> {
         if policy.mode == Mode::Observe {
             return Err(KeeperError::Node("no payments are made in observe mode".to_owned()));
         }
-        let failed = |error: debal_rebalance::node::Error| KeeperError::Node(error.to_string());
-        let Info { key, height, .. } = self.node.info().await.map_err(failed)?;
+        let failed = |error: PayerError| KeeperError::Node(error.to_string());
+        let Info { key, height, .. } = self.payer().info().await.map_err(failed)?;
         self.close_interrupted(&key, now_s)?;
-        let channels = self.node.channels().await.map_err(failed)?;
+        let channels = self.payer().channels().await.map_err(failed)?;
         let reserved = match self.recheck(proposal, &policy, (&channels, height), now_s) {
             Ok(current) => {
                 let held = self.desk.update(|book| book.reserve(&current, &policy, now_s))?;
@@ -124,7 +126,7 @@ impl Keeper<'_> {
         let (stuck, cooldown_s) = self.desk.book(|book| {
             let left_s =
                 book.read().cooldown_left_s(Method::Circular, pair, policy.cooldown_s, now_s);
-            (book.stuck(LONG_S, now_s), left_s)
+            (book.stuck(STUCK_AFTER_S, now_s), left_s)
         });
         let capacity = self.desk.capacity().unwrap_or_default();
         let state = |id: u64| {
@@ -166,11 +168,12 @@ impl Keeper<'_> {
         // The outgoing amount includes the fee, and the search keeps room for it.
         let fee_sat = sat.saturating_mul(max_ppm) / 1_000_000;
         let most = sat.saturating_add(fee_sat).saturating_add(max_ppm).saturating_add(1);
-        let payer = self.last.graph.payer(self.node, now_s);
-        let node = Floored { node: &payer, most: BTreeMap::from([(from, most)]) };
+        let payer = self.payer();
+        let node = RunNode::new(&*payer).with_graph(&self.last.graph);
         let budget = Budget { run_msat: Some(held.max_cost_msat), day_msat: None };
         let terms = run::Terms { budget, state: self.state.clone(), ..run::Terms::default() };
         let mut options = search_options(policy);
+        options.send_limits_sat = BTreeMap::from([(from, most)]);
         options.stop = Some(self.desk.stop_signal());
         options.arrival_ceiling_sat = arrival_ceiling_sat(&proposal.need, policy, channels);
         options.avoided_hops = self.last.memory.partner_hops.avoided(sat);
@@ -178,7 +181,7 @@ impl Keeper<'_> {
         options.records_moves = true;
         let mark = self.desk.update(|book| book.mark_purchase(held.id))?;
         options.label = mark.map(|mark| mark.to_string());
-        let result = match run::execute(&node, &request, &terms, &options, now_s).await {
+        let result = match run::execute(node, &request, &terms, &options, now_s).await {
             Ok(result) => result,
             Err(error) => {
                 if !error.may_have_paid() {
@@ -193,8 +196,8 @@ impl Keeper<'_> {
         for Attempt { payment, .. } in &result.attempts {
             match &payment.outcome {
                 // A stuck payment may still cost its fee.
-                pay::Outcome::Hangs => cost_msat = cost_msat.saturating_add(payment.fee_msat),
-                pay::Outcome::NotSent(why) => reason = Some(why),
+                engine::Outcome::Hangs => cost_msat = cost_msat.saturating_add(payment.fee_msat),
+                engine::Outcome::NotSent(why) => reason = Some(why),
                 _ => {}
             }
         }
@@ -228,11 +231,12 @@ impl Keeper<'_> {
     /// [`KeeperError::Node`].
     pub async fn end_open(&mut self) -> Result<(), KeeperError> {
         let Some(state) = self.state.clone() else { return Ok(()) };
-        let info = self.node.info().await.map_err(|error| KeeperError::Node(error.to_string()))?;
+        let info =
+            self.payer().info().await.map_err(|error| KeeperError::Node(error.to_string()))?;
         if run::count_open(&state, &info.key) == 0 {
             return Ok(());
         }
-        let ended = run::end_open(self.node, &state).await;
+        let ended = run::end_open(&*self.payer(), &state).await;
         let ended = ended.map_err(|failure| KeeperError::Node(failure.message))?;
         if ended > 0 {
             self.report("refill_ended", format!("Resolved {ended} payments from a previous run"));

@@ -1,7 +1,7 @@
 //! The demand model's estimates, as a pass uses them: the fee of a rebalance is certain, and what
 //! it sells is not.
 
-use crate::judge::Survey;
+use crate::survey::Survey;
 use debal_fees::NodeState;
 use debal_fees::worth::{Activity, Demand};
 use debal_fees_learn::traffic::{ChannelDemand, Expectation};

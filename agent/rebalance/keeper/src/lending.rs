@@ -2,13 +2,13 @@
 //! its own payments from passing a shortage to a trusted member.
 
 use crate::NodeSnapshot;
-use crate::group::{GroupOffers, GroupTerms};
-use crate::judge::Survey;
-use crate::terms::part;
+use crate::config::part;
+use crate::offers::{GroupOffers, GroupTerms};
+use crate::survey::Survey;
 use debal_cycles::NodeKey;
 use debal_cycles::lending::{Band, CorrectionState, Lending, LendingLimits, Loan, RequestTarget};
 use debal_liquidity::{ChannelState, Mode, Need, Request};
-use debal_rebalance::map::Key;
+use debal_rebalance::search::graph::Key;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The band of a peer that the operator has excluded in both directions.

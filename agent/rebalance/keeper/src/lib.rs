@@ -7,34 +7,32 @@
 //!
 //! | module | holds |
 //! | --- | --- |
-//! | [`terms`] | the basic configuration |
-//! | [`book`] | the book's file, and HTLCs that are stuck |
-//! | [`look`] | a snapshot of the node, and a node that cannot pay |
-//! | [`judge`] | the value of each channel's need |
-//! | [`quote`] | quotes for circular payments |
-//! | [`keeper`] | the reading of the node for a pass, and one circular payment |
-//! | [`desk`] | the state that the operator reads and approves |
+//! | `runner`, `snapshot`, `graph` | the reading of the node for a pass |
+//! | `pass` | the decision of a pass, without IO |
+//! | `survey`, `value`, `need` | the value of each channel's liquidity, and its need |
+//! | `offers`, `lending` | the offers and loans for a group |
+//! | [`quote`], `circular` | the price and the execution of a circular payment |
+//! | [`book`], `payback`, `approvals` | the budget's file, the payback limit and the approval queue |
+//! | `compat` | released interfaces that the agent no longer uses |
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 mod advice;
+mod approvals;
 pub mod book;
 #[doc(hidden)]
 pub mod capacity;
+mod channel_ids;
 mod circular;
 mod compat;
+mod config;
 mod demand;
-pub mod desk;
 #[doc(hidden)]
 pub mod graph;
-mod group;
-mod identity;
-pub mod judge;
-pub mod keeper;
 #[doc(hidden)]
 pub mod lending;
-pub mod look;
 mod need;
+mod offers;
 mod outages;
 mod parallel;
 #[doc(hidden)]
@@ -46,16 +44,19 @@ pub mod preview;
 pub mod quote;
 mod report;
 mod requests;
-pub mod terms;
+mod runner;
+mod snapshot;
+mod survey;
 mod value;
 
 pub use advice::Advisor;
+pub use approvals::{ApprovalQueue, Desk, NotOpen};
 pub use book::{Book, BookError, Refill};
-pub use desk::{ApprovalQueue, Desk, NotOpen};
-pub use group::{GroupOffers, GroupTerms, note_cycle_purchases};
-pub use identity::ChannelIds;
-pub use keeper::{Eyes, Keeper, KeeperError, StateSource, Trouble};
+pub use channel_ids::ChannelIds;
+pub use compat::{desk, judge, keeper, look, terms};
+pub use config::{Mode, Terms};
+pub use offers::{GroupOffers, GroupTerms, note_cycle_purchases};
 pub use requests::AnsweredRequest;
-pub use terms::{Mode, Terms};
+pub use runner::{Eyes, Keeper, KeeperError, StateSource, Trouble};
 #[doc(hidden)]
-pub use {desk::Picture as PassSummary, keeper::News as Event, look::Look as NodeSnapshot};
+pub use {approvals::Picture as PassSummary, runner::News as Event, snapshot::NodeSnapshot};

@@ -4,7 +4,7 @@
 //! it drains. The learned policy can take the rule's place. Neither exceeds the valuation.
 
 use crate::advice::Advice;
-use crate::judge::{Survey, Verdict, Wish, signed};
+use crate::survey::{Survey, Verdict, Wish, signed};
 use debal_fees::worth::{Demand, Worth};
 use debal_learn::needs::{NeedModel, Observation};
 use debal_liquidity::{ChannelState, Deficit, Method, Need, Origin, Reason};

@@ -1,10 +1,10 @@
 //! The channels with one peer count as one, because the node forwards over whichever has the
 //! balance. A channel on which the operator has set a target is managed by itself.
 
-use crate::judge::Survey;
+use crate::survey::Survey;
 use debal_liquidity::{ChannelState, Deficit, Need, Origin, Reason};
-use debal_rebalance::map::Key;
-use debal_rebalance::node::Channel;
+use debal_rebalance::engine::node::Channel;
+use debal_rebalance::search::graph::Key;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 

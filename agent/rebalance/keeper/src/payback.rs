@@ -1,9 +1,9 @@
 //! Connects the payback limit to a pass: the sales that it credits, the bids and consents that it
 //! bounds, and what the operator is told.
 
-use crate::identity::ChannelIds;
-use crate::judge::{Grounds, Survey, plain};
+use crate::channel_ids::ChannelIds;
 use crate::pass::Inputs;
+use crate::survey::{Grounds, Survey, plain};
 use crate::{Event, PassSummary};
 use debal_cycles::{Attempt, Member, NodeKey, Offer, PaybackRoom, RebatePayment, Tier};
 use debal_fees::state::Forward;
@@ -12,9 +12,9 @@ use debal_liquidity::payback::{
     RebateFee, Scope,
 };
 use debal_liquidity::{Book, Need, Policy, fee_text, thousands};
-use debal_rebalance::map::Key;
-use debal_rebalance::names::hex;
-use debal_rebalance::node::Channel;
+use debal_rebalance::engine::node::Channel;
+use debal_rebalance::search::graph::Key;
+use debal_rebalance::search::names::hex;
 use std::collections::BTreeMap;
 
 const DAY_S: u64 = 86_400;

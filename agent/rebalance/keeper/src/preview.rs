@@ -1,7 +1,7 @@
 //! The offers that a node outside a group would make as a member.
 
-use crate::group::{Bidding, GroupOffers, GroupTerms};
-use crate::judge::Survey;
+use crate::offers::{Bidding, GroupOffers, GroupTerms};
+use crate::survey::Survey;
 use debal_cycles::Tier;
 use debal_liquidity::{Mode, Need, Policy};
 use std::collections::BTreeMap;

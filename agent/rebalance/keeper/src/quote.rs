@@ -3,14 +3,13 @@
 //! Prices come from a dry run over a snapshot of the node; no HTLC leaves for them.
 
 use crate::circular::search_options;
-use crate::judge::{Survey, percent};
-use crate::look::Still;
+use crate::survey::{Survey, percent};
 use crate::{NodeSnapshot, terms};
 use debal_cycles::limits::TIERS;
 use debal_cycles::{Tier, Tiers};
 use debal_liquidity::{ChannelState, Method, Need, Origin, Policy, Quote, Reason, Source};
-use debal_rebalance::node::HopResult;
-use debal_rebalance::report::{Attempt, Shortfall, ppm};
+use debal_rebalance::engine::node::HopResult;
+use debal_rebalance::search::report::{Attempt, Shortfall, ppm};
 use debal_rebalance::{Quoter, Request, RoutingHistory};
 use std::collections::BTreeMap;
 
@@ -150,10 +149,10 @@ impl Survey<'_> {
         let max_ppm = self.policy.max_price_ppm(need, Method::Circular, need.value_ppm());
         let request =
             Request::new(sources.keys().copied().collect(), need.channel, need.amount_sat, max_ppm);
-        let node = Still { look: self.node, most: sources };
         let mut options = search_options(&self.policy);
         options.avoided_hops = self.partner_hops.avoided(need.amount_sat);
-        let plan = quoter.plan(&node, &request, &options).await;
+        options.send_limits_sat = sources;
+        let plan = quoter.plan_over(self.node.channels.clone(), &request, &options).await;
         let mut plan = plan.map_err(|error| error.to_string())?;
         if plan.report.moved_sat == 0 {
             return Ok(vec![Err(self.no_route(need, plan.shortfalls.remove(&need.channel)))]);

@@ -1,11 +1,11 @@
 //! The last pass and the book as typed reports.
 
 use crate::PassSummary;
+use crate::approvals::{ApprovalQueue, State};
 use crate::book::Pending;
-use crate::desk::{ApprovalQueue, State};
-use crate::judge::{Verdict, percent};
+use crate::config::{Mode, part};
 use crate::requests::AnsweredRequest;
-use crate::terms::{Mode, part};
+use crate::survey::{Verdict, percent};
 use debal_liquidity::payback::Account;
 use debal_liquidity::status::todo::HeldBack;
 use debal_liquidity::status::{
@@ -13,8 +13,8 @@ use debal_liquidity::status::{
     Scid, Side, Status, StuckHtlc,
 };
 use debal_liquidity::{Origin, Policy, Proposal};
-use debal_rebalance::names::hex;
-use debal_rebalance::node::Channel;
+use debal_rebalance::engine::node::Channel;
+use debal_rebalance::search::names::hex;
 use debal_types::ChannelId;
 
 const fn msat(sat: u64) -> u64 {
@@ -156,7 +156,7 @@ fn fee_value(verdict: &Verdict, policy: &Policy) -> FeeValue {
     FeeValue {
         fee_before_ppm,
         fee_after_ppm,
-        worth_ppm: verdict.wish.map_or(0, |wish| crate::judge::signed(wish.worth_ppm())),
+        worth_ppm: verdict.wish.map_or(0, |wish| crate::survey::signed(wish.worth_ppm())),
         demand_out_msat_per_day: verdict.demand.out_msat_per_day,
         demand_in_msat_per_day: verdict.demand.in_msat_per_day,
         fee_max_ppm: policy.fee_max_ppm,

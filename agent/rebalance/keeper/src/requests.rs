@@ -1,11 +1,11 @@
 //! A pass's rebalancing requests: the needs that they make under the `thresholds` policy, and the
 //! answer to each.
 
-use crate::judge::{Survey, Verdict, percent};
+use crate::survey::{Survey, Verdict, percent};
 use debal_fees::worth::Demand;
 use debal_fees_learn::traffic::OwnDemand;
 use debal_liquidity::{ChannelState, GoalEffects, Method, Need, Proposal, Reason, Request};
-use debal_rebalance::node::Channel;
+use debal_rebalance::engine::node::Channel;
 use debal_types::ChannelId;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

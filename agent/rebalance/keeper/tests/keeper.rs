@@ -30,11 +30,16 @@ use debal_keeper::{
     keeper::{Last, News},
 };
 use debal_liquidity::{ChannelSettings, Method, Need, Policy, Proposal, Quote, Reason};
+use debal_rebalance::engine::NodeKey;
+use debal_rebalance::engine::node::{
+    Arrival, Channel, ChannelAliases, Graph, HopResult, Info, OpenHtlc, Payment, PaymentStatus,
+    SendResult,
+};
+use debal_rebalance::engine::payer::{
+    HoldRequest, Payer, PaymentHash, PaymentSecret, Preimage, Result,
+};
 use debal_rebalance::map::{Edge, Key};
 use debal_rebalance::model::{Network, read};
-use debal_rebalance::node::{
-    Arrival, Channel, End, Graph, Info, Node, OpenHtlc, Payment, Result, Standing,
-};
 use debal_types::ChannelId;
 use serde_json::{Value, json};
 use std::cell::RefCell;
@@ -123,8 +128,11 @@ impl World {
     }
 }
 
+// For the released field `Keeper::node`.
+debal_rebalance::impl_released_node!(World);
+
 #[async_trait]
-impl Node for World {
+impl Payer for World {
     async fn info(&self) -> Result<Info> {
         self.network.info().await
     }
@@ -148,39 +156,63 @@ impl Node for World {
         graph.edges.retain(|edge| edge.id != self.unlisted.load(Ordering::Relaxed));
         self.gossip.lock().unwrap().whole(graph)
     }
-    async fn edges(&self, nodes: &[Key], channels: &[u64]) -> Result<Option<Vec<Edge>>> {
+    async fn edges(&self, nodes: &[NodeKey], channels: &[ChannelId]) -> Result<Option<Vec<Edge>>> {
         let me = self.network.info().await?.key;
         let mut edges = self.network.graph().await?.edges;
-        let is_named = |end: &Key| *end == me || nodes.contains(end);
-        edges.retain(|edge| edge.ends.iter().any(is_named) || channels.contains(&edge.id));
+        let is_named = |end: &Key| *end == me || nodes.contains(&(*end).into());
+        edges.retain(|edge| {
+            edge.ends.iter().any(is_named) || channels.contains(&ChannelId(edge.id))
+        });
         Ok(self.gossip.lock().unwrap().single(edges))
     }
-    async fn hold(&self, hash: [u8; 32], msat: u64) -> Result<[u8; 32]> {
-        self.network.hold(hash, msat).await
+    async fn ready(&self) -> Result<()> {
+        Ok(())
     }
-    async fn send(&self, payment: &Payment) -> Result<End> {
-        if let Some(end) = self.gossip.lock().unwrap().next_failure.take() {
-            return Ok(end);
-        }
+
+    async fn channel_aliases(&self) -> Result<Vec<ChannelAliases>> {
+        Ok(Vec::new())
+    }
+
+    async fn channel_points(&self) -> Result<Option<Vec<ChannelAliases>>> {
+        Ok(None)
+    }
+
+    async fn hop_results(&self) -> Vec<HopResult> {
+        Vec::new()
+    }
+
+    fn sees_inbound_fees(&self) -> bool {
+        true
+    }
+
+    async fn hold(&self, request: &HoldRequest<'_>) -> Result<PaymentSecret> {
+        self.network.hold(request).await
+    }
+
+    async fn send(&self, payment: &Payment) -> Result<SendResult> {
         if *self.rival.lock().unwrap() == Rival::AfterNextSend {
             *self.rival.lock().unwrap() = Rival::Pending;
         }
         self.network.send(payment).await
     }
-    async fn arrival(&self, hash: [u8; 32]) -> Result<Arrival> {
+    async fn arrival(&self, hash: PaymentHash) -> Result<Arrival> {
         self.network.arrival(hash).await
     }
-    async fn settle(&self, preimage: [u8; 32]) -> Result<()> {
+    async fn settle(&self, preimage: &Preimage) -> Result<()> {
         if self.dies {
             std::future::pending::<()>().await;
         }
         self.network.settle(preimage).await
     }
-    async fn cancel(&self, hash: [u8; 32]) -> Result<()> {
+    async fn cancel(&self, hash: PaymentHash) -> Result<()> {
         self.network.cancel(hash).await
     }
-    async fn standing(&self, hash: [u8; 32]) -> Result<Standing> {
-        self.network.standing(hash).await
+    async fn status(&self, hash: PaymentHash) -> Result<PaymentStatus> {
+        self.network.status(hash).await
+    }
+
+    async fn delete_failed(&self, _: PaymentHash) -> Result<()> {
+        Ok(())
     }
 }
 

@@ -3,17 +3,21 @@
 //! A probe has a hash that nobody has a preimage for, ourselves included: it can only come back. A
 //! payment is on disk before it leaves, and nothing is taken that differs from what was sent.
 
+pub use crate::compat::ring::{move_around, probe, widest};
+
 use super::circle::Circle;
 use super::limits::Limits;
 use super::step::timelock;
-use crate::ask::Read;
+use crate::engine::journal::{Entry, Journal, JournalError, Mark};
+use crate::engine::moves;
+use crate::engine::node::{FailureReason, Payment, SendResult};
+use crate::engine::pay::{Order, PayOptions, STUCK_AFTER, pay};
+use crate::engine::recovery::{delete_failed, recover};
+use crate::engine::{Outcome, Payer, PayerError, PaymentHash, Preimage};
 use crate::failure::Failure;
-use crate::journal::{Entry, Journal, JournalError, Mark};
-use crate::map::Hop;
-use crate::moves;
-use crate::node::{End, Error, Node, Payment, Why};
-use crate::options::Options;
-use crate::pay::{HANGS, Order, Outcome, Preimage, delete_failed, pay_with};
+use crate::search::graph::Hop;
+use crate::search::options::Options;
+use crate::search::targets::Read;
 use crate::show::thousands;
 use std::time::Duration;
 
@@ -80,35 +84,24 @@ pub fn afford(price: &Price, sat: u64, max_ppm: u64) -> Result<(), Failure> {
 }
 
 /// Learns from a refusal: a corrected policy is worth another try.
-fn stopped(read: &mut Read, circle: &Circle, at: usize, why: &Why) -> Option<Found> {
+fn stopped(read: &mut Read, circle: &Circle, at: usize, why: &FailureReason) -> Option<Found> {
     let count = circle.links.len();
     let arc = circle.links.get(at).and_then(|link| link.arc);
     let text = match why {
-        Why::Balance => return Some(Found::Balance(at)),
+        FailureReason::Balance => return Some(Found::Balance(at)),
         // Nobody but the last one, our own node, knows that there is no such invoice.
-        Why::Ours if at >= count => return Some(Found::Through),
-        Why::Policy(Some(policy)) if arc.is_some_and(|arc| read.map.correct(arc, *policy)) => {
+        FailureReason::Ours if at >= count => return Some(Found::Through),
+        FailureReason::Policy(Some(policy))
+            if arc.is_some_and(|arc| read.map.correct(arc, *policy)) =>
+        {
             return None;
         }
-        Why::Policy(_) => "has a newer policy than the graph; try again later".to_owned(),
-        Why::Away => "cannot reach the next member; both must be online".to_owned(),
-        Why::Ours => "failed the HTLC back".to_owned(),
-        Why::Other(code) => format!("reports {code}"),
+        FailureReason::Policy(_) => "has a newer policy than the graph; try again later".to_owned(),
+        FailureReason::Away => "cannot reach the next member; both must be online".to_owned(),
+        FailureReason::Ours => "failed the HTLC back".to_owned(),
+        FailureReason::Other(code) => format!("reports {code}"),
     };
     Some(Found::Stopped(at, text))
-}
-
-/// Whether so much gets around. Corrects what members ask on the way.
-///
-/// # Errors
-/// The node's, or the price is over the limit.
-pub async fn probe(
-    node: &dyn Node,
-    read: &mut Read,
-    circle: &Circle,
-    (sat, max_ppm): (u64, u64),
-) -> Result<Found, Failure> {
-    probe_within(node, (read, circle), sat, Limits::of_ppm(max_ppm)).await
 }
 
 /// The price of an amount, if the limits allow it. Members can change their policies between two
@@ -122,8 +115,8 @@ fn permitted(read: &Read, circle: &Circle, sat: u64, limits: Limits) -> Result<P
     Ok(price)
 }
 
-pub(super) async fn probe_within(
-    node: &dyn Node,
+pub(crate) async fn probe_within(
+    node: &dyn Payer,
     (read, circle): (&mut Read, &Circle),
     sat: u64,
     limits: Limits,
@@ -137,14 +130,14 @@ pub(super) async fn probe_within(
         }
         let [hash, secret] = random;
         let payment = Payment { hash, secret, hops: price.hops, height: read.info.height };
-        let end = tokio::time::timeout(HANGS, node.send(&payment)).await;
+        let end = tokio::time::timeout(STUCK_AFTER, node.send(&payment)).await;
         let found = match end {
-            Ok(Ok(End::Failed { at, why })) => {
-                delete_failed(node, hash).await;
+            Ok(Ok(SendResult::Failed { at, why })) => {
+                delete_failed(node, PaymentHash(hash)).await;
                 stopped(read, circle, at, &why)
             }
             // Nobody has the preimage.
-            Ok(Ok(End::Paid)) => Some(Found::Through),
+            Ok(Ok(SendResult::Paid)) => Some(Found::Through),
             Ok(Err(error)) => {
                 let text = format!(
                     "cannot send a probe: {error}. `debal ring check --no-probe` needs only read \
@@ -164,21 +157,9 @@ pub(super) async fn probe_within(
     Err(Failure::failed("fee", "the members' fees changed repeatedly; try again later"))
 }
 
-/// The largest amount that gets around now, below one that did not; 0 if none is worth a payment.
-///
-/// # Errors
-/// Those of [`probe`].
-pub async fn widest(
-    node: &dyn Node,
-    read: &mut Read,
-    circle: &Circle,
-    (sat, max_ppm): (u64, u64),
-) -> Result<u64, Failure> {
-    widest_within(node, (read, circle), sat, Limits::of_ppm(max_ppm)).await
-}
-
-pub(super) async fn widest_within(
-    node: &dyn Node,
+/// Probes for the largest amount below `sat` that the ring carries; 0 if none is worth a payment.
+pub(crate) async fn widest_within(
+    node: &dyn Payer,
     (read, circle): (&mut Read, &Circle),
     sat: u64,
     limits: Limits,
@@ -206,22 +187,9 @@ fn disk(error: JournalError) -> Failure {
     Failure::failed(kind, error.to_string())
 }
 
-/// Pays around: everything moves, or nothing.
-///
-/// # Errors
-/// The journal's, the node's, or the price is over the limit.
-pub async fn move_around(
-    node: &dyn Node,
-    journal: &mut Journal,
-    (read, circle): (&mut Read, &Circle),
-    (sat, max_ppm): (u64, u64),
-) -> Result<(Found, u64), Failure> {
-    let terms = (sat, Limits::of_ppm(max_ppm));
-    move_within(node, journal, (read, circle), terms, &Options::default()).await
-}
-
-pub(super) async fn move_within(
-    node: &dyn Node,
+/// Journals and sends the payment around the ring. Returns its result and its fee in msat.
+pub(crate) async fn move_within(
+    node: &dyn Payer,
     journal: &mut Journal,
     (read, circle): (&mut Read, &Circle),
     (sat, limits): (u64, Limits),
@@ -241,7 +209,8 @@ pub(super) async fn move_within(
         let channels = hops.last().map(|hop| hop.id).into_iter().collect();
         let msat = sat.saturating_mul(1_000);
         let order = Order { preimage, hops, msat, channels, height: read.info.height };
-        let outcome = pay_with(node, &order, &stop).await;
+        let terms = PayOptions { stop: stop.clone(), ..PayOptions::default() };
+        let outcome = Outcome::from(pay(node, &order, &terms).await);
         let mark = match outcome {
             Outcome::Paid(_) => Mark::Paid,
             Outcome::Hangs => Mark::Open,
@@ -249,7 +218,7 @@ pub(super) async fn move_within(
         };
         journal.mark_moving(entry(mark), moves).map_err(disk)?;
         if mark == Mark::Over {
-            delete_failed(node, order.preimage.hash()).await;
+            delete_failed(node, PaymentHash(order.preimage.hash())).await;
         }
         if mark != Mark::Paid && stop.is_requested() {
             return Err(interrupted());
@@ -281,7 +250,7 @@ pub(super) fn interrupted() -> Failure {
 }
 
 /// The words of a node's refusal.
-pub(super) fn node_failed(error: &Error) -> Failure {
+pub(super) fn node_failed(error: &PayerError) -> Failure {
     Failure::failed("node", error.to_string())
 }
 
@@ -290,11 +259,11 @@ pub(super) fn node_failed(error: &Error) -> Failure {
 /// # Errors
 /// The disk's, or another run's.
 pub(super) async fn opened(
-    node: &dyn Node,
+    node: &dyn Payer,
     place: &std::path::Path,
     now_s: u64,
 ) -> Result<Journal, Failure> {
     let mut journal = Journal::open(place, now_s).map_err(disk)?;
-    crate::run::recover(node, &mut journal).await.map_err(disk)?;
+    recover(node, &mut journal, false).await.map_err(disk)?;
     Ok(journal)
 }

@@ -5,12 +5,12 @@
 //! the ring's smallest, however often the command is repeated.
 
 use super::file::RingFile;
-use crate::ask::Read;
+use crate::engine::node::Channel;
+use crate::engine::pay::FINAL_CLTV_DELTA;
 use crate::failure::Failure;
-use crate::map::{Arc, Hop, Key};
-use crate::names::{Miss, Named};
-use crate::node::Channel;
-use crate::pay::FINAL_CLTV_DELTA;
+use crate::search::graph::{Arc, Hop, Key};
+use crate::search::names::{Miss, Named};
+use crate::search::targets::Read;
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 

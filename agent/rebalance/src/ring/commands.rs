@@ -9,14 +9,15 @@ use super::file::RingFile;
 use super::limits::{Limits, UNUSUAL_PPM};
 use super::step::{Member, Step, lower_fees, members, timelock};
 use super::{keep, show};
-use crate::ask::Read;
+use crate::engine::Payer;
+use crate::engine::moves;
+use crate::engine::stop::Stop;
 use crate::failure::Failure;
-use crate::moves;
-use crate::node::Node;
-use crate::options::Options;
-use crate::run::{self, unix_s, usual_state};
+use crate::search::RunNode;
+use crate::search::options::Options;
+use crate::search::run::{self, unix_s, usual_state};
+use crate::search::targets::Read;
 use crate::show::thousands;
-use crate::stop::Stop;
 use debal_text::shell_word;
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -26,9 +27,10 @@ use std::time::Duration;
 const NEAR: u64 = 1;
 
 /// The node as it is now.
-pub(super) async fn look(node: &dyn Node) -> Result<Read, Failure> {
+pub(super) async fn look(node: &dyn Payer) -> Result<Read, Failure> {
     let info = node.info().await.map_err(|error| around::node_failed(&error))?;
-    Ok(run::read(node, info, Default::default(), unix_s()).await?)
+    Ok(run::read(RunNode::new(node), info, Default::default(), &Options::default(), unix_s())
+        .await?)
 }
 
 /// A ring and its members' steps for one amount.
@@ -45,7 +47,7 @@ struct RingState {
 }
 
 impl RingState {
-    async fn new(node: &dyn Node, (ring, listed): (&Ring, &RingFile)) -> Result<Self, Failure> {
+    async fn new(node: &dyn Payer, (ring, listed): (&Ring, &RingFile)) -> Result<Self, Failure> {
         let read = look(node).await?;
         let amount = ring.amount.or(listed.amount_sat.filter(|_| !ring.to_middle));
         let circle = Circle::new(&read, listed, amount.is_some())?;
@@ -127,7 +129,7 @@ impl RingState {
     /// The amount that the ring carries instead, and the next step.
     async fn smaller(
         &mut self,
-        node: &dyn Node,
+        node: &dyn Payer,
         found: &Found,
         ring: &Ring,
     ) -> Result<(u64, String), Failure> {
@@ -165,7 +167,7 @@ fn file_and_node(ring: &Ring, locate: &dyn Fn(&Path) -> PathBuf) -> String {
 }
 
 pub(super) async fn check(
-    node: &dyn Node,
+    node: &dyn Payer,
     (ring, listed): (&Ring, &RingFile),
     no_probe: bool,
 ) -> Result<Shown, Failure> {
@@ -209,7 +211,7 @@ pub(super) async fn check(
 }
 
 pub(super) async fn balance(
-    node: &dyn Node,
+    node: &dyn Payer,
     (ring, listed): (&Ring, &RingFile),
     paying: Paying,
 ) -> Result<Shown, Failure> {
@@ -322,7 +324,7 @@ fn cron_command(read: &Read, circle: &Circle, (ring, listed): (&Ring, &RingFile)
 }
 
 pub(super) async fn kept(
-    node: &dyn Node,
+    node: &dyn Payer,
     (ring, listed): (&Ring, &RingFile),
     founding: (Option<String>, Option<u64>),
     lines: Option<&[String]>,
@@ -336,7 +338,7 @@ pub(super) async fn kept(
     let text = if founds_network {
         keep::text_with(&plan, &file_and_node(ring, &Path::to_owned), &cron)
     } else {
-        keep::group_text(&plan, &crate::names::hex(&read.info.key), &ring.file, &cron)
+        keep::group_text(&plan, &crate::search::names::hex(&read.info.key), &ring.file, &cron)
     };
     Ok(Shown { code, text, json: json!(plan) })
 }

@@ -4,9 +4,9 @@
 //! member` and `debal genesis`.
 
 use super::circle::Circle;
-use crate::ask::Read;
 use crate::failure::Failure;
-use crate::names::hex;
+use crate::search::names::hex;
+use crate::search::targets::Read;
 use serde::Serialize;
 use std::path::Path;
 

@@ -3,7 +3,7 @@
 use super::around::Price;
 use super::file::RingFile;
 use crate::failure::Failure;
-use crate::routes::MAX_DELTA;
+use crate::search::routes::MAX_DELTA;
 use crate::show::thousands;
 use debal_text::amount;
 
@@ -15,7 +15,7 @@ const HIGHEST_CLTV: u32 = 1_976;
 
 /// The limits of a ring payment. Where both fee limits are set, both apply.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
-pub(super) struct Limits {
+pub(crate) struct Limits {
     /// Fee limit in ppm of the amount; replaces MAX_FEE of igniter.conf.
     #[arg(long, visible_alias = "max-fee-ppm", value_name = "PPM", value_parser = amount::ppm)]
     pub(super) max_ppm: Option<u64>,
@@ -29,7 +29,7 @@ pub(super) struct Limits {
 }
 
 impl Limits {
-    pub(super) fn of_ppm(max_ppm: u64) -> Self {
+    pub(crate) fn of_ppm(max_ppm: u64) -> Self {
         Self { max_ppm: Some(max_ppm), ..Self::default() }
     }
 

@@ -3,10 +3,10 @@
 //! A listed node is trusted, and anybody can take an alias, so only full keys are accepted.
 
 use super::file::{Listed, RingFile};
-use crate::ask::Read;
 use crate::failure::Failure;
-use crate::map::Key;
-use crate::names::{Named, hex};
+use crate::search::graph::Key;
+use crate::search::names::{Named, hex};
+use crate::search::targets::Read;
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -28,7 +28,7 @@ impl fmt::Display for ListedMember {
 }
 
 fn is_key(listed: &Listed) -> bool {
-    crate::cln::bytes::<33>(&listed.word).is_some()
+    crate::engine::cln::bytes::<33>(&listed.word).is_some()
 }
 
 /// `None` if a line has no key. `text` is the file that `ring` was read from.

@@ -17,7 +17,7 @@ mod cli;
 mod commands;
 pub mod file;
 pub mod keep;
-mod limits;
+pub(crate) mod limits;
 mod listed;
 mod show;
 pub mod step;

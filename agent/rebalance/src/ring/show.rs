@@ -5,8 +5,8 @@
 use super::around::Found;
 use super::circle::Circle;
 use super::step::{DEFENSIVE_PPM, Member};
-use crate::ask::Read;
-use crate::node::Channel;
+use crate::engine::node::Channel;
+use crate::search::targets::Read;
 use crate::show::thousands;
 pub(super) use crate::show::wrapped;
 

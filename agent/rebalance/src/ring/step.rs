@@ -3,9 +3,9 @@
 
 use super::circle::{Circle, Link};
 use super::limits::Limits;
-use crate::ask::Read;
-use crate::map::{Arc, Map};
-use crate::routes::MAX_DELTA;
+use crate::search::graph::{Arc, Map};
+use crate::search::routes::MAX_DELTA;
+use crate::search::targets::Read;
 use crate::show::thousands;
 use serde::Serialize;
 
@@ -134,7 +134,7 @@ pub fn members(read: &Read, circle: &Circle, sat: u64) -> Vec<Member> {
         let asked = arc.map(|arc| arc.policy).unwrap_or_default();
         Member {
             name: Circle::name(read, &link.from),
-            key: crate::names::hex(&link.from),
+            key: crate::search::names::hex(&link.from),
             channel: Circle::id(read, link).map(|id| id.to_string()),
             capacity_sat: arc.map_or(0, |arc| arc.capacity_sat),
             ppm: asked.ppm,

@@ -3,8 +3,10 @@
 use super::news::{name, sat};
 use super::planning::Route;
 use crate::clock;
+use crate::events::detail::{CycleReport, Detail};
 use debal_cycles::{Cycle, CycleId, HopFailure, NodeKey, Scorer};
 use debal_joint::HopSource;
+use debal_types::ChannelId;
 use serde::{Deserialize, Serialize};
 
 /// The digits of a cycle's id that messages show.
@@ -108,6 +110,9 @@ pub(super) struct Entry {
     /// It was open when the agent started.
     #[serde(skip)]
     pub(super) is_resumed: bool,
+    /// The node's own ids of its incoming and outgoing channel, once the cycle has bound it.
+    #[serde(skip)]
+    pub(super) own_channels: Option<[ChannelId; 2]>,
     /// It has been rolled back here, and waits for its opener's report to be stored.
     #[serde(skip)]
     pub(super) awaits_report: bool,
@@ -142,6 +147,7 @@ impl Entry {
             to: hops.map(|(into, _)| into.channel.to_string()),
             expiry_height: None,
             is_resumed: false,
+            own_channels: None,
             awaits_report: false,
         }
         .with_true_scorer()
@@ -174,6 +180,18 @@ impl Entry {
         let mut shown = serde_json::json!(self);
         shown["age_s"] = (clock::unix_ms().saturating_sub(self.unix_ms) / 1_000).into();
         shown
+    }
+
+    pub(super) fn detail(&self) -> Option<Detail> {
+        let [target, source] = self.own_channels?;
+        Some(Detail::Cycle(CycleReport {
+            id: self.id.clone(),
+            epoch: self.epoch,
+            amount_msat: self.amount_msat,
+            source,
+            target,
+            cost_msat: self.cost_msat,
+        }))
     }
 
     /// The kind and text of the event for a cycle that has failed or is stuck.

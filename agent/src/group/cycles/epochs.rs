@@ -6,7 +6,7 @@ use super::planning::{Planned, Route};
 use super::service::{Done, Reader, Result, Service};
 use super::{Handle, Pass, interceptor};
 use crate::clock;
-use crate::events::report;
+use crate::events::report_with;
 use crate::group::link::Topic;
 use debal_cycles::lending::Lending;
 use debal_cycles::limits::ROUNDS;
@@ -17,7 +17,8 @@ use debal_cycles::{
     PartyRole, Plan, PlanRequest, Tiers, Urgency,
 };
 use debal_liquidity::Policy;
-use debal_rebalance::pay::{Order, Preimage};
+use debal_rebalance::engine::Preimage;
+use debal_rebalance::engine::pay::Order;
 use debal_types::{Bounded, ChannelId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -349,7 +350,7 @@ impl Service<'_> {
         for entry in &unreported {
             self.books.write_entry(entry);
             let (kind, text) = entry.failure_news();
-            report(&self.feed, kind, text);
+            report_with(&self.feed, kind, text, entry.detail());
         }
         summary.observations = Bounded::first_of(observations);
         // The summary of a paused member has no bids, so the group has yet to see its needs.

@@ -132,7 +132,9 @@ impl Log {
         if self.find(attempt.id).is_none() {
             self.push(Entry::new(attempt.id, attempt.epoch, &attempt.cycle, attempt.party.node));
         }
-        self.find(attempt.id)
+        let entry = self.find(attempt.id)?;
+        entry.own_channels = Some(attempt.channels);
+        Some(entry)
     }
 
     /// A cycle of an earlier epoch that has no report and holds nothing of ours was never sent.
@@ -232,8 +234,11 @@ impl Log {
     ) -> Noted {
         match event {
             Event::Reported(id, _, outcome) => {
-                let is_open = member.in_flight().any(|attempt| attempt.id == *id);
-                self.reported(*id, *outcome, is_open, view)
+                let open = member.in_flight().find(|attempt| attempt.id == *id);
+                if let Some((entry, attempt)) = self.find(*id).zip(open) {
+                    entry.own_channels = Some(attempt.channels);
+                }
+                self.reported(*id, *outcome, open.is_some(), view)
             }
             Event::Suspended(suspension) => {
                 Noted { ended: None, news: Some(("group_problem", suspended(suspension, view))) }

@@ -12,12 +12,15 @@ use debal_cycles::{
 };
 use debal_keeper::graph::GraphCache;
 use debal_rebalance::Stop;
+use debal_rebalance::engine;
+use debal_rebalance::engine::Payer;
+use debal_rebalance::engine::node::{Error, FailureReason, PaymentStatus, Result};
+use debal_rebalance::engine::pay::{Order, PayOptions, pay};
 use debal_rebalance::map::{Edge, Key};
-use debal_rebalance::node::{Error, Node, Result, Standing, Why};
-use debal_rebalance::pay::{self, Order};
 use debal_rebalance::rebates::{
     InvoiceState, MAX_CLTV_DELTA, PaymentState, PrivateChannel, RebateNode,
 };
+use debal_rebalance::search::GraphSource;
 use debal_types::ChannelId;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
@@ -41,7 +44,7 @@ const UNKNOWN_FAILURE: Outcome = Outcome::RolledBack { hop: 0, failure: HopFailu
 
 #[derive(Clone, Copy)]
 pub(super) struct Lightning<'a> {
-    pub(super) payer: &'a dyn Node,
+    pub(super) payer: &'a dyn Payer,
     pub(super) graph: &'a GraphCache,
     pub(super) rebates: &'a dyn RebateNode,
     pub(super) rebate_channels: &'a RebateChannels,
@@ -102,7 +105,7 @@ impl Lightning<'_> {
     }
 
     /// At least our own channels, and the public ones of `nodes`.
-    async fn edges_of(self, nodes: &[Key]) -> Result<Vec<Edge>> {
+    async fn edges_of(self, nodes: &[NodeKey]) -> Result<Vec<Edge>> {
         match self.payer.edges(nodes, &[]).await {
             Ok(Some(edges)) => Ok(edges),
             _ => Ok(self.payer.graph().await?.edges),
@@ -125,27 +128,30 @@ impl Lightning<'_> {
             stop.request();
             std::future::pending().await
         };
-        let payer = self.graph.payer(self.payer, clock::unix_ms() / 1_000);
-        let ended = tokio::select! {
-            ended = pay::pay_labelled(&payer, &order, &stop, label.as_deref()) => ended,
+        let options = PayOptions { stop: stop.clone(), label, ceiling_sat: None };
+        let resolution = tokio::select! {
+            resolution = pay(self.payer, &order, &options) => resolution,
             never = watch => never,
         };
+        self.graph.note_result(&order.hops, &resolution);
+
+        let ended = engine::Outcome::from(resolution);
         match &ended {
-            pay::Outcome::NotSent(reason) => self.refusals.refused(Call::SendCycle, reason),
+            engine::Outcome::NotSent(reason) => self.refusals.refused(Call::SendCycle, reason),
             _ => self.refusals.succeeded(Call::SendCycle),
         }
         let place = |hop: usize| u8::try_from(hop).unwrap_or(u8::MAX);
         let outcome = match ended {
-            pay::Outcome::Paid(_) => Outcome::Committed,
-            pay::Outcome::Hangs => Outcome::Stuck,
-            pay::Outcome::Failed { at, why } => {
+            engine::Outcome::Paid(_) => Outcome::Committed,
+            engine::Outcome::Hangs => Outcome::Stuck,
+            engine::Outcome::Failed { at, why } => {
                 Outcome::RolledBack { hop: place(at), failure: failure(&why) }
             }
-            pay::Outcome::Refused(refusal) => {
+            engine::Outcome::Refused(refusal) => {
                 tracing::warn!(%refusal, "a cycle's HTLC was altered and was failed back");
                 UNKNOWN_FAILURE
             }
-            pay::Outcome::NotSent(why) => {
+            engine::Outcome::NotSent(why) => {
                 tracing::warn!(why, "failed to send a cycle's payment");
                 Outcome::Refused { node: me, reason: Refusal::Unavailable }
             }
@@ -247,7 +253,8 @@ impl Lightning<'_> {
         let terms = self.rebates.decode_invoice(invoice).await?;
         let info = self.payer.info().await?;
         let ends = private.edges().flat_map(|edge| edge.ends).collect::<BTreeSet<Key>>();
-        let nodes: Vec<Key> = [terms.payee].into_iter().chain(ends).take(ROUTE_NODES).collect();
+        let nodes: Vec<NodeKey> =
+            [terms.payee].into_iter().chain(ends).take(ROUTE_NODES).map(NodeKey::from).collect();
 
         // Our own edges are in the node's graph, under ids that it sends by.
         let mut edges = self.edges_of(&nodes).await?;
@@ -292,17 +299,18 @@ impl Lightning<'_> {
     }
 
     async fn resolve(self, id: CycleId, hash: PaymentHash) -> Result<Input> {
-        let mut standing = self.payer.standing(hash).await?;
-        if standing == Standing::Open {
+        let hash = engine::PaymentHash(hash);
+        let mut status = self.payer.status(hash).await?;
+        if status == PaymentStatus::Open {
             // Without its invoice the payment can only fail. A settled one is not affected.
             let _ = self.payer.cancel(hash).await;
             sleep(Duration::from_millis(500)).await;
-            standing = self.payer.standing(hash).await?;
+            status = self.payer.status(hash).await?;
         }
-        let outcome = match standing {
-            Standing::Paid => Outcome::Committed,
-            Standing::Over => UNKNOWN_FAILURE,
-            Standing::Open => Outcome::Stuck,
+        let outcome = match status {
+            PaymentStatus::Paid => Outcome::Committed,
+            PaymentStatus::Over => UNKNOWN_FAILURE,
+            PaymentStatus::Open => Outcome::Stuck,
         };
         Ok(Input::CycleEnded(id, outcome))
     }
@@ -329,17 +337,17 @@ fn ended(hash: PaymentHash, state: InvoiceState) -> Option<Input> {
     }
 }
 
-fn failure(why: &Why) -> HopFailure {
+fn failure(why: &FailureReason) -> HopFailure {
     match why {
-        Why::Balance => HopFailure::Liquidity,
-        Why::Away => HopFailure::Offline,
-        Why::Policy(policy) => HopFailure::Policy(policy.map(|it| {
+        FailureReason::Balance => HopFailure::Liquidity,
+        FailureReason::Away => HopFailure::Offline,
+        FailureReason::Policy(policy) => HopFailure::Policy(policy.map(|it| {
             let mut policy = FeePolicy::default();
             (policy.base_msat, policy.ppm, policy.cltv_delta) = (it.base_msat, it.ppm, it.delta);
             (policy.min_msat, policy.max_msat, policy.disabled) =
                 (it.min_msat, it.max_msat, it.disabled);
             policy
         })),
-        Why::Ours | Why::Other(_) => HopFailure::Other,
+        FailureReason::Ours | FailureReason::Other(_) => HopFailure::Other,
     }
 }

@@ -10,7 +10,7 @@ use super::refusals::Refusals;
 use super::{Command, Handle, interceptor};
 use crate::clock;
 use crate::events::Feed;
-use crate::events::report;
+use crate::events::{report, report_with};
 use crate::group::link::{GroupView, Inbound, Topic};
 use crate::metrics::Metrics;
 use crate::node::NodeClient;
@@ -24,8 +24,10 @@ use debal_cycles::{
     NodeState, Observation, Outcome, PaymentHash, Plan, RefusedChannels, Task, Urgency,
 };
 use debal_joint::{Planner, PrivateGraph};
-use debal_rebalance::node::{Graph, Node};
-use debal_rebalance::pay::{self, Order};
+use debal_rebalance::engine::Payer;
+use debal_rebalance::engine::pay::Order;
+use debal_rebalance::engine::{self, recovery};
+use debal_rebalance::node::Graph;
 use futures::future::LocalBoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,7 +50,7 @@ const PER_PAYLOAD: usize = 24;
 
 pub(super) struct Parts {
     pub(super) handle: Arc<Handle>,
-    pub(super) payer: Box<dyn Node + Send>,
+    pub(super) payer: Box<dyn Payer>,
     pub(super) node: NodeClient,
     pub(super) directory: PathBuf,
     pub(super) journal: Journal,
@@ -433,7 +435,7 @@ impl<'a> Service<'a> {
         if failed {
             let payer = self.node.payer;
             self.spawn(async move {
-                pay::delete_failed(payer, hash).await;
+                recovery::delete_failed(payer, engine::PaymentHash(hash)).await;
                 Done::Nothing
             });
         }
@@ -541,7 +543,7 @@ impl<'a> Service<'a> {
         entry.ended.iter().for_each(|ended| self.books.write_entry(ended));
         self.books.write(event);
         if let Some((kind, text)) = entry.news {
-            report(&self.feed, kind, text);
+            report_with(&self.feed, kind, text, entry.ended.and_then(|ended| ended.detail()));
         }
     }
 

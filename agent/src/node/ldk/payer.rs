@@ -9,11 +9,16 @@ use debal_ldk_client::wire::routing::{
     ChannelDetails, ChannelPolicy, FailureCause, GraphEdge, RouteFailure, RouteHtlc,
 };
 use debal_ldk_client::{CallError, LdkNode};
-use debal_rebalance::map::{Edge, Hop, Policy};
-use debal_rebalance::node::{
-    Arrival, Channel, Due, End, Error, Graph, Info, Node, OpenHtlc, Payment, Result, Standing, Why,
+use debal_rebalance::engine::NodeKey;
+use debal_rebalance::engine::node::{
+    Arrival, Channel, ChannelAliases, FailureReason, Graph, HopResult, Info, OpenHtlc, Payment,
+    PaymentStatus, SendResult,
 };
-use debal_types::{ChannelId, Height, Msat, PaymentSecret};
+use debal_rebalance::engine::payer::{
+    HoldRequest, Payer, PayerError, PaymentHash, PaymentSecret, Preimage, Result,
+};
+use debal_rebalance::map::{Edge, Hop, Policy};
+use debal_types::{ChannelId, Height, Msat};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -49,12 +54,12 @@ impl LdkPayer {
     }
 
     /// Waits for the result of a payment that may have been sent.
-    async fn result(&self, hash: [u8; 32]) -> Result<End> {
+    async fn result(&self, hash: [u8; 32]) -> Result<SendResult> {
         let (mut backoff, mut missed) = (Backoff::new(), 0);
         while missed < MAX_MISSED {
             backoff.pause().await;
             match self.state(hash).await.map(|state| state.outgoing) {
-                Ok(Outgoing::Paid { .. }) => return Ok(End::Paid),
+                Ok(Outgoing::Paid { .. }) => return Ok(SendResult::Paid),
                 Ok(Outgoing::Failed { reason }) => {
                     let failure = self.node.route_failure(LockHash(hash)).await;
                     return Ok(failed(failure.map_err(call_error)?, reason));
@@ -63,14 +68,14 @@ impl LdkPayer {
                 Ok(Outgoing::Unknown) | Err(_) => missed += 1,
             }
         }
-        Err(Error::Lost("the node does not report the payment's state".to_owned()))
+        Err(PayerError::OutcomeUnknown("the LDK node"))
     }
 }
 
-fn port_error(error: debal_htlc::Error) -> Error {
+fn port_error(error: debal_htlc::Error) -> PayerError {
     match error {
-        debal_htlc::Error::Unavailable(_) => Error::Lost(error.to_string()),
-        error => Error::Refused(error.to_string()),
+        debal_htlc::Error::Unavailable(_) => PayerError::no_response(error.to_string()),
+        error => PayerError::rejected(error.to_string()),
     }
 }
 
@@ -86,15 +91,15 @@ fn policy(policy: ChannelPolicy) -> Policy {
     }
 }
 
-fn failed(failure: Option<RouteFailure>, reason: String) -> End {
+fn failed(failure: Option<RouteFailure>, reason: String) -> SendResult {
     let why = match failure.map(|failure| failure.cause) {
-        Some(FailureCause::Liquidity) => Why::Balance,
-        Some(FailureCause::Policy(current)) => Why::Policy(Some(policy(current))),
-        Some(FailureCause::Offline) => Why::Away,
-        Some(FailureCause::Payee) => Why::Ours,
-        _ => Why::Other(reason),
+        Some(FailureCause::Liquidity) => FailureReason::Balance,
+        Some(FailureCause::Policy(current)) => FailureReason::Policy(Some(policy(current))),
+        Some(FailureCause::Offline) => FailureReason::Away,
+        Some(FailureCause::Payee) => FailureReason::Ours,
+        _ => FailureReason::Other(reason),
     };
-    End::Failed { at: failure.map_or(0, |failure| failure.hop), why }
+    SendResult::Failed { at: failure.map_or(0, |failure| failure.hop), why }
 }
 
 fn channel(ChannelDetails { fields, peer_alias, htlcs, .. }: ChannelDetails) -> Channel {
@@ -117,7 +122,7 @@ fn channel(ChannelDetails { fields, peer_alias, htlcs, .. }: ChannelDetails) -> 
 }
 
 #[async_trait]
-impl Node for LdkPayer {
+impl Payer for LdkPayer {
     async fn info(&self) -> Result<Info> {
         let info = self.node.about().await.map_err(call_error)?;
         Ok(Info { key: info.key.0, name: info.alias, height: info.height.0 })
@@ -143,23 +148,47 @@ impl Node for LdkPayer {
         Ok(Graph { edges: graph.edges.into_iter().map(edge).collect(), names })
     }
 
-    async fn hold(&self, _: [u8; 32], _: u64) -> Result<[u8; 32]> {
-        Err(Error::Refused("an LDK node needs the incoming channel to hold a payment".to_owned()))
+    async fn ready(&self) -> Result<()> {
+        Ok(())
     }
 
-    async fn expect(&self, due: &Due) -> Result<[u8; 32]> {
+    async fn channel_aliases(&self) -> Result<Vec<ChannelAliases>> {
+        Ok(Vec::new())
+    }
+
+    async fn channel_points(&self) -> Result<Option<Vec<ChannelAliases>>> {
+        Ok(None)
+    }
+
+    async fn edges(&self, _: &[NodeKey], _: &[ChannelId]) -> Result<Option<Vec<Edge>>> {
+        Ok(None)
+    }
+
+    async fn hop_results(&self) -> Vec<HopResult> {
+        Vec::new()
+    }
+
+    fn is_graph_syncing(&self) -> bool {
+        false
+    }
+
+    fn sees_inbound_fees(&self) -> bool {
+        true
+    }
+
+    async fn hold(&self, request: &HoldRequest<'_>) -> Result<PaymentSecret> {
         let hold = Hold {
-            hash: LockHash(due.hash),
-            channel: ChannelId(due.channel),
-            amount_msat: Msat(due.msat),
-            expiry: Height(due.expiry).plus(EXTRA_BLOCKS),
+            hash: LockHash(request.hash.0),
+            channel: request.last_hop,
+            amount_msat: Msat(request.amount_msat),
+            expiry: Height(request.expiry).plus(EXTRA_BLOCKS),
         };
-        let secret = *self.node.hold_from_peer(hold).await.map_err(call_error)?.expose();
-        self.secrets().insert(due.hash, secret);
+        let secret = self.node.hold_from_peer(hold).await.map_err(call_error)?;
+        self.secrets().insert(request.hash.0, *secret.expose());
         Ok(secret)
     }
 
-    async fn send(&self, payment: &Payment) -> Result<End> {
+    async fn send(&self, payment: &Payment) -> Result<SendResult> {
         let htlc = |hop: &Hop| RouteHtlc {
             channel: ChannelId(hop.id),
             to: LightningKey(hop.to),
@@ -168,13 +197,13 @@ impl Node for LdkPayer {
         };
         let (hash, secret) = (LockHash(payment.hash), PaymentSecret::new(payment.secret));
         match self.node.send_to_route(hash, secret, payment.hops.iter().map(htlc).collect()).await {
-            Err(refusal @ CallError::Refused(_)) => Err(call_error(refusal)),
+            Err(refusal @ CallError::Refused(_)) => Err(PayerError::rejected(refusal)),
             // The client repeats a request, so even a refused connection may be the second one.
             _ => self.result(payment.hash).await,
         }
     }
 
-    async fn arrival(&self, hash: [u8; 32]) -> Result<Arrival> {
+    async fn arrival(&self, PaymentHash(hash): PaymentHash) -> Result<Arrival> {
         let mut backoff = Backoff::new();
         loop {
             backoff.pause().await;
@@ -185,30 +214,34 @@ impl Node for LdkPayer {
                     let (channel, msat, expiry) = (channel.0, amount_msat.0, expiry.0);
                     return Ok(Arrival { hash, secret, channel, msat, expiry });
                 }
-                _ => return Err(Error::Refused("the payment is no longer expected".to_owned())),
+                _ => return Err(PayerError::NotHeld),
             }
         }
     }
 
-    async fn settle(&self, preimage: [u8; 32]) -> Result<()> {
-        let preimage = Secret::new(preimage);
+    async fn settle(&self, preimage: &Preimage) -> Result<()> {
+        let preimage = Secret::new(*preimage.expose());
         self.secrets().remove(&preimage.lock_hash().0);
         self.node.claim(&preimage).await.map_err(port_error)
     }
 
-    async fn cancel(&self, hash: [u8; 32]) -> Result<()> {
+    async fn cancel(&self, PaymentHash(hash): PaymentHash) -> Result<()> {
         self.secrets().remove(&hash);
         self.node.give_back(LockHash(hash)).await.map_err(port_error)
     }
 
-    async fn standing(&self, hash: [u8; 32]) -> Result<Standing> {
+    async fn status(&self, PaymentHash(hash): PaymentHash) -> Result<PaymentStatus> {
         let LegState { incoming, outgoing } = self.state(hash).await?;
         Ok(match (incoming, outgoing) {
-            (Incoming::Claimed, _) | (_, Outgoing::Paid { .. }) => Standing::Paid,
+            (Incoming::Claimed, _) | (_, Outgoing::Paid { .. }) => PaymentStatus::Paid,
             (Incoming::Waiting | Incoming::Held { .. }, _) | (_, Outgoing::InFlight) => {
-                Standing::Open
+                PaymentStatus::Open
             }
-            _ => Standing::Over,
+            _ => PaymentStatus::Over,
         })
+    }
+
+    async fn delete_failed(&self, _: PaymentHash) -> Result<()> {
+        Ok(())
     }
 }

@@ -10,7 +10,7 @@ use debal_bench::figures::Figure;
 use debal_bench::report::Column;
 use debal_keeper::keeper::Last;
 use debal_keeper::{ApprovalQueue, Book, Keeper, StateSource as _};
-use debal_rebalance::node::Node as _;
+use debal_rebalance::engine::Payer as _;
 use debal_train::keeper::TERMS;
 use std::collections::BTreeMap;
 use std::sync::Arc;

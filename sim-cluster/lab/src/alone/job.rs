@@ -5,10 +5,10 @@
 use super::broken;
 use debal_bench::BenchError;
 use debal_rebalance::ask::{Aim, Ask, Read, Role};
+use debal_rebalance::engine::Payer;
 use debal_rebalance::journal::Journal;
 use debal_rebalance::map::Map;
 use debal_rebalance::model::Network;
-use debal_rebalance::node::Node;
 use debal_rebalance::pay::Outcome;
 use debal_rebalance::session::{Session, Start, Try};
 

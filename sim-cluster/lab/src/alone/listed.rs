@@ -4,9 +4,15 @@
 //! the peers to which none is open.
 
 use async_trait::async_trait;
-use debal_rebalance::map::Key;
+use debal_rebalance::engine::node::{
+    Arrival, Channel, ChannelAliases, Graph, HopResult, Info, Payment, PaymentStatus, SendResult,
+};
+use debal_rebalance::engine::payer::{
+    HoldRequest, Payer, PaymentHash, PaymentSecret, Preimage, Result,
+};
+use debal_rebalance::engine::{ChannelId, NodeKey};
+use debal_rebalance::map::{Edge, Key};
 use debal_rebalance::model::Network;
-use debal_rebalance::node::{Arrival, Channel, End, Graph, Info, Node, Payment, Result, Standing};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -44,8 +50,11 @@ impl Listed {
     }
 }
 
+// For the released field `Keeper::node`.
+debal_rebalance::impl_released_node!(Listed);
+
 #[async_trait]
-impl Node for Listed {
+impl Payer for Listed {
     async fn info(&self) -> Result<Info> {
         self.all.info().await
     }
@@ -67,27 +76,59 @@ impl Node for Listed {
         Ok(graph)
     }
 
-    async fn hold(&self, hash: [u8; 32], msat: u64) -> Result<[u8; 32]> {
-        self.all.hold(hash, msat).await
+    async fn ready(&self) -> Result<()> {
+        Ok(())
     }
 
-    async fn send(&self, payment: &Payment) -> Result<End> {
+    async fn channel_aliases(&self) -> Result<Vec<ChannelAliases>> {
+        Ok(Vec::new())
+    }
+
+    async fn channel_points(&self) -> Result<Option<Vec<ChannelAliases>>> {
+        Ok(None)
+    }
+
+    async fn edges(&self, _: &[NodeKey], _: &[ChannelId]) -> Result<Option<Vec<Edge>>> {
+        Ok(None)
+    }
+
+    async fn hop_results(&self) -> Vec<HopResult> {
+        Vec::new()
+    }
+
+    fn is_graph_syncing(&self) -> bool {
+        false
+    }
+
+    fn sees_inbound_fees(&self) -> bool {
+        true
+    }
+
+    async fn hold(&self, request: &HoldRequest<'_>) -> Result<PaymentSecret> {
+        self.all.hold(request).await
+    }
+
+    async fn send(&self, payment: &Payment) -> Result<SendResult> {
         self.all.send(payment).await
     }
 
-    async fn arrival(&self, hash: [u8; 32]) -> Result<Arrival> {
+    async fn arrival(&self, hash: PaymentHash) -> Result<Arrival> {
         self.all.arrival(hash).await
     }
 
-    async fn settle(&self, preimage: [u8; 32]) -> Result<()> {
+    async fn settle(&self, preimage: &Preimage) -> Result<()> {
         self.all.settle(preimage).await
     }
 
-    async fn cancel(&self, hash: [u8; 32]) -> Result<()> {
+    async fn cancel(&self, hash: PaymentHash) -> Result<()> {
         self.all.cancel(hash).await
     }
 
-    async fn standing(&self, hash: [u8; 32]) -> Result<Standing> {
-        self.all.standing(hash).await
+    async fn status(&self, hash: PaymentHash) -> Result<PaymentStatus> {
+        self.all.status(hash).await
+    }
+
+    async fn delete_failed(&self, _: PaymentHash) -> Result<()> {
+        Ok(())
     }
 }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::Prior;
 use debal_cycles::{ChannelSummary, Credit, Cycle, HopFailure, Outcome, Summary, Tier};
-use debal_learn::arcs::balances::{BINS, BalanceModel, MODEL};
+use debal_learn::gnn::balances::{BINS, BalanceModel, MODEL};
 use debal_learn::model::ModelFile;
 use debal_rebalance::belief::ModelGraph;
 use debal_rebalance::map::{Edge, Policy};

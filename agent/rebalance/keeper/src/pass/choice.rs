@@ -1,12 +1,12 @@
 //! The quotes for each need of a pass, and the choice among them.
 
 use super::{Advisers, Assessed, Memory};
-use crate::group::GroupTerms;
-use crate::judge::{Assessment, Survey};
-use crate::keeper::KeeperError;
+use crate::offers::GroupTerms;
 use crate::quote::RouteSearch;
+use crate::runner::KeeperError;
+use crate::survey::{Assessment, Survey};
 use debal_liquidity::{Method, Need, Proposal, Quote, Reason};
-use debal_rebalance::node::Channel;
+use debal_rebalance::engine::node::Channel;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 

@@ -3,8 +3,8 @@
 use debal_fees::state::Forward;
 use debal_liquidity::capacity::{ByDirection, Transfers};
 use debal_liquidity::payback::MarkedPayment;
-use debal_rebalance::map::Key;
-use debal_rebalance::node::OpenHtlc;
+use debal_rebalance::engine::node::OpenHtlc;
+use debal_rebalance::search::graph::Key;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Loop waits up to half an hour, and then for confirmations.

@@ -7,8 +7,8 @@ mod curve;
 #[cfg(test)]
 mod tests;
 
-use crate::judge::{Survey, signed};
-use crate::terms::{Terms, part};
+use crate::config::{Terms, part};
+use crate::survey::{Survey, signed};
 use curve::{Claim, Claims, Curve};
 use debal_fees::NodeState;
 use debal_liquidity::{ChannelState, Origin, Policy, Reason};

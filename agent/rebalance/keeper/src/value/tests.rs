@@ -5,11 +5,11 @@ mod loops;
 mod own_payments;
 
 use crate::advice::Advisor;
-use crate::group::{Bidding, GroupTerms};
-use crate::judge::Survey;
-use crate::look::Look;
+use crate::config::{Mode, Terms};
+use crate::offers::{Bidding, GroupTerms};
 use crate::requests::{AnsweredRequest, Decisions};
-use crate::terms::{Mode, Terms};
+use crate::snapshot::NodeSnapshot;
+use crate::survey::Survey;
 use debal_cycles::{Offer, Tiers};
 use debal_fees::{NodeState, Options, Rules};
 use debal_fees_learn::traffic::NodeDemand;
@@ -17,7 +17,7 @@ use debal_learn::needs::{MODEL, NeedModel};
 use debal_liquidity::{
     Book, ChannelSettings, Method, Need, Policy, Quote, Source, Thresholds, choose,
 };
-use debal_rebalance::node::{Channel, Graph, Info};
+use debal_rebalance::engine::node::{Channel, Graph, Info};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -164,7 +164,7 @@ impl TestNode {
         serde_json::from_value(json!({ "node": node, "channels": channels })).unwrap()
     }
 
-    fn look(&self) -> Look {
+    fn look(&self) -> NodeSnapshot {
         let channel = |(index, channel): (usize, &TestChannel)| Channel {
             id: self.id(index),
             peer: [if self.parallel { 0 } else { index as u8 }; 33],
@@ -176,7 +176,7 @@ impl TestNode {
             usable: self.online,
             open: Vec::new(),
         };
-        Look {
+        NodeSnapshot {
             info: Info { key: [9; 33], name: String::new(), height: HEIGHT },
             channels: self.channels.iter().enumerate().map(channel).collect(),
             graph: Graph::default(),

@@ -2,8 +2,11 @@
 
 use super::{Mode, NOW, World, keeper, pass, terms};
 use debal_keeper::graph::PlanningGroup;
+use debal_rebalance::engine::Resolution;
+use debal_rebalance::engine::node::{FailureReason, Graph};
+use debal_rebalance::engine::payer::{Payer, PayerError, Result};
 use debal_rebalance::map::{Edge, Hop, Policy};
-use debal_rebalance::node::{End, Error, Graph, Node as _, Payment, Result, Why};
+use debal_rebalance::search::GraphSource;
 use std::sync::atomic::Ordering;
 
 /// How the node shows its graph.
@@ -14,12 +17,11 @@ pub(super) struct Gossip {
     pub(super) is_syncing: bool,
     /// The rate that single reads show for every channel.
     new_ppm: Option<u64>,
-    pub(super) next_failure: Option<End>,
 }
 
 impl Gossip {
     pub(super) fn whole(&self, graph: Graph) -> Result<Graph> {
-        if self.fails_whole { Err(Error::Lost("timeout".to_owned())) } else { Ok(graph) }
+        if self.fails_whole { Err(PayerError::no_response("timeout")) } else { Ok(graph) }
     }
 
     pub(super) fn single(&self, mut edges: Vec<Edge>) -> Option<Vec<Edge>> {
@@ -62,18 +64,17 @@ async fn failures_and_single_reads_correct_the_cached_graph() {
     let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
     keeper.graph_s = 3_600;
     pass(&mut keeper, &world, NOW).await;
-    let payer = keeper.last.graph.payer(&world, NOW);
+    let cache = &keeper.last.graph;
     let known = [world.info().await.unwrap().key, world.with("cyd").await.peer];
     let is_known = |edge: &Edge| edge.ends.iter().any(|end| known.contains(end));
-    let edges = async || payer.graph().await.unwrap().edges;
+    let edges = async || cache.graph(&world, NOW).await.unwrap().edges;
     let index = edges().await.iter().position(|edge| !is_known(edge)).unwrap();
     let failed = edges().await[index];
     let update = Policy { ppm: 4_321, ..failed.policies[0].unwrap() };
-    world.gossip.lock().unwrap().next_failure =
-        Some(End::Failed { at: 1, why: Why::Policy(Some(update)) });
+    let failure = Resolution::Failed { position: 1, reason: FailureReason::Policy(Some(update)) };
     let hop = |id, to| Hop { id, to, amount_msat: 1, delta: 1 };
     let hops = vec![hop(u64::MAX, failed.ends[0]), hop(failed.id, failed.ends[1])];
-    payer.send(&Payment { hash: [0; 32], secret: [0; 32], hops, height: 0 }).await.unwrap();
+    cache.note_result(&hops, &failure);
     assert_eq!(edges().await[index].policies[0], Some(update), "the node has the old policy");
 
     world.gossip.lock().unwrap().new_ppm = Some(7_777);
@@ -96,7 +97,7 @@ async fn a_failed_refresh_is_retried_after_growing_pauses_until_the_graph_is_too
         assert!(!pass(&mut keeper, &world, NOW + after_s).await.is_empty());
         assert_eq!(world.graph_reads.load(Ordering::Relaxed), reads, "after {after_s} s");
     }
-    assert!(keeper.last.graph.payer(&world, NOW + 3 * 3_600).graph().await.is_err());
+    assert!(keeper.last.graph.graph(&world, NOW + 3 * 3_600).await.is_err());
 }
 
 #[tokio::test(start_paused = true)]

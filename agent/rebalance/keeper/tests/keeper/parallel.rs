@@ -3,8 +3,8 @@
 use super::{NOW, World, keeper, pass, terms};
 use debal_keeper::{Mode, Refill};
 use debal_liquidity::{ChannelSettings, Policy};
+use debal_rebalance::engine::Payer as _;
 use debal_rebalance::model::{Network, read};
-use debal_rebalance::node::Node as _;
 use std::collections::BTreeSet;
 
 /// The second channel has this balance. The route between the two is the cheapest.

@@ -17,6 +17,7 @@ use debal_rebalance::report::Report;
 use debal_rebalance::run::{Terms, rebalance, rebalance_with};
 use debal_rebalance::session::Budget;
 use debal_rebalance::{Options, Stop};
+use debal_rebalance::{engine, search};
 use std::path::Path;
 use std::time::Duration;
 
@@ -374,4 +375,37 @@ async fn a_stopped_run_ends_within_seconds_and_leaves_nothing_held() {
         let after: u64 = balances(&node.network).await.iter().sum();
         assert!(before - after <= done.fee_msat.div_ceil(1_000), "{before} {after}");
     }
+}
+
+/// Serves the node's own graph, and counts the payments that it learns of.
+#[derive(Default)]
+struct CountingSource(std::sync::atomic::AtomicUsize);
+
+#[async_trait]
+impl search::GraphSource for CountingSource {
+    async fn graph(&self, node: &dyn engine::Payer, _: u64) -> engine::payer::Result<Graph> {
+        node.graph().await
+    }
+
+    fn note_result(&self, _: &[search::graph::Hop], _: &engine::Resolution) {
+        self.0.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_source_of_the_graph_learns_the_result_of_every_payment() {
+    let network = first();
+    let channels = network.channels().await.unwrap();
+    let target = channels.iter().min_by_key(|channel| channel.local_sat).unwrap().id;
+    let sources = channels.iter().map(|channel| channel.id).filter(|id| *id != target).collect();
+    let request = debal_rebalance::Request::new(sources, target, 500_000, 5_000);
+
+    let source = CountingSource::default();
+    let node = search::RunNode::new(&network).with_graph(&source);
+    let result = search::run::execute(node, &request, &Terms::default(), &Options::default(), 0)
+        .await
+        .unwrap();
+
+    assert!(!result.attempts.is_empty());
+    assert_eq!(source.0.into_inner(), result.attempts.len());
 }

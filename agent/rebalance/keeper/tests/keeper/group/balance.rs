@@ -5,7 +5,7 @@ use debal_cycles::NodeKey;
 use debal_cycles::lending::{Band, Lending, Loan};
 use debal_liquidity::payback::RebateFee;
 use debal_liquidity::{Goal, GoalScope, Settings, Thresholds};
-use debal_rebalance::node::Node;
+use debal_rebalance::engine::Payer;
 use debal_types::ChannelId;
 use std::time::Duration;
 

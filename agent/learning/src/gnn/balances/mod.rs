@@ -1,0 +1,148 @@
+//! The GNN on a Lightning graph: for every channel, the distribution of its balance.
+//!
+//! It is the [`Network`] of this module's parent with other inputs and another readout. The inputs
+//! are public policies and the node's known bounds. The outputs of a channel's two arcs add
+//! up to the logits of one histogram, so the balances of the two directions add up to the capacity.
+
+mod distribution;
+mod inputs;
+mod rule;
+#[doc(hidden)]
+pub mod score;
+
+pub use distribution::{BINS, Distribution};
+pub use inputs::{Known, Topology};
+pub use rule::Bimodal;
+
+use super::Network;
+use crate::model::{Kind, ModelFile, Refused};
+use crate::{NotFinite, check_finite};
+
+/// The shipped model.
+pub const MODEL: &[u8] = include_bytes!("../../../models/balances.model");
+/// The name of such a model starts with this. Its tensors have the shapes of an arcs model, but
+/// neither can stand in for the other.
+pub const NAME: &str = "balances";
+
+/// A trained model of balances.
+#[derive(Clone, Debug)]
+pub struct BalanceModel(Box<Network>);
+
+impl BalanceModel {
+    /// The model in a file.
+    ///
+    /// # Errors
+    /// It is a model of something else.
+    pub fn new(file: &ModelFile) -> Result<Self, Refused> {
+        if file.kind != Kind::Arcs || !file.name.starts_with(NAME) {
+            return Err(Refused::OtherKind { found: file.kind.name(), wanted: NAME });
+        }
+        Ok(Self(Box::new(Network::from_tensors(&file.tensors)?)))
+    }
+
+    /// The shipped model.
+    ///
+    /// # Errors
+    /// None in a tested build.
+    pub fn shipped() -> Result<Self, Refused> {
+        Self::new(&ModelFile::read(MODEL)?)
+    }
+
+    /// For each channel, the distribution of the share that its first end holds.
+    pub fn predict(&self, topology: &Topology, known: &[Known]) -> Vec<Distribution> {
+        let flat = Distribution::from_weights([1.0; BINS]);
+        self.try_predict(topology, known)
+            .unwrap_or_else(|NotFinite| vec![flat; topology.graph().channels().len()])
+    }
+
+    /// The same for a caller that has a better fallback than equal weights.
+    #[doc(hidden)]
+    pub fn try_predict(
+        &self,
+        topology: &Topology,
+        known: &[Known],
+    ) -> Result<Vec<Distribution>, NotFinite> {
+        let features = topology.features(known);
+        check_finite(features.arcs.as_flattened())?;
+        check_finite(features.nodes.as_flattened())?;
+        let raw = self.0.raw(topology.graph(), &features);
+        check_finite(raw.as_flattened())?;
+        let channel = |[there, back]: &[[f32; BINS]; 2]| {
+            let mut logits = *there;
+            logits.iter_mut().zip(back.iter().rev()).for_each(|(sum, logit)| *sum += logit);
+            let top = logits.iter().copied().fold(f32::MIN, f32::max);
+            Distribution::from_weights(logits.map(|logit| (logit - top).exp()))
+        };
+        Ok(raw.as_chunks::<2>().0.iter().map(channel).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::gnn::{Channel, Fee, Graph, Scorer};
+    use rand::seq::IndexedRandom;
+    use rand::{Rng, SeedableRng};
+    use rand_chacha::ChaCha8Rng;
+
+    /// A ring with chords, in which the first end of every channel charges less.
+    fn topology() -> Topology {
+        let fee = |ppm| Some(Fee { base_msat: 0, ppm });
+        let channel = |number: u32| Channel {
+            ends: [number % 100, (number + 1 + number / 100 * 7) % 100],
+            capacity_msat: 5_000_000_000,
+            fees: [fee(20 + number % 50), fee(400 + number)],
+        };
+        let graph = Graph::new(100, (0..400).map(channel).collect()).unwrap();
+        Topology::new(graph, &[[4_950_000_000; 2]; 400])
+    }
+
+    #[test]
+    fn known_channels_show_whether_the_cheaper_side_is_the_empty_one() {
+        let model = BalanceModel::shipped().unwrap();
+        let below_half = |low, high| {
+            let known: Vec<Known> = (0..40).map(|it| Known::new(it * 5, low, high)).collect();
+            model.predict(&topology(), &known)[399].below(0.5)
+        };
+        let (empty, full) = (below_half(0.0, 0.05), below_half(0.95, 1.0));
+        assert!(empty > 0.7 && full < 0.4, "{empty} {full}");
+    }
+
+    /// Anyone can announce such channels.
+    #[test]
+    fn extreme_policies_and_empty_or_full_channels_have_finite_predictions() {
+        let model = BalanceModel::shipped().unwrap();
+        for seed in 0..200 {
+            let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+            let mut channels = Vec::new();
+            let mut limits = Vec::new();
+            let mut known = Vec::new();
+            for number in 0..rng.random_range(0..20) {
+                let first = rng.random_range(0..8);
+                let ends = [first, (first + rng.random_range(1..8)) % 8];
+                let fees = std::array::from_fn(|_| {
+                    let ppm = [None, Some(0), Some(500), Some(u32::MAX)].choose(rng).copied()??;
+                    Some(Fee { base_msat: ppm, ppm })
+                });
+                let mut amount = || *[0, 1_000, 5_000_000_000, u64::MAX].choose(rng).unwrap();
+                channels.push(Channel { ends, capacity_msat: amount(), fees });
+                limits.push([amount(), amount()]);
+                let share = [None, Some(0.0), Some(0.5), Some(1.0)].choose(rng).unwrap();
+                known.extend(share.map(|share| Known::new(number, share, share)));
+            }
+            let topology = Topology::new(Graph::new(8, channels).unwrap(), &limits);
+            assert!(model.try_predict(&topology, &known).is_ok(), "seed {seed}");
+        }
+        let broken = [Known::new(0, f32::NAN, 1.0)];
+        assert_eq!(model.try_predict(&topology(), &broken), Err(NotFinite));
+    }
+
+    #[test]
+    fn the_two_kinds_of_graph_model_refuse_each_other() {
+        assert!(BalanceModel::new(&ModelFile::read(crate::model::ARCS).unwrap()).is_err());
+        assert_eq!(
+            Scorer::from_bytes(MODEL).says(),
+            "uniform prior: wrong model kind: found balances, expected arcs"
+        );
+    }
+}

@@ -1,0 +1,58 @@
+//! The map of channel ids under its released name.
+
+use debal_fees::ids::{IdMap, ListedChannel};
+use debal_rebalance::engine::node::ChannelAliases;
+use serde::{Deserialize, Serialize};
+
+/// Maps aliases and earlier ids to the id that a channel has now, or had when it closed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct ChannelIds {
+    pub(crate) map: IdMap,
+}
+
+impl ChannelIds {
+    /// The current id of the channel that has or had `id`.
+    #[must_use]
+    pub fn current(&self, id: u64) -> u64 {
+        self.map.current(id)
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn map(&self) -> &IdMap {
+        &self.map
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.map == IdMap::EMPTY
+    }
+
+    /// Learns from the node's list of open channels.
+    pub(crate) fn observe(&mut self, channels: &[ChannelAliases]) {
+        let listed = channels.iter().map(|channel| ListedChannel {
+            id: channel.id,
+            permanent_id: channel.permanent_id.clone(),
+            aliases: channel.ids.clone(),
+        });
+        self.map.observe(&listed.collect::<Vec<_>>());
+    }
+}
+
+impl crate::ApprovalQueue {
+    /// Takes the map of the fee history, into which the book's own has been merged.
+    #[doc(hidden)]
+    pub fn use_channel_ids(&self, ids: &IdMap) -> Result<(), crate::BookError> {
+        self.book(|book| book.use_channel_ids(ChannelIds { map: ids.clone() }))?;
+        self.move_settings();
+        Ok(())
+    }
+
+    /// Applies the settings that name an earlier id to the current one.
+    pub(crate) fn move_settings(&self) {
+        let has_moved = |id| self.book(|book| book.channel_ids().current(id) != id);
+        if self.policy().settings.channel_ids().any(has_moved) {
+            self.update_policy(|_| {});
+        }
+    }
+}

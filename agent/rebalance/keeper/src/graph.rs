@@ -1,0 +1,302 @@
+//! The one copy of the public graph, for passes, payments and a group's plans.
+//!
+//! The whole graph is a node's most expensive response, so it is read seldom. Our own channels,
+//! the members', and those on which a payment has failed are read singly before each use.
+
+use async_trait::async_trait;
+use debal_rebalance::engine::node::{Channel, FailureReason, Graph};
+use debal_rebalance::engine::payer::Result;
+use debal_rebalance::engine::{ChannelId, NodeKey, Payer, Resolution};
+use debal_rebalance::search::GraphSource;
+use debal_rebalance::search::graph::{Edge, Hop, Key, Policy};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// Other nodes choose the suspect channels, and each costs one call.
+const MAX_SUSPECTS: usize = 64;
+/// The first pause after a failed refresh. It doubles.
+const RETRY_S: u64 = 60;
+/// While refreshes fail, a graph serves for this multiple of its maximum age.
+const STALE_FACTOR: u64 = 3;
+/// However many passes an epoch has, the members' channels are read at most this often in it.
+const MEMBER_READS_PER_EPOCH: u64 = 10;
+
+/// The group whose plans are made and checked on the graph.
+#[derive(Clone, Debug)]
+pub struct PlanningGroup {
+    /// The other members that are online.
+    pub members: Vec<Key>,
+    /// The length of an epoch.
+    pub epoch_s: u64,
+}
+
+/// A policy from a failure message. It holds until gossip brings the node a new one.
+#[derive(Debug)]
+struct Correction {
+    outdated: Policy,
+    current: Policy,
+}
+
+#[derive(Debug, Default)]
+struct Cached {
+    graph: Graph,
+    read_s: u64,
+    members_read_s: u64,
+    /// Our channels at the last reading, whether or not the graph has them.
+    own: BTreeSet<u64>,
+    suspects: VecDeque<u64>,
+    /// By channel and by the index of the policy.
+    corrections: BTreeMap<(u64, usize), Correction>,
+    retry_at_s: u64,
+    retry_pause_s: u64,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    cached: Option<Cached>,
+    max_age_s: u64,
+    group: Option<PlanningGroup>,
+    changes: u64,
+    is_syncing: bool,
+}
+
+/// Differs whenever the planner needs the graph again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct GraphVersion {
+    changes: u64,
+    /// The planner renews its estimates with each graph, and should every second epoch.
+    period: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Pass,
+    Payment,
+}
+
+/// Clones share one graph.
+#[derive(Clone, Debug, Default)]
+pub struct GraphCache(Arc<Mutex<State>>);
+
+/// A time in the future is of a clock that has been set back.
+fn age_s(then_s: u64, now_s: u64) -> u64 {
+    now_s.checked_sub(then_s).unwrap_or(u64::MAX)
+}
+
+impl GraphCache {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// `None` outside a group.
+    pub fn set_group(&self, group: Option<PlanningGroup>) {
+        self.state().group = group;
+    }
+
+    /// The alias that a node has announced, as it chose it.
+    #[must_use]
+    pub fn alias_of(&self, node: &Key) -> Option<String> {
+        let state = self.state();
+        let names = &state.cached.as_ref()?.graph.names;
+        names.iter().find(|(key, _)| key == node).map(|(_, alias)| alias.clone())
+    }
+
+    pub(crate) fn set_max_age(&self, max_age_s: u64) {
+        self.state().max_age_s = max_age_s;
+    }
+
+    /// A graph that was read during the node's sync is dropped when that ends.
+    pub(crate) fn set_syncing(&self, is_syncing: bool) {
+        let mut state = self.state();
+        if std::mem::replace(&mut state.is_syncing, is_syncing) && !is_syncing {
+            state.cached = None;
+        }
+    }
+
+    pub(crate) fn is_syncing(&self) -> bool {
+        self.state().is_syncing
+    }
+
+    pub(crate) fn version(&self, now_s: u64) -> GraphVersion {
+        let state = self.state();
+        let period = state.group.as_ref().map(|group| now_s / 2 / group.epoch_s.max(1));
+        GraphVersion { changes: state.changes, period }
+    }
+
+    /// Has a channel read singly until the next refresh, because our copy may be outdated.
+    pub fn suspect(&self, channel: u64) {
+        if let Some(cached) = &mut self.state().cached
+            && !cached.suspects.contains(&channel)
+        {
+            cached.suspects.truncate(MAX_SUSPECTS - 1);
+            cached.suspects.push_front(channel);
+        }
+    }
+
+    /// Learns from an HTLC that the sender of `hops[at]` has failed back.
+    fn note_failure(&self, hops: &[Hop], at: usize, why: &FailureReason) {
+        let Some([incoming, outgoing, ..]) = at.checked_sub(1).and_then(|from| hops.get(from..))
+        else {
+            return;
+        };
+        if matches!(why, FailureReason::Policy(_) | FailureReason::Away) {
+            self.suspect(outgoing.id);
+        }
+        let FailureReason::Policy(update) = why else { return };
+        // An inbound fee belongs to the incoming channel, and is in no failure message.
+        self.suspect(incoming.id);
+        let mut state = self.state();
+        if let Some((cached, policy)) = state.cached.as_mut().zip(*update) {
+            cached.correct(outgoing.id, &incoming.to, policy);
+            state.changes += 1;
+        }
+    }
+
+    /// The graph, brought up to date. `channels` are those of our node, `me`.
+    pub(crate) async fn read(
+        &self,
+        node: &dyn Payer,
+        me: &Key,
+        channels: &[Channel],
+        purpose: Purpose,
+        now_s: u64,
+    ) -> Result<Graph> {
+        let is_expired = self.state().is_expired(now_s);
+        if is_expired {
+            match self.refresh(node, channels, now_s).await {
+                Err(_) if self.state().postpone_refresh(now_s) => {}
+                refreshed => return refreshed,
+            }
+        }
+        let nodes = self.state().nodes_to_read(channels, now_s);
+        let suspects = self.state().cached.as_ref().map(|cached| cached.suspects.clone());
+        let nodes: Vec<NodeKey> = nodes.into_iter().map(NodeKey::from).collect();
+        let suspects: Vec<ChannelId> = suspects.into_iter().flatten().map(ChannelId).collect();
+
+        // An error about one channel must not end the pass.
+        let edges = node.edges(&nodes, &suspects).await;
+        let updated = match edges {
+            Ok(Some(edges)) => self.state().merge(me, channels, edges),
+            _ if purpose == Purpose::Payment => None,
+            _ => self.state().without_single_reads(channels, now_s),
+        };
+        match updated {
+            Some(graph) => Ok(graph),
+            None => self.refresh(node, channels, now_s).await,
+        }
+    }
+
+    async fn refresh(&self, node: &dyn Payer, channels: &[Channel], now_s: u64) -> Result<Graph> {
+        let graph = node.graph().await?;
+        let own = channels.iter().map(|channel| channel.id).collect();
+        let mut state = self.state();
+        state.changes += 1;
+        let cached = Cached { graph, read_s: now_s, own, ..Cached::default() };
+        Ok(state.cached.insert(cached).graph.clone())
+    }
+}
+
+#[async_trait]
+impl GraphSource for GraphCache {
+    async fn graph(&self, node: &dyn Payer, now_s: u64) -> Result<Graph> {
+        let me = node.info().await?.key;
+        let channels = node.channels().await?;
+        self.read(node, &me, &channels, Purpose::Payment, now_s).await
+    }
+
+    fn note_result(&self, hops: &[Hop], resolution: &Resolution) {
+        if let Resolution::Failed { position, reason } = resolution {
+            self.note_failure(hops, *position, reason);
+        }
+    }
+}
+
+impl State {
+    fn is_expired(&self, now_s: u64) -> bool {
+        self.cached.as_ref().is_none_or(|cached| {
+            let is_postponed = (cached.read_s..cached.retry_at_s).contains(&now_s);
+            age_s(cached.read_s, now_s) >= self.max_age_s && !is_postponed
+        })
+    }
+
+    /// Returns whether the old graph can serve until the next attempt.
+    fn postpone_refresh(&mut self, now_s: u64) -> bool {
+        let Some(cached) = &mut self.cached else { return false };
+        if age_s(cached.read_s, now_s) >= self.max_age_s.saturating_mul(STALE_FACTOR) {
+            return false;
+        }
+        cached.retry_pause_s = cached.retry_pause_s.saturating_mul(2).max(RETRY_S);
+        cached.retry_at_s = now_s.saturating_add(cached.retry_pause_s.min(self.max_age_s));
+        true
+    }
+
+    /// The peers of new channels, and the members if they are due.
+    fn nodes_to_read(&mut self, channels: &[Channel], now_s: u64) -> Vec<Key> {
+        let Some(cached) = &mut self.cached else { return Vec::new() };
+        let new = channels.iter().filter(|channel| !cached.own.contains(&channel.id));
+        let mut nodes: BTreeSet<Key> = new.map(|channel| channel.peer).collect();
+        if let Some(group) = &self.group
+            && age_s(cached.members_read_s, now_s) >= group.epoch_s / MEMBER_READS_PER_EPOCH
+        {
+            cached.members_read_s = now_s;
+            nodes.extend(&group.members);
+        }
+        nodes.into_iter().collect()
+    }
+
+    fn merge(&mut self, me: &Key, channels: &[Channel], edges: Vec<Edge>) -> Option<Graph> {
+        let cached = self.cached.as_mut()?;
+        cached.own = channels.iter().map(|channel| channel.id).collect();
+        let mut fresh: BTreeMap<u64, Edge> =
+            edges.into_iter().map(|edge| (edge.id, edge)).collect();
+        cached.corrections.retain(|(id, side), correction| {
+            let Some(edge) = fresh.get_mut(id) else { return true };
+            let is_outdated = edge.policies[*side] == Some(correction.outdated);
+            if is_outdated {
+                edge.policies[*side] = Some(correction.current);
+            }
+            is_outdated
+        });
+        let mut has_changed = false;
+        cached.graph.edges.retain_mut(|edge| {
+            if let Some(new) = fresh.remove(&edge.id) {
+                has_changed |= std::mem::replace(edge, new) != new;
+                return true;
+            }
+            let is_closed = edge.ends.contains(me) && !cached.own.contains(&edge.id);
+            has_changed |= is_closed;
+            !is_closed
+        });
+        self.changes += u64::from(has_changed || !fresh.is_empty());
+        cached.graph.edges.extend(fresh.into_values());
+        Some(cached.graph.clone())
+    }
+
+    /// The graph as it is, unless we have a new channel, or it is too old to check plans against.
+    fn without_single_reads(&self, channels: &[Channel], now_s: u64) -> Option<Graph> {
+        let cached = self.cached.as_ref()?;
+        let has_own = channels.iter().all(|channel| cached.own.contains(&channel.id));
+        let is_recent = |group: &PlanningGroup| age_s(cached.read_s, now_s) / 2 < group.epoch_s;
+        (has_own && self.group.as_ref().is_none_or(is_recent)).then(|| cached.graph.clone())
+    }
+}
+
+impl Cached {
+    fn correct(&mut self, channel: u64, sender: &Key, update: Policy) {
+        let Some(edge) = self.graph.edges.iter_mut().find(|edge| edge.id == channel) else {
+            return;
+        };
+        let Some(side) = edge.ends.iter().position(|end| end == sender) else { return };
+        let Some(outdated) = edge.policies[side] else { return };
+        let current = Policy {
+            inbound_msat: outdated.inbound_msat,
+            inbound_ppm: outdated.inbound_ppm,
+            // On our own channels it includes the limit on the amount in flight.
+            max_msat: update.max_msat.min(outdated.max_msat),
+            ..update
+        };
+        edge.policies[side] = Some(current);
+        let correction = self.corrections.entry((channel, side));
+        correction.or_insert(Correction { outdated, current }).current = current;
+    }
+}

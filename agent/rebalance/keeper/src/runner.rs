@@ -1,0 +1,319 @@
+//! Reads the node for a pass, and reports what the pass has found.
+
+use crate::approvals::ApprovalQueue;
+use crate::book::{BookError, Pending};
+use crate::graph::{GraphCache, GraphVersion};
+use crate::offers::{GroupOffers, GroupTerms};
+use crate::pass::{Advisers, Decision, Fees, Inputs, Memory, OwnRecords};
+use crate::preview::ProspectiveGroup;
+use crate::snapshot::{NodeSnapshot, STUCK_AFTER_S};
+use crate::survey::plain;
+use async_trait::async_trait;
+use debal_fees::learned::RefillCosts;
+use debal_fees::{NodeState, Rules};
+use debal_fees_learn::traffic::NodeDemand;
+use debal_liquidity::{Need, Proposal, Quote, Reason, Spent, thousands};
+use debal_rebalance::RoutingHistory;
+use debal_rebalance::compat::PayerRef;
+use debal_rebalance::engine::node::{Channel, Graph};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// An error that aborted a pass or a rebalance.
+#[derive(Debug, thiserror::Error)]
+pub enum KeeperError {
+    /// The node.
+    #[error("{0}")]
+    Node(String),
+    /// The [`StateSource`] failed.
+    #[error("{0}")]
+    Eyes(String),
+    /// The book.
+    #[error(transparent)]
+    Book(#[from] BookError),
+}
+
+/// The former name of [`KeeperError`].
+pub use KeeperError as Trouble;
+
+/// The inputs of a pass other than balances and the graph: fee rules, forwards, and the quotes of
+/// cycles and swaps.
+#[async_trait(?Send)]
+pub trait StateSource {
+    /// The fee rules and the node's state, with recent settled and failed forwards.
+    ///
+    /// # Errors
+    /// A human-readable message.
+    async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String>;
+
+    /// The demand from the node's history. Without it, the state's forwards are all that is known.
+    /// It follows [`Self::state`].
+    #[doc(hidden)]
+    fn demand(&mut self) -> Option<Arc<NodeDemand>> {
+        None
+    }
+
+    /// The forecast time until each channel is depleted, where there is one. It follows
+    /// [`Self::state`].
+    fn times_to_depletion(&mut self, _channels: &[Channel]) -> BTreeMap<u64, Duration> {
+        BTreeMap::new()
+    }
+
+    /// By channel: the amount that settled forwards have taken from it in the last [`SALES_DAYS`],
+    /// as far as that is known beyond the state's forwards. It follows [`Self::state`].
+    fn sales_sat(&mut self) -> BTreeMap<u64, u64> {
+        BTreeMap::new()
+    }
+
+    /// The node's fees in the last [`debal_liquidity::payback::INCOME_DAYS`], if they are known
+    /// beyond the state's forwards. It follows [`Self::state`].
+    #[doc(hidden)]
+    fn income_msat(&mut self, _now_s: u64) -> Option<u64> {
+        None
+    }
+
+    /// The node's own payments and invoices. It follows [`Self::state`].
+    #[doc(hidden)]
+    fn own_records(&mut self) -> OwnRecords {
+        OwnRecords::default()
+    }
+
+    /// See [`Advisers::fees`]. The source keeps its decisions, and its owner executes them.
+    #[doc(hidden)]
+    fn decide_fees(&mut self, _rules: &Rules, _state: &NodeState, _costs: &RefillCosts) -> Fees {
+        Fees::default()
+    }
+
+    /// The quotes of methods other than circular payments, or their reasons for not quoting.
+    async fn quotes(&mut self, _need: &Need) -> Vec<Result<Quote, Reason>> {
+        Vec::new()
+    }
+
+    /// Channels that group cycles will rebalance at no cost. Each counts as a free quote.
+    async fn provided(&mut self) -> BTreeSet<u64> {
+        BTreeSet::new()
+    }
+
+    /// The cost of group cycles in the last hour and day.
+    async fn elsewhere(&mut self) -> [u64; 2] {
+        [0, 0]
+    }
+
+    /// The terms of the node's group, if its cycles are forwarded ones.
+    async fn group(&mut self) -> Option<GroupTerms> {
+        None
+    }
+
+    /// The terms of a membership, for a node that is in no group.
+    #[doc(hidden)]
+    fn prospective_group(&mut self, _state: &NodeState) -> Option<ProspectiveGroup> {
+        None
+    }
+
+    /// Takes the offers for the node's group, and the graph if it has changed.
+    fn offer(&mut self, _offers: GroupOffers, _graph: Option<&Graph>) {}
+}
+
+/// The period in which a channel's settled forwards make its failed ones credible.
+pub const SALES_DAYS: u32 = 90;
+
+/// The former name of [`StateSource`].
+pub use StateSource as Eyes;
+
+/// An event to report to the operator.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct News {
+    /// Stable name.
+    pub kind: &'static str,
+    /// A human-readable message.
+    pub text: String,
+}
+
+/// The result of a circular payment.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Done {
+    /// The amount that arrived.
+    pub moved_msat: u64,
+    /// The fee.
+    pub fee_msat: u64,
+    /// The reason, if nothing moved.
+    pub why: Option<String>,
+}
+
+/// Runs the liquidity manager's passes on one node.
+pub struct Keeper<'a> {
+    /// The state shared with the operator.
+    pub desk: Arc<ApprovalQueue>,
+    /// The node; in `observe` it is only read.
+    pub node: &'a dyn debal_rebalance::node::Node,
+    /// The directory for routing history and open payments.
+    pub state: Option<PathBuf>,
+    /// Receives events.
+    pub tell: Box<dyn FnMut(News) + 'a>,
+    /// The maximum age of the cached public graph, in seconds.
+    pub graph_s: u64,
+    /// State from the previous pass.
+    pub last: Last,
+}
+
+/// State carried from one pass to the next.
+#[derive(Debug, Default)]
+pub struct Last {
+    #[doc(hidden)]
+    pub graph: GraphCache,
+    pub(crate) memory: Memory,
+    /// The graph that the group was last given.
+    shared_graph: Option<GraphVersion>,
+    /// The open channels when their other ids were last read.
+    identified: BTreeSet<u64>,
+}
+
+impl Last {
+    /// Notes that an earlier run has ended. The node may have been down too, as in a power cut.
+    #[doc(hidden)]
+    pub const fn note_restart(&mut self) {
+        self.memory.outages.note_node_down();
+    }
+}
+
+struct SourceAdvisers<'a>(&'a mut dyn StateSource);
+
+#[async_trait(?Send)]
+impl Advisers for SourceAdvisers<'_> {
+    fn fees(&mut self, rules: &Rules, state: &NodeState, costs: &RefillCosts) -> Fees {
+        self.0.decide_fees(rules, state, costs)
+    }
+
+    async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {
+        self.0.quotes(need).await
+    }
+}
+
+impl<'a> Keeper<'a> {
+    /// The client behind the released field `node`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn payer(&self) -> PayerRef<'a> {
+        PayerRef::from_node(self.node)
+    }
+
+    pub(crate) fn report(&mut self, kind: &'static str, text: String) {
+        (self.tell)(News { kind, text });
+    }
+
+    /// Reads the node and chooses a method for each need. The most profitable proposal comes first.
+    ///
+    /// # Errors
+    /// [`KeeperError`]; the previous snapshot stays in the queue.
+    pub async fn plan(
+        &mut self,
+        source: &mut dyn StateSource,
+        now_s: u64,
+    ) -> Result<Vec<Proposal>, KeeperError> {
+        self.last.graph.set_max_age(self.graph_s);
+        let node = NodeSnapshot::with_cache(&*self.payer(), &self.last.graph, now_s).await;
+        let version = self.last.graph.version(now_s);
+        if node.is_err() {
+            self.last.memory.outages.note_node_down();
+        }
+        let node = node.map_err(|error| KeeperError::Node(error.to_string()))?;
+        self.close_interrupted(&node.info.key, now_s)?;
+        self.follow_channels(&node.channels.iter().map(|channel| channel.id).collect()).await?;
+        let (rules, state) = source.state(now_s).await.map_err(KeeperError::Eyes)?;
+        let [hour_msat, day_msat] = source.elsewhere().await;
+        let own_records = source.own_records();
+        let stuck_htlcs = self.watch(&node, &own_records)?;
+        let mut inputs = Inputs {
+            node: &node,
+            is_graph_syncing: self.last.graph.is_syncing(),
+            rules: &rules,
+            state,
+            demand: source.demand(),
+            times_to_depletion: source.times_to_depletion(&node.channels),
+            sales_sat: source.sales_sat(),
+            income_msat: source.income_msat(now_s),
+            own_records,
+            cycle_fees: Spent::new(hour_msat, day_msat),
+            group: source.group().await,
+            prospective_group: None,
+            free_cycles: source.provided().await,
+            stuck_htlcs,
+            hop_results: self.payer().hop_results().await,
+            routing_history: RoutingHistory::read(self.state.as_deref(), &node.info),
+        };
+        if inputs.group.is_none() {
+            inputs.prospective_group = source.prospective_group(&inputs.state);
+        }
+
+        let advisers = &mut SourceAdvisers(&mut *source);
+        let Decision { proposals, offers, events, .. } =
+            self.desk.run_pass(inputs, &mut self.last.memory, advisers).await?;
+
+        events.into_iter().for_each(&mut self.tell);
+        let version = offers.as_ref().map(|_| version);
+        let is_new_graph = std::mem::replace(&mut self.last.shared_graph, version) != version;
+        if let Some(offers) = offers {
+            source.offer(offers, is_new_graph.then_some(&node.graph));
+        }
+        Ok(proposals)
+    }
+
+    /// Applies the settings to channels whose ids have changed, before anything is decided on them.
+    async fn follow_channels(&mut self, open_ids: &BTreeSet<u64>) -> Result<(), KeeperError> {
+        if self.last.identified == *open_ids {
+            return Ok(());
+        }
+        let aliases = self.payer().channel_aliases().await;
+        let mut aliases = aliases.map_err(|error| KeeperError::Node(error.to_string()))?;
+        // An id that has changed since the channels were listed belongs to the next pass.
+        aliases.retain(|channel| open_ids.contains(&channel.id));
+        self.desk.book(|book| book.observe_channels(&aliases))?;
+        self.desk.move_settings();
+        self.last.identified.clone_from(open_ids);
+        Ok(())
+    }
+
+    /// Finds HTLCs that hang, and says each once.
+    fn watch(&mut self, look: &NodeSnapshot, own: &OwnRecords) -> Result<Vec<Pending>, BookError> {
+        let open = look.channels.iter().flat_map(|channel| {
+            channel.open.iter().filter_map(move |htlc| {
+                Some(Pending {
+                    channel: channel.id,
+                    incoming: htlc.incoming,
+                    sat: htlc.sat,
+                    expiry: htlc.expiry,
+                    since_s: own.pending_since_s(channel.id, htlc, look.info.height, look.now_s)?,
+                    told: false,
+                })
+            })
+        });
+        let open = open.collect();
+        let (new, all) = self.desk.book(|book| {
+            book.see(open)?;
+            let new = book.news_of_hanging(STUCK_AFTER_S, look.now_s);
+            Ok::<_, BookError>((new, book.hanging(STUCK_AFTER_S, look.now_s).copied().collect()))
+        })?;
+        for one in new {
+            let name = look.channel(one.channel).map_or("", |channel| channel.name.as_str());
+            let hours = u64::from(one.expiry.saturating_sub(look.info.height)) / 6;
+            // Who has the HTLC last has to give it back.
+            let who = if one.incoming {
+                "it is held by this node or further downstream".to_owned()
+            } else {
+                format!("it is held by {} or further downstream", plain(name))
+            };
+            let text = format!(
+                "An HTLC of {} sat has been stuck in the channel with {} for over {} minutes: \
+                 {who}. The channel would be force-closed in about {hours} h, at block {}",
+                thousands(one.sat),
+                plain(name),
+                STUCK_AFTER_S / 60,
+                one.expiry
+            );
+            self.report("htlc_hangs", text);
+        }
+        Ok(all)
+    }
+}

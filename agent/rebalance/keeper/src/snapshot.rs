@@ -1,0 +1,57 @@
+//! The state of the node, as one pass has read it.
+
+use crate::graph::{GraphCache, Purpose};
+use debal_rebalance::engine::node::{Channel, Graph, Info};
+use debal_rebalance::engine::payer::{Payer, Result};
+use debal_rebalance::search::graph::Key;
+use debal_rebalance::search::targets::HANGS_S;
+use std::collections::BTreeMap;
+
+/// The node at one moment.
+#[derive(Clone, Debug)]
+pub struct NodeSnapshot {
+    /// Who it is.
+    pub info: Info,
+    /// Its channels.
+    pub channels: Vec<Channel>,
+    /// The network.
+    pub graph: Graph,
+    /// Unix seconds.
+    pub now_s: u64,
+}
+
+impl NodeSnapshot {
+    pub(crate) async fn with_cache(
+        node: &dyn Payer,
+        cache: &GraphCache,
+        now_s: u64,
+    ) -> Result<Self> {
+        let info = node.info().await?;
+        cache.set_syncing(node.is_graph_syncing());
+        let channels = node.channels().await?;
+        let graph = cache.read(node, &info.key, &channels, Purpose::Pass, now_s).await?;
+        let mut snapshot = Self { info, channels, graph, now_s };
+        snapshot.name_peers();
+        Ok(snapshot)
+    }
+
+    /// Takes from the graph the aliases that the list of channels lacks.
+    pub(crate) fn name_peers(&mut self) {
+        let mut unnamed: BTreeMap<Key, Vec<&mut String>> = BTreeMap::new();
+        for channel in self.channels.iter_mut().filter(|channel| channel.name.is_empty()) {
+            unnamed.entry(channel.peer).or_default().push(&mut channel.name);
+        }
+        for (key, alias) in &self.graph.names {
+            unnamed.get_mut(key).into_iter().flatten().for_each(|name| alias.clone_into(name));
+        }
+    }
+
+    /// The channel with this id.
+    #[must_use]
+    pub fn channel(&self, id: u64) -> Option<&Channel> {
+        self.channels.iter().find(|channel| channel.id == id)
+    }
+}
+
+/// For how long an HTLC may be in a channel before it hangs, seconds: as everywhere.
+pub const STUCK_AFTER_S: u64 = HANGS_S;

@@ -1,0 +1,481 @@
+//! The inputs of a pass, and the verdict that explains its decision for each channel.
+
+use crate::NodeSnapshot;
+use crate::advice::{Advice, Advisor};
+use crate::config::{Mode, Terms, part};
+use crate::demand::Discounts;
+use crate::lending::{Corrections, PartnerHops};
+use crate::value::{ChannelValue, InboundRates, Prices};
+use debal_fees::learned::Curves;
+use debal_fees::state::{Channel as FeeChannel, NodeState};
+use debal_fees::worth::{Demand, Move, Valuation, Worth};
+use debal_fees::{Rules, state};
+use debal_fees_learn::traffic::NodeDemand;
+use debal_liquidity::payback::Account;
+use debal_liquidity::status::Obstacle;
+use debal_liquidity::status::todo::gain_text;
+use debal_liquidity::{
+    Book, ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, Remaining, Request,
+    choose, fee_text, thousands,
+};
+use debal_rebalance::engine::node::Channel;
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+pub use crate::compat::Sight;
+
+/// A refill that would earn something.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Wish {
+    /// How much.
+    pub sat: u64,
+    /// What the channel earns more by it.
+    pub gain_msat: u64,
+}
+
+impl Wish {
+    /// What it earns for each sat, millionths.
+    #[must_use]
+    pub fn worth_ppm(&self) -> u64 {
+        debal_rebalance::search::report::ppm(self.gain_msat, self.sat)
+    }
+}
+
+/// What the keeper thinks of a channel.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Verdict {
+    /// Stable name.
+    pub code: &'static str,
+    /// In plain words.
+    pub text: String,
+    /// The smallest change that would help.
+    pub next: Option<String>,
+    /// It may lend this much, sat.
+    pub spare_sat: u64,
+    /// A refill that would earn something.
+    pub wish: Option<Wish>,
+    /// What is asked of the channel.
+    pub demand: Demand,
+    /// The rate that the rules ask now, and right after a refill, ppm.
+    pub fee_ppm: [i64; 2],
+}
+
+/// A verdict while a pass forms it.
+#[derive(Default)]
+pub(crate) struct Assessment {
+    pub(crate) verdict: Verdict,
+    pub(crate) grounds: Grounds,
+}
+
+/// The typed values behind a verdict's code and text.
+#[derive(Default)]
+pub(crate) struct Grounds {
+    /// The recommendations of the rule and the learned policy.
+    pub(crate) advice: Option<Advice>,
+    /// Absent if the fee rules cannot price the channel.
+    pub(crate) prices: Option<Prices>,
+    /// Whether something holds up a rebalance that the channel may need.
+    pub(crate) blocked: bool,
+    /// The budget that does.
+    pub(crate) exhausted: Option<Remaining>,
+    /// The payback limit that does.
+    pub(crate) payback: Option<Account>,
+    /// The setting that the operator could change to allow it.
+    pub(crate) obstacle: Option<Obstacle>,
+}
+
+impl Assessment {
+    fn set(&mut self, code: &'static str, text: String, next: Option<&str>) {
+        self.verdict.code = code;
+        self.verdict.text = text;
+        self.verdict.next = next.map(str::to_owned);
+    }
+
+    /// The first reason gives the code and the remedy. Other kinds of reason add their text.
+    pub(crate) fn reject(&mut self, reasons: &[Reason]) {
+        let Some(first) = reasons.first() else { return };
+        let mut texts: Vec<String> = reasons.iter().map(ToString::to_string).collect();
+        texts.dedup();
+        let remedy = first.remedy(self.verdict.fee_ppm[1].unsigned_abs());
+        self.set(first.code(), texts.join("; "), remedy.as_deref());
+        self.grounds.obstacle = Obstacle::of(first, self.verdict.fee_ppm[1].unsigned_abs());
+        self.grounds.blocked = !matches!(
+            first,
+            Reason::Balanced { .. }
+                | Reason::NoForwards { .. }
+                | Reason::Disabled
+                | Reason::FilledByReceipts
+                | Reason::ParallelChannel
+                | Reason::IrregularDemand { .. }
+                | Reason::Sufficient { .. }
+                | Reason::NotRequested { .. }
+                | Reason::NoRequest { .. }
+                | Reason::InProgress(_)
+        );
+        match first {
+            Reason::Budget(remaining) => self.grounds.exhausted = Some(*remaining),
+            Reason::Payback(account) => self.grounds.payback = Some(*account),
+            _ => {}
+        }
+    }
+
+    /// Adds to the advice to raise a budget that the rebalance which it would allow loses money.
+    fn warn_of_loss(&mut self, need: &Need, reason: Option<&Reason>, cost_ppm: u64) {
+        let value_ppm = need.value_ppm();
+        if let Some(next) = &mut self.verdict.next
+            && matches!(reason, Some(Reason::Budget(_)))
+            && cost_ppm > value_ppm
+        {
+            self.grounds.obstacle = None;
+            *next += &format!(
+                "; but the rebalance loses money: it costs {cost_ppm} ppm and earns {value_ppm} ppm"
+            );
+        }
+    }
+
+    pub(crate) fn left_to_cycles(&mut self) {
+        self.set("members", "the group's next cycles can rebalance it".to_owned(), None);
+    }
+
+    fn accept(&mut self, proposal: &Proposal, policy: &Policy, is_shared: bool) {
+        let mode = policy.mode_of(proposal.quote.method);
+        let automatic = mode != Mode::Observe && !policy.needs_approval(&proposal.quote);
+        if proposal.quote.method == Method::Cycle && automatic {
+            return self.left_to_cycles();
+        }
+        let mut text = proposal.summary();
+        if proposal.gain_msat > 0 {
+            text += &format!("; it earns {}", gain_text(proposal.gain_msat));
+        }
+        match mode {
+            Mode::Observe if policy.group_mode == Mode::Act && is_shared => {
+                let text =
+                    format!("still offered to the group's cycles; outside the group, {text}");
+                self.set(
+                    "members",
+                    text,
+                    Some("set rebalancing.mode = \"act\" to allow circular payments too"),
+                );
+            }
+            Mode::Observe => {
+                let next = "rebalancing.mode = \"suggest\" asks for approval, \"act\" pays";
+                self.set("observe", text, Some(next));
+                self.grounds.blocked = true;
+            }
+            Mode::Suggest => {
+                self.set("approval", text, Some("approve or decline it"));
+                self.grounds.blocked = true;
+            }
+            Mode::Act => self.set("none", text, None),
+        }
+    }
+}
+
+/// Whole percents of a channel's capacity.
+#[must_use]
+pub fn percent(sat: u64, capacity_sat: u64) -> u64 {
+    sat.saturating_mul(100).checked_div(capacity_sat).unwrap_or(0)
+}
+
+/// A channel as the liquidity decisions take it, without its fee rate. `stuck` has the channels
+/// with a stuck HTLC.
+#[must_use]
+pub fn channel_state(channel: &Channel, height: u32, stuck: &BTreeSet<u64>) -> ChannelState {
+    let mut state =
+        ChannelState::new(channel.id, channel.peer, channel.capacity_sat, channel.local_sat);
+    plain(&channel.name).clone_into(&mut state.alias);
+    state.pending_sat = channel.open.iter().map(|htlc| htlc.sat).fold(0, u64::saturating_add);
+    (state.can_send_sat, state.can_receive_sat) = (channel.can_send_sat, channel.can_receive_sat);
+    (state.online, state.stuck) = (channel.usable, stuck.contains(&channel.id));
+    state.height = height;
+    state
+}
+
+/// The inputs of one pass.
+pub(crate) struct Survey<'a> {
+    pub(crate) terms: &'a Terms,
+    pub(crate) policy: Arc<Policy>,
+    pub(crate) node: &'a NodeSnapshot,
+    pub(crate) valuation: Valuation<'a>,
+    state: &'a NodeState,
+    fee_channels: BTreeMap<u64, &'a FeeChannel>,
+    /// Without a history, it is estimated from the state on first use.
+    demand: OnceCell<Arc<NodeDemand>>,
+    pub(crate) discounts: Discounts,
+    /// Whether each channel stays disabled, computed on first use.
+    disabled: BTreeMap<u64, OnceCell<bool>>,
+    pub(crate) book: Book,
+    stuck: BTreeSet<u64>,
+    pub(crate) advisor: Arc<Advisor>,
+    pub(crate) inbound: InboundRates,
+    pub(crate) requests: BTreeSet<Request>,
+    /// Those that only the node's own payments cause. They are reported, and pay for nothing.
+    pub(crate) own_requests: BTreeSet<Request>,
+    /// See [`crate::requests::UnfinishedRequests`].
+    pub(crate) unfinished_requests: BTreeSet<u64>,
+    /// See [`crate::StateSource::sales_sat`].
+    pub(crate) sales_sat: BTreeMap<u64, u64>,
+    /// See [`crate::pass::OwnRecords::is_pending`].
+    pub(crate) awaits_records: bool,
+    pub(crate) partner_hops: PartnerHops,
+    /// See [`crate::lending::Partners::corrections`].
+    pub(crate) corrections: Corrections,
+    /// The forecasts of the channels that customers drain.
+    pub(crate) times_to_depletion: BTreeMap<u64, Duration>,
+    /// Computed on first use, after the advisor is set.
+    values: BTreeMap<u64, OnceCell<Result<ChannelValue, Reason>>>,
+}
+
+impl<'a> Survey<'a> {
+    pub(crate) fn new(
+        terms: &'a Terms,
+        policy: Arc<Policy>,
+        node: &'a NodeSnapshot,
+        (rules, state): (&'a Rules, &'a NodeState),
+        book: Book,
+        stuck: BTreeSet<u64>,
+    ) -> Self {
+        let fee_channels = state.channels.iter().map(|it| (it.chan_id, it)).collect();
+        let valuation = Valuation::new(rules, state);
+        let inbound = InboundRates::new(state, terms.demand_days);
+        let values = node.channels.iter().map(|channel| (channel.id, OnceCell::new())).collect();
+        let advisor = Arc::default();
+        let requests = BTreeSet::new();
+        Self {
+            terms,
+            policy,
+            node,
+            valuation,
+            state,
+            fee_channels,
+            demand: OnceCell::new(),
+            discounts: Discounts::new(state),
+            disabled: node.channels.iter().map(|channel| (channel.id, OnceCell::new())).collect(),
+            book,
+            stuck,
+            advisor,
+            inbound,
+            requests,
+            own_requests: BTreeSet::new(),
+            unfinished_requests: BTreeSet::new(),
+            sales_sat: BTreeMap::new(),
+            awaits_records: false,
+            partner_hops: PartnerHops::default(),
+            corrections: Corrections::new(),
+            times_to_depletion: BTreeMap::new(),
+            values,
+        }
+    }
+
+    /// Uses the demand from the node's history, and the learned rates.
+    pub(crate) fn with_history(self, demand: Option<Arc<NodeDemand>>, curves: &'a Curves) -> Self {
+        Self {
+            valuation: self.valuation.with_curves(curves),
+            demand: demand.map(OnceCell::from).unwrap_or_default(),
+            ..self
+        }
+    }
+
+    pub(crate) fn demand(&self) -> &NodeDemand {
+        let from_state = || debal_fees::demand::estimate(self.state, self.terms.demand_days);
+        self.demand.get_or_init(|| Arc::new(from_state()))
+    }
+
+    /// Whether a channel would be disabled even at its target balance.
+    pub(crate) fn stays_disabled(&self, id: u64) -> bool {
+        let is_disabled = || {
+            self.node.channel(id).is_some_and(|channel| {
+                self.valuation.stays_disabled(id, self.target_sat(&self.state_of(channel)))
+            })
+        };
+        self.disabled.get(&id).is_some_and(|cell| *cell.get_or_init(is_disabled))
+    }
+
+    /// The valuation of a channel, or why it has none.
+    pub(crate) fn value(&self, channel: &ChannelState) -> Result<&ChannelValue, Reason> {
+        let cell = self.values.get(&channel.id).ok_or(Reason::PolicyUnknown)?;
+        cell.get_or_init(|| self.appraise(channel)).as_ref().map_err(Clone::clone)
+    }
+
+    pub(crate) fn fee_ppm_at(&self, id: u64, local_sat: u64) -> Result<u64, Reason> {
+        self.valuation
+            .fee_ppm_at(id, local_sat)
+            .map_err(|error| Reason::BadRules(error.to_string()))
+    }
+
+    pub(crate) fn target_sat(&self, channel: &ChannelState) -> u64 {
+        let settings = self.policy.settings.channel(channel.id, &channel.peer);
+        let default_sat = || part(channel.capacity_sat, self.policy.target_ppm);
+        settings.target_sat(channel.capacity_sat).unwrap_or_else(default_sat)
+    }
+
+    /// Whether the operator wants the target for its own sake.
+    pub(crate) fn has_target(&self, channel: &ChannelState) -> bool {
+        let settings = self.policy.settings.channel(channel.id, &channel.peer);
+        self.policy.enforce_target || settings.target_sat(channel.capacity_sat).is_some()
+    }
+
+    pub(crate) fn fee_rate_ppm(&self, id: u64) -> Option<i64> {
+        self.fee_channels.get(&id).map(|channel| channel.local_policy.fee_ppm)
+    }
+
+    pub(crate) fn is_private(&self, id: u64) -> bool {
+        self.fee_channels.get(&id).is_some_and(|listed| listed.private)
+    }
+
+    pub(crate) fn peer_policy(&self, id: u64) -> Option<state::Policy> {
+        self.fee_channels.get(&id)?.remote_policy
+    }
+
+    /// A channel without the liquidity that is kept for the node's own payments.
+    pub(crate) fn state_of(&self, channel: &Channel) -> ChannelState {
+        let mut state = channel_state(channel, self.node.info.height, &self.stuck);
+        state.fee_rate_ppm = self.fee_rate_ppm(channel.id).unwrap_or(0).unsigned_abs();
+        self.own_flows(&state).withhold(&mut state);
+        state
+    }
+
+    /// What a move is worth to a channel; below zero sats leave it.
+    pub(crate) fn worth(&self, chan_id: u64, sat: i64) -> Result<Worth, String> {
+        // Doubt counts against a move on both sides: the source is judged by all that was asked.
+        let demand =
+            if sat > 0 { self.dependable_demand(chan_id) } else { self.expected_demand(chan_id) };
+        let horizon_h = self.terms.horizon_h;
+        let asked = Move { chan_id, amount_msat: sat.saturating_mul(1_000), demand, horizon_h };
+        let mut worth = self.valuation.worth(&asked).map_err(|error| error.to_string())?;
+        if let Some(ppm) = self.proven_rate_ppm(chan_id).filter(|_| sat > 0) {
+            let sold_msat = worth.served_after_msat.saturating_sub(worth.served_before_msat);
+            let proven_msat = signed(part(
+                sold_msat.max(0).unsigned_abs(),
+                u32::try_from(ppm).unwrap_or(u32::MAX),
+            ));
+            worth.gain_msat = worth.gain_msat.min(proven_msat);
+            worth.gain_ppm = worth.gain_ppm.min(proven_msat.saturating_mul(1_000) / sat);
+        }
+        Ok(worth)
+    }
+
+    /// A channel's need, or a verdict that says why it has none.
+    pub(crate) fn assess(&self, channel: &Channel) -> (Assessment, Option<Need>) {
+        let state = self.state_of(channel);
+        let mut verdict = Verdict {
+            spare_sat: self.policy.spare_sat(&state),
+            demand: self.expected_demand(channel.id),
+            fee_ppm: [self.fee_rate_ppm(channel.id).unwrap_or(0); 2],
+            ..Verdict::default()
+        };
+        let prices = self.value(&state).ok().map(|value| value.prices(state.local_sat));
+        let mut grounds = Grounds { prices, ..Grounds::default() };
+        let need = self.need(&state, &mut verdict, &mut grounds.advice);
+        verdict.wish =
+            need.as_ref().ok().map(|it| Wish { sat: it.amount_sat, gain_msat: it.value_msat });
+        let mut assessment = Assessment { verdict, grounds };
+        let need = need.map_err(|reason| assessment.reject(&[reason])).ok();
+        (assessment, need)
+    }
+
+    /// Whether a group may use the channel: all channels with its peer are public and shared.
+    fn is_shared(&self, channel: &Channel) -> bool {
+        let mut parallel = self.node.channels.iter().filter(|other| other.peer == channel.peer);
+        parallel.all(|other| {
+            !self.is_private(other.id)
+                && self.policy.settings.channel(other.id, &other.peer).share != Some(false)
+        })
+    }
+
+    /// Chooses among the answers of all methods, and writes the result into the verdict.
+    pub(crate) fn decide(
+        &self,
+        channel: &Channel,
+        need: &Need,
+        answers: Vec<Result<Quote, Reason>>,
+        assessment: &mut Assessment,
+    ) -> Vec<Proposal> {
+        let quotes: Vec<Quote> = answers.iter().flatten().cloned().collect();
+        let lowest_ppm = quotes.iter().map(Quote::cost_ppm).min().unwrap_or(0);
+        match choose(need, quotes, &self.policy, &self.book, self.node.now_s) {
+            Ok(mut proposals) => {
+                for proposal in &mut proposals {
+                    proposal.why = self.justify(channel, &assessment.verdict, proposal);
+                }
+                if let Some(first) = proposals.first() {
+                    assessment.accept(first, &self.policy, self.is_shared(channel));
+                }
+                proposals
+            }
+            Err(mut reasons) => {
+                reasons.extend(answers.into_iter().filter_map(Result::err));
+                assessment.reject(&reasons);
+                assessment.warn_of_loss(need, reasons.first(), lowest_ppm);
+                Vec::new()
+            }
+        }
+    }
+
+    fn justify(&self, channel: &Channel, verdict: &Verdict, proposal: &Proposal) -> String {
+        let share = percent(channel.local_sat, channel.capacity_sat);
+        let balance = format!("Local balance with {} is {share} %", proposal.need.alias);
+        if self.only_takes_surplus(channel) {
+            return format!("{balance}, and a full channel requests inbound capacity");
+        }
+        if proposal.need.origin == Origin::Target {
+            return format!(
+                "{balance}, {} sat below your target",
+                thousands(proposal.need.amount_sat)
+            );
+        }
+        if self.needs_trial(channel.id) {
+            return format!(
+                "{balance}. All its sales fell on one day long ago, so this is a trial"
+            );
+        }
+        let demand = thousands(verdict.demand.out_msat_per_day / 1_000);
+        let gain = fee_text(proposal.gain_msat);
+        let value = if self.advisor.decides() {
+            format!("The learned policy values the rebalance at up to {gain}")
+        } else {
+            format!("The rebalance earns {gain} only if that demand lasts")
+        };
+        format!("{balance}; demand is {demand} sat a day. {value}")
+    }
+}
+
+/// A peer's name, or a word for one without.
+#[must_use]
+pub fn plain(name: &str) -> &str {
+    if name.trim().is_empty() { "an unnamed peer" } else { name }
+}
+
+/// Amounts of a real channel are far below 2^63.
+pub(crate) fn signed(sat: u64) -> i64 {
+    i64::try_from(sat).unwrap_or(i64::MAX)
+}
+
+/// Gives channels the ids that the graph has, as the search does: a channel that was used before it
+/// was confirmed has another one in the fee rules' state.
+pub fn rename(state: &mut NodeState, known: &BTreeSet<u64>) {
+    let renamed: Vec<(u64, u64)> = state
+        .channels
+        .iter()
+        .filter(|channel| !known.contains(&channel.chan_id))
+        .filter_map(|channel| Some((channel.chan_id, channel.switches.confirmed_id?)))
+        .filter(|(_, now)| known.contains(now))
+        .collect();
+    if renamed.is_empty() {
+        return;
+    }
+    let of = |id: u64| renamed.iter().find(|(old, _)| *old == id).map_or(id, |(_, now)| *now);
+    for channel in &mut state.channels {
+        channel.chan_id = of(channel.chan_id);
+    }
+    let state::Node { forwards, failed_forwards, .. } = &mut state.node;
+    for forward in forwards {
+        (forward.chan_id_in, forward.chan_id_out) =
+            (of(forward.chan_id_in), of(forward.chan_id_out));
+    }
+    for failed in failed_forwards {
+        failed.chan_id_out = of(failed.chan_id_out);
+    }
+}

@@ -1,0 +1,92 @@
+//! A Lightning node that pays itself, for programs that supply their own.
+
+pub use crate::engine::node::{
+    Arrival, Channel, ChannelAliases, Error, FailureReason as Why, Graph, HopResult, Info,
+    OpenHtlc, Payment, PaymentStatus as Standing, Result, ResultOf, SendResult as End,
+};
+
+use crate::engine::Payer;
+use async_trait::async_trait;
+
+/// The HTLC with which a circular payment is expected to return.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Due {
+    /// The payment hash.
+    pub hash: [u8; 32],
+    /// The exact amount of the HTLC.
+    pub msat: u64,
+    /// The last channel of the route.
+    pub channel: u64,
+    /// The earliest block height at which the HTLC may expire.
+    pub expiry: u32,
+}
+
+/// A Lightning node that pays itself.
+#[async_trait]
+pub trait Node: Send + Sync {
+    /// Who it is.
+    async fn info(&self) -> Result<Info>;
+    /// Whether it is synced and can check what comes back; asked before every payment.
+    async fn ready(&self) -> Result<()> {
+        Ok(())
+    }
+    /// Its channels.
+    async fn channels(&self) -> Result<Vec<Channel>>;
+    /// Other names of its channels.
+    async fn channel_aliases(&self) -> Result<Vec<ChannelAliases>> {
+        Ok(Vec::new())
+    }
+    /// The channel points of all channels in its graph, if it knows them.
+    async fn channel_points(&self) -> Result<Option<Vec<ChannelAliases>>> {
+        Ok(None)
+    }
+    /// The public graph, our own channels included. Their `max_msat` respects the limits on the
+    /// amount in flight.
+    async fn graph(&self) -> Result<Graph>;
+    /// What its own payments have found about other channels. It is only advice, so a node that
+    /// keeps no such record, or refuses to show it, has none.
+    async fn hop_results(&self) -> Vec<HopResult> {
+        Vec::new()
+    }
+    /// Whether its graph has inbound fees. Only lnd reads them from gossip.
+    fn sees_inbound_fees(&self) -> bool {
+        true
+    }
+    /// Gets ready to hold a payment of exactly this much; answers with the secret to show.
+    async fn hold(&self, hash: [u8; 32], msat: u64) -> Result<[u8; 32]>;
+    /// The same for a node that has to know more about it.
+    async fn expect(&self, due: &Due) -> Result<[u8; 32]> {
+        self.hold(due.hash, due.msat).await
+    }
+    /// [`Self::expect`] for a payment that may also arrive on one of `channels`. A node whose hold
+    /// accepts every channel need not implement it.
+    async fn expect_on_any(&self, due: &Due, _channels: &[u64]) -> Result<[u8; 32]> {
+        self.expect(due).await
+    }
+    /// [`Self::expect_on_any`] for a payment that gets `label` in the node's records. The label
+    /// never leaves the node.
+    #[doc(hidden)]
+    async fn expect_labelled(&self, due: &Due, channels: &[u64], _label: &str) -> Result<[u8; 32]> {
+        self.expect_on_any(due, channels).await
+    }
+    /// Sends a payment and waits for its end. Never sends a hash twice.
+    async fn send(&self, payment: &Payment) -> Result<End>;
+    /// Waits until a payment is held.
+    async fn arrival(&self, hash: [u8; 32]) -> Result<Arrival>;
+    /// Takes a held payment.
+    async fn settle(&self, preimage: [u8; 32]) -> Result<()>;
+    /// Gives a held payment back, or refuses it in advance. Repeatable.
+    async fn cancel(&self, hash: [u8; 32]) -> Result<()>;
+    /// Where a payment of an earlier run stands.
+    async fn standing(&self, hash: [u8; 32]) -> Result<Standing>;
+    /// Deletes the records of a failed payment of ours, as far as the node permits. Called only
+    /// after the failure is journaled.
+    async fn delete_failed(&self, _hash: [u8; 32]) -> Result<()> {
+        Ok(())
+    }
+    /// The node behind this adapter, so that the engine can call it directly.
+    #[doc(hidden)]
+    fn as_payer(&self) -> Option<&dyn Payer> {
+        None
+    }
+}

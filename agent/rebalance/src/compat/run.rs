@@ -1,0 +1,176 @@
+//! Rebalances the channels of a [`Node`].
+
+pub use crate::search::run::{RunError, Terms, count_open, usual_state};
+
+use super::PayerRef;
+use super::node::Node;
+use crate::engine::journal::{Journal, JournalError};
+use crate::engine::recovery;
+use crate::failure::Failure;
+use crate::search::RunNode;
+use crate::search::graph::Map;
+use crate::search::names::Names;
+use crate::search::report::{Report, RunResult};
+use crate::search::run::{self, execute_ask, unix_s};
+use crate::search::session::{Session, Start, Try};
+use crate::search::targets::Ask;
+use crate::{Options, Quoter, Request};
+use std::collections::BTreeMap;
+use std::path::Path;
+
+fn run_node(node: &dyn Node) -> RunNode<'_> {
+    RunNode { payer: PayerRef::from_node(node), graph_source: None }
+}
+
+/// Resolves the payments that an earlier run left open, and returns their number.
+///
+/// # Errors
+/// The journal cannot be written.
+pub async fn recover(node: &dyn Node, journal: &mut Journal) -> Result<usize, JournalError> {
+    recovery::recover(&*PayerRef::from_node(node), journal, false).await
+}
+
+/// [`recover`] on the node's journal in the directory `state`, for a program that has just started.
+///
+/// # Errors
+/// The node or the directory cannot be used, or another run holds the journal.
+pub async fn end_open(node: &dyn Node, state: &Path) -> Result<usize, Failure> {
+    run::end_open(&*PayerRef::from_node(node), state).await
+}
+
+/// Rebalances, or plans the payments of a dry run. Estimates age and budgets count by `now_s`.
+///
+/// # Errors
+/// [`RunError`].
+pub async fn execute(
+    node: &dyn Node,
+    request: &Request,
+    terms: &Terms,
+    options: &Options,
+    now_s: u64,
+) -> Result<RunResult, RunError> {
+    run::execute(run_node(node), request, terms, options, now_s).await
+}
+
+/// [`execute`] for an operator's words. `tell` hears of every payment.
+///
+/// # Errors
+/// The node, the state directory, or a word that names nothing.
+pub async fn rebalance(
+    node: &dyn Node,
+    ask: &Ask,
+    terms: &Terms,
+    tell: &mut dyn FnMut(&Map, &Names, &Try),
+) -> Result<Report, Failure> {
+    rebalance_at(node, ask, terms, unix_s(), tell).await
+}
+
+/// The same for a caller that has a clock: findings fade and budgets count by `now_s`.
+///
+/// # Errors
+/// As [`rebalance`].
+pub async fn rebalance_at(
+    node: &dyn Node,
+    ask: &Ask,
+    terms: &Terms,
+    now_s: u64,
+    tell: &mut dyn FnMut(&Map, &Names, &Try),
+) -> Result<Report, Failure> {
+    rebalance_with(node, ask, terms, &Options::default(), now_s, tell).await
+}
+
+/// The same with settings per channel and further limits.
+///
+/// # Errors
+/// As [`rebalance`]; every channel that is named on one side is excluded by its settings; the run
+/// is stopped before its first payment.
+pub async fn rebalance_with(
+    node: &dyn Node,
+    ask: &Ask,
+    terms: &Terms,
+    options: &Options,
+    now_s: u64,
+    tell: &mut dyn FnMut(&Map, &Names, &Try),
+) -> Result<Report, Failure> {
+    Ok(execute_ask(run_node(node), (ask, terms, options), now_s, tell, &mut |_| {}).await?.0.report)
+}
+
+/// A dry run, and for each of its payments the probability, in ppm, that its route carries it
+/// besides the payments before it. A real run tries other routes after a failure.
+///
+/// # Errors
+/// As [`rebalance_with`].
+pub async fn quote(
+    node: &dyn Node,
+    ask: &Ask,
+    terms: &Terms,
+    options: &Options,
+    now_s: u64,
+) -> Result<(Report, Vec<u32>), Failure> {
+    let terms = Terms { dry_run: true, ..terms.clone() };
+    let (result, read) =
+        execute_ask(run_node(node), (ask, &terms, options), now_s, &mut |_, _, _| {}, &mut |_| {})
+            .await?;
+    let mut held_sat: BTreeMap<u32, u64> = BTreeMap::new();
+    // A report that lowered the probability would raise the node's bid.
+    let unaided = read.beliefs.without_reports();
+    let chance = |way, sat| {
+        let alone = unaided.as_ref().map_or(0.0, |beliefs| beliefs.chance(way, sat, now_s));
+        read.beliefs.chance(way, sat, now_s).max(alone)
+    };
+    let probability = |one: &Try| {
+        let between = one.ways.iter().skip(1).take(one.ways.len().saturating_sub(2));
+        let hop = |number: &u32| {
+            let sat = *held_sat.entry(*number).and_modify(|sat| *sat += one.sat).or_insert(one.sat);
+            let ways =
+                read.map.alike(*number).filter_map(|it| Some(read.map.way(it, read.map.arc(it)?)));
+            1.0 - ways.map(|way| 1.0 - chance(way, sat)).product::<f64>()
+        };
+        debal_learn::ppm(between.map(hop).product())
+    };
+    let tries = result.attempts.iter().map(|attempt| &attempt.payment);
+    Ok((result.report, tries.map(probability).collect()))
+}
+
+impl<'a> Session<'a> {
+    /// Creates a session, which calls `tell` at the end of each payment.
+    #[must_use]
+    pub fn new(
+        node: &'a dyn Node,
+        journal: &'a mut Journal,
+        tell: &'a mut dyn FnMut(&Map, &Try),
+        start: Start,
+    ) -> Self {
+        Self::on(Some(run_node(node)), journal, tell, start)
+    }
+}
+
+impl Quoter {
+    /// A dry run without a fee budget. Only the channels are read from `node`, for their limits.
+    ///
+    /// # Errors
+    /// [`RunError`].
+    pub async fn plan(
+        &mut self,
+        node: &dyn Node,
+        request: &Request,
+        options: &Options,
+    ) -> Result<RunResult, RunError> {
+        self.plan_over(node.channels().await?, request, options).await
+    }
+
+    /// [`Self::plan`] for channels as an operator names them.
+    ///
+    /// # Errors
+    /// As [`rebalance_with`].
+    pub async fn dry_run(
+        &mut self,
+        node: &dyn Node,
+        ask: &Ask,
+        options: &Options,
+    ) -> Result<Report, Failure> {
+        self.read.channels = node.channels().await.map_err(RunError::Node)?;
+        let request = ask.resolve(&self.read, &mut |_| {})?;
+        Ok(self.plan(node, &request, options).await?.report)
+    }
+}

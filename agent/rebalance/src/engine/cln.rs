@@ -1,0 +1,426 @@
+//! Core Lightning as the node that pays itself.
+//!
+//! lightningd holds nothing by itself, and compares nothing of what comes back: two small programs
+//! inside it do both. It must never pay without them, and never take "unknown" for "failed".
+
+use crate::engine::node::{
+    Arrival, Channel, ChannelAliases, FailureReason, Graph, HopResult, Info, OpenHtlc, Payment,
+    PaymentStatus, ResultOf, SendResult,
+};
+use crate::engine::pay::FINAL_CLTV_DELTA;
+use crate::engine::payer::{
+    HoldRequest, Payer, PayerError, PaymentHash, PaymentSecret, Preimage, Result,
+};
+use crate::engine::{ChannelId, NodeKey};
+use crate::search::graph::{Edge, Key, Policy};
+use async_trait::async_trait;
+use debal_cln::Limits;
+use debal_cln::payments::around::{Around, Course, HalfEdge, Hop};
+use debal_cln::payments::{ChannelUpdate, HeldState, Holder, LastHop, Leg, OpenChannel, Payments};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+/// Seconds that one question waits for a payment's end.
+const WAIT_S: u32 = 60;
+/// How long a payment may be unknown after it was asked for.
+const APPEARS: u32 = 20;
+/// Pauses between two looks at what is held: short at first, an HTLC takes a moment.
+const PAUSES: [u64; 5] = [50, 50, 100, 200, 400];
+
+/// One Core Lightning node.
+#[derive(Debug)]
+pub struct ClnPayer {
+    around: Around,
+    holds: Payments,
+    /// What each payment that is held has shown: the holding programs take no other.
+    secrets: Mutex<BTreeMap<[u8; 32], [u8; 32]>>,
+    /// The labels of the payments that are expected, and not sent yet.
+    labels: Mutex<BTreeMap<[u8; 32], String>>,
+    /// By channel: the id by which its peer forwards to us.
+    last_hops: Mutex<BTreeMap<u64, u64>>,
+    /// Blocks added to every expiry, so that the last one is at least the node's `cltv-delta` away.
+    extra_blocks: AtomicU32,
+}
+
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+pub(crate) fn bytes<const N: usize>(hex: &str) -> Option<[u8; N]> {
+    let mut bytes = [0; N];
+    for (index, byte) in bytes.iter_mut().enumerate() {
+        *byte = u8::from_str_radix(hex.get(index * 2..index * 2 + 2)?, 16).ok()?;
+    }
+    (hex.len() == N * 2).then_some(bytes)
+}
+
+impl From<debal_cln::Error> for PayerError {
+    fn from(error: debal_cln::Error) -> Self {
+        match error {
+            debal_cln::Error::Ambiguous { .. } | debal_cln::Error::Unavailable { .. } => {
+                Self::no_response(error)
+            }
+            error => Self::rejected(error),
+        }
+    }
+}
+
+/// BOLT 4's failures, by what can be done about them. `last`: our own node, at the other end.
+fn ended(at: usize, code: &str, update: Option<ChannelUpdate>, last: usize) -> SendResult {
+    let name = code.strip_prefix("WIRE_").unwrap_or(code);
+    let why = match name.split([':', ' ']).next().unwrap_or_default() {
+        _ if at >= last => FailureReason::Ours,
+        "TEMPORARY_CHANNEL_FAILURE" => FailureReason::Balance,
+        "FEE_INSUFFICIENT"
+        | "INCORRECT_CLTV_EXPIRY"
+        | "AMOUNT_BELOW_MINIMUM"
+        | "EXPIRY_TOO_SOON" => {
+            FailureReason::Policy(update.map(|new| policy(&new.policy, new.active)))
+        }
+        "UNKNOWN_NEXT_PEER" | "CHANNEL_DISABLED" | "PERMANENT_CHANNEL_FAILURE" => {
+            FailureReason::Away
+        }
+        _ => FailureReason::Other(name.to_owned()),
+    };
+    SendResult::Failed { at, why }
+}
+
+fn policy(policy: &debal_cln::Policy, active: bool) -> Policy {
+    Policy {
+        base_msat: policy.base_fee_msat,
+        ppm: u64::from(policy.fee_rate_ppm),
+        delta: policy.time_lock_delta,
+        min_msat: policy.min_htlc_msat,
+        max_msat: policy.max_htlc_msat,
+        disabled: !active,
+        ..Policy::default()
+    }
+}
+
+/// Both announcements of a channel as one edge.
+fn edges(halves: &[HalfEdge]) -> BTreeMap<u64, Edge> {
+    let mut edges: BTreeMap<u64, Edge> = BTreeMap::new();
+    for half in halves {
+        let (Some(source), Some(destination)) = (bytes(&half.source), bytes(&half.destination))
+        else {
+            continue;
+        };
+        let ends: [Key; 2] =
+            if source < destination { [source, destination] } else { [destination, source] };
+        let edge = edges.entry(half.channel_id).or_insert_with(|| Edge {
+            id: half.channel_id,
+            capacity_sat: half.capacity_msat / 1_000,
+            ends,
+            policies: [None, None],
+        });
+        let of = edge.ends.iter().position(|end| *end == source);
+        if let Some(slot) = of.and_then(|at| edge.policies.get_mut(at)) {
+            *slot = Some(policy(&half.policy, half.active));
+        }
+    }
+    edges
+}
+
+impl ClnPayer {
+    /// A node by its socket; nothing is dialled yet.
+    #[must_use]
+    pub fn new(socket: PathBuf) -> Self {
+        let around = Around::new(socket.clone(), Limits::default());
+        let holds = Payments::new(socket, Limits::default());
+        Self {
+            around,
+            holds,
+            secrets: Mutex::default(),
+            labels: Mutex::default(),
+            last_hops: Mutex::default(),
+            extra_blocks: AtomicU32::new(0),
+        }
+    }
+
+    /// Lists our channels and remembers their last hops.
+    async fn own_channels(&self) -> Result<Vec<(debal_cln::Channel, OpenChannel, LastHop)>> {
+        let channels = self.around.channels_with_last_hops().await?;
+        let ids = channels.iter().map(|(channel, _, last)| (channel.channel_id, last.channel_id));
+        *self.last_hops.lock().unwrap_or_else(PoisonError::into_inner) = ids.collect();
+        Ok(channels)
+    }
+
+    async fn with_own_channels(&self, halves: &[HalfEdge]) -> Result<Vec<Edge>> {
+        let (info, own) = tokio::join!(self.around.get_info(), self.own_channels());
+        let mut edges = edges(halves);
+        // The graph has announced channels only.
+        let info = info?;
+        let own = own?;
+        let me: Option<Key> = bytes(&info.node);
+        for (channel, _, last) in own {
+            let (Some(me), Some(peer)) = (me, bytes(&channel.peer)) else { continue };
+            let announced = edges.get(&channel.channel_id).and_then(|edge| {
+                let at = edge.ends.iter().position(|end| *end == peer)?;
+                *edge.policies.get(at)?
+            });
+            let theirs = announced.or(channel.peer_policy.map(|asked| policy(&asked, true)));
+            let theirs = theirs.map(|asked| Policy {
+                max_msat: asked.max_msat.min(last.max_in_flight_msat),
+                ..asked
+            });
+            // Our own `htlc_maximum_msat` limits forwards only.
+            let max_msat = channel.max_in_flight_msat;
+            let ours = Policy { max_msat, ..policy(&channel.our_policy, true) };
+            let edge = Edge {
+                id: channel.channel_id,
+                capacity_sat: channel.capacity_msat / 1_000,
+                ends: [me, peer],
+                policies: [Some(ours), theirs],
+            };
+            edges.insert(edge.id, edge);
+        }
+        Ok(edges.into_values().collect())
+    }
+
+    /// What both holding programs say of a hash.
+    async fn held(&self, hash: [u8; 32]) -> Result<[HeldState; 2]> {
+        let name = hex(&hash);
+        let [first, second] = Holder::BOTH.map(|holder| self.holds.held(holder, &name));
+        let (first, second) = tokio::join!(first, second);
+        Ok([first?, second?])
+    }
+}
+
+#[async_trait]
+impl Payer for ClnPayer {
+    async fn info(&self) -> Result<Info> {
+        let info = self.around.get_info().await?;
+        let key = bytes(&info.node);
+        let key =
+            key.ok_or_else(|| PayerError::rejected("the node returned an invalid public key"))?;
+        Ok(Info { key, name: info.alias, height: info.block_height })
+    }
+
+    async fn ready(&self) -> Result<()> {
+        let synced = || async { Ok(self.around.get_info().await?.synced_to_chain) };
+        crate::engine::chain_sync::wait(synced).await?;
+        self.holds.holders().await.map_err(PayerError::NoHoldPlugins)
+    }
+
+    async fn channels(&self) -> Result<Vec<Channel>> {
+        let channels = self.own_channels().await?;
+        let read = |(channel, open, _): &(debal_cln::Channel, OpenChannel, LastHop)| {
+            let pending = channel.pending.iter().map(|htlc| OpenHtlc {
+                incoming: htlc.incoming,
+                sat: htlc.amount_msat / 1_000,
+                expiry: htlc.expiry_height,
+            });
+            Some(Channel {
+                id: channel.channel_id,
+                peer: bytes(&channel.peer)?,
+                name: String::new(),
+                capacity_sat: channel.capacity_msat / 1_000,
+                local_sat: open.ours_msat / 1_000,
+                can_send_sat: open.can_send_msat / 1_000,
+                can_receive_sat: open.can_receive_msat / 1_000,
+                usable: channel.active,
+                open: pending.collect(),
+            })
+        };
+        Ok(channels.iter().filter_map(read).collect())
+    }
+
+    async fn channel_aliases(&self) -> Result<Vec<ChannelAliases>> {
+        let read = |(channel, _, last): (debal_cln::Channel, _, LastHop)| ChannelAliases {
+            id: channel.channel_id,
+            ids: last.aliases,
+            point: Some(channel.point),
+            permanent_id: last.permanent_id,
+        };
+        Ok(self.own_channels().await?.into_iter().map(read).collect())
+    }
+
+    async fn hop_results(&self) -> Vec<HopResult> {
+        let mut results = Vec::new();
+        for constraint in self.around.constraints().await.unwrap_or_default() {
+            let of = ResultOf::Channel { id: constraint.channel_id, back: constraint.back };
+            if let Some(msat) = constraint.minimum_msat {
+                results.push(HopResult::passed(of, msat, constraint.at_s));
+            }
+            if let Some(msat) = constraint.maximum_msat {
+                results.push(HopResult::failed(of, msat.saturating_add(1), constraint.at_s));
+            }
+        }
+        results
+    }
+
+    async fn graph(&self) -> Result<Graph> {
+        let (halves, names) = tokio::join!(self.around.graph(), self.around.names());
+        let edges = self.with_own_channels(&halves?).await?;
+        let named = names?;
+        let names = named.into_iter().filter_map(|(key, name)| Some((bytes(&key)?, name)));
+        Ok(Graph { edges, names: names.collect() })
+    }
+
+    async fn edges(&self, nodes: &[NodeKey], channels: &[ChannelId]) -> Result<Option<Vec<Edge>>> {
+        let mut halves = self.around.halves_of_node(&self.around.get_info().await?.node).await?;
+        for node in nodes {
+            halves.extend(self.around.halves_of_node(&node.to_string()).await?);
+        }
+        for id in channels {
+            halves.extend(self.around.halves_of_channel(id.0).await?);
+        }
+        self.with_own_channels(&halves).await.map(Some)
+    }
+
+    fn sees_inbound_fees(&self) -> bool {
+        false
+    }
+
+    async fn channel_points(&self) -> Result<Option<Vec<ChannelAliases>>> {
+        Ok(None)
+    }
+
+    fn is_graph_syncing(&self) -> bool {
+        false
+    }
+
+    async fn hold(&self, request: &HoldRequest<'_>) -> Result<PaymentSecret> {
+        if request.last_hop == ChannelId(0) {
+            let text = "Core Lightning can only hold a payment on a given channel";
+            return Err(PayerError::rejected(text));
+        }
+
+        let mut proposed = [0; 32];
+        getrandom::fill(&mut proposed).map_err(|error| PayerError::rejected(error.to_string()))?;
+        // lightningd force-closes the channel if a claimed HTLC is still in it half its
+        // `cltv-delta` before the expiry, so the usual final delta can be too short.
+        let extra_blocks = self.holds.cltv_delta().await?.saturating_sub(FINAL_CLTV_DELTA);
+        self.extra_blocks.store(extra_blocks, Ordering::Relaxed);
+
+        let PaymentHash(hash) = request.hash;
+        let leg = Leg {
+            payment_hash: hex(&hash),
+            channel_id: request.last_hop.0,
+            amount_msat: request.amount_msat,
+            expiry: request.expiry.saturating_add(extra_blocks),
+        };
+        let channels: Vec<u64> = request.channels.iter().map(|channel| channel.0).collect();
+        let secret = self.holds.hold_on_any(&leg, &channels, &hex(&proposed)).await?;
+        let secret = secret.and_then(|secret| bytes(&secret)).ok_or(PayerError::DuplicateHash)?;
+
+        self.secrets.lock().unwrap_or_else(PoisonError::into_inner).insert(hash, secret);
+        if let Some(label) = request.label {
+            self.labels
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .insert(hash, label.to_owned());
+        }
+        Ok(PaymentSecret::new(secret))
+    }
+
+    async fn send(&self, payment: &Payment) -> Result<SendResult> {
+        let hop = |hop: &crate::search::graph::Hop| Hop {
+            channel_id: hop.id,
+            to: hex(&hop.to),
+            amount_msat: hop.amount_msat,
+            delay: hop.delta.saturating_add(self.extra_blocks.load(Ordering::Relaxed)),
+        };
+        let mut hops: Vec<Hop> = payment.hops.iter().map(hop).collect();
+        if let Some(last) = hops.last_mut() {
+            let ids = self.last_hops.lock().unwrap_or_else(PoisonError::into_inner);
+            last.channel_id = ids.get(&last.channel_id).copied().unwrap_or(last.channel_id);
+        }
+        let (hash, last) = (hex(&payment.hash), hops.len());
+        let label =
+            self.labels.lock().unwrap_or_else(PoisonError::into_inner).remove(&payment.hash);
+        let secret = hex(&payment.secret);
+        match self.around.send_labelled(&hops, &hash, &secret, label.as_deref()).await {
+            Ok(Course::Failed { at, code }) => return Ok(ended(at, &code, None, last)),
+            Ok(_) | Err(debal_cln::Error::Ambiguous { .. }) => {}
+            Err(error) => return Err(PayerError::rejected(error)),
+        }
+        let mut missed = 0;
+        while missed < APPEARS {
+            match self.around.course_with_update(&hash, WAIT_S).await {
+                Ok((Course::Paid, _)) => return Ok(SendResult::Paid),
+                Ok((Course::Failed { at, code }, update)) => {
+                    return Ok(ended(at, &code, update, last));
+                }
+                Ok((Course::InFlight, _)) => missed = 0,
+                Ok((Course::Unknown, _)) | Err(_) => {
+                    missed += 1;
+                    tokio::time::sleep(Duration::from_secs(1)).await;
+                }
+            }
+        }
+        Err(PayerError::OutcomeUnknown("Core Lightning"))
+    }
+
+    async fn arrival(&self, PaymentHash(hash): PaymentHash) -> Result<Arrival> {
+        let mut pauses = PAUSES.into_iter();
+        let mut pause = 0;
+        loop {
+            let states = self.held(hash).await?;
+            for state in states {
+                match state {
+                    HeldState::Held(held) => {
+                        let secrets = self.secrets.lock().unwrap_or_else(PoisonError::into_inner);
+                        let secret = secrets.get(&hash).copied().unwrap_or_default();
+                        let (channel, msat, expiry) =
+                            (held.channel_id, held.amount_msat, held.expiry);
+                        return Ok(Arrival { hash, secret, channel, msat, expiry });
+                    }
+                    HeldState::Claimed | HeldState::GivenBack => {
+                        return Err(PayerError::NotHeld);
+                    }
+                    HeldState::Unknown | HeldState::Waiting => {}
+                }
+            }
+            pause = pauses.next().unwrap_or(pause);
+            tokio::time::sleep(Duration::from_millis(pause)).await;
+        }
+    }
+
+    async fn settle(&self, preimage: &Preimage) -> Result<()> {
+        let name = hex(preimage.expose());
+        let [first, second] = Holder::BOTH.map(|holder| self.holds.claim(holder, &name));
+        let (first, second) = tokio::join!(first, second);
+        if first? && second? {
+            let hash = preimage.hash();
+            self.secrets.lock().unwrap_or_else(PoisonError::into_inner).remove(&hash);
+            return Ok(());
+        }
+        Err(PayerError::NotHeld)
+    }
+
+    async fn cancel(&self, PaymentHash(hash): PaymentHash) -> Result<()> {
+        let name = hex(&hash);
+        let [first, second] = Holder::BOTH.map(|holder| self.holds.give_back(holder, &name));
+        let (first, second) = tokio::join!(first, second);
+        if first? && second? {
+            self.secrets.lock().unwrap_or_else(PoisonError::into_inner).remove(&hash);
+            return Ok(());
+        }
+        Err(PayerError::AlreadySettled)
+    }
+
+    async fn status(&self, PaymentHash(hash): PaymentHash) -> Result<PaymentStatus> {
+        let states = self.held(hash).await?;
+        if states.contains(&HeldState::Claimed) {
+            return Ok(PaymentStatus::Paid);
+        }
+        let open = |state: &HeldState| matches!(state, HeldState::Waiting | HeldState::Held(_));
+        if states.iter().any(open) {
+            return Ok(PaymentStatus::Open);
+        }
+        // Nothing can arrive any more; it may still be on its way back.
+        Ok(match self.around.course(&hex(&hash), 0).await? {
+            Course::InFlight => PaymentStatus::Open,
+            Course::Paid => PaymentStatus::Paid,
+            Course::Failed { .. } | Course::Unknown => PaymentStatus::Over,
+        })
+    }
+
+    async fn delete_failed(&self, PaymentHash(hash): PaymentHash) -> Result<()> {
+        Ok(self.around.delete_failed(&hex(&hash)).await?)
+    }
+}

@@ -1,0 +1,365 @@
+//! What must outlive a crash: payments under way, what was spent, and what was found out.
+//!
+//! A payment is on disk before its HTLC leaves. It must never forget one that may still be open,
+//! and never hold a preimage: an open payment is always given back at the next start.
+
+use crate::engine::moves::Move;
+use crate::search::estimator::{Beliefs, Stored};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fs::{File, OpenOptions};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::path::{Path, PathBuf};
+
+/// What was paid is remembered this long, for budgets by the day.
+pub const DAY_S: u64 = 86_400;
+/// Larger files are not ours.
+const MAX_BYTES: u64 = 16 << 20;
+
+/// Why the state directory cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum JournalError {
+    /// The disk.
+    #[error("{}: {error}; choose another directory with --state-dir", path.display())]
+    Io {
+        /// The file.
+        path: PathBuf,
+        /// What it says.
+        error: std::io::Error,
+    },
+    /// Another run.
+    #[error("another `debal rebalance` is running on this node; wait for it or stop it")]
+    Busy,
+    /// Not one of our files.
+    #[error("{} has an invalid line: {line:?}; move the file aside", path.display())]
+    Strange {
+        /// The file.
+        path: PathBuf,
+        /// The line's beginning.
+        line: String,
+    },
+}
+
+/// What became of a payment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Mark {
+    /// It may be under way.
+    Open,
+    /// Paid.
+    Paid,
+    /// Nothing moved, and nothing can any more.
+    Over,
+}
+
+/// One line of the journal.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    /// The payment's hash, hex.
+    pub hash: String,
+    /// What became of it.
+    pub mark: Mark,
+    /// Unix seconds.
+    pub at_s: u64,
+    /// The fee it costs at most.
+    pub fee_msat: u64,
+}
+
+/// An entry as it is stored.
+#[derive(Debug, Serialize, Deserialize)]
+struct Line {
+    #[serde(flatten)]
+    entry: Entry,
+    /// The amount that a pending payment moves, for the books if it turns out to be paid after a
+    /// crash.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    moves: Option<Move>,
+}
+
+/// An HTLC of a channel, and when it was first seen there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Seen {
+    /// The channel.
+    pub channel: u64,
+    /// How much.
+    pub sat: u64,
+    /// The block at which it expires.
+    pub expiry: u32,
+    /// Unix seconds.
+    pub since_s: u64,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Learned {
+    #[serde(flatten)]
+    beliefs: Stored,
+    seen: Vec<Seen>,
+}
+
+/// The state of one node's rebalancing.
+#[derive(Debug, Default)]
+pub struct Journal {
+    place: Option<(PathBuf, File, File)>,
+    entries: BTreeMap<String, Line>,
+}
+
+fn failed(path: &Path) -> impl Fn(std::io::Error) -> JournalError {
+    let path = path.to_owned();
+    move |error| JournalError::Io { path: path.clone(), error }
+}
+
+impl Journal {
+    /// Opens a directory, makes it if need be, and keeps others out until dropped.
+    ///
+    /// # Errors
+    /// The disk's, a second run, or a file that is not ours.
+    pub fn open(directory: &Path, now_s: u64) -> Result<Self, JournalError> {
+        std::fs::create_dir_all(directory).map_err(failed(directory))?;
+        let path = directory.join("lock");
+        let lock = OpenOptions::new().write(true).create(true).truncate(false).open(&path);
+        let lock = lock.map_err(failed(&path))?;
+        match fs4::FileExt::try_lock(&lock) {
+            Ok(()) => {}
+            Err(fs4::TryLockError::WouldBlock) => return Err(JournalError::Busy),
+            Err(fs4::TryLockError::Error(error)) => return Err(failed(&path)(error)),
+        }
+        let path = directory.join("payments.jsonl");
+        let mut entries = read(&path)?;
+        entries.retain(|_, Line { entry, .. }| match entry.mark {
+            Mark::Open => true,
+            Mark::Paid => entry.at_s + DAY_S > now_s,
+            Mark::Over => false,
+        });
+        let lines: String = entries.values().map(line).collect();
+        replace(&path, &lines)?;
+        let file = OpenOptions::new().append(true).open(&path).map_err(failed(&path))?;
+        Ok(Self { place: Some((directory.to_owned(), file, lock)), entries })
+    }
+
+    /// A copy for a dry run: it takes no lock and writes nothing.
+    pub(crate) fn snapshot(directory: &Path) -> Self {
+        Self::try_snapshot(directory).unwrap_or_default()
+    }
+
+    /// The same, unless the file cannot be read.
+    pub(crate) fn try_snapshot(directory: &Path) -> Option<Self> {
+        Some(Self { place: None, entries: read(&directory.join("payments.jsonl")).ok()? })
+    }
+
+    /// See [`crate::search::run::fees_since`]. Paid entries are dropped after a day.
+    pub(crate) fn fees_since(&self, since_s: u64, now_s: u64) -> Option<u64> {
+        let costly =
+            self.entries().filter(|entry| entry.at_s >= since_s && entry.mark != Mark::Over);
+        let fees_msat = costly.map(|entry| entry.fee_msat).fold(0, u64::saturating_add);
+        (since_s.saturating_add(DAY_S) > now_s).then_some(fees_msat)
+    }
+
+    /// Payments that may still be under way.
+    #[must_use]
+    pub fn open_payments(&self) -> Vec<Entry> {
+        self.entries().filter(|entry| entry.mark == Mark::Open).cloned().collect()
+    }
+
+    fn entries(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.values().map(|line| &line.entry)
+    }
+
+    /// Fees paid within the last day, and those that open payments may still cost.
+    #[must_use]
+    pub fn day_msat(&self, now_s: u64) -> u64 {
+        let counts = |entry: &&Entry| match entry.mark {
+            Mark::Open => true,
+            Mark::Paid => entry.at_s + DAY_S > now_s,
+            Mark::Over => false,
+        };
+        self.entries().filter(counts).map(|entry| entry.fee_msat).fold(0, u64::saturating_add)
+    }
+
+    /// Puts a change on disk. Only then may what it stands for be done.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn mark(&mut self, entry: Entry) -> Result<(), JournalError> {
+        self.mark_moving(entry, None)
+    }
+
+    /// Marks an open payment of an earlier run as paid, and adds it to the books.
+    pub(crate) fn recover_paid(&mut self, entry: Entry) -> Result<(), JournalError> {
+        let moves = self.entries.get(&entry.hash).and_then(|line| line.moves.clone());
+        self.mark(Entry { mark: Mark::Paid, ..entry })?;
+        let (Some(moves), Some((directory, ..))) = (moves, &self.place) else { return Ok(()) };
+        crate::engine::moves::write(directory, &moves).map_err(failed(directory))
+    }
+
+    /// Like [`Journal::mark`], with what the payment moves while it is open.
+    pub(crate) fn mark_moving(
+        &mut self,
+        entry: Entry,
+        moves: Option<Move>,
+    ) -> Result<(), JournalError> {
+        let stored = Line { moves: moves.filter(|_| entry.mark == Mark::Open), entry };
+        if let Some((directory, file, _)) = &mut self.place {
+            let written = file.write_all(line(&stored).as_bytes()).and_then(|()| file.sync_data());
+            written.map_err(failed(directory))?;
+        }
+        self.entries.insert(stored.entry.hash.clone(), stored);
+        Ok(())
+    }
+
+    /// Keeps what was found out for the next run.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn learn(&self, beliefs: &Beliefs, seen: &[Seen], now_s: u64) -> Result<(), JournalError> {
+        let Some((directory, ..)) = &self.place else { return Ok(()) };
+        merge(directory, &mut beliefs.clone(), Some(seen), now_s)
+    }
+}
+
+/// Merges `beliefs` with the stored ones in both directions. A running agent does so while
+/// rebalances use the same directory.
+///
+/// # Errors
+/// The disk's.
+pub fn share(directory: &Path, beliefs: &mut Beliefs, now_s: u64) -> Result<(), JournalError> {
+    std::fs::create_dir_all(directory).map_err(failed(directory))?;
+    merge(directory, beliefs, None, now_s)
+}
+
+fn merge(
+    directory: &Path,
+    beliefs: &mut Beliefs,
+    seen: Option<&[Seen]>,
+    now_s: u64,
+) -> Result<(), JournalError> {
+    // Not the journal's lock, which a run holds for minutes.
+    let path = directory.join("learned.lock");
+    let lock = OpenOptions::new().write(true).create(true).truncate(false).open(&path);
+    let lock = lock.map_err(failed(&path))?;
+    fs4::FileExt::lock(&lock).map_err(failed(&path))?;
+    let (stored, seen_before) = learned(directory);
+    beliefs.merge(stored);
+    beliefs.forget(now_s);
+    let seen = seen.map_or(seen_before, <[Seen]>::to_vec);
+    let text = serde_json::to_string(&Learned { beliefs: Stored::from(&*beliefs), seen });
+    replace(&directory.join("learned.json"), &text.unwrap_or_default())
+}
+
+/// What earlier runs found out. A file that cannot be read counts as nothing: it is only advice.
+#[must_use]
+pub fn learned(directory: &Path) -> (Beliefs, Vec<Seen>) {
+    let mut text = String::new();
+    let file = File::open(directory.join("learned.json")).ok();
+    let read = file.and_then(|file| file.take(MAX_BYTES).read_to_string(&mut text).ok());
+    let learned = read.and_then(|_| serde_json::from_str::<Learned>(&text).ok());
+    let Learned { beliefs, seen } = learned.unwrap_or_default();
+    (beliefs.into(), seen)
+}
+
+fn line(entry: &Line) -> String {
+    let text = serde_json::to_string(entry).unwrap_or_default();
+    format!("{text}\n")
+}
+
+fn replace(path: &Path, text: &str) -> Result<(), JournalError> {
+    debal_text::replace(path, text.as_bytes()).map_err(failed(path))
+}
+
+fn read(path: &Path) -> Result<BTreeMap<String, Line>, JournalError> {
+    let file = match File::open(path) {
+        Ok(file) => file,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(BTreeMap::new()),
+        Err(error) => return Err(failed(path)(error)),
+    };
+    let mut entries = BTreeMap::new();
+    let mut text = String::new();
+    let mut lines = BufReader::new(file.take(MAX_BYTES));
+    while lines.read_line(&mut text).map_err(failed(path))? > 0 {
+        match serde_json::from_str::<Line>(&text) {
+            Ok(line) => {
+                entries.insert(line.entry.hash.clone(), line);
+            }
+            // A line cut short by a crash was never acted on: its HTLC had not left.
+            Err(_) if !text.ends_with('\n') => {}
+            Err(_) => {
+                let line = text.chars().take(60).collect();
+                return Err(JournalError::Strange { path: path.to_owned(), line });
+            }
+        }
+        text.clear();
+    }
+    Ok(entries)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::search::estimator::Way;
+
+    fn entry(hash: &str, mark: Mark, at_s: u64) -> Entry {
+        Entry { hash: hash.to_owned(), mark, at_s, fee_msat: 1_000 }
+    }
+
+    #[test]
+    fn open_payments_and_the_days_fees_outlive_a_crash() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut journal = Journal::open(directory.path(), 100_000).unwrap();
+        journal.mark(entry("aa", Mark::Open, 100_000)).unwrap();
+        journal.mark(entry("bb", Mark::Open, 100_000)).unwrap();
+        journal.mark(entry("cc", Mark::Open, 100_000)).unwrap();
+        journal.mark(entry("bb", Mark::Paid, 100_001)).unwrap();
+        journal.mark(entry("cc", Mark::Over, 100_001)).unwrap();
+        assert!(matches!(Journal::open(directory.path(), 100_002), Err(JournalError::Busy)));
+        drop(journal);
+        let path = directory.path().join("payments.jsonl");
+        OpenOptions::new().append(true).open(path).unwrap().write_all(b"{\"hash\":\"dd").unwrap();
+        let journal = Journal::open(directory.path(), 100_002).unwrap();
+        assert_eq!(journal.open_payments(), [entry("aa", Mark::Open, 100_000)]);
+        assert_eq!(journal.day_msat(100_002), 2_000);
+        assert_eq!(journal.day_msat(100_001 + DAY_S), 1_000);
+    }
+
+    #[test]
+    fn what_was_found_out_is_there_at_the_next_start() {
+        let directory = tempfile::tempdir().unwrap();
+        let journal = Journal::open(directory.path(), 100_000).unwrap();
+        let mut beliefs = Beliefs::default();
+        beliefs.refused(Way { id: 7, capacity_sat: 1_000_000, back: true }, 300_000, 100_000);
+        let seen = [Seen { channel: 7, sat: 5, expiry: 900, since_s: 99_000 }];
+        journal.learn(&beliefs, &seen, 100_000).unwrap();
+        assert_eq!(learned(directory.path()), (beliefs, seen.to_vec()));
+        std::fs::write(directory.path().join("learned.json"), "nonsense").unwrap();
+        assert_eq!(learned(directory.path()), (Beliefs::default(), vec![]));
+    }
+
+    #[test]
+    fn the_findings_of_the_first_release_are_read() {
+        let directory = tempfile::tempdir().unwrap();
+        let text = r#"{"bounds":[{"id":7,"usable_sat":980000,"low_sat":5,"high_sat":600000,"low_at_s":9,"high_at_s":9,"moved_sat":-3,"moved_at_s":9}],"seen":[]}"#;
+        std::fs::write(directory.path().join("learned.json"), text).unwrap();
+        let way = Way { id: 7, capacity_sat: 1_000_000, back: false };
+        let bound = learned(directory.path()).0.bound(way, 9);
+        assert_eq!((bound.low_sat, bound.high_sat, bound.moved_sat), (5, 600_000, -3));
+    }
+
+    #[test]
+    fn a_payment_that_is_found_paid_after_a_crash_reaches_the_books() {
+        let state = tempfile::tempdir().unwrap();
+        let place = crate::engine::moves::place(state.path(), &[2; 33]);
+        let moved = crate::engine::moves::paid((1 << 40, 2 << 40), 500, 1_000);
+        let open = entry("aa", Mark::Open, 100_000);
+        let mut journal = Journal::open(&place, 100_000).unwrap();
+        journal.mark_moving(open.clone(), Some(moved.clone())).unwrap();
+        drop(journal);
+        Journal::open(&place, 100_001).unwrap().recover_paid(open).unwrap();
+        assert_eq!(crate::engine::moves::read(state.path(), &[]), [moved]);
+    }
+
+    #[test]
+    fn a_strange_file_is_not_written_over() {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("payments.jsonl"), "my notes\n").unwrap();
+        let refused = Journal::open(directory.path(), 0).unwrap_err();
+        assert!(refused.to_string().contains("my notes"), "{refused}");
+    }
+}

@@ -1,0 +1,417 @@
+//! lnd as the node that pays itself.
+//!
+//! It must never let lnd choose a channel, and never take "unknown" for "failed".
+
+use crate::engine::node::{
+    Arrival, Channel, ChannelAliases, FailureReason, Graph, HopResult, Info, OpenHtlc, Payment,
+    PaymentStatus, ResultOf, SendResult,
+};
+use crate::engine::payer::{
+    HoldRequest, Payer, PayerError, PaymentHash, PaymentSecret, Preimage, Result,
+};
+use crate::engine::{ChannelId, NodeKey};
+use crate::search::graph::{Edge, Policy};
+use async_trait::async_trait;
+use debal_lnd::payments::{
+    self as lnd, Aliases, HeldHtlc, HoldInvoice, Hop, InvoiceState, OpenChannel, Outcome,
+    PairResult, PaymentAddress, PaymentState, Payments, Route, RouteFailure,
+};
+use futures::StreamExt;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// The start of the memo by which our circular payments and cycles are told from other tools'.
+pub const INVOICE_MEMO: &str = "debal rebalance";
+/// Seconds after which lnd forgets an invoice that nothing came for.
+const EXPIRY_S: u32 = 3_600;
+/// How long a payment may be unknown after it was asked for.
+const APPEARS: u32 = 20;
+
+/// One lnd.
+#[derive(Debug)]
+pub struct LndPayer {
+    lnd: Payments,
+    /// Our channels under each id that our node has for them.
+    ids: Mutex<BTreeMap<u64, ChannelIds>>,
+    /// Cleared once the node or the macaroon refuses to delete payments or invoices.
+    may_delete: [AtomicBool; 2],
+    /// Cleared once it refuses to show mission control: lnd logs each refusal as an error.
+    may_query: AtomicBool,
+    /// The same for single channels of the graph.
+    may_read_edges: AtomicBool,
+    is_graph_syncing: AtomicBool,
+}
+
+/// The ids of one of our channels, which differ for private and zero-conf channels.
+#[derive(Clone, Copy, Debug)]
+struct ChannelIds {
+    /// Shown to the operator and used in the search: the confirmed id, once there is one.
+    public: u64,
+    /// The id by which our node sends.
+    first_hop: u64,
+    /// The id by which the peer forwards to us.
+    last_hop: u64,
+}
+
+/// Every id that our node has for a channel.
+pub(crate) fn own_ids(open: &OpenChannel, aliases: &Aliases) -> Vec<u64> {
+    [open.channel.channel_id, open.public_id()].into_iter().chain(aliases.local.clone()).collect()
+}
+
+impl LndPayer {
+    /// Takes a client that may pay.
+    #[must_use]
+    pub fn new(lnd: Payments) -> Self {
+        Self {
+            lnd,
+            ids: Mutex::default(),
+            may_delete: [true, true].map(AtomicBool::new),
+            may_read_edges: AtomicBool::new(true),
+            may_query: AtomicBool::new(true),
+            is_graph_syncing: AtomicBool::new(false),
+        }
+    }
+
+    fn ids(&self) -> MutexGuard<'_, BTreeMap<u64, ChannelIds>> {
+        self.ids.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Lists our channels and remembers their ids.
+    async fn own_channels(&self) -> Result<Vec<(OpenChannel, Aliases)>> {
+        let channels = self.lnd.list_channels_with_aliases().await?;
+        let each = channels.iter().flat_map(|(open, aliases)| {
+            let (public, first_hop) = (open.public_id(), open.channel.channel_id);
+            let hidden = open.channel.private || aliases.local.contains(&public);
+            let last_hop = aliases.peer.filter(|_| hidden).unwrap_or(public);
+            let ids = ChannelIds { public, first_hop, last_hop };
+            own_ids(open, aliases).into_iter().map(move |id| (id, ids))
+        });
+        *self.ids() = each.collect();
+        Ok(channels)
+    }
+
+    /// Waits for the end of a payment whose answer was lost.
+    async fn followed(&self, hash: lnd::PaymentHash) -> Result<SendResult> {
+        for _ in 0..APPEARS {
+            if let Ok(mut updates) = self.lnd.track_payment(hash).await {
+                while let Some(Ok(payment)) = updates.next().await {
+                    match payment.state {
+                        PaymentState::Paid { .. } => return Ok(SendResult::Paid),
+                        PaymentState::Failed(failure) => return Ok(failed(&failure)),
+                        PaymentState::Initiated | PaymentState::InFlight => {}
+                    }
+                }
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+        Err(PayerError::OutcomeUnknown("lnd"))
+    }
+}
+
+impl From<debal_lnd::Error> for PayerError {
+    fn from(error: debal_lnd::Error) -> Self {
+        match error {
+            debal_lnd::Error::Ambiguous { .. } | debal_lnd::Error::Unavailable { .. } => {
+                Self::no_response(error)
+            }
+            error => Self::rejected(error),
+        }
+    }
+}
+
+fn policy(policy: &debal_lnd::Policy) -> Policy {
+    Policy {
+        base_msat: policy.base_fee_msat,
+        ppm: policy.fee_rate_ppm,
+        delta: policy.time_lock_delta,
+        min_msat: policy.min_htlc_msat,
+        max_msat: if policy.max_htlc_msat == 0 { u64::MAX } else { policy.max_htlc_msat },
+        disabled: policy.disabled,
+        inbound_msat: i64::from(policy.inbound.base_msat),
+        inbound_ppm: i64::from(policy.inbound.rate_ppm),
+    }
+}
+
+/// Makes an optional call, and gives it up for good once the macaroon or the version rules it out.
+async fn unless_refused<T: Default>(
+    allowed: &AtomicBool,
+    call: impl Future<Output = debal_lnd::Result<T>>,
+) -> Result<T> {
+    if !allowed.load(Ordering::Relaxed) {
+        return Ok(T::default());
+    }
+    match call.await {
+        Err(debal_lnd::Error::Denied { .. } | debal_lnd::Error::Unimplemented { .. }) => {
+            allowed.store(false, Ordering::Relaxed);
+            Ok(T::default())
+        }
+        other => other.map_err(PayerError::from),
+    }
+}
+
+/// Gives one of our edges the id that is shown, and the limits that only our node knows.
+fn complete(edge: &mut Edge, open: &OpenChannel) {
+    edge.id = open.public_id();
+    edge.capacity_sat = open.channel.balance.capacity_sat;
+    for (end, policy) in edge.ends.iter().zip(&mut edge.policies) {
+        let room_msat = open.in_flight_room_msat(*end == open.channel.peer.0);
+        policy.iter_mut().for_each(|policy| policy.max_msat = policy.max_msat.min(room_msat));
+    }
+}
+
+fn convert_edges(edges: &[debal_lnd::Edge], channels: &[(OpenChannel, Aliases)]) -> Vec<Edge> {
+    let own = channels
+        .iter()
+        .flat_map(|(open, aliases)| own_ids(open, aliases).into_iter().map(move |id| (id, open)));
+    let own: BTreeMap<u64, &OpenChannel> = own.collect();
+    let edge = |raw: &debal_lnd::Edge| {
+        let policies = [&raw.policy1, &raw.policy2].map(Option::as_ref);
+        // A neutrino node does not know capacities; the largest HTLC is a lower bound.
+        let largest = policies.iter().flatten().map(|policy| policy.max_htlc_msat / 1_000);
+        let mut edge = Edge {
+            id: raw.channel_id,
+            capacity_sat: match raw.capacity_sat {
+                0 => largest.max().unwrap_or(0),
+                sat => sat,
+            },
+            ends: [raw.node1.0, raw.node2.0],
+            policies: policies.map(|asked| asked.map(policy)),
+        };
+        if let Some(open) = own.get(&edge.id) {
+            complete(&mut edge, open);
+        }
+        edge
+    };
+    edges.iter().map(edge).collect()
+}
+
+/// BOLT 4's failures, by what can be done about them.
+fn failed(failure: &RouteFailure) -> SendResult {
+    let asked = failure.policy.as_ref().map(|told| Policy {
+        base_msat: u64::from(told.base_fee_msat),
+        ppm: u64::from(told.fee_rate_ppm),
+        delta: told.time_lock_delta,
+        min_msat: told.min_htlc_msat,
+        max_msat: if told.max_htlc_msat == 0 { u64::MAX } else { told.max_htlc_msat },
+        disabled: told.disabled,
+        ..Policy::default()
+    });
+    let why = match failure.code.as_str() {
+        "TEMPORARY_CHANNEL_FAILURE" => FailureReason::Balance,
+        "FEE_INSUFFICIENT"
+        | "INCORRECT_CLTV_EXPIRY"
+        | "AMOUNT_BELOW_MINIMUM"
+        | "EXPIRY_TOO_SOON" => FailureReason::Policy(asked),
+        "UNKNOWN_NEXT_PEER" | "CHANNEL_DISABLED" | "PERMANENT_CHANNEL_FAILURE" => {
+            FailureReason::Away
+        }
+        "INCORRECT_OR_UNKNOWN_PAYMENT_DETAILS" => FailureReason::Ours,
+        other => FailureReason::Other(other.to_owned()),
+    };
+    SendResult::Failed { at: usize::try_from(failure.at).unwrap_or(usize::MAX), why }
+}
+
+#[async_trait]
+impl Payer for LndPayer {
+    async fn info(&self) -> Result<Info> {
+        let info = self.lnd.get_info().await?;
+        self.is_graph_syncing.store(!info.synced_to_graph, Ordering::Relaxed);
+        Ok(Info { key: info.node.0, name: info.alias, height: info.block_height })
+    }
+
+    fn is_graph_syncing(&self) -> bool {
+        self.is_graph_syncing.load(Ordering::Relaxed)
+    }
+
+    async fn ready(&self) -> Result<()> {
+        crate::engine::chain_sync::wait(|| async { Ok(self.lnd.get_info().await?.synced_to_chain) })
+            .await
+    }
+
+    async fn channels(&self) -> Result<Vec<Channel>> {
+        let channels = self.own_channels().await?;
+        let read = |(open, _): &(OpenChannel, Aliases)| {
+            let channel = &open.channel;
+            let pending = channel.pending.iter().map(|htlc| OpenHtlc {
+                incoming: htlc.incoming,
+                sat: htlc.amount_sat,
+                expiry: htlc.expiry_height,
+            });
+            Channel {
+                id: open.public_id(),
+                peer: channel.peer.0,
+                name: channel.peer_alias.clone().unwrap_or_default(),
+                capacity_sat: channel.balance.capacity_sat,
+                local_sat: channel.balance.local_sat,
+                can_send_sat: open.room_msat(false) / 1_000,
+                can_receive_sat: open.room_msat(true) / 1_000,
+                usable: channel.active,
+                open: pending.collect(),
+            }
+        };
+        Ok(channels.iter().map(read).collect())
+    }
+
+    async fn channel_aliases(&self) -> Result<Vec<ChannelAliases>> {
+        let read = |(open, aliases): &(OpenChannel, Aliases)| ChannelAliases {
+            id: open.public_id(),
+            ids: own_ids(open, aliases),
+            point: Some(open.channel.point.to_string()),
+            permanent_id: None,
+        };
+        Ok(self.own_channels().await?.iter().map(read).collect())
+    }
+
+    async fn channel_points(&self) -> Result<Option<Vec<ChannelAliases>>> {
+        let read = |edge: &debal_lnd::Edge| ChannelAliases {
+            id: edge.channel_id,
+            ids: Vec::new(),
+            point: Some(edge.point.to_string()),
+            permanent_id: None,
+        };
+        Ok(Some(self.lnd.describe_graph().await?.edges.iter().map(read).collect()))
+    }
+
+    async fn hop_results(&self) -> Vec<HopResult> {
+        let read = |result: &PairResult| HopResult {
+            of: ResultOf::Pair { from: result.from.0, to: result.to.0 },
+            amount_msat: result.amount_msat,
+            passed: result.passed,
+            at_s: result.at_s,
+        };
+        let results = unless_refused(&self.may_query, self.lnd.mission_control()).await;
+        results.unwrap_or_default().iter().map(read).collect()
+    }
+
+    async fn graph(&self) -> Result<Graph> {
+        let graph = self.lnd.describe_graph().await?;
+        let channels = self.own_channels().await?;
+        let names = graph.nodes.iter().map(|node| (node.node.0, node.alias.clone())).collect();
+        Ok(Graph { edges: convert_edges(&graph.edges, &channels), names })
+    }
+
+    async fn edges(&self, nodes: &[NodeKey], channels: &[ChannelId]) -> Result<Option<Vec<Edge>>> {
+        let own = self.own_channels().await?;
+        let read = async {
+            let mut edges = self.lnd.edges_of(&self.lnd.get_info().await?.node).await?;
+            for node in nodes {
+                edges.extend(self.lnd.edges_of(&debal_lnd::NodeKey((*node).into())).await?);
+            }
+            let announced: BTreeSet<u64> = edges.iter().map(|edge| edge.channel_id).collect();
+            for (open, _) in own.iter().filter(|(open, _)| !announced.contains(&open.public_id())) {
+                let mut edge = self.lnd.edge(open.public_id()).await?;
+                // The graph has a zero-conf channel under its alias for six confirmations.
+                if edge.is_none() && open.channel.channel_id != open.public_id() {
+                    edge = self.lnd.edge(open.channel.channel_id).await?;
+                }
+                edges.extend(edge);
+            }
+            for id in channels.iter().filter(|id| !announced.contains(&id.0)) {
+                edges.extend(self.lnd.edge(id.0).await?);
+            }
+            Ok(Some(convert_edges(&edges, &own)))
+        };
+        unless_refused(&self.may_read_edges, read).await
+    }
+
+    fn sees_inbound_fees(&self) -> bool {
+        true
+    }
+
+    async fn hold(&self, request: &HoldRequest<'_>) -> Result<PaymentSecret> {
+        let invoice = HoldInvoice {
+            hash: lnd::PaymentHash(request.hash.0),
+            value_msat: request.amount_msat,
+            cltv_expiry: super::verify::LEFT_BLOCKS,
+            expiry_s: EXPIRY_S,
+            memo: request.label.unwrap_or(INVOICE_MEMO).to_owned(),
+        };
+        Ok(PaymentSecret::new(*self.lnd.add_hold_invoice(&invoice).await?.expose()))
+    }
+
+    async fn send(&self, payment: &Payment) -> Result<SendResult> {
+        let hop = |hop: &crate::search::graph::Hop| Hop {
+            channel: hop.id,
+            to: debal_lnd::NodeKey(hop.to),
+            amount_msat: hop.amount_msat,
+            expiry: payment.height.saturating_add(hop.delta),
+        };
+        let mut hops: Vec<Hop> = payment.hops.iter().map(hop).collect();
+        if let [first, .., last] = hops.as_mut_slice() {
+            let ids = self.ids();
+            first.channel = ids.get(&first.channel).map_or(first.channel, |ids| ids.first_hop);
+            last.channel = ids.get(&last.channel).map_or(last.channel, |ids| ids.last_hop);
+        }
+        let route = Route::new(hops, PaymentAddress::new(payment.secret))?;
+        match self.lnd.send_to_route(lnd::PaymentHash(payment.hash), &route).await {
+            Ok(Outcome::Paid { .. }) => Ok(SendResult::Paid),
+            Ok(Outcome::Failed(failure)) => Ok(failed(&failure)),
+            Ok(Outcome::Known) | Err(debal_lnd::Error::Ambiguous { .. }) => {
+                self.followed(lnd::PaymentHash(payment.hash)).await
+            }
+            Err(error) => Err(PayerError::rejected(error)),
+        }
+    }
+
+    async fn arrival(&self, PaymentHash(hash): PaymentHash) -> Result<Arrival> {
+        let mut updates = self.lnd.subscribe_invoice(lnd::PaymentHash(hash)).await?;
+        while let Some(invoice) = updates.next().await {
+            let invoice = invoice?;
+            match invoice.state {
+                InvoiceState::Open => continue,
+                InvoiceState::Accepted => {}
+                InvoiceState::Settled | InvoiceState::Cancelled => break,
+            }
+            // One HTLC was sent. Several are somebody else's, and have no channel that fits.
+            let one = match invoice.htlcs.as_slice() {
+                [one] => *one,
+                _ => HeldHtlc { channel: 0, amount_msat: 0, expiry: 0 },
+            };
+            let channel = self.ids().get(&one.channel).map_or(one.channel, |ids| ids.public);
+            let (secret, expiry) = (*invoice.payment_address.expose(), one.expiry);
+            return Ok(Arrival { hash, secret, channel, msat: one.amount_msat, expiry });
+        }
+        Err(PayerError::NotHeld)
+    }
+
+    async fn settle(&self, preimage: &Preimage) -> Result<()> {
+        self.lnd
+            .settle_invoice(&lnd::Preimage::new(*preimage.expose()))
+            .await
+            .map_err(PayerError::from)
+    }
+
+    async fn cancel(&self, PaymentHash(hash): PaymentHash) -> Result<()> {
+        self.lnd.cancel_invoice(lnd::PaymentHash(hash)).await.map_err(PayerError::from)
+    }
+
+    async fn status(&self, PaymentHash(hash): PaymentHash) -> Result<PaymentStatus> {
+        let hash = lnd::PaymentHash(hash);
+        let invoice = self.lnd.lookup_invoice(hash).await?;
+        match invoice.map(|invoice| invoice.state) {
+            Some(InvoiceState::Settled) => return Ok(PaymentStatus::Paid),
+            Some(InvoiceState::Open | InvoiceState::Accepted) => return Ok(PaymentStatus::Open),
+            Some(InvoiceState::Cancelled) | None => {}
+        }
+        // Without an invoice nothing can arrive any more; it may still be on its way back.
+        let payment = self.lnd.payment(hash).await?;
+        Ok(match payment.map(|payment| payment.state) {
+            Some(PaymentState::Initiated | PaymentState::InFlight) => PaymentStatus::Open,
+            Some(PaymentState::Paid { .. }) => PaymentStatus::Paid,
+            Some(PaymentState::Failed(_)) | None => PaymentStatus::Over,
+        })
+    }
+
+    async fn delete_failed(&self, PaymentHash(hash): PaymentHash) -> Result<()> {
+        let hash = lnd::PaymentHash(hash);
+        let [payments, invoices] = &self.may_delete;
+        let payment = unless_refused(payments, self.lnd.delete_failed_payment(hash)).await;
+        let invoice = unless_refused(invoices, self.lnd.delete_cancelled_invoice(hash)).await;
+        payment.and(invoice)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,31 @@
+//! The payment engine: it sends one circular payment atomically. Start at [`pay::pay`].
+//!
+//! | module | job |
+//! | --- | --- |
+//! | [`pay`] | holds, sends, verifies, and then settles or fails back |
+//! | [`verify`] | decides whether the preimage may be revealed |
+//! | [`journal`], [`recovery`] | record each payment before it is sent, and resolve it after a crash |
+//! | [`moves`] | records the settled payments for the books |
+//! | [`payer`], [`node`] | the interface to a Lightning node, and its data |
+//! | [`lnd`], [`cln`], [`simulated`] | implement that interface |
+//! | [`rebates`] | the separate interface that pays other members their rebates |
+
+pub(crate) mod chain_sync;
+pub mod cln;
+pub mod journal;
+pub mod lnd;
+pub mod moves;
+pub mod node;
+mod outcome;
+pub mod pay;
+pub mod payer;
+pub mod rebates;
+pub mod recovery;
+pub mod simulated;
+pub(crate) mod stop;
+pub mod verify;
+
+pub use debal_cycles::NodeKey;
+pub use debal_types::ChannelId;
+pub use outcome::{Outcome, Resolution};
+pub use payer::{Payer, PayerError, PaymentHash, Preimage};

@@ -1,0 +1,112 @@
+//! What payments around moved and cost, for the books: one line each, kept for ever.
+//!
+//! It must never hold up a payment: a line that cannot be written is said, and the money has moved
+//! all the same.
+
+use crate::engine::Outcome;
+use crate::search::graph::{Key, Map};
+use crate::search::names::hex;
+use crate::search::session::Try;
+use debal_types::ChannelId;
+use serde::{Deserialize, Serialize};
+use std::fs::{File, OpenOptions};
+use std::io::{Read, Write};
+use std::path::{Path, PathBuf};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+/// A line has some 150 bytes: these are a million payments.
+const MAX_BYTES: u64 = 256 << 20;
+/// The file beside the journal.
+const FILE: &str = "moves.jsonl";
+
+/// One payment around.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Move {
+    /// When it was paid, Unix milliseconds.
+    pub at_ms: u64,
+    /// The channel that it left by.
+    pub from: String,
+    /// So much left.
+    pub out_msat: u64,
+    /// The channel that it came back by.
+    pub to: String,
+    /// So much came back.
+    pub in_msat: u64,
+}
+
+/// Where one node's state is.
+#[must_use]
+pub fn place(state: &Path, node: &Key) -> PathBuf {
+    let short: String = hex(node).chars().take(16).collect();
+    state.join("rebalance").join(short)
+}
+
+/// A payment that was made; nothing for one that was not.
+#[must_use]
+pub fn of(map: &Map, one: &Try) -> Option<Move> {
+    let Outcome::Paid(to) = one.outcome else { return None };
+    let from = map.arc(*one.ways.first()?)?.id;
+    Some(paid((from, to), one.sat, one.fee_msat))
+}
+
+/// A payment between two channels that was made just now.
+#[must_use]
+pub fn paid((from, to): (u64, u64), sat: u64, fee_msat: u64) -> Move {
+    let at = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+    let in_msat = sat.saturating_mul(1_000);
+    Move {
+        at_ms: u64::try_from(at).unwrap_or(u64::MAX),
+        from: ChannelId(from).to_string(),
+        out_msat: in_msat.saturating_add(fee_msat),
+        to: ChannelId(to).to_string(),
+        in_msat,
+    }
+}
+
+/// Adds one line.
+///
+/// # Errors
+/// The disk's.
+pub fn write(place: &Path, one: &Move) -> std::io::Result<()> {
+    std::fs::create_dir_all(place)?;
+    let mut file = OpenOptions::new().create(true).append(true).open(place.join(FILE))?;
+    file.write_all(format!("{}\n", serde_json::to_string(one)?).as_bytes())
+}
+
+/// All payments of these nodes, or of all whose state is here; what cannot be read is left out.
+#[must_use]
+pub fn read(state: &Path, nodes: &[String]) -> Vec<Move> {
+    let listed = std::fs::read_dir(state.join("rebalance")).into_iter().flatten().flatten();
+    let of = |name: &str| nodes.is_empty() || nodes.iter().any(|node| node == name);
+    let places = listed.filter(|entry| of(&entry.file_name().to_string_lossy()));
+    let mut moves: Vec<Move> = places
+        .flat_map(|entry| {
+            let mut text = String::new();
+            let file = File::open(entry.path().join(FILE)).ok();
+            let read = file.and_then(|file| file.take(MAX_BYTES).read_to_string(&mut text).ok());
+            let lines = text.lines().filter(|_| read.is_some());
+            lines.filter_map(|line| serde_json::from_str(line).ok()).collect::<Vec<Move>>()
+        })
+        .collect();
+    moves.sort_by_key(|one| one.at_ms);
+    moves
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn payments_are_there_for_the_books_by_node() {
+        let state = tempfile::tempdir().unwrap();
+        let one = paid((1 << 40, 2 << 40), 500, 70);
+        assert_eq!((one.out_msat, one.in_msat), (500_070, 500_000));
+        write(&place(state.path(), &[2; 33]), &one).unwrap();
+        write(&place(state.path(), &[3; 33]), &Move { at_ms: 1, ..one.clone() }).unwrap();
+        let damaged = place(state.path(), &[3; 33]).join(FILE);
+        OpenOptions::new().append(true).open(damaged).unwrap().write_all(b"{\"at").unwrap();
+        assert_eq!(read(state.path(), &[]).len(), 2);
+        assert_eq!(read(state.path(), &["02".repeat(8)]), [one]);
+        assert_eq!(read(&state.path().join("none"), &[]), []);
+    }
+}

@@ -1,0 +1,70 @@
+//! The result of a payment, as the engine knows it and as a report shows it.
+
+use super::ChannelId;
+use super::node::FailureReason;
+use super::payer::PayerError;
+use super::verify::Refusal;
+
+/// The result of [`super::pay::pay`].
+#[derive(Debug)]
+pub enum Resolution {
+    /// The HTLC has returned on this channel, and is settled.
+    Settled(ChannelId),
+    /// A node on the route has failed the HTLC.
+    Failed {
+        /// That node's position on the route; 0 is our own.
+        position: usize,
+        /// The failure that it reported.
+        reason: FailureReason,
+    },
+    /// The HTLC that returned differed from the order, and was failed back.
+    Mismatch(Refusal),
+    /// The HTLC was failed back, because other payments had filled its channel meanwhile.
+    Superseded,
+    /// The result is not known yet, so the payment stays open in the caller's journal.
+    Stuck {
+        /// Whether the HTLC had returned, and the node has not confirmed settling or cancelling
+        /// it. Otherwise the payment can only fail.
+        may_be_paid: bool,
+    },
+    /// Our own node has refused the payment, or could not be reached before it was sent.
+    NotSent(PayerError),
+    /// A stop was requested before the payment was sent.
+    Interrupted,
+}
+
+/// The result of a payment in a report.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// It has settled, and arrived on this channel.
+    Paid(u64),
+    /// A node on the route has failed it.
+    Failed {
+        /// That node's place on the route; 0 is our own.
+        at: usize,
+        /// The failure.
+        why: FailureReason,
+    },
+    /// The HTLC that arrived differed from the one that was sent, and was failed back.
+    Refused(Refusal),
+    /// It is stuck. Its invoice is cancelled, unless the preimage was revealed.
+    Hangs,
+    /// Nothing was paid, for this reason, and the route is not at fault.
+    NotSent(String),
+}
+
+impl From<Resolution> for Outcome {
+    fn from(resolution: Resolution) -> Self {
+        match resolution {
+            Resolution::Settled(channel) => Self::Paid(channel.0),
+            Resolution::Failed { position, reason } => Self::Failed { at: position, why: reason },
+            Resolution::Mismatch(refusal) => Self::Refused(refusal),
+            Resolution::Superseded => {
+                Self::NotSent("other payments were filling the channel at the same time".to_owned())
+            }
+            Resolution::Stuck { .. } => Self::Hangs,
+            Resolution::NotSent(error) => Self::NotSent(error.to_string()),
+            Resolution::Interrupted => Self::NotSent("interrupted".to_owned()),
+        }
+    }
+}

@@ -1,0 +1,228 @@
+//! The atomic payment: hold, send, verify, and then settle or fail back.
+
+use super::node::{Arrival, Payment, PaymentStatus, SendResult};
+use super::payer::{HoldRequest, Payer, PaymentHash, Preimage, Result};
+use super::stop::Stop;
+use super::verify::{Expected, Refusal, check};
+use super::{ChannelId, Resolution};
+use crate::search::graph::Hop;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// A payment that has neither arrived nor failed after this time is stuck. Its invoice is then
+/// cancelled, so that it can only fail, and nothing waits for it.
+pub const STUCK_AFTER: Duration = Duration::from_secs(60);
+/// CLTV delta of the last hop.
+pub(crate) const FINAL_CLTV_DELTA: u32 = 40;
+/// The timeouts for a payment to arrive, and then to fail back, once the run is stopped. Both fit
+/// into the ten seconds after which `docker stop` kills.
+const GRACE: Duration = Duration::from_secs(2);
+/// The attempts to settle while the node does not respond.
+const SETTLE_ATTEMPTS: u32 = 20;
+
+/// A circular payment to send.
+#[derive(Clone, Debug)]
+pub struct Order {
+    /// The preimage of its hash.
+    pub preimage: Preimage,
+    /// Its route.
+    pub hops: Vec<Hop>,
+    /// The amount that must arrive.
+    pub msat: u64,
+    /// The channels on which it may arrive.
+    pub channels: Vec<u64>,
+    /// The block height.
+    pub height: u32,
+}
+
+/// The optional terms of a payment.
+#[derive(Clone, Debug, Default)]
+pub struct PayOptions {
+    /// Ends the wait within a few seconds, and leaves no HTLC held.
+    pub stop: Stop,
+    /// The payment's label in the node's records.
+    pub label: Option<String>,
+    /// The HTLC is failed back if it would take its channel above this local balance, together
+    /// with the other incoming HTLCs.
+    pub ceiling_sat: Option<u64>,
+}
+
+/// Sends a circular payment, which settles on every hop or on none.
+///
+/// # Why no hop can take the amount
+///
+/// Our first peer can claim the outgoing HTLC only with the preimage, which exists only in this
+/// process. It is revealed in one place, by settling the HTLC that has returned to us, and only
+/// after [`check`] has found the full amount in it, on an intended channel, with enough blocks left
+/// to claim it on chain. So the route is paid only once we are, and gains no more than its fees.
+/// A hop that forwards less, or nothing, can lock the amount until the outgoing HTLC expires.
+///
+/// # Order of calls
+///
+/// The caller journals the payment hash first, and the [`Resolution`] afterwards.
+///
+/// 1. **Hold.** [`Payer::ready`], then [`Payer::hold`] with the hash.
+/// 2. **Send.** [`Payer::send`] runs until the payment ends, and [`Payer::arrival`] beside it.
+/// 3. **Verify.** The held HTLC is compared with the order.
+/// 4. **Settle or fail back.** [`Payer::settle`] if it matches, and otherwise [`Payer::cancel`],
+///    which also follows a failure, a timeout or a stop in step 2.
+///
+/// # Crashes
+///
+/// Dropping the future is like a crash. The preimage is lost, so recovery never settles: it queries
+/// [`Payer::status`] for each open hash of the journal, and cancels the payments that are pending.
+///
+/// | crash | leaves | recovery |
+/// | --- | --- | --- |
+/// | before step 1 | a journal entry | records a failure |
+/// | after step 1 | a hold without an HTLC | cancels the hold |
+/// | in step 2 or 3 | an HTLC in flight, or held | fails it back; no fee is paid |
+/// | in step 4 | a held, settled or failed HTLC | fails a held one back, and records the result |
+///
+/// Without a recovery, the node itself fails a held HTLC back before it expires.
+pub async fn pay(node: &dyn Payer, order: &Order, options: &PayOptions) -> Resolution {
+    let hash = PaymentHash(order.preimage.hash());
+    let stop = &options.stop;
+
+    // 1. Hold.
+    let payment = match hold(node, order, options.label.as_deref()).await {
+        Ok(payment) => payment,
+        Err(error) => return Resolution::NotSent(error),
+    };
+    if stop.is_requested() {
+        let _ = node.cancel(hash).await;
+        return Resolution::Interrupted;
+    }
+
+    // 2. Send.
+    let mut sending = node.send(&payment);
+    let arrival = tokio::select! {
+        result = &mut sending => return end_unsettled(node, hash, result).await,
+        arrival = node.arrival(hash) => arrival.ok(),
+        () = sleep(STUCK_AFTER) => None,
+        () = stop.after(GRACE) => None,
+    };
+    let Some(arrival) = arrival else {
+        // Without its hold the payment can only fail. If this call is lost, recovery repeats it.
+        let _ = node.cancel(hash).await;
+        return match timeout(GRACE, sending).await {
+            Ok(result) => end_unsettled(node, hash, result).await,
+            Err(_) => Resolution::Stuck { may_be_paid: false },
+        };
+    };
+
+    // 3. Verify, and 4. settle or fail back.
+    let confirmed = if overshoots(node, &arrival, options.ceiling_sat).await {
+        fail_back(node, hash, Resolution::Superseded).await
+    } else if let Err(refusal) = verify(node, order, &payment, &arrival).await {
+        fail_back(node, hash, Resolution::Mismatch(refusal)).await
+    } else {
+        settle(node, &order.preimage, &arrival).await
+    };
+
+    // The next payment may need the balance that our outgoing HTLC still locks.
+    let result = tokio::select! {
+        result = timeout(STUCK_AFTER, sending) => result.ok(),
+        () = stop.after(GRACE) => None,
+    };
+    match (confirmed, result) {
+        (Some(resolution), _) => resolution,
+        (None, None) => Resolution::Stuck { may_be_paid: true },
+        (None, Some(result)) => match end_unsettled(node, hash, result).await {
+            Resolution::Stuck { .. } => Resolution::Stuck { may_be_paid: true },
+            resolution => resolution,
+        },
+    }
+}
+
+/// Makes the node hold the HTLC when it returns, and completes the payment with its secret.
+async fn hold(node: &dyn Payer, order: &Order, label: Option<&str>) -> Result<Payment> {
+    node.ready().await?;
+    // A run can outlast many blocks, so each payment counts its expiries from the current one.
+    let height = node.info().await?.height.max(order.height);
+
+    let last_hop = order.hops.last();
+    let request = HoldRequest {
+        hash: PaymentHash(order.preimage.hash()),
+        amount_msat: order.msat,
+        last_hop: ChannelId(last_hop.map_or(0, |hop| hop.id)),
+        channels: order.channels.iter().copied().map(ChannelId).collect(),
+        expiry: height.saturating_add(last_hop.map_or(0, |hop| hop.delta)),
+        label,
+    };
+    let secret = *node.hold(&request).await?.expose();
+    Ok(Payment { hash: request.hash.0, secret, hops: order.hops.clone(), height })
+}
+
+/// Whether other payments have filled the channel since this one was planned.
+///
+/// Of two nodes that correct one ring at once, the later HTLC to return finds the other's in its
+/// channel, pending or settled. So at most one of them is settled.
+async fn overshoots(node: &dyn Payer, arrival: &Arrival, ceiling_sat: Option<u64>) -> bool {
+    let Some(ceiling_sat) = ceiling_sat else { return false };
+    // The HTLC is held meanwhile, and an overshoot only costs a fee that was budgeted.
+    let Ok(Ok(channels)) = timeout(GRACE, node.channels()).await else { return false };
+    let Some(channel) = channels.iter().find(|channel| channel.id == arrival.channel) else {
+        return false;
+    };
+
+    let incoming = channel.open.iter().filter(|htlc| htlc.incoming);
+    let incoming_sat = incoming.map(|htlc| htlc.sat).fold(0, u64::saturating_add);
+    channel.local_sat.saturating_add(incoming_sat.max(arrival.msat / 1_000)) > ceiling_sat
+}
+
+/// Compares the held HTLC with the order, at the current block height.
+async fn verify(
+    node: &dyn Payer,
+    order: &Order,
+    payment: &Payment,
+    arrival: &Arrival,
+) -> std::result::Result<(), Refusal> {
+    let expected = Expected {
+        hash: payment.hash,
+        secret: payment.secret,
+        msat: order.msat,
+        channels: order.channels.clone(),
+    };
+    let height = node.info().await.map_or(order.height, |info| info.height);
+    check(&expected, arrival, height)
+}
+
+/// Reveals the preimage. Returns `None` if the node does not confirm the settlement.
+async fn settle(node: &dyn Payer, preimage: &Preimage, arrival: &Arrival) -> Option<Resolution> {
+    let settled = Resolution::Settled(ChannelId(arrival.channel));
+    for attempt in 0..SETTLE_ATTEMPTS {
+        match node.settle(preimage).await {
+            Ok(()) => return Some(settled),
+            Err(error) if error.may_have_changed() => {
+                sleep(Duration::from_millis(250) * attempt).await
+            }
+            Err(_) => break,
+        }
+    }
+
+    let status = node.status(PaymentHash(preimage.hash())).await;
+    matches!(status, Ok(PaymentStatus::Paid)).then_some(settled)
+}
+
+/// Fails the held HTLC back, and returns `cause`; `None` if the HTLC may still be held.
+async fn fail_back(node: &dyn Payer, hash: PaymentHash, cause: Resolution) -> Option<Resolution> {
+    node.cancel(hash).await.ok().map(|()| cause)
+}
+
+/// Cancels the hold of a payment whose sending has ended without a confirmed settlement.
+async fn end_unsettled(
+    node: &dyn Payer,
+    hash: PaymentHash,
+    result: Result<SendResult>,
+) -> Resolution {
+    // A hold that stays open costs nothing, because its hash is never used again.
+    let _ = node.cancel(hash).await;
+
+    match result {
+        Ok(SendResult::Failed { at, why }) => Resolution::Failed { position: at, reason: why },
+        Err(error) if !error.may_have_changed() => Resolution::NotSent(error),
+        // Neither proves that the payment has failed, so recovery queries it.
+        Ok(SendResult::Paid) | Err(_) => Resolution::Stuck { may_be_paid: false },
+    }
+}

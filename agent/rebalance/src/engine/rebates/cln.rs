@@ -1,0 +1,166 @@
+//! Rebates on Core Lightning. They need no hold plugin.
+
+use super::{
+    DecodedInvoice, Forward, InvoiceState, MAX_CLTV_DELTA, PaymentState, PrivateChannel, RETRY_S,
+    RebateNode, RouteAttempt, check_invoice_text, complete_route,
+};
+use crate::engine::cln::{bytes, hex};
+use crate::engine::node::{Error, Result};
+use crate::search::graph::Hop;
+use async_trait::async_trait;
+use debal_cln::Limits;
+use debal_cln::payments::around;
+use debal_cln::payments::rebates::{Invoice, InvoiceStatus, PayStatus, Rebates};
+use sha2::{Digest, Sha256};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// `xpay` can fail while another part still waits to be sent. By then that part is listed.
+const LATE_PARTS: Duration = Duration::from_secs(3);
+
+/// One Core Lightning node.
+#[derive(Debug)]
+pub struct ClnRebates {
+    cln: Rebates,
+}
+
+impl ClnRebates {
+    /// A node by its socket; nothing is dialled yet.
+    #[must_use]
+    pub fn new(socket: PathBuf) -> Self {
+        Self { cln: Rebates::new(socket, Limits::default()) }
+    }
+}
+
+fn state(invoice: Option<&Invoice>) -> InvoiceState {
+    match invoice.map(|invoice| invoice.status) {
+        None => InvoiceState::Unknown,
+        Some(InvoiceStatus::Paid) => InvoiceState::Paid,
+        Some(InvoiceStatus::Expired) => InvoiceState::Cancelled,
+        Some(_) => InvoiceState::Open,
+    }
+}
+
+#[async_trait]
+impl RebateNode for ClnRebates {
+    async fn forwards(&self, since_s: u64) -> Result<Vec<Forward>> {
+        let read = |forward: debal_cln::Forward| {
+            Forward::new(
+                (forward.channel_in, forward.amount_in_msat),
+                (forward.channel_out, forward.amount_out_msat),
+                forward.at_ns / 1_000_000,
+            )
+        };
+        Ok(self.cln.forwards(since_s).await?.into_iter().map(read).collect())
+    }
+
+    async fn public_channels(&self) -> Result<BTreeSet<u64>> {
+        let channels = self.cln.channels().await?.into_iter();
+        Ok(channels.filter(|channel| !channel.private).map(|channel| channel.channel_id).collect())
+    }
+
+    async fn private_channels(&self) -> Result<Vec<PrivateChannel>> {
+        let aliases = self.cln.local_aliases().await?;
+        let read = |channel: debal_cln::Channel| {
+            Some(PrivateChannel {
+                id: channel.channel_id,
+                peer: bytes(&channel.peer)?,
+                forward_id: aliases.get(&channel.channel_id).copied().unwrap_or(channel.channel_id),
+                max_forward_msat: channel.our_policy.max_htlc_msat,
+                outpoint: channel.point,
+            })
+        };
+        let channels = self.cln.channels().await?.into_iter();
+        Ok(channels.filter(|channel| channel.private).filter_map(read).collect())
+    }
+
+    async fn pay_over(&self, invoice: &str, hops: &[Hop], _height: u32) -> Result<RouteAttempt> {
+        let terms = self.decode_invoice(invoice).await?;
+        let (secret, hops) = complete_route(invoice, &terms, hops)?;
+        let hop = |hop: &Hop| around::Hop {
+            channel_id: hop.id,
+            to: hex(&hop.to),
+            amount_msat: hop.amount_msat,
+            delay: hop.delta,
+        };
+        let hops: Vec<around::Hop> = hops.iter().map(hop).collect();
+
+        let hash = hex(&terms.hash);
+        let failed_hop = self.cln.pay_over(invoice, &hops, &hash, &hex(&secret), RETRY_S).await?;
+        Ok(RouteAttempt { state: self.payment_state(terms.hash).await?, failed_hop })
+    }
+
+    async fn create_invoice(
+        &self,
+        preimage: [u8; 32],
+        amount_msat: u64,
+        description: &str,
+        expiry_s: u32,
+    ) -> Result<String> {
+        let hash = hex(&Sha256::digest(preimage));
+        if let Some(text) = self.cln.invoice(&hash).await?.and_then(|invoice| invoice.bolt11) {
+            return Ok(text);
+        }
+        let (label, preimage) = (format!("debal-rebate-{hash}"), hex(&preimage));
+        Ok(self.cln.add_invoice(&label, &preimage, amount_msat, description, expiry_s).await?)
+    }
+
+    async fn invoice_state(&self, hash: [u8; 32]) -> Result<InvoiceState> {
+        Ok(state(self.cln.invoice(&hex(&hash)).await?.as_ref()))
+    }
+
+    async fn cancel_invoice(&self, hash: [u8; 32]) -> Result<InvoiceState> {
+        let invoice = match self.cln.invoice(&hex(&hash)).await? {
+            Some(invoice) if invoice.status == InvoiceStatus::Unpaid => invoice,
+            other => return Ok(state(other.as_ref())),
+        };
+        match self.cln.delete_unpaid_invoice(&invoice.label).await {
+            Ok(()) => Ok(InvoiceState::Cancelled),
+            Err(error) => match self.invoice_state(hash).await? {
+                InvoiceState::Open => Err(error.into()),
+                state => Ok(state),
+            },
+        }
+    }
+
+    async fn decode_invoice(&self, invoice: &str) -> Result<DecodedInvoice> {
+        check_invoice_text(invoice)?;
+        let terms = self.cln.decode(invoice).await?;
+        let (payee, hash) = bytes(&terms.payee)
+            .zip(bytes(&terms.hash))
+            .ok_or_else(|| Error::Refused("the invoice has no payee or no hash".to_owned()))?;
+        Ok(DecodedInvoice::new(payee, hash, terms.amount_msat, terms.expires_s))
+    }
+
+    async fn pay_invoice(&self, invoice: &str, max_fee_msat: u64) -> Result<PaymentState> {
+        let hash = self.decode_invoice(invoice).await?.hash;
+        // `xpay` would search for routes until it times out.
+        if let state @ (PaymentState::Pending | PaymentState::Succeeded { .. }) =
+            self.payment_state(hash).await?
+        {
+            return Ok(state);
+        }
+        let paid = self.cln.pay(invoice, max_fee_msat, MAX_CLTV_DELTA, RETRY_S).await;
+        if matches!(paid, Err(debal_cln::Error::Refused { .. })) {
+            tokio::time::sleep(LATE_PARTS).await;
+        }
+        match (self.payment_state(hash).await?, paid) {
+            (state @ (PaymentState::Pending | PaymentState::Succeeded { .. }), _) => Ok(state),
+            (_, Err(debal_cln::Error::Refused { reason, .. })) => {
+                Ok(PaymentState::Failed { reason })
+            }
+            (_, Err(error)) => Err(error.into()),
+            (_, Ok(())) => Ok(PaymentState::Pending),
+        }
+    }
+
+    async fn payment_state(&self, hash: [u8; 32]) -> Result<PaymentState> {
+        Ok(match self.cln.payment(&hex(&hash)).await? {
+            PayStatus::Unknown => PaymentState::Unknown,
+            PayStatus::Complete { fee_msat } => PaymentState::Succeeded { fee_msat },
+            PayStatus::Failed => PaymentState::Failed { reason: "every route failed".to_owned() },
+            _ => PaymentState::Pending,
+        })
+    }
+}

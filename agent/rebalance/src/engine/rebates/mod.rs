@@ -1,0 +1,246 @@
+//! The node interface for the rebates of forwarded cycles: its settled forwards, and
+//! ordinary invoices to issue and to pay.
+//!
+//! Unlike [`crate::engine::Payer`], this can pay other nodes. The node never pays one hash twice, but
+//! it cannot detect two invoices for the same debt: the caller must check that.
+
+mod bolt11;
+mod cln;
+mod lnd;
+
+pub use cln::ClnRebates;
+pub use lnd::LndRebates;
+
+use crate::engine::node::{Error, Result};
+use crate::search::graph::{Hop, Key};
+use async_trait::async_trait;
+use std::collections::BTreeSet;
+
+/// Longest invoice accepted, in bytes.
+pub const MAX_INVOICE_BYTES: usize = 4_096;
+/// Seconds for which a payment tries new routes.
+pub const RETRY_S: u32 = 30;
+/// Blocks for which a payment can lock funds, whatever the invoice requests: one week.
+pub const MAX_CLTV_DELTA: u32 = 1_008;
+
+/// A settled forward. Channels have the ids of [`crate::engine::Payer::channels`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Forward {
+    /// The incoming channel.
+    pub channel_in: u64,
+    /// The outgoing channel.
+    pub channel_out: u64,
+    /// The incoming amount.
+    pub amount_in_msat: u64,
+    /// The outgoing amount.
+    pub amount_out_msat: u64,
+    /// Settlement time, in Unix milliseconds by the node's clock.
+    pub settled_ms: u64,
+}
+
+impl Forward {
+    /// A forward from its incoming and outgoing `(channel, msat)`.
+    #[must_use]
+    pub const fn new(incoming: (u64, u64), outgoing: (u64, u64), settled_ms: u64) -> Self {
+        let ((channel_in, amount_in_msat), (channel_out, amount_out_msat)) = (incoming, outgoing);
+        Self { channel_in, channel_out, amount_in_msat, amount_out_msat, settled_ms }
+    }
+}
+
+/// The terms of a BOLT 11 invoice whose signature is valid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DecodedInvoice {
+    /// The node that signed it.
+    pub payee: Key,
+    /// The payment hash.
+    pub hash: [u8; 32],
+    /// The amount; 0 if it has none.
+    pub amount_msat: u64,
+    /// Expiry time, in Unix seconds.
+    pub expires_s: u64,
+}
+
+impl DecodedInvoice {
+    /// An invoice with these terms.
+    #[must_use]
+    pub const fn new(payee: Key, hash: [u8; 32], amount_msat: u64, expires_s: u64) -> Self {
+        Self { payee, hash, amount_msat, expires_s }
+    }
+}
+
+/// The state of one of our invoices.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum InvoiceState {
+    /// The node has no such invoice: it was never created, or was deleted, paid or not.
+    Unknown,
+    /// It can be paid.
+    Open,
+    /// It was paid in full.
+    Paid,
+    /// It was cancelled or has expired, unpaid.
+    Cancelled,
+}
+
+/// The state of one of our payments.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum PaymentState {
+    /// The node has no record of it. One that was requested a moment ago may still appear.
+    Unknown,
+    /// It may still succeed.
+    Pending,
+    /// The payee has the amount.
+    Succeeded {
+        /// The routing fee.
+        fee_msat: u64,
+    },
+    /// Nothing was paid, and no HTLC is pending.
+    Failed {
+        /// The node's reason.
+        reason: String,
+    },
+}
+
+/// One of our channels that is not announced.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PrivateChannel {
+    /// Its id in [`crate::engine::Payer::channels`].
+    pub id: u64,
+    /// The other end.
+    pub peer: Key,
+    /// Its funding output, `txid:index`.
+    pub outpoint: String,
+    /// The id by which our node forwards over it: our alias, if it has one. Both lnd and Core
+    /// Lightning refuse the real id of a channel that has negotiated aliases.
+    pub forward_id: u64,
+    /// A limit on forwards that our edge in the graph does not show.
+    pub max_forward_msat: u64,
+}
+
+/// The result of a payment over a given route.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RouteAttempt {
+    /// The state of the payment.
+    pub state: PaymentState,
+    /// The hop that could not be sent, if the node says.
+    pub failed_hop: Option<usize>,
+}
+
+/// The blocks that a route's last hop gets beyond the invoice's delta, as a new one may be found.
+const PADDING_BLOCKS: u32 = 3;
+
+/// The payment secret of an invoice, and `hops` with its final CLTV delta.
+fn complete_route(
+    invoice: &str,
+    terms: &DecodedInvoice,
+    hops: &[Hop],
+) -> Result<([u8; 32], Vec<Hop>)> {
+    let last = bolt11::FinalHop::of(invoice)?;
+    let blocks = last.cltv_delta.saturating_add(PADDING_BLOCKS);
+    let hops: Vec<Hop> =
+        hops.iter().map(|hop| Hop { delta: hop.delta.saturating_add(blocks), ..*hop }).collect();
+
+    let pays_invoice = |hop: &Hop| hop.to == terms.payee && hop.amount_msat == terms.amount_msat;
+    if !hops.last().is_some_and(pays_invoice) {
+        return Err(Error::Refused("the route does not pay the invoice".to_owned()));
+    }
+    if hops.iter().any(|hop| hop.delta > MAX_CLTV_DELTA) {
+        return Err(Error::Refused("the route would lock the amount for over a week".to_owned()));
+    }
+    Ok((last.secret, hops))
+}
+
+/// A Lightning node that issues and pays rebate invoices.
+///
+/// After an error, the state of a payment or an invoice is unknown: query it.
+#[async_trait]
+pub trait RebateNode: Send + Sync {
+    /// All forwards that settled at or after a Unix second, oldest first.
+    ///
+    /// A forward is recorded before its incoming HTLC leaves the channel list. lnd writes its
+    /// records in batches, so one can be missing for a moment, or for good after a crash.
+    async fn forwards(&self, since_s: u64) -> Result<Vec<Forward>>;
+
+    /// Our open channels that are public.
+    async fn public_channels(&self) -> Result<BTreeSet<u64>>;
+
+    /// Our open channels that are private.
+    #[doc(hidden)]
+    async fn private_channels(&self) -> Result<Vec<PrivateChannel>> {
+        Ok(Vec::new())
+    }
+
+    /// Pays an invoice over `hops`, whose CLTV deltas count from the last one's. If its hash is
+    /// pending or paid, the node sends nothing.
+    #[doc(hidden)]
+    async fn pay_over(&self, _invoice: &str, _hops: &[Hop], _height: u32) -> Result<RouteAttempt> {
+        Err(Error::Refused("this node pays only over routes of its own choice".to_owned()))
+    }
+
+    /// Creates an invoice and returns its BOLT 11 text. Repeatable: while the node has an invoice
+    /// for this preimage, that one is returned.
+    async fn create_invoice(
+        &self,
+        preimage: [u8; 32],
+        amount_msat: u64,
+        description: &str,
+        expiry_s: u32,
+    ) -> Result<String>;
+
+    /// The state of one of our invoices.
+    async fn invoice_state(&self, hash: [u8; 32]) -> Result<InvoiceState>;
+
+    /// Cancels an invoice unless it is paid, and returns its final state, never
+    /// [`InvoiceState::Open`]. Some nodes delete a cancelled invoice, so it is unknown afterwards.
+    async fn cancel_invoice(&self, hash: [u8; 32]) -> Result<InvoiceState>;
+
+    /// Decodes an invoice as the node would pay it. Anything but a plain BOLT 11 invoice is
+    /// refused.
+    async fn decode_invoice(&self, invoice: &str) -> Result<DecodedInvoice>;
+
+    /// Pays an invoice over routes of the node's choice, and waits about [`RETRY_S`] for the
+    /// result. Repeatable: if its hash is pending or paid, nothing is sent and that is returned.
+    async fn pay_invoice(&self, invoice: &str, max_fee_msat: u64) -> Result<PaymentState>;
+
+    /// The state of one of our payments.
+    async fn payment_state(&self, hash: [u8; 32]) -> Result<PaymentState>;
+
+    /// Whether the node has neither a payment nor an invoice with this hash.
+    async fn is_unused(&self, hash: [u8; 32]) -> Result<bool> {
+        Ok(self.payment_state(hash).await? == PaymentState::Unknown
+            && self.invoice_state(hash).await? == InvoiceState::Unknown)
+    }
+}
+
+/// Refuses a peer's text unless it has the form of a BOLT 11 invoice. Core Lightning would also
+/// pay an offer, or look up a name.
+///
+/// # Errors
+/// [`Error::Refused`] for any other text.
+pub fn check_invoice_text(invoice: &str) -> Result<()> {
+    let chain = ["lnbc", "lntb", "lnsb"].iter().any(|prefix| invoice.starts_with(prefix));
+    let plain = invoice.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit());
+    if chain && plain && invoice.len() <= MAX_INVOICE_BYTES {
+        return Ok(());
+    }
+    Err(Error::Refused(format!("not a BOLT 11 invoice of at most {MAX_INVOICE_BYTES} bytes")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_bolt_11_text_reaches_the_node() {
+        assert_eq!(check_invoice_text("lnbcrt10n1pexample"), Ok(()));
+        let long = format!("lnbc{}", "q".repeat(MAX_INVOICE_BYTES));
+        for text in ["", "lno1qexample", "lni1qexample", "lnbc@example.org", "lnbc1/..", &long] {
+            assert!(check_invoice_text(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Resolves the payments that a crash, a lost response or a stuck HTLC has left open.
+
+use super::journal::{Entry, Journal, JournalError, Mark};
+use super::node::PaymentStatus;
+use super::{Payer, PaymentHash};
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// The queries for one payment, after which it is left to the next run.
+const STATUS_QUERIES: u32 = 20;
+const DELETE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Cancels the journal's open payments, and records those that have ended. Returns their number.
+/// The failed ones are deleted from the node unless `keep_failed` is set.
+pub(crate) async fn recover(
+    node: &dyn Payer,
+    journal: &mut Journal,
+    keep_failed: bool,
+) -> Result<usize, JournalError> {
+    let mut ended = 0;
+    for entry in journal.open_payments() {
+        let Some(hash) = super::cln::bytes(&entry.hash).map(PaymentHash) else { continue };
+        match cancel_and_wait(node, hash).await {
+            PaymentStatus::Open => continue,
+            PaymentStatus::Paid => journal.recover_paid(entry)?,
+            PaymentStatus::Over => {
+                journal.mark(Entry { mark: Mark::Over, ..entry })?;
+                if !keep_failed {
+                    delete_failed(node, hash).await;
+                }
+            }
+        }
+        ended += 1;
+    }
+    Ok(ended)
+}
+
+/// Returns the final status of a payment, or `Open` if the node does not report one in time.
+async fn cancel_and_wait(node: &dyn Payer, hash: PaymentHash) -> PaymentStatus {
+    for query in 0..STATUS_QUERIES {
+        match node.status(hash).await {
+            Ok(PaymentStatus::Open) => {
+                // The node refuses this once the HTLC is failing back; the next query shows that.
+                let _ = node.cancel(hash).await;
+                sleep(Duration::from_millis(25) * query).await;
+            }
+            Ok(status) => return status,
+            Err(_) => break,
+        }
+    }
+    PaymentStatus::Open
+}
+
+/// Deletes the node's records of a payment whose failure is journaled. They only take up space, so
+/// a refusal or a slow node is no error.
+pub async fn delete_failed(node: &dyn Payer, hash: PaymentHash) {
+    let _ = timeout(DELETE_TIMEOUT, node.delete_failed(hash)).await;
+}

@@ -1,0 +1,449 @@
+//! A simulated network that pays as lnd does: balances nobody tells, exact fees, parallel channels
+//! of which the peer picks one, and the time that hops take.
+//!
+//! For tests and comparisons. It must never be kinder than a real node: as there, a payment goes on
+//! when nobody waits for it any more.
+
+mod best;
+mod sender;
+
+pub use best::{Best, best};
+pub use sender::{Request, Sender, Sent};
+
+use crate::engine::node::{
+    Arrival, Channel, ChannelAliases, FailureReason, Graph, HopResult, Info, Payment,
+    PaymentStatus, SendResult,
+};
+use crate::engine::payer::{
+    HoldRequest, Payer, PayerError, PaymentHash, PaymentSecret, Preimage, Result,
+};
+use crate::engine::{ChannelId, NodeKey};
+use crate::search::graph::{Arc, Edge, Key, Map, Policy};
+use async_trait::async_trait;
+use sha2::{Digest, Sha256};
+use std::collections::BTreeMap;
+use std::sync::{Arc as Shared, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// What one hop takes on real nodes: two rounds of commitments.
+const HOP: Duration = Duration::from_millis(150);
+/// Turns of the scheduler that stand for a hop where nobody waits: more than any answer takes.
+const TURNS: u32 = 6;
+const HEIGHT: u32 = 800;
+
+/// A channel of the simulated network.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Line {
+    /// Its ends, by name.
+    pub ends: [String; 2],
+    /// All of it.
+    pub capacity_sat: u64,
+    /// What the first end has.
+    pub local_sat: u64,
+    /// What each end asks.
+    pub policies: [Policy; 2],
+}
+
+/// A payment on its way or at its end.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Course {
+    Waiting,
+    Held { channel: u64, msat: u64 },
+    Settled,
+    Cancelled,
+}
+
+#[derive(Debug)]
+struct Invoice {
+    secret: [u8; 32],
+    msat: u64,
+    course: watch::Sender<Course>,
+}
+
+#[derive(Debug, Default)]
+struct World {
+    /// By direction: what can be sent, msat.
+    sendable: Vec<u64>,
+    invoices: BTreeMap<[u8; 32], Invoice>,
+    attempts: usize,
+    picks: u64,
+    unwaited: bool,
+    busy: Duration,
+}
+
+/// The network, seen by its node `me`.
+#[derive(Clone, Debug)]
+pub struct Network(Shared<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    edges: Vec<Edge>,
+    names: BTreeMap<Key, String>,
+    map: Map,
+    me: Key,
+    world: Mutex<World>,
+}
+
+fn key(name: &str) -> Key {
+    let digest = Sha256::digest(name.as_bytes());
+    let mut key = [2; 33];
+    for (to, from) in key.iter_mut().skip(1).zip(digest) {
+        *to = from;
+    }
+    key
+}
+
+/// Reads networks: `network NAME`, then a line for each channel: both ends, capacity and what the
+/// first end has (sat), then base fee (msat), ppm and inbound ppm of the one end and of the other.
+#[must_use]
+pub fn read(text: &str) -> Vec<(String, Vec<Line>)> {
+    let mut networks: Vec<(String, Vec<Line>)> = Vec::new();
+    for line in text.lines() {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        if let ["network", name] = words.as_slice() {
+            networks.push(((*name).to_owned(), Vec::new()));
+            continue;
+        }
+        let [a, b, figures @ ..] = words.as_slice() else { continue };
+        let figures: Vec<i64> = figures.iter().filter_map(|word| word.parse().ok()).collect();
+        let [capacity, local, base_a, ppm_a, in_a, base_b, ppm_b, in_b] = figures.as_slice() else {
+            continue;
+        };
+        let policy = |base: &i64, ppm: &i64, inbound: &i64| Policy {
+            base_msat: base.unsigned_abs(),
+            ppm: ppm.unsigned_abs(),
+            delta: 40,
+            min_msat: 1_000,
+            max_msat: capacity.unsigned_abs() * 990,
+            inbound_ppm: *inbound,
+            ..Policy::default()
+        };
+        let line = Line {
+            ends: [(*a).to_owned(), (*b).to_owned()],
+            capacity_sat: capacity.unsigned_abs(),
+            local_sat: local.unsigned_abs(),
+            policies: [policy(base_a, ppm_a, in_a), policy(base_b, ppm_b, in_b)],
+        };
+        networks.last_mut().into_iter().for_each(|(_, lines)| lines.push(line.clone()));
+    }
+    networks
+}
+
+impl Network {
+    /// Sets the network up; the node `me` is ours.
+    #[must_use]
+    pub fn new(lines: &[Line]) -> Self {
+        let mut edges = Vec::new();
+        let mut sendable = BTreeMap::new();
+        let mut names = BTreeMap::new();
+        for (number, line) in (1u64..).zip(lines) {
+            let id = (100 + number) << 40 | 1 << 16;
+            let policies = line.policies.map(Some);
+            let [one, two] = line.ends.each_ref().map(|name| key(name));
+            let ends = [one, two];
+            names.extend(ends.into_iter().zip(line.ends.clone()));
+            edges.push(Edge { id, capacity_sat: line.capacity_sat, ends, policies });
+            // One part in a hundred is each end's reserve; the opener also pays for the commitment.
+            let reserve = line.capacity_sat / 100;
+            let other = line.capacity_sat - line.local_sat;
+            let [a, b] = [line.local_sat.saturating_sub(3_000), other]
+                .map(|sat| sat.saturating_sub(reserve));
+            sendable.insert((id, one), a * 1_000);
+            sendable.insert((id, two), b * 1_000);
+        }
+        let me = key("me");
+        let map = Map::new(me, &edges);
+        let of = |arc: &Arc| sendable.get(&(arc.id, map.key(arc.from))).copied();
+        let sendable = map.arcs().iter().map(|arc| of(arc).unwrap_or(0)).collect();
+        let world = Mutex::new(World { sendable, ..World::default() });
+        Self(Shared::new(Inner { edges, names, map, me, world }))
+    }
+
+    /// HTLCs that left our node so far.
+    #[must_use]
+    pub fn attempts(&self) -> usize {
+        self.0.world().attempts
+    }
+
+    /// The network's map, as our node has it.
+    #[must_use]
+    pub fn map(&self) -> &Map {
+        &self.0.map
+    }
+
+    /// What each direction can send, msat.
+    #[must_use]
+    pub fn sendable(&self) -> Vec<u64> {
+        self.0.world().sendable.clone()
+    }
+
+    /// Reads or changes what each direction can send, msat: other people's payments.
+    pub fn balances<T>(&self, change: impl FnOnce(&mut [u64]) -> T) -> T {
+        change(&mut self.0.world().sendable)
+    }
+
+    /// Hops take turns of the scheduler instead of time: for programs whose clock cannot be paused.
+    #[must_use]
+    pub fn without_waiting(self) -> Self {
+        self.0.world().unwaited = true;
+        self
+    }
+
+    /// For how long at least one payment was under way so far.
+    #[must_use]
+    pub fn busy(&self) -> Duration {
+        self.0.world().busy
+    }
+}
+
+impl Inner {
+    fn world(&self) -> MutexGuard<'_, World> {
+        // Each change under this lock is complete in itself.
+        self.world.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Lets some hops go by on a payment's own clock.
+    async fn wait(&self, clock: &mut Duration, hops: u32) {
+        if self.world().unwaited {
+            for _ in 0..hops * TURNS {
+                tokio::task::yield_now().await;
+            }
+        } else {
+            tokio::time::sleep(HOP * hops).await;
+        }
+        *clock += HOP * hops;
+        let mut world = self.world();
+        world.busy = world.busy.max(*clock);
+    }
+
+    /// The channel that a node really takes for a hop: any to the same peer that has the balance
+    /// and asks no more than the one it was told. Locks the amount on it.
+    fn lock(&self, named: u32, msat: u64) -> std::result::Result<u32, FailureReason> {
+        let mut world = self.world();
+        let able: Vec<u32> = self
+            .map
+            .alike(named)
+            .filter(|arc| world.sendable.get(*arc as usize).is_some_and(|left| *left >= msat))
+            .collect();
+        world.picks = world.picks.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(99);
+        let pick = usize::try_from(world.picks >> 33).unwrap_or(0) % able.len().max(1);
+        let taken = able.get(pick).copied().ok_or(FailureReason::Balance)?;
+        if let Some(left) = world.sendable.get_mut(taken as usize) {
+            *left -= msat;
+        }
+        Ok(taken)
+    }
+
+    fn release(&self, locked: &[(u32, u64)], paid: bool) {
+        let mut world = self.world();
+        for (arc, msat) in locked {
+            let to = if paid { arc ^ 1 } else { *arc };
+            if let Some(left) = world.sendable.get_mut(to as usize) {
+                *left += msat;
+            }
+        }
+    }
+
+    /// Whether a node gets what it asks for passing on `msat`.
+    fn content(&self, (into, came): (u32, u64), out: &Arc, msat: u64) -> bool {
+        let into = self.map.arc(into);
+        into.is_some_and(|into| came >= msat + Map::toll_msat(into.inbound, out, msat))
+    }
+
+    /// Carries a payment hop by hop; what it locked, or who gave it back.
+    async fn carry(
+        &self,
+        payment: &Payment,
+        clock: &mut Duration,
+    ) -> std::result::Result<Vec<(u32, u64)>, SendResult> {
+        let mut locked: Vec<(u32, u64)> = Vec::new();
+        let (mut node, mut before) = (self.map.me(), None);
+        for (at, hop) in payment.hops.iter().enumerate() {
+            let arc = self.map.leaving(hop.id, node);
+            let failed = |why| SendResult::Failed { at, why };
+            let taken = arc.ok_or(FailureReason::Away).and_then(|arc| {
+                let out = self.map.arc(arc).ok_or(FailureReason::Away)?;
+                if before.is_some_and(|before| !self.content(before, out, hop.amount_msat)) {
+                    return Err(FailureReason::Policy(None));
+                }
+                self.lock(arc, hop.amount_msat)
+            });
+            match taken {
+                Ok(taken) => locked.push((taken, hop.amount_msat)),
+                Err(why) => {
+                    self.wait(clock, u32::try_from(at).unwrap_or(0)).await;
+                    self.release(&locked, false);
+                    return Err(failed(why));
+                }
+            }
+            self.wait(clock, 1).await;
+            before = locked.last().copied();
+            node = arc.and_then(|arc| self.map.arc(arc)).map_or(node, |arc| arc.to);
+        }
+        Ok(locked)
+    }
+
+    /// One payment, from its first HTLC to its end.
+    async fn pay(&self, payment: &Payment) -> SendResult {
+        self.world().attempts += 1;
+        let mut clock = self.world().busy;
+        let locked = match self.carry(payment, &mut clock).await {
+            Ok(locked) => locked,
+            Err(end) => return end,
+        };
+        let refused = SendResult::Failed { at: payment.hops.len(), why: FailureReason::Ours };
+        let (channel, msat) = locked.last().copied().unwrap_or_default();
+        let channel = self.map.arc(channel).map_or(0, |arc| arc.id);
+        let course = {
+            let world = self.world();
+            let invoice = world.invoices.get(&payment.hash);
+            invoice.filter(|invoice| invoice.secret == payment.secret && msat >= invoice.msat).map(
+                |invoice| {
+                    invoice.course.send_if_modified(|course| {
+                        let waits = *course == Course::Waiting;
+                        if waits {
+                            *course = Course::Held { channel, msat };
+                        }
+                        waits
+                    });
+                    invoice.course.subscribe()
+                },
+            )
+        };
+        let paid = match course {
+            Some(mut course) => course
+                .wait_for(|course| matches!(course, Course::Settled | Course::Cancelled))
+                .await
+                .is_ok_and(|course| *course == Course::Settled),
+            None => false,
+        };
+        self.release(&locked, paid);
+        self.wait(&mut clock, 1).await;
+        if paid { SendResult::Paid } else { refused }
+    }
+}
+
+#[async_trait]
+impl Payer for Network {
+    async fn info(&self) -> Result<Info> {
+        Ok(Info { key: self.0.me, name: "me".to_owned(), height: HEIGHT })
+    }
+
+    async fn channels(&self) -> Result<Vec<Channel>> {
+        let world = self.0.world();
+        let ours = self.0.map.entering(self.0.map.me()).iter();
+        let ours = ours.filter_map(|into| Some((into ^ 1, self.0.map.arc(into ^ 1)?)));
+        let channel = |(number, arc): (u32, &Arc)| {
+            let sat = |arc: u32| world.sendable.get(arc as usize).copied().unwrap_or(0) / 1_000;
+            Channel {
+                id: arc.id,
+                peer: self.0.map.key(arc.to),
+                name: String::new(),
+                capacity_sat: arc.capacity_sat,
+                local_sat: sat(number) + arc.capacity_sat / 100,
+                can_send_sat: sat(number),
+                can_receive_sat: sat(number ^ 1),
+                usable: true,
+                open: Vec::new(),
+            }
+        };
+        Ok(ours.map(channel).collect())
+    }
+
+    async fn graph(&self) -> Result<Graph> {
+        let names = self.0.names.clone().into_iter().collect();
+        Ok(Graph { edges: self.0.edges.clone(), names })
+    }
+
+    async fn ready(&self) -> Result<()> {
+        Ok(())
+    }
+
+    async fn channel_aliases(&self) -> Result<Vec<ChannelAliases>> {
+        Ok(Vec::new())
+    }
+
+    async fn channel_points(&self) -> Result<Option<Vec<ChannelAliases>>> {
+        Ok(None)
+    }
+
+    async fn edges(&self, _: &[NodeKey], _: &[ChannelId]) -> Result<Option<Vec<Edge>>> {
+        Ok(None)
+    }
+
+    async fn hop_results(&self) -> Vec<HopResult> {
+        Vec::new()
+    }
+
+    fn is_graph_syncing(&self) -> bool {
+        false
+    }
+
+    fn sees_inbound_fees(&self) -> bool {
+        true
+    }
+
+    async fn hold(&self, request: &HoldRequest<'_>) -> Result<PaymentSecret> {
+        let HoldRequest { hash: PaymentHash(hash), amount_msat: msat, .. } = *request;
+        let secret: [u8; 32] = Sha256::digest(hash).into();
+        let invoice = Invoice { secret, msat, course: watch::Sender::new(Course::Waiting) };
+        let used = self.0.world().invoices.insert(hash, invoice).is_some();
+        if used { Err(PayerError::DuplicateHash) } else { Ok(PaymentSecret::new(secret)) }
+    }
+
+    async fn send(&self, payment: &Payment) -> Result<SendResult> {
+        let (network, payment) = (Shared::clone(&self.0), payment.clone());
+        let course = tokio::spawn(async move { network.pay(&payment).await });
+        course.await.map_err(PayerError::no_response)
+    }
+
+    async fn arrival(&self, PaymentHash(hash): PaymentHash) -> Result<Arrival> {
+        let found =
+            self.0.world().invoices.get(&hash).map(|one| (one.secret, one.course.subscribe()));
+        let (secret, mut course) = found.ok_or(PayerError::NotHeld)?;
+        let held = course.wait_for(|course| *course != Course::Waiting).await;
+        let held = held.map_err(|_| PayerError::NotHeld)?.clone();
+        match held {
+            Course::Held { channel, msat } => {
+                Ok(Arrival { hash, secret, channel, msat, expiry: HEIGHT + 40 })
+            }
+            _ => Err(PayerError::NotHeld),
+        }
+    }
+
+    async fn settle(&self, preimage: &Preimage) -> Result<()> {
+        self.0.end(preimage.hash(), Course::Settled)
+    }
+
+    async fn cancel(&self, PaymentHash(hash): PaymentHash) -> Result<()> {
+        self.0.end(hash, Course::Cancelled)
+    }
+
+    async fn status(&self, PaymentHash(hash): PaymentHash) -> Result<PaymentStatus> {
+        let world = self.0.world();
+        let course = world.invoices.get(&hash).map(|invoice| invoice.course.borrow().clone());
+        Ok(match course {
+            Some(Course::Settled) => PaymentStatus::Paid,
+            Some(Course::Waiting | Course::Held { .. }) => PaymentStatus::Open,
+            Some(Course::Cancelled) | None => PaymentStatus::Over,
+        })
+    }
+
+    async fn delete_failed(&self, _: PaymentHash) -> Result<()> {
+        Ok(())
+    }
+}
+
+impl Inner {
+    fn end(&self, hash: [u8; 32], end: Course) -> Result<()> {
+        let world = self.world();
+        let invoice = world.invoices.get(&hash);
+        let invoice = invoice.ok_or(PayerError::NotHeld)?;
+        let ended = matches!(&*invoice.course.borrow(), Course::Settled | Course::Cancelled);
+        if !ended {
+            invoice.course.send_replace(end);
+        }
+        Ok(())
+    }
+}

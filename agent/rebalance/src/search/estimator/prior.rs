@@ -1,0 +1,162 @@
+//! The prior distribution of balances, from the GNN or a simple rule.
+
+use super::Way;
+use super::scores::Losses;
+use super::shape::Shape;
+use crate::search::graph::Map;
+use debal_learn::gnn::balances::{BalanceModel, Bimodal, Distribution, Known, Topology};
+use debal_learn::gnn::{Channel, Fee, Graph};
+use std::cmp::Ordering;
+use std::collections::HashMap;
+use std::sync::{Arc, LazyLock};
+
+static SHIPPED_MODEL: LazyLock<Option<Arc<BalanceModel>>> =
+    LazyLock::new(|| BalanceModel::shipped().ok().map(Arc::new));
+
+/// The prior that estimates a balance between its bounds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Prior {
+    /// The GNN, unless [`Self::DearerSideEmpty`] or [`Self::Fixed`] scores clearly better on the
+    /// node's own attempts.
+    #[default]
+    Model,
+    /// One bimodal distribution for all channels.
+    Fixed,
+    /// The same, but the side with the lower fee rate is the emptier one in four of five channels.
+    /// A baseline for benchmarks.
+    CheaperSideEmpty,
+    /// The reverse, as on mainnet: the side with the higher fee rate is the emptier one.
+    DearerSideEmpty,
+}
+
+/// A graph as the GNN reads it. Build it once per graph.
+#[derive(Clone, Debug)]
+pub struct ModelGraph {
+    model: Option<Arc<BalanceModel>>,
+    topology: Option<Topology>,
+    positions: Arc<HashMap<u64, usize>>,
+}
+
+impl ModelGraph {
+    /// The channels of `map` that a route can pass.
+    #[must_use]
+    pub fn new(map: &Map) -> Self {
+        let enabled =
+            |pair: &&[crate::search::graph::Arc; 2]| pair.iter().any(|arc| !arc.policy.disabled);
+        let pairs = || map.arcs().as_chunks::<2>().0.iter().filter(enabled);
+        let mut degrees: HashMap<u32, usize> = HashMap::new();
+        pairs().flatten().for_each(|arc| *degrees.entry(arc.from).or_default() += 1);
+        let passable =
+            |arc: &crate::search::graph::Arc| degrees.get(&arc.from).is_some_and(|it| *it > 1);
+        let (mut numbers, mut positions) = (HashMap::new(), HashMap::new());
+        let (mut channels, mut limits) = (Vec::new(), Vec::new());
+        for pair in pairs().filter(|pair| pair.iter().all(passable)) {
+            let ends = pair.map(|arc| {
+                let next = u32::try_from(numbers.len()).unwrap_or(u32::MAX);
+                *numbers.entry(arc.from).or_insert(next)
+            });
+            let small = |value: u64| u32::try_from(value).unwrap_or(u32::MAX);
+            let policies = pair.map(|arc| Some(arc.policy).filter(|policy| !policy.disabled));
+            let fees = policies
+                .map(|it| it.map(|it| Fee { base_msat: small(it.base_msat), ppm: small(it.ppm) }));
+            let [arc, _] = pair;
+            positions.insert(arc.id, channels.len());
+            channels.push(Channel {
+                ends,
+                capacity_msat: arc.capacity_sat.saturating_mul(1_000),
+                fees,
+            });
+            limits.push(policies.map(|it| it.map_or(u64::MAX, |it| it.max_msat)));
+        }
+        let graph = Graph::new(u32::try_from(numbers.len()).unwrap_or(u32::MAX), channels);
+        let topology = graph.ok().map(|graph| Topology::new(graph, &limits));
+        Self { model: SHIPPED_MODEL.clone(), topology, positions: Arc::new(positions) }
+    }
+
+    /// The same graph, read by another model than the shipped one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_model(self, model: BalanceModel) -> Self {
+        Self { model: Some(Arc::new(model)), ..self }
+    }
+
+    pub(super) fn channel(&self, id: u64) -> Option<&Channel> {
+        self.topology.as_ref()?.graph().channels().get(*self.positions.get(&id)?)
+    }
+}
+
+/// The fee rate of the first end, compared with that of the second.
+pub(super) fn compare_fee_rates(channel: &Channel) -> Ordering {
+    match channel.fees {
+        [Some(first), Some(second)] => first.ppm.cmp(&second.ppm),
+        _ => Ordering::Equal,
+    }
+}
+
+/// The priors of each channel of a [`ModelGraph`].
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Estimates {
+    pub(super) prior: Prior,
+    positions: Arc<HashMap<u64, usize>>,
+    /// The fee rate of each channel's first end, compared with that of the second.
+    fee_rates: Vec<Ordering>,
+    /// The GNN's output; empty for the other priors.
+    distributions: Vec<Distribution>,
+}
+
+impl Estimates {
+    /// `known` has bounds on the share of the smaller key. `None` where the fixed prior applies.
+    pub(super) fn new(
+        graph: &ModelGraph,
+        prior: Prior,
+        known: impl Iterator<Item = (u64, (f64, f64))>,
+    ) -> Option<Self> {
+        let topology = graph.topology.as_ref()?;
+        let distributions = match prior {
+            Prior::Fixed => return None,
+            Prior::CheaperSideEmpty | Prior::DearerSideEmpty => Vec::new(),
+            Prior::Model => {
+                let known = known.filter_map(|(id, (low, high))| {
+                    Some(Known::new(*graph.positions.get(&id)?, low as f32, high as f32))
+                });
+                let known: Vec<Known> = known.collect();
+                let Ok(predicted) = graph.model.as_ref()?.try_predict(topology, &known) else {
+                    tracing::warn!("the GNN's scores are not finite; using the fixed prior");
+                    return None;
+                };
+                predicted
+            }
+        };
+        let fee_rates = topology.graph().channels().iter().map(compare_fee_rates).collect();
+        Some(Self { prior, positions: Arc::clone(&graph.positions), fee_rates, distributions })
+    }
+
+    /// The prior that scores routes.
+    pub(super) fn in_use(&self, losses: &Losses) -> Prior {
+        if self.prior == Prior::Model { losses.choice() } else { self.prior }
+    }
+
+    /// The shape of the prior in use; `None` where that is the fixed one.
+    pub(super) fn shape(&self, way: Way, losses: &Losses) -> Option<Shape> {
+        let rule = |fee_rate| Shape::simple(Bimodal::dearer_side_empty(fee_rate));
+        match self.in_use(losses) {
+            Prior::Model => Some(Shape::learned(self.distribution(way)?, losses.correction)),
+            Prior::DearerSideEmpty => self.fee_rate(way).map(rule),
+            Prior::CheaperSideEmpty => self.fee_rate(way).map(Ordering::reverse).map(rule),
+            Prior::Fixed => None,
+        }
+    }
+
+    /// The GNN's output for the end that sends in `way`.
+    pub(super) fn distribution(&self, way: Way) -> Option<Distribution> {
+        let first = self.distributions.get(*self.positions.get(&way.id)?)?;
+        Some(if way.back { first.mirrored() } else { *first })
+    }
+
+    /// The fee rate of the end that sends in `way`, compared with that of the other.
+    pub(super) fn fee_rate(&self, way: Way) -> Option<Ordering> {
+        let first = self.fee_rates.get(*self.positions.get(&way.id)?)?;
+        Some(if way.back { first.reverse() } else { *first })
+    }
+}

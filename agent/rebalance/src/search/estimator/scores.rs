@@ -1,0 +1,311 @@
+//! Each result of our own HTLCs tests the three priors, the channel's history, and the members
+//! whose reports predicted it.
+
+use super::prior::Prior;
+use super::shape::{Correction, Shape};
+use super::{Beliefs, Bound, Faded, Way, Witness};
+use debal_learn::gnn::balances::Bimodal;
+use serde::{Deserialize, Serialize};
+
+/// Losses and counts are kept in thousandths.
+const UNIT: u64 = 1_000;
+/// The losses cover about so many recent results.
+const MEMORY: u64 = 300;
+/// The GNN is set aside while another prior explains the results 20 times better.
+const MARGIN: u64 = 3 * UNIT;
+/// No result counts as less likely than this, so that one surprise decides nothing.
+const UNLIKELY: f64 = 0.01;
+/// A member's record halves in this time.
+const HALF_LIFE_S: f64 = 86_400.0;
+/// A new member counts as having been right so often.
+const BENEFIT: f64 = 3.0;
+/// Other payments make some honest reports wrong. A member that is right this often is believed
+/// in full, and one that is right less often than the first figure not at all.
+const RIGHT: (f64, f64) = (0.4, 0.75);
+
+/// Log losses of the three priors, with older results fading, and the GNN's correction.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Losses {
+    pub(super) results: u64,
+    weight: u64,
+    model: u64,
+    /// Of the fixed prior.
+    bounds: u64,
+    /// Of the rule "the dearer side is empty".
+    rule: u64,
+    pub(super) correction: Correction,
+}
+
+/// The probabilities that the priors gave to one result.
+struct Likelihoods {
+    model: f64,
+    rule: f64,
+    fixed: f64,
+}
+
+impl Losses {
+    fn add(&mut self, likelihoods: &Likelihoods) {
+        let add =
+            |sum: u64, new: f64| (sum - sum / MEMORY).saturating_add((new * UNIT as f64) as u64);
+        let loss = |chance: f64| -chance.max(UNLIKELY).ln();
+        self.results = self.results.saturating_add(1);
+        self.weight = add(self.weight, 1.0);
+        self.model = add(self.model, loss(likelihoods.model));
+        self.rule = add(self.rule, loss(likelihoods.rule));
+        self.bounds = add(self.bounds, loss(likelihoods.fixed));
+    }
+
+    /// The GNN, unless another prior is better by [`MARGIN`].
+    pub(super) fn choice(&self) -> Prior {
+        if self.model <= self.rule.min(self.bounds).saturating_add(MARGIN) {
+            Prior::Model
+        } else if self.rule < self.bounds {
+            Prior::DearerSideEmpty
+        } else {
+            Prior::Fixed
+        }
+    }
+}
+
+/// The accuracy of the three priors on the node's own HTLCs, given the same bounds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Calibration {
+    /// Results of single hops that the bounds alone did not decide.
+    pub results: u64,
+    /// The GNN's mean log loss on the recent ones; lower is better.
+    pub model_loss: f64,
+    /// That of the fixed prior.
+    pub bounds_loss: f64,
+    /// Whether the GNN scores routes.
+    pub model_in_use: bool,
+    /// The mean log loss of the rule "the dearer side is empty".
+    #[serde(default)]
+    pub rule_loss: f64,
+    /// Whether that rule scores routes. If neither it nor the GNN does, the fixed prior does.
+    #[serde(default)]
+    pub rule_in_use: bool,
+}
+
+/// Counts of a member's confirmed and contradicted bounds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Record {
+    right: u64,
+    wrong: u64,
+    pub(super) at_s: u64,
+}
+
+impl Record {
+    fn counts(&self, now_s: u64) -> [f64; 2] {
+        let left = 0.5_f64.powf(now_s.saturating_sub(self.at_s) as f64 / HALF_LIFE_S);
+        [self.right, self.wrong].map(|count| left * count as f64 / UNIT as f64)
+    }
+
+    fn add(&mut self, confirmed: bool, now_s: u64) {
+        let [right, wrong] = self.counts(now_s);
+        // A long honest past must not cover many lies.
+        let kept = if confirmed { 1.0 } else { 0.8 };
+        let stored = |count: f64| (count * UNIT as f64) as u64;
+        self.right = stored(right * kept + f64::from(confirmed));
+        (self.wrong, self.at_s) = (stored(wrong + f64::from(!confirmed)), now_s);
+    }
+
+    pub(super) fn is_forgotten(&self, now_s: u64) -> bool {
+        self.counts(now_s).iter().all(|count| *count < 0.1)
+    }
+}
+
+impl Beliefs {
+    /// The scores of the priors, and which one is in use.
+    #[must_use]
+    pub fn calibration(&self) -> Calibration {
+        let losses = &self.losses;
+        let mean = |sum: u64| sum as f64 / losses.weight.max(1) as f64;
+        let in_use = self.estimates.as_ref().map(|estimates| estimates.in_use(losses));
+        Calibration {
+            results: losses.results,
+            model_loss: mean(losses.model),
+            bounds_loss: mean(losses.bounds),
+            model_in_use: in_use == Some(Prior::Model),
+            rule_loss: mean(losses.rule),
+            rule_in_use: in_use == Some(Prior::DearerSideEmpty),
+        }
+    }
+
+    /// The trust in a member's reports, from 0 to 1.
+    #[must_use]
+    pub fn credibility(&self, member: Witness, now_s: u64) -> f64 {
+        let Some(record) = self.records.get(&member).filter(|it| it.wrong > 0) else { return 1.0 };
+        let [right, wrong] = record.counts(now_s);
+        let share = (right + BENEFIT) / (right + BENEFIT + wrong);
+        ((share - RIGHT.0) / (RIGHT.1 - RIGHT.0)).clamp(0.0, 1.0)
+    }
+
+    pub(super) fn trust(&self, by: Option<Witness>, now_s: u64) -> f64 {
+        by.map_or(1.0, |member| self.credibility(member, now_s))
+    }
+
+    /// Call it before the result changes the bounds.
+    pub(super) fn score(&mut self, way: Way, sat: u64, passed: bool, now_s: u64) {
+        if self.own.contains(&way.id) {
+            return;
+        }
+        let entry = self.found(way);
+        let (claimed, [low_by, high_by]) = (entry.bound.now(now_s), entry.by);
+        let fits = sat <= claimed.usable_sat;
+        let promised = low_by.filter(|_| sat <= claimed.low_sat).map(|by| (by, passed));
+        let denied = high_by.filter(|_| fits && sat > claimed.high_sat).map(|by| (by, !passed));
+        let bound = self.believed(&entry, now_s);
+        if let Some((member, confirmed)) = promised.or(denied) {
+            self.records.entry(member).or_default().add(confirmed, now_s);
+        }
+        if bound.low_sat < sat && sat <= bound.high_sat {
+            let trial = Trial { way, sat, passed, faded: Faded::new(entry.bound, bound), bound };
+            self.score_history(&trial, now_s);
+            self.score_priors(&trial);
+        }
+    }
+
+    fn score_priors(&mut self, trial: &Trial) {
+        let Some(estimates) = &self.estimates else { return };
+        let Some(distribution) = estimates.distribution(trial.way) else { return };
+        let Some(fee_rate) = estimates.fee_rate(trial.way) else { return };
+        self.losses.add(&Likelihoods {
+            model: trial.likelihood(&Shape::learned(distribution, self.losses.correction)),
+            rule: trial.likelihood(&Shape::simple(Bimodal::dearer_side_empty(fee_rate))),
+            fixed: trial.likelihood(&Shape::FIXED),
+        });
+        // Only here is the probability the GNN's alone. Retries would teach it other errors.
+        if trial.is_unbounded() && self.history.range(trial.way).is_none() {
+            let uncorrected = Shape::learned(distribution, Correction::default());
+            self.losses.correction.learn(trial.faded.chance(&uncorrected, trial.sat), trial.passed);
+        }
+    }
+
+    fn score_history(&mut self, trial: &Trial, now_s: u64) {
+        if let Some(range) = self.history.range(trial.way).filter(|_| trial.is_unbounded()) {
+            let prior = self.prior(trial.way);
+            let if_held = trial.likelihood(&prior.with_evidence(range.shares(&trial.bound), 1.0));
+            self.history.learn(range.freshness(now_s), if_held, trial.likelihood(&prior));
+        }
+    }
+}
+
+/// A result that the bounds did not decide.
+struct Trial {
+    way: Way,
+    sat: u64,
+    passed: bool,
+    faded: Faded,
+    /// What was left of the bounds.
+    bound: Bound,
+}
+
+impl Trial {
+    fn likelihood(&self, shape: &Shape) -> f64 {
+        let chance = self.faded.chance(shape, self.sat);
+        if self.passed { chance } else { 1.0 - chance }
+    }
+
+    const fn is_unbounded(&self) -> bool {
+        self.bound.low_sat == 0 && self.bound.high_sat == self.bound.usable_sat
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{WAY, range};
+    use super::super::{ModelGraph, Stored};
+    use super::*;
+    use crate::search::graph::{Edge, Map, Policy};
+
+    const NOW_S: u64 = 1_000_000;
+
+    #[test]
+    fn a_member_whose_reports_fail_is_not_believed_until_its_record_fades() {
+        let (liar, honest) = (Witness::of(&[2; 33]), Witness::of(&[3; 33]));
+        let mut beliefs = Beliefs::default();
+        let way = |id| Way { id, ..WAY };
+        for id in 0..10 {
+            beliefs.hear_balance(way(id), (900_000, 950_000), liar, NOW_S);
+            beliefs.hear_balance(way(100 + id), (900_000, 950_000), honest, NOW_S);
+        }
+        for id in 0..6 {
+            beliefs.refused(way(id), 100_000, NOW_S);
+            beliefs.passed(way(100 + id), 100_000, NOW_S);
+        }
+        beliefs.refused(way(106), 100_000, NOW_S);
+        assert_eq!([liar, honest].map(|it| beliefs.credibility(it, NOW_S)), [0.0, 1.0]);
+        assert_eq!(range(&beliefs, way(9), NOW_S), (0, 980_000));
+        beliefs.hear_balance(way(109), (0, 50_000), liar, NOW_S + 1);
+        assert_eq!(range(&beliefs, way(109), NOW_S), (890_000, 940_000));
+        assert_eq!(beliefs.credibility(liar, NOW_S + 4 * 86_400), 1.0);
+    }
+
+    fn way(id: u64) -> Way {
+        Way { id, ..WAY }
+    }
+
+    /// The GNN on 1,000 channels whose first end is the cheaper one, if that end holds `local_sat`
+    /// in our own. Those have the ids from 900 on.
+    fn estimated(local_sat: u64) -> Beliefs {
+        let policy = |ppm| Some(Policy { ppm, max_msat: 990_000_000, ..Policy::default() });
+        let edge = |id: u64| Edge {
+            id,
+            capacity_sat: WAY.capacity_sat,
+            ends: [[(id % 100) as u8; 33], [(100 + (id + id / 100) % 100) as u8; 33]],
+            policies: [policy(10), policy(900)],
+        };
+        let map = Map::new([0; 33], &(0..1_000).map(edge).collect::<Vec<_>>());
+        let own: Vec<(Way, u64)> = (900..1_000).map(|id| (way(id), local_sat)).collect();
+        let mut beliefs = Beliefs::default();
+        beliefs.estimate(&ModelGraph::new(&map), Prior::Model, &own, NOW_S);
+        beliefs
+    }
+
+    #[test]
+    fn own_results_choose_among_the_model_the_rule_and_the_fixed_prior() {
+        let chance = |beliefs: &Beliefs| beliefs.chance(way(899), 490_000, NOW_S);
+        // In our own channels the cheaper side is empty, and the model expects that everywhere.
+        let mut beliefs = estimated(5_000);
+        assert!(beliefs.calibration().model_in_use && chance(&beliefs) < 0.3);
+        (0..20).for_each(|id| beliefs.passed(way(id), 490_000, NOW_S));
+        let scores = beliefs.calibration();
+        assert!(scores.rule_in_use && !scores.model_in_use, "{scores:?}");
+        assert!(scores.rule_loss < scores.bounds_loss && scores.bounds_loss < scores.model_loss);
+        assert_eq!(scores.results, 20);
+        assert!((chance(&beliefs) - 0.8).abs() < 1e-6);
+
+        (20..40).for_each(|id| beliefs.refused(way(id), 490_000, NOW_S));
+        let scores = beliefs.calibration();
+        assert!(!scores.rule_in_use && !scores.model_in_use, "{scores:?}");
+        assert!((chance(&beliefs) - 0.5).abs() < 1e-6);
+
+        (40..200).for_each(|id| beliefs.refused(way(id), 490_000, NOW_S));
+        assert!(beliefs.calibration().model_in_use);
+    }
+
+    #[test]
+    fn own_results_correct_the_model_and_the_correction_survives_a_restart() {
+        let mut beliefs = estimated(5_000);
+        let before = beliefs.chance(way(899), 490_000, NOW_S);
+        (0..200).for_each(|id| beliefs.refused(way(id), 490_000, NOW_S));
+        let stored = serde_json::to_string(&Stored::from(&beliefs)).unwrap();
+        let mut restarted = estimated(5_000);
+        restarted.merge(serde_json::from_str::<Stored>(&stored).unwrap().into());
+        assert!(restarted.calibration().model_in_use);
+        assert!(restarted.chance(way(899), 490_000, NOW_S) < 0.7 * before);
+    }
+
+    #[test]
+    fn the_state_of_4d07068_opens_without_the_scores_of_its_model() {
+        let stored = r#"{"bounds":[{"id":7,"usable_sat":980000,"low_sat":0,"high_sat":99999,
+            "low_at_s":0,"high_at_s":1000000,"moved_sat":0,"moved_at_s":0,"by":[null,null],
+            "own_at_s":1000000,"own_moved_sat":0,"stated_at_s":0}],
+            "members":[[5,{"right":0,"wrong":9000,"at_s":1000000}]],
+            "losses":{"results":40,"weight":37000,"model":30000,"bounds":20000}}"#;
+        let beliefs = Beliefs::from(serde_json::from_str::<Stored>(stored).unwrap());
+        assert_eq!(range(&beliefs, WAY, NOW_S), (0, 99_999));
+        assert_eq!((beliefs.records.len(), beliefs.calibration().results), (1, 0));
+    }
+}

@@ -1,0 +1,179 @@
+//! Bounds that other members report, and our own for them.
+
+use super::{Beliefs, Bound, Entry, FADE_S, RESERVE, Way};
+use crate::search::graph::Key;
+use serde::{Deserialize, Serialize};
+
+/// The member that reported a bound: the first 64 bits of its key's x coordinate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Witness(u64);
+
+impl Witness {
+    /// The member with this key.
+    #[must_use]
+    pub fn of(key: &Key) -> Self {
+        Self(key.iter().skip(1).take(8).fold(0, |sum, byte| sum << 8 | u64::from(*byte)))
+    }
+}
+
+/// Our own HTLCs' observations of the direction that leaves a channel's smaller key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OwnFinding {
+    /// The channel.
+    pub id: u64,
+    /// The lower bound, if it is our own.
+    pub low_sat: Option<u64>,
+    /// The upper bound, if it is our own.
+    pub high_sat: Option<u64>,
+    /// The amount that our payments have moved since the channel has had bounds.
+    pub moved_sat: i64,
+    /// The time of the last result, Unix seconds.
+    pub at_s: u64,
+}
+
+impl Beliefs {
+    /// Whether a report by `member` may replace the bounds that it contradicts.
+    fn outranks(&self, member: Witness, other: Option<Witness>, now_s: u64) -> bool {
+        self.credibility(member, now_s) >= self.trust(other, now_s)
+    }
+
+    /// Applies a report, unless it contradicts what is left of our own results. Our own channels
+    /// are exempt: their balances come from our own summary.
+    fn hear(&mut self, way: Way, at_s: u64, change: impl FnOnce(&mut Entry, Bound)) {
+        let mut entry = self.found(way);
+        let own = entry.own_bound();
+        let now = self.believed(&entry, at_s);
+        change(&mut entry, now);
+        let claimed = entry.bound.now(at_s);
+        let measured = own.now(at_s);
+        let agrees = claimed.low_sat <= measured.high_sat && measured.low_sat <= claimed.high_sat;
+        if agrees || self.own.contains(&way.id) {
+            entry.own = (own.latest_s() > 0).then_some(own);
+            self.entries.insert(way.id, entry.along(way));
+        }
+    }
+
+    /// The end that sends in `way` states that its local balance is in this range.
+    pub fn hear_balance(&mut self, way: Way, local_sat: (u64, u64), member: Witness, now_s: u64) {
+        let (found, now) = (self.found(way), self.bound(way, now_s));
+        let sendable =
+            |sat: u64| sat.saturating_sub(way.capacity_sat / RESERVE).min(now.usable_sat);
+        let (low_sat, high_sat) = (sendable(local_sat.0), sendable(local_sat.1));
+        let held = [now.low_sat > 0, now.high_sat < now.usable_sat];
+        let mut rivals = found.by.into_iter().zip(held).filter(|(_, held)| *held);
+        if low_sat > high_sat || !rivals.all(|(other, _)| self.outranks(member, other, now_s)) {
+            return self.hear_bounds(way, (low_sat, high_sat), member, now_s);
+        }
+        self.hear(way, now_s, |entry, _| {
+            let (low_at_s, high_at_s) = (now_s, now_s);
+            entry.bound = Bound { low_sat, high_sat, low_at_s, high_at_s, ..entry.bound };
+            (entry.by, entry.stated_at_s) = ([Some(member); 2], now_s);
+        });
+    }
+
+    /// A member's HTLC found at `at_s` that `way` can send an amount in this range. A bound that it
+    /// contradicts stays if that is our own, newer or more credible.
+    pub fn hear_bounds(&mut self, way: Way, sendable_sat: (u64, u64), member: Witness, at_s: u64) {
+        let ((low_sat, high_sat), found) = (sendable_sat, self.found(way));
+        let (now, [low_by, high_by]) = (self.believed(&found, at_s), found.by);
+        if low_sat > high_sat || at_s < found.stated_at_s || self.credibility(member, at_s) == 0.0 {
+            return;
+        }
+        let wins = |other, other_at_s| at_s >= other_at_s && self.outranks(member, other, at_s);
+        let raises = low_sat <= now.high_sat || wins(high_by, found.bound.high_at_s);
+        let lowers = high_sat >= now.low_sat || wins(low_by, found.bound.low_at_s);
+        if raises {
+            self.hear(way, at_s, |entry, now| entry.at_least(now, low_sat, Some(member), at_s));
+        }
+        if lowers {
+            self.hear(way, at_s, |entry, now| entry.at_most(now, high_sat, Some(member), at_s));
+        }
+    }
+
+    /// A member's payment moved `sat` over `way` at `at_s`; see [`Self::moved`].
+    pub fn hear_move(&mut self, way: Way, sat: u64, surely: bool, member: Witness, at_s: u64) {
+        let found = self.found(way);
+        // A balance that was published later already includes it.
+        if at_s >= found.stated_at_s && self.credibility(member, at_s) > 0.0 {
+            let sat = sat.min(found.bound.usable_sat);
+            self.hear(way, at_s, |entry, _| entry.shift(sat, surely, Some(member), at_s));
+        }
+    }
+
+    /// The channels on which our own HTLCs have shown something that has not expired.
+    pub fn own_findings(&self, now_s: u64) -> impl Iterator<Item = OwnFinding> + '_ {
+        let ids = self.entries.iter().filter(|(_, entry)| entry.own_at_s > 0).map(|(id, _)| *id);
+        let all = ids.filter_map(|id| self.own_finding(id));
+        all.filter(move |found| now_s < found.at_s.saturating_add(FADE_S))
+    }
+
+    /// Our own HTLCs' observations of one channel.
+    #[must_use]
+    pub fn own_finding(&self, id: u64) -> Option<OwnFinding> {
+        let entry = self.entries.get(&id).filter(|entry| entry.own_at_s > 0)?;
+        let (bound, [low_by, high_by]) = (entry.bound.now(entry.own_at_s), entry.by);
+        Some(OwnFinding {
+            id,
+            low_sat: (low_by.is_none() && bound.low_sat > 0).then_some(bound.low_sat),
+            high_sat: (high_by.is_none() && bound.high_sat < bound.usable_sat)
+                .then_some(bound.high_sat),
+            moved_sat: entry.own_moved_sat,
+            at_s: entry.own_at_s,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Stored;
+    use super::super::tests::{BACK, WAY, range};
+    use super::*;
+
+    #[test]
+    fn reports_narrow_the_bounds_and_an_older_one_does_not_undo_a_published_balance() {
+        let (one, other) = (Witness::of(&[2; 33]), Witness::of(&[3; 33]));
+        let mut beliefs = Beliefs::default();
+        beliefs.passed(WAY, 300_000, 100_000);
+        beliefs.hear_bounds(BACK, (200_000, u64::MAX), one, 100_000);
+        assert_eq!(range(&beliefs, WAY, 100_000), (300_000, 780_000));
+        let own = beliefs.own_finding(WAY.id).unwrap();
+        assert_eq!((own.low_sat, own.high_sat), (Some(300_000), None));
+        beliefs.hear_move(WAY, 100_000, true, one, 100_000);
+        assert_eq!(range(&beliefs, WAY, 100_000), (200_000, 680_000));
+        beliefs.hear_balance(WAY, (850_000, 900_000), other, 100_010);
+        beliefs.hear_move(WAY, 100_000, true, one, 100_005);
+        beliefs.hear_bounds(WAY, (0, 10), one, 100_005);
+        assert_eq!(range(&beliefs, WAY, 100_010), (840_000, 890_000));
+        assert_eq!(range(&beliefs, WAY, 100_010 + FADE_S), (0, 980_000));
+    }
+
+    #[test]
+    fn no_sequence_of_reports_contradicts_our_own_result() {
+        let liar = Witness::of(&[2; 33]);
+        let mut beliefs = Beliefs::default();
+        beliefs.passed(WAY, 300_000, 100_000);
+        beliefs.refused(WAY, 700_001, 100_000);
+        beliefs.hear_bounds(WAY, (0, 0), liar, 100_000);
+        beliefs.hear_balance(WAY, (950_000, 1_000_000), liar, 100_000);
+        beliefs.hear_move(WAY, 900_000, true, liar, 100_000);
+        assert_eq!(range(&beliefs, WAY, 100_000), (300_000, 700_000));
+        // The liar first replaces our bound by one of its own, and then contradicts only itself.
+        beliefs.hear_bounds(WAY, (400_000, u64::MAX), liar, 100_000);
+        beliefs.hear_bounds(BACK, (980_000, u64::MAX), liar, 100_000);
+        assert_eq!(range(&beliefs, WAY, 100_000), (400_000, 700_000));
+        let stored = serde_json::to_string(&Stored::from(&beliefs)).unwrap();
+        let read = Beliefs::from(serde_json::from_str::<Stored>(&stored).unwrap());
+        assert_eq!(range(&read.without_reports().unwrap(), WAY, 100_000), (300_000, 700_000));
+    }
+
+    #[test]
+    fn a_report_makes_an_amount_unlikely_and_only_our_own_result_impossible() {
+        let mut beliefs = Beliefs::default();
+        beliefs.hear_bounds(WAY, (0, 0), Witness::of(&[2; 33]), 100_000);
+        let chance = beliefs.chance(WAY, 100_000, 100_000);
+        assert!(0.0 < chance && chance < 0.05, "{chance}");
+        beliefs.refused(WAY, 100_000, 100_000);
+        assert_eq!(beliefs.chance(WAY, 100_000, 100_000), 0.0);
+    }
+}

@@ -1,0 +1,66 @@
+//! A record of one channel's estimate, which a test network can compare with the true balance.
+
+use super::bound::Faded;
+use super::shape::Shape;
+use super::{Beliefs, ModelGraph, RESERVE, Way};
+use debal_learn::gnn::balances::Bimodal;
+use debal_learn::gnn::balances::score::{TESTED_SHARES, log_loss};
+use serde::{Deserialize, Serialize};
+
+/// The estimated balance of a channel's end with the smaller key, its reserve included.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct BalanceEstimate {
+    /// The quantiles of 10, 50 and 90 %, by the prior in use.
+    pub quantiles_sat: [u64; 3],
+    /// Whether that prior is the GNN.
+    pub is_by_gnn: bool,
+    /// `None` if the GNN did not run.
+    pub gnn: Option<Prediction>,
+    /// By the rule "the dearer side is empty".
+    pub rule: Prediction,
+    /// By the fixed prior.
+    pub fixed: Prediction,
+}
+
+/// The probability of less than each of [`TESTED_SHARES`], by one prior within the known bounds.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Prediction([f64; TESTED_SHARES.len()]);
+
+impl Prediction {
+    /// The loss in nats, given the share of the capacity that the end really holds.
+    #[must_use]
+    pub fn log_loss(&self, true_share: f64) -> f64 {
+        log_loss(self.0, true_share)
+    }
+}
+
+impl Beliefs {
+    /// The current estimate of a channel; `None` if no route can pass it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn snapshot(&self, graph: &ModelGraph, id: u64, now_s: u64) -> Option<BalanceEstimate> {
+        let channel = graph.channel(id)?;
+        let way = Way { id, capacity_sat: channel.capacity_msat / 1_000, back: false };
+        let reserve_sat = way.capacity_sat / RESERVE;
+
+        let faded = Faded::new(self.found(way).bound, self.bound(way, now_s));
+        let predict = |shape: Shape| {
+            Prediction(TESTED_SHARES.map(|share| {
+                let balance_sat = (share * way.capacity_sat as f64) as u64;
+                1.0 - faded.chance(&shape, balance_sat.saturating_sub(reserve_sat))
+            }))
+        };
+        let learned = self.estimates.as_ref().and_then(|estimates| estimates.distribution(way));
+        let rule = Bimodal::dearer_side_empty(super::prior::compare_fee_rates(channel));
+        let spendable_sat = [0.1, 0.5, 0.9].map(self.quantiles(way, now_s));
+
+        Some(BalanceEstimate {
+            quantiles_sat: spendable_sat.map(|sat| reserve_sat.saturating_add(sat as u64)),
+            is_by_gnn: self.calibration().model_in_use,
+            gnn: learned.map(|learned| predict(Shape::learned(learned, self.losses.correction))),
+            rule: predict(Shape::simple(rule)),
+            fixed: predict(Shape::FIXED),
+        })
+    }
+}

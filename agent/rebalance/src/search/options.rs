@@ -1,0 +1,89 @@
+//! Limits of a run beyond those of [`crate::search::targets::Ask`].
+
+use crate::engine::node::Channel;
+use crate::engine::stop::Stop;
+use debal_liquidity::Settings;
+use std::collections::BTreeMap;
+
+/// Further limits of a run. Where an option and a channel's setting overlap, the stricter applies.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Options {
+    /// The operator's settings per channel and peer.
+    pub settings: Settings,
+    /// Ends the run early. Without one, Ctrl-C does.
+    pub stop: Option<Stop>,
+    /// No source goes below this local balance, in percent of its capacity.
+    pub floor_percent: Option<u64>,
+    /// No target goes above this local balance, in percent of its capacity.
+    pub ceiling_percent: Option<u64>,
+    /// No source goes below this local balance.
+    pub floor_sat: Option<u64>,
+    /// No target goes above this local balance.
+    pub ceiling_sat: Option<u64>,
+    /// Targets keep this much remote balance.
+    pub min_inbound_sat: Option<u64>,
+    /// Only channels on which we charge at most this rate are sources, in ppm.
+    pub max_source_rate: Option<u64>,
+    /// Only channels on which we charge at least this rate are targets, in ppm.
+    pub min_target_rate: Option<u64>,
+    /// Most channels of a route, our own two included.
+    pub max_hops: Option<usize>,
+    /// Fee limit as a share of the target channel's own fee rate, in ppm of that rate.
+    pub fee_ratio_ppm: Option<u64>,
+    /// Subtracts the source channel's own fee rate from the limit of the fee ratio, and counts the
+    /// target's rate up to 2,000 ppm.
+    pub lost_profit: bool,
+    /// Smallest payment, unless a smaller one completes the amount.
+    pub min_payment_sat: Option<u64>,
+    /// Younger channels are neither source nor target.
+    pub min_age_blocks: Option<u32>,
+    /// Leaves failed payments and cancelled invoices in the node's database.
+    pub keep_failed: bool,
+    /// The caller records each payment that succeeds. One that is found to be paid only after a
+    /// crash or an outage is then written to [`crate::engine::moves`].
+    pub records_moves: bool,
+    /// The label of each payment in the node's records.
+    #[doc(hidden)]
+    pub label: Option<String>,
+    /// A payment that would take its channel above this local balance when it arrives, together
+    /// with the other incoming HTLCs, is failed back.
+    #[doc(hidden)]
+    pub arrival_ceiling_sat: Option<u64>,
+    /// No route has a hop from the first of these nodes to the second.
+    #[doc(hidden)]
+    pub avoided_hops: Vec<[crate::search::graph::Key; 2]>,
+    /// By channel: the most that the run sends over it, fees included.
+    #[doc(hidden)]
+    pub send_limits_sat: BTreeMap<u64, u64>,
+}
+
+impl Options {
+    /// Lowers the sendable amount of each channel to its entry in [`Self::send_limits_sat`].
+    pub(crate) fn limit_sending(&self, channels: &mut [Channel]) {
+        for channel in channels {
+            let limit_sat = self.send_limits_sat.get(&channel.id).copied().unwrap_or(u64::MAX);
+            channel.can_send_sat = channel.can_send_sat.min(limit_sat);
+        }
+    }
+
+    /// The highest local balance of a target, if there is a bound.
+    pub(crate) fn ceiling(&self, capacity_sat: u64) -> Option<u64> {
+        let by_share = self.ceiling_percent.map(|it| (capacity_sat / 100).saturating_mul(it));
+        // Reserve and commitment fee are not usable inbound liquidity.
+        let usable_sat = capacity_sat - capacity_sat / 50;
+        let by_inbound = self.min_inbound_sat.map(|sat| usable_sat.saturating_sub(sat));
+        [by_share, self.ceiling_sat, by_inbound].into_iter().flatten().min()
+    }
+
+    /// The lowest local balance of a source, if there is a bound.
+    pub(crate) fn floor(&self, capacity_sat: u64) -> Option<u64> {
+        let by_share = self.floor_percent.map(|it| capacity_sat.div_ceil(100).saturating_mul(it));
+        by_share.max(self.floor_sat)
+    }
+
+    /// The minimum payment, if the operator set one.
+    pub(crate) fn min_payment_sat(&self) -> Option<u64> {
+        self.min_payment_sat.or(self.settings.min_payment_sat).map(|sat| sat.max(1))
+    }
+}

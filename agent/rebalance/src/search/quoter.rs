@@ -1,0 +1,108 @@
+//! Many dry runs on one reading of the node.
+//!
+//! On the public graph, indexing it and running the GNN take several times longer than a search.
+//! So the index is built once per [`Quoter`], and the GNN runs once per set of balances.
+
+use crate::engine::journal::{Journal, Seen, learned};
+use crate::engine::node::{Channel, Graph, HopResult, Info};
+use crate::search::estimator::{Beliefs, ModelGraph};
+use crate::search::graph::Map;
+use crate::search::options::Options;
+use crate::search::report::RunResult;
+use crate::search::request::Request;
+use crate::search::run::{RunError, Terms, place_of, search};
+use crate::search::targets::Read;
+use std::path::Path;
+
+/// The stored results of a node's earlier circular payments.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct RoutingHistory {
+    beliefs: Beliefs,
+    open_htlcs: Vec<Seen>,
+}
+
+impl RoutingHistory {
+    /// Reads it from the directory `state`. It is only advice, so an unreadable one is empty.
+    #[must_use]
+    pub fn read(state: Option<&Path>, node: &Info) -> Self {
+        let Some(state) = state else { return Self::default() };
+        let (beliefs, open_htlcs) = learned(&place_of(state, node));
+        Self { beliefs, open_htlcs }
+    }
+}
+
+/// Plans circular payments, and sends none.
+#[derive(Debug)]
+pub struct Quoter {
+    pub(crate) read: Read,
+    model: ModelGraph,
+}
+
+impl Quoter {
+    /// Indexes a graph. `state` is the directory with the results of earlier payments.
+    #[must_use]
+    pub fn new(node: (Info, Vec<Channel>, &Graph), state: Option<&Path>, now_s: u64) -> Self {
+        let history = RoutingHistory::read(state, &node.0);
+        Self::with_history(node, history, now_s)
+    }
+
+    /// [`Self::new`] without IO.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_history(
+        node: (Info, Vec<Channel>, &Graph),
+        history: RoutingHistory,
+        now_s: u64,
+    ) -> Self {
+        let map = Map::new(node.0.key, &node.2.edges);
+        let model = ModelGraph::new(&map);
+        Self::indexed((map, model), node, history, now_s)
+    }
+
+    /// Takes new balances and payment results. The graph must be the one given to [`Self::new`].
+    #[must_use]
+    pub fn updated(
+        self,
+        node: (Info, Vec<Channel>, &Graph),
+        state: Option<&Path>,
+        now_s: u64,
+    ) -> Self {
+        let history = RoutingHistory::read(state, &node.0);
+        Self::indexed((self.read.map, self.model), node, history, now_s)
+    }
+
+    fn indexed(
+        (map, model): (Map, ModelGraph),
+        node: (Info, Vec<Channel>, &Graph),
+        history: RoutingHistory,
+        now_s: u64,
+    ) -> Self {
+        let RoutingHistory { beliefs, open_htlcs } = history;
+        Self { read: Read::indexed((map, &model), node, (beliefs, &open_htlcs), now_s), model }
+    }
+
+    /// Uses the node's own hop results until the next [`Self::updated`], as a run does.
+    pub fn import(&mut self, results: &[HopResult]) {
+        self.read.beliefs.import(&self.read.map, results, self.read.now_s);
+    }
+
+    /// A dry run without a fee budget, within the present limits of `channels`.
+    ///
+    /// # Errors
+    /// The request contradicts itself or the settings.
+    #[doc(hidden)]
+    pub async fn plan_over(
+        &mut self,
+        channels: Vec<Channel>,
+        request: &Request,
+        options: &Options,
+    ) -> Result<RunResult, RunError> {
+        self.read.channels = channels;
+        options.limit_sending(&mut self.read.channels);
+
+        let terms = Terms { dry_run: true, ..Terms::default() };
+        let state = (&mut Journal::default(), &mut self.read);
+        search(None, state, (request, &terms, options), &mut |_, _, _| {}, &mut |_| {}).await
+    }
+}

@@ -1,0 +1,262 @@
+//! What a run did, channel by channel, and what stands in the way of the rest.
+//!
+//! It must never leave a channel without a reason, nor a reason without a figure to change.
+
+mod reason;
+
+pub(crate) use reason::{RunOutcome, StopReason};
+
+use crate::engine::Outcome;
+use crate::engine::node::FailureReason;
+use crate::search::names::{Names, hex};
+use crate::search::options::Options;
+use crate::search::request::Goal;
+use crate::search::session::{Start, Try};
+use crate::search::targets::{Ask, Place, Read, Role};
+use debal_types::ChannelId;
+use reason::Reasons;
+use serde::Serialize;
+use std::collections::BTreeMap;
+
+/// Why a channel did not get all it was meant to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Reason {
+    /// Stable name.
+    pub code: &'static str,
+    /// In plain words.
+    pub text: String,
+    /// The highest fee that would open the next way, millionths.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub needs_ppm: Option<u64>,
+}
+
+/// One channel.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Row {
+    /// Its short id.
+    pub channel: String,
+    /// The other end's key.
+    pub peer: String,
+    /// The other end's name.
+    pub name: String,
+    /// `pays` or `is paid`.
+    pub role: &'static str,
+    /// All of it, sat.
+    pub capacity_sat: u64,
+    /// Ours before, sat.
+    pub local_sat: u64,
+    /// What would be right, sat.
+    pub wished_sat: u64,
+    /// What was moved, sat.
+    pub moved_sat: u64,
+    /// What stands in the way of the rest.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<Reason>,
+}
+
+/// One payment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Payment {
+    /// So much.
+    pub sat: u64,
+    /// What it cost, or would have.
+    pub fee_msat: u64,
+    /// The same in millionths.
+    pub ppm: u64,
+    /// The nodes on the way, by name.
+    pub via: Vec<String>,
+    /// The channels on the way.
+    pub channels: Vec<String>,
+    /// `paid`, or what went wrong.
+    pub outcome: String,
+    /// Since the run began, milliseconds.
+    pub at_ms: u64,
+}
+
+/// A run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Report {
+    /// Our node's key.
+    pub node: String,
+    /// Whether anything was sent at all.
+    pub dry_run: bool,
+    /// What would be right, sat.
+    pub wished_sat: u64,
+    /// What was moved, sat.
+    pub moved_sat: u64,
+    /// What it cost.
+    pub fee_msat: u64,
+    /// The same in millionths.
+    pub ppm: u64,
+    /// HTLCs that left.
+    pub htlcs: usize,
+    /// Payments of an earlier run that were ended.
+    pub ended_before: usize,
+    /// How long it took, milliseconds.
+    pub took_ms: u64,
+    /// Channels that had a part in it.
+    pub channels: Vec<Row>,
+    /// Payments in the order of their ends.
+    pub payments: Vec<Payment>,
+}
+
+/// A run in typed values, for callers that decide by it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct RunResult {
+    /// The totals, and the text for operators.
+    pub report: Report,
+    /// The payments, in the order of their ends.
+    pub attempts: Vec<Attempt>,
+    /// By channel: the reason that it took no part, or as a target received less than requested.
+    pub shortfalls: BTreeMap<u64, Shortfall>,
+    /// Whether a payment was failed back because others had filled its channel meanwhile.
+    #[doc(hidden)]
+    pub was_superseded: bool,
+}
+
+/// A payment of a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Attempt {
+    /// The channel that it left by.
+    pub source: u64,
+    /// Its amount, fee and outcome.
+    pub payment: Try,
+}
+
+/// The reason that a channel fell short.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Shortfall {
+    /// The reason as operators see it.
+    pub reason: Reason,
+    /// The fee rate of the cheapest route, if the fee limit rules out every route.
+    pub required_ppm: Option<u64>,
+}
+
+impl From<Reason> for Shortfall {
+    fn from(reason: Reason) -> Self {
+        Self { reason, required_ppm: None }
+    }
+}
+
+/// Fee in millionths of the amount.
+#[must_use]
+pub fn ppm(fee_msat: u64, sat: u64) -> u64 {
+    let part = u128::from(fee_msat) * 1_000 / u128::from(sat.max(1));
+    u64::try_from(part).unwrap_or(u64::MAX)
+}
+
+/// A description of a payment's outcome.
+fn outcome(map: &crate::search::graph::Map, names: &Names, one: &Try) -> String {
+    match &one.outcome {
+        Outcome::Paid(_) => "paid".to_owned(),
+        Outcome::Failed { at, why } => {
+            let name = |node: u32| names.of(&map.key(node));
+            let place = one.ways.get(*at).and_then(|way| map.arc(*way)).map_or_else(
+                || "at the last hop".to_owned(),
+                |arc| format!("from {} to {}", name(arc.from), name(arc.to)),
+            );
+            match why {
+                FailureReason::Balance => format!("insufficient liquidity {place}"),
+                FailureReason::Policy(_) => format!("outdated channel policy {place}"),
+                FailureReason::Away => format!("channel unavailable {place}"),
+                FailureReason::Ours => "failed back by our node".to_owned(),
+                FailureReason::Other(code) => format!("{code} {place}"),
+            }
+        }
+        Outcome::Refused(refusal) => format!("failed back: {refusal}"),
+        Outcome::Hangs => "stuck; the next run checks its status".to_owned(),
+        Outcome::NotSent(why) => format!("not sent: {why}"),
+    }
+}
+
+/// A payment with names.
+#[must_use]
+pub fn payment(map: &crate::search::graph::Map, names: &Names, one: &Try) -> Payment {
+    let arcs = || one.ways.iter().filter_map(|way| map.arc(*way));
+    let name = |node: u32| names.of(&map.key(node));
+    Payment {
+        sat: one.sat,
+        fee_msat: one.fee_msat,
+        ppm: ppm(one.fee_msat, one.sat),
+        via: arcs().filter(|arc| arc.to != map.me()).map(|arc| name(arc.to)).collect(),
+        channels: arcs().map(|arc| ChannelId(arc.id).to_string()).collect(),
+        outcome: outcome(map, names, one),
+        at_ms: one.at_ms,
+    }
+}
+
+/// Sets a run out for people and programs.
+#[must_use]
+pub fn report(
+    (read, ask): (&Read, &Ask),
+    places: &[Place],
+    now: &Start,
+    tries: &[Try],
+    broke: bool,
+) -> Report {
+    let requested_sat = ask.goal().requested_sat(places, &Options::default());
+    let avoided = read.barred(&ask.avoid).unwrap_or_default();
+    let ending = RunOutcome { requested_sat, broke, avoided, ..RunOutcome::default() };
+    describe((read, ask.goal()), places, (now, tries), &ending).report
+}
+
+pub(crate) fn describe(
+    (read, goal): (&Read, Goal),
+    places: &[Place],
+    (now, tries): (&Start, &[Try]),
+    ending: &RunOutcome,
+) -> RunResult {
+    let paid = || tries.iter().filter(|one| matches!(one.outcome, Outcome::Paid(_)));
+    let (moved_sat, fee_msat): (u64, u64) =
+        (paid().map(|one| one.sat).sum(), paid().map(|one| one.fee_msat).sum());
+    let arc_id = |way: Option<&u32>| way.and_then(|way| now.map.arc(*way)).map(|arc| arc.id);
+    let complete = moved_sat >= ending.requested_sat;
+    let reasons = Reasons::new(&read.names, (now, tries), ending);
+    let mut shortfalls = BTreeMap::new();
+    let mut row = |place: &Place| {
+        let id = place.channel.id;
+        let moved = paid().filter(|one| match place.role {
+            Role::From => arc_id(one.ways.first()) == Some(id),
+            _ => one.outcome == Outcome::Paid(id),
+        });
+        let moved_sat = moved.map(|one| one.sat).sum();
+        let short = !complete && place.role == Role::To && moved_sat < place.wish_sat;
+        let absence = place.absent.map(|absent| reason::absence(absent).into());
+        let shortfall = absence.or_else(|| short.then(|| reasons.of(place)));
+        let reason = shortfall.map(|found| shortfalls.entry(id).or_insert(found).reason.clone());
+        Row {
+            channel: ChannelId(id).to_string(),
+            peer: hex(&place.channel.peer),
+            name: read.names.of(&place.channel.peer),
+            role: if place.role == Role::From { "pays" } else { "is paid" },
+            capacity_sat: place.channel.capacity_sat,
+            local_sat: place.channel.local_sat,
+            wished_sat: place.wish_sat,
+            moved_sat,
+            reason,
+        }
+    };
+    let active = places.iter().filter(|place| place.role != Role::Idle);
+    let mut rows: Vec<(Role, Row)> = active.map(|place| (place.role, row(place))).collect();
+    if !complete {
+        reason::explain_sources(&mut rows, goal);
+    }
+    let report = Report {
+        node: hex(&read.info.key),
+        wished_sat: ending.requested_sat,
+        moved_sat,
+        fee_msat,
+        ppm: ppm(fee_msat, moved_sat),
+        htlcs: tries.len(),
+        channels: rows.into_iter().map(|(_, row)| row).collect(),
+        payments: tries.iter().map(|one| payment(&now.map, &read.names, one)).collect(),
+        ..Report::default()
+    };
+    let attempt =
+        |one: &Try| Some(Attempt { source: arc_id(one.ways.first())?, payment: one.clone() });
+    let attempts = tries.iter().filter_map(attempt).collect();
+    RunResult { report, attempts, shortfalls, was_superseded: false }
+}

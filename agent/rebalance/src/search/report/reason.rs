@@ -1,0 +1,298 @@
+//! The reason that a channel did not get its requested amount, and the smallest change that would
+//! help.
+//!
+//! Causes are tested in the order in which they would have to be removed, so that the advice works.
+
+use super::{Reason, Row, Shortfall, outcome};
+use crate::engine::Outcome;
+use crate::engine::node::FailureReason;
+use crate::engine::pay::FINAL_CLTV_DELTA;
+use crate::search::fee_limits::FeeLimits;
+use crate::search::names::Names;
+use crate::search::request::Goal;
+use crate::search::routes::{Query, Route, cheapest};
+use crate::search::selection::End;
+use crate::search::session::{Start, Try};
+use crate::search::targets::{Absent, Place, Role};
+use crate::show::thousands;
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
+
+/// Routes are searched up to this fee to find the limit that would be needed.
+const FAR_PPM: u64 = 20_000;
+
+/// The reason that a run ended with routes left to try.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum StopReason {
+    /// By a signal, or by the caller.
+    Interrupted,
+    /// A dry run lists only this many payments.
+    Listed(usize),
+    /// A run sends only this many HTLCs.
+    Attempts(usize),
+}
+
+/// The outcome of a run.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RunOutcome {
+    pub(crate) requested_sat: u64,
+    /// A fee budget was used up.
+    pub(crate) broke: bool,
+    pub(crate) cut: Option<StopReason>,
+    /// Targets to which no route was worth an HTLC.
+    pub(crate) given_up: BTreeSet<u32>,
+    /// Directions that the operator ruled out.
+    pub(crate) avoided: BTreeSet<u32>,
+    pub(crate) fees: FeeLimits,
+    /// The minimum payment yields this far to the HTLC limits of our own channels.
+    pub(crate) lowest_sat: Option<u64>,
+}
+
+fn plain(code: &'static str, text: impl Into<String>) -> Reason {
+    Reason { code, text: text.into(), needs_ppm: None }
+}
+
+pub(super) fn absence(absent: Absent) -> Reason {
+    match absent {
+        Absent::Away => plain("away", "the peer is offline"),
+        Absent::Hangs(minutes) => {
+            plain("hangs", format!("an HTLC has been stuck in this channel for {minutes} min"))
+        }
+        Absent::Unlisted => plain("unlisted", "the channel is not in the node's graph yet"),
+    }
+}
+
+/// Gives the sources of an incomplete run a reason, if the request was theirs or no target has one.
+pub(super) fn explain_sources(rows: &mut [(Role, Row)], goal: Goal) {
+    let mut targets = rows.iter().filter(|(role, _)| *role == Role::To);
+    let of_target = targets.find_map(|(_, row)| row.reason.clone());
+    if of_target.is_some() && !matches!(goal, Goal::Drain(_)) {
+        return;
+    }
+    let text = "no target channel needs more local balance; select one with --to and --amount";
+    let reason = of_target.unwrap_or_else(|| plain("no_target", text));
+    for (role, row) in rows {
+        if *role == Role::From && row.moved_sat < row.wished_sat {
+            row.reason.get_or_insert_with(|| reason.clone());
+        }
+    }
+}
+
+/// Finds the reason of each target.
+pub(super) struct Reasons<'a> {
+    names: &'a Names,
+    now: &'a Start,
+    tries: &'a [Try],
+    ending: &'a RunOutcome,
+    /// The cheapest routes to all targets, whatever the fee limit.
+    routes: OnceCell<Vec<Route>>,
+}
+
+impl<'a> Reasons<'a> {
+    pub(super) fn new(
+        names: &'a Names,
+        (now, tries): (&'a Start, &'a [Try]),
+        ending: &'a RunOutcome,
+    ) -> Self {
+        Self { names, now, tries, ending, routes: OnceCell::new() }
+    }
+
+    pub(super) fn of(&self, place: &Place) -> Shortfall {
+        let Some(arc) = place.arc else { return absence(Absent::Unlisted).into() };
+        if self.ending.cut == Some(StopReason::Interrupted) {
+            return plain("interrupted", "the run was stopped").into();
+        }
+        let wish = &self.now.wish;
+        let room = wish.to.iter().find(|end| end.arc == arc).map_or(0, |end| end.most_sat);
+        let left = room.min(wish.most_sat);
+        let least = wish.least_sat.min(left).max(1);
+        self.stuck(arc)
+            .or_else(|| self.barred(arc))
+            .or_else(|| self.no_source(wish.least_sat.min(room).min(wish.most_sat).max(1)))
+            .or_else(|| (room == 0).then(|| plain("full", "the peer has no more balance to send")))
+            .or_else(|| self.last_hop(arc, left))
+            .or_else(|| self.htlc_limit(wish.from.iter().map(|end| end.arc), least, "each source"))
+            .map_or_else(|| self.by_routes(arc, left), Shortfall::from)
+    }
+
+    fn stuck(&self, target: u32) -> Option<Reason> {
+        let mut stuck = self.tries.iter().filter(|one| one.outcome == Outcome::Hangs);
+        let sources = &self.now.wish.from;
+        let usable = |end: &End| {
+            end.most_sat >= self.now.wish.least_sat && !self.now.barred.contains(&end.arc)
+        };
+        let text = if stuck.clone().any(|one| one.ways.last() == Some(&target)) {
+            "a payment to this channel is stuck; try again when it has failed back"
+        } else if stuck.next().is_some() && !sources.iter().any(usable) {
+            "a stuck payment blocks the source channel; try again when it has failed back"
+        } else {
+            return None;
+        };
+        Some(plain("hangs", text))
+    }
+
+    /// The reason of a channel of ours that the run does not use.
+    fn barred(&self, arc: u32) -> Option<Reason> {
+        if self.ending.avoided.contains(&arc) {
+            return Some(plain("no_way", "the channel or its peer is excluded by --avoid"));
+        }
+        let last = self.tries.iter().rfind(|one| one.ways.contains(&arc));
+        let last = last.filter(|_| self.now.barred.contains(&arc))?;
+        if let Some(reason) = self.outdated_policy(last) {
+            return Some(reason);
+        }
+        let text = format!("last attempt: {}", outcome(&self.now.map, self.names, last));
+        Some(plain("no_way", text))
+    }
+
+    /// The reason if a payment failed on a policy that the run could not correct.
+    fn outdated_policy(&self, one: &Try) -> Option<Reason> {
+        let Outcome::Failed { at, why: FailureReason::Policy(_) } = one.outcome else {
+            return None;
+        };
+        self.now.barred.contains(one.ways.get(at)?).then(|| {
+            let failure = outcome(&self.now.map, self.names, one);
+            plain("outdated_policy", format!("{failure}; try again when gossip has updated it"))
+        })
+    }
+
+    fn no_source(&self, sat: u64) -> Option<Reason> {
+        let able = || self.now.wish.from.iter().filter(|end| end.most_sat >= sat);
+        let Some(first) = able().next() else {
+            let text =
+                "no source channel has balance to spare; select one with --from and --amount";
+            return Some(plain("no_source", text));
+        };
+        if able().any(|end| !self.now.barred.contains(&end.arc)) {
+            return None;
+        }
+        let why = self.barred(first.arc)?.text;
+        Some(plain("no_source", format!("no source channel is usable; {why}")))
+    }
+
+    /// The restriction, if any, from the peer's policy on the target.
+    fn last_hop(&self, arc: u32, left: u64) -> Option<Reason> {
+        let last = self.now.map.arc(arc)?;
+        let peer = self.names.of(&self.now.map.key(last.from));
+        if last.policy.disabled {
+            let text = format!("{peer} has disabled this channel, or sent no policy for it");
+            return Some(plain("disabled", text));
+        }
+        let smallest = last.policy.min_msat.div_ceil(1_000);
+        if smallest > left {
+            let text =
+                format!("{peer} has a minimum HTLC of {} sat on this channel", thousands(smallest));
+            return Some(plain("htlc_limit", text));
+        }
+        self.htlc_limit(std::iter::once(arc), self.now.wish.least_sat.min(left), &peer)
+    }
+
+    /// The reason if none of these directions takes an HTLC of the minimum payment.
+    fn htlc_limit(&self, arcs: impl Iterator<Item = u32>, least: u64, who: &str) -> Option<Reason> {
+        let arc = arcs.max_by_key(|arc| self.now.map.largest_sat(*arc))?;
+        let largest = self.now.map.largest_sat(arc);
+        if largest >= self.ending.lowest_sat.unwrap_or(least).min(least) {
+            return None;
+        }
+        let limit = thousands(self.now.map.arc(arc)?.policy.max_msat / 1_000);
+        let text = match largest {
+            0 => format!("{who} has no free HTLC slot"),
+            _ => format!("{who} allows HTLCs of at most {limit} sat; use --min-payment {largest}"),
+        };
+        Some(plain("htlc_limit", text))
+    }
+
+    fn routes(&self) -> &[Route] {
+        self.routes.get_or_init(|| {
+            let Start { map, beliefs, wish, barred, now_s, .. } = self.now;
+            let largest = wish.to.iter().map(|end| end.most_sat).max().unwrap_or(0);
+            let sat = wish.least_sat.min(wish.most_sat).min(largest).max(1);
+            let arcs = |ends: &[End], least: u64| -> Vec<u32> {
+                ends.iter().filter(|end| end.most_sat >= least).map(|end| end.arc).collect()
+            };
+            let (from, to) = (arcs(&wish.from, sat), arcs(&wish.to, 1));
+            let (max_ppm, now_s) = (FAR_PPM.max(wish.max_ppm), *now_s);
+            cheapest(map, beliefs, &Query { from: &from, to: &to, max_ppm, sat, barred, now_s })
+        })
+    }
+
+    /// The fee limit with which a route would be used for `left` sat. Base fees make it depend on
+    /// the amount, so it is priced at the smallest payment that the route would have to take.
+    fn needed_ppm(&self, route: &Route, left: u64) -> Option<u64> {
+        let Start { map, beliefs, wish, now_s, .. } = self.now;
+        let [source, between @ .., _] = route.ways.as_slice() else { return None };
+        let whole = left.min(wish.from.iter().find(|end| end.arc == *source)?.most_sat);
+        let likely = between.iter().filter_map(|way| {
+            Some(beliefs.quantile(map.way(*way, map.arc(*way)?), 0.5, *now_s) as u64)
+        });
+        let largest = route.ways.iter().map(|way| map.largest_sat(*way)).min()?;
+        let sat = match likely.fold(largest, u64::min) {
+            carries if whole <= carries => whole,
+            carries => whole.checked_rem(carries)?.max(wish.least_sat).min(largest).min(whole),
+        };
+        let minimums = route.ways.iter().skip(1).filter_map(|way| map.arc(*way));
+        let sat =
+            minimums.map(|arc| arc.policy.min_msat.div_ceil(1_000)).fold(sat.max(1), u64::max);
+        let msat = sat.checked_mul(1_000).filter(|_| sat <= whole)?;
+        let hops = map.price(&route.ways, msat, FINAL_CLTV_DELTA, false)?;
+        let fee_msat = hops.first()?.amount_msat.checked_sub(msat)?;
+        u64::try_from((u128::from(fee_msat) * 1_000).div_ceil(u128::from(sat))).ok()
+    }
+
+    fn by_routes(&self, arc: u32, left: u64) -> Shortfall {
+        let max_ppm = self.now.wish.max_ppm;
+        let routes = self.routes().iter().filter(|route| route.ways.last() == Some(&arc));
+        let routes = routes.filter(|route| !self.ending.fees.is_too_long(&route.ways));
+        let fees = routes.filter_map(|route| {
+            Some((self.needed_ppm(route, left)?, self.ending.fees.of_route(&route.ways, max_ppm)))
+        });
+        let (within, over): (Vec<_>, Vec<_>) =
+            fees.partition(|(needed, limit)| limit.is_some_and(|limit| *needed <= limit));
+        let next = over.into_iter().min().map(|(needed, limit)| (needed, limit.unwrap_or(0)));
+        if !within.is_empty() {
+            return self.affordable(arc, left, next.map(|(needed, _)| needed)).into();
+        }
+        let Some((needed, limit)) = next else {
+            let text = "no route from the source channels can carry a payment; try other sources";
+            let mut tries = self.tries.iter().filter(|one| one.ways.last() == Some(&arc));
+            let outdated = tries.find_map(|one| self.outdated_policy(one));
+            return outdated.unwrap_or_else(|| plain("no_way", text)).into();
+        };
+        let text = if limit < max_ppm {
+            format!("needs {needed} ppm; its own fee limit or the fee ratio allows {limit}")
+        } else {
+            format!("needs {needed} ppm, you allow {max_ppm}")
+        };
+        let reason = Reason { code: "fee", text, needs_ppm: Some(needed) };
+        Shortfall { reason, required_ppm: Some(needed) }
+    }
+
+    /// The reason of a target that has routes within its fee limit.
+    fn affordable(&self, arc: u32, left: u64, next: Option<u64>) -> Reason {
+        if self.ending.broke {
+            return plain("budget", "the fee budget (--max-fee or --max-fee-day) is used up");
+        }
+        match self.ending.cut.filter(|_| !self.ending.given_up.contains(&arc)) {
+            Some(StopReason::Listed(count)) => {
+                let text = format!(
+                    "a dry run lists only the first {count} payments; a real run continues"
+                );
+                return plain("not_listed", text);
+            }
+            Some(StopReason::Attempts(count)) => {
+                return plain(
+                    "attempts",
+                    format!("reached the limit of {count} HTLCs per run; run it again"),
+                );
+            }
+            _ => {}
+        }
+        if left < self.now.wish.least_sat {
+            return plain("small", format!("only {} sat are left to move", thousands(left)));
+        }
+        let more = next
+            .map_or("try again later".to_owned(), |ppm| format!("the next route needs {ppm} ppm"));
+        let text = format!("routes within the fee limit have little liquidity left; {more}");
+        Reason { code: "used_up", text, needs_ppm: next }
+    }
+}

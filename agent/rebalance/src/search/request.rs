@@ -1,0 +1,148 @@
+//! A rebalance in typed values. The words of an [`Ask`] resolve to one.
+
+use crate::failure::Failure;
+use crate::search::graph::Key;
+use crate::search::names::{Miss, Named};
+use crate::search::options::Options;
+use crate::search::targets::{Aim, Ask, Place, Read, Role};
+use std::collections::BTreeSet;
+
+/// The channels and the amount of a rebalance.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Request {
+    pub(crate) sources: Selection,
+    pub(crate) targets: Selection,
+    pub(crate) avoid: BTreeSet<Named>,
+    pub(crate) goal: Goal,
+    pub(crate) max_ppm: u64,
+}
+
+impl Request {
+    /// Moves `amount_sat` into the channel `target`. Without `sources`, every channel with a
+    /// surplus is one.
+    #[must_use]
+    pub fn new(sources: BTreeSet<u64>, target: u64, amount_sat: u64, max_ppm: u64) -> Self {
+        Self {
+            sources: Selection { named: sources, ..Selection::default() },
+            targets: Selection { named: [target].into(), ..Selection::default() },
+            avoid: BTreeSet::new(),
+            goal: Goal::Amount(amount_sat),
+            max_ppm,
+        }
+    }
+}
+
+/// The channels on one side of a request. If none is named, their balances decide.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Selection {
+    pub(crate) named: BTreeSet<u64>,
+    pub(crate) excluded: BTreeSet<u64>,
+}
+
+/// The point at which a request is complete.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Goal {
+    /// This many sat have moved.
+    Amount(u64),
+    /// The targets are filled to this percentage.
+    Fill(u64),
+    /// The sources are drained to this percentage.
+    Drain(u64),
+}
+
+impl Goal {
+    /// The amount that would complete the run.
+    pub(crate) fn requested_sat(self, places: &[Place], options: &Options) -> u64 {
+        let total = |role| {
+            places.iter().filter(|place| place.role == role).map(|place| place.wish_sat).sum()
+        };
+        match self {
+            Self::Amount(sat) if options.ceiling(0).is_some() => sat.min(total(Role::To)),
+            Self::Amount(sat) => sat,
+            Self::Fill(_) => total(Role::To),
+            Self::Drain(_) => total(Role::From),
+        }
+    }
+}
+
+/// Receives a message for each word or channel that is skipped.
+pub(crate) type Note<'a> = &'a mut dyn FnMut(&str);
+
+impl Ask {
+    /// A share is that of the sources if only sources are named.
+    pub(crate) fn goal(&self) -> Goal {
+        let named = |words: &[String]| words.iter().any(|word| !word.starts_with('!'));
+        match self.aim {
+            Aim::Amount(sat) => Goal::Amount(sat),
+            Aim::Share(percent) if named(&self.from) && !named(&self.to) => Goal::Drain(percent),
+            Aim::Share(percent) => Goal::Fill(percent),
+        }
+    }
+
+    pub(crate) fn resolve(&self, read: &Read, note: Note<'_>) -> Result<Request, Failure> {
+        Ok(Request {
+            sources: read.resolve_own(&self.from, note)?,
+            targets: read.resolve_own(&self.to, note)?,
+            avoid: read.resolve_any(&self.avoid, note)?,
+            goal: self.goal(),
+            max_ppm: self.max_ppm,
+        })
+    }
+}
+
+impl Read {
+    /// Closed channels are skipped, unless no named channel is left: that would select them all.
+    fn resolve_own(&self, words: &[String], note: Note<'_>) -> Result<Selection, Failure> {
+        let mut selection = Selection::default();
+        let mut skipped = Vec::new();
+        for word in words {
+            let excluded = word.strip_prefix('!');
+            match (self.names.resolve_own(excluded.unwrap_or(word), &self.channels), excluded) {
+                (Ok(ids), Some(_)) => selection.excluded.extend(ids),
+                (Ok(ids), None) => selection.named.extend(ids),
+                (Err(gone), Some(_)) if gone.miss == Miss::Gone => note(&gone.message),
+                (Err(gone), None) if gone.miss == Miss::Gone => skipped.push(gone.message),
+                (Err(unresolved), _) => return Err(unresolved.into()),
+            }
+        }
+        selection.after_skipping(&skipped, note)
+    }
+
+    /// Resolves words among all nodes and channels of the graph.
+    pub(crate) fn resolve_any(
+        &self,
+        words: &[String],
+        note: Note<'_>,
+    ) -> Result<BTreeSet<Named>, Failure> {
+        let mut named = BTreeSet::new();
+        if words.is_empty() {
+            return Ok(named);
+        }
+        let ids: Vec<u64> = self.map.arcs().iter().map(|arc| arc.id).collect();
+        let nodes: BTreeSet<Key> =
+            self.map.arcs().iter().map(|arc| self.map.key(arc.from)).collect();
+        for word in words {
+            match self.names.resolve(word, &nodes, &ids) {
+                Ok(found) => drop(named.insert(found)),
+                Err(gone) if gone.miss == Miss::Gone => note(&gone.message),
+                Err(unresolved) => return Err(unresolved.into()),
+            }
+        }
+        Ok(named)
+    }
+}
+
+impl Selection {
+    /// Fails if every named channel was skipped, and otherwise notes the reasons.
+    pub(crate) fn after_skipping(
+        self,
+        reasons: &[String],
+        note: Note<'_>,
+    ) -> Result<Self, Failure> {
+        if self.named.is_empty() && !reasons.is_empty() {
+            return Err(Failure::invalid(reasons.join("; ")));
+        }
+        reasons.iter().for_each(|reason| note(reason));
+        Ok(self)
+    }
+}

@@ -1,0 +1,351 @@
+//! One command from its first question to its report.
+//!
+//! It must never begin anything new before the payments of an earlier run are looked after.
+
+use super::RunNode;
+use crate::engine::journal::{Journal, JournalError, Seen, learned};
+use crate::engine::node::Error;
+use crate::engine::recovery::recover;
+use crate::engine::{Payer, PayerError};
+use crate::failure::Failure;
+use crate::search::fee_limits::FeeLimits;
+use crate::search::graph::Map;
+use crate::search::names::{Names, hex, is_channel_point};
+use crate::search::options::Options;
+use crate::search::report::{RunOutcome, RunResult, StopReason, describe};
+use crate::search::request::{Note, Request};
+use crate::search::selection::Weights;
+use crate::search::session::{Budget, Rules, Session, Start, TRIES, Try};
+use crate::search::targets::{Ask, Read};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use tokio::time::Instant;
+
+/// Payments that a dry run lists at most.
+const SHOWN: usize = 30;
+/// Unless the operator sets a minimum payment, a channel's HTLC limit can lower it this far.
+const LOWEST_SAT: u64 = 10_000;
+
+/// How it is done.
+#[derive(Clone, Debug, Default)]
+pub struct Terms {
+    /// What it may cost.
+    pub budget: Budget,
+    /// Shows what would be done and sends nothing.
+    pub dry_run: bool,
+    /// Where the state of all nodes is kept; nothing for nowhere.
+    pub state: Option<PathBuf>,
+    /// What counts how much.
+    pub weights: Weights,
+}
+
+/// An error that ended a run.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RunError {
+    /// The node could not be read, or is not ready to pay.
+    #[error(transparent)]
+    Node(#[from] Error),
+    /// The request contradicts itself or the settings.
+    #[error("{}", .0.message)]
+    Request(Failure),
+    /// The journal could not be opened, or an earlier run's payments could not be recorded.
+    #[error(transparent)]
+    Journal(#[from] JournalError),
+    /// The run was stopped while it read the node.
+    #[error("stopped before the first payment")]
+    Interrupted,
+    /// The journal failed after payments had begun.
+    #[error(transparent)]
+    Aborted(JournalError),
+}
+
+impl RunError {
+    /// Whether the run may have paid fees before it ended.
+    #[must_use]
+    pub const fn may_have_paid(&self) -> bool {
+        matches!(self, Self::Aborted(_))
+    }
+}
+
+impl From<PayerError> for RunError {
+    fn from(error: PayerError) -> Self {
+        Self::Node(error.into())
+    }
+}
+
+impl From<RunError> for Failure {
+    fn from(error: RunError) -> Self {
+        let kind = match error {
+            RunError::Request(failure) => return failure,
+            RunError::Node(_) => "node",
+            RunError::Journal(JournalError::Busy) => "busy",
+            RunError::Journal(_) | RunError::Aborted(_) => "state",
+            RunError::Interrupted => "interrupted",
+        };
+        Self::failed(kind, error.to_string())
+    }
+}
+
+/// Unix seconds.
+pub(crate) fn unix_s() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
+}
+
+/// Where one node's state is.
+pub(crate) fn place_of(state: &Path, info: &crate::engine::node::Info) -> PathBuf {
+    let short: String = hex(&info.key).chars().take(16).collect();
+    state.join("rebalance").join(short)
+}
+
+/// Ends what an earlier run left open, and nothing else: for a program that just started.
+///
+/// # Errors
+/// The node, the state directory, or another run that is under way.
+pub async fn end_open(node: &dyn Payer, state: &Path) -> Result<usize, Failure> {
+    let info = node.info().await.map_err(RunError::from)?;
+    let mut journal =
+        Journal::open(&place_of(state, &info), unix_s()).map_err(RunError::Journal)?;
+    Ok(recover(node, &mut journal, false).await.map_err(RunError::Journal)?)
+}
+
+/// The number of a node's payments whose outcome is not known. It takes no lock.
+#[must_use]
+pub fn count_open(state: &Path, node: &crate::search::graph::Key) -> usize {
+    Journal::snapshot(&crate::engine::moves::place(state, node)).open_payments().len()
+}
+
+/// The fees of a node's payments since `since_s` that were paid or still may be; `None` if the
+/// journal does not reach back that far. It takes no lock.
+#[doc(hidden)]
+#[must_use]
+pub fn fees_since(
+    state: &Path,
+    node: &crate::search::graph::Key,
+    since_s: u64,
+    now_s: u64,
+) -> Option<u64> {
+    Journal::try_snapshot(&crate::engine::moves::place(state, node))?.fees_since(since_s, now_s)
+}
+
+/// Rebalances, or plans the payments of a dry run. Findings fade and budgets count by `now_s`.
+///
+/// # Errors
+/// [`RunError`].
+pub async fn execute(
+    node: RunNode<'_>,
+    request: &Request,
+    terms: &Terms,
+    options: &Options,
+    now_s: u64,
+) -> Result<RunResult, RunError> {
+    let mut run = unless_stopped(options, Run::prepare(node, terms, options, now_s)).await?;
+    run.search(node, (request, terms, options), &mut |_, _, _| {}, &mut |_| {}).await
+}
+
+/// Resolves the words and runs them. Also returns the reading of the node before the run.
+///
+/// # Errors
+/// Those of [`execute`], or a name that matches no channel or node.
+pub async fn execute_ask(
+    node: RunNode<'_>,
+    (ask, terms, options): (&Ask, &Terms, &Options),
+    now_s: u64,
+    tell: &mut dyn FnMut(&Map, &Names, &Try),
+    note: Note<'_>,
+) -> Result<(RunResult, Read), Failure> {
+    let mut run = unless_stopped(options, Run::prepare(node, terms, options, now_s)).await?;
+    unless_stopped(options, run.read_channel_points(node, &ask.avoid)).await?;
+    let request = ask.resolve(&run.read, note)?;
+    let result = run.search(node, (&request, terms, options), tell, note).await?;
+    Ok((result, run.read))
+}
+
+async fn unless_stopped<T>(
+    options: &Options,
+    reading: impl Future<Output = Result<T, RunError>>,
+) -> Result<T, RunError> {
+    let stop = options.stop.clone().unwrap_or_default();
+    tokio::select! {
+        result = reading => result,
+        () = stop.after(Duration::ZERO) => Err(RunError::Interrupted),
+    }
+}
+
+/// A run that has read the node.
+struct Run {
+    journal: Journal,
+    read: Read,
+    ended_before: usize,
+    began: Instant,
+}
+
+impl Run {
+    /// Opens the journal, ends what an earlier run left open, and reads the node.
+    async fn prepare(
+        node: RunNode<'_>,
+        terms: &Terms,
+        options: &Options,
+        now_s: u64,
+    ) -> Result<Self, RunError> {
+        let began = Instant::now();
+        let info = node.payer.info().await?;
+        let place = terms.state.as_ref().map(|state| place_of(state, &info));
+        let (journal, ended_before) = if terms.dry_run {
+            (place.as_deref().map(Journal::snapshot).unwrap_or_default(), 0)
+        } else {
+            node.payer.ready().await?;
+            let journal = place.as_deref().map(|place| Journal::open(place, now_s)).transpose()?;
+            let mut journal = journal.unwrap_or_default();
+            let ended = recover(&*node.payer, &mut journal, options.keep_failed).await?;
+            (journal, ended)
+        };
+        let known = place.as_deref().map(learned).unwrap_or_default();
+        Ok(Self {
+            journal,
+            read: read(node, info, known, options, now_s).await?,
+            ended_before,
+            began,
+        })
+    }
+
+    /// Only an avoid list can name other nodes' channels, and their points cost a second graph.
+    async fn read_channel_points(
+        &mut self,
+        node: RunNode<'_>,
+        avoid: &[String],
+    ) -> Result<(), RunError> {
+        let Read { names, channels, .. } = &mut self.read;
+        let is_foreign =
+            |word: &&String| is_channel_point(word) && names.channels(word, channels).is_err();
+        if let Some(word) = avoid.iter().find(is_foreign) {
+            let points = node.payer.channel_points().await?.ok_or_else(|| {
+                let text = format!("{word} is not one of your channels; use its short channel id");
+                RunError::Request(Failure::invalid(text))
+            })?;
+            *names = std::mem::take(names).with_aliases(&points);
+        }
+        Ok(())
+    }
+
+    async fn search(
+        &mut self,
+        node: RunNode<'_>,
+        request: (&Request, &Terms, &Options),
+        tell: &mut dyn FnMut(&Map, &Names, &Try),
+        note: Note<'_>,
+    ) -> Result<RunResult, RunError> {
+        let state = (&mut self.journal, &mut self.read);
+        let mut result = search(Some(node), state, request, tell, note).await?;
+        result.report.ended_before = self.ended_before;
+        result.report.took_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
+        Ok(result)
+    }
+}
+
+/// The directions of all channels from one node to another.
+fn arcs_of(map: &Map, [from, to]: [crate::search::graph::Key; 2]) -> impl Iterator<Item = u32> {
+    let entering = map.node(&to).into_iter().flat_map(|node| map.entering(node)).copied();
+    entering.filter(move |number| map.arc(*number).is_some_and(|arc| map.key(arc.from) == from))
+}
+
+/// Pays or plans on a reading of the node. A dry run needs no `node`.
+pub(crate) async fn search(
+    node: Option<RunNode<'_>>,
+    (journal, read): (&mut Journal, &mut Read),
+    (request, terms, options): (&Request, &Terms, &Options),
+    tell: &mut dyn FnMut(&Map, &Names, &Try),
+    note: Note<'_>,
+) -> Result<RunResult, RunError> {
+    let places = read.places_with(request, options, note).map_err(RunError::Request)?;
+    let mut avoided = read.avoided(&request.avoid);
+    avoided.extend(options.avoided_hops.iter().flat_map(|hop| arcs_of(&read.map, *hop)));
+    let mut wish = read.wish_for(request.goal, request.max_ppm, &places);
+    wish.least_sat = options.min_payment_sat().unwrap_or(wish.least_sat);
+    let fees = FeeLimits::new(read, &places, options);
+    let start = Start {
+        // Lent to the session, because a copy of the public graph costs more than a search.
+        map: std::mem::take(&mut read.map),
+        beliefs: read.beliefs.clone(),
+        wish,
+        budget: terms.budget,
+        barred: avoided.clone(),
+        weights: terms.weights,
+        now_s: read.now_s,
+        height: read.info.height,
+    };
+    let rules = Rules {
+        fees,
+        lowest_sat: options.min_payment_sat().is_none().then_some(LOWEST_SAT),
+        stop: options.stop.clone(),
+        keep_failed: options.keep_failed,
+        records_moves: options.records_moves,
+        label: options.label.clone(),
+        arrival_ceiling_sat: options.arrival_ceiling_sat,
+    };
+    let mut each = |map: &Map, one: &Try| tell(map, &read.names, one);
+    let mut session = Session::on(node, journal, &mut each, start).with_rules(rules.clone());
+    let cut = drive(&mut session, terms.dry_run).await.map_err(RunError::Aborted)?;
+    let (ended_s, given_up) = (session.now_s(), session.given_up().clone());
+    let was_superseded = session.was_superseded;
+    let (now, tries, broke) = session.finish();
+    journal.learn(&now.beliefs, &read.seen, ended_s).map_err(RunError::Aborted)?;
+    let Rules { fees, lowest_sat, .. } = rules;
+    let requested_sat = request.goal.requested_sat(&places, options);
+    let ending = RunOutcome { requested_sat, broke, cut, given_up, avoided, fees, lowest_sat };
+    let mut result = describe((read, request.goal), &places, (&now, &tries), &ending);
+    result.was_superseded = was_superseded;
+    read.map = now.map;
+    result.report.dry_run = terms.dry_run;
+    Ok(result)
+}
+
+/// Pays or plans until the session is done, and tells whether it ended early.
+async fn drive(
+    session: &mut Session<'_>,
+    dry_run: bool,
+) -> Result<Option<StopReason>, JournalError> {
+    if dry_run {
+        while let Some(ready) = session.next_payment() {
+            if session.tries.len() >= SHOWN {
+                return Ok(Some(StopReason::Listed(SHOWN)));
+            }
+            session.suppose(&ready);
+        }
+        return Ok(None);
+    }
+    session.run().await?;
+    if session.was_stopped() {
+        return Ok(Some(StopReason::Interrupted));
+    }
+    Ok((session.tries.len() >= TRIES).then_some(StopReason::Attempts(TRIES)))
+}
+
+/// Asks the node for everything at once.
+pub(crate) async fn read(
+    node: RunNode<'_>,
+    info: crate::engine::node::Info,
+    (beliefs, seen): (crate::search::estimator::Beliefs, Vec<Seen>),
+    options: &Options,
+    now_s: u64,
+) -> Result<Read, RunError> {
+    let all =
+        tokio::try_join!(node.payer.channels(), node.payer.channel_aliases(), node.graph(now_s));
+    let (mut channels, aliases, graph) = all?;
+    options.limit_sending(&mut channels);
+
+    let mut read = Read::new((info, channels, &graph), (beliefs, &seen), now_s);
+    read.names = read.names.with_aliases(&aliases);
+    read.beliefs.import(&read.map, &node.payer.hop_results().await, now_s);
+    Ok(read)
+}
+
+/// Where state is kept unless somebody says.
+#[must_use]
+pub fn usual_state() -> PathBuf {
+    let named =
+        |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    let home = || named("HOME").unwrap_or_default().join(".local").join("state");
+    named("DEBAL_STATE_DIR")
+        .unwrap_or_else(|| named("XDG_STATE_HOME").unwrap_or_else(home).join(Path::new("debal")))
+}

@@ -1,0 +1,479 @@
+//! What to try next: which way around, and how much.
+//!
+//! Nobody knows what other channels carry. So many networks are drawn that all fit what is known;
+//! in each one the best use of all ways together is worked out. What is tried is the amount on the
+//! way that brings most on average, less what it would spoil for the others. It must never decide
+//! by itself that money moves: an amount from here is priced and checked before it is sent.
+
+use crate::search::amounts::{Beginning, Limits, begin};
+use crate::search::estimator::Beliefs;
+use crate::search::fee_limits::FeeLimits;
+use crate::search::graph::Map;
+use crate::search::packing::{Best, Packing, Solver};
+use crate::search::routes::Route;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Ways whose spoils are worked out exactly.
+const FINALISTS: usize = 4;
+/// Ways whose best amount is worked out.
+const SHORTLIST: usize = 8;
+/// An HTLC has to bring this part of all that the run can hope for.
+const PRICE_OF_ALL: f64 = 0.005;
+/// After so many HTLCs to one channel the next has to bring a hundredth of what it lacks, and more
+/// from there on: a large graph always has another way that may carry a crumb.
+const PATIENCE: f64 = 30.0;
+/// Ways looked at together; the cheapest are kept.
+const POOL: usize = 400;
+/// The shares of [`Weights::spoiled`] that are tried in turn, until a payment passes.
+const STRICTNESS: [f64; 3] = [1.0, 0.25, 0.0625];
+
+/// What counts how much. The usual figures were tuned on 200 random networks.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Weights {
+    /// Networks drawn.
+    pub drawn: usize,
+    /// A sat moved is worth so many times the highest fee: amounts first, then fees.
+    pub worth: f64,
+    /// The weight of the amount and the fee savings that a payment takes from other routes. It is
+    /// high because a postponed payment is not lost, whereas an overpaid fee is.
+    pub spoiled: f64,
+    /// An HTLC has to bring this part of what one has brought on average.
+    pub price: f64,
+    /// And never more than this part of all that the channel wants.
+    pub price_most: f64,
+    /// Within that, at least so much, sat.
+    pub price_least: f64,
+    /// After so many HTLCs one more runs beside the others.
+    pub wider: usize,
+}
+
+impl Default for Weights {
+    fn default() -> Self {
+        Self {
+            drawn: 96,
+            worth: 3.0,
+            spoiled: 192.0,
+            price: 0.01,
+            price_most: 0.05,
+            price_least: 1_000.0,
+            wider: 5,
+        }
+    }
+}
+
+/// One of our channels, as a direction, and how much it may pay or be paid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct End {
+    /// The direction.
+    pub arc: u32,
+    /// At most this much, sat.
+    pub most_sat: u64,
+    /// At least this much: less might arrive by a parallel channel that wants nothing.
+    pub least_sat: u64,
+}
+
+/// What is wanted.
+#[derive(Clone, Debug, Default)]
+pub struct Wish {
+    /// Channels that pay.
+    pub from: Vec<End>,
+    /// Channels that are paid.
+    pub to: Vec<End>,
+    /// All channels together, sat.
+    pub most_sat: u64,
+    /// Highest fee, millionths.
+    pub max_ppm: u64,
+    /// Smallest payment, sat, unless a smaller one ends the wish.
+    pub least_sat: u64,
+}
+
+/// Something to try.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Choice {
+    /// The way.
+    pub ways: Vec<u32>,
+    /// So much arrives, sat.
+    pub sat: u64,
+    /// How likely it gets through, 0 to 1.
+    pub chance: f64,
+    /// What trying this way brings on average, less what the HTLCs cost, sat.
+    pub yields_sat: f64,
+}
+
+/// What came before at one channel that is paid.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Past {
+    /// Moved or under way, sat.
+    pub sat: u64,
+    /// HTLCs.
+    pub tries: usize,
+}
+
+/// All that is weighed against each other.
+pub struct Board<'a> {
+    weights: Weights,
+    wish: &'a Wish,
+    routes: Vec<&'a Route>,
+    packing: Packing,
+    /// By drawn network: what each row carries.
+    drawn: Vec<Vec<f64>>,
+    /// By route: the rows it uses.
+    rows: Vec<Vec<usize>>,
+    /// Directions in which an HTLC of ours is under way.
+    busy: BTreeSet<u32>,
+    /// By route: the least amount that it takes within the fee limit, sat.
+    smallest: Vec<u64>,
+    /// By route: the minimum payment, sat.
+    minimum: Vec<u64>,
+    /// By target: the largest payment, where an HTLC limit of its own or its source caps it.
+    largest: BTreeMap<u32, u64>,
+}
+
+/// What the node knows when it chooses.
+#[derive(Clone, Copy, Debug)]
+pub struct Sight<'a> {
+    /// The network.
+    pub map: &'a Map,
+    /// What it is believed to carry.
+    pub beliefs: &'a Beliefs,
+    /// What our own HTLCs under way hold on each direction, sat.
+    pub held: &'a BTreeMap<u32, u64>,
+    /// Unix seconds.
+    pub now_s: u64,
+}
+
+impl Sight<'_> {
+    /// What a direction carries, by drawn network.
+    fn carries(&self, number: u32, drawn: usize) -> Vec<f64> {
+        let mut most = vec![0.0f64; drawn];
+        for other in self.map.alike(number) {
+            let Some(way) = self.map.arc(other).map(|arc| self.map.way(other, arc)) else {
+                continue;
+            };
+            let quantile = self.beliefs.quantiles(way, self.now_s);
+            for (most, part) in most.iter_mut().zip(parts(way.id, drawn)) {
+                // What one direction has, the other lacks.
+                *most = most.max(quantile(if way.back { 1.0 - part } else { part }));
+            }
+        }
+        let held = self.held.get(&number).copied().unwrap_or(0) as f64;
+        let at_once = self.at_once(number);
+        most.into_iter().map(|most| (most - held).max(0.0).min(at_once)).collect()
+    }
+
+    /// The largest HTLC that a direction takes, a little less for the fees that it carries, too.
+    fn at_once(&self, number: u32) -> f64 {
+        self.map.arc(number).map_or(0.0, |arc| arc.policy.max_msat as f64 / 1_010.0)
+    }
+}
+
+impl<'a> Board<'a> {
+    /// Sets out the ways.
+    #[must_use]
+    pub fn new(sight: Sight<'_>, wish: &'a Wish, routes: &'a [Route], weights: Weights) -> Self {
+        let routes: Vec<&Route> = routes.iter().take(POOL).collect();
+        let arcs: BTreeSet<u32> = routes.iter().flat_map(|route| &route.ways).copied().collect();
+        let row: BTreeMap<u32, usize> = arcs.iter().copied().zip(0..).collect();
+        // The last row is the wish as a whole.
+        let all = row.len();
+        let value = weights.worth * (wish.max_ppm.max(1) as f64);
+        let mut packing = Packing::default();
+        let mut rows = Vec::new();
+        for route in &routes {
+            packing.values.push(value - route.milli_ppm as f64 / 1_000.0);
+            let own = route.ways.iter().filter_map(|way| row.get(way).copied());
+            let own: Vec<usize> = own.chain([all]).collect();
+            let back = route.ways.iter().filter_map(|way| row.get(&(way ^ 1)).copied());
+            let both = own.iter().map(|at| (*at, 1.0)).chain(back.map(|at| (at, -1.0)));
+            let index = |(at, part): (usize, f64)| (u32::try_from(at).unwrap_or(u32::MAX), part);
+            packing.uses.push(both.map(index).collect());
+            rows.push(own);
+        }
+        let ends: BTreeMap<u32, u64> =
+            wish.from.iter().chain(&wish.to).map(|end| (end.arc, end.most_sat)).collect();
+        let mut drawn = vec![Vec::new(); weights.drawn];
+        for arc in &arcs {
+            let carries = match ends.get(arc) {
+                Some(most_sat) => {
+                    // The limit of one of our channels may be on all its HTLCs together.
+                    let held = sight.held.get(arc).copied().unwrap_or(0) as f64;
+                    let room = (sight.at_once(*arc) - held).max(0.0);
+                    vec![room.min(*most_sat as f64); weights.drawn]
+                }
+                None => sight.carries(*arc, weights.drawn),
+            };
+            drawn.iter_mut().zip(carries).for_each(|(limits, sat)| limits.push(sat));
+        }
+        drawn.iter_mut().for_each(|limits| limits.push(wish.most_sat as f64));
+        let busy = sight.held.iter().filter(|(_, sat)| **sat > 0).map(|(arc, _)| *arc).collect();
+        let smallest =
+            routes.iter().map(|route| smallest(sight.map, route, wish.max_ppm)).collect();
+        let minimum = vec![wish.least_sat; routes.len()];
+        Self {
+            weights,
+            wish,
+            routes,
+            packing,
+            drawn,
+            rows,
+            busy,
+            smallest,
+            minimum,
+            largest: BTreeMap::new(),
+        }
+    }
+
+    /// Applies each route's own fee limit. Where one of our two channels accepts no HTLC of the
+    /// minimum payment, lowers the minimum as far as `lowest_sat`.
+    pub(crate) fn limited(mut self, map: &Map, limits: &FeeLimits, lowest_sat: u64) -> Self {
+        let each = self.routes.iter().zip(self.smallest.iter_mut().zip(&mut self.minimum));
+        for (route, (least, minimum)) in each {
+            let own = limits.of_route(&route.ways, self.wish.max_ppm).unwrap_or(0);
+            if own < self.wish.max_ppm {
+                *least = smallest(map, route, own);
+            }
+            let ends = [route.ways.first(), route.ways.last()].into_iter().flatten();
+            let largest = ends.clone().map(|end| map.largest_sat(*end)).min().unwrap_or(0);
+            let is_capped = |end: &u32| {
+                map.arc(*end).is_some_and(|arc| map.largest_sat(*end) < arc.capacity_sat / 2)
+            };
+            if let Some(target) = route.ways.last().filter(|_| ends.into_iter().any(is_capped)) {
+                let known = self.largest.entry(*target).or_default();
+                *known = largest.max(*known);
+            }
+            *minimum = largest.max(lowest_sat).min(*minimum);
+        }
+        self
+    }
+
+    /// The amount on the way that brings most, if any is worth its HTLCs. `past` tells, by the
+    /// channel that was to be paid, what came before.
+    #[must_use]
+    pub fn choose(&self, past: &BTreeMap<u32, Past>) -> Option<Choice> {
+        let solver = self.packing.solver(self.drawn.first()?.len());
+        let best: Vec<Best> = self.drawn.iter().map(|limits| solver.solve(limits)).collect();
+        let prices = self.prices(past, &best);
+        // A second HTLC in a channel partly asks what the first is finding out; only a long search
+        // trades that for time.
+        let tries: usize = past.values().map(|past| past.tries).sum();
+        let apart = tries < self.weights.wider.saturating_mul(2);
+        let pick = |care: f64| {
+            let finalists = self.shortlist(&best, &prices, care, apart).into_iter().take(FINALISTS);
+            let exact = finalists.map(|(route, one)| self.weigh(&solver, route, one, &best, care));
+            let better = |a: Choice, b: Choice| if b.yields_sat > a.yields_sat { b } else { a };
+            exact.reduce(better).filter(|choice| choice.yields_sat > 0.0)
+        };
+        // Competing routes can all fail the strict test. Relaxing it in steps keeps the cheap ones
+        // ahead, because the last step ranks by amount alone.
+        STRICTNESS
+            .into_iter()
+            .find_map(|share| pick(self.weights.spoiled * share))
+            // Where no other way is worth an HTLC, nothing is left to be spoiled.
+            .or_else(|| if self.busy.is_empty() { pick(0.0) } else { None })
+    }
+
+    /// The ways that promise most, each with its first amount; spoils count `care` times.
+    fn shortlist(
+        &self,
+        best: &[Best],
+        prices: &BTreeMap<u32, f64>,
+        care: f64,
+        apart: bool,
+    ) -> Vec<(usize, Beginning)> {
+        let mut hopes = Vec::new();
+        for route in (0..self.routes.len()).filter(|route| !apart || self.is_clear(*route)) {
+            let Some(limits) = self.limits(route, prices) else { continue };
+            let reach = self.reach(route).zip(best);
+            let reach: Vec<(f64, f64)> =
+                reach.map(|(most, best)| (most, self.part(route, best, care))).collect();
+            let enough = reach.iter().filter(|(most, _)| *most >= limits.least);
+            let hope: f64 = enough.map(|(most, part)| most * part).sum();
+            if hope > limits.price * best.len() as f64 / 2.0 {
+                hopes.push((hope, route, limits, reach));
+            }
+        }
+        hopes.sort_by(|a, b| b.0.total_cmp(&a.0));
+        let begun = hopes.into_iter().filter_map(|(_, route, limits, mut reach)| {
+            reach.sort_by(|a, b| a.0.total_cmp(&b.0));
+            reach.iter_mut().zip(self.spread(route)).for_each(|(drawn, sat)| drawn.0 = sat);
+            let Beginning { mut sat, brings } = begin(&reach, limits)?;
+            // A crumb that is left would need an HTLC of its own.
+            let crumb = limits.whole - sat < limits.least.min(limits.whole / 10.0);
+            if crumb && reach.last().is_some_and(|(most, _)| *most >= limits.whole) {
+                sat = limits.whole;
+            }
+            // The rest of a series may go by other ways: its first HTLC counts as much as all.
+            let first: f64 = reach.iter().filter(|it| it.0 >= sat).map(|it| it.1 * sat).sum();
+            Some((route, Beginning { sat, brings: brings.midpoint(first) }))
+        });
+        let mut begun: Vec<(usize, Beginning)> = begun.take(SHORTLIST).collect();
+        begun.sort_by(|a, b| b.1.brings.total_cmp(&a.1.brings));
+        begun
+    }
+
+    /// Whether no HTLC of ours is in the other nodes' channels on a way.
+    fn is_clear(&self, route: usize) -> bool {
+        let ways = self.routes.get(route).map(|route| route.ways.as_slice());
+        let Some([_, between @ .., _]) = ways else { return true };
+        between.iter().all(|way| !self.busy.contains(way))
+    }
+
+    /// What a way carries, ascending, over all combinations of its channels' draws: among many
+    /// ways, the best in a few drawn networks would often be merely the luckiest.
+    fn spread(&self, route: usize) -> Vec<f64> {
+        let rows = self.rows.get(route).map_or(&[][..], Vec::as_slice);
+        let count = self.drawn.len() as f64;
+        let mut ends: Vec<(f64, usize)> = Vec::new();
+        let top = self.reach_most(rows);
+        for (hop, row) in rows.iter().enumerate() {
+            let each = self.drawn.iter().filter_map(|limits| limits.get(*row));
+            ends.extend(each.filter(|sat| **sat < top).map(|sat| (*sat, hop)));
+        }
+        ends.sort_unstable_by(|a, b| a.0.total_cmp(&b.0));
+        let (mut left, mut passes, mut spread) = (vec![count; rows.len()], 1.0, Vec::new());
+        for (sat, hop) in ends {
+            let Some(left) = left.get_mut(hop) else { continue };
+            passes *= (*left - 1.0) / *left;
+            *left -= 1.0;
+            spread.resize(((1.0 - passes) * count + 0.5) as usize, sat);
+        }
+        spread.resize(self.drawn.len(), top);
+        spread
+    }
+
+    /// What these rows carry at best.
+    fn reach_most(&self, rows: &[usize]) -> f64 {
+        let most = |row: &usize| {
+            self.drawn.iter().filter_map(|limits| limits.get(*row)).copied().fold(0.0, f64::max)
+        };
+        rows.iter().map(most).fold(f64::MAX, f64::min)
+    }
+
+    /// What an HTLC to each end has to bring, sat: where they bring much, little is not worth one.
+    fn prices(&self, past: &BTreeMap<u32, Past>, best: &[Best]) -> BTreeMap<u32, f64> {
+        let Weights { price, price_most, price_least, .. } = self.weights;
+        let hope = best.iter().flat_map(|best| &best.amounts).sum::<f64>() / best.len() as f64;
+        let all = hope + past.values().map(|past| past.sat as f64).sum::<f64>();
+        let tries: usize = past.values().map(|past| past.tries).sum();
+        let usual = (all * PRICE_OF_ALL.max(price / (tries as f64 + 1.0))).max(price_least);
+        let each = self.wish.to.iter().map(|end| {
+            let past = past.get(&end.arc).copied().unwrap_or_default();
+            let lacks = end.most_sat.min(self.wish.most_sat) as f64;
+            let tired = (past.tries as f64 / PATIENCE).powi(2) * lacks / 100.0;
+            let whole = lacks + past.sat as f64;
+            // An amount that an HTLC limit splits is finished, however small its last part.
+            let split = self.largest.get(&end.arc).is_some_and(|sat| whole > *sat as f64);
+            let most = if split && past.sat > 0 { price_most * lacks } else { price_most * whole };
+            (end.arc, usual.min(most).max(tired))
+        });
+        each.collect()
+    }
+
+    /// The part of its worth that a sat on this way keeps in a network, less what it spoils there.
+    fn part(&self, route: usize, best: &Best, spoiled: f64) -> f64 {
+        let value = self.packing.values.get(route).copied().unwrap_or(1.0).max(1.0);
+        let regret = best.regrets.get(route).copied().unwrap_or(0.0);
+        1.0 - spoiled * regret / value
+    }
+
+    /// What a way carries, by drawn network.
+    fn reach(&self, route: usize) -> impl Iterator<Item = f64> + '_ {
+        let rows = self.rows.get(route).map_or(&[][..], Vec::as_slice);
+        self.drawn.iter().map(move |limits| {
+            rows.iter().filter_map(|row| limits.get(*row)).copied().fold(f64::MAX, f64::min)
+        })
+    }
+
+    fn limits(&self, route: usize, prices: &BTreeMap<u32, f64>) -> Option<Limits> {
+        let (smallest, minimum) = (*self.smallest.get(route)?, *self.minimum.get(route)?);
+        let route = self.routes.get(route)?;
+        let end = |ends: &[End], arc: Option<&u32>| {
+            ends.iter().find(|end| Some(&end.arc) == arc).copied()
+        };
+        let from = end(&self.wish.from, route.ways.first())?;
+        let to = end(&self.wish.to, route.ways.last())?;
+        let whole = from.most_sat.min(to.most_sat).min(self.wish.most_sat) as f64;
+        // What is under way may come back: only without it is a small rest known to be the last.
+        let rest =
+            if self.busy.is_empty() { to.most_sat.min(self.wish.most_sat) } else { u64::MAX };
+        let least = minimum.min(rest).max(to.least_sat).max(smallest) as f64;
+        let price = prices.get(&to.arc).copied()?;
+        (whole >= least).then_some(Limits { price, whole, least })
+    }
+
+    /// What an amount on a way really brings: what is left for all others is worked out anew.
+    fn weigh(
+        &self,
+        solver: &Solver<'_>,
+        route: usize,
+        one: Beginning,
+        best: &[Best],
+        care: f64,
+    ) -> Choice {
+        let Beginning { sat, brings } = one;
+        let value = self.packing.values.get(route).copied().unwrap_or(1.0).max(1.0);
+        let uses = self.packing.uses.get(route).map_or(&[][..], Vec::as_slice);
+        let (mut passes, mut error) = (0usize, 0.0);
+        for ((limits, best), most) in self.drawn.iter().zip(best).zip(self.reach(route)) {
+            if most < sat {
+                continue;
+            }
+            passes += 1;
+            let mut limits = limits.clone();
+            for (row, part) in uses {
+                if let Some(limit) = limits.get_mut(*row as usize) {
+                    *limit -= part * sat;
+                }
+            }
+            let after = solver.solve(&limits).worth;
+            let spoiled = (best.worth - after - value * sat).max(0.0) / value;
+            error += sat * (1.0 - self.part(route, best, care)) - care * spoiled;
+        }
+        let ways = self.routes.get(route).map(|route| route.ways.clone()).unwrap_or_default();
+        let count = self.drawn.len().max(1) as f64;
+        let (chance, yields_sat) = (passes as f64 / count, (brings + error) / count);
+        Choice { ways, sat: sat as u64, chance, yields_sat }
+    }
+}
+
+/// From which amount on a way's fixed fees fit into the limit, and its channels take an HTLC, sat.
+fn smallest(map: &Map, route: &Route, max_ppm: u64) -> u64 {
+    let arcs: Vec<_> = route.ways.iter().filter_map(|way| map.arc(*way)).collect();
+    let fits = |sat: &u64| {
+        let arrives = sat.saturating_mul(1_000);
+        let hops = arcs.iter().zip(arcs.iter().skip(1)).rev();
+        let leaves = hops.fold(arrives, |msat, (into, out)| {
+            msat.saturating_add(Map::toll_msat(into.inbound, out, msat))
+        });
+        leaves - arrives <= sat.saturating_mul(max_ppm) / 1_000
+    };
+    let others = || arcs.iter().skip(1).map(|arc| arc.policy);
+    let taken = others().map(|policy| policy.min_msat.div_ceil(1_000)).max().unwrap_or(0).max(1);
+    if others().all(|policy| policy.base_msat == 0) {
+        return taken;
+    }
+    let mut doubled = std::iter::successors(Some(taken), |sat| sat.checked_mul(2));
+    let Some(mut high) = doubled.find(fits) else { return u64::MAX };
+    let mut low = (high / 2).max(taken);
+    while high - low > 1 {
+        let middle = low.midpoint(high);
+        if fits(&middle) { high = middle } else { low = middle }
+    }
+    high
+}
+
+/// Where a channel lies in each drawn network, 0 to 1: each part of the range comes once, in an
+/// order of the channel's own that is always the same.
+fn parts(id: u64, drawn: usize) -> Vec<f64> {
+    let mixed = |value: u64| {
+        let value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let value = (value ^ (value >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        value ^ (value >> 31)
+    };
+    let mut parts: Vec<f64> = (0..drawn).map(|at| (at as f64 + 0.5) / drawn as f64).collect();
+    for at in 1..drawn {
+        let random = mixed(mixed(id).wrapping_add(at as u64)) >> 32;
+        parts.swap(at, ((random * (at as u64 + 1)) >> 32) as usize);
+    }
+    parts
+}

@@ -1,0 +1,48 @@
+//! Tests other members' reports before a payment relies on them.
+//!
+//! A member that reports a cheap channel as empty may own the expensive route around it. So each
+//! choice is compared with the one that the node would make from its own results alone.
+
+use super::{Session, Start};
+use crate::search::report::ppm;
+use crate::search::routes::Route;
+use crate::search::selection::Choice;
+
+/// Reports may lead to a route that costs a quarter more, and this much besides.
+const TOLERANCE_PPM: u64 = 10;
+
+impl Session<'_> {
+    /// The payment to make instead of `informed`, the choice that believes the reports. There is
+    /// one if the node alone would pay clearly less, or would try where the reports leave no route.
+    pub(super) fn unaided_choice(&self, informed: Option<&Choice>) -> Option<Choice> {
+        let beliefs = self.now.beliefs.without_reports()?;
+        let same_target =
+            |route: &&Route| informed.is_none_or(|choice| choice.ways.last() == route.ways.last());
+        let routes: Vec<Route> = self.unaided_routes.iter().filter(same_target).cloned().collect();
+        let choice = self.choose(&beliefs, &routes)?;
+        let rate = |choice: &Choice| Some(ppm(self.price(choice)?.fee_msat, choice.sat));
+        if let (Some(informed), Some(alone_ppm)) = (informed, rate(&choice))
+            && rate(informed)? <= alone_ppm + alone_ppm / 4 + TOLERANCE_PPM
+        {
+            return None;
+        }
+        let trial = Choice { sat: self.trial_sat(&choice), ..choice.clone() };
+        Some(if self.price(&trial).is_some() { trial } else { choice })
+    }
+
+    /// One minimum payment more than the route is reported to carry. If that fails, our own result
+    /// confirms the report, and no further HTLC is needed.
+    fn trial_sat(&self, choice: &Choice) -> u64 {
+        let Start { map, beliefs, wish, .. } = &self.now;
+        let [_, between @ .., target] = choice.ways.as_slice() else { return choice.sat };
+        let most_sat = |number: u32| {
+            let (bound, _) = beliefs.chances(map.way(number, map.arc(number)?), self.now_s());
+            Some(bound.high_sat)
+        };
+        let hops = between.iter().filter_map(|hop| map.alike(*hop).filter_map(most_sat).max());
+        let trial_sat = hops.min().unwrap_or(u64::MAX).saturating_add(wish.least_sat.max(1));
+        let least_sat =
+            wish.to.iter().find(|end| end.arc == *target).map_or(0, |end| end.least_sat);
+        trial_sat.max(least_sat).min(choice.sat)
+    }
+}

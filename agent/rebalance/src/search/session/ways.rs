@@ -1,0 +1,107 @@
+//! Which channels a run works on, and when it looks for ways to them.
+//!
+//! It must never give a channel up without a search that knew everything found so far.
+
+use super::{Session, Start};
+use crate::engine::Outcome;
+use crate::engine::node::FailureReason;
+use crate::search::estimator::Beliefs;
+use crate::search::routes::{Query, Route, find};
+use crate::search::selection::{Choice, End};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Channels that are refilled together: the work before each HTLC grows with their square.
+const TARGETS: usize = 8;
+
+impl Session<'_> {
+    /// Looks for ways again if something changed.
+    pub(super) fn look(&mut self) {
+        if !std::mem::take(&mut self.stale) {
+            return;
+        }
+        (self.fresh, self.worn) = (true, 0);
+        let targets = self.targets();
+        self.working = targets.iter().map(|end| end.arc).collect();
+        self.routes = self.search(&self.now.beliefs, &targets);
+        if let Some(beliefs) = self.now.beliefs.without_reports() {
+            self.unaided_routes = self.search(&beliefs, &targets);
+        }
+    }
+
+    fn search(&self, beliefs: &Beliefs, targets: &[End]) -> Vec<Route> {
+        let wish = &self.now.wish;
+        let free = |end: &&End| end.most_sat > 0 && !self.now.barred.contains(&end.arc);
+        let most = |ends: &[End]| ends.iter().map(|end| end.most_sat).max().unwrap_or(0);
+        let whole = most(&wish.from).min(most(targets)).min(wish.most_sat).max(1);
+        let mut routes: BTreeMap<Vec<u32>, Route> = BTreeMap::new();
+        let mut by_limit: BTreeMap<u64, Vec<u32>> = BTreeMap::new();
+        for target in &self.working {
+            let max_ppm = self.rules.fees.of_target(*target, wish.max_ppm);
+            by_limit.entry(max_ppm).or_default().push(*target);
+        }
+        let least = wish.least_sat.min(whole);
+        for sat in
+            BTreeSet::from([least, least.saturating_mul(whole).isqrt().max(whole / 8), whole])
+        {
+            let from = wish.from.iter().filter(free).filter(|end| end.most_sat >= sat / 2);
+            let from: Vec<u32> = from.map(|end| end.arc).collect();
+            for (max_ppm, to) in &by_limit {
+                let (sat, barred, now_s) = (sat.max(1), &self.now.barred, self.now_s());
+                let query = Query { from: &from, to, max_ppm: *max_ppm, sat, barred, now_s };
+                for route in find(&self.now.map, beliefs, &query) {
+                    let known = routes.entry(route.ways.clone()).or_insert_with(|| route.clone());
+                    known.rank = known.rank.min(route.rank);
+                    known.milli_ppm = known.milli_ppm.min(route.milli_ppm);
+                }
+            }
+        }
+        routes.retain(|ways, route| {
+            let limit = self.rules.fees.of_route(ways, wish.max_ppm);
+            limit.is_some_and(|ppm| route.milli_ppm <= ppm.saturating_mul(1_000))
+        });
+        let routes = routes.into_values().filter(|route| !self.dear.contains(&route.ways));
+        let mut routes: Vec<Route> = routes.collect();
+        // Whoever looks at the first ones only sees some for every channel.
+        routes.sort_by_key(|route| (route.rank, route.milli_ppm));
+        routes
+    }
+
+    /// Takes up what was put off; whether there was anything.
+    pub(super) fn widen(&mut self) -> bool {
+        // Amounts that may arrive by a parallel channel come last: they go back if they do.
+        let open = self.now.wish.to.iter_mut().filter(|end| end.most_sat > 0);
+        let open = open.filter(|end| self.working.contains(&end.arc));
+        if open.map(|end| std::mem::take(&mut end.least_sat)).max().unwrap_or(0) > 0 {
+            return true;
+        }
+        self.given_up.extend(std::mem::take(&mut self.working));
+        !self.targets().is_empty()
+    }
+
+    /// The channels that are paid next, those first whose peers ask least.
+    fn targets(&self) -> Vec<End> {
+        let Start { map, wish, barred, .. } = &self.now;
+        let open = |end: &End| {
+            end.most_sat > 0 && !barred.contains(&end.arc) && !self.given_up.contains(&end.arc)
+        };
+        let mut ends: Vec<End> = wish.to.iter().copied().filter(open).collect();
+        if ends.iter().any(|end| !self.deferred.contains(&end.arc)) {
+            ends.retain(|end| !self.deferred.contains(&end.arc));
+        }
+        ends.sort_by_key(|end| map.arc(end.arc).map(|arc| arc.policy.ppm));
+        ends.truncate(if wish.most_sat == 0 { 0 } else { TARGETS });
+        ends
+    }
+
+    /// A search costs more than all the rest, so it waits until many of the known ways are worn.
+    pub(super) fn wear(&mut self, choice: &Choice, outcome: &Outcome) {
+        let worn = match outcome {
+            Outcome::Failed { at, why: FailureReason::Balance } => choice.ways.get(*at),
+            Outcome::Paid(_) => choice.ways.first(),
+            _ => None,
+        };
+        let over = |route: &&Route| worn.is_none_or(|way| route.ways.contains(way));
+        self.worn = self.worn.saturating_add(self.routes.iter().filter(over).count());
+        self.stale |= self.worn >= self.routes.len().div_ceil(2);
+    }
+}

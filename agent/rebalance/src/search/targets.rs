@@ -1,0 +1,346 @@
+//! What an operator asks for, as amounts for each channel.
+//!
+//! Channels that are not named move towards half, and those near it are left alone, so that nothing
+//! goes to and fro. It must never let a channel pay that was not meant to.
+
+use crate::engine::journal::Seen;
+use crate::engine::node::{Channel, Graph, Info};
+use crate::failure::Failure;
+use crate::search::estimator::{Beliefs, ModelGraph, Way};
+use crate::search::graph::Map;
+use crate::search::names::{Named, Names};
+use crate::search::options::Options;
+use crate::search::request::{Goal, Note, Request, Selection};
+use crate::search::selection::{End, Wish};
+use debal_liquidity::ChannelSettings;
+use debal_types::ChannelId;
+use std::collections::BTreeSet;
+
+/// Channels this near to half are left alone unless they are named, hundredths of a channel.
+const NEAR: u64 = 10;
+/// No payment is smaller unless it ends the wish.
+pub const LEAST_SAT: u64 = 50_000;
+/// An HTLC that has been in a channel for so long hangs: no other one joins it.
+pub const HANGS_S: u64 = 600;
+
+/// How far to go.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Aim {
+    /// This much, sat.
+    Amount(u64),
+    /// Until the channels hold this share, hundredths.
+    Share(u64),
+}
+
+/// What is asked for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Ask {
+    /// Who pays; empty for all that have plenty. With `!` in front: who never does.
+    pub from: Vec<String>,
+    /// Who is paid; empty for all that have little. With `!` in front: who never is.
+    pub to: Vec<String>,
+    /// Nodes and channels that are not used.
+    pub avoid: Vec<String>,
+    /// How far.
+    pub aim: Aim,
+    /// Highest fee, millionths.
+    pub max_ppm: u64,
+}
+
+/// What a channel has to do with it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// It pays.
+    From,
+    /// It is paid.
+    To,
+    /// Nothing.
+    Idle,
+}
+
+/// Why a channel that was meant takes no part.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Absent {
+    /// The peer is away.
+    Away,
+    /// An HTLC hangs there, since so many minutes.
+    Hangs(u64),
+    /// The node's graph does not list it.
+    Unlisted,
+}
+
+/// One of our channels and what is wanted of it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Place {
+    /// The channel.
+    pub channel: Channel,
+    /// What it does.
+    pub role: Role,
+    /// So much would be right, sat.
+    pub wish_sat: u64,
+    /// The direction it is used in.
+    pub arc: Option<u32>,
+    /// Why it takes no part.
+    pub absent: Option<Absent>,
+}
+
+/// Everything that was read of the node.
+#[derive(Clone, Debug)]
+pub struct Read {
+    /// The node.
+    pub info: Info,
+    /// Its channels.
+    pub channels: Vec<Channel>,
+    /// The network.
+    pub map: Map,
+    /// Names.
+    pub names: Names,
+    /// What is believed.
+    pub beliefs: Beliefs,
+    /// Open HTLCs and since when.
+    pub seen: Vec<Seen>,
+    /// Unix seconds.
+    pub now_s: u64,
+}
+
+impl Read {
+    /// Puts what was read together; HTLCs that are still there keep the time they were first seen.
+    #[must_use]
+    pub fn new(node: (Info, Vec<Channel>, &Graph), known: (Beliefs, &[Seen]), now_s: u64) -> Self {
+        let map = Map::new(node.0.key, &node.2.edges);
+        let model = ModelGraph::new(&map);
+        Self::indexed((map, &model), node, known, now_s)
+    }
+
+    /// The same for a graph that is already indexed.
+    pub(crate) fn indexed(
+        (map, model): (Map, &ModelGraph),
+        (info, channels, graph): (Info, Vec<Channel>, &Graph),
+        (mut beliefs, before): (Beliefs, &[Seen]),
+        now_s: u64,
+    ) -> Self {
+        let open = channels.iter().flat_map(|channel| {
+            channel.open.iter().map(|htlc| (channel.id, htlc.sat, htlc.expiry))
+        });
+        let seen = open.map(|(channel, sat, expiry)| {
+            let same = |one: &&Seen| (one.channel, one.sat, one.expiry) == (channel, sat, expiry);
+            let since_s = before.iter().find(same).map_or(now_s, |one| one.since_s.min(now_s));
+            Seen { channel, sat, expiry, since_s }
+        });
+        let seen = seen.collect();
+        let balance = |it: &Channel| {
+            (
+                Way { id: it.id, capacity_sat: it.capacity_sat, back: it.peer < info.key },
+                it.local_sat,
+            )
+        };
+        let own: Vec<(Way, u64)> = channels.iter().map(balance).collect();
+        beliefs.estimate_both(model, &own, now_s);
+        let names = Names::new(&graph.names, &channels);
+        Self { info, channels, map, names, beliefs, seen, now_s }
+    }
+
+    fn absent(&self, channel: &Channel, listed: bool) -> Option<Absent> {
+        let here = self.seen.iter().filter(|one| one.channel == channel.id);
+        let oldest = here.map(|one| self.now_s.saturating_sub(one.since_s)).max().unwrap_or(0);
+        if !channel.usable {
+            Some(Absent::Away)
+        } else if oldest > HANGS_S {
+            Some(Absent::Hangs(oldest / 60))
+        } else {
+            (!listed).then_some(Absent::Unlisted)
+        }
+    }
+
+    /// Directions that are not to be used.
+    ///
+    /// # Errors
+    /// A word is unknown or ambiguous. A closed channel is not an error.
+    pub fn barred(&self, avoid: &[String]) -> Result<BTreeSet<u32>, Failure> {
+        Ok(self.avoided(&self.resolve_any(avoid, &mut |_| {})?))
+    }
+
+    pub(crate) fn avoided(&self, named: &BTreeSet<Named>) -> BTreeSet<u32> {
+        if named.is_empty() {
+            return BTreeSet::new();
+        }
+        let node = |node: u32| named.contains(&Named::Node(self.map.key(node)));
+        let meant = (0u32..).zip(self.map.arcs()).filter(|(_, arc)| {
+            named.contains(&Named::Channel(arc.id)) || node(arc.from) || node(arc.to)
+        });
+        meant.map(|(number, _)| number).collect()
+    }
+
+    /// A channel's settings. A zero-conf channel may have been configured under its alias id.
+    pub(crate) fn settings(&self, channel: &Channel, options: &Options) -> ChannelSettings {
+        let settings = &options.settings;
+        let mut ids = std::iter::once(channel.id).chain(self.names.aliases_of(channel.id));
+        let id = ids.find(|id| settings.channel_ids().any(|own| own == *id));
+        let mut own = settings.channel(id.unwrap_or(channel.id), &channel.peer);
+        own.min_age_blocks = own.min_age_blocks.max(options.min_age_blocks);
+        own
+    }
+
+    /// The reason that the settings or options rule a channel out of a role.
+    fn exclusion(&self, channel: &Channel, role: Role, options: &Options) -> Option<String> {
+        let (own, height) = (self.settings(channel, options), self.info.height);
+        let (allowed, limit) = match role {
+            Role::From => (own.check_source(channel.id, height), options.max_source_rate),
+            _ => (own.check_target(channel.id, height), options.min_target_rate),
+        };
+        if let Err(exclusion) = allowed {
+            return Some(exclusion.to_string());
+        }
+        let limit = limit?;
+        let policy = self.map.arc(self.map.leaving(channel.id, self.map.me())?)?.policy;
+        let sat = options.min_payment_sat().unwrap_or(LEAST_SAT);
+        let rate = policy.ppm.saturating_add(policy.base_msat.saturating_mul(1_000) / sat);
+        let (excluded, option) = match role {
+            Role::From => (rate > limit, "above --max-source-rate"),
+            _ => (rate < limit, "below --min-target-rate"),
+        };
+        excluded.then(|| format!("its fee rate of {rate} ppm is {option}"))
+    }
+
+    /// Adds the channels that the settings and options exclude from a role.
+    fn side(
+        &self,
+        selection: &Selection,
+        role: Role,
+        options: &Options,
+        note: Note<'_>,
+    ) -> Result<Selection, Failure> {
+        let mut side = selection.clone();
+        let mut skipped = Vec::new();
+        for channel in &self.channels {
+            let Some(exclusion) = self.exclusion(channel, role, options) else { continue };
+            side.excluded.insert(channel.id);
+            if side.named.remove(&channel.id) {
+                skipped.push(format!("{}: {exclusion}", ChannelId(channel.id)));
+            }
+        }
+        side.after_skipping(&skipped, note)
+    }
+
+    /// What each of our channels is to do.
+    ///
+    /// # Errors
+    /// A word names nothing, or several things, or a channel is to pay itself.
+    pub fn places(&self, ask: &Ask) -> Result<Vec<Place>, Failure> {
+        let request = Ask { avoid: Vec::new(), ..ask.clone() }.resolve(self, &mut |_| {})?;
+        self.places_with(&request, &Options::default(), &mut |_| {})
+    }
+
+    pub(crate) fn places_with(
+        &self,
+        request: &Request,
+        options: &Options,
+        note: Note<'_>,
+    ) -> Result<Vec<Place>, Failure> {
+        let from = self.side(&request.sources, Role::From, options, note)?;
+        let to = self.side(&request.targets, Role::To, options, note)?;
+        if let Some(both) = from.named.intersection(&to.named).next() {
+            let id = ChannelId(*both);
+            return Err(Failure::usage(format!("{id} cannot be both a source and a target")));
+        }
+        let place = |channel: &Channel| {
+            let (role, wish_sat) = match self.role(channel, (request, options), (&from, &to)) {
+                (Role::From, _) if from.excluded.contains(&channel.id) => (Role::Idle, 0),
+                (Role::To, _) if to.excluded.contains(&channel.id) => (Role::Idle, 0),
+                other => other,
+            };
+            let out = self.map.leaving(channel.id, self.map.me());
+            let arc = out.map(|out| if role == Role::To { out ^ 1 } else { out });
+            let absent = self.absent(channel, arc.is_some()).filter(|_| role != Role::Idle);
+            Place { channel: channel.clone(), role, wish_sat, arc, absent }
+        };
+        Ok(self.channels.iter().map(place).collect())
+    }
+
+    /// Whether a channel is a source or a target, and for how much.
+    fn role(
+        &self,
+        channel: &Channel,
+        (request, options): (&Request, &Options),
+        (from, to): (&Selection, &Selection),
+    ) -> (Role, u64) {
+        let (capacity, local) = (channel.capacity_sat, channel.local_sat);
+        let part = |percent: u64| (capacity / 100).saturating_mul(percent);
+        let own = self.settings(channel, options);
+        let named = (from.named.contains(&channel.id), to.named.contains(&channel.id));
+        // A channel's own target replaces the requested share unless the channel is named.
+        let level = |share: Option<u64>| match (share, own.target_sat(capacity)) {
+            (Some(share), _) if named.0 || named.1 => part(share),
+            (_, Some(target)) => target,
+            (share, None) => part(share.unwrap_or(50)),
+        };
+        let (give, take) = match request.goal {
+            Goal::Amount(_) => (level(None), level(None)),
+            Goal::Fill(share) => (level(None), level(Some(share))),
+            Goal::Drain(share) => (level(Some(share)), level(None)),
+        };
+        // Fees leave through the source too, and must not take it below its floor.
+        let floor = options.floor(capacity);
+        let above_floor = floor.max(own.floor_sat(capacity)).map_or(u64::MAX, |floor| {
+            let sat = u128::from(local.saturating_sub(floor)) * 1_000_000;
+            u64::try_from(sat / (u128::from(request.max_ppm) + 1_000_000)).unwrap_or(0)
+        });
+        let below_ceiling =
+            options.ceiling(capacity).map_or(u64::MAX, |sat| sat.saturating_sub(local));
+        let (spare, need) = (local.saturating_sub(give), take.saturating_sub(local));
+        let fixed = matches!(request.goal, Goal::Amount(_));
+        if named.0 {
+            (Role::From, above_floor.min(if fixed { channel.can_send_sat } else { spare }))
+        } else if named.1 {
+            (Role::To, below_ceiling.min(if fixed { channel.can_receive_sat } else { need }))
+        } else if from.named.is_empty() && spare > part(NEAR) && above_floor > 0 {
+            (Role::From, above_floor.min(spare))
+        } else if to.named.is_empty() && need > part(NEAR) && below_ceiling > 0 {
+            (Role::To, below_ceiling.min(need))
+        } else {
+            (Role::Idle, 0)
+        }
+    }
+
+    /// The same as the search takes it.
+    #[must_use]
+    pub fn wish(&self, ask: &Ask, places: &[Place]) -> Wish {
+        self.wish_for(ask.goal(), ask.max_ppm, places)
+    }
+
+    pub(crate) fn wish_for(&self, goal: Goal, max_ppm: u64, places: &[Place]) -> Wish {
+        let present = |role: Role| {
+            places.iter().filter(move |place| place.role == role && place.absent.is_none())
+        };
+        // What leaves carries the fee, too.
+        let fee = |sat: u64| (sat / 1_000_000 + 1).saturating_mul(max_ppm);
+        let from = present(Role::From).filter_map(|place| {
+            let can = place.channel.can_send_sat;
+            let most_sat = place.wish_sat.min(can.saturating_sub(fee(can)));
+            Some(End { arc: place.arc?, most_sat, least_sat: 0 })
+        });
+        let to = present(Role::To).filter_map(|place| {
+            let most_sat = place.wish_sat.min(place.channel.can_receive_sat);
+            Some(End { arc: place.arc?, most_sat, least_sat: self.alone(place, places) })
+        });
+        let total = |role| present(role).map(|place| place.wish_sat).sum::<u64>();
+        let most_sat = match goal {
+            Goal::Amount(sat) => sat,
+            Goal::Fill(_) => total(Role::To),
+            Goal::Drain(_) => total(Role::To).min(total(Role::From)),
+        };
+        let (from, to) = (from.collect(), to.collect());
+        Wish { from, to, most_sat, max_ppm, least_sat: LEAST_SAT }
+    }
+
+    /// From which amount on a payment to this channel cannot come by a parallel one that wants
+    /// nothing: the peer takes any that has the balance.
+    fn alone(&self, place: &Place, places: &[Place]) -> u64 {
+        let Some(arc) = place.arc else { return 0 };
+        let alike: Vec<u64> =
+            self.map.alike(arc).filter_map(|arc| self.map.arc(arc).map(|arc| arc.id)).collect();
+        let others = places.iter().filter(|other| other.role != Role::To && other.channel.usable);
+        let others = others.filter(|other| alike.contains(&other.channel.id));
+        others.map(|other| other.channel.can_receive_sat.saturating_add(1)).max().unwrap_or(0)
+    }
+}

@@ -85,7 +85,7 @@ jobs:
       - run: cargo test --workspace --features debal-ldk/consensus --no-fail-fast 2>&1 | tee "$RUNNER_TEMP/tests"
       - name: Check that the tests found lnd
         run: if grep -a '\.\.\. ignored, needs lnd' "$RUNNER_TEMP/tests"; then exit 1; fi
-      - run: cargo test --workspace --features debal-ldk/consensus,debal-simulator/mutants --test mutants
+      - run: cargo test -p debal-simulator --features mutants --test mutants
 
   minimum-rust:
     if: github.event_name != 'schedule'

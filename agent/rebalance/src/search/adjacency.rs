@@ -1,24 +1,24 @@
-//! The map as searches read it: each node's usable directions side by side in memory, cheapest
-//! first, so that a search stops reading a hub's thousand channels at its fee limit.
+//! Adjacency lists for pathfinding. Each node's usable directions are contiguous and sorted by fee
+//! rate, so that a search stops scanning a hub's channels at its fee limit.
 //!
-//! Its figures are floats and only bound a search: it must never price a payment.
+//! The fees here are floating-point lower bounds, and must never be used to price a payment.
 
 use crate::search::graph::{Arc, Map};
 
-/// A direction that may lie in the middle of a way around.
+/// A channel direction that can be an intermediate hop of a circular route.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Link {
     pub number: u32,
     /// The node at its other end.
     pub other: u32,
-    /// What it asks at least, with the largest inbound discount of its node.
+    /// The lowest possible fee rate, given the forwarding node's largest inbound discount.
     pub ppm: f64,
     pub base_msat: f64,
     pub min_msat: u64,
     pub max_msat: u64,
 }
 
-/// By node.
+/// The outgoing and incoming links of each node.
 #[derive(Clone, Debug)]
 pub(crate) struct Links {
     leaving: Vec<Vec<Link>>,
@@ -29,13 +29,13 @@ impl Links {
     pub fn new(map: &Map) -> Self {
         let mut leaving = vec![Vec::new(); map.nodes()];
         let mut entering = leaving.clone();
-        // Nothing passes a node with one channel, and our own is only at the ends.
+        // A node with one channel cannot forward, and our own node is never an intermediate hop.
         let passable = |node: u32| node != map.me() && map.entering(node).len() > 1;
         for (node, list) in (0u32..).zip(&mut leaving).filter(|(node, _)| passable(*node)) {
             let into = map.entering(node).iter().filter_map(|into| map.arc(*into));
             let (base, ppm) = into
                 .fold((0, 0), |most, arc| (arc.inbound.0.min(most.0), arc.inbound.1.min(most.1)));
-            // A discount is also given on the fee.
+            // The inbound discount also applies to the outbound fee.
             let kept = (1.0 + ppm as f64 / 1e6).max(0.0);
             for number in map.entering(node).iter().map(|into| into ^ 1) {
                 let usable = |arc: &&Arc| !arc.policy.disabled && passable(arc.to);
@@ -60,7 +60,8 @@ impl Links {
         Self { leaving, entering }
     }
 
-    /// What leaves a node, takes `msat` and may ask no more than `milli_ppm`, with its least fee.
+    /// A node's outgoing links that accept `msat` for at most `milli_ppm`, each with its lowest
+    /// fee.
     pub fn leaving(
         &self,
         node: u32,
@@ -70,7 +71,7 @@ impl Links {
         within(self.leaving.get(node as usize), msat, milli_ppm)
     }
 
-    /// The same for what reaches a node.
+    /// Like [`Self::leaving`], for a node's incoming links.
     pub fn entering(
         &self,
         node: u32,
@@ -82,7 +83,7 @@ impl Links {
 }
 
 impl Link {
-    /// It asks no less, whatever the amount.
+    /// A lower bound on the link's fee rate at any amount.
     fn floor_ppm(&self) -> f64 {
         if self.base_msat < 0.0 { 0.0 } else { self.ppm }
     }

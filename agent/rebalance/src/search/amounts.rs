@@ -1,21 +1,20 @@
-//! How to find out what one way carries while paying over it: the best amount to begin with, if
-//! each HTLC has its price.
+//! Chooses the first amount to send over a route of unknown liquidity, given a cost per attempt.
 //!
-//! Too much comes back and has cost an HTLC; too little leaves something for another one. It must
-//! never look at anything but amounts and likelihoods.
+//! Too large an amount fails and wastes an HTLC; too small an amount needs another HTLC for the
+//! rest. The choice must depend only on amounts and probabilities.
 
-/// What bounds the payments on a way, sat.
+/// The limits on the payments over one route, in sat.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Limits {
-    /// What an HTLC costs.
+    /// The virtual cost of an attempt: the amount that an HTLC must move to be worthwhile.
     pub price: f64,
-    /// All that can be wanted.
+    /// The maximum total amount to move.
     pub whole: f64,
-    /// No payment is smaller, unless it reaches `whole`.
+    /// The minimum payment, unless a smaller one completes `whole`.
     pub least: f64,
 }
 
-/// Amounts at which one more network refuses, each with the sums of what lies below it.
+/// The distinct sampled liquidities, ascending, with prefix sums of the samples' values and counts.
 struct Levels {
     sat: Vec<f64>,
     worth: Vec<f64>,
@@ -42,23 +41,24 @@ impl Levels {
     }
 }
 
-/// How a series of payments may begin.
+/// The first payment of the best series of payments over a route.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Beginning {
     /// The first amount.
     pub sat: f64,
-    /// What the whole series brings, summed over the networks.
+    /// The gain of the whole series net of attempt costs, summed over the liquidity samples, in
+    /// sat.
     pub brings: f64,
 }
 
-/// The best way to begin on a way around, if any brings something. `reach` says, ascending, what
-/// the way carries in each drawn network and which part of its worth a sat keeps there.
+/// The best first payment over a route; `None` if no series has a net gain. `reach` holds, for each
+/// sample in ascending order, the route's liquidity in sat and the relative value of a sat moved.
 #[must_use]
 pub fn begin(reach: &[(f64, f64)], limits: Limits) -> Option<Beginning> {
     let levels = Levels::new(reach);
     let size = levels.sat.len();
-    // What is best from here: the way carries level `low`, which is paid, and not level `high`.
-    // Kept by either index, so that both halves of a step are read in order.
+    // Dynamic programming table: the best further gain once level `low` is paid and level `high`
+    // has failed. It is also stored transposed, so that the inner loop reads sequentially.
     let mut by_low = vec![vec![0.0f64; size + 1]; size + 1];
     let mut by_high = by_low.clone();
     let mut found: Option<Beginning> = None;
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_way_that_surely_carries_all_is_filled_at_once() {
+    fn a_route_with_enough_liquidity_gets_the_whole_amount() {
         assert_eq!(series(&[(900.0, 1.0); 4], 10.0, 50.0, 900.0), Some((4.0 * 890.0, 900.0)));
     }
 
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_tried_that_brings_less_than_an_htlc_costs() {
+    fn no_attempt_gains_less_than_its_cost() {
         assert_eq!(series(&even(9), 900.0, 50.0, 900.0), None);
         assert_eq!(series(&[(40.0, 1.0); 4], 1.0, 50.0, 900.0), None);
         assert_eq!(series(&[(40.0, 1.0); 4], 1.0, 50.0, 40.0), Some((4.0 * 39.0, 40.0)));

@@ -1,8 +1,8 @@
-//! The liquidity estimator: bounds on what other channels carry, and a prior between the bounds.
+//! The liquidity estimator: bounds on remote channels' liquidity, and a prior between the bounds.
 //!
-//! Bounds come from the node's own HTLCs and from the members of its group. Others pay too, so each
-//! fades within [`FADE_S`]; what our own HTLCs found stays for weeks as soft evidence. The prior is
-//! the GNN's, unless a simple one predicts the node's own results better.
+//! Bounds come from the node's own HTLCs and from the members of its group. Other payments move
+//! balances too, so each bound decays within [`FADE_S`]; our own results remain for weeks as soft
+//! evidence. The prior is the GNN's, unless a simple one predicts the node's own results better.
 //!
 //! Members can lie, so the node's own results are also kept apart from their reports.
 
@@ -33,29 +33,30 @@ use shape::Shape;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// A bound is gone after this long, seconds.
+/// The time after which a liquidity bound has fully decayed, in seconds.
 pub const FADE_S: u64 = 6 * 3_600;
-/// Bounds kept; the oldest go first.
+/// The maximum number of channels with stored bounds; the oldest are dropped first.
 pub const MAX_BOUNDS: usize = 20_000;
-/// Each end keeps one part in so many as its reserve.
+/// The assumed reserve of each channel end is the capacity divided by this.
 const RESERVE: u64 = 100;
-/// Less than this part of all channels counts as none.
-const NONE: f64 = 1e-9;
-/// Reports leave an amount at least this part of the probability that it has without them.
-const REPORT_DOUBT: f64 = 0.05;
+/// A probability mass below this counts as zero.
+const EPSILON: f64 = 1e-9;
+/// Members' reports cannot lower a success probability below this fraction of its value without
+/// them.
+const REPORT_FLOOR: f64 = 0.05;
 
 /// A direction of a channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Way {
-    /// The channel.
+    /// The short channel id.
     pub id: u64,
-    /// All of it.
+    /// The channel's capacity.
     pub capacity_sat: u64,
-    /// Towards the smaller key.
+    /// Whether the direction leads to the node with the smaller public key.
     pub back: bool,
 }
 
-/// Everything found out.
+/// The liquidity estimator's state: bounds, history, priors and the credibility of members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Beliefs {
     entries: BTreeMap<u64, Entry>,
@@ -63,7 +64,8 @@ pub struct Beliefs {
     records: BTreeMap<Witness, Record>,
     losses: Losses,
     history: History,
-    /// Never stored, so that it cannot reach the group through the state directory.
+    /// The results of the node's other payments. Never stored, so that they cannot reach the group
+    /// through the state directory.
     imported: Arc<Imported>,
     estimates: Option<Arc<Estimates>>,
     /// The prior of [`Self::without_reports`].
@@ -73,7 +75,7 @@ pub struct Beliefs {
 }
 
 impl Beliefs {
-    /// Takes over what an earlier run found; what makes no sense is left out.
+    /// Restores an earlier run's bounds by channel id, and drops inconsistent ones.
     #[must_use]
     pub fn new(found: impl IntoIterator<Item = (u64, Bound)>) -> Self {
         let sound = found.into_iter().filter(|(_, bound)| bound.is_sound()).take(MAX_BOUNDS);
@@ -81,7 +83,7 @@ impl Beliefs {
         Self { entries, ..Self::default() }
     }
 
-    /// What is worth keeping for the next run.
+    /// The unexpired bounds by channel id, newest first and at most [`MAX_BOUNDS`].
     #[must_use]
     pub fn kept(&self, now_s: u64) -> Vec<(u64, Bound)> {
         let fresh = |bound: &Bound| now_s < bound.latest_s().saturating_add(FADE_S);
@@ -98,7 +100,7 @@ impl Beliefs {
         self.own = own.iter().map(|(way, _)| way.id).collect();
         let others = self.entries.iter().filter(|(id, _)| !self.own.contains(id));
         let others = others.map(|(id, entry)| {
-            let bound = self.believed(entry, now_s);
+            let bound = self.decayed(entry, now_s);
             (*id, (bound.share(bound.low_sat as f64), bound.share(bound.high_sat as f64)))
         });
         let own = own.iter().map(|(way, local_sat)| {
@@ -119,7 +121,7 @@ impl Beliefs {
         });
     }
 
-    /// The beliefs that the node would have without a group; `None` if these are the same.
+    /// The estimator's state without members' reports; `None` if no remote channel has any.
     pub(crate) fn without_reports(&self) -> Option<Self> {
         let mut others = self.entries.iter().filter(|(id, _)| !self.own.contains(id));
         others.any(|(_, entry)| entry.has_reports()).then(|| {
@@ -146,21 +148,21 @@ impl Beliefs {
         estimates.and_then(|estimates| estimates.shape(way, &self.losses)).unwrap_or(Shape::FIXED)
     }
 
-    /// The distribution between the bounds; `now` is what is left of them.
+    /// The liquidity distribution between the bounds; `now` holds the bounds after decay.
     fn shape(&self, way: Way, now: &Bound, now_s: u64) -> Shape {
         let prior = self.prior(way);
         let Some(evidence) = self.soft_evidence(way, now_s) else { return prior };
         prior.with_evidence(evidence.range.shares(now), evidence.weight)
     }
 
-    /// As it was found, before anything faded.
-    fn found(&self, way: Way) -> Entry {
+    /// A direction's entry as recorded, before decay.
+    fn recorded(&self, way: Way) -> Entry {
         let entry = self.entries.get(&way.id).copied();
-        entry.unwrap_or_else(|| Entry::new(Bound::nothing(way.capacity_sat))).along(way)
+        entry.unwrap_or_else(|| Entry::new(Bound::unknown_balance(way.capacity_sat))).along(way)
     }
 
-    /// An entry after decay. The less credible a member, the older its reports count.
-    fn believed(&self, entry: &Entry, now_s: u64) -> Bound {
+    /// An entry's bounds after decay. Reports of less credible members are treated as older.
+    fn decayed(&self, entry: &Entry, now_s: u64) -> Bound {
         let mut bound = entry.bound;
         let doubt_s = |by| ((1.0 - self.trust(by, now_s)) * FADE_S as f64) as u64;
         let [low_s, high_s] = entry.by.map(doubt_s);
@@ -169,26 +171,26 @@ impl Beliefs {
         bound.now(now_s)
     }
 
-    /// What can be sent this way, as far as is known.
+    /// The liquidity bounds of a direction, after decay.
     #[must_use]
     pub fn bound(&self, way: Way, now_s: u64) -> Bound {
         match self.entries.get(&way.id) {
-            Some(entry) => self.believed(&entry.along(way), now_s),
+            Some(entry) => self.decayed(&entry.along(way), now_s),
             // Nearly every channel of a search is one that no HTLC has crossed.
-            None => Bound::nothing(way.capacity_sat),
+            None => Bound::unknown_balance(way.capacity_sat),
         }
     }
 
     /// Applies a result of our own, with and without the reports.
     fn update(&mut self, way: Way, now_s: u64, change: impl Fn(&mut Entry, Bound)) {
-        let mut entry = self.found(way);
+        let mut entry = self.recorded(way);
         if entry.has_reports() {
             let mut unaided = Entry::new(entry.own_bound());
             let now = unaided.bound.now(now_s);
             change(&mut unaided, now);
             entry.own = Some(unaided.bound);
         }
-        let now = self.believed(&entry, now_s);
+        let now = self.decayed(&entry, now_s);
         change(&mut entry, now);
         let entry = entry.along(way);
         if !self.own.contains(&way.id) {
@@ -197,7 +199,7 @@ impl Beliefs {
         self.entries.insert(way.id, entry);
     }
 
-    /// So much got through.
+    /// Records that the direction forwarded our HTLC of `sat`.
     pub fn passed(&mut self, way: Way, sat: u64, now_s: u64) {
         self.score(way, sat, true, now_s);
         self.update(way, now_s, |entry, now| {
@@ -206,7 +208,7 @@ impl Beliefs {
         });
     }
 
-    /// So much did not get through for want of balance.
+    /// Records that the direction failed our HTLC of `sat` for insufficient liquidity.
     pub fn refused(&mut self, way: Way, sat: u64, now_s: u64) {
         self.score(way, sat, false, now_s);
         self.update(way, now_s, |entry, now| {
@@ -215,7 +217,8 @@ impl Beliefs {
         });
     }
 
-    /// So much was moved this way for good; `surely` unless a parallel channel may have carried it.
+    /// Records a settled payment of `sat` in this direction. `surely` is false if a parallel
+    /// channel may have carried it.
     pub fn moved(&mut self, way: Way, sat: u64, surely: bool, now_s: u64) {
         self.update(way, now_s, |entry, _| {
             entry.shift(sat, surely, None, now_s);
@@ -225,7 +228,7 @@ impl Beliefs {
         });
     }
 
-    /// How likely so much gets through, 0 to 1.
+    /// The probability that the direction can forward `sat`.
     #[must_use]
     pub fn chance(&self, way: Way, sat: u64, now_s: u64) -> f64 {
         self.chances(way, now_s).1(sat)
@@ -233,35 +236,34 @@ impl Beliefs {
 
     /// The likeliest bounds of a direction, and [`Self::chance`] for any amount.
     pub fn chances(&self, way: Way, now_s: u64) -> (Bound, impl Fn(u64) -> f64 + use<>) {
-        let entry = self.found(way);
+        let entry = self.recorded(way);
         let now =
-            if entry.bound.latest_s() > 0 { self.believed(&entry, now_s) } else { entry.bound };
+            if entry.bound.latest_s() > 0 { self.decayed(&entry, now_s) } else { entry.bound };
         let faded = Faded::new(entry.bound, now);
         let shape = self.shape(way, &now, now_s);
         let own = entry.has_reports().then(|| entry.own_bound());
         let own = own.map(|own| Faded::new(own, own.now(now_s)));
         let chance = move |sat| {
-            let least = own.map_or(0.0, |own| REPORT_DOUBT * own.chance(&Shape::FIXED, sat));
+            let least = own.map_or(0.0, |own| REPORT_FLOOR * own.chance(&Shape::FIXED, sat));
             faded.chance(&shape, sat).max(least)
         };
         (if faded.doubt < 0.5 { faded.holding } else { now }, chance)
     }
 
-    /// What this way carries if the channel is the one of `part` (0 to 1) among all that fit what
-    /// is known, ordered by balance.
+    /// The quantile `part` (0 to 1) of the direction's estimated liquidity, in sat.
     #[must_use]
     pub fn quantile(&self, way: Way, part: f64, now_s: u64) -> f64 {
         self.quantiles(way, now_s)(part)
     }
 
-    /// The same for many parts.
+    /// [`Self::quantile`] as a function of `part`, for repeated evaluation.
     pub(crate) fn quantiles(&self, way: Way, now_s: u64) -> impl Fn(f64) -> f64 + use<> {
         let bound = self.bound(way, now_s);
         let shape = self.shape(way, &bound, now_s);
         let (low, high) = (bound.low_sat as f64, bound.high_sat as f64);
         let (least, most) = (shape.below(bound.share(low)), shape.below(bound.share(high)));
         move |part| {
-            if most - least < NONE {
+            if most - least < EPSILON {
                 return low + (high - low) * part;
             }
             let sat = shape.quantile(least + (most - least) * part) * bound.usable_sat as f64;
@@ -283,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn what_passes_one_way_is_missing_the_other_way() {
+    fn the_two_directions_have_complementary_bounds() {
         let mut beliefs = Beliefs::default();
         assert_eq!(range(&beliefs, WAY, 0), (0, 980_000));
         beliefs.refused(WAY, 600_001, 100_000);

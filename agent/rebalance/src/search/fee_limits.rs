@@ -4,7 +4,7 @@ use crate::search::options::Options;
 use crate::search::targets::{Place, Read, Role};
 use std::collections::BTreeMap;
 
-/// Where profit counts, a higher fee rate is not expected to sell any liquidity.
+/// With `--lost-profit`, the cap on a target's fee rate: higher rates are not expected to sell.
 const EARNS_MAX_PPM: u64 = 2_000;
 
 /// Fee limits below that of the run, in ppm, by the direction in which a channel is used.

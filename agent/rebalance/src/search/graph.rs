@@ -1,26 +1,25 @@
-//! The network as the node knows it: who forwards over which channel, and what for.
+//! The node's view of the channel graph, with routing policies and fee calculation.
 //!
-//! It must never price a hop more cheaply than the node that forwards there asks: an HTLC that
-//! carries too little comes back, and has cost time.
+//! A hop must never be priced below the forwarding node's fee: the HTLC would fail and waste time.
 
 use crate::search::adjacency::Links;
 use crate::search::estimator::Way;
 use std::collections::HashMap;
 use std::sync::OnceLock;
 
-/// The longest way around that is looked for, hops. Longer ones take seconds and fail more often.
+/// The maximum number of hops of a route. Longer routes take seconds and fail more often.
 pub const MAX_HOPS: usize = 8;
 const MILLION: u64 = 1_000_000;
 
 /// A node's public key.
 pub type Key = [u8; 33];
 
-/// What one end of a channel asks for forwarding over it.
+/// The routing policy of one end of a channel.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Policy {
-    /// Fixed fee.
+    /// The base fee.
     pub base_msat: u64,
-    /// Proportional fee, millionths.
+    /// The proportional fee rate.
     pub ppm: u64,
     /// Blocks between the incoming and the outgoing expiry.
     pub delta: u32,
@@ -28,22 +27,22 @@ pub struct Policy {
     pub min_msat: u64,
     /// Largest HTLC.
     pub max_msat: u64,
-    /// Switched off.
+    /// Whether forwarding in this direction is disabled.
     pub disabled: bool,
-    /// Fixed fee for what comes in here; below zero a discount.
+    /// The inbound base fee; negative for a discount.
     pub inbound_msat: i64,
-    /// Proportional fee for what comes in here, millionths; below zero a discount.
+    /// The inbound fee rate; negative for a discount.
     pub inbound_ppm: i64,
 }
 
 impl Policy {
-    /// The fee for forwarding this much.
+    /// The outbound fee for forwarding `msat`, in msat.
     fn fee(&self, msat: u64) -> u64 {
         let part = u128::from(msat) * u128::from(self.ppm) / u128::from(MILLION);
         self.base_msat.saturating_add(u64::try_from(part).unwrap_or(u64::MAX))
     }
 
-    /// What is added for having come in here; discounts are rounded down.
+    /// The inbound fee on `msat`, in msat, rounded towards zero.
     fn inbound(&self, msat: u64) -> i64 {
         let part = i128::from(msat) * i128::from(self.inbound_ppm) / i128::from(MILLION);
         self.inbound_msat.saturating_add(i64::try_from(part).unwrap_or(0))
@@ -53,34 +52,34 @@ impl Policy {
 /// A channel of the public graph, or one of ours.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Edge {
-    /// Its short id.
+    /// The short channel id.
     pub id: u64,
-    /// All of it.
+    /// The channel's capacity.
     pub capacity_sat: u64,
-    /// Both ends.
+    /// The public keys of the two nodes.
     pub ends: [Key; 2],
-    /// What each end asks; nothing where it never said.
+    /// The policy of each end; `None` if it has announced none.
     pub policies: [Option<Policy>; 2],
 }
 
-/// One direction of a channel. The even number is the direction away from the smaller key, the odd
-/// one after it the way back.
+/// One direction of a channel. In [`Map::arcs`], the direction that leaves the smaller public key
+/// has an even index, and the reverse direction follows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Arc {
-    /// Who forwards.
+    /// The index of the sending node.
     pub from: u32,
-    /// To whom.
+    /// The index of the receiving node.
     pub to: u32,
     /// The channel's short id.
     pub id: u64,
-    /// All of the channel.
+    /// The channel's capacity.
     pub capacity_sat: u64,
-    /// What `from` asks.
+    /// The routing policy of `from`.
     pub policy: Policy,
-    /// What `to` adds when it forwards what came in here, fixed (msat) and ppm: the inbound part of
-    /// its own policy.
+    /// The inbound fee that `to` charges on this channel, as (base fee in msat, rate in ppm).
     pub inbound: (i64, i64),
-    /// The same, or what the dearest of the parallel channels costs that `from` may take instead.
+    /// The highest inbound fee among this channel and the parallel ones that `from` may use
+    /// instead.
     pub counted: (i64, i64),
 }
 
@@ -92,30 +91,30 @@ impl Arc {
     }
 }
 
-/// One hop of a priced way around.
+/// One hop of a priced route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hop {
-    /// The channel.
+    /// The short channel id.
     pub id: u64,
-    /// Who receives.
+    /// The public key of the receiving node.
     pub to: Key,
-    /// What crosses the channel.
+    /// The HTLC's amount, including the fees of later hops.
     pub amount_msat: u64,
     /// Blocks from now until this HTLC expires.
     pub delta: u32,
 }
 
-/// The network.
+/// The channel graph, with nodes and channel directions addressed by index.
 #[derive(Clone, Debug, Default)]
 pub struct Map {
     keys: Vec<Key>,
     numbers: HashMap<Key, u32>,
     arcs: Vec<Arc>,
-    /// By receiving node.
+    /// The incoming directions of each node.
     entering: Vec<Vec<u32>>,
-    /// By both ends.
+    /// The directions for each pair of sending and receiving node.
     between: HashMap<(u32, u32), Vec<u32>>,
-    /// What searches read; made when the first one asks.
+    /// The adjacency lists for pathfinding, built on first use.
     links: OnceLock<Links>,
     me: u32,
 }
@@ -158,11 +157,11 @@ impl Map {
                 map.between.entry((from, to)).or_default().push(number);
             }
         }
-        let dearest = |number: u32| {
+        let highest_inbound = |number: u32| {
             let alike = map.alike(number).filter_map(|other| map.arc(other)).map(|arc| arc.inbound);
             alike.reduce(|a, b| (a.0.max(b.0), a.1.max(b.1))).unwrap_or_default()
         };
-        let counted: Vec<_> = (0u32..).take(map.arcs.len()).map(dearest).collect();
+        let counted: Vec<_> = (0u32..).take(map.arcs.len()).map(highest_inbound).collect();
         map.arcs.iter_mut().zip(counted).for_each(|(arc, counted)| arc.counted = counted);
         map
     }
@@ -177,7 +176,7 @@ impl Map {
         number
     }
 
-    /// Our own node.
+    /// The index of our own node.
     #[must_use]
     pub const fn me(&self) -> u32 {
         self.me
@@ -195,21 +194,20 @@ impl Map {
         &self.arcs
     }
 
-    /// One direction.
+    /// The channel direction with this index.
     #[must_use]
     pub fn arc(&self, number: u32) -> Option<&Arc> {
         self.arcs.get(number as usize)
     }
 
-    /// A direction as beliefs name it.
+    /// The liquidity estimator's identifier for a direction.
     #[must_use]
     pub const fn way(&self, number: u32, arc: &Arc) -> Way {
         Way { id: arc.id, capacity_sat: arc.capacity_sat, back: number % 2 == 1 }
     }
 
-    /// The parallel channels that serve whoever pays for this one: a node takes any channel to the
-    /// same peer that has the balance, if it got what that one asks. This one is among them. Our
-    /// own node takes exactly what it is told.
+    /// This direction and the parallel ones that non-strict forwarding may use instead: those that
+    /// are enabled and charge no more. Our own node uses only the specified channel.
     pub fn alike(&self, number: u32) -> impl Iterator<Item = u32> + '_ {
         let this = self.arc(number).copied();
         let head = this.and_then(|arc| self.between.get(&(arc.from, arc.to)));
@@ -255,8 +253,8 @@ impl Map {
         out.find(|out| self.arc(*out).is_some_and(|arc| arc.id == id))
     }
 
-    /// Takes over what a node says it asks now, and tells whether that is news. Inbound fees are
-    /// not in such a message and stay.
+    /// Applies the policy from a channel update, and returns whether it changed. The inbound fees
+    /// are not in such an update, and are kept.
     pub fn correct(&mut self, number: u32, policy: Policy) -> bool {
         let Some(arc) = self.arcs.get_mut(number as usize) else { return false };
         let (inbound_msat, inbound_ppm) = (arc.policy.inbound_msat, arc.policy.inbound_ppm);
@@ -265,7 +263,7 @@ impl Map {
         std::mem::replace(&mut arc.policy, policy) != policy
     }
 
-    /// What a node keeps of `msat` that leave it by `out`, with what it adds for the way in.
+    /// A node's total fee for forwarding `msat` over `out`, including its `inbound` fee.
     #[must_use]
     pub fn toll_msat(inbound: (i64, i64), out: &Arc, msat: u64) -> u64 {
         let fee = out.policy.fee(msat);
@@ -274,15 +272,15 @@ impl Map {
         fee.saturating_add_signed(added)
     }
 
-    /// Amounts and expiries of a way around on which `msat` arrive, `last` blocks before the last
-    /// expiry. `safe` also pays for the dearest parallel channel that a node may take. `None` if a
-    /// channel on it does not take such an amount.
+    /// The hop amounts and expiries of a route that delivers `msat` with the final CLTV delta
+    /// `last`. `safe` covers the highest inbound fee of any parallel channel that a node may use.
+    /// `None` if a hop is disabled or the amount is outside its HTLC limits.
     #[must_use]
     pub fn price(&self, ways: &[u32], msat: u64, last: u32, safe: bool) -> Option<Vec<Hop>> {
         self.price_with_extras(ways, msat, last, safe, &[])
     }
 
-    /// The same, where the node that sends hop `i` gets `extras_msat[i]` on top of its fee.
+    /// Like [`Self::price`], but the sender of hop `i` gets `extras_msat[i]` on top of its fee.
     #[must_use]
     pub fn price_with_extras(
         &self,
@@ -296,7 +294,7 @@ impl Map {
         self.price_by(ways, msat, last, inbound, extras_msat)
     }
 
-    /// The same, with the inbound fee that `inbound` gives for each direction.
+    /// Like [`Self::price_with_extras`], but `inbound` supplies each direction's inbound fee.
     #[must_use]
     pub fn price_by(
         &self,
@@ -318,7 +316,7 @@ impl Map {
                 delta = delta.checked_add(out.policy.delta)?;
             }
             let range = arc.policy.min_msat..=arc.policy.max_msat;
-            // Our own channels' limits are the peer's business and known as what can be sent.
+            // Our own policy does not limit the first hop; the channel's sendable amount does.
             if arc.from != self.me && (arc.policy.disabled || !range.contains(&amount_msat)) {
                 return None;
             }
@@ -360,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn every_node_between_gets_what_it_asks_and_we_charge_nothing() {
+    fn only_intermediate_nodes_charge_fees() {
         let hops = ring(0).price(&[0, 2, 5], 100_000_000, 30, true).unwrap();
         let amounts: Vec<u64> = hops.iter().map(|hop| hop.amount_msat).collect();
         assert_eq!(amounts, [100_016_000, 100_005_000, 100_000_000]);
@@ -369,12 +367,12 @@ mod tests {
     }
 
     #[test]
-    fn an_inbound_discount_lowers_a_fee_and_never_below_nothing() {
+    fn an_inbound_discount_lowers_a_fee_but_not_below_zero() {
         let paid = |inbound| {
             let hops = ring(inbound).price(&[0, 2, 5], 100_000_000, 30, true).unwrap();
             hops[0].amount_msat - hops[1].amount_msat
         };
-        // 100,005,000 msat leave node 2, which asks 11,000 for it.
+        // Node 2 forwards 100,005,000 msat, and charges 11,000 msat.
         assert_eq!(paid(0), 11_000);
         assert_eq!(paid(-60), 11_000 - 6_000);
         assert_eq!(paid(-500), 0);

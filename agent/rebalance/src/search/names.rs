@@ -9,12 +9,12 @@ use crate::search::graph::Key;
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Fewer digits of a key are taken for a name.
+/// The minimum number of hex digits in a key prefix; shorter input matches only aliases.
 const KEY_DIGITS: usize = 6;
-/// Names listed in a refusal.
+/// The maximum number of nodes listed in an error message.
 const LISTED: usize = 12;
 
-/// What a word stands for.
+/// The channel or node that a name resolves to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Named {
     /// One channel.
@@ -32,15 +32,15 @@ pub fn hex(key: &Key) -> String {
 /// The error for a name that matches no channel or node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Miss {
-    /// It identifies a channel or node that is not among the candidates, such as a closed channel.
+    /// The name identifies a channel or node that is no candidate, such as a closed channel.
     Gone,
     /// Nothing is known by that name: a typo, or a node that has changed its alias.
     Unknown,
-    /// Several match.
+    /// Several nodes match the name.
     Ambiguous,
 }
 
-/// A word that resolves to nothing, with the message for the operator.
+/// A failure to resolve a name, with the message for the operator.
 #[derive(Clone, Debug)]
 pub(crate) struct Unresolved {
     pub(crate) miss: Miss,
@@ -57,7 +57,7 @@ fn is_hex(text: &str, digits: usize) -> bool {
     text.len() == digits && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-/// Whether a word has the form `txid:index`.
+/// Whether `word` has the form `txid:index`.
 pub(crate) fn is_channel_point(word: &str) -> bool {
     let parts = word.trim().split_once(':');
     parts.is_some_and(|(txid, index)| is_hex(txid, 64) && index.parse::<u32>().is_ok())
@@ -74,17 +74,17 @@ pub struct Names {
 }
 
 impl Names {
-    /// From the graph, and from our channels where the graph has none.
+    /// Collects node aliases from the graph, falling back to the peer names of our channels.
     #[must_use]
     pub fn new(graph: &[(Key, String)], channels: &[Channel]) -> Self {
         let peers = channels.iter().map(|channel| (channel.peer, channel.name.clone()));
         let all = peers.chain(graph.iter().cloned()).filter(|(_, name)| !name.trim().is_empty());
-        // Names are chosen by strangers, and end on terminals and in logs.
+        // Aliases are untrusted input, and are written to terminals and logs.
         let nodes = all.map(|(key, name)| (key, debal_text::visible(&name).into_owned())).collect();
         Self { nodes, ..Self::default() }
     }
 
-    /// Also knows these channels by their alias ids and channel points.
+    /// Adds the alias ids and channel points of these channels.
     #[must_use]
     pub fn with_aliases(mut self, channels: &[ChannelAliases]) -> Self {
         for channel in channels {
@@ -107,18 +107,18 @@ impl Names {
         self.nodes.get(key).cloned().unwrap_or_else(|| hex(key).chars().take(10).collect())
     }
 
-    /// What a word names among these nodes and channels.
+    /// Resolves the name `word` among these nodes and channel ids.
     ///
     /// # Errors
-    /// Nothing has that name, or several have.
+    /// The name is unknown or ambiguous.
     pub fn find(&self, word: &str, nodes: &BTreeSet<Key>, ids: &[u64]) -> Result<Named, Failure> {
         Ok(self.resolve(word, nodes, ids)?)
     }
 
-    /// The ids of those of our channels that a word names: one channel, or all with one peer.
+    /// The ids of our channels that `word` names: one channel, or all channels with one peer.
     ///
     /// # Errors
-    /// Nothing has that name, or several have.
+    /// The name is unknown or ambiguous.
     pub fn channels(&self, word: &str, own: &[Channel]) -> Result<Vec<u64>, Failure> {
         Ok(self.resolve_own(word, own)?)
     }
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn no_word_selects_a_node_that_was_not_meant() {
+    fn no_name_selects_an_unintended_node() {
         let closed_point = format!("{}:0", "ab".repeat(32));
         for (word, miss) in [
             ("LOOP", Miss::Unknown),

@@ -27,7 +27,7 @@ pub struct Options {
     pub max_source_rate: Option<u64>,
     /// Only channels on which we charge at least this rate are targets, in ppm.
     pub min_target_rate: Option<u64>,
-    /// Most channels of a route, our own two included.
+    /// The maximum number of channels in a route, our own two included.
     pub max_hops: Option<usize>,
     /// Fee limit as a share of the target channel's own fee rate, in ppm of that rate.
     pub fee_ratio_ppm: Option<u64>,

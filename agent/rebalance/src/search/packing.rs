@@ -1,40 +1,40 @@
-//! The best use of ways around that share channels: a small linear program, solved by the simplex
-//! method on a dictionary.
+//! The best allocation of amounts to routes that share channels: a small linear program, solved by
+//! the simplex method in dictionary form.
 //!
-//! It works with floats and is only advice on what to try next: it must never decide what is paid.
+//! The floating-point solution only ranks attempts, and must never be used to price a payment.
 
-/// Below this a figure counts as nothing.
+/// Values below this count as zero.
 const EPSILON: f64 = 1e-7;
 
-/// What uses what: each column is a way around, each row a limit.
+/// A packing linear program: each column is a route, and each row a liquidity limit.
 #[derive(Clone, Debug, Default)]
 pub struct Packing {
-    /// What a unit of each column is worth.
+    /// The objective coefficients: the value of one unit of each column.
     pub values: Vec<f64>,
-    /// By column: the rows it uses, and how much of them.
+    /// The sparse constraint matrix: the (row, coefficient) pairs of each column.
     pub uses: Vec<Vec<(u32, f64)>>,
 }
 
-/// The best packing for some limits.
+/// The optimal solution for one set of limits.
 #[derive(Clone, Debug, Default)]
 pub struct Best {
-    /// What all of it is worth.
+    /// The objective value.
     pub worth: f64,
-    /// How much of each column.
+    /// The amount allocated to each column.
     pub amounts: Vec<f64>,
-    /// What forcing in one more unit of a column would lose.
+    /// The reduced cost of each column: the objective value lost by forcing in one unit.
     pub regrets: Vec<f64>,
 }
 
 impl Packing {
-    /// Solves for these limits, which are not below zero. It ends after a number of steps that is
-    /// ample in practice; the packing is possible then too.
+    /// Solves for these non-negative limits. The number of pivots has a generous cap; a solution
+    /// that reaches the cap is still feasible.
     #[must_use]
     pub fn solve(&self, limits: &[f64]) -> Best {
         self.solver(limits.len()).solve(limits)
     }
 
-    /// Gets ready to solve for many sets of so many limits.
+    /// Builds a solver that can be reused for many sets of `rows` limits.
     pub(crate) fn solver(&self, rows: usize) -> Solver<'_> {
         let mut users = vec![Vec::new(); rows];
         for (column, uses) in self.uses.iter().enumerate().take(self.values.len()) {
@@ -48,10 +48,10 @@ impl Packing {
     }
 }
 
-/// A packing that can also be read by rows.
+/// A [`Packing`] with its constraint matrix also indexed by row.
 pub(crate) struct Solver<'a> {
     packing: &'a Packing,
-    /// By row: the columns that use it, and how much of it.
+    /// The (column, coefficient) pairs of each row.
     users: Vec<Vec<(usize, f64)>>,
 }
 
@@ -65,7 +65,7 @@ impl Solver<'_> {
             table.rates(column, &mut rates);
             let Some((variable, step)) = table.leaving(column, &rates) else { break };
             table.advance(column, step, &rates);
-            if table.turn(variable, column, step).is_none() {
+            if table.pivot(variable, column, step).is_none() {
                 break;
             }
         }
@@ -77,25 +77,25 @@ impl Solver<'_> {
     }
 }
 
-/// A way around that is in use, with its row of the dictionary.
-struct Used {
-    way: usize,
+/// A route in the basis, with its row of the simplex dictionary.
+struct BasicRoute {
+    route: usize,
     amount: f64,
     cells: Vec<f64>,
 }
 
-/// Variables below the number of columns are ways around, those from there on are what a limit has
-/// left. Of hundreds of limits few ever bind, so only ways in use have a row; that of a limit is
-/// worked out from them when it is reached.
+/// The simplex dictionary. The first variables are the routes, and the rest are the limits' slacks.
+/// Few of the hundreds of limits ever bind, so only basic routes have a stored row; a slack's row
+/// is derived from these when its limit binds.
 struct Table<'a> {
     solver: &'a Solver<'a>,
-    used: Vec<Used>,
+    used: Vec<BasicRoute>,
     left: Vec<f64>,
     gains: Vec<f64>,
     worth: f64,
-    /// By column of the dictionary: its variable.
+    /// The nonbasic variable of each dictionary column.
     free: Vec<usize>,
-    /// By way around: its column, unless it is in use.
+    /// The dictionary column of each route; `None` if the route is basic.
     columns: Vec<Option<usize>>,
 }
 
@@ -138,9 +138,9 @@ impl<'a> Table<'a> {
     fn rates(&self, column: usize, rates: &mut [f64]) {
         rates.fill(0.0);
         let own = self.free.get(column).map(|variable| (*variable, 1.0));
-        let others = self.used.iter().map(|used| (used.way, -at(&used.cells, column)));
-        for (way, factor) in others.chain(own).filter(|(_, factor)| *factor != 0.0) {
-            for (row, part) in self.solver.uses(way) {
+        let others = self.used.iter().map(|used| (used.route, -at(&used.cells, column)));
+        for (route, factor) in others.chain(own).filter(|(_, factor)| *factor != 0.0) {
+            for (row, part) in self.solver.uses(route) {
                 if let Some(rate) = rates.get_mut(*row as usize) {
                     *rate += factor * part;
                 }
@@ -148,7 +148,7 @@ impl<'a> Table<'a> {
         }
     }
 
-    /// The variable that is used up first, and after how many units.
+    /// The ratio test: the basic variable that reaches zero first, and the step size.
     fn leaving(&self, column: usize, rates: &[f64]) -> Option<(usize, f64)> {
         let mut best: Option<(usize, f64)> = None;
         let mut offer = |variable: usize, left: f64, rate: f64| {
@@ -156,7 +156,7 @@ impl<'a> Table<'a> {
                 best = Some((variable, left / rate));
             }
         };
-        self.used.iter().for_each(|used| offer(used.way, used.amount, at(&used.cells, column)));
+        self.used.iter().for_each(|used| offer(used.route, used.amount, at(&used.cells, column)));
         for (row, (left, rate)) in self.left.iter().zip(rates).enumerate() {
             offer(self.free.len() + row, *left, *rate);
         }
@@ -175,23 +175,23 @@ impl<'a> Table<'a> {
 
     /// Takes a basic variable's row out of the dictionary.
     fn take_row(&mut self, variable: usize) -> Option<Vec<f64>> {
-        let place = |way: usize| self.used.iter().position(|used| used.way == way);
+        let place = |route: usize| self.used.iter().position(|used| used.route == route);
         let Some(row) = variable.checked_sub(self.free.len()) else {
             let place = place(variable)?;
             return Some(self.used.swap_remove(place).cells);
         };
         let mut cells = vec![0.0; self.free.len()];
-        for (way, part) in self.solver.users.get(row)? {
-            match self.columns.get(*way)? {
+        for (route, part) in self.solver.users.get(row)? {
+            match self.columns.get(*route)? {
                 Some(column) => *cells.get_mut(*column)? += part,
-                None => subtract(&mut cells, *part, &self.used.get(place(*way)?)?.cells),
+                None => subtract(&mut cells, *part, &self.used.get(place(*route)?)?.cells),
             }
         }
         Some(cells)
     }
 
-    /// Exchanges a basic variable with a free one.
-    fn turn(&mut self, variable: usize, column: usize, amount: f64) -> Option<()> {
+    /// Exchanges a basic variable with a nonbasic one.
+    fn pivot(&mut self, variable: usize, column: usize, amount: f64) -> Option<()> {
         let mut cells = self.take_row(variable)?;
         let scale = std::mem::replace(cells.get_mut(column)?, 1.0).recip();
         cells.iter_mut().for_each(|cell| *cell *= scale);
@@ -199,13 +199,13 @@ impl<'a> Table<'a> {
             let factor = std::mem::take(row.get_mut(column)?);
             subtract(row, factor, &cells);
         }
-        let way = std::mem::replace(self.free.get_mut(column)?, variable);
+        let route = std::mem::replace(self.free.get_mut(column)?, variable);
         if let Some(place) = self.columns.get_mut(variable) {
             *place = Some(column);
         }
-        if let Some(place) = self.columns.get_mut(way) {
+        if let Some(place) = self.columns.get_mut(route) {
             *place = None;
-            self.used.push(Used { way, amount, cells });
+            self.used.push(BasicRoute { route, amount, cells });
         }
         Some(())
     }
@@ -213,7 +213,7 @@ impl<'a> Table<'a> {
     fn read(self) -> Best {
         let mut amounts = vec![0.0; self.free.len()];
         for used in &self.used {
-            if let Some(amount) = amounts.get_mut(used.way) {
+            if let Some(amount) = amounts.get_mut(used.route) {
                 *amount = used.amount;
             }
         }
@@ -227,20 +227,20 @@ impl<'a> Table<'a> {
 mod tests {
     use super::*;
 
-    /// Two ways share a channel of 10; the first also needs one of 4.
+    /// Two routes share a channel with liquidity 10; the first also needs one with liquidity 4.
     fn shared(values: [f64; 2]) -> Best {
         let uses = vec![vec![(0, 1.0), (1, 1.0)], vec![(0, 1.0)]];
         Packing { values: values.to_vec(), uses }.solve(&[10.0, 4.0])
     }
 
     #[test]
-    fn the_better_way_is_filled_first_and_the_rest_goes_the_other() {
+    fn the_better_route_is_filled_first() {
         let best = shared([3.0, 2.0]);
         assert_eq!((best.worth, best.amounts), (24.0, vec![4.0, 6.0]));
     }
 
     #[test]
-    fn the_best_way_is_given_up_where_it_blocks_two_others() {
+    fn the_best_route_is_unused_if_it_blocks_two_others() {
         let uses = vec![vec![(0, 1.0), (1, 1.0)], vec![(0, 1.0)], vec![(1, 1.0)]];
         let best = Packing { values: vec![3.0, 2.0, 2.0], uses }.solve(&[5.0, 7.0]);
         assert_eq!((best.worth, best.amounts), (24.0, vec![0.0, 5.0, 7.0]));
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_way_that_is_worse_says_what_it_would_lose() {
+    fn a_worse_route_has_a_reduced_cost() {
         let best = shared([1.5, 2.0]);
         assert_eq!((best.worth, best.amounts), (20.0, vec![0.0, 10.0]));
         assert_eq!(best.regrets, [0.5, 0.0]);

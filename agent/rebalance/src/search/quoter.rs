@@ -1,4 +1,4 @@
-//! Many dry runs on one reading of the node.
+//! Repeated dry runs on one snapshot of the node.
 //!
 //! On the public graph, indexing it and running the GNN take several times longer than a search.
 //! So the index is built once per [`Quoter`], and the GNN runs once per set of balances.
@@ -23,7 +23,8 @@ pub struct RoutingHistory {
 }
 
 impl RoutingHistory {
-    /// Reads it from the directory `state`. It is only advice, so an unreadable one is empty.
+    /// Reads the history from the directory `state`. It is advisory, so a read error leaves it
+    /// empty.
     #[must_use]
     pub fn read(state: Option<&Path>, node: &Info) -> Self {
         let Some(state) = state else { return Self::default() };

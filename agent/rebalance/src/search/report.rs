@@ -1,6 +1,6 @@
-//! What a run did, channel by channel, and what stands in the way of the rest.
+//! The report of a run: the amount moved in each channel, and the reason for any shortfall.
 //!
-//! It must never leave a channel without a reason, nor a reason without a figure to change.
+//! Every shortfall must have a reason, and every reason must name a value to change.
 
 mod reason;
 
@@ -18,95 +18,95 @@ use reason::Reasons;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// Why a channel did not get all it was meant to.
+/// The reason that a channel did not move its requested amount.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Reason {
-    /// Stable name.
+    /// A stable, machine-readable identifier.
     pub code: &'static str,
-    /// In plain words.
+    /// The explanation for the operator.
     pub text: String,
-    /// The highest fee that would open the next way, millionths.
+    /// The fee limit that the next cheapest route requires.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub needs_ppm: Option<u64>,
 }
 
-/// One channel.
+/// The result of a run for one source or target channel.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Row {
-    /// Its short id.
+    /// The short channel id.
     pub channel: String,
-    /// The other end's key.
+    /// The peer's public key, in hex.
     pub peer: String,
-    /// The other end's name.
+    /// The peer's alias, or a prefix of its key.
     pub name: String,
-    /// `pays` or `is paid`.
+    /// `pays` for a source channel, `is paid` for a target channel.
     pub role: &'static str,
-    /// All of it, sat.
+    /// The channel's capacity.
     pub capacity_sat: u64,
-    /// Ours before, sat.
+    /// The local balance before the run.
     pub local_sat: u64,
-    /// What would be right, sat.
+    /// The amount that the channel was to send or receive.
     pub wished_sat: u64,
-    /// What was moved, sat.
+    /// The amount that the channel sent or received, excluding fees.
     pub moved_sat: u64,
-    /// What stands in the way of the rest.
+    /// The reason for a shortfall, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<Reason>,
 }
 
-/// One payment.
+/// A payment attempt, as shown to the operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Payment {
-    /// So much.
+    /// The amount, excluding fees.
     pub sat: u64,
-    /// What it cost, or would have.
+    /// The routing fee, which is paid only on success.
     pub fee_msat: u64,
-    /// The same in millionths.
+    /// The routing fee relative to the amount.
     pub ppm: u64,
-    /// The nodes on the way, by name.
+    /// The aliases of the route's intermediate nodes.
     pub via: Vec<String>,
-    /// The channels on the way.
+    /// The short channel ids of the route.
     pub channels: Vec<String>,
-    /// `paid`, or what went wrong.
+    /// `paid`, or a description of the failure.
     pub outcome: String,
-    /// Since the run began, milliseconds.
+    /// The time from the start of the run to the attempt's result.
     pub at_ms: u64,
 }
 
-/// A run.
+/// The totals, channels and payments of a rebalance run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Report {
     /// Our node's key.
     pub node: String,
-    /// Whether anything was sent at all.
+    /// Whether the payments were only planned, and none was sent.
     pub dry_run: bool,
-    /// What would be right, sat.
+    /// The requested total amount.
     pub wished_sat: u64,
-    /// What was moved, sat.
+    /// The total amount of the successful payments.
     pub moved_sat: u64,
-    /// What it cost.
+    /// The total routing fees of the successful payments.
     pub fee_msat: u64,
-    /// The same in millionths.
+    /// The total fees relative to the amount moved.
     pub ppm: u64,
-    /// HTLCs that left.
+    /// The number of payment attempts.
     pub htlcs: usize,
-    /// Payments of an earlier run that were ended.
+    /// The number of an earlier run's pending payments that were resolved first.
     pub ended_before: usize,
-    /// How long it took, milliseconds.
+    /// The duration of the run.
     pub took_ms: u64,
-    /// Channels that had a part in it.
+    /// The source and target channels.
     pub channels: Vec<Row>,
-    /// Payments in the order of their ends.
+    /// The payment attempts, in order of completion.
     pub payments: Vec<Payment>,
 }
 
-/// A run in typed values, for callers that decide by it.
+/// The result of a run in typed values, for callers that act on it.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct RunResult {
     /// The totals, and the text for operators.
     pub report: Report,
-    /// The payments, in the order of their ends.
+    /// The payment attempts, in order of completion.
     pub attempts: Vec<Attempt>,
     /// By channel: the reason that it took no part, or as a target received less than requested.
     pub shortfalls: BTreeMap<u64, Shortfall>,
@@ -119,9 +119,9 @@ pub struct RunResult {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Attempt {
-    /// The channel that it left by.
+    /// The short channel id of the source channel.
     pub source: u64,
-    /// Its amount, fee and outcome.
+    /// The route, amount, fee and outcome.
     pub payment: Try,
 }
 
@@ -141,7 +141,7 @@ impl From<Reason> for Shortfall {
     }
 }
 
-/// Fee in millionths of the amount.
+/// The fee in ppm of the amount, rounded down.
 #[must_use]
 pub fn ppm(fee_msat: u64, sat: u64) -> u64 {
     let part = u128::from(fee_msat) * 1_000 / u128::from(sat.max(1));
@@ -172,7 +172,7 @@ fn outcome(map: &crate::search::graph::Map, names: &Names, one: &Try) -> String 
     }
 }
 
-/// A payment with names.
+/// Describes a payment attempt with node aliases and short channel ids.
 #[must_use]
 pub fn payment(map: &crate::search::graph::Map, names: &Names, one: &Try) -> Payment {
     let arcs = || one.ways.iter().filter_map(|way| map.arc(*way));
@@ -188,7 +188,7 @@ pub fn payment(map: &crate::search::graph::Map, names: &Names, one: &Try) -> Pay
     }
 }
 
-/// Sets a run out for people and programs.
+/// Builds the report of a run. `broke` is true if a fee budget was exhausted.
 #[must_use]
 pub fn report(
     (read, ask): (&Read, &Ask),

@@ -1,4 +1,4 @@
-//! A rebalance in typed values. The words of an [`Ask`] resolve to one.
+//! A rebalance request in typed values, as obtained by resolving the names in an [`Ask`].
 
 use crate::failure::Failure;
 use crate::search::graph::Key;
@@ -65,11 +65,11 @@ impl Goal {
     }
 }
 
-/// Receives a message for each word or channel that is skipped.
+/// Receives a message for each name or channel that is skipped.
 pub(crate) type Note<'a> = &'a mut dyn FnMut(&str);
 
 impl Ask {
-    /// A share is that of the sources if only sources are named.
+    /// The request's goal. A percentage applies to the sources if only sources are named.
     pub(crate) fn goal(&self) -> Goal {
         let named = |words: &[String]| words.iter().any(|word| !word.starts_with('!'));
         match self.aim {
@@ -91,7 +91,8 @@ impl Ask {
 }
 
 impl Read {
-    /// Closed channels are skipped, unless no named channel is left: that would select them all.
+    /// Resolves names among our own channels. Closed channels are skipped, but it is an error if no
+    /// named channel remains, because an empty selection means all channels.
     fn resolve_own(&self, words: &[String], note: Note<'_>) -> Result<Selection, Failure> {
         let mut selection = Selection::default();
         let mut skipped = Vec::new();
@@ -108,7 +109,7 @@ impl Read {
         selection.after_skipping(&skipped, note)
     }
 
-    /// Resolves words among all nodes and channels of the graph.
+    /// Resolves names among all nodes and channels of the graph.
     pub(crate) fn resolve_any(
         &self,
         words: &[String],

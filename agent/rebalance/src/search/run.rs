@@ -1,6 +1,6 @@
-//! One command from its first question to its report.
+//! Runs one rebalance, from querying the node to the report.
 //!
-//! It must never begin anything new before the payments of an earlier run are looked after.
+//! The pending payments of an earlier run must be recovered before any new payment is sent.
 
 use super::RunNode;
 use crate::engine::journal::{Journal, JournalError, Seen, learned};
@@ -15,27 +15,27 @@ use crate::search::options::Options;
 use crate::search::report::{RunOutcome, RunResult, StopReason, describe};
 use crate::search::request::{Note, Request};
 use crate::search::selection::Weights;
-use crate::search::session::{Budget, Rules, Session, Start, TRIES, Try};
+use crate::search::session::{Budget, MAX_ATTEMPTS, Rules, Session, Start, Try};
 use crate::search::targets::{Ask, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
 
 /// Payments that a dry run lists at most.
-const SHOWN: usize = 30;
+const MAX_DRY_RUN_PAYMENTS: usize = 30;
 /// Unless the operator sets a minimum payment, a channel's HTLC limit can lower it this far.
 const LOWEST_SAT: u64 = 10_000;
 
-/// How it is done.
+/// The execution settings of a run.
 #[derive(Clone, Debug, Default)]
 pub struct Terms {
-    /// What it may cost.
+    /// The fee budget.
     pub budget: Budget,
-    /// Shows what would be done and sends nothing.
+    /// Plans the payments without sending them.
     pub dry_run: bool,
-    /// Where the state of all nodes is kept; nothing for nowhere.
+    /// The state directory, shared by all nodes; `None` disables persistence.
     pub state: Option<PathBuf>,
-    /// What counts how much.
+    /// The tuning parameters of route selection.
     pub weights: Weights,
 }
 
@@ -87,21 +87,21 @@ impl From<RunError> for Failure {
     }
 }
 
-/// Unix seconds.
+/// The current time, in Unix seconds.
 pub(crate) fn unix_s() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
-/// Where one node's state is.
+/// A node's subdirectory of the state directory.
 pub(crate) fn place_of(state: &Path, info: &crate::engine::node::Info) -> PathBuf {
     let short: String = hex(&info.key).chars().take(16).collect();
     state.join("rebalance").join(short)
 }
 
-/// Ends what an earlier run left open, and nothing else: for a program that just started.
+/// Resolves an earlier run's pending payments without sending new ones. For use at startup.
 ///
 /// # Errors
-/// The node, the state directory, or another run that is under way.
+/// The node or the state directory is unavailable, or another run is in progress.
 pub async fn end_open(node: &dyn Payer, state: &Path) -> Result<usize, Failure> {
     let info = node.info().await.map_err(RunError::from)?;
     let mut journal =
@@ -128,7 +128,8 @@ pub fn fees_since(
     Journal::try_snapshot(&crate::engine::moves::place(state, node))?.fees_since(since_s, now_s)
 }
 
-/// Rebalances, or plans the payments of a dry run. Findings fade and budgets count by `now_s`.
+/// Rebalances, or plans the payments of a dry run. `now_s` is the Unix time used for the decay of
+/// liquidity bounds and for the daily budget.
 ///
 /// # Errors
 /// [`RunError`].
@@ -143,7 +144,8 @@ pub async fn execute(
     run.search(node, (request, terms, options), &mut |_, _, _| {}, &mut |_| {}).await
 }
 
-/// Resolves the words and runs them. Also returns the reading of the node before the run.
+/// Resolves the channel and node names in `ask`, and rebalances. Also returns the snapshot of the
+/// node from before the run.
 ///
 /// # Errors
 /// Those of [`execute`], or a name that matches no channel or node.
@@ -151,13 +153,13 @@ pub async fn execute_ask(
     node: RunNode<'_>,
     (ask, terms, options): (&Ask, &Terms, &Options),
     now_s: u64,
-    tell: &mut dyn FnMut(&Map, &Names, &Try),
+    on_attempt: &mut dyn FnMut(&Map, &Names, &Try),
     note: Note<'_>,
 ) -> Result<(RunResult, Read), Failure> {
     let mut run = unless_stopped(options, Run::prepare(node, terms, options, now_s)).await?;
     unless_stopped(options, run.read_channel_points(node, &ask.avoid)).await?;
     let request = ask.resolve(&run.read, note)?;
-    let result = run.search(node, (&request, terms, options), tell, note).await?;
+    let result = run.search(node, (&request, terms, options), on_attempt, note).await?;
     Ok((result, run.read))
 }
 
@@ -181,7 +183,7 @@ struct Run {
 }
 
 impl Run {
-    /// Opens the journal, ends what an earlier run left open, and reads the node.
+    /// Opens the journal, resolves an earlier run's pending payments, and queries the node.
     async fn prepare(
         node: RunNode<'_>,
         terms: &Terms,
@@ -209,7 +211,8 @@ impl Run {
         })
     }
 
-    /// Only an avoid list can name other nodes' channels, and their points cost a second graph.
+    /// Loads other nodes' channel points, but only if `avoid` names one, because that takes a
+    /// second graph query.
     async fn read_channel_points(
         &mut self,
         node: RunNode<'_>,
@@ -232,11 +235,11 @@ impl Run {
         &mut self,
         node: RunNode<'_>,
         request: (&Request, &Terms, &Options),
-        tell: &mut dyn FnMut(&Map, &Names, &Try),
+        on_attempt: &mut dyn FnMut(&Map, &Names, &Try),
         note: Note<'_>,
     ) -> Result<RunResult, RunError> {
         let state = (&mut self.journal, &mut self.read);
-        let mut result = search(Some(node), state, request, tell, note).await?;
+        let mut result = search(Some(node), state, request, on_attempt, note).await?;
         result.report.ended_before = self.ended_before;
         result.report.took_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
         Ok(result)
@@ -249,12 +252,12 @@ fn arcs_of(map: &Map, [from, to]: [crate::search::graph::Key; 2]) -> impl Iterat
     entering.filter(move |number| map.arc(*number).is_some_and(|arc| map.key(arc.from) == from))
 }
 
-/// Pays or plans on a reading of the node. A dry run needs no `node`.
+/// Pays or plans from a snapshot of the node. A dry run needs no `node`.
 pub(crate) async fn search(
     node: Option<RunNode<'_>>,
     (journal, read): (&mut Journal, &mut Read),
     (request, terms, options): (&Request, &Terms, &Options),
-    tell: &mut dyn FnMut(&Map, &Names, &Try),
+    on_attempt: &mut dyn FnMut(&Map, &Names, &Try),
     note: Note<'_>,
 ) -> Result<RunResult, RunError> {
     let places = read.places_with(request, options, note).map_err(RunError::Request)?;
@@ -264,7 +267,7 @@ pub(crate) async fn search(
     wish.least_sat = options.min_payment_sat().unwrap_or(wish.least_sat);
     let fees = FeeLimits::new(read, &places, options);
     let start = Start {
-        // Lent to the session, because a copy of the public graph costs more than a search.
+        // Moved into the session and back: a copy of the public graph costs more than a search.
         map: std::mem::take(&mut read.map),
         beliefs: read.beliefs.clone(),
         wish,
@@ -283,7 +286,7 @@ pub(crate) async fn search(
         label: options.label.clone(),
         arrival_ceiling_sat: options.arrival_ceiling_sat,
     };
-    let mut each = |map: &Map, one: &Try| tell(map, &read.names, one);
+    let mut each = |map: &Map, one: &Try| on_attempt(map, &read.names, one);
     let mut session = Session::on(node, journal, &mut each, start).with_rules(rules.clone());
     let cut = drive(&mut session, terms.dry_run).await.map_err(RunError::Aborted)?;
     let (ended_s, given_up) = (session.now_s(), session.given_up().clone());
@@ -300,15 +303,15 @@ pub(crate) async fn search(
     Ok(result)
 }
 
-/// Pays or plans until the session is done, and tells whether it ended early.
+/// Pays or plans until the session is done. Returns the reason if it ended early.
 async fn drive(
     session: &mut Session<'_>,
     dry_run: bool,
 ) -> Result<Option<StopReason>, JournalError> {
     if dry_run {
         while let Some(ready) = session.next_payment() {
-            if session.tries.len() >= SHOWN {
-                return Ok(Some(StopReason::Listed(SHOWN)));
+            if session.tries.len() >= MAX_DRY_RUN_PAYMENTS {
+                return Ok(Some(StopReason::Listed(MAX_DRY_RUN_PAYMENTS)));
             }
             session.suppose(&ready);
         }
@@ -318,10 +321,10 @@ async fn drive(
     if session.was_stopped() {
         return Ok(Some(StopReason::Interrupted));
     }
-    Ok((session.tries.len() >= TRIES).then_some(StopReason::Attempts(TRIES)))
+    Ok((session.tries.len() >= MAX_ATTEMPTS).then_some(StopReason::Attempts(MAX_ATTEMPTS)))
 }
 
-/// Asks the node for everything at once.
+/// Queries the node's channels, aliases and graph concurrently, then imports its hop results.
 pub(crate) async fn read(
     node: RunNode<'_>,
     info: crate::engine::node::Info,
@@ -340,7 +343,7 @@ pub(crate) async fn read(
     Ok(read)
 }
 
-/// Where state is kept unless somebody says.
+/// The default state directory: `$DEBAL_STATE_DIR`, or `debal` in the XDG state directory.
 #[must_use]
 pub fn usual_state() -> PathBuf {
     let named =

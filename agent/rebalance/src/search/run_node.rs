@@ -30,7 +30,7 @@ impl<'a> RunNode<'a> {
         Self { payer: PayerRef::new(payer), graph_source: None }
     }
 
-    /// Takes the graph from `source` instead.
+    /// Takes the graph from `source` instead of the node.
     #[must_use]
     pub const fn with_graph(self, source: &'a dyn GraphSource) -> Self {
         Self { graph_source: Some(source), ..self }

@@ -1,9 +1,9 @@
-//! What to try next: which way around, and how much.
+//! Chooses the route and amount of the next payment.
 //!
-//! Nobody knows what other channels carry. So many networks are drawn that all fit what is known;
-//! in each one the best use of all ways together is worked out. What is tried is the amount on the
-//! way that brings most on average, less what it would spoil for the others. It must never decide
-//! by itself that money moves: an amount from here is priced and checked before it is sent.
+//! Remote balances are unknown, so they are sampled from the liquidity estimates, and the best
+//! allocation to all routes is solved for each sample. The chosen payment has the highest mean
+//! gain, net of its opportunity cost to other routes. The choice is only advice: each payment must
+//! be priced and checked before it is sent.
 
 use crate::search::amounts::{Beginning, Limits, begin};
 use crate::search::estimator::Beliefs;
@@ -13,37 +13,38 @@ use crate::search::packing::{Best, Packing, Solver};
 use crate::search::routes::Route;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Ways whose spoils are worked out exactly.
+/// The number of routes whose opportunity cost is computed exactly.
 const FINALISTS: usize = 4;
-/// Ways whose best amount is worked out.
+/// The number of routes whose best amount is computed.
 const SHORTLIST: usize = 8;
-/// An HTLC has to bring this part of all that the run can hope for.
-const PRICE_OF_ALL: f64 = 0.005;
-/// After so many HTLCs to one channel the next has to bring a hundredth of what it lacks, and more
-/// from there on: a large graph always has another way that may carry a crumb.
+/// The floor on the usual attempt cost, as a share of the run's expected total amount.
+const MIN_ATTEMPT_COST_SHARE: f64 = 0.005;
+/// After this many attempts to one target, the next must be expected to move 1 % of its remaining
+/// amount. The threshold grows quadratically, as a large graph always has another marginal route.
 const PATIENCE: f64 = 30.0;
-/// Ways looked at together; the cheapest are kept.
-const POOL: usize = 400;
-/// The shares of [`Weights::spoiled`] that are tried in turn, until a payment passes.
+/// The maximum number of routes compared; the best-ranked are kept.
+const MAX_CANDIDATES: usize = 400;
+/// The shares of [`Weights::spoiled`] that are tried in turn, until a payment has a net gain.
 const STRICTNESS: [f64; 3] = [1.0, 0.25, 0.0625];
 
-/// What counts how much. The usual figures were tuned on 200 random networks.
+/// The tuning parameters of route selection. The defaults were tuned on 200 random networks.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Weights {
-    /// Networks drawn.
+    /// The number of samples of the network's liquidity.
     pub drawn: usize,
-    /// A sat moved is worth so many times the highest fee: amounts first, then fees.
+    /// The value of a sat moved, as a multiple of the fee limit, so that amounts outweigh fees.
     pub worth: f64,
     /// The weight of the amount and the fee savings that a payment takes from other routes. It is
     /// high because a postponed payment is not lost, whereas an overpaid fee is.
     pub spoiled: f64,
-    /// An HTLC has to bring this part of what one has brought on average.
+    /// The attempt cost, which is the amount that an HTLC must be expected to move, as a share of
+    /// the mean amount per attempt.
     pub price: f64,
-    /// And never more than this part of all that the channel wants.
+    /// The cap on the attempt cost, as a share of the target's requested amount.
     pub price_most: f64,
-    /// Within that, at least so much, sat.
+    /// The minimum attempt cost in sat, subject to `price_most`.
     pub price_least: f64,
-    /// After so many HTLCs one more runs beside the others.
+    /// The number of completed attempts for each additional concurrent HTLC.
     pub wider: usize,
 }
 
@@ -61,65 +62,65 @@ impl Default for Weights {
     }
 }
 
-/// One of our channels, as a direction, and how much it may pay or be paid.
+/// A source or target channel, with the amounts that it may send or receive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct End {
-    /// The direction.
+    /// The channel direction, as an index into [`Map::arcs`].
     pub arc: u32,
-    /// At most this much, sat.
+    /// The maximum amount still to send or receive.
     pub most_sat: u64,
-    /// At least this much: less might arrive by a parallel channel that wants nothing.
+    /// The minimum payment: a smaller one might arrive over a parallel channel that is no target.
     pub least_sat: u64,
 }
 
-/// What is wanted.
+/// The channels, amounts and fee limit of a rebalance, as input to the search.
 #[derive(Clone, Debug, Default)]
 pub struct Wish {
-    /// Channels that pay.
+    /// The source channels.
     pub from: Vec<End>,
-    /// Channels that are paid.
+    /// The target channels.
     pub to: Vec<End>,
-    /// All channels together, sat.
+    /// The maximum total amount still to move.
     pub most_sat: u64,
-    /// Highest fee, millionths.
+    /// The fee limit.
     pub max_ppm: u64,
-    /// Smallest payment, sat, unless a smaller one ends the wish.
+    /// The minimum payment, unless a smaller one completes the amount.
     pub least_sat: u64,
 }
 
-/// Something to try.
+/// The route and amount chosen for a payment attempt.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Choice {
-    /// The way.
+    /// The route, as indices into [`Map::arcs`].
     pub ways: Vec<u32>,
-    /// So much arrives, sat.
+    /// The amount to deliver, excluding fees.
     pub sat: u64,
-    /// How likely it gets through, 0 to 1.
+    /// The success probability, from 0 to 1.
     pub chance: f64,
-    /// What trying this way brings on average, less what the HTLCs cost, sat.
+    /// The expected gain of trying this route, net of attempt and opportunity costs.
     pub yields_sat: f64,
 }
 
-/// What came before at one channel that is paid.
+/// The totals of a run's earlier attempts to one target.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Past {
-    /// Moved or under way, sat.
+    /// The amount settled or in flight.
     pub sat: u64,
-    /// HTLCs.
+    /// The number of attempts.
     pub tries: usize,
 }
 
-/// All that is weighed against each other.
+/// The candidate routes and liquidity samples from which the next payment is chosen.
 pub struct Board<'a> {
     weights: Weights,
     wish: &'a Wish,
     routes: Vec<&'a Route>,
     packing: Packing,
-    /// By drawn network: what each row carries.
+    /// By sample: the limit of each row of `packing`, in sat.
     drawn: Vec<Vec<f64>>,
-    /// By route: the rows it uses.
+    /// By route: the rows of `packing` that constrain it.
     rows: Vec<Vec<usize>>,
-    /// Directions in which an HTLC of ours is under way.
+    /// Directions in which an HTLC of ours is in flight.
     busy: BTreeSet<u32>,
     /// By route: the least amount that it takes within the fee limit, sat.
     smallest: Vec<u64>,
@@ -129,22 +130,22 @@ pub struct Board<'a> {
     largest: BTreeMap<u32, u64>,
 }
 
-/// What the node knows when it chooses.
+/// The node's view of the network when it chooses a payment.
 #[derive(Clone, Copy, Debug)]
 pub struct Sight<'a> {
-    /// The network.
+    /// The channel graph.
     pub map: &'a Map,
-    /// What it is believed to carry.
+    /// The liquidity estimates.
     pub beliefs: &'a Beliefs,
-    /// What our own HTLCs under way hold on each direction, sat.
+    /// The amount of our in-flight HTLCs in each direction, in sat.
     pub held: &'a BTreeMap<u32, u64>,
-    /// Unix seconds.
+    /// The current time, in Unix seconds.
     pub now_s: u64,
 }
 
 impl Sight<'_> {
-    /// What a direction carries, by drawn network.
-    fn carries(&self, number: u32, drawn: usize) -> Vec<f64> {
+    /// The amount that a direction can forward in each of `drawn` samples, in sat.
+    fn sample_liquidity(&self, number: u32, drawn: usize) -> Vec<f64> {
         let mut most = vec![0.0f64; drawn];
         for other in self.map.alike(number) {
             let Some(way) = self.map.arc(other).map(|arc| self.map.way(other, arc)) else {
@@ -152,29 +153,29 @@ impl Sight<'_> {
             };
             let quantile = self.beliefs.quantiles(way, self.now_s);
             for (most, part) in most.iter_mut().zip(parts(way.id, drawn)) {
-                // What one direction has, the other lacks.
+                // The two directions of a channel have complementary balances.
                 *most = most.max(quantile(if way.back { 1.0 - part } else { part }));
             }
         }
         let held = self.held.get(&number).copied().unwrap_or(0) as f64;
-        let at_once = self.at_once(number);
-        most.into_iter().map(|most| (most - held).max(0.0).min(at_once)).collect()
+        let max_htlc_sat = self.max_htlc_sat(number);
+        most.into_iter().map(|most| (most - held).max(0.0).min(max_htlc_sat)).collect()
     }
 
-    /// The largest HTLC that a direction takes, a little less for the fees that it carries, too.
-    fn at_once(&self, number: u32) -> f64 {
+    /// A direction's maximum HTLC in sat, less 1 % for the fees of later hops.
+    fn max_htlc_sat(&self, number: u32) -> f64 {
         self.map.arc(number).map_or(0.0, |arc| arc.policy.max_msat as f64 / 1_010.0)
     }
 }
 
 impl<'a> Board<'a> {
-    /// Sets out the ways.
+    /// Builds the linear program for `routes`, and samples the liquidity of their channels.
     #[must_use]
     pub fn new(sight: Sight<'_>, wish: &'a Wish, routes: &'a [Route], weights: Weights) -> Self {
-        let routes: Vec<&Route> = routes.iter().take(POOL).collect();
+        let routes: Vec<&Route> = routes.iter().take(MAX_CANDIDATES).collect();
         let arcs: BTreeSet<u32> = routes.iter().flat_map(|route| &route.ways).copied().collect();
         let row: BTreeMap<u32, usize> = arcs.iter().copied().zip(0..).collect();
-        // The last row is the wish as a whole.
+        // The last row limits the total amount.
         let all = row.len();
         let value = weights.worth * (wish.max_ppm.max(1) as f64);
         let mut packing = Packing::default();
@@ -197,10 +198,10 @@ impl<'a> Board<'a> {
                 Some(most_sat) => {
                     // The limit of one of our channels may be on all its HTLCs together.
                     let held = sight.held.get(arc).copied().unwrap_or(0) as f64;
-                    let room = (sight.at_once(*arc) - held).max(0.0);
+                    let room = (sight.max_htlc_sat(*arc) - held).max(0.0);
                     vec![room.min(*most_sat as f64); weights.drawn]
                 }
-                None => sight.carries(*arc, weights.drawn),
+                None => sight.sample_liquidity(*arc, weights.drawn),
             };
             drawn.iter_mut().zip(carries).for_each(|(limits, sat)| limits.push(sat));
         }
@@ -246,20 +247,21 @@ impl<'a> Board<'a> {
         self
     }
 
-    /// The amount on the way that brings most, if any is worth its HTLCs. `past` tells, by the
-    /// channel that was to be paid, what came before.
+    /// The route and amount with the highest expected gain; `None` if no attempt is worthwhile.
+    /// `past` holds the earlier attempts by target.
     #[must_use]
     pub fn choose(&self, past: &BTreeMap<u32, Past>) -> Option<Choice> {
         let solver = self.packing.solver(self.drawn.first()?.len());
         let best: Vec<Best> = self.drawn.iter().map(|limits| solver.solve(limits)).collect();
-        let prices = self.prices(past, &best);
-        // A second HTLC in a channel partly asks what the first is finding out; only a long search
-        // trades that for time.
+        let prices = self.attempt_costs(past, &best);
+        // Concurrent HTLCs in one channel yield overlapping information, so only a long run allows
+        // them, to save time.
         let tries: usize = past.values().map(|past| past.tries).sum();
         let apart = tries < self.weights.wider.saturating_mul(2);
         let pick = |care: f64| {
             let finalists = self.shortlist(&best, &prices, care, apart).into_iter().take(FINALISTS);
-            let exact = finalists.map(|(route, one)| self.weigh(&solver, route, one, &best, care));
+            let exact =
+                finalists.map(|(route, one)| self.evaluate(&solver, route, one, &best, care));
             let better = |a: Choice, b: Choice| if b.yields_sat > a.yields_sat { b } else { a };
             exact.reduce(better).filter(|choice| choice.yields_sat > 0.0)
         };
@@ -268,11 +270,11 @@ impl<'a> Board<'a> {
         STRICTNESS
             .into_iter()
             .find_map(|share| pick(self.weights.spoiled * share))
-            // Where no other way is worth an HTLC, nothing is left to be spoiled.
+            // If no other route is worth an HTLC, there is no opportunity cost.
             .or_else(|| if self.busy.is_empty() { pick(0.0) } else { None })
     }
 
-    /// The ways that promise most, each with its first amount; spoils count `care` times.
+    /// The most promising routes, each with its first amount. `care` weights the opportunity cost.
     fn shortlist(
         &self,
         best: &[Best],
@@ -283,9 +285,9 @@ impl<'a> Board<'a> {
         let mut hopes = Vec::new();
         for route in (0..self.routes.len()).filter(|route| !apart || self.is_clear(*route)) {
             let Some(limits) = self.limits(route, prices) else { continue };
-            let reach = self.reach(route).zip(best);
+            let reach = self.liquidity(route).zip(best);
             let reach: Vec<(f64, f64)> =
-                reach.map(|(most, best)| (most, self.part(route, best, care))).collect();
+                reach.map(|(most, best)| (most, self.net_value_share(route, best, care))).collect();
             let enough = reach.iter().filter(|(most, _)| *most >= limits.least);
             let hope: f64 = enough.map(|(most, part)| most * part).sum();
             if hope > limits.price * best.len() as f64 / 2.0 {
@@ -295,14 +297,18 @@ impl<'a> Board<'a> {
         hopes.sort_by(|a, b| b.0.total_cmp(&a.0));
         let begun = hopes.into_iter().filter_map(|(_, route, limits, mut reach)| {
             reach.sort_by(|a, b| a.0.total_cmp(&b.0));
-            reach.iter_mut().zip(self.spread(route)).for_each(|(drawn, sat)| drawn.0 = sat);
+            reach
+                .iter_mut()
+                .zip(self.liquidity_quantiles(route))
+                .for_each(|(drawn, sat)| drawn.0 = sat);
             let Beginning { mut sat, brings } = begin(&reach, limits)?;
-            // A crumb that is left would need an HTLC of its own.
-            let crumb = limits.whole - sat < limits.least.min(limits.whole / 10.0);
-            if crumb && reach.last().is_some_and(|(most, _)| *most >= limits.whole) {
+            // Include a small remainder, which would otherwise need an HTLC of its own.
+            let small_remainder = limits.whole - sat < limits.least.min(limits.whole / 10.0);
+            if small_remainder && reach.last().is_some_and(|(most, _)| *most >= limits.whole) {
                 sat = limits.whole;
             }
-            // The rest of a series may go by other ways: its first HTLC counts as much as all.
+            // Later payments may use other routes, so average the gains of the first HTLC and the
+            // whole series.
             let first: f64 = reach.iter().filter(|it| it.0 >= sat).map(|it| it.1 * sat).sum();
             Some((route, Beginning { sat, brings: brings.midpoint(first) }))
         });
@@ -311,20 +317,20 @@ impl<'a> Board<'a> {
         begun
     }
 
-    /// Whether no HTLC of ours is in the other nodes' channels on a way.
+    /// Whether none of our HTLCs is in flight on a route's intermediate channels.
     fn is_clear(&self, route: usize) -> bool {
         let ways = self.routes.get(route).map(|route| route.ways.as_slice());
         let Some([_, between @ .., _]) = ways else { return true };
         between.iter().all(|way| !self.busy.contains(way))
     }
 
-    /// What a way carries, ascending, over all combinations of its channels' draws: among many
-    /// ways, the best in a few drawn networks would often be merely the luckiest.
-    fn spread(&self, route: usize) -> Vec<f64> {
+    /// The ascending quantiles of a route's liquidity over all combinations of its channels'
+    /// samples. With the joint samples alone, sampling noise would often decide the best route.
+    fn liquidity_quantiles(&self, route: usize) -> Vec<f64> {
         let rows = self.rows.get(route).map_or(&[][..], Vec::as_slice);
         let count = self.drawn.len() as f64;
         let mut ends: Vec<(f64, usize)> = Vec::new();
-        let top = self.reach_most(rows);
+        let top = self.max_liquidity(rows);
         for (hop, row) in rows.iter().enumerate() {
             let each = self.drawn.iter().filter_map(|limits| limits.get(*row));
             ends.extend(each.filter(|sat| **sat < top).map(|sat| (*sat, hop)));
@@ -341,21 +347,23 @@ impl<'a> Board<'a> {
         spread
     }
 
-    /// What these rows carry at best.
-    fn reach_most(&self, rows: &[usize]) -> f64 {
+    /// The bottleneck of these rows in sat, with each at its highest sampled liquidity.
+    fn max_liquidity(&self, rows: &[usize]) -> f64 {
         let most = |row: &usize| {
             self.drawn.iter().filter_map(|limits| limits.get(*row)).copied().fold(0.0, f64::max)
         };
         rows.iter().map(most).fold(f64::MAX, f64::min)
     }
 
-    /// What an HTLC to each end has to bring, sat: where they bring much, little is not worth one.
-    fn prices(&self, past: &BTreeMap<u32, Past>, best: &[Best]) -> BTreeMap<u32, f64> {
+    /// The attempt cost by target: the amount in sat that an HTLC must be expected to move. It
+    /// grows with the run's expected total, so that a large run skips small payments.
+    fn attempt_costs(&self, past: &BTreeMap<u32, Past>, best: &[Best]) -> BTreeMap<u32, f64> {
         let Weights { price, price_most, price_least, .. } = self.weights;
         let hope = best.iter().flat_map(|best| &best.amounts).sum::<f64>() / best.len() as f64;
         let all = hope + past.values().map(|past| past.sat as f64).sum::<f64>();
         let tries: usize = past.values().map(|past| past.tries).sum();
-        let usual = (all * PRICE_OF_ALL.max(price / (tries as f64 + 1.0))).max(price_least);
+        let usual =
+            (all * MIN_ATTEMPT_COST_SHARE.max(price / (tries as f64 + 1.0))).max(price_least);
         let each = self.wish.to.iter().map(|end| {
             let past = past.get(&end.arc).copied().unwrap_or_default();
             let lacks = end.most_sat.min(self.wish.most_sat) as f64;
@@ -369,15 +377,16 @@ impl<'a> Board<'a> {
         each.collect()
     }
 
-    /// The part of its worth that a sat on this way keeps in a network, less what it spoils there.
-    fn part(&self, route: usize, best: &Best, spoiled: f64) -> f64 {
+    /// The share of a sat's value that remains on this route after the opportunity cost in a
+    /// sample.
+    fn net_value_share(&self, route: usize, best: &Best, spoiled: f64) -> f64 {
         let value = self.packing.values.get(route).copied().unwrap_or(1.0).max(1.0);
         let regret = best.regrets.get(route).copied().unwrap_or(0.0);
         1.0 - spoiled * regret / value
     }
 
-    /// What a way carries, by drawn network.
-    fn reach(&self, route: usize) -> impl Iterator<Item = f64> + '_ {
+    /// A route's liquidity in each sample, in sat.
+    fn liquidity(&self, route: usize) -> impl Iterator<Item = f64> + '_ {
         let rows = self.rows.get(route).map_or(&[][..], Vec::as_slice);
         self.drawn.iter().map(move |limits| {
             rows.iter().filter_map(|row| limits.get(*row)).copied().fold(f64::MAX, f64::min)
@@ -393,7 +402,7 @@ impl<'a> Board<'a> {
         let from = end(&self.wish.from, route.ways.first())?;
         let to = end(&self.wish.to, route.ways.last())?;
         let whole = from.most_sat.min(to.most_sat).min(self.wish.most_sat) as f64;
-        // What is under way may come back: only without it is a small rest known to be the last.
+        // In-flight HTLCs may fail, so a remainder below the minimum is final only without them.
         let rest =
             if self.busy.is_empty() { to.most_sat.min(self.wish.most_sat) } else { u64::MAX };
         let least = minimum.min(rest).max(to.least_sat).max(smallest) as f64;
@@ -401,8 +410,9 @@ impl<'a> Board<'a> {
         (whole >= least).then_some(Limits { price, whole, least })
     }
 
-    /// What an amount on a way really brings: what is left for all others is worked out anew.
-    fn weigh(
+    /// Computes a payment's exact expected gain, by solving each sample again with the liquidity
+    /// that the payment leaves for other routes.
+    fn evaluate(
         &self,
         solver: &Solver<'_>,
         route: usize,
@@ -414,7 +424,7 @@ impl<'a> Board<'a> {
         let value = self.packing.values.get(route).copied().unwrap_or(1.0).max(1.0);
         let uses = self.packing.uses.get(route).map_or(&[][..], Vec::as_slice);
         let (mut passes, mut error) = (0usize, 0.0);
-        for ((limits, best), most) in self.drawn.iter().zip(best).zip(self.reach(route)) {
+        for ((limits, best), most) in self.drawn.iter().zip(best).zip(self.liquidity(route)) {
             if most < sat {
                 continue;
             }
@@ -427,7 +437,7 @@ impl<'a> Board<'a> {
             }
             let after = solver.solve(&limits).worth;
             let spoiled = (best.worth - after - value * sat).max(0.0) / value;
-            error += sat * (1.0 - self.part(route, best, care)) - care * spoiled;
+            error += sat * (1.0 - self.net_value_share(route, best, care)) - care * spoiled;
         }
         let ways = self.routes.get(route).map(|route| route.ways.clone()).unwrap_or_default();
         let count = self.drawn.len().max(1) as f64;
@@ -436,7 +446,8 @@ impl<'a> Board<'a> {
     }
 }
 
-/// From which amount on a way's fixed fees fit into the limit, and its channels take an HTLC, sat.
+/// The smallest amount in sat that meets a route's HTLC minimums and, with base fees, its fee
+/// limit.
 fn smallest(map: &Map, route: &Route, max_ppm: u64) -> u64 {
     let arcs: Vec<_> = route.ways.iter().filter_map(|way| map.arc(*way)).collect();
     let fits = |sat: &u64| {
@@ -462,8 +473,8 @@ fn smallest(map: &Map, route: &Route, max_ppm: u64) -> u64 {
     high
 }
 
-/// Where a channel lies in each drawn network, 0 to 1: each part of the range comes once, in an
-/// order of the channel's own that is always the same.
+/// A channel's balance quantile (0 to 1) in each sample. This is Latin hypercube sampling: each
+/// stratum occurs once, in an order that the channel id determines.
 fn parts(id: u64, drawn: usize) -> Vec<f64> {
     let mixed = |value: u64| {
         let value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -1,7 +1,7 @@
-//! What an operator asks for, as amounts for each channel.
+//! Converts an operator's request into a role and an amount for each channel.
 //!
-//! Channels that are not named move towards half, and those near it are left alone, so that nothing
-//! goes to and fro. It must never let a channel pay that was not meant to.
+//! Channels that are not named move towards half their capacity, and those near it are skipped, so
+//! that balances do not oscillate. A channel must never become a source against the request.
 
 use crate::engine::journal::Seen;
 use crate::engine::node::{Channel, Graph, Info};
@@ -16,95 +16,95 @@ use debal_liquidity::ChannelSettings;
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
 
-/// Channels this near to half are left alone unless they are named, hundredths of a channel.
-const NEAR: u64 = 10;
-/// No payment is smaller unless it ends the wish.
+/// Unnamed channels this close to their target balance are skipped, in percent of capacity.
+const TOLERANCE_PERCENT: u64 = 10;
+/// The default minimum payment, unless a smaller one completes the amount.
 pub const LEAST_SAT: u64 = 50_000;
-/// An HTLC that has been in a channel for so long hangs: no other one joins it.
+/// An HTLC that is pending for longer than this counts as stuck, and its channel is not used.
 pub const HANGS_S: u64 = 600;
 
-/// How far to go.
+/// The amount to rebalance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Aim {
-    /// This much, sat.
+    /// A fixed amount, in sat.
     Amount(u64),
-    /// Until the channels hold this share, hundredths.
+    /// The local balance to reach, in percent of each channel's capacity.
     Share(u64),
 }
 
-/// What is asked for.
+/// An operator's rebalance request, with channel and node names not yet resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ask {
-    /// Who pays; empty for all that have plenty. With `!` in front: who never does.
+    /// The source channels or peers; empty for all with a surplus. A `!` prefix excludes one.
     pub from: Vec<String>,
-    /// Who is paid; empty for all that have little. With `!` in front: who never is.
+    /// The target channels or peers; empty for all with a deficit. A `!` prefix excludes one.
     pub to: Vec<String>,
-    /// Nodes and channels that are not used.
+    /// Nodes and channels that are excluded from routes.
     pub avoid: Vec<String>,
-    /// How far.
+    /// The amount to move, or the balance to reach.
     pub aim: Aim,
-    /// Highest fee, millionths.
+    /// The fee limit.
     pub max_ppm: u64,
 }
 
-/// What a channel has to do with it.
+/// A channel's role in a rebalance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// It pays.
+    /// A source channel, which sends.
     From,
-    /// It is paid.
+    /// A target channel, which receives.
     To,
-    /// Nothing.
+    /// Neither source nor target.
     Idle,
 }
 
-/// Why a channel that was meant takes no part.
+/// The reason that a selected channel cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Absent {
-    /// The peer is away.
+    /// The peer is offline.
     Away,
-    /// An HTLC hangs there, since so many minutes.
+    /// An HTLC has been stuck in the channel for this many minutes.
     Hangs(u64),
-    /// The node's graph does not list it.
+    /// The channel is not in the node's graph.
     Unlisted,
 }
 
-/// One of our channels and what is wanted of it.
+/// One of our channels, with its role and amount in a rebalance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Place {
     /// The channel.
     pub channel: Channel,
-    /// What it does.
+    /// Whether the channel is a source, a target or neither.
     pub role: Role,
-    /// So much would be right, sat.
+    /// The amount that the channel should send or receive.
     pub wish_sat: u64,
-    /// The direction it is used in.
+    /// The index of the direction in use: incoming for a target, otherwise outgoing.
     pub arc: Option<u32>,
-    /// Why it takes no part.
+    /// The reason that the channel cannot be used, if any.
     pub absent: Option<Absent>,
 }
 
-/// Everything that was read of the node.
+/// A snapshot of the node, its channels and its graph.
 #[derive(Clone, Debug)]
 pub struct Read {
-    /// The node.
+    /// The node's identity and block height.
     pub info: Info,
-    /// Its channels.
+    /// The node's own channels.
     pub channels: Vec<Channel>,
-    /// The network.
+    /// The channel graph.
     pub map: Map,
-    /// Names.
+    /// The aliases of nodes and channels.
     pub names: Names,
-    /// What is believed.
+    /// The liquidity estimates.
     pub beliefs: Beliefs,
-    /// Open HTLCs and since when.
+    /// The pending HTLCs, each with the time at which it was first seen.
     pub seen: Vec<Seen>,
-    /// Unix seconds.
+    /// The time of the snapshot, in Unix seconds.
     pub now_s: u64,
 }
 
 impl Read {
-    /// Puts what was read together; HTLCs that are still there keep the time they were first seen.
+    /// Builds the snapshot. HTLCs that are still pending keep the time they were first seen.
     #[must_use]
     pub fn new(node: (Info, Vec<Channel>, &Graph), known: (Beliefs, &[Seen]), now_s: u64) -> Self {
         let map = Map::new(node.0.key, &node.2.edges);
@@ -112,7 +112,7 @@ impl Read {
         Self::indexed((map, &model), node, known, now_s)
     }
 
-    /// The same for a graph that is already indexed.
+    /// Like [`Self::new`], for a graph that is already indexed.
     pub(crate) fn indexed(
         (map, model): (Map, &ModelGraph),
         (info, channels, graph): (Info, Vec<Channel>, &Graph),
@@ -152,10 +152,10 @@ impl Read {
         }
     }
 
-    /// Directions that are not to be used.
+    /// The channel directions that the names in `avoid` exclude from routes.
     ///
     /// # Errors
-    /// A word is unknown or ambiguous. A closed channel is not an error.
+    /// A name is unknown or ambiguous. A closed channel is not an error.
     pub fn barred(&self, avoid: &[String]) -> Result<BTreeSet<u32>, Failure> {
         Ok(self.avoided(&self.resolve_any(avoid, &mut |_| {})?))
     }
@@ -202,7 +202,7 @@ impl Read {
         excluded.then(|| format!("its fee rate of {rate} ppm is {option}"))
     }
 
-    /// Adds the channels that the settings and options exclude from a role.
+    /// Returns `selection` with the exclusions that the settings and options impose on `role`.
     fn side(
         &self,
         selection: &Selection,
@@ -222,10 +222,10 @@ impl Read {
         side.after_skipping(&skipped, note)
     }
 
-    /// What each of our channels is to do.
+    /// Assigns a role and an amount to each of our channels.
     ///
     /// # Errors
-    /// A word names nothing, or several things, or a channel is to pay itself.
+    /// A name is unknown or ambiguous, or a channel is both a source and a target.
     pub fn places(&self, ask: &Ask) -> Result<Vec<Place>, Failure> {
         let request = Ask { avoid: Vec::new(), ..ask.clone() }.resolve(self, &mut |_| {})?;
         self.places_with(&request, &Options::default(), &mut |_| {})
@@ -293,16 +293,16 @@ impl Read {
             (Role::From, above_floor.min(if fixed { channel.can_send_sat } else { spare }))
         } else if named.1 {
             (Role::To, below_ceiling.min(if fixed { channel.can_receive_sat } else { need }))
-        } else if from.named.is_empty() && spare > part(NEAR) && above_floor > 0 {
+        } else if from.named.is_empty() && spare > part(TOLERANCE_PERCENT) && above_floor > 0 {
             (Role::From, above_floor.min(spare))
-        } else if to.named.is_empty() && need > part(NEAR) && below_ceiling > 0 {
+        } else if to.named.is_empty() && need > part(TOLERANCE_PERCENT) && below_ceiling > 0 {
             (Role::To, below_ceiling.min(need))
         } else {
             (Role::Idle, 0)
         }
     }
 
-    /// The same as the search takes it.
+    /// Converts the channels' roles and amounts into the input of the search.
     #[must_use]
     pub fn wish(&self, ask: &Ask, places: &[Place]) -> Wish {
         self.wish_for(ask.goal(), ask.max_ppm, places)
@@ -312,7 +312,7 @@ impl Read {
         let present = |role: Role| {
             places.iter().filter(move |place| place.role == role && place.absent.is_none())
         };
-        // What leaves carries the fee, too.
+        // A source must also send the routing fee.
         let fee = |sat: u64| (sat / 1_000_000 + 1).saturating_mul(max_ppm);
         let from = present(Role::From).filter_map(|place| {
             let can = place.channel.can_send_sat;
@@ -321,7 +321,11 @@ impl Read {
         });
         let to = present(Role::To).filter_map(|place| {
             let most_sat = place.wish_sat.min(place.channel.can_receive_sat);
-            Some(End { arc: place.arc?, most_sat, least_sat: self.alone(place, places) })
+            Some(End {
+                arc: place.arc?,
+                most_sat,
+                least_sat: self.min_unambiguous_sat(place, places),
+            })
         });
         let total = |role| present(role).map(|place| place.wish_sat).sum::<u64>();
         let most_sat = match goal {
@@ -333,9 +337,9 @@ impl Read {
         Wish { from, to, most_sat, max_ppm, least_sat: LEAST_SAT }
     }
 
-    /// From which amount on a payment to this channel cannot come by a parallel one that wants
-    /// nothing: the peer takes any that has the balance.
-    fn alone(&self, place: &Place, places: &[Place]) -> u64 {
+    /// The smallest payment to this target, in sat, that cannot arrive over a parallel channel that
+    /// is no target. The peer may forward over any channel that has the balance.
+    fn min_unambiguous_sat(&self, place: &Place, places: &[Place]) -> u64 {
         let Some(arc) = place.arc else { return 0 };
         let alike: Vec<u64> =
             self.map.alike(arc).filter_map(|arc| self.map.arc(arc).map(|arc| arc.id)).collect();

@@ -1,32 +1,32 @@
-//! The bounds on one channel's balance: how results change them, and how they fade.
+//! The bounds on one channel's balance: how HTLC results change them, and how they decay.
 
 use super::shape::Shape;
-use super::{FADE_S, NONE, RESERVE, Way, Witness};
+use super::{EPSILON, FADE_S, RESERVE, Way, Witness};
 use serde::{Deserialize, Serialize};
 
-/// What was found out about one channel: how much can be sent away from its smaller key. The way
-/// back carries the rest.
+/// The bounds on a channel's liquidity in the direction that leaves the smaller public key. The
+/// reverse direction holds the rest of the usable capacity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bound {
-    /// What both ends can send, together, sat.
+    /// The capacity minus both channel reserves.
     pub usable_sat: u64,
-    /// At least this much, sat.
+    /// The lower bound on the liquidity.
     pub low_sat: u64,
-    /// At most this much, sat.
+    /// The upper bound on the liquidity.
     pub high_sat: u64,
     /// When the lower bound was found, Unix seconds.
     pub low_at_s: u64,
     /// When the upper bound was found, Unix seconds.
     pub high_at_s: u64,
-    /// What we moved away from the smaller key since; below zero towards it. A channel that was
-    /// nearly full before still is, but for this.
+    /// The net amount that known payments have moved away from the smaller key; negative if towards
+    /// it. The prior describes the balance before these payments, so it is shifted by this amount.
     pub moved_sat: i64,
-    /// When we last did, Unix seconds.
+    /// When `moved_sat` last changed, Unix seconds.
     pub moved_at_s: u64,
 }
 
 impl Bound {
-    pub(super) const fn nothing(capacity_sat: u64) -> Self {
+    pub(super) const fn unknown_balance(capacity_sat: u64) -> Self {
         let usable_sat = capacity_sat - capacity_sat / RESERVE * 2;
         Self {
             usable_sat,
@@ -39,7 +39,7 @@ impl Bound {
         }
     }
 
-    /// What is left of it now.
+    /// The bounds at `now_s`, after linear decay over [`FADE_S`].
     pub(super) fn now(self, now_s: u64) -> Self {
         let left = |value: u64, at_s: u64| {
             let fresh = FADE_S.saturating_sub(now_s.saturating_sub(at_s));
@@ -54,7 +54,7 @@ impl Bound {
         Self { low_sat: left(self.low_sat, self.low_at_s), high_sat, moved_sat, ..self }
     }
 
-    /// The same, seen from the other end.
+    /// The bounds of the reverse direction.
     pub(super) const fn back(self) -> Self {
         let Self { usable_sat, low_sat, high_sat, low_at_s, high_at_s, .. } = self;
         Self {
@@ -76,21 +76,21 @@ impl Bound {
         self.low_at_s.max(self.high_at_s)
     }
 
-    /// The share of the channel that `sat` were before our own payments moved it.
+    /// Converts a liquidity of `sat` to a share of the usable capacity, before `moved_sat` moved.
     pub(super) fn share(&self, sat: f64) -> f64 {
         ((sat + self.moved_sat as f64) / self.usable_sat.max(1) as f64).clamp(0.0, 1.0)
     }
 
-    /// The probability that `sat` get through.
+    /// The probability that the direction can forward `sat`.
     pub(super) fn chance(&self, shape: &Shape, sat: u64) -> f64 {
         if sat <= self.low_sat || sat > self.high_sat {
             return if sat <= self.low_sat { 1.0 } else { 0.0 };
         }
         let amounts = [self.low_sat, sat, self.high_sat];
         let [low, at, high] = amounts.map(|sat| shape.below(self.share(sat as f64)));
-        // Bounds may contradict what channels are like; then every amount between is as likely.
+        // If the prior has no mass between the bounds, assume a uniform distribution.
         let even = || (self.high_sat - sat) as f64 / (self.high_sat - self.low_sat) as f64;
-        if high - low < NONE { even() } else { (high - at) / (high - low) }
+        if high - low < EPSILON { even() } else { (high - at) / (high - low) }
     }
 }
 
@@ -102,7 +102,7 @@ impl Bound {
 pub(super) struct Faded {
     pub(super) widened: Bound,
     pub(super) holding: Bound,
-    /// The probability that it has widened.
+    /// The probability that the upper bound has widened.
     pub(super) doubt: f64,
 }
 
@@ -120,7 +120,7 @@ impl Faded {
     }
 }
 
-/// A bound, and where it comes from.
+/// A channel's liquidity bounds and their origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Entry {
     #[serde(flatten)]
@@ -128,7 +128,7 @@ pub(super) struct Entry {
     /// The members that reported the lower and the upper bound; `None` for our own results.
     #[serde(default)]
     pub(super) by: [Option<Witness>; 2],
-    /// When one of our own HTLCs last showed something.
+    /// The time of our last own HTLC result, Unix seconds.
     #[serde(default)]
     pub(super) own_at_s: u64,
     /// The amount that our own payments have moved. Unlike [`Bound::moved_sat`] it does not fade.
@@ -167,7 +167,7 @@ impl Entry {
         own
     }
 
-    /// The same, seen from the end that sends in `way`.
+    /// Mirrors the entry if `way` is the channel's reverse direction.
     pub(super) fn along(self, way: Way) -> Self {
         if !way.back {
             return self;
@@ -177,7 +177,7 @@ impl Entry {
         Self { bound: self.bound.back(), by: [high, low], own_moved_sat, own, ..self }
     }
 
-    /// Raises the lower bound; `now` is what is left of the bounds.
+    /// Raises the lower bound to `sat`; `now` holds the bounds after decay.
     pub(super) fn at_least(&mut self, now: Bound, sat: u64, by: Option<Witness>, at_s: u64) {
         let (bound, [low_by, high_by]) = (&mut self.bound, &mut self.by);
         let sat = sat.min(bound.usable_sat);
@@ -202,7 +202,7 @@ impl Entry {
         bound.low_sat = bound.low_sat.min(bound.high_sat);
     }
 
-    /// Moves `sat` to the other end; `surely` unless a parallel channel may have carried them.
+    /// Moves `sat` to the other end. `surely` is false if a parallel channel may have been used.
     pub(super) fn shift(&mut self, sat: u64, surely: bool, by: Option<Witness>, at_s: u64) {
         let (bound, [_, high_by]) = (&mut self.bound, &mut self.by);
         bound.low_sat = bound.low_sat.saturating_sub(sat);

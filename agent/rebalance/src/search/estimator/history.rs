@@ -1,8 +1,7 @@
-//! The slow history: where our own HTLCs last found each channel's balance.
+//! The long-term history: the liquidity range that our own HTLCs last measured in each channel.
 //!
-//! Depleted channels mostly stay so for days, but some are refilled, and a channel that is never
-//! tried again is never found out. So the history only makes a range more likely, and our own
-//! results decide by how much.
+//! Depleted channels mostly stay so for days, but some recover, which only a retry can detect. So
+//! the history only makes a range more likely, and our own results decide by how much.
 
 use super::{Beliefs, Bound, FADE_S, MAX_BOUNDS, Way};
 use serde::{Deserialize, Serialize};
@@ -16,18 +15,19 @@ const HALF_LIFE_S: u64 = 7 * 86_400;
 pub(super) const KEPT_S: u64 = 4 * HALF_LIFE_S;
 /// The weight of a new range before any result has tested one.
 const FIRST_PERSISTENCE: f64 = 0.5;
-/// The most that results can raise it to.
+/// The highest weight that a new range can reach through learning.
 const MAX_PERSISTENCE: f64 = 0.75;
 /// The step of gradient ascent on the likelihood of a result.
 const RATE: f64 = 0.01;
-/// The learned weight is kept in millionths.
+/// The fixed-point scale of the learned weight.
 const UNIT: f64 = 1e6;
-/// The weight of what the node's other payments have just found. It fades as a bound does.
+/// The initial weight of a result of the node's other payments. It decays over [`FADE_S`].
 const IMPORTED_WEIGHT: f64 = 0.9;
-/// The node also records our own attempts, at about the time at which we do.
+/// An imported result at most this much later than our own is taken to be the same attempt, because
+/// the node also records our attempts.
 const SAME_ATTEMPT_S: u64 = 10;
 
-/// What a direction could send at some time.
+/// A direction's liquidity range, as measured at `at_s`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Range {
     pub(super) low_sat: u64,
@@ -41,7 +41,7 @@ impl Range {
         now.share(self.low_sat as f64)..=now.share(self.high_sat as f64)
     }
 
-    /// The part of its weight that it has left.
+    /// The decay factor of the range's weight, from 1 (new) to 0.
     pub(super) fn freshness(&self, now_s: u64) -> f64 {
         0.5_f64.powf(now_s.saturating_sub(self.at_s) as f64 / HALF_LIFE_S as f64)
     }
@@ -55,12 +55,13 @@ pub(super) struct SoftEvidence {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct History {
-    /// By channel, for the direction that leaves the smaller key. Searches clone the beliefs often.
+    /// Ranges by channel id, for the direction that leaves the smaller key. In an `Arc`, because
+    /// searches clone the estimator often.
     #[serde(with = "shared_map")]
     ranges: Arc<BTreeMap<u64, Range>>,
-    /// What results have added to [`FIRST_PERSISTENCE`].
+    /// The learned offset to [`FIRST_PERSISTENCE`], scaled by [`UNIT`].
     persistence: i32,
-    /// The number of those results.
+    /// The number of HTLC results that have trained `persistence`.
     results: u64,
 }
 
@@ -73,7 +74,7 @@ impl History {
 
     pub(super) fn range(&self, way: Way) -> Option<Range> {
         let range = *self.ranges.get(&way.id)?;
-        let rest = |sat| Bound::nothing(way.capacity_sat).usable_sat.saturating_sub(sat);
+        let rest = |sat| Bound::unknown_balance(way.capacity_sat).usable_sat.saturating_sub(sat);
         let back = Range { low_sat: rest(range.high_sat), high_sat: rest(range.low_sat), ..range };
         Some(if way.back { back } else { range })
     }
@@ -92,7 +93,7 @@ impl History {
         self.results = self.results.saturating_add(1);
     }
 
-    /// Takes from `other` whatever is newer there.
+    /// Adopts the newer ranges of `other`, and its learned weight if more results have trained it.
     pub(super) fn merge(&mut self, other: &Self) {
         let ranges = Arc::make_mut(&mut self.ranges);
         for (id, range) in other.ranges.iter() {
@@ -134,7 +135,7 @@ mod shared_map {
 }
 
 impl Beliefs {
-    /// The newer of a direction's history and what was imported about it.
+    /// The newer of a direction's own and imported liquidity range, with its weight.
     pub(super) fn soft_evidence(&self, way: Way, now_s: u64) -> Option<SoftEvidence> {
         let own = self.history.range(way);
         let is_news = |imported: &Range| {

@@ -1,6 +1,6 @@
-//! What the node's other payments found: lnd's mission control, or Core Lightning's askrene layers.
+//! Results of the node's other payments: lnd's mission control, or Core Lightning's askrene layers.
 //!
-//! It reflects whom the operator pays, so it serves only the node's own circular payments. It
+//! This data reveals whom the operator pays, so it serves only the node's own circular payments. It
 //! changes no bound, trains nothing and is never stored; the node keeps it across restarts.
 
 use super::history::{KEPT_S, Range};
@@ -59,8 +59,8 @@ fn directions(map: &Map, results: &[&HopResult]) -> HashMap<ResultOf, Vec<Way>> 
 }
 
 impl Beliefs {
-    /// Replaces what was imported with the newest [`MAX_BOUNDS`] of `results`. Only for the beliefs
-    /// of a circular payment: a planner must not call it.
+    /// Replaces the imported results with the newest [`MAX_BOUNDS`] of `results`. They are private
+    /// and only for the node's own circular payments: a planner must not call this.
     pub fn import(&mut self, map: &Map, results: &[HopResult], now_s: u64) {
         let is_recent = |result: &&HopResult| now_s < result.at_s.saturating_add(KEPT_S);
         let mut results: Vec<&HopResult> = results.iter().filter(is_recent).collect();
@@ -72,7 +72,7 @@ impl Beliefs {
             let directions = directions(map, &results);
             for result in results.into_iter().rev() {
                 let Some(ways) = directions.get(&result.of) else { continue };
-                // Any one of parallel channels may have carried an HTLC, but all have refused one.
+                // A failure applies to all parallel channels; a success fits no particular one.
                 for way in ways.iter().filter(|_| !result.passed || ways.len() == 1) {
                     imported.add(*way, result, result.at_s.min(now_s));
                 }

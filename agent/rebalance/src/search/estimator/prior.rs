@@ -23,10 +23,10 @@ pub enum Prior {
     Model,
     /// One bimodal distribution for all channels.
     Fixed,
-    /// The same, but the side with the lower fee rate is the emptier one in four of five channels.
+    /// Bimodal, with the side that has the lower fee rate the emptier one in four of five channels.
     /// A baseline for benchmarks.
     CheaperSideEmpty,
-    /// The reverse, as on mainnet: the side with the higher fee rate is the emptier one.
+    /// Bimodal, with the side that has the higher fee rate usually the emptier one, as on mainnet.
     DearerSideEmpty,
 }
 
@@ -74,7 +74,7 @@ impl ModelGraph {
         Self { model: SHIPPED_MODEL.clone(), topology, positions: Arc::new(positions) }
     }
 
-    /// The same graph, read by another model than the shipped one.
+    /// Replaces the shipped GNN with `model`.
     #[doc(hidden)]
     #[must_use]
     pub fn with_model(self, model: BalanceModel) -> Self {
@@ -106,7 +106,8 @@ pub(super) struct Estimates {
 }
 
 impl Estimates {
-    /// `known` has bounds on the share of the smaller key. `None` where the fixed prior applies.
+    /// Evaluates `prior` on the graph; `None` if the fixed prior applies. `known` bounds, by
+    /// channel id, the balance share of the end with the smaller key.
     pub(super) fn new(
         graph: &ModelGraph,
         prior: Prior,

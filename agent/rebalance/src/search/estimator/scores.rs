@@ -9,19 +9,19 @@ use serde::{Deserialize, Serialize};
 
 /// Losses and counts are kept in thousandths.
 const UNIT: u64 = 1_000;
-/// The losses cover about so many recent results.
+/// The approximate number of recent HTLC results that the log losses cover.
 const MEMORY: u64 = 300;
 /// The GNN is set aside while another prior explains the results 20 times better.
 const MARGIN: u64 = 3 * UNIT;
-/// No result counts as less likely than this, so that one surprise decides nothing.
-const UNLIKELY: f64 = 0.01;
-/// A member's record halves in this time.
+/// The floor on a result's likelihood, so that one outlier cannot decide the choice of prior.
+const MIN_LIKELIHOOD: f64 = 0.01;
+/// The half-life of a member's counts of confirmed and contradicted reports.
 const HALF_LIFE_S: f64 = 86_400.0;
-/// A new member counts as having been right so often.
-const BENEFIT: f64 = 3.0;
-/// Other payments make some honest reports wrong. A member that is right this often is believed
-/// in full, and one that is right less often than the first figure not at all.
-const RIGHT: (f64, f64) = (0.4, 0.75);
+/// The number of confirmed reports that each member is credited with from the start.
+const INITIAL_CONFIRMED: f64 = 3.0;
+/// The shares of confirmed reports at which a member's credibility is 0 and 1. The second is below
+/// 100 % because other payments make some honest reports wrong.
+const ACCURACY_RANGE: (f64, f64) = (0.4, 0.75);
 
 /// Log losses of the three priors, with older results fading, and the GNN's correction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,9 +29,9 @@ pub(super) struct Losses {
     pub(super) results: u64,
     weight: u64,
     model: u64,
-    /// Of the fixed prior.
+    /// The log loss of the fixed prior.
     bounds: u64,
-    /// Of the rule "the dearer side is empty".
+    /// The log loss of [`Prior::DearerSideEmpty`].
     rule: u64,
     pub(super) correction: Correction,
 }
@@ -47,7 +47,7 @@ impl Losses {
     fn add(&mut self, likelihoods: &Likelihoods) {
         let add =
             |sum: u64, new: f64| (sum - sum / MEMORY).saturating_add((new * UNIT as f64) as u64);
-        let loss = |chance: f64| -chance.max(UNLIKELY).ln();
+        let loss = |chance: f64| -chance.max(MIN_LIKELIHOOD).ln();
         self.results = self.results.saturating_add(1);
         self.weight = add(self.weight, 1.0);
         self.model = add(self.model, loss(likelihoods.model));
@@ -71,18 +71,19 @@ impl Losses {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Calibration {
-    /// Results of single hops that the bounds alone did not decide.
+    /// The number of scored hop results: those with an amount between the channel's bounds.
     pub results: u64,
-    /// The GNN's mean log loss on the recent ones; lower is better.
+    /// The GNN's mean log loss on recent results; lower is better.
     pub model_loss: f64,
-    /// That of the fixed prior.
+    /// The mean log loss of the fixed prior.
     pub bounds_loss: f64,
     /// Whether the GNN scores routes.
     pub model_in_use: bool,
-    /// The mean log loss of the rule "the dearer side is empty".
+    /// The mean log loss of the fee rate rule, [`Prior::DearerSideEmpty`].
     #[serde(default)]
     pub rule_loss: f64,
-    /// Whether that rule scores routes. If neither it nor the GNN does, the fixed prior does.
+    /// Whether the fee rate rule scores routes. If neither it nor the GNN does, the fixed prior
+    /// does.
     #[serde(default)]
     pub rule_in_use: bool,
 }
@@ -137,25 +138,26 @@ impl Beliefs {
     pub fn credibility(&self, member: Witness, now_s: u64) -> f64 {
         let Some(record) = self.records.get(&member).filter(|it| it.wrong > 0) else { return 1.0 };
         let [right, wrong] = record.counts(now_s);
-        let share = (right + BENEFIT) / (right + BENEFIT + wrong);
-        ((share - RIGHT.0) / (RIGHT.1 - RIGHT.0)).clamp(0.0, 1.0)
+        let share = (right + INITIAL_CONFIRMED) / (right + INITIAL_CONFIRMED + wrong);
+        ((share - ACCURACY_RANGE.0) / (ACCURACY_RANGE.1 - ACCURACY_RANGE.0)).clamp(0.0, 1.0)
     }
 
     pub(super) fn trust(&self, by: Option<Witness>, now_s: u64) -> f64 {
         by.map_or(1.0, |member| self.credibility(member, now_s))
     }
 
-    /// Call it before the result changes the bounds.
+    /// Scores the priors, the history and the reporting member against an HTLC result. Must be
+    /// called before the result changes the bounds.
     pub(super) fn score(&mut self, way: Way, sat: u64, passed: bool, now_s: u64) {
         if self.own.contains(&way.id) {
             return;
         }
-        let entry = self.found(way);
+        let entry = self.recorded(way);
         let (claimed, [low_by, high_by]) = (entry.bound.now(now_s), entry.by);
         let fits = sat <= claimed.usable_sat;
         let promised = low_by.filter(|_| sat <= claimed.low_sat).map(|by| (by, passed));
         let denied = high_by.filter(|_| fits && sat > claimed.high_sat).map(|by| (by, !passed));
-        let bound = self.believed(&entry, now_s);
+        let bound = self.decayed(&entry, now_s);
         if let Some((member, confirmed)) = promised.or(denied) {
             self.records.entry(member).or_default().add(confirmed, now_s);
         }
@@ -175,7 +177,8 @@ impl Beliefs {
             rule: trial.likelihood(&Shape::simple(Bimodal::dearer_side_empty(fee_rate))),
             fixed: trial.likelihood(&Shape::FIXED),
         });
-        // Only here is the probability the GNN's alone. Retries would teach it other errors.
+        // Train the correction only on channels without bounds or history, where the probability is
+        // the GNN's alone. Retries would bias it.
         if trial.is_unbounded() && self.history.range(trial.way).is_none() {
             let uncorrected = Shape::learned(distribution, Correction::default());
             self.losses.correction.learn(trial.faded.chance(&uncorrected, trial.sat), trial.passed);
@@ -191,13 +194,13 @@ impl Beliefs {
     }
 }
 
-/// A result that the bounds did not decide.
+/// An HTLC result whose amount lay between the channel's bounds.
 struct Trial {
     way: Way,
     sat: u64,
     passed: bool,
     faded: Faded,
-    /// What was left of the bounds.
+    /// The bounds after decay, before the result.
     bound: Bound,
 }
 
@@ -246,8 +249,8 @@ mod tests {
         Way { id, ..WAY }
     }
 
-    /// The GNN on 1,000 channels whose first end is the cheaper one, if that end holds `local_sat`
-    /// in our own. Those have the ids from 900 on.
+    /// Runs the GNN on 1,000 channels whose first end has the lower fee rate. Ids from 900 on are
+    /// our own channels, in which that end holds `local_sat`.
     fn estimated(local_sat: u64) -> Beliefs {
         let policy = |ppm| Some(Policy { ppm, max_msat: 990_000_000, ..Policy::default() });
         let edge = |id: u64| Edge {

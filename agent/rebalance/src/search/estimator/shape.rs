@@ -1,12 +1,12 @@
 //! The distribution of the share that one direction can send: a prior, the correction that our own
 //! results have taught, and soft evidence about this channel.
 
-use super::NONE;
+use super::EPSILON;
 use debal_learn::gnn::balances::{Bimodal, Distribution};
 use serde::{Deserialize, Serialize};
 use std::ops::RangeInclusive;
 
-/// Parameters are kept in millionths.
+/// The fixed-point scale of the correction's parameters.
 const UNIT: f64 = 1e6;
 /// The step of gradient descent. About the last 200 results determine the correction.
 const RATE: f64 = 0.02;
@@ -27,7 +27,7 @@ fn logistic(logit: f64) -> f64 {
 pub(super) struct Correction {
     /// The factor on the log odds, less one.
     slope: i32,
-    /// The term that is added to them.
+    /// The offset that is added to the log odds.
     shift: i32,
 }
 
@@ -112,7 +112,7 @@ impl Shape {
     pub(super) fn with_evidence(self, shares: RangeInclusive<f64>, weight: f64) -> Self {
         let from = self.prior_below(*shares.start());
         let to = self.prior_below(*shares.end());
-        Self { emphasis: (to - from > NONE).then_some(Emphasis { from, to, weight }), ..self }
+        Self { emphasis: (to - from > EPSILON).then_some(Emphasis { from, to, weight }), ..self }
     }
 
     fn prior_below(&self, share: f64) -> f64 {
@@ -124,7 +124,7 @@ impl Shape {
         }
     }
 
-    /// The probability of at most this share.
+    /// The CDF: the probability that the liquidity is at most `share` of the usable capacity.
     pub(super) fn below(&self, share: f64) -> f64 {
         let part = self.prior_below(share);
         self.emphasis.map_or(part, |emphasis| emphasis.apply(part))

@@ -1,4 +1,4 @@
-//! Bounds that other members report, and our own for them.
+//! Liquidity bounds shared within the group: other members' reports, and our own observations.
 
 use super::{Beliefs, Bound, Entry, FADE_S, RESERVE, Way};
 use crate::search::graph::Key;
@@ -20,7 +20,7 @@ impl Witness {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct OwnFinding {
-    /// The channel.
+    /// The short channel id.
     pub id: u64,
     /// The lower bound, if it is our own.
     pub low_sat: Option<u64>,
@@ -38,12 +38,12 @@ impl Beliefs {
         self.credibility(member, now_s) >= self.trust(other, now_s)
     }
 
-    /// Applies a report, unless it contradicts what is left of our own results. Our own channels
-    /// are exempt: their balances come from our own summary.
-    fn hear(&mut self, way: Way, at_s: u64, change: impl FnOnce(&mut Entry, Bound)) {
-        let mut entry = self.found(way);
+    /// Applies a report, unless it contradicts our own bounds after decay. Our own channels are
+    /// exempt: their balances come from our own summary.
+    fn apply_report(&mut self, way: Way, at_s: u64, change: impl FnOnce(&mut Entry, Bound)) {
+        let mut entry = self.recorded(way);
         let own = entry.own_bound();
-        let now = self.believed(&entry, at_s);
+        let now = self.decayed(&entry, at_s);
         change(&mut entry, now);
         let claimed = entry.bound.now(at_s);
         let measured = own.now(at_s);
@@ -56,7 +56,7 @@ impl Beliefs {
 
     /// The end that sends in `way` states that its local balance is in this range.
     pub fn hear_balance(&mut self, way: Way, local_sat: (u64, u64), member: Witness, now_s: u64) {
-        let (found, now) = (self.found(way), self.bound(way, now_s));
+        let (found, now) = (self.recorded(way), self.bound(way, now_s));
         let sendable =
             |sat: u64| sat.saturating_sub(way.capacity_sat / RESERVE).min(now.usable_sat);
         let (low_sat, high_sat) = (sendable(local_sat.0), sendable(local_sat.1));
@@ -65,7 +65,7 @@ impl Beliefs {
         if low_sat > high_sat || !rivals.all(|(other, _)| self.outranks(member, other, now_s)) {
             return self.hear_bounds(way, (low_sat, high_sat), member, now_s);
         }
-        self.hear(way, now_s, |entry, _| {
+        self.apply_report(way, now_s, |entry, _| {
             let (low_at_s, high_at_s) = (now_s, now_s);
             entry.bound = Bound { low_sat, high_sat, low_at_s, high_at_s, ..entry.bound };
             (entry.by, entry.stated_at_s) = ([Some(member); 2], now_s);
@@ -75,8 +75,8 @@ impl Beliefs {
     /// A member's HTLC found at `at_s` that `way` can send an amount in this range. A bound that it
     /// contradicts stays if that is our own, newer or more credible.
     pub fn hear_bounds(&mut self, way: Way, sendable_sat: (u64, u64), member: Witness, at_s: u64) {
-        let ((low_sat, high_sat), found) = (sendable_sat, self.found(way));
-        let (now, [low_by, high_by]) = (self.believed(&found, at_s), found.by);
+        let ((low_sat, high_sat), found) = (sendable_sat, self.recorded(way));
+        let (now, [low_by, high_by]) = (self.decayed(&found, at_s), found.by);
         if low_sat > high_sat || at_s < found.stated_at_s || self.credibility(member, at_s) == 0.0 {
             return;
         }
@@ -84,24 +84,28 @@ impl Beliefs {
         let raises = low_sat <= now.high_sat || wins(high_by, found.bound.high_at_s);
         let lowers = high_sat >= now.low_sat || wins(low_by, found.bound.low_at_s);
         if raises {
-            self.hear(way, at_s, |entry, now| entry.at_least(now, low_sat, Some(member), at_s));
+            self.apply_report(way, at_s, |entry, now| {
+                entry.at_least(now, low_sat, Some(member), at_s)
+            });
         }
         if lowers {
-            self.hear(way, at_s, |entry, now| entry.at_most(now, high_sat, Some(member), at_s));
+            self.apply_report(way, at_s, |entry, now| {
+                entry.at_most(now, high_sat, Some(member), at_s)
+            });
         }
     }
 
     /// A member's payment moved `sat` over `way` at `at_s`; see [`Self::moved`].
     pub fn hear_move(&mut self, way: Way, sat: u64, surely: bool, member: Witness, at_s: u64) {
-        let found = self.found(way);
-        // A balance that was published later already includes it.
+        let found = self.recorded(way);
+        // A balance that was published later already includes the payment.
         if at_s >= found.stated_at_s && self.credibility(member, at_s) > 0.0 {
             let sat = sat.min(found.bound.usable_sat);
-            self.hear(way, at_s, |entry, _| entry.shift(sat, surely, Some(member), at_s));
+            self.apply_report(way, at_s, |entry, _| entry.shift(sat, surely, Some(member), at_s));
         }
     }
 
-    /// The channels on which our own HTLCs have shown something that has not expired.
+    /// The unexpired observations of our own HTLCs, one per channel.
     pub fn own_findings(&self, now_s: u64) -> impl Iterator<Item = OwnFinding> + '_ {
         let ids = self.entries.iter().filter(|(_, entry)| entry.own_at_s > 0).map(|(id, _)| *id);
         let all = ids.filter_map(|id| self.own_finding(id));

@@ -13,17 +13,17 @@ use serde::{Deserialize, Serialize};
 pub struct BalanceEstimate {
     /// The quantiles of 10, 50 and 90 %, by the prior in use.
     pub quantiles_sat: [u64; 3],
-    /// Whether that prior is the GNN.
+    /// Whether the prior in use is the GNN.
     pub is_by_gnn: bool,
-    /// `None` if the GNN did not run.
+    /// The GNN's prediction; `None` if it did not run.
     pub gnn: Option<Prediction>,
-    /// By the rule "the dearer side is empty".
+    /// The prediction of the rule that the side with the higher fee rate is depleted.
     pub rule: Prediction,
-    /// By the fixed prior.
+    /// The fixed prior's prediction.
     pub fixed: Prediction,
 }
 
-/// The probability of less than each of [`TESTED_SHARES`], by one prior within the known bounds.
+/// One prior's CDF of the balance at each of [`TESTED_SHARES`], given the known bounds.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Prediction([f64; TESTED_SHARES.len()]);
 
@@ -44,7 +44,7 @@ impl Beliefs {
         let way = Way { id, capacity_sat: channel.capacity_msat / 1_000, back: false };
         let reserve_sat = way.capacity_sat / RESERVE;
 
-        let faded = Faded::new(self.found(way).bound, self.bound(way, now_s));
+        let faded = Faded::new(self.recorded(way).bound, self.bound(way, now_s));
         let predict = |shape: Shape| {
             Prediction(TESTED_SHARES.map(|share| {
                 let balance_sat = (share * way.capacity_sat as f64) as u64;

@@ -19,7 +19,7 @@ pub(crate) struct Stored {
     bounds: Vec<Channel>,
     #[serde(default)]
     members: Vec<(Witness, Record)>,
-    /// Release 4d07068 wrote `losses`. They judged another model, and are not read.
+    /// The priors' log losses. Release 4d07068's `losses` scored another model, and are ignored.
     #[serde(default)]
     scores: Losses,
     #[serde(default)]
@@ -57,8 +57,8 @@ impl From<Stored> for Beliefs {
 }
 
 impl Beliefs {
-    /// Takes from `other` whatever is newer there. Our own results come before reports, which the
-    /// group repeats.
+    /// Adopts the newer entries of `other`. Our own results take precedence over reports, which the
+    /// group sends again.
     pub(crate) fn merge(&mut self, other: Self) {
         let age = |entry: &Entry| (entry.own_at_s, entry.bound.latest_s(), entry.bound.moved_at_s);
         for (id, entry) in other.entries {

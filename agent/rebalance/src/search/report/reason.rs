@@ -19,12 +19,12 @@ use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
 /// Routes are searched up to this fee to find the limit that would be needed.
-const FAR_PPM: u64 = 20_000;
+const DIAGNOSIS_MAX_PPM: u64 = 20_000;
 
 /// The reason that a run ended with routes left to try.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StopReason {
-    /// By a signal, or by the caller.
+    /// A signal or the caller stopped the run.
     Interrupted,
     /// A dry run lists only this many payments.
     Listed(usize),
@@ -44,7 +44,7 @@ pub(crate) struct RunOutcome {
     /// Directions that the operator ruled out.
     pub(crate) avoided: BTreeSet<u32>,
     pub(crate) fees: FeeLimits,
-    /// The minimum payment yields this far to the HTLC limits of our own channels.
+    /// The lowest value to which our own channels' HTLC limits may reduce the minimum payment.
     pub(crate) lowest_sat: Option<u64>,
 }
 
@@ -62,7 +62,8 @@ pub(super) fn absence(absent: Absent) -> Reason {
     }
 }
 
-/// Gives the sources of an incomplete run a reason, if the request was theirs or no target has one.
+/// Gives the sources of an incomplete run a shortfall reason, if the goal was to drain them or no
+/// target has a reason.
 pub(super) fn explain_sources(rows: &mut [(Role, Row)], goal: Goal) {
     let mut targets = rows.iter().filter(|(role, _)| *role == Role::To);
     let of_target = targets.find_map(|(_, row)| row.reason.clone());
@@ -78,7 +79,7 @@ pub(super) fn explain_sources(rows: &mut [(Role, Row)], goal: Goal) {
     }
 }
 
-/// Finds the reason of each target.
+/// Determines the reason for each target's shortfall.
 pub(super) struct Reasons<'a> {
     names: &'a Names,
     now: &'a Start,
@@ -131,7 +132,7 @@ impl<'a> Reasons<'a> {
         Some(plain("hangs", text))
     }
 
-    /// The reason of a channel of ours that the run does not use.
+    /// The reason that one of our channels is excluded from the run, if it is.
     fn barred(&self, arc: u32) -> Option<Reason> {
         if self.ending.avoided.contains(&arc) {
             return Some(plain("no_way", "the channel or its peer is excluded by --avoid"));
@@ -211,7 +212,7 @@ impl<'a> Reasons<'a> {
                 ends.iter().filter(|end| end.most_sat >= least).map(|end| end.arc).collect()
             };
             let (from, to) = (arcs(&wish.from, sat), arcs(&wish.to, 1));
-            let (max_ppm, now_s) = (FAR_PPM.max(wish.max_ppm), *now_s);
+            let (max_ppm, now_s) = (DIAGNOSIS_MAX_PPM.max(wish.max_ppm), *now_s);
             cheapest(map, beliefs, &Query { from: &from, to: &to, max_ppm, sat, barred, now_s })
         })
     }
@@ -267,7 +268,7 @@ impl<'a> Reasons<'a> {
         Shortfall { reason, required_ppm: Some(needed) }
     }
 
-    /// The reason of a target that has routes within its fee limit.
+    /// The shortfall reason of a target that has routes within its fee limit.
     fn affordable(&self, arc: u32, left: u64, next: Option<u64>) -> Reason {
         if self.ending.broke {
             return plain("budget", "the fee budget (--max-fee or --max-fee-day) is used up");

@@ -6,10 +6,11 @@ use crate::engine::node::FailureReason;
 use crate::engine::verify::Refusal;
 use crate::search::selection::{Choice, End};
 
-/// Policies of one channel that are corrected in one run; a node that changes more often is left.
-const CORRECTIONS: u8 = 2;
-/// lnd draws one of its parallel channels, so a payment that took the wrong one is tried again.
-const STRAYS: u8 = 4;
+/// The policy updates accepted per channel direction and run; one more excludes the direction.
+const MAX_POLICY_UPDATES: u8 = 2;
+/// The arrivals over a wrong parallel channel after which a target is excluded. lnd picks among
+/// parallel channels at random, so a retry may succeed.
+const MAX_WRONG_ARRIVALS: u8 = 4;
 /// Retries on one of our channels right after a payment that filled its in-flight limit.
 const SETTLING_RETRIES: u8 = 3;
 
@@ -50,14 +51,14 @@ impl Session<'_> {
                 let full = ends.filter(|end| choice.sat > map.largest_sat(*end) / 2);
                 self.settling.extend(full.map(|end| (end, SETTLING_RETRIES)));
             }
-            Outcome::Failed { at, why } => self.refused(choice, *at, why),
+            Outcome::Failed { at, why } => self.learn_failure(choice, *at, why),
             Outcome::Refused(Refusal::Channel(came)) => {
                 let Some(last) = choice.ways.last().copied() else { return };
                 let parallel =
                     map.alike(last).filter_map(|way| map.arc(way)).any(|it| it.id == *came);
-                let times = self.strayed.entry(last).or_default();
+                let times = self.wrong_arrivals.entry(last).or_default();
                 *times = times.saturating_add(1);
-                barred.extend((!parallel || *times >= STRAYS).then_some(last));
+                barred.extend((!parallel || *times >= MAX_WRONG_ARRIVALS).then_some(last));
             }
             Outcome::Refused(_) | Outcome::NotSent(_) => barred.extend(choice.ways.last()),
             Outcome::Hangs => self.stuck(choice),
@@ -81,7 +82,7 @@ impl Session<'_> {
         self.deferred.insert(*target);
     }
 
-    fn refused(&mut self, choice: &Choice, at: usize, why: &FailureReason) {
+    fn learn_failure(&mut self, choice: &Choice, at: usize, why: &FailureReason) {
         let way = choice.ways.get(at).copied();
         let wish = &mut self.now.wish;
         let end = wish.from.iter_mut().chain(&mut wish.to).find(|end| Some(end.arc) == way);
@@ -89,8 +90,8 @@ impl Session<'_> {
             (Some(way), FailureReason::Balance) => {
                 // One of our own channels carries less than our node reported.
                 if let Some(end) = end {
-                    // Unless the last payment is not off the commitment yet, and still counts
-                    // against the limit on the amount in flight.
+                    // Retry first if the last payment may still be on the commitment, where it
+                    // counts against the limit on the amount in flight.
                     if let Some(left) = self.settling.get_mut(&way).filter(|left| **left > 0) {
                         *left -= 1;
                         self.pause = true;
@@ -115,6 +116,6 @@ impl Session<'_> {
     fn may_correct(&mut self, way: u32) -> bool {
         let times = self.corrected.entry(way).or_default();
         *times = times.saturating_add(1);
-        *times <= CORRECTIONS
+        *times <= MAX_POLICY_UPDATES
     }
 }

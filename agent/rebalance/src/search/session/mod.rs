@@ -1,11 +1,11 @@
-//! One run: chooses, pays, learns, until nothing worth an HTLC is left.
+//! The payment loop of a run: chooses a route, pays and learns, until no attempt is worthwhile.
 //!
-//! It must never send what is not journaled, or spend over a budget that was given: the most that a
-//! payment can cost is set aside before it leaves.
+//! A session must journal each payment before sending it, and never exceed a fee budget: the
+//! maximum fee of a payment is reserved before it is sent.
 
+mod candidates;
 mod learn;
 mod verify;
-mod ways;
 
 use super::RunNode;
 use crate::engine::journal::{Entry, Journal, JournalError, Mark};
@@ -26,80 +26,80 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// HTLCs of one run, whatever they find.
-pub(crate) const TRIES: usize = 500;
-/// HTLCs under way at once, at most.
-const SIDE_BY_SIDE: usize = 4;
+/// The number of completed attempts, successful or not, after which a run starts no more.
+pub(crate) const MAX_ATTEMPTS: usize = 500;
+/// The maximum number of concurrent HTLCs.
+const MAX_IN_FLIGHT: usize = 4;
 /// Time for a settled HTLC to leave a channel's commitments.
 const SETTLING: Duration = Duration::from_millis(700);
 
-/// What a run may spend on fees.
+/// The limits on a run's total routing fees; `None` is unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Budget {
-    /// In this run, msat.
+    /// The fee budget of this run.
     pub run_msat: Option<u64>,
-    /// Within a day, all runs together, msat.
+    /// The fee budget of all runs within a day.
     pub day_msat: Option<u64>,
 }
 
-/// One payment that was tried.
+/// A payment attempt and its outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Try {
-    /// The way.
+    /// The route, as indices into [`Map::arcs`].
     pub ways: Vec<u32>,
-    /// So much was to arrive.
+    /// The amount to deliver, excluding fees.
     pub sat: u64,
-    /// What it cost, or would have.
+    /// The routing fee, which is paid only on success.
     pub fee_msat: u64,
-    /// What became of it.
+    /// The result of the attempt.
     pub outcome: Outcome,
-    /// Since the run began, milliseconds.
+    /// The time from the start of the run to the attempt's result.
     pub at_ms: u64,
 }
 
-/// A payment that is ready to leave.
+/// A payment that is priced and ready to send.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Ready {
-    /// What and how much.
+    /// The route and amount.
     pub choice: Choice,
-    /// Amounts and expiries.
+    /// The amount and CLTV expiry of each hop.
     pub hops: Vec<Hop>,
-    /// What it costs.
+    /// The total routing fee.
     pub fee_msat: u64,
 }
 
-struct Under {
+struct InFlight {
     choice: Choice,
     hash: [u8; 32],
     fee_msat: u64,
 }
 
-/// What a run begins with.
+/// The initial state of a run, which its session then updates.
 #[derive(Clone, Debug, Default)]
 pub struct Start {
-    /// The network.
+    /// The channel graph.
     pub map: Map,
-    /// What is believed of it.
+    /// The liquidity estimates.
     pub beliefs: Beliefs,
-    /// What is to be done.
+    /// The source and target channels, and the amounts to move.
     pub wish: Wish,
-    /// What it may cost.
+    /// The fee budget.
     pub budget: Budget,
-    /// Directions that are not used.
+    /// The channel directions that are excluded from routes.
     pub barred: BTreeSet<u32>,
-    /// What counts how much.
+    /// The tuning parameters of route selection.
     pub weights: Weights,
-    /// Unix seconds.
+    /// The start of the run, in Unix seconds.
     pub now_s: u64,
-    /// The newest block.
+    /// The current block height.
     pub height: u32,
 }
 
-/// Further limits of a run.
+/// The limits and payment options of a run that [`Start`] does not hold.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rules {
     pub(crate) fees: FeeLimits,
-    /// The minimum payment yields this far to the HTLC limits of our own channels.
+    /// The lowest value to which our own channels' HTLC limits may reduce the minimum payment.
     pub(crate) lowest_sat: Option<u64>,
     pub(crate) stop: Option<Stop>,
     pub(crate) keep_failed: bool,
@@ -108,33 +108,34 @@ pub(crate) struct Rules {
     pub(crate) arrival_ceiling_sat: Option<u64>,
 }
 
-/// A run under way.
+/// A rebalance run in progress.
 pub struct Session<'a> {
-    /// `None` in a dry run that only has a snapshot.
+    /// The paying node; `None` in a dry run that only has a snapshot.
     node: Option<RunNode<'a>>,
     journal: &'a mut Journal,
-    tell: &'a mut dyn FnMut(&Map, &Try),
-    /// What is known and left to be done.
+    on_attempt: &'a mut dyn FnMut(&Map, &Try),
+    /// The current graph, liquidity estimates and remaining amounts.
     pub now: Start,
     began: Instant,
     spent_msat: u64,
     /// Fees of a dry run, which are not in the journal.
-    supposed_msat: u64,
+    dry_run_fees_msat: u64,
     held: BTreeMap<u32, u64>,
     past: BTreeMap<u32, Past>,
-    dear: BTreeSet<Vec<u32>>,
+    rejected_routes: BTreeSet<Vec<u32>>,
     corrected: BTreeMap<u32, u8>,
     routes: Vec<Route>,
     /// The routes that a search finds without other members' reports.
     unaided_routes: Vec<Route>,
-    /// The last payment replaced a more expensive one, which waits for its result.
+    /// Whether the last payment tests a member's report. The more expensive payment that it
+    /// replaced waits for the result.
     verifying: bool,
-    /// Channels to which ways were looked for, and those to which none was worth an HTLC.
-    working: Vec<u32>,
+    /// The targets of the last route search.
+    active_targets: Vec<u32>,
     given_up: BTreeSet<u32>,
-    /// By channel that was to be paid: payments that came by a parallel one.
-    strayed: BTreeMap<u32, u8>,
-    worn: usize,
+    /// By target: the number of payments that arrived over another channel.
+    wrong_arrivals: BTreeMap<u32, u8>,
+    affected: usize,
     stale: bool,
     fresh: bool,
     rules: Rules,
@@ -147,43 +148,43 @@ pub struct Session<'a> {
     settling: BTreeMap<u32, u8>,
     /// The next payment waits for [`SETTLING`].
     pause: bool,
-    running: FuturesUnordered<BoxFuture<'a, (Under, Resolution)>>,
+    running: FuturesUnordered<BoxFuture<'a, (InFlight, Resolution)>>,
     deleting: FuturesUnordered<BoxFuture<'a, ()>>,
-    /// What was tried, in the order of the ends.
+    /// The payment attempts, in order of completion.
     pub tries: Vec<Try>,
     /// Whether a payment was failed back because others had filled its channel.
     pub(crate) was_superseded: bool,
-    /// A budget ended the run.
+    /// Whether a fee budget was exhausted.
     pub broke: bool,
 }
 
 impl<'a> Session<'a> {
-    /// Creates a session, which calls `tell` at the end of each payment.
+    /// Creates a session, which calls `on_attempt` at the end of each payment.
     pub(crate) fn on(
         node: Option<RunNode<'a>>,
         journal: &'a mut Journal,
-        tell: &'a mut dyn FnMut(&Map, &Try),
+        on_attempt: &'a mut dyn FnMut(&Map, &Try),
         start: Start,
     ) -> Self {
         Self {
             node,
             journal,
-            tell,
+            on_attempt,
             now: start,
             began: Instant::now(),
             spent_msat: 0,
-            supposed_msat: 0,
+            dry_run_fees_msat: 0,
             held: BTreeMap::new(),
             past: BTreeMap::new(),
-            dear: BTreeSet::new(),
+            rejected_routes: BTreeSet::new(),
             corrected: BTreeMap::new(),
             routes: Vec::new(),
             unaided_routes: Vec::new(),
             verifying: false,
-            working: Vec::new(),
+            active_targets: Vec::new(),
             given_up: BTreeSet::new(),
-            strayed: BTreeMap::new(),
-            worn: 0,
+            wrong_arrivals: BTreeMap::new(),
+            affected: 0,
             stale: true,
             fresh: false,
             rules: Rules::default(),
@@ -213,22 +214,22 @@ impl<'a> Session<'a> {
         &self.given_up
     }
 
-    /// Unix seconds.
+    /// The current time, in Unix seconds.
     #[must_use]
     pub fn now_s(&self) -> u64 {
         self.now.now_s.saturating_add(self.began.elapsed().as_secs())
     }
 
-    /// Pays until nothing worth an HTLC is left.
+    /// Sends payments until no further attempt is worthwhile.
     ///
     /// # Errors
-    /// The journal's: nothing is sent then that is not on disk.
+    /// The journal could not be written. No payment is sent without a journal entry.
     pub async fn run(&mut self) -> Result<(), JournalError> {
         let mut failure = None;
         loop {
             while failure.is_none()
                 && !self.stop.is_requested()
-                && self.running.len() < self.beside()
+                && self.running.len() < self.in_flight_limit()
             {
                 match self.launch() {
                     Ok(true) => {}
@@ -237,8 +238,8 @@ impl<'a> Session<'a> {
                     Err(error) => failure = Some(error),
                 }
             }
-            let Some((under, ended)) = self.next_end().await else { break };
-            if let Err(error) = self.ended(under, ended) {
+            let Some((in_flight, ended)) = self.next_resolution().await else { break };
+            if let Err(error) = self.ended(in_flight, ended) {
                 failure = Some(error);
             }
         }
@@ -247,7 +248,7 @@ impl<'a> Session<'a> {
     }
 
     /// Waits until a payment ends; `None` if none is in flight.
-    async fn next_end(&mut self) -> Option<(Under, Resolution)> {
+    async fn next_resolution(&mut self) -> Option<(InFlight, Resolution)> {
         loop {
             tokio::select! {
                 ended = self.running.next() => return ended,
@@ -259,23 +260,23 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// What is known and left, what was tried, and whether a budget ended it.
+    /// Returns the final state, the attempts, and whether a fee budget was exhausted.
     #[must_use]
     pub fn finish(self) -> (Start, Vec<Try>, bool) {
         (self.now, self.tries, self.broke)
     }
 
-    /// How many HTLCs may be under way: each one that waits for another's end knows more, so the
-    /// first ones go alone; a long search gets quicker.
-    fn beside(&self) -> usize {
-        let more = self.tries.len().checked_div(self.now.weights.wider).unwrap_or(SIDE_BY_SIDE);
-        if self.verifying { 1 } else { more.saturating_add(1).min(SIDE_BY_SIDE) }
+    /// The current limit on concurrent HTLCs. The first attempts are sequential, so that each
+    /// benefits from the previous result; the limit then grows to speed up a long run.
+    fn in_flight_limit(&self) -> usize {
+        let more = self.tries.len().checked_div(self.now.weights.wider).unwrap_or(MAX_IN_FLIGHT);
+        if self.verifying { 1 } else { more.saturating_add(1).min(MAX_IN_FLIGHT) }
     }
 
-    /// What is tried next; nothing if no way is worth an HTLC any more.
+    /// The next payment to attempt; `None` if no route is worth an HTLC or the budget is exhausted.
     pub fn next_payment(&mut self) -> Option<Ready> {
         loop {
-            self.look();
+            self.refresh_routes();
             let informed = self.choose(&self.now.beliefs, &self.routes);
             let unaided = self.unaided_choice(informed.as_ref());
             self.verifying = informed.is_some() && unaided.is_some();
@@ -283,20 +284,20 @@ impl<'a> Session<'a> {
                 if !self.running.is_empty() || (self.fresh && !self.widen()) {
                     return None;
                 }
-                // What was paid since may have opened ways that nobody looked for.
+                // Payments since the last search may have made new routes usable.
                 self.stale = true;
                 continue;
             };
             let Some(mut ready) = self.price(&choice) else {
-                // Fixed fees and limits of amounts show only at the exact amount.
-                self.dear.insert(choice.ways.clone());
+                // Base fees and HTLC limits can rule out a route only once the amount is known.
+                self.rejected_routes.insert(choice.ways.clone());
                 self.routes.retain(|route| route.ways != choice.ways);
                 self.unaided_routes.retain(|route| route.ways != choice.ways);
                 continue;
             };
             if let Some(left_msat) = self.left_msat().filter(|left| *left < ready.fee_msat) {
                 self.broke = true;
-                ready = self.within(choice, left_msat)?;
+                ready = self.fit_to_budget(choice, left_msat)?;
             }
             return Some(ready);
         }
@@ -310,8 +311,9 @@ impl<'a> Session<'a> {
         board.limited(map, &self.rules.fees, lowest_sat).choose(&self.past)
     }
 
-    /// The largest part of a payment that a budget pays for. Fixed fees do not shrink with it.
-    fn within(&self, mut choice: Choice, left_msat: u64) -> Option<Ready> {
+    /// Reduces a payment to the largest amount whose fee fits `left_msat`. It bisects, because base
+    /// fees do not scale with the amount.
+    fn fit_to_budget(&self, mut choice: Choice, left_msat: u64) -> Option<Ready> {
         let (mut low, mut high, mut best) = (self.now.wish.least_sat.max(1), choice.sat, None);
         while low < high {
             choice.sat = low.midpoint(high);
@@ -323,7 +325,7 @@ impl<'a> Session<'a> {
         best
     }
 
-    /// Counts a payment on its way, or takes back one that did not arrive.
+    /// Adds a payment to its target's totals, or subtracts its amount again if `arrives` is false.
     fn count(&mut self, choice: &Choice, arrives: bool) {
         let end = choice.ways.last().copied().unwrap_or(0);
         let past = self.past.entry(end).or_default();
@@ -335,7 +337,7 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Exact amounts and the fee, if that is within the limit.
+    /// Computes the hop amounts and the fee; `None` if they violate a fee, HTLC or CLTV limit.
     fn price(&self, choice: &Choice) -> Option<Ready> {
         let msat = choice.sat.checked_mul(1_000)?;
         let max_ppm = self.rules.fees.of_route(&choice.ways, self.now.wish.max_ppm)?;
@@ -350,33 +352,35 @@ impl<'a> Session<'a> {
         })
     }
 
-    /// What may still be spent on fees; nothing if there is no limit.
+    /// The remaining fee budget; `None` if it is unlimited.
     fn left_msat(&self) -> Option<u64> {
         let Budget { run_msat, day_msat } = self.now.budget;
         let run = run_msat.map(|most| most.saturating_sub(self.spent_msat));
-        let today = || self.journal.day_msat(self.now_s()).saturating_add(self.supposed_msat);
+        let today = || self.journal.day_msat(self.now_s()).saturating_add(self.dry_run_fees_msat);
         let day = day_msat.map(|most| most.saturating_sub(today()));
         run.into_iter().chain(day).min()
     }
 
-    /// Goes on as if a payment had got through; for plans that send nothing.
+    /// Records a payment as successful without sending it, for dry runs.
     pub fn suppose(&mut self, ready: &Ready) {
         let Ready { choice, fee_msat, .. } = ready;
         let last = choice.ways.last().and_then(|way| self.now.map.arc(*way));
         let outcome = Outcome::Paid(last.map_or(0, |arc| arc.id));
         self.spent_msat = self.spent_msat.saturating_add(*fee_msat);
-        self.supposed_msat = self.supposed_msat.saturating_add(*fee_msat);
+        self.dry_run_fees_msat = self.dry_run_fees_msat.saturating_add(*fee_msat);
         self.count(choice, true);
         self.learn(choice, &outcome);
         let (ways, sat, fee_msat) = (choice.ways.clone(), choice.sat, *fee_msat);
         let one = Try { ways, sat, fee_msat, outcome, at_ms: 0 };
-        (self.tell)(&self.now.map, &one);
+        (self.on_attempt)(&self.now.map, &one);
         self.tries.push(one);
         self.fresh = false;
     }
 
     fn launch(&mut self) -> Result<bool, JournalError> {
-        let Some(node) = self.node.filter(|_| self.tries.len() < TRIES) else { return Ok(false) };
+        let Some(node) = self.node.filter(|_| self.tries.len() < MAX_ATTEMPTS) else {
+            return Ok(false);
+        };
         let Some(Ready { choice, hops, fee_msat }) = self.next_payment() else { return Ok(false) };
         let Ok(preimage) = Preimage::draw() else { return Ok(false) };
         let hash = preimage.hash();
@@ -387,7 +391,7 @@ impl<'a> Session<'a> {
         self.count(&choice, true);
         let msat = choice.sat.saturating_mul(1_000);
         let order = Order { preimage, hops, msat, channels, height: self.now.height };
-        let under = Under { choice, hash, fee_msat };
+        let in_flight = InFlight { choice, hash, fee_msat };
         let pause = std::mem::take(&mut self.pause);
         let options = PayOptions {
             stop: self.stop.clone(),
@@ -403,13 +407,13 @@ impl<'a> Session<'a> {
             if let Some(source) = node.graph_source {
                 source.note_result(&order.hops, &resolution);
             }
-            (under, resolution)
+            (in_flight, resolution)
         }));
         Ok(true)
     }
 
-    /// Channels by which a payment may arrive: the peer may take another one to us than the one it
-    /// was told. That is as good if that one wants so much, too.
+    /// The channels over which a payment may arrive. With non-strict forwarding the peer may use a
+    /// parallel channel, which is accepted if it is a target that also needs the amount.
     fn arrivals(&self, choice: &Choice) -> Vec<u64> {
         let (map, wish) = (&self.now.map, &self.now.wish);
         let last = choice.ways.last().and_then(|way| map.arc(*way));
@@ -436,11 +440,11 @@ impl<'a> Session<'a> {
         self.journal.mark_moving(Entry { hash, mark, at_s, fee_msat }, moves)
     }
 
-    /// Sets an amount aside on its way, or gives it free again.
-    fn hold(&mut self, choice: &Choice, aside: bool) {
+    /// Reserves a payment's amount along its route, or releases it if `reserve` is false.
+    fn hold(&mut self, choice: &Choice, reserve: bool) {
         let sat = choice.sat;
         let change = |value: &mut u64| {
-            *value = if aside { value.saturating_sub(sat) } else { value.saturating_add(sat) };
+            *value = if reserve { value.saturating_sub(sat) } else { value.saturating_add(sat) };
         };
         let wish = &mut self.now.wish;
         let ends = wish.from.iter_mut().chain(&mut wish.to);
@@ -448,16 +452,16 @@ impl<'a> Session<'a> {
         change(&mut wish.most_sat);
         for way in &choice.ways {
             let held = self.held.entry(*way).or_default();
-            *held = if aside { held.saturating_add(sat) } else { held.saturating_sub(sat) };
+            *held = if reserve { held.saturating_add(sat) } else { held.saturating_sub(sat) };
         }
     }
 
-    fn ended(&mut self, under: Under, resolution: Resolution) -> Result<(), JournalError> {
+    fn ended(&mut self, in_flight: InFlight, resolution: Resolution) -> Result<(), JournalError> {
         let may_be_paid =
             matches!(resolution, Resolution::Settled(_) | Resolution::Stuck { may_be_paid: true });
         self.was_superseded |= matches!(resolution, Resolution::Superseded);
         let outcome = Outcome::from(resolution);
-        let Under { choice, hash, fee_msat } = under;
+        let InFlight { choice, hash, fee_msat } = in_flight;
         let mark = match outcome {
             Outcome::Paid(_) => Mark::Paid,
             Outcome::Hangs => Mark::Open,
@@ -490,10 +494,10 @@ impl<'a> Session<'a> {
             self.count(&choice, false);
         }
         self.learn(&choice, &outcome);
-        self.wear(&choice, &outcome);
+        self.update_staleness(&choice, &outcome);
         let at_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
         let one = Try { ways: choice.ways, sat: choice.sat, fee_msat, outcome, at_ms };
-        (self.tell)(&self.now.map, &one);
+        (self.on_attempt)(&self.now.map, &one);
         self.tries.push(one);
         self.fresh = false;
         Ok(())

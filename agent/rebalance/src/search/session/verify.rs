@@ -8,7 +8,7 @@ use crate::search::report::ppm;
 use crate::search::routes::Route;
 use crate::search::selection::Choice;
 
-/// Reports may lead to a route that costs a quarter more, and this much besides.
+/// Reports go untested if they raise the fee rate by at most 25 % plus this margin.
 const TOLERANCE_PPM: u64 = 10;
 
 impl Session<'_> {
@@ -30,8 +30,8 @@ impl Session<'_> {
         Some(if self.price(&trial).is_some() { trial } else { choice })
     }
 
-    /// One minimum payment more than the route is reported to carry. If that fails, our own result
-    /// confirms the report, and no further HTLC is needed.
+    /// The amount that tests a report: the route's reported liquidity plus one minimum payment. If
+    /// it fails, our own result confirms the report, and no further HTLC is needed.
     fn trial_sat(&self, choice: &Choice) -> u64 {
         let Start { map, beliefs, wish, .. } = &self.now;
         let [_, between @ .., target] = choice.ways.as_slice() else { return choice.sat };

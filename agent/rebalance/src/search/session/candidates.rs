@@ -1,6 +1,6 @@
-//! Which channels a run works on, and when it looks for ways to them.
+//! Selects the targets that a run works on, and decides when to search for routes to them.
 //!
-//! It must never give a channel up without a search that knew everything found so far.
+//! A target must be abandoned only after a search that used all results so far.
 
 use super::{Session, Start};
 use crate::engine::Outcome;
@@ -10,18 +10,18 @@ use crate::search::routes::{Query, Route, find};
 use crate::search::selection::{Choice, End};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Channels that are refilled together: the work before each HTLC grows with their square.
-const TARGETS: usize = 8;
+/// The maximum number of targets rebalanced together; the work per HTLC is quadratic in it.
+const MAX_TARGETS: usize = 8;
 
 impl Session<'_> {
-    /// Looks for ways again if something changed.
-    pub(super) fn look(&mut self) {
+    /// Repeats the route search if the candidate routes are stale.
+    pub(super) fn refresh_routes(&mut self) {
         if !std::mem::take(&mut self.stale) {
             return;
         }
-        (self.fresh, self.worn) = (true, 0);
+        (self.fresh, self.affected) = (true, 0);
         let targets = self.targets();
-        self.working = targets.iter().map(|end| end.arc).collect();
+        self.active_targets = targets.iter().map(|end| end.arc).collect();
         self.routes = self.search(&self.now.beliefs, &targets);
         if let Some(beliefs) = self.now.beliefs.without_reports() {
             self.unaided_routes = self.search(&beliefs, &targets);
@@ -35,7 +35,7 @@ impl Session<'_> {
         let whole = most(&wish.from).min(most(targets)).min(wish.most_sat).max(1);
         let mut routes: BTreeMap<Vec<u32>, Route> = BTreeMap::new();
         let mut by_limit: BTreeMap<u64, Vec<u32>> = BTreeMap::new();
-        for target in &self.working {
+        for target in &self.active_targets {
             let max_ppm = self.rules.fees.of_target(*target, wish.max_ppm);
             by_limit.entry(max_ppm).or_default().push(*target);
         }
@@ -59,26 +59,27 @@ impl Session<'_> {
             let limit = self.rules.fees.of_route(ways, wish.max_ppm);
             limit.is_some_and(|ppm| route.milli_ppm <= ppm.saturating_mul(1_000))
         });
-        let routes = routes.into_values().filter(|route| !self.dear.contains(&route.ways));
+        let routes =
+            routes.into_values().filter(|route| !self.rejected_routes.contains(&route.ways));
         let mut routes: Vec<Route> = routes.collect();
-        // Whoever looks at the first ones only sees some for every channel.
+        // Sort by rank first, so that a truncated list still has routes to every target.
         routes.sort_by_key(|route| (route.rank, route.milli_ppm));
         routes
     }
 
-    /// Takes up what was put off; whether there was anything.
+    /// Allows smaller amounts, or else moves on to the next targets. Returns false if none remain.
     pub(super) fn widen(&mut self) -> bool {
-        // Amounts that may arrive by a parallel channel come last: they go back if they do.
+        // Amounts that may arrive over a parallel channel come last, as they are then failed back.
         let open = self.now.wish.to.iter_mut().filter(|end| end.most_sat > 0);
-        let open = open.filter(|end| self.working.contains(&end.arc));
+        let open = open.filter(|end| self.active_targets.contains(&end.arc));
         if open.map(|end| std::mem::take(&mut end.least_sat)).max().unwrap_or(0) > 0 {
             return true;
         }
-        self.given_up.extend(std::mem::take(&mut self.working));
+        self.given_up.extend(std::mem::take(&mut self.active_targets));
         !self.targets().is_empty()
     }
 
-    /// The channels that are paid next, those first whose peers ask least.
+    /// The next batch of targets, lowest last-hop fee rate first.
     fn targets(&self) -> Vec<End> {
         let Start { map, wish, barred, .. } = &self.now;
         let open = |end: &End| {
@@ -89,19 +90,20 @@ impl Session<'_> {
             ends.retain(|end| !self.deferred.contains(&end.arc));
         }
         ends.sort_by_key(|end| map.arc(end.arc).map(|arc| arc.policy.ppm));
-        ends.truncate(if wish.most_sat == 0 { 0 } else { TARGETS });
+        ends.truncate(if wish.most_sat == 0 { 0 } else { MAX_TARGETS });
         ends
     }
 
-    /// A search costs more than all the rest, so it waits until many of the known ways are worn.
-    pub(super) fn wear(&mut self, choice: &Choice, outcome: &Outcome) {
-        let worn = match outcome {
+    /// Counts the candidate routes that a result affects. The route search dominates CPU time, so
+    /// the candidates become stale only once the count reaches half their number.
+    pub(super) fn update_staleness(&mut self, choice: &Choice, outcome: &Outcome) {
+        let affected = match outcome {
             Outcome::Failed { at, why: FailureReason::Balance } => choice.ways.get(*at),
             Outcome::Paid(_) => choice.ways.first(),
             _ => None,
         };
-        let over = |route: &&Route| worn.is_none_or(|way| route.ways.contains(way));
-        self.worn = self.worn.saturating_add(self.routes.iter().filter(over).count());
-        self.stale |= self.worn >= self.routes.len().div_ceil(2);
+        let over = |route: &&Route| affected.is_none_or(|way| route.ways.contains(way));
+        self.affected = self.affected.saturating_add(self.routes.iter().filter(over).count());
+        self.stale |= self.affected >= self.routes.len().div_ceil(2);
     }
 }

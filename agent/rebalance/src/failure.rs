@@ -1,4 +1,4 @@
-//! Why a command did not do it: for people, and as data.
+//! Command errors, as text and as JSON.
 //!
 //! Every failure says what to do next.
 
@@ -9,24 +9,24 @@ use serde_json::{Value, json};
 pub struct Failure {
     /// Exit code: 1 failed, 2 wrong usage, 3 invalid input.
     pub code: u8,
-    /// Stable name.
+    /// A stable, machine-readable error name.
     pub kind: &'static str,
-    /// In plain words.
+    /// The message for the operator.
     pub message: String,
 }
 
 impl Failure {
-    /// It was tried and did not work.
+    /// An operation that was attempted and failed (exit code 1).
     pub fn failed(kind: &'static str, message: impl Into<String>) -> Self {
         Self { code: 1, kind, message: message.into() }
     }
 
-    /// The words contradict each other, or one is missing.
+    /// Conflicting or missing options (exit code 2).
     pub fn usage(message: impl Into<String>) -> Self {
         Self { code: 2, kind: "usage", message: message.into() }
     }
 
-    /// Something given does not exist.
+    /// Invalid input, such as an unknown channel or node (exit code 3).
     pub fn invalid(message: impl Into<String>) -> Self {
         Self { code: 3, kind: "invalid", message: message.into() }
     }

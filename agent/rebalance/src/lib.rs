@@ -2,11 +2,11 @@
 //!
 //! `debal rebalance` is [`cli`]; programs pass a [`Request`] to [`run::execute`].
 //!
-//! | directory | job |
+//! | path | job |
 //! | --- | --- |
 //! | `engine` | sends one payment atomically, and recovers it after a crash |
 //! | `search` | chooses the routes and amounts, and learns from each result |
-//! | `command` | `debal rebalance` and `debal ring` |
+//! | `cli.rs`, `ring` | `debal rebalance` and `debal ring` |
 //! | `compat` | adapts the released [`node::Node`] to the engine |
 //!
 //! The modules below are the released paths into those directories.

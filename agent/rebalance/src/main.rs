@@ -1,4 +1,4 @@
-//! `debal rebalance` as a program of its own, for those who want nothing else of DEBAL.
+//! `debal rebalance` as a standalone binary.
 
 use std::io::{stderr, stdout};
 use std::process::ExitCode;

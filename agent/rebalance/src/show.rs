@@ -1,6 +1,6 @@
-//! A report as a table for people.
+//! Formats a rebalance report for the terminal.
 //!
-//! It must never show a figure without its unit.
+//! Every figure is shown with its unit.
 
 use crate::search::report::{Payment, Report, Row};
 use debal_text::visible;
@@ -9,7 +9,7 @@ pub(crate) fn wrapped(text: &str) -> String {
     debal_text::wrapped(text, 2)
 }
 
-/// A name in exactly so many columns. Emoji and East Asian letters take two.
+/// Truncates or pads a name to `columns` terminal columns. Emoji and East Asian letters take two.
 fn fitted(name: &str, mut columns: usize) -> String {
     let mut text = String::new();
     for letter in visible(name).chars() {
@@ -28,12 +28,12 @@ pub fn thousands(number: u64) -> String {
     debal_liquidity::thousands(number)
 }
 
-/// One payment.
+/// Formats a payment's amount, fee rate, route and outcome.
 #[must_use]
 pub fn payment(one: &Payment) -> String {
     let Payment { sat, ppm, via, outcome, .. } = one;
     let line = format!("{:>12} sat {ppm:>5} ppm  {}: {outcome}", thousands(*sat), via.join(" > "));
-    // Names are chosen by strangers.
+    // Node aliases are untrusted, and may contain control characters.
     wrapped(&visible(&line))
 }
 
@@ -58,7 +58,7 @@ fn row(row: &Row) -> String {
     line + &reason.unwrap_or_default()
 }
 
-/// All of it.
+/// Formats a report: the table of channels, then the totals.
 #[must_use]
 pub fn report(report: &Report) -> String {
     let mut text = String::new();
@@ -97,7 +97,7 @@ mod tests {
     use crate::search::report::Reason;
 
     #[test]
-    fn a_channel_says_what_it_got_and_what_stands_in_the_way() {
+    fn a_row_shows_the_amount_moved_and_the_reason_for_a_shortfall() {
         let reason = Reason {
             code: "fee",
             text: "needs 672 ppm, you allow 300".into(),

@@ -1,9 +1,8 @@
-//! What a plan is worth to the node, payment by payment, by the model that also sets its fees.
+//! Values each payment of a rebalance plan, with the model that also sets the node's fees.
 //!
-//! Observe: a dry run says what could be done. Suggest: [`suggest`] sets what each payment would
-//! earn in the time to come beside what it costs. Act: [`Suggestion::ask`] is the order for exactly
-//! that payment. Nothing here may call a payment worth its fee because of today's fee rates: a
-//! refill lowers them.
+//! A dry run lists the possible payments (observe). [`suggest`] compares each one's expected
+//! earnings with its fee (suggest). [`Suggestion::ask`] builds the request for one payment (act).
+//! Current fee rates alone must never justify a payment, because a rebalance lowers them.
 
 use crate::search::report::Report;
 use crate::search::targets::{Aim, Ask};
@@ -13,28 +12,28 @@ use debal_fees::worth::{Move, observed_demand, worth};
 use debal_types::ChannelId;
 use serde::Serialize;
 
-/// One payment of a plan, judged.
+/// A planned payment with its cost and expected gain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Suggestion {
-    /// The channel that pays.
+    /// The short channel id of the source channel.
     pub from: String,
-    /// The channel that is paid.
+    /// The short channel id of the target channel.
     pub to: String,
-    /// How much.
+    /// The amount, in sat.
     pub sat: u64,
-    /// What it costs.
+    /// The routing fee.
     pub fee_msat: u64,
-    /// What both channels earn more, or less, within the time looked ahead.
+    /// The expected change in both channels' earnings over the forecast horizon.
     pub gain_msat: i64,
-    /// Whether that is more than it costs.
+    /// Whether the gain exceeds the fee.
     pub pays: bool,
-    /// Why it cannot be judged.
+    /// The error, if the gain could not be estimated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unjudged: Option<String>,
 }
 
 impl Suggestion {
-    /// The order for this payment alone, at no more than it was to cost.
+    /// Returns the request for this payment alone, limited to its planned fee rate plus 1 ppm.
     #[must_use]
     pub fn ask(&self) -> Ask {
         let max_ppm = crate::search::report::ppm(self.fee_msat, self.sat).saturating_add(1);
@@ -43,8 +42,8 @@ impl Suggestion {
     }
 }
 
-/// Judges the payments of a plan in their order; each counts on those before it that pay. Demand is
-/// what the last `days` showed, and as many days are looked ahead.
+/// Values a plan's payments in order, assuming that the earlier profitable ones are made. `days` is
+/// both the window of observed demand and the forecast horizon.
 #[must_use]
 pub fn suggest(plan: &Report, rules: &Rules, state: &NodeState, days: u32) -> Vec<Suggestion> {
     let mut state = state.clone();
@@ -82,7 +81,7 @@ pub fn suggest(plan: &Report, rules: &Rules, state: &NodeState, days: u32) -> Ve
     suggestions
 }
 
-/// Moves a balance in the recorded node.
+/// Moves `sat` from a channel's remote to its local balance in the snapshot.
 fn shift(state: &mut NodeState, id: u64, sat: i64) {
     let mut channels = state.channels.iter_mut();
     if let Some(Channel { funds, .. }) = channels.find(|channel| channel.chan_id == id) {

@@ -127,7 +127,7 @@ impl Payer for OutsideNode<'_> {
         };
         let channels: Vec<u64> = request.channels.iter().map(|channel| channel.0).collect();
 
-        // The defaults of these two reach whichever way to hold the node has implemented.
+        // By default, both methods delegate to whichever hold method the node implements.
         let secret = match request.label {
             Some(label) => self.0.expect_labelled(&due, &channels, label).await?,
             None => self.0.expect_on_any(&due, &channels).await?,
@@ -160,10 +160,10 @@ impl Payer for OutsideNode<'_> {
     }
 }
 
-/// The released ways to hold an HTLC, on a [`Payer`].
+/// Implements [`Node::hold`] and its `expect` variants on a [`Payer`]. Returns the payment secret.
 ///
 /// # Errors
-/// Those of [`Payer::hold`].
+/// See [`Payer::hold`].
 pub async fn hold(
     payer: &dyn Payer,
     due: &Due,
@@ -181,7 +181,7 @@ pub async fn hold(
     Ok(*payer.hold(&request).await?.expose())
 }
 
-/// Implements the released `Node` for a type, given the way to its `Payer`.
+/// Implements the released `Node` for a type, given an expression that yields its `Payer`.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! impl_released_node {

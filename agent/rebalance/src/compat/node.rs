@@ -24,37 +24,38 @@ pub struct Due {
 /// A Lightning node that pays itself.
 #[async_trait]
 pub trait Node: Send + Sync {
-    /// Who it is.
+    /// Returns the node's public key, alias and block height.
     async fn info(&self) -> Result<Info>;
-    /// Whether it is synced and can check what comes back; asked before every payment.
+    /// Succeeds if the node is synced to the chain and can hold an HTLC for verification. Called
+    /// before every payment.
     async fn ready(&self) -> Result<()> {
         Ok(())
     }
-    /// Its channels.
+    /// Lists the node's open channels.
     async fn channels(&self) -> Result<Vec<Channel>>;
-    /// Other names of its channels.
+    /// Lists the alias ids and funding outpoints of the node's channels.
     async fn channel_aliases(&self) -> Result<Vec<ChannelAliases>> {
         Ok(Vec::new())
     }
-    /// The channel points of all channels in its graph, if it knows them.
+    /// Lists the funding outpoints of all channels in the graph, or `None` if the node lacks them.
     async fn channel_points(&self) -> Result<Option<Vec<ChannelAliases>>> {
         Ok(None)
     }
     /// The public graph, our own channels included. Their `max_msat` respects the limits on the
     /// amount in flight.
     async fn graph(&self) -> Result<Graph>;
-    /// What its own payments have found about other channels. It is only advice, so a node that
-    /// keeps no such record, or refuses to show it, has none.
+    /// Lists the per-hop results of the node's past payments, such as lnd's mission control. They
+    /// are only hints, so the list is empty if the node keeps none or denies access.
     async fn hop_results(&self) -> Vec<HopResult> {
         Vec::new()
     }
-    /// Whether its graph has inbound fees. Only lnd reads them from gossip.
+    /// Whether the node's graph has inbound fees. Only lnd reads them from gossip.
     fn sees_inbound_fees(&self) -> bool {
         true
     }
-    /// Gets ready to hold a payment of exactly this much; answers with the secret to show.
+    /// Prepares to hold an incoming HTLC of exactly `msat`, and returns the payment secret.
     async fn hold(&self, hash: [u8; 32], msat: u64) -> Result<[u8; 32]>;
-    /// The same for a node that has to know more about it.
+    /// Like [`Self::hold`], for a node that also needs the HTLC's incoming channel and expiry.
     async fn expect(&self, due: &Due) -> Result<[u8; 32]> {
         self.hold(due.hash, due.msat).await
     }
@@ -69,15 +70,15 @@ pub trait Node: Send + Sync {
     async fn expect_labelled(&self, due: &Due, channels: &[u64], _label: &str) -> Result<[u8; 32]> {
         self.expect_on_any(due, channels).await
     }
-    /// Sends a payment and waits for its end. Never sends a hash twice.
+    /// Sends a payment and waits until it settles or fails. Never sends a hash twice.
     async fn send(&self, payment: &Payment) -> Result<End>;
-    /// Waits until a payment is held.
+    /// Waits until an incoming HTLC with this payment hash is held.
     async fn arrival(&self, hash: [u8; 32]) -> Result<Arrival>;
-    /// Takes a held payment.
+    /// Settles the held HTLC, which reveals the preimage to the route.
     async fn settle(&self, preimage: [u8; 32]) -> Result<()>;
-    /// Gives a held payment back, or refuses it in advance. Repeatable.
+    /// Fails back the held HTLC, and any that arrives later with this hash. Idempotent.
     async fn cancel(&self, hash: [u8; 32]) -> Result<()>;
-    /// Where a payment of an earlier run stands.
+    /// Returns the status of a payment, including one sent by an earlier run.
     async fn standing(&self, hash: [u8; 32]) -> Result<Standing>;
     /// Deletes the records of a failed payment of ours, as far as the node permits. Called only
     /// after the failure is journaled.

@@ -10,10 +10,10 @@ use crate::ring::circle::Circle;
 use crate::ring::limits::Limits;
 use crate::search::targets::Read;
 
-/// Whether so much gets around. Corrects what members ask on the way.
+/// Probes whether the ring can carry `sat`. Applies channel updates from failures to `read`.
 ///
 /// # Errors
-/// The node's, or the price is over the limit.
+/// The node fails, the probe is stuck, or the route exceeds a fee, CLTV or HTLC limit.
 pub async fn probe(
     node: &dyn Node,
     read: &mut Read,
@@ -23,10 +23,11 @@ pub async fn probe(
     probe_within(&*PayerRef::from_node(node), (read, circle), sat, Limits::of_ppm(max_ppm)).await
 }
 
-/// The largest amount that gets around now, below one that did not; 0 if none is worth a payment.
+/// Probes for the largest amount that the ring carries below `sat`, an amount that has failed.
+/// Returns 0 if none is worth a payment.
 ///
 /// # Errors
-/// Those of [`probe`].
+/// See [`probe`].
 pub async fn widest(
     node: &dyn Node,
     read: &mut Read,
@@ -36,10 +37,11 @@ pub async fn widest(
     widest_within(&*PayerRef::from_node(node), (read, circle), sat, Limits::of_ppm(max_ppm)).await
 }
 
-/// Pays around: everything moves, or nothing.
+/// Sends `sat` around the ring atomically. Returns the result and the route's fee in msat.
 ///
 /// # Errors
-/// The journal's, the node's, or the price is over the limit.
+/// The journal or the node fails, the payment is stuck, or the route exceeds a fee, CLTV or HTLC
+/// limit.
 pub async fn move_around(
     node: &dyn Node,
     journal: &mut Journal,

@@ -38,7 +38,8 @@ pub async fn end_open(node: &dyn Node, state: &Path) -> Result<usize, Failure> {
     run::end_open(&*PayerRef::from_node(node), state).await
 }
 
-/// Rebalances, or plans the payments of a dry run. Estimates age and budgets count by `now_s`.
+/// Rebalances, or plans the payments of a dry run. `now_s` is the Unix time used for budgets and
+/// for the decay of liquidity estimates.
 ///
 /// # Errors
 /// [`RunError`].
@@ -52,10 +53,10 @@ pub async fn execute(
     run::execute(run_node(node), request, terms, options, now_s).await
 }
 
-/// [`execute`] for an operator's words. `tell` hears of every payment.
+/// Like [`execute`], with channels as an operator names them. Calls `tell` after each payment.
 ///
 /// # Errors
-/// The node, the state directory, or a word that names nothing.
+/// The node or the state directory cannot be used, or a name matches no channel or node.
 pub async fn rebalance(
     node: &dyn Node,
     ask: &Ask,
@@ -65,7 +66,7 @@ pub async fn rebalance(
     rebalance_at(node, ask, terms, unix_s(), tell).await
 }
 
-/// The same for a caller that has a clock: findings fade and budgets count by `now_s`.
+/// Like [`rebalance`], with `now_s` as the Unix time for budgets and for the decay of estimates.
 ///
 /// # Errors
 /// As [`rebalance`].
@@ -79,11 +80,11 @@ pub async fn rebalance_at(
     rebalance_with(node, ask, terms, &Options::default(), now_s, tell).await
 }
 
-/// The same with settings per channel and further limits.
+/// Like [`rebalance_at`], with per-channel settings and further limits.
 ///
 /// # Errors
-/// As [`rebalance`]; every channel that is named on one side is excluded by its settings; the run
-/// is stopped before its first payment.
+/// As [`rebalance`]. Also fails if the settings exclude all named sources or all named targets, or
+/// if the run is stopped before its first payment.
 pub async fn rebalance_with(
     node: &dyn Node,
     ask: &Ask,
@@ -95,8 +96,8 @@ pub async fn rebalance_with(
     Ok(execute_ask(run_node(node), (ask, terms, options), now_s, tell, &mut |_| {}).await?.0.report)
 }
 
-/// A dry run, and for each of its payments the probability, in ppm, that its route carries it
-/// besides the payments before it. A real run tries other routes after a failure.
+/// Returns a dry run's report and each payment's success probability in ppm, allowing for the
+/// liquidity that the earlier payments use. A real run tries other routes after a failure.
 ///
 /// # Errors
 /// As [`rebalance_with`].
@@ -112,7 +113,7 @@ pub async fn quote(
         execute_ask(run_node(node), (ask, &terms, options), now_s, &mut |_, _, _| {}, &mut |_| {})
             .await?;
     let mut held_sat: BTreeMap<u32, u64> = BTreeMap::new();
-    // A report that lowered the probability would raise the node's bid.
+    // Other members' observations may only raise the probability: a lower one would raise our bid.
     let unaided = read.beliefs.without_reports();
     let chance = |way, sat| {
         let alone = unaided.as_ref().map_or(0.0, |beliefs| beliefs.chance(way, sat, now_s));

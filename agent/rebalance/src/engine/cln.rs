@@ -1,7 +1,7 @@
-//! Core Lightning as the node that pays itself.
+//! The [`Payer`] for Core Lightning.
 //!
-//! lightningd holds nothing by itself, and compares nothing of what comes back: two small programs
-//! inside it do both. It must never pay without them, and never take "unknown" for "failed".
+//! lightningd can neither hold nor verify an incoming HTLC, so two hold plugins do both, and
+//! nothing is paid without them. An unknown payment outcome is never treated as a failure.
 
 use crate::engine::node::{
     Arrival, Channel, ChannelAliases, FailureReason, Graph, HopResult, Info, OpenHtlc, Payment,
@@ -23,19 +23,21 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-/// Seconds that one question waits for a payment's end.
+/// The timeout of one query for a payment's result, in seconds.
 const WAIT_S: u32 = 60;
-/// How long a payment may be unknown after it was asked for.
-const APPEARS: u32 = 20;
-/// Pauses between two looks at what is held: short at first, an HTLC takes a moment.
-const PAUSES: [u64; 5] = [50, 50, 100, 200, 400];
+/// The consecutive queries that may fail to find a sent payment before its outcome is reported
+/// unknown.
+const STATUS_POLLS: u32 = 20;
+/// The intervals between polls for a held HTLC; the last one repeats. They start short because an
+/// HTLC usually arrives quickly.
+const HOLD_POLL_INTERVALS_MS: [u64; 5] = [50, 50, 100, 200, 400];
 
-/// One Core Lightning node.
+/// Sends circular payments through a Core Lightning node.
 #[derive(Debug)]
 pub struct ClnPayer {
     around: Around,
     holds: Payments,
-    /// What each payment that is held has shown: the holding programs take no other.
+    /// The payment secret of each hold, by payment hash. The hold plugins accept no other secret.
     secrets: Mutex<BTreeMap<[u8; 32], [u8; 32]>>,
     /// The labels of the payments that are expected, and not sent yet.
     labels: Mutex<BTreeMap<[u8; 32], String>>,
@@ -68,8 +70,14 @@ impl From<debal_cln::Error> for PayerError {
     }
 }
 
-/// BOLT 4's failures, by what can be done about them. `last`: our own node, at the other end.
-fn ended(at: usize, code: &str, update: Option<ChannelUpdate>, last: usize) -> SendResult {
+/// Classifies a BOLT 4 failure by how the route search should react. `at` is the failing node's
+/// position on the route, and `last` is ours as the recipient.
+fn classify_failure(
+    at: usize,
+    code: &str,
+    update: Option<ChannelUpdate>,
+    last: usize,
+) -> SendResult {
     let name = code.strip_prefix("WIRE_").unwrap_or(code);
     let why = match name.split([':', ' ']).next().unwrap_or_default() {
         _ if at >= last => FailureReason::Ours,
@@ -100,7 +108,7 @@ fn policy(policy: &debal_cln::Policy, active: bool) -> Policy {
     }
 }
 
-/// Both announcements of a channel as one edge.
+/// Merges the two directions of each channel into one edge, keyed by short channel id.
 fn edges(halves: &[HalfEdge]) -> BTreeMap<u64, Edge> {
     let mut edges: BTreeMap<u64, Edge> = BTreeMap::new();
     for half in halves {
@@ -125,7 +133,7 @@ fn edges(halves: &[HalfEdge]) -> BTreeMap<u64, Edge> {
 }
 
 impl ClnPayer {
-    /// A node by its socket; nothing is dialled yet.
+    /// Creates a client for the node's RPC socket, without connecting yet.
     #[must_use]
     pub fn new(socket: PathBuf) -> Self {
         let around = Around::new(socket.clone(), Limits::default());
@@ -140,7 +148,7 @@ impl ClnPayer {
         }
     }
 
-    /// Lists our channels and remembers their last hops.
+    /// Lists our channels, and caches the ids by which their peers forward to us.
     async fn own_channels(&self) -> Result<Vec<(debal_cln::Channel, OpenChannel, LastHop)>> {
         let channels = self.around.channels_with_last_hops().await?;
         let ids = channels.iter().map(|(channel, _, last)| (channel.channel_id, last.channel_id));
@@ -161,10 +169,11 @@ impl ClnPayer {
                 let at = edge.ends.iter().position(|end| *end == peer)?;
                 *edge.policies.get(at)?
             });
-            let theirs = announced.or(channel.peer_policy.map(|asked| policy(&asked, true)));
-            let theirs = theirs.map(|asked| Policy {
-                max_msat: asked.max_msat.min(last.max_in_flight_msat),
-                ..asked
+            let theirs =
+                announced.or(channel.peer_policy.map(|advertised| policy(&advertised, true)));
+            let theirs = theirs.map(|advertised| Policy {
+                max_msat: advertised.max_msat.min(last.max_in_flight_msat),
+                ..advertised
             });
             // Our own `htlc_maximum_msat` limits forwards only.
             let max_msat = channel.max_in_flight_msat;
@@ -180,7 +189,7 @@ impl ClnPayer {
         Ok(edges.into_values().collect())
     }
 
-    /// What both holding programs say of a hash.
+    /// Queries both hold plugins for the state of a payment hash.
     async fn held(&self, hash: [u8; 32]) -> Result<[HeldState; 2]> {
         let name = hex(&hash);
         let [first, second] = Holder::BOTH.map(|holder| self.holds.held(holder, &name));
@@ -334,16 +343,16 @@ impl Payer for ClnPayer {
             self.labels.lock().unwrap_or_else(PoisonError::into_inner).remove(&payment.hash);
         let secret = hex(&payment.secret);
         match self.around.send_labelled(&hops, &hash, &secret, label.as_deref()).await {
-            Ok(Course::Failed { at, code }) => return Ok(ended(at, &code, None, last)),
+            Ok(Course::Failed { at, code }) => return Ok(classify_failure(at, &code, None, last)),
             Ok(_) | Err(debal_cln::Error::Ambiguous { .. }) => {}
             Err(error) => return Err(PayerError::rejected(error)),
         }
         let mut missed = 0;
-        while missed < APPEARS {
+        while missed < STATUS_POLLS {
             match self.around.course_with_update(&hash, WAIT_S).await {
                 Ok((Course::Paid, _)) => return Ok(SendResult::Paid),
                 Ok((Course::Failed { at, code }, update)) => {
-                    return Ok(ended(at, &code, update, last));
+                    return Ok(classify_failure(at, &code, update, last));
                 }
                 Ok((Course::InFlight, _)) => missed = 0,
                 Ok((Course::Unknown, _)) | Err(_) => {
@@ -356,7 +365,7 @@ impl Payer for ClnPayer {
     }
 
     async fn arrival(&self, PaymentHash(hash): PaymentHash) -> Result<Arrival> {
-        let mut pauses = PAUSES.into_iter();
+        let mut pauses = HOLD_POLL_INTERVALS_MS.into_iter();
         let mut pause = 0;
         loop {
             let states = self.held(hash).await?;
@@ -412,7 +421,7 @@ impl Payer for ClnPayer {
         if states.iter().any(open) {
             return Ok(PaymentStatus::Open);
         }
-        // Nothing can arrive any more; it may still be on its way back.
+        // No HTLC can be accepted any more, but the outgoing one may still be pending.
         Ok(match self.around.course(&hex(&hash), 0).await? {
             Course::InFlight => PaymentStatus::Open,
             Course::Paid => PaymentStatus::Paid,

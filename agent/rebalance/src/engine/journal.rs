@@ -1,7 +1,7 @@
-//! What must outlive a crash: payments under way, what was spent, and what was found out.
+//! The state that survives a crash: pending payments, fees paid and liquidity estimates.
 //!
-//! A payment is on disk before its HTLC leaves. It must never forget one that may still be open,
-//! and never hold a preimage: an open payment is always given back at the next start.
+//! A payment is written to disk before its HTLC is sent, and kept while it may be pending.
+//! Preimages are never stored, so the next run always cancels a pending payment.
 
 use crate::engine::moves::Move;
 use crate::search::estimator::{Beliefs, Stored};
@@ -11,44 +11,44 @@ use std::fs::{File, OpenOptions};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 
-/// What was paid is remembered this long, for budgets by the day.
+/// The window of the daily fee budget, in seconds. Settled payments are kept this long.
 pub const DAY_S: u64 = 86_400;
-/// Larger files are not ours.
+/// The read limit for a state file. Valid files are smaller.
 const MAX_BYTES: u64 = 16 << 20;
 
 /// Why the state directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
-    /// The disk.
+    /// A file system operation failed.
     #[error("{}: {error}; choose another directory with --state-dir", path.display())]
     Io {
-        /// The file.
+        /// The affected file or directory.
         path: PathBuf,
-        /// What it says.
+        /// The underlying error.
         error: std::io::Error,
     },
-    /// Another run.
+    /// Another run holds the journal's lock.
     #[error("another `debal rebalance` is running on this node; wait for it or stop it")]
     Busy,
-    /// Not one of our files.
+    /// The journal contains a line that is not a valid entry.
     #[error("{} has an invalid line: {line:?}; move the file aside", path.display())]
     Strange {
-        /// The file.
+        /// The journal file.
         path: PathBuf,
-        /// The line's beginning.
+        /// The first 60 characters of the invalid line.
         line: String,
     },
 }
 
-/// What became of a payment.
+/// The journaled state of a payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Mark {
-    /// It may be under way.
+    /// The payment may be pending.
     Open,
-    /// Paid.
+    /// The payment settled.
     Paid,
-    /// Nothing moved, and nothing can any more.
+    /// The payment failed or was never sent, and can no longer settle.
     Over,
 }
 
@@ -57,11 +57,11 @@ pub enum Mark {
 pub struct Entry {
     /// The payment's hash, hex.
     pub hash: String,
-    /// What became of it.
+    /// The payment's state.
     pub mark: Mark,
-    /// Unix seconds.
+    /// The time from which the fee counts against the daily budget, in Unix seconds.
     pub at_s: u64,
-    /// The fee it costs at most.
+    /// The maximum routing fee of the payment.
     pub fee_msat: u64,
 }
 
@@ -70,22 +70,21 @@ pub struct Entry {
 struct Line {
     #[serde(flatten)]
     entry: Entry,
-    /// The amount that a pending payment moves, for the books if it turns out to be paid after a
-    /// crash.
+    /// The accounting record of a pending payment, in case recovery finds it settled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     moves: Option<Move>,
 }
 
-/// An HTLC of a channel, and when it was first seen there.
+/// A pending HTLC and the time of its first observation, for detecting stuck HTLCs across runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seen {
-    /// The channel.
+    /// The short channel id.
     pub channel: u64,
-    /// How much.
+    /// The amount, in sat.
     pub sat: u64,
-    /// The block at which it expires.
+    /// The CLTV expiry, as a block height.
     pub expiry: u32,
-    /// Unix seconds.
+    /// The time of the first observation, in Unix seconds.
     pub since_s: u64,
 }
 
@@ -96,32 +95,32 @@ struct Learned {
     seen: Vec<Seen>,
 }
 
-/// The state of one node's rebalancing.
+/// The write-ahead log of one node's circular payments. The default one is in memory only.
 #[derive(Debug, Default)]
 pub struct Journal {
     place: Option<(PathBuf, File, File)>,
     entries: BTreeMap<String, Line>,
 }
 
-fn failed(path: &Path) -> impl Fn(std::io::Error) -> JournalError {
+fn io_error(path: &Path) -> impl Fn(std::io::Error) -> JournalError {
     let path = path.to_owned();
     move |error| JournalError::Io { path: path.clone(), error }
 }
 
 impl Journal {
-    /// Opens a directory, makes it if need be, and keeps others out until dropped.
+    /// Opens or creates the journal in `directory`, and locks it until dropped.
     ///
     /// # Errors
-    /// The disk's, a second run, or a file that is not ours.
+    /// Fails on an I/O error or an invalid line, or if another run holds the lock.
     pub fn open(directory: &Path, now_s: u64) -> Result<Self, JournalError> {
-        std::fs::create_dir_all(directory).map_err(failed(directory))?;
+        std::fs::create_dir_all(directory).map_err(io_error(directory))?;
         let path = directory.join("lock");
         let lock = OpenOptions::new().write(true).create(true).truncate(false).open(&path);
-        let lock = lock.map_err(failed(&path))?;
+        let lock = lock.map_err(io_error(&path))?;
         match fs4::FileExt::try_lock(&lock) {
             Ok(()) => {}
             Err(fs4::TryLockError::WouldBlock) => return Err(JournalError::Busy),
-            Err(fs4::TryLockError::Error(error)) => return Err(failed(&path)(error)),
+            Err(fs4::TryLockError::Error(error)) => return Err(io_error(&path)(error)),
         }
         let path = directory.join("payments.jsonl");
         let mut entries = read(&path)?;
@@ -132,7 +131,7 @@ impl Journal {
         });
         let lines: String = entries.values().map(line).collect();
         replace(&path, &lines)?;
-        let file = OpenOptions::new().append(true).open(&path).map_err(failed(&path))?;
+        let file = OpenOptions::new().append(true).open(&path).map_err(io_error(&path))?;
         Ok(Self { place: Some((directory.to_owned(), file, lock)), entries })
     }
 
@@ -141,12 +140,13 @@ impl Journal {
         Self::try_snapshot(directory).unwrap_or_default()
     }
 
-    /// The same, unless the file cannot be read.
+    /// Like [`Self::snapshot`], but returns `None` if the file cannot be read.
     pub(crate) fn try_snapshot(directory: &Path) -> Option<Self> {
         Some(Self { place: None, entries: read(&directory.join("payments.jsonl")).ok()? })
     }
 
-    /// See [`crate::search::run::fees_since`]. Paid entries are dropped after a day.
+    /// The fees of settled and pending payments since `since_s`, in msat. `None` if that is a day
+    /// or more ago, as older entries are dropped. See [`crate::search::run::fees_since`].
     pub(crate) fn fees_since(&self, since_s: u64, now_s: u64) -> Option<u64> {
         let costly =
             self.entries().filter(|entry| entry.at_s >= since_s && entry.mark != Mark::Over);
@@ -154,7 +154,7 @@ impl Journal {
         (since_s.saturating_add(DAY_S) > now_s).then_some(fees_msat)
     }
 
-    /// Payments that may still be under way.
+    /// Returns the payments that may still be pending.
     #[must_use]
     pub fn open_payments(&self) -> Vec<Entry> {
         self.entries().filter(|entry| entry.mark == Mark::Open).cloned().collect()
@@ -175,23 +175,23 @@ impl Journal {
         self.entries().filter(counts).map(|entry| entry.fee_msat).fold(0, u64::saturating_add)
     }
 
-    /// Puts a change on disk. Only then may what it stands for be done.
+    /// Appends a payment's state and syncs it to disk. Act on that state only after this returns.
     ///
     /// # Errors
-    /// The disk's.
+    /// The journal cannot be written.
     pub fn mark(&mut self, entry: Entry) -> Result<(), JournalError> {
         self.mark_moving(entry, None)
     }
 
-    /// Marks an open payment of an earlier run as paid, and adds it to the books.
+    /// Marks an open payment of an earlier run as paid, and writes its accounting record.
     pub(crate) fn recover_paid(&mut self, entry: Entry) -> Result<(), JournalError> {
         let moves = self.entries.get(&entry.hash).and_then(|line| line.moves.clone());
         self.mark(Entry { mark: Mark::Paid, ..entry })?;
         let (Some(moves), Some((directory, ..))) = (moves, &self.place) else { return Ok(()) };
-        crate::engine::moves::write(directory, &moves).map_err(failed(directory))
+        crate::engine::moves::write(directory, &moves).map_err(io_error(directory))
     }
 
-    /// Like [`Journal::mark`], with what the payment moves while it is open.
+    /// Like [`Journal::mark`], but also stores the accounting record while the payment is open.
     pub(crate) fn mark_moving(
         &mut self,
         entry: Entry,
@@ -200,29 +200,29 @@ impl Journal {
         let stored = Line { moves: moves.filter(|_| entry.mark == Mark::Open), entry };
         if let Some((directory, file, _)) = &mut self.place {
             let written = file.write_all(line(&stored).as_bytes()).and_then(|()| file.sync_data());
-            written.map_err(failed(directory))?;
+            written.map_err(io_error(directory))?;
         }
         self.entries.insert(stored.entry.hash.clone(), stored);
         Ok(())
     }
 
-    /// Keeps what was found out for the next run.
+    /// Saves the liquidity estimates and the observed pending HTLCs for the next run.
     ///
     /// # Errors
-    /// The disk's.
+    /// `learned.json` cannot be locked or written.
     pub fn learn(&self, beliefs: &Beliefs, seen: &[Seen], now_s: u64) -> Result<(), JournalError> {
         let Some((directory, ..)) = &self.place else { return Ok(()) };
         merge(directory, &mut beliefs.clone(), Some(seen), now_s)
     }
 }
 
-/// Merges `beliefs` with the stored ones in both directions. A running agent does so while
-/// rebalances use the same directory.
+/// Merges `beliefs` with the stored liquidity estimates, and updates both. A running agent calls
+/// this while rebalances use the same directory.
 ///
 /// # Errors
-/// The disk's.
+/// The directory cannot be created, or `learned.json` cannot be locked or written.
 pub fn share(directory: &Path, beliefs: &mut Beliefs, now_s: u64) -> Result<(), JournalError> {
-    std::fs::create_dir_all(directory).map_err(failed(directory))?;
+    std::fs::create_dir_all(directory).map_err(io_error(directory))?;
     merge(directory, beliefs, None, now_s)
 }
 
@@ -232,11 +232,11 @@ fn merge(
     seen: Option<&[Seen]>,
     now_s: u64,
 ) -> Result<(), JournalError> {
-    // Not the journal's lock, which a run holds for minutes.
+    // A separate lock, because a run holds the journal's lock for minutes.
     let path = directory.join("learned.lock");
     let lock = OpenOptions::new().write(true).create(true).truncate(false).open(&path);
-    let lock = lock.map_err(failed(&path))?;
-    fs4::FileExt::lock(&lock).map_err(failed(&path))?;
+    let lock = lock.map_err(io_error(&path))?;
+    fs4::FileExt::lock(&lock).map_err(io_error(&path))?;
     let (stored, seen_before) = learned(directory);
     beliefs.merge(stored);
     beliefs.forget(now_s);
@@ -245,7 +245,8 @@ fn merge(
     replace(&directory.join("learned.json"), &text.unwrap_or_default())
 }
 
-/// What earlier runs found out. A file that cannot be read counts as nothing: it is only advice.
+/// Loads the liquidity estimates and pending HTLCs that earlier runs saved. They are only hints, so
+/// an unreadable file counts as empty.
 #[must_use]
 pub fn learned(directory: &Path) -> (Beliefs, Vec<Seen>) {
     let mut text = String::new();
@@ -262,24 +263,24 @@ fn line(entry: &Line) -> String {
 }
 
 fn replace(path: &Path, text: &str) -> Result<(), JournalError> {
-    debal_text::replace(path, text.as_bytes()).map_err(failed(path))
+    debal_text::replace(path, text.as_bytes()).map_err(io_error(path))
 }
 
 fn read(path: &Path) -> Result<BTreeMap<String, Line>, JournalError> {
     let file = match File::open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(BTreeMap::new()),
-        Err(error) => return Err(failed(path)(error)),
+        Err(error) => return Err(io_error(path)(error)),
     };
     let mut entries = BTreeMap::new();
     let mut text = String::new();
     let mut lines = BufReader::new(file.take(MAX_BYTES));
-    while lines.read_line(&mut text).map_err(failed(path))? > 0 {
+    while lines.read_line(&mut text).map_err(io_error(path))? > 0 {
         match serde_json::from_str::<Line>(&text) {
             Ok(line) => {
                 entries.insert(line.entry.hash.clone(), line);
             }
-            // A line cut short by a crash was never acted on: its HTLC had not left.
+            // A line truncated by a crash was never acted on, so it is safe to ignore.
             Err(_) if !text.ends_with('\n') => {}
             Err(_) => {
                 let line = text.chars().take(60).collect();
@@ -320,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_found_out_is_there_at_the_next_start() {
+    fn liquidity_estimates_survive_a_restart() {
         let directory = tempfile::tempdir().unwrap();
         let journal = Journal::open(directory.path(), 100_000).unwrap();
         let mut beliefs = Beliefs::default();
@@ -333,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn the_findings_of_the_first_release_are_read() {
+    fn the_estimates_of_the_first_release_are_read() {
         let directory = tempfile::tempdir().unwrap();
         let text = r#"{"bounds":[{"id":7,"usable_sat":980000,"low_sat":5,"high_sat":600000,"low_at_s":9,"high_at_s":9,"moved_sat":-3,"moved_at_s":9}],"seen":[]}"#;
         std::fs::write(directory.path().join("learned.json"), text).unwrap();
@@ -343,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn a_payment_that_is_found_paid_after_a_crash_reaches_the_books() {
+    fn a_payment_found_settled_after_a_crash_is_recorded() {
         let state = tempfile::tempdir().unwrap();
         let place = crate::engine::moves::place(state.path(), &[2; 33]);
         let moved = crate::engine::moves::paid((1 << 40, 2 << 40), 500, 1_000);
@@ -356,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn a_strange_file_is_not_written_over() {
+    fn an_invalid_journal_is_not_overwritten() {
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join("payments.jsonl"), "my notes\n").unwrap();
         let refused = Journal::open(directory.path(), 0).unwrap_err();

@@ -1,6 +1,7 @@
-//! lnd as the node that pays itself.
+//! The [`Payer`] for lnd.
 //!
-//! It must never let lnd choose a channel, and never take "unknown" for "failed".
+//! Routes are always explicit, so lnd never chooses a channel. An unknown payment outcome is never
+//! treated as a failure.
 
 use crate::engine::node::{
     Arrival, Channel, ChannelAliases, FailureReason, Graph, HopResult, Info, OpenHtlc, Payment,
@@ -22,14 +23,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// The start of the memo by which our circular payments and cycles are told from other tools'.
+/// The memo prefix that distinguishes our circular payments and cycles from those of other tools.
 pub const INVOICE_MEMO: &str = "debal rebalance";
-/// Seconds after which lnd forgets an invoice that nothing came for.
-const EXPIRY_S: u32 = 3_600;
-/// How long a payment may be unknown after it was asked for.
-const APPEARS: u32 = 20;
+/// The expiry of an unpaid hold invoice, in seconds.
+const INVOICE_EXPIRY_S: u32 = 3_600;
+/// The attempts, one second apart, to track a sent payment before its outcome is reported unknown.
+const STATUS_POLLS: u32 = 20;
 
-/// One lnd.
+/// Sends circular payments through an lnd node.
 #[derive(Debug)]
 pub struct LndPayer {
     lnd: Payments,
@@ -37,9 +38,9 @@ pub struct LndPayer {
     ids: Mutex<BTreeMap<u64, ChannelIds>>,
     /// Cleared once the node or the macaroon refuses to delete payments or invoices.
     may_delete: [AtomicBool; 2],
-    /// Cleared once it refuses to show mission control: lnd logs each refusal as an error.
+    /// Cleared once lnd refuses a mission control query, as it logs each refusal as an error.
     may_query: AtomicBool,
-    /// The same for single channels of the graph.
+    /// Cleared once lnd refuses a query for individual graph edges.
     may_read_edges: AtomicBool,
     is_graph_syncing: AtomicBool,
 }
@@ -61,7 +62,7 @@ pub(crate) fn own_ids(open: &OpenChannel, aliases: &Aliases) -> Vec<u64> {
 }
 
 impl LndPayer {
-    /// Takes a client that may pay.
+    /// Wraps a client whose macaroon permits payments.
     #[must_use]
     pub fn new(lnd: Payments) -> Self {
         Self {
@@ -92,14 +93,14 @@ impl LndPayer {
         Ok(channels)
     }
 
-    /// Waits for the end of a payment whose answer was lost.
-    async fn followed(&self, hash: lnd::PaymentHash) -> Result<SendResult> {
-        for _ in 0..APPEARS {
+    /// Tracks a payment to its final result, after the response to the send call was lost.
+    async fn track_to_completion(&self, hash: lnd::PaymentHash) -> Result<SendResult> {
+        for _ in 0..STATUS_POLLS {
             if let Ok(mut updates) = self.lnd.track_payment(hash).await {
                 while let Some(Ok(payment)) = updates.next().await {
                     match payment.state {
                         PaymentState::Paid { .. } => return Ok(SendResult::Paid),
-                        PaymentState::Failed(failure) => return Ok(failed(&failure)),
+                        PaymentState::Failed(failure) => return Ok(classify_failure(&failure)),
                         PaymentState::Initiated | PaymentState::InFlight => {}
                     }
                 }
@@ -134,7 +135,8 @@ fn policy(policy: &debal_lnd::Policy) -> Policy {
     }
 }
 
-/// Makes an optional call, and gives it up for good once the macaroon or the version rules it out.
+/// Makes an optional call. Once lnd denies it or lacks the RPC, clears `allowed` and returns the
+/// default value from then on.
 async fn unless_refused<T: Default>(
     allowed: &AtomicBool,
     call: impl Future<Output = debal_lnd::Result<T>>,
@@ -151,7 +153,7 @@ async fn unless_refused<T: Default>(
     }
 }
 
-/// Gives one of our edges the id that is shown, and the limits that only our node knows.
+/// Sets the public id, capacity and in-flight limits of one of our edges from the channel list.
 fn complete(edge: &mut Edge, open: &OpenChannel) {
     edge.id = open.public_id();
     edge.capacity_sat = open.channel.balance.capacity_sat;
@@ -177,7 +179,7 @@ fn convert_edges(edges: &[debal_lnd::Edge], channels: &[(OpenChannel, Aliases)])
                 sat => sat,
             },
             ends: [raw.node1.0, raw.node2.0],
-            policies: policies.map(|asked| asked.map(policy)),
+            policies: policies.map(|advertised| advertised.map(policy)),
         };
         if let Some(open) = own.get(&edge.id) {
             complete(&mut edge, open);
@@ -187,15 +189,15 @@ fn convert_edges(edges: &[debal_lnd::Edge], channels: &[(OpenChannel, Aliases)])
     edges.iter().map(edge).collect()
 }
 
-/// BOLT 4's failures, by what can be done about them.
-fn failed(failure: &RouteFailure) -> SendResult {
-    let asked = failure.policy.as_ref().map(|told| Policy {
-        base_msat: u64::from(told.base_fee_msat),
-        ppm: u64::from(told.fee_rate_ppm),
-        delta: told.time_lock_delta,
-        min_msat: told.min_htlc_msat,
-        max_msat: if told.max_htlc_msat == 0 { u64::MAX } else { told.max_htlc_msat },
-        disabled: told.disabled,
+/// Classifies a BOLT 4 failure by how the route search should react.
+fn classify_failure(failure: &RouteFailure) -> SendResult {
+    let advertised = failure.policy.as_ref().map(|update| Policy {
+        base_msat: u64::from(update.base_fee_msat),
+        ppm: u64::from(update.fee_rate_ppm),
+        delta: update.time_lock_delta,
+        min_msat: update.min_htlc_msat,
+        max_msat: if update.max_htlc_msat == 0 { u64::MAX } else { update.max_htlc_msat },
+        disabled: update.disabled,
         ..Policy::default()
     });
     let why = match failure.code.as_str() {
@@ -203,7 +205,7 @@ fn failed(failure: &RouteFailure) -> SendResult {
         "FEE_INSUFFICIENT"
         | "INCORRECT_CLTV_EXPIRY"
         | "AMOUNT_BELOW_MINIMUM"
-        | "EXPIRY_TOO_SOON" => FailureReason::Policy(asked),
+        | "EXPIRY_TOO_SOON" => FailureReason::Policy(advertised),
         "UNKNOWN_NEXT_PEER" | "CHANNEL_DISABLED" | "PERMANENT_CHANNEL_FAILURE" => {
             FailureReason::Away
         }
@@ -325,7 +327,7 @@ impl Payer for LndPayer {
             hash: lnd::PaymentHash(request.hash.0),
             value_msat: request.amount_msat,
             cltv_expiry: super::verify::LEFT_BLOCKS,
-            expiry_s: EXPIRY_S,
+            expiry_s: INVOICE_EXPIRY_S,
             memo: request.label.unwrap_or(INVOICE_MEMO).to_owned(),
         };
         Ok(PaymentSecret::new(*self.lnd.add_hold_invoice(&invoice).await?.expose()))
@@ -347,9 +349,9 @@ impl Payer for LndPayer {
         let route = Route::new(hops, PaymentAddress::new(payment.secret))?;
         match self.lnd.send_to_route(lnd::PaymentHash(payment.hash), &route).await {
             Ok(Outcome::Paid { .. }) => Ok(SendResult::Paid),
-            Ok(Outcome::Failed(failure)) => Ok(failed(&failure)),
+            Ok(Outcome::Failed(failure)) => Ok(classify_failure(&failure)),
             Ok(Outcome::Known) | Err(debal_lnd::Error::Ambiguous { .. }) => {
-                self.followed(lnd::PaymentHash(payment.hash)).await
+                self.track_to_completion(lnd::PaymentHash(payment.hash)).await
             }
             Err(error) => Err(PayerError::rejected(error)),
         }
@@ -364,7 +366,7 @@ impl Payer for LndPayer {
                 InvoiceState::Accepted => {}
                 InvoiceState::Settled | InvoiceState::Cancelled => break,
             }
-            // One HTLC was sent. Several are somebody else's, and have no channel that fits.
+            // We sent a single HTLC, so a set of several is not ours. Channel 0 fails verification.
             let one = match invoice.htlcs.as_slice() {
                 [one] => *one,
                 _ => HeldHtlc { channel: 0, amount_msat: 0, expiry: 0 },
@@ -395,7 +397,7 @@ impl Payer for LndPayer {
             Some(InvoiceState::Open | InvoiceState::Accepted) => return Ok(PaymentStatus::Open),
             Some(InvoiceState::Cancelled) | None => {}
         }
-        // Without an invoice nothing can arrive any more; it may still be on its way back.
+        // Without an invoice no HTLC can be accepted, but the outgoing one may still be pending.
         let payment = self.lnd.payment(hash).await?;
         Ok(match payment.map(|payment| payment.state) {
             Some(PaymentState::Initiated | PaymentState::InFlight) => PaymentStatus::Open,

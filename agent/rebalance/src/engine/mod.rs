@@ -4,8 +4,8 @@
 //! | --- | --- |
 //! | [`pay`] | holds, sends, verifies, and then settles or fails back |
 //! | [`verify`] | decides whether the preimage may be revealed |
-//! | [`journal`], [`recovery`] | record each payment before it is sent, and resolve it after a crash |
-//! | [`moves`] | records the settled payments for the books |
+//! | [`journal`], [`recovery`] | record a payment before sending, and resolve it after a crash |
+//! | [`moves`] | records the settled payments for accounting |
 //! | [`payer`], [`node`] | the interface to a Lightning node, and its data |
 //! | [`lnd`], [`cln`], [`simulated`] | implement that interface |
 //! | [`rebates`] | the separate interface that pays other members their rebates |

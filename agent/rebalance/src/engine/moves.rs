@@ -1,7 +1,7 @@
-//! What payments around moved and cost, for the books: one line each, kept for ever.
+//! The accounting log of settled circular payments: one line each, never pruned.
 //!
-//! It must never hold up a payment: a line that cannot be written is said, and the money has moved
-//! all the same.
+//! Logging must never block a payment. A write error is only reported, as the payment has already
+//! settled.
 
 use crate::engine::Outcome;
 use crate::search::graph::{Key, Map};
@@ -14,34 +14,34 @@ use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// A line has some 150 bytes: these are a million payments.
+/// The read limit: over a million payments at about 150 bytes per line.
 const MAX_BYTES: u64 = 256 << 20;
-/// The file beside the journal.
+/// The log's file name, in the journal's directory.
 const FILE: &str = "moves.jsonl";
 
-/// One payment around.
+/// The accounting record of a settled circular payment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Move {
-    /// When it was paid, Unix milliseconds.
+    /// The time of the payment, in Unix milliseconds.
     pub at_ms: u64,
-    /// The channel that it left by.
+    /// The short channel id of the source channel.
     pub from: String,
-    /// So much left.
+    /// The amount sent, including fees.
     pub out_msat: u64,
-    /// The channel that it came back by.
+    /// The short channel id of the target channel.
     pub to: String,
-    /// So much came back.
+    /// The amount received.
     pub in_msat: u64,
 }
 
-/// Where one node's state is.
+/// Returns a node's directory under `state`, named after the first 16 hex digits of its key.
 #[must_use]
 pub fn place(state: &Path, node: &Key) -> PathBuf {
     let short: String = hex(node).chars().take(16).collect();
     state.join("rebalance").join(short)
 }
 
-/// A payment that was made; nothing for one that was not.
+/// Returns the record of a payment attempt, or `None` unless it settled.
 #[must_use]
 pub fn of(map: &Map, one: &Try) -> Option<Move> {
     let Outcome::Paid(to) = one.outcome else { return None };
@@ -49,7 +49,7 @@ pub fn of(map: &Map, one: &Try) -> Option<Move> {
     Some(paid((from, to), one.sat, one.fee_msat))
 }
 
-/// A payment between two channels that was made just now.
+/// Creates the record of a payment between two channels, dated now.
 #[must_use]
 pub fn paid((from, to): (u64, u64), sat: u64, fee_msat: u64) -> Move {
     let at = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
@@ -63,17 +63,18 @@ pub fn paid((from, to): (u64, u64), sat: u64, fee_msat: u64) -> Move {
     }
 }
 
-/// Adds one line.
+/// Appends a record to the log in the directory `place`.
 ///
 /// # Errors
-/// The disk's.
+/// The directory or the log cannot be written.
 pub fn write(place: &Path, one: &Move) -> std::io::Result<()> {
     std::fs::create_dir_all(place)?;
     let mut file = OpenOptions::new().create(true).append(true).open(place.join(FILE))?;
     file.write_all(format!("{}\n", serde_json::to_string(one)?).as_bytes())
 }
 
-/// All payments of these nodes, or of all whose state is here; what cannot be read is left out.
+/// Reads the records of `nodes`, given as directory names, or of all nodes if it is empty. Returns
+/// them oldest first, and skips unreadable files and lines.
 #[must_use]
 pub fn read(state: &Path, nodes: &[String]) -> Vec<Move> {
     let listed = std::fs::read_dir(state.join("rebalance")).into_iter().flatten().flatten();
@@ -97,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn payments_are_there_for_the_books_by_node() {
+    fn payments_are_recorded_per_node() {
         let state = tempfile::tempdir().unwrap();
         let one = paid((1 << 40, 2 << 40), 500, 70);
         assert_eq!((one.out_msat, one.in_msat), (500_070, 500_000));

@@ -3,70 +3,70 @@
 
 use crate::search::graph::{Edge, Hop, Key, Policy};
 
-/// The result of a call.
+/// The result of a call to the node.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Why a call did not work.
+/// The failure of a call to the node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// Nothing was changed.
+    /// The call was rejected, and had no effect.
     #[error("{0}")]
     Refused(String),
-    /// Whether something was changed is not known: the payment's state tells.
+    /// The call may have taken effect; query the payment's status to find out.
     #[error("{0}")]
     Lost(String),
 }
 
-/// The node itself.
+/// Our node's identity and chain tip.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Info {
-    /// Its key.
+    /// The node's public key.
     pub key: Key,
-    /// Its name.
+    /// The node's alias.
     pub name: String,
-    /// The newest block.
+    /// The current block height.
     pub height: u32,
 }
 
-/// An HTLC open in a channel.
+/// A pending HTLC on one of our channels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OpenHtlc {
-    /// To us.
+    /// Whether the peer offered the HTLC to us.
     pub incoming: bool,
-    /// How much.
+    /// The amount, in sat.
     pub sat: u64,
-    /// The block at which it expires.
+    /// The CLTV expiry, as a block height.
     pub expiry: u32,
 }
 
 /// One of our channels.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Channel {
-    /// Its short id, as the graph has it.
+    /// The short channel id, as in the graph.
     pub id: u64,
-    /// The other end.
+    /// The peer's public key.
     pub peer: Key,
-    /// The other end's name, if it has one.
+    /// The peer's alias; empty if unknown.
     pub name: String,
-    /// All of it.
+    /// The channel capacity.
     pub capacity_sat: u64,
-    /// Ours.
+    /// The local balance.
     pub local_sat: u64,
-    /// The most that can leave while it is `usable`, in one HTLC or several.
+    /// The outbound liquidity while the channel is `usable`. It may take several HTLCs to use.
     pub can_send_sat: u64,
-    /// The most that can arrive while it is `usable`, in one HTLC or several.
+    /// The inbound liquidity while the channel is `usable`. It may take several HTLCs to use.
     pub can_receive_sat: u64,
-    /// The peer is there.
+    /// Whether the channel is active, with its peer online.
     pub usable: bool,
-    /// What is under way in it.
+    /// The pending HTLCs.
     pub open: Vec<OpenHtlc>,
 }
 
-/// Other names of a channel.
+/// The alternative identifiers of a channel.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ChannelAliases {
-    /// The id that [`Channel`] has.
+    /// The short channel id, as in [`Channel::id`].
     pub id: u64,
     /// Alias ids, such as the one that lnd lists for a zero-conf channel.
     pub ids: Vec<u64>,
@@ -79,9 +79,9 @@ pub struct ChannelAliases {
 /// The public graph.
 #[derive(Clone, Debug, Default)]
 pub struct Graph {
-    /// Channels.
+    /// The channels, with their routing policies.
     pub edges: Vec<Edge>,
-    /// Names of nodes.
+    /// Each node's public key and alias.
     pub names: Vec<(Key, String)>,
 }
 
@@ -98,14 +98,15 @@ pub enum ResultOf {
     },
     /// One direction of a channel, as Core Lightning records it.
     Channel {
-        /// Its short id.
+        /// The short channel id.
         id: u64,
-        /// Towards the smaller key.
+        /// Whether the direction is towards the node with the smaller public key.
         back: bool,
     },
 }
 
-/// What one of the node's payments, by whichever program, found at a hop.
+/// The result of a payment attempt at one hop, from the node's own records. Any program may have
+/// sent the payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HopResult {
@@ -113,9 +114,9 @@ pub struct HopResult {
     pub of: ResultOf,
     /// The amount of the HTLC.
     pub amount_msat: u64,
-    /// Whether the hop had the balance for it.
+    /// Whether the hop had enough liquidity for the amount.
     pub passed: bool,
-    /// Unix seconds.
+    /// The time of the attempt, in Unix seconds.
     pub at_s: u64,
 }
 
@@ -133,70 +134,72 @@ impl HopResult {
     }
 }
 
-/// A payment to ourselves.
+/// A circular payment, ready to send.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Payment {
-    /// Its hash.
+    /// The payment hash.
     pub hash: [u8; 32],
-    /// What our own invoice asks to be shown.
+    /// The payment secret of our hold invoice.
     pub secret: [u8; 32],
-    /// The way, ours first and last; expiries are counted from `height`.
+    /// The route, which starts and ends with our channels. Expiries are relative to `height`.
     pub hops: Vec<Hop>,
-    /// The newest block when it was priced.
+    /// The block height when the payment was prepared.
     pub height: u32,
 }
 
-/// What came back to us and is held.
+/// The incoming HTLC of a circular payment, held by our node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Arrival {
-    /// Its hash.
+    /// The payment hash.
     pub hash: [u8; 32],
-    /// The secret of the invoice that took it.
+    /// The payment secret of the invoice that accepted the HTLC.
     pub secret: [u8; 32],
-    /// By this channel.
+    /// The short channel id of the incoming channel.
     pub channel: u64,
-    /// So much.
+    /// The amount, in msat.
     pub msat: u64,
-    /// It expires at this block.
+    /// The CLTV expiry, as a block height.
     pub expiry: u32,
 }
 
-/// How a payment ended.
+/// The final result of an outgoing payment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SendResult {
-    /// Paid.
+    /// The payment settled.
     Paid,
-    /// It came back, and moved nothing.
+    /// The HTLC was failed back, and no balance changed.
     Failed {
-        /// Who gave it back: 0 is our own node, 1 the first peer.
+        /// The failing node's position on the route: 0 is our own node, 1 the first peer.
         at: usize,
-        /// FailureReason.
+        /// The failure that the node reported.
         why: FailureReason,
     },
 }
 
-/// Why a node gave a payment back.
+/// The reason why a node failed an HTLC back.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FailureReason {
-    /// Too little on the next channel.
+    /// The outgoing channel lacks liquidity (`temporary_channel_failure`).
     Balance,
-    /// The channel asks something else than we thought; what it asks, if it said so.
+    /// The HTLC violates the channel's fee, CLTV or minimum amount policy. Holds the current policy
+    /// if the failure included a channel update.
     Policy(Option<Policy>),
-    /// The next peer is away, or the channel is switched off.
+    /// The next peer is offline or unknown, or the channel is disabled or closed.
     Away,
-    /// We did not want it: what arrived was not what was sent, or we gave up.
+    /// Our node, as the recipient, rejected the HTLC: it did not match the payment, or the invoice
+    /// was cancelled or never existed.
     Ours,
-    /// Anything else, as the node says it.
+    /// Any other failure, with the code that the node reported.
     Other(String),
 }
 
-/// Where both sides of a payment to ourselves stand.
+/// The combined state of a circular payment's outgoing HTLC and hold invoice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PaymentStatus {
-    /// Something may be on its way, or is held.
+    /// An HTLC may be in flight or held, or the invoice can still accept one.
     Open,
-    /// It was paid.
+    /// The payment settled.
     Paid,
-    /// Nothing is on its way, and nothing can arrive any more.
+    /// The payment failed or was never sent: no HTLC is in flight, and none can be accepted.
     Over,
 }

@@ -36,18 +36,18 @@ pub enum Resolution {
 /// The result of a payment in a report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It has settled, and arrived on this channel.
+    /// The payment arrived on this channel, and has settled.
     Paid(u64),
-    /// A node on the route has failed it.
+    /// A node on the route has failed the HTLC.
     Failed {
-        /// That node's place on the route; 0 is our own.
+        /// The failing node's position on the route; 0 is our own.
         at: usize,
-        /// The failure.
+        /// The failure that the node reported.
         why: FailureReason,
     },
     /// The HTLC that arrived differed from the one that was sent, and was failed back.
     Refused(Refusal),
-    /// It is stuck. Its invoice is cancelled, unless the preimage was revealed.
+    /// The payment is stuck. Its invoice is cancelled, unless the preimage was revealed.
     Hangs,
     /// Nothing was paid, for this reason, and the route is not at fault.
     NotSent(String),

@@ -17,21 +17,21 @@ pub(crate) const FINAL_CLTV_DELTA: u32 = 40;
 /// The timeouts for a payment to arrive, and then to fail back, once the run is stopped. Both fit
 /// into the ten seconds after which `docker stop` kills.
 const GRACE: Duration = Duration::from_secs(2);
-/// The attempts to settle while the node does not respond.
+/// The maximum number of settle calls while the node does not respond.
 const SETTLE_ATTEMPTS: u32 = 20;
 
 /// A circular payment to send.
 #[derive(Clone, Debug)]
 pub struct Order {
-    /// The preimage of its hash.
+    /// The payment preimage.
     pub preimage: Preimage,
-    /// Its route.
+    /// The route.
     pub hops: Vec<Hop>,
-    /// The amount that must arrive.
+    /// The exact amount that must arrive, in msat.
     pub msat: u64,
-    /// The channels on which it may arrive.
+    /// The short channel ids of the permitted incoming channels.
     pub channels: Vec<u64>,
-    /// The block height.
+    /// The block height when the payment was planned.
     pub height: u32,
 }
 
@@ -156,8 +156,8 @@ async fn hold(node: &dyn Payer, order: &Order, label: Option<&str>) -> Result<Pa
 
 /// Whether other payments have filled the channel since this one was planned.
 ///
-/// Of two nodes that correct one ring at once, the later HTLC to return finds the other's in its
-/// channel, pending or settled. So at most one of them is settled.
+/// If two nodes rebalance one ring at once, the node whose HTLC returns later sees the other HTLC
+/// in its channel, pending or settled. So at most one of the two is settled.
 async fn overshoots(node: &dyn Payer, arrival: &Arrival, ceiling_sat: Option<u64>) -> bool {
     let Some(ceiling_sat) = ceiling_sat else { return false };
     // The HTLC is held meanwhile, and an overshoot only costs a fee that was budgeted.

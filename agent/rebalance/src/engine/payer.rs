@@ -22,7 +22,7 @@ pub trait Payer: Send + Sync {
     /// Lists the node's open channels.
     async fn channels(&self) -> Result<Vec<Channel>>;
 
-    /// Lists the alias ids and funding outpoints of those channels.
+    /// Lists the alias ids and funding outpoints of the node's open channels.
     async fn channel_aliases(&self) -> Result<Vec<ChannelAliases>>;
 
     /// Lists the funding outpoints of all channels in the graph, or `None` if the node lacks them.

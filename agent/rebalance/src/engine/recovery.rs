@@ -6,7 +6,7 @@ use super::{Payer, PaymentHash};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// The queries for one payment, after which it is left to the next run.
+/// The maximum number of status queries for a payment, after which it is left to the next run.
 const STATUS_QUERIES: u32 = 20;
 const DELETE_TIMEOUT: Duration = Duration::from_secs(2);
 

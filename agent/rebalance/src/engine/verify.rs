@@ -1,57 +1,57 @@
-//! The one question before a preimage is shown: is what came back exactly what was sent?
+//! Verifies that the incoming HTLC matches the payment, before the preimage is revealed.
 //!
-//! Whoever carries a payment around can pass on less, over another channel or too late, and keeps
-//! the difference once the preimage is out. It must never let anything through that differs.
+//! A hop can forward a smaller amount, use another channel or delay the HTLC, and still claim its
+//! full amount once it learns the preimage. Any mismatch must therefore be rejected.
 
 use crate::engine::node::Arrival;
 
-/// An HTLC that expires sooner than this many blocks from now is not taken: the claim must reach
-/// the chain in time if the peer does not cooperate. It is also the final CLTV delta of our
-/// invoices, for which lnd 0.21 accepts no less than 24.
+/// The minimum number of blocks until expiry for an HTLC to be settled, so that it can be claimed
+/// on chain if the peer does not cooperate. It is also the final CLTV delta of our invoices, for
+/// which lnd 0.21 accepts no less than 24.
 pub const LEFT_BLOCKS: u32 = 24;
 
-/// What was sent.
+/// The values that the incoming HTLC must match.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expected {
     /// The payment's hash.
     pub hash: [u8; 32],
-    /// Our invoice's secret.
+    /// The payment secret of our hold invoice.
     pub secret: [u8; 32],
-    /// Exactly this much.
+    /// The exact amount, in msat.
     pub msat: u64,
-    /// By one of these channels.
+    /// The short channel ids of the permitted incoming channels.
     pub channels: Vec<u64>,
 }
 
-/// Why a payment is given back.
+/// The reason for failing an incoming HTLC back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// Another payment.
+    /// The payment hash differs.
     #[error("payment hash mismatch")]
     Hash,
-    /// Not by our invoice.
+    /// The payment secret is not that of our invoice.
     #[error("payment secret mismatch")]
     Secret,
-    /// Less or more.
+    /// The amount is too low or too high.
     #[error("received {came_msat} msat, expected {sent_msat} msat")]
     Amount {
-        /// What came.
+        /// The amount received.
         came_msat: u64,
-        /// What was due.
+        /// The amount expected.
         sent_msat: u64,
     },
-    /// By another way.
+    /// The HTLC arrived on this channel, which is not a permitted one.
     #[error("it arrived on channel {}, which is not its target", debal_types::ChannelId(*.0))]
     Channel(u64),
-    /// Too late.
+    /// The HTLC expires in this many blocks, fewer than [`LEFT_BLOCKS`].
     #[error("it expires in {0} blocks, too soon to be settled safely")]
     Expiry(u32),
 }
 
-/// Whether the preimage may be shown.
+/// Checks that the held HTLC is safe to settle at block `height`.
 ///
 /// # Errors
-/// The first thing that differs.
+/// Returns the first mismatch. The preimage must then stay secret.
 pub fn check(expected: &Expected, arrival: &Arrival, height: u32) -> Result<(), Refusal> {
     if arrival.hash != expected.hash {
         return Err(Refusal::Hash);
@@ -73,7 +73,7 @@ pub fn check(expected: &Expected, arrival: &Arrival, height: u32) -> Result<(), 
 mod tests {
     use super::*;
 
-    const CAME: Arrival =
+    const ARRIVAL: Arrival =
         Arrival { hash: [1; 32], secret: [2; 32], channel: 7, msat: 1_000_000, expiry: 860 };
 
     fn checked(arrival: Arrival) -> Result<(), Refusal> {
@@ -86,38 +86,38 @@ mod tests {
     }
 
     #[test]
-    fn what_was_sent_is_taken() {
-        assert_eq!(checked(CAME), Ok(()));
-        assert_eq!(checked(Arrival { channel: 8, ..CAME }), Ok(()));
+    fn a_matching_htlc_is_accepted() {
+        assert_eq!(checked(ARRIVAL), Ok(()));
+        assert_eq!(checked(Arrival { channel: 8, ..ARRIVAL }), Ok(()));
     }
 
     #[test]
     fn another_hash_is_refused() {
-        assert_eq!(checked(Arrival { hash: [9; 32], ..CAME }), Err(Refusal::Hash));
+        assert_eq!(checked(Arrival { hash: [9; 32], ..ARRIVAL }), Err(Refusal::Hash));
     }
 
     #[test]
     fn a_payer_without_our_secret_is_refused() {
-        assert_eq!(checked(Arrival { secret: [9; 32], ..CAME }), Err(Refusal::Secret));
+        assert_eq!(checked(Arrival { secret: [9; 32], ..ARRIVAL }), Err(Refusal::Secret));
     }
 
     #[test]
     fn one_millisatoshi_less_or_more_is_refused() {
         for came_msat in [999_999, 1_000_001] {
             let refusal = Refusal::Amount { came_msat, sent_msat: 1_000_000 };
-            assert_eq!(checked(Arrival { msat: came_msat, ..CAME }), Err(refusal));
+            assert_eq!(checked(Arrival { msat: came_msat, ..ARRIVAL }), Err(refusal));
         }
     }
 
     #[test]
     fn another_channel_is_refused() {
-        assert_eq!(checked(Arrival { channel: 9, ..CAME }), Err(Refusal::Channel(9)));
+        assert_eq!(checked(Arrival { channel: 9, ..ARRIVAL }), Err(Refusal::Channel(9)));
     }
 
     #[test]
     fn an_expiry_too_near_is_refused() {
-        assert_eq!(checked(Arrival { expiry: 824, ..CAME }), Ok(()));
-        assert_eq!(checked(Arrival { expiry: 823, ..CAME }), Err(Refusal::Expiry(23)));
-        assert_eq!(checked(Arrival { expiry: 700, ..CAME }), Err(Refusal::Expiry(0)));
+        assert_eq!(checked(Arrival { expiry: 824, ..ARRIVAL }), Ok(()));
+        assert_eq!(checked(Arrival { expiry: 823, ..ARRIVAL }), Err(Refusal::Expiry(23)));
+        assert_eq!(checked(Arrival { expiry: 700, ..ARRIVAL }), Err(Refusal::Expiry(0)));
     }
 }

@@ -1,7 +1,7 @@
-//! The payment around the ring, and HTLCs that only find out whether it would get through.
+//! Probes and payments around the ring.
 //!
-//! A probe has a hash that nobody has a preimage for, ourselves included: it can only come back. A
-//! payment is on disk before it leaves, and nothing is taken that differs from what was sent.
+//! A probe has a random payment hash with no known preimage, so it can only fail. A payment is
+//! journaled before it is sent, and settled only if the incoming HTLC matches it.
 
 pub use crate::compat::ring::{move_around, probe, widest};
 
@@ -21,32 +21,32 @@ use crate::search::targets::Read;
 use crate::show::thousands;
 use std::time::Duration;
 
-/// Probes that look for the largest amount.
-const PROBES: u32 = 6;
-/// Times a member may correct what it asks while one amount is tried.
-const CORRECTIONS: usize = 20;
-/// Less than this part of the wish is not looked for.
-const PARTS: u64 = 64;
+/// The maximum number of probes in the binary search for the largest amount.
+const MAX_PROBES: u32 = 6;
+/// The maximum number of attempts for one amount, when failures return updated policies.
+const MAX_POLICY_UPDATES: usize = 20;
+/// The binary search stops at a resolution of the requested amount divided by this.
+const RESOLUTION_DIVISOR: u64 = 64;
 
-/// What an amount came to.
+/// The result of a probe or a payment around the ring.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Found {
-    /// It got around, or would.
+    /// The payment settled, or the probe returned to our node.
     Through,
-    /// A member's channel has too little: which link, counted from ours.
+    /// The link at this index lacks liquidity; 0 is our outgoing channel.
     Balance(usize),
-    /// Anything else, in words, and at which link.
+    /// Any other failure: the link's index and a description.
     Stopped(usize, String),
 }
 
-/// The amounts and the fee of a payment around.
+/// The hop amounts and the fee of a payment around the ring.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Price {
-    /// The HTLCs.
+    /// The route, with each hop's amount and CLTV delta.
     pub hops: Vec<Hop>,
-    /// What it costs, msat.
+    /// The total routing fee.
     pub fee_msat: u64,
-    /// The same in millionths of the amount.
+    /// The fee in ppm of the amount, rounded up.
     pub ppm: u64,
 }
 
@@ -58,10 +58,10 @@ impl Price {
     }
 }
 
-/// The price of an amount.
+/// Computes the route and the fee for sending `sat` around the ring.
 ///
 /// # Errors
-/// A channel is missing, or does not take such an amount.
+/// A channel is missing, or its HTLC limits exclude the amount.
 pub fn price(read: &Read, circle: &Circle, sat: u64) -> Result<Price, Failure> {
     let (hops, fee_msat) = circle.price(read, sat).ok_or_else(|| {
         let text = format!(
@@ -70,12 +70,12 @@ pub fn price(read: &Read, circle: &Circle, sat: u64) -> Result<Price, Failure> {
         );
         Failure::failed("not_ready", text)
     })?;
-    // Rounded up: it is compared with a limit, and shown as what is needed.
+    // Rounded up, because the rate is compared with the limit and suggested as `--max-ppm`.
     let ppm = (u128::from(fee_msat) * 1_000).div_ceil(u128::from(sat.max(1)));
     Ok(Price { hops, fee_msat, ppm: u64::try_from(ppm).unwrap_or(u64::MAX) })
 }
 
-/// Refuses what costs more than is allowed.
+/// Checks the fee for `sat` against `max_ppm`.
 ///
 /// # Errors
 /// The price is over the limit.
@@ -83,13 +83,19 @@ pub fn afford(price: &Price, sat: u64, max_ppm: u64) -> Result<(), Failure> {
     Limits::of_ppm(max_ppm).check_fee(price, sat)
 }
 
-/// Learns from a refusal: a corrected policy is worth another try.
-fn stopped(read: &mut Read, circle: &Circle, at: usize, why: &FailureReason) -> Option<Found> {
+/// Classifies an HTLC failure. Returns `None` if it updated a policy in the graph, so that the
+/// caller retries.
+fn classify_failure(
+    read: &mut Read,
+    circle: &Circle,
+    at: usize,
+    why: &FailureReason,
+) -> Option<Found> {
     let count = circle.links.len();
     let arc = circle.links.get(at).and_then(|link| link.arc);
     let text = match why {
         FailureReason::Balance => return Some(Found::Balance(at)),
-        // Nobody but the last one, our own node, knows that there is no such invoice.
+        // Only the recipient, our own node, reports an unknown hash, so every hop forwarded.
         FailureReason::Ours if at >= count => return Some(Found::Through),
         FailureReason::Policy(Some(policy))
             if arc.is_some_and(|arc| read.map.correct(arc, *policy)) =>
@@ -121,7 +127,7 @@ pub(crate) async fn probe_within(
     sat: u64,
     limits: Limits,
 ) -> Result<Found, Failure> {
-    for _ in 0..CORRECTIONS {
+    for _ in 0..MAX_POLICY_UPDATES {
         let price = permitted(read, circle, sat, limits)?;
         let mut random = [[0; 32]; 2];
         for bytes in &mut random {
@@ -134,9 +140,9 @@ pub(crate) async fn probe_within(
         let found = match end {
             Ok(Ok(SendResult::Failed { at, why })) => {
                 delete_failed(node, PaymentHash(hash)).await;
-                stopped(read, circle, at, &why)
+                classify_failure(read, circle, at, &why)
             }
-            // Nobody has the preimage.
+            // Unreachable in practice, as nobody has the preimage.
             Ok(Ok(SendResult::Paid)) => Some(Found::Through),
             Ok(Err(error)) => {
                 let text = format!(
@@ -165,13 +171,13 @@ pub(crate) async fn widest_within(
     limits: Limits,
 ) -> Result<u64, Failure> {
     let (mut low, mut high) = (0, sat);
-    for _ in 0..PROBES {
+    for _ in 0..MAX_PROBES {
         let middle = u64::midpoint(low, high);
-        if high - low <= sat / PARTS || middle == low {
+        if high - low <= sat / RESOLUTION_DIVISOR || middle == low {
             break;
         }
         if circle.price(read, middle).is_none() {
-            // Below a member's smallest HTLC.
+            // The amount is below a member's minimum HTLC.
             break;
         }
         match probe_within(node, (read, circle), middle, limits).await? {
@@ -182,7 +188,7 @@ pub(crate) async fn widest_within(
     Ok(low)
 }
 
-fn disk(error: JournalError) -> Failure {
+fn journal_failed(error: JournalError) -> Failure {
     let kind = if matches!(error, JournalError::Busy) { "busy" } else { "state" };
     Failure::failed(kind, error.to_string())
 }
@@ -197,7 +203,7 @@ pub(crate) async fn move_within(
 ) -> Result<(Found, u64), Failure> {
     let stop = options.stop.clone().unwrap_or_default();
     let ends = circle.ends(read).map(|(out, back)| (out.id, back.id));
-    for _ in 0..CORRECTIONS {
+    for _ in 0..MAX_POLICY_UPDATES {
         let Price { hops, fee_msat, .. } = permitted(read, circle, sat, limits)?;
         let preimage = Preimage::draw();
         let preimage = preimage.map_err(|error| Failure::failed("failed", error.to_string()))?;
@@ -205,7 +211,7 @@ pub(crate) async fn move_within(
         let entry = |mark| Entry { hash: hash.clone(), mark, at_s: read.now_s, fee_msat };
         let moves = ends.filter(|_| options.records_moves);
         let moves = moves.map(|ends| moves::paid(ends, sat, fee_msat));
-        journal.mark_moving(entry(Mark::Open), moves.clone()).map_err(disk)?;
+        journal.mark_moving(entry(Mark::Open), moves.clone()).map_err(journal_failed)?;
         let channels = hops.last().map(|hop| hop.id).into_iter().collect();
         let msat = sat.saturating_mul(1_000);
         let order = Order { preimage, hops, msat, channels, height: read.info.height };
@@ -216,7 +222,7 @@ pub(crate) async fn move_within(
             Outcome::Hangs => Mark::Open,
             _ => Mark::Over,
         };
-        journal.mark_moving(entry(mark), moves).map_err(disk)?;
+        journal.mark_moving(entry(mark), moves).map_err(journal_failed)?;
         if mark == Mark::Over {
             delete_failed(node, PaymentHash(order.preimage.hash())).await;
         }
@@ -226,7 +232,7 @@ pub(crate) async fn move_within(
         let last = circle.links.len().saturating_sub(1);
         let found = match outcome {
             Outcome::Paid(_) => Some(Found::Through),
-            Outcome::Failed { at, why } => stopped(read, circle, at, &why),
+            Outcome::Failed { at, why } => classify_failure(read, circle, at, &why),
             Outcome::Refused(refusal) => {
                 let text = format!("changed the payment, so it was failed back: {refusal}");
                 Some(Found::Stopped(last, text))
@@ -249,21 +255,21 @@ pub(super) fn interrupted() -> Failure {
     Failure::failed("interrupted", "stopped before the payment was complete")
 }
 
-/// The words of a node's refusal.
+/// Converts a node error to a command failure.
 pub(super) fn node_failed(error: &PayerError) -> Failure {
     Failure::failed("node", error.to_string())
 }
 
-/// Opens the journal and ends what an earlier run left open.
+/// Opens the journal, and resolves the payments that an earlier run left open.
 ///
 /// # Errors
-/// The disk's, or another run's.
+/// The journal cannot be read or written, or another run holds its lock.
 pub(super) async fn opened(
     node: &dyn Payer,
     place: &std::path::Path,
     now_s: u64,
 ) -> Result<Journal, Failure> {
-    let mut journal = Journal::open(place, now_s).map_err(disk)?;
-    recover(node, &mut journal, false).await.map_err(disk)?;
+    let mut journal = Journal::open(place, now_s).map_err(journal_failed)?;
+    recover(node, &mut journal, false).await.map_err(journal_failed)?;
     Ok(journal)
 }

@@ -1,8 +1,8 @@
-//! The circle: which channels connect the members, which way round a payment goes, and how much
-//! brings our own two channels to the middle.
+//! The ring's route: the channels between its members, the payment's direction, and the amount that
+//! brings our two channels to a 50 % local balance.
 //!
-//! Only our own balances are known. The amount takes neither of our channels past its middle, nor
-//! the ring's smallest, however often the command is repeated.
+//! Only our own balances are known. The amount takes neither our channels nor the ring's smallest
+//! past 50 %, however often the command is repeated.
 
 use super::file::RingFile;
 use crate::engine::node::Channel;
@@ -14,31 +14,31 @@ use crate::search::targets::Read;
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// One channel of the circle, in the direction in which it pays.
+/// One channel of the ring, in the payment's direction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Link {
-    /// Who pays.
+    /// The sending node.
     pub from: Key,
-    /// Who is paid.
+    /// The receiving node.
     pub to: Key,
-    /// The direction; nothing if no channel connects them.
+    /// The index of the channel direction in the graph; `None` if the nodes share no channel.
     pub arc: Option<u32>,
 }
 
 /// The members in the order in which a payment passes them, our own node first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Circle {
-    /// From us to the first one, and so on, back to us.
+    /// The hops, from our node through every member and back.
     pub links: Vec<Link>,
-    /// So much brings our two channels as near to the middle as one payment can, sat.
+    /// The amount that brings our two channels as close to 50 % as one payment can.
     pub middle_sat: u64,
-    /// The smallest channel holds the amount down.
+    /// Whether the ring's smallest channel limits `middle_sat`.
     pub limited: bool,
-    /// Our node was not in the list, and closes the circle.
+    /// Whether our node was missing from the list, and was added to close the ring.
     pub added: bool,
 }
 
-/// The members' keys, our own first.
+/// Resolves the members' keys, ours first. The flag is set if ours had to be added.
 fn keys(read: &Read, ring: &RingFile) -> Result<(Vec<Key>, bool), Failure> {
     let nodes: BTreeSet<Key> =
         read.map.arcs().iter().map(|arc| read.map.key(arc.from)).chain([read.info.key]).collect();
@@ -78,7 +78,7 @@ fn keys(read: &Read, ring: &RingFile) -> Result<(Vec<Key>, bool), Failure> {
     Ok((keys, own.is_none()))
 }
 
-/// The channel between two members that serves best: in use, and the largest.
+/// Picks among parallel channels: enabled ones first, then the largest.
 fn best(read: &Read, arcs: &[u32]) -> Option<u32> {
     let usable = |arc: &Arc| (!arc.policy.disabled, arc.capacity_sat);
     arcs.iter().copied().max_by_key(|arc| read.map.arc(*arc).map(usable))
@@ -104,19 +104,20 @@ fn links(read: &Read, keys: &[Key], channel: Option<u64>) -> Vec<Link> {
         .collect()
 }
 
-/// The same circle, the other way round.
-fn turned(links: &[Link]) -> Vec<Link> {
+/// Reverses the order and the direction of the links.
+fn reverse_links(links: &[Link]) -> Vec<Link> {
     let turn =
         |link: &Link| Link { from: link.to, to: link.from, arc: link.arc.map(|arc| arc ^ 1) };
     links.iter().rev().map(turn).collect()
 }
 
 impl Circle {
-    /// Finds the circle of these members. `fixed`: the payment goes round as they are listed, even
-    /// if the other way would bring our channels to the middle.
+    /// Finds the route through the members. With `fixed`, the payment follows the listed order even
+    /// if the reverse would balance our channels.
     ///
     /// # Errors
-    /// A member that nobody knows, or twice; too few; an outgoing channel that leads elsewhere.
+    /// A member is unknown, ambiguous or listed twice, there are fewer than three, or the outgoing
+    /// channel does not lead to the first member.
     pub fn new(read: &Read, ring: &RingFile, fixed: bool) -> Result<Self, Failure> {
         let (keys, added) = keys(read, ring)?;
         // lnd lists a zero-conf channel by its alias.
@@ -144,7 +145,7 @@ impl Circle {
         let turn = !fixed && over(back).min(under(out)) > 0;
         let (out, back) = if turn { (back, out) } else { (out, back) };
         if turn {
-            circle.links = turned(&circle.links);
+            circle.links = reverse_links(&circle.links);
         }
         // Other members' balances are unknown. If each channel began full on one side, all have
         // moved at most as far as ours have.
@@ -159,12 +160,12 @@ impl Circle {
         Ok(circle)
     }
 
-    /// The same circle, the other way round.
+    /// Returns the ring in the opposite direction.
     pub(super) fn reversed(&self) -> Self {
-        Self { links: turned(&self.links), ..self.clone() }
+        Self { links: reverse_links(&self.links), ..self.clone() }
     }
 
-    /// Our two channels: the one that pays, the one that is paid.
+    /// Returns our outgoing and our incoming channel.
     #[must_use]
     pub fn ends<'a>(&self, read: &'a Read) -> Option<(&'a Channel, &'a Channel)> {
         let own = |link: Option<&Link>| {
@@ -174,24 +175,24 @@ impl Circle {
         Some((own(self.links.first())?, own(self.links.last())?))
     }
 
-    /// The whole way, if a channel is there between all.
+    /// Returns the route as channel directions, or `None` if a channel is missing.
     #[must_use]
     pub fn ways(&self) -> Option<Vec<u32>> {
         self.links.iter().map(|link| link.arc).collect()
     }
 
-    /// What a payment of so much looks like, and its fee in msat; nothing if a channel does not
-    /// take such an amount.
+    /// Returns the hops and the fee in msat for sending `sat`, or `None` if a channel is missing or
+    /// its HTLC limits exclude the amount.
     #[must_use]
     pub fn price(&self, read: &Read, sat: u64) -> Option<(Vec<Hop>, u64)> {
         let (ways, msat) = (self.ways()?, sat.checked_mul(1_000)?);
-        // Who has several channels to the next one may take another, dearer one.
+        // A member with parallel channels may forward over a more expensive one.
         let hops = read.map.price(&ways, msat, FINAL_CLTV_DELTA, true)?;
         let fee = hops.first()?.amount_msat.checked_sub(msat)?;
         Some((hops, fee))
     }
 
-    /// A member's name.
+    /// A member's alias for display; "you" for our own node.
     #[must_use]
     pub fn name(read: &Read, key: &Key) -> String {
         if *key == read.info.key {

@@ -23,10 +23,10 @@ use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// This near to the middle there is nothing to do, hundredths of a channel.
-const NEAR: u64 = 1;
+/// Amounts up to this percentage of our smaller ring channel's capacity are not worth moving.
+const TOLERANCE_PERCENT: u64 = 1;
 
-/// The node as it is now.
+/// Reads the node's current channels and graph.
 pub(super) async fn look(node: &dyn Payer) -> Result<Read, Failure> {
     let info = node.info().await.map_err(|error| around::node_failed(&error))?;
     Ok(run::read(RunNode::new(node), info, Default::default(), &Options::default(), unix_s())
@@ -39,7 +39,7 @@ struct RingState {
     circle: Circle,
     sat: u64,
     /// The operator chose the amount.
-    asked: bool,
+    has_explicit_amount: bool,
     limits: Limits,
     members: Vec<Member>,
     /// Explains a step that concerns the ring as a whole.
@@ -51,7 +51,7 @@ impl RingState {
         let read = look(node).await?;
         let amount = ring.amount.or(listed.amount_sat.filter(|_| !ring.to_middle));
         let circle = Circle::new(&read, listed, amount.is_some())?;
-        let (sat, asked) = (amount.unwrap_or(circle.middle_sat), amount.is_some());
+        let (sat, has_explicit_amount) = (amount.unwrap_or(circle.middle_sat), amount.is_some());
         let (limits, remark) = (ring.limits.or_file(listed), String::new());
         let mut members = members(&read, &circle, sat);
         let long = timelock(&read, &circle, limits.cltv());
@@ -60,10 +60,10 @@ impl RingState {
             member.step.get_or_insert(Step { code: "timelock", text });
         }
         let remark = long.map_or(remark, |(_, text)| show::wrapped(&text));
-        Ok(Self { read, circle, sat, asked, limits, members, remark })
+        Ok(Self { read, circle, sat, has_explicit_amount, limits, members, remark })
     }
 
-    /// Gives steps to the members whose fees put `sat` above the limit.
+    /// Asks members to lower their fees if moving `sat` would exceed the fee limit.
     fn check_fees(&mut self, sat: u64) {
         let limit = self.limits.fee_msat(sat);
         let most = limit.unwrap_or(sat.saturating_mul(UNUSUAL_PPM) / 1_000);
@@ -80,9 +80,9 @@ impl RingState {
     /// The message if no amount was chosen and none is worth moving.
     fn done(&self) -> Option<String> {
         let (out, back) = self.circle.ends(&self.read)?;
-        let near = self.sat <= out.capacity_sat.min(back.capacity_sat) / 100 * NEAR;
+        let near = self.sat <= out.capacity_sat.min(back.capacity_sat) / 100 * TOLERANCE_PERCENT;
         let (out, back) = (show::share(out), show::share(back));
-        (near && !self.asked).then(|| {
+        (near && !self.has_explicit_amount).then(|| {
             show::wrapped(&format!(
                 "Nothing to move: your local balances are {out} % and {back} %, and a payment \
                  would take a channel of the ring past 50 %."
@@ -90,7 +90,7 @@ impl RingState {
         })
     }
 
-    fn waits(&self) -> usize {
+    fn unready_members(&self) -> usize {
         self.members.iter().filter(|one| one.step.is_some()).count()
     }
 
@@ -101,7 +101,7 @@ impl RingState {
 
     /// The result of `check` while members have something to do.
     fn not_ready(&self, ring: &Ring) -> Option<Shown> {
-        let count = match self.waits() {
+        let count = match self.unready_members() {
             0 => return None,
             1 => "One member needs",
             _ => "Some members need",
@@ -111,7 +111,8 @@ impl RingState {
         Some(Shown { code: 4, text: self.head() + &then, json })
     }
 
-    /// The command that moves `sat`. Without a limit of the operator's, it has today's price.
+    /// Formats the cost of moving `sat`, and the command for it. If the operator has set no fee
+    /// limit, the command uses the current fee rate as its limit.
     fn offer(&self, text: &str, ring: &Ring, sat: u64) -> Result<String, Failure> {
         let price = price(&self.read, &self.circle, sat)?;
         let mut command = next(text, "balance", ring, (sat != self.sat).then_some(sat));
@@ -121,12 +122,13 @@ impl RingState {
         Ok(format!("{}.\n{command}", price.describe(sat)))
     }
 
-    /// A probe costs nothing, whatever the route charges.
+    /// The limits for a probe: no fee limit, because a probe never settles.
     fn probe_limits(&self) -> Limits {
         Limits { max_ppm: Some(u64::MAX), max_fee: None, ..self.limits }
     }
 
-    /// The amount that the ring carries instead, and the next step.
+    /// After a liquidity failure, probes for a smaller amount. Returns it in sat, or 0, with the
+    /// text of the next step.
     async fn smaller(
         &mut self,
         node: &dyn Payer,
@@ -142,7 +144,7 @@ impl RingState {
             return Ok((0, "The ring cannot carry a useful amount at the moment.\n".to_owned()));
         }
         self.check_fees(less);
-        if self.waits() > 0 {
+        if self.unready_members() > 0 {
             return Ok((less, self.remark.clone() + &next("Then:", "check", ring, Some(less))));
         }
         let text = format!("The ring can carry {} sat now:", thousands(less));
@@ -173,7 +175,7 @@ pub(super) async fn check(
 ) -> Result<Shown, Failure> {
     let mut seen = RingState::new(node, (ring, listed)).await?;
     let sat = seen.sat;
-    if seen.waits() == 0 && seen.done().is_none() {
+    if seen.unready_members() == 0 && seen.done().is_none() {
         seen.check_fees(sat);
     }
     if let Some(shown) = seen.not_ready(ring) {
@@ -224,7 +226,7 @@ pub(super) async fn balance(
     };
     let mut seen = RingState::new(node, (ring, listed)).await?;
     let (sat, limits) = (seen.sat, seen.limits);
-    if seen.waits() > 0 {
+    if seen.unready_members() > 0 {
         let then = next("Nothing moved. Once that is done:", "check", ring, None);
         let json = json!({"moved_sat": 0, "members": seen.members});
         return Ok(Shown { code: 4, text: seen.head() + &then, json });
@@ -286,16 +288,17 @@ fn moved_text(seen: &RingState, fee_msat: u64) -> Shown {
     Shown { code: 0, text, json: json!({"moved_sat": sat, "fee_msat": fee_msat}) }
 }
 
-/// Limits that cover today's fees in both directions, for every amount that `balance` may choose.
+/// Fee limits `(ppm, sat)` that cover the current fees in both directions, for every amount that
+/// `balance` may choose.
 fn recurring_limits(read: &Read, circle: &Circle) -> Option<(u64, u64)> {
     let capacities = circle.links.iter().filter_map(|link| read.map.arc(link.arc?));
     let largest = capacities.map(|arc| arc.capacity_sat / 2).min()?;
     let (out, back) = circle.ends(read)?;
-    let smallest = out.capacity_sat.min(back.capacity_sat) / 100 * NEAR;
+    let smallest = out.capacity_sat.min(back.capacity_sat) / 100 * TOLERANCE_PERCENT;
     let each = [circle.clone(), circle.reversed()].into_iter().filter_map(|circle| {
         let large = price(read, &circle, largest).ok().filter(|it| it.ppm <= UNUSUAL_PPM)?;
         let small = price(read, &circle, smallest).map_or(0, |price| price.ppm);
-        // One more for the rounding of fees at amounts in between.
+        // One extra ppm covers the rounding of fees at amounts in between.
         Some((large.ppm.max(small) + 1, large.fee_msat.div_ceil(1_000)))
     });
     each.reduce(|a, b| (a.0.max(b.0), a.1.max(b.1)))

@@ -1,7 +1,7 @@
-//! How the members' agents keep the ring in the middle from then on, each beside its own node.
+//! Setup instructions for keeping a ring balanced with an agent on each member's node.
 //!
-//! It only explains and checks: a group is formed by its agents, a version 1 network by `debal
-//! member` and `debal genesis`.
+//! This module only explains and checks: a group is formed by its agents, a version 1 network by
+//! `debal member` and `debal genesis`.
 
 use super::circle::Circle;
 use crate::failure::Failure;
@@ -10,32 +10,32 @@ use crate::search::targets::Read;
 use serde::Serialize;
 use std::path::Path;
 
-/// An epoch is as long as `debal member` has it.
+/// The default genesis time is rounded up to this, the epoch length of `debal member`.
 const HOUR_MS: u64 = 3_600_000;
-/// Members need this long to send their lines.
-const AHEAD_MS: u64 = 24 * HOUR_MS;
+/// The default time until genesis, for members to send their `debal member` output.
+const GENESIS_DELAY_MS: u64 = 24 * HOUR_MS;
 
-/// What a network of this ring would be.
+/// The proposed DEBAL network of a ring's members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Plan {
-    /// Its name.
+    /// The network's name.
     pub network: String,
-    /// When it begins, Unix milliseconds.
+    /// The genesis time, in Unix milliseconds.
     pub genesis_unix_ms: u64,
-    /// Its members.
+    /// The founding members.
     pub members: Vec<Founder>,
 }
 
 /// A member of the ring as a founder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Founder {
-    /// Its name.
+    /// The member's alias.
     pub name: String,
-    /// Its Lightning node's key.
+    /// The member's node public key, in hex.
     pub key: String,
-    /// Its public capacity, sat.
+    /// The total capacity of the member's public channels, in sat.
     pub weight: u64,
-    /// Whether its line is there; nothing if no lines were shown.
+    /// Whether the member's `debal member` output was supplied; `None` without `--lines`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub line: Option<bool>,
 }
@@ -43,7 +43,7 @@ pub struct Founder {
 /// The keys of the Lightning nodes in lines that `debal member` printed.
 ///
 /// # Errors
-/// A line that is none.
+/// A line is not `debal member` output, or has no Lightning node key.
 pub fn lines(text: &str) -> Result<Vec<String>, Failure> {
     let rows = (1..).zip(text.lines()).filter(|(_, row)| !row.trim().is_empty());
     let key = |(line, row): (usize, &str)| {
@@ -61,15 +61,15 @@ pub fn lines(text: &str) -> Result<Vec<String>, Failure> {
     rows.map(key).collect()
 }
 
-/// A network's name made of our node's.
-fn named(read: &Read) -> String {
+/// Derives the default network name from our node's alias.
+fn default_network_name(read: &Read) -> String {
     let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
     let name: String = read.info.name.chars().map(plain).take(20).collect();
     let name = name.trim_matches('-');
     if name.is_empty() { "ring".to_owned() } else { format!("ring-{name}") }
 }
 
-/// Plans the network: usual values where nobody said.
+/// Plans the network, with defaults for a missing name or genesis time.
 #[must_use]
 pub fn plan(
     read: &Read,
@@ -77,7 +77,7 @@ pub fn plan(
     (network, genesis_unix_ms): (Option<String>, Option<u64>),
     lines: Option<&[String]>,
 ) -> Plan {
-    let whole = |now_ms: u64| (now_ms + AHEAD_MS).div_ceil(HOUR_MS) * HOUR_MS;
+    let whole = |now_ms: u64| (now_ms + GENESIS_DELAY_MS).div_ceil(HOUR_MS) * HOUR_MS;
     let founder = |link: &super::circle::Link| {
         let arcs = read.map.arcs().iter();
         let own = arcs.filter(|arc| read.map.key(arc.from) == link.from);
@@ -90,7 +90,7 @@ pub fn plan(
         }
     };
     Plan {
-        network: network.unwrap_or_else(|| named(read)),
+        network: network.unwrap_or_else(|| default_network_name(read)),
         genesis_unix_ms: genesis_unix_ms.unwrap_or_else(|| whole(read.now_s.saturating_mul(1_000))),
         members: circle.links.iter().map(founder).collect(),
     }
@@ -122,13 +122,13 @@ pub(super) fn group_text(plan: &Plan, own: &str, file: &Path, cron: &str) -> Str
     )
 }
 
-/// The plan in words, with every command ready to be pasted.
+/// Formats the setup instructions. `words` holds the file and node arguments for their commands.
 #[must_use]
 pub fn text(plan: &Plan, words: &str) -> String {
     text_with(plan, words, &format!("debal ring balance {words}"))
 }
 
-/// The same with the command for a crontab.
+/// Like [`text`], with `cron` as the suggested crontab command.
 pub(super) fn text_with(plan: &Plan, words: &str, cron: &str) -> String {
     let Plan { network, genesis_unix_ms, members } = plan;
     let founding = format!("--network {network} --genesis-unix-ms {genesis_unix_ms} --htlc");

@@ -7,10 +7,11 @@ use crate::search::routes::MAX_DELTA;
 use crate::show::thousands;
 use debal_text::amount;
 
-/// Without a limit, no command that pays more than this is suggested: such a fee is meant to keep
-/// payments out.
+/// The highest fee rate for which a command is suggested if the operator has set no limit. Higher
+/// fees are meant to deter payments.
 pub(super) const UNUSUAL_PPM: u64 = 5_000;
-/// With the final delta this makes 2,016 blocks, above which nodes refuse an HTLC.
+/// The maximum `--max-cltv`. With the final delta it makes 2,016 blocks, above which nodes refuse
+/// an HTLC.
 const HIGHEST_CLTV: u32 = 1_976;
 
 /// The limits of a ring payment. Where both fee limits are set, both apply.
@@ -33,7 +34,7 @@ impl Limits {
         Self { max_ppm: Some(max_ppm), ..Self::default() }
     }
 
-    /// With the file's `MAX_FEE`, unless the command line has a fee limit.
+    /// Applies the file's `MAX_FEE`, unless the command line has a fee limit.
     pub(super) fn or_file(self, file: &RingFile) -> Self {
         if self.has_fee_limit() { self } else { Self { max_fee: file.max_fee_sat, ..self } }
     }
@@ -71,7 +72,7 @@ impl Limits {
         Err(Failure::failed("fee", format!("{}; {advice}", price.describe(sat))))
     }
 
-    /// The same limits as options.
+    /// Formats the limits as command-line options.
     pub(super) fn options(&self) -> String {
         let named = [
             ("--max-ppm", self.max_ppm),

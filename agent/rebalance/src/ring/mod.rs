@@ -3,13 +3,13 @@
 //! One payment leaves this node, passes every member and comes back: it moves the same amount on
 //! all channels of the circle or on none. No other member needs to run anything of ours.
 //!
-//! | module | answers |
+//! | module | job |
 //! | --- | --- |
-//! | [`file`] | who the members are: `igniter.conf`, or a list of keys and names |
-//! | [`circle`] | which channels connect them, which way round, how much reaches the middle |
-//! | [`step`] | what each member has to do first |
-//! | [`around`] | what the circle carries, and the payment itself |
-//! | [`keep`] | how the members' agents go on by themselves |
+//! | [`file`] | parses the members from `igniter.conf`, or a list of keys and names |
+//! | [`circle`] | chooses the channels, the direction and the amount |
+//! | [`step`] | finds the action that each member must take first |
+//! | [`around`] | sends the probes and the payment |
+//! | [`keep`] | explains how to set up agents that keep the ring balanced |
 
 pub mod around;
 pub mod circle;

@@ -1,6 +1,6 @@
-//! A ring as text: one line a member, then what to do next.
+//! Formats a ring for the terminal: one line per member, then the next step.
 //!
-//! It must never end without a next step.
+//! The output must always end with a next step.
 
 use super::around::Found;
 use super::circle::Circle;
@@ -10,15 +10,15 @@ use crate::search::targets::Read;
 use crate::show::thousands;
 pub(super) use crate::show::wrapped;
 
-/// Characters of a name.
+/// The width of the alias column, in characters.
 const NAME: usize = 14;
 
-/// A name that leaves room for the rest of its line.
+/// Truncates an alias to the width of its column.
 pub(super) fn short(name: &str) -> String {
     name.chars().take(NAME).collect::<String>().trim().to_owned()
 }
 
-/// All members, one a line.
+/// Formats the table of members.
 pub(super) fn members(members: &[Member]) -> String {
     let mut text = format!(
         "{:<NAME$} {:<15} {:>9}  {}\n",
@@ -33,12 +33,13 @@ pub(super) fn members(members: &[Member]) -> String {
     text
 }
 
-/// Our share of a channel, whole percent.
+/// The local balance as a percentage of the capacity, rounded down.
 pub(super) fn share(channel: &Channel) -> u64 {
     channel.local_sat.saturating_mul(100).checked_div(channel.capacity_sat).unwrap_or(0)
 }
 
-/// What may surprise about the ring or its amount.
+/// Notes for the operator: our node was added to the list, the smallest channel limits the amount,
+/// or our own fee is still defensive.
 pub(super) fn notes(read: &Read, circle: &Circle, members: &[Member]) -> String {
     let mut text = String::new();
     if circle.added {
@@ -66,7 +67,7 @@ pub(super) fn notes(read: &Read, circle: &Circle, members: &[Member]) -> String 
     text
 }
 
-/// Why an amount did not get around.
+/// Describes where and why an HTLC of `sat` failed in the ring.
 pub(super) fn stopped(read: &Read, circle: &Circle, found: &Found, sat: u64) -> String {
     let at = match found {
         Found::Through => return String::new(),

@@ -1,5 +1,4 @@
-//! What each member has to do before the ring can be balanced, in the fewest words that it can be
-//! told in.
+//! The action that each member must take before the ring can be balanced, as a short instruction.
 
 use super::circle::{Circle, Link};
 use super::limits::Limits;
@@ -9,26 +8,26 @@ use crate::search::targets::Read;
 use crate::show::thousands;
 use serde::Serialize;
 
-/// Members that wait for their ring keep others out by such a fee, millionths.
+/// The fee rate with which members deter forwards until their ring is balanced.
 pub const DEFENSIVE_PPM: u64 = 1_000_000;
 
-/// One member.
+/// A ring member, with its channel to the next member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Member {
-    /// Its name.
+    /// The member's alias.
     pub name: String,
-    /// Its key.
+    /// The member's node public key, in hex.
     pub key: String,
-    /// Its channel to the next member.
+    /// The short channel id of the channel to the next member, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub channel: Option<String>,
-    /// All of that channel, sat.
+    /// The channel's capacity.
     pub capacity_sat: u64,
-    /// What it asks there, millionths.
+    /// The member's fee rate on the channel, in ppm.
     pub ppm: u64,
-    /// And for each payment, msat.
+    /// The member's base fee on the channel.
     pub base_msat: u64,
-    /// What it has to do; nothing if it is ready.
+    /// The action required of the member; `None` if it is ready.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub step: Option<Step>,
 }
@@ -36,9 +35,9 @@ pub struct Member {
 /// The next step of a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Step {
-    /// Stable name.
+    /// A stable, machine-readable name.
     pub code: &'static str,
-    /// What to do, in plain words.
+    /// The instruction for the member.
     pub text: String,
 }
 
@@ -46,8 +45,8 @@ fn step(code: &'static str, text: impl Into<String>) -> Option<Step> {
     Some(Step { code, text: text.into() })
 }
 
-/// What stands in the way at a link of ours, as far as our own node can tell.
-fn own(read: &Read, arc: &Arc, pays: bool, sat: u64) -> Option<Step> {
+/// The action required before one of our channels can send (if `pays`) or receive `sat`.
+fn own_channel_step(read: &Read, arc: &Arc, pays: bool, sat: u64) -> Option<Step> {
     let channel = read.channels.iter().find(|channel| channel.id == arc.id)?;
     let can = if pays { channel.can_send_sat } else { channel.can_receive_sat };
     if !channel.usable {
@@ -65,7 +64,7 @@ fn own(read: &Read, arc: &Arc, pays: bool, sat: u64) -> Option<Step> {
 }
 
 /// The HTLC amount on each link when `sat` arrive: the amount and all later fees, msat.
-fn crossing(read: &Read, circle: &Circle, sat: u64) -> Vec<u64> {
+fn htlc_amounts(read: &Read, circle: &Circle, sat: u64) -> Vec<u64> {
     let arcs: Vec<_> = circle.links.iter().map(|link| read.map.arc(link.arc?)).collect();
     let mut msat = sat.saturating_mul(1_000);
     let mut amounts = vec![msat];
@@ -83,7 +82,7 @@ fn crossing(read: &Read, circle: &Circle, sat: u64) -> Vec<u64> {
     amounts
 }
 
-fn others(read: &Read, link: &Link, arc: &Arc, msat: u64) -> Option<Step> {
+fn policy_step(read: &Read, link: &Link, arc: &Arc, msat: u64) -> Option<Step> {
     let policy = &arc.policy;
     let next = Circle::name(read, &link.to);
     if policy.disabled {
@@ -125,38 +124,39 @@ pub fn members(read: &Read, circle: &Circle, sat: u64) -> Vec<Member> {
         let next = Circle::name(read, &link.to);
         let step = match arc {
             None => step("channel", format!("open a channel to {next}")),
-            Some(arc) if at == 0 => own(read, arc, true, msat.div_ceil(1_000)),
+            Some(arc) if at == 0 => own_channel_step(read, arc, true, msat.div_ceil(1_000)),
             Some(arc) => {
-                let back = || if at == last { own(read, arc, false, sat) } else { None };
-                others(read, link, arc, msat).or_else(back)
+                let back =
+                    || if at == last { own_channel_step(read, arc, false, sat) } else { None };
+                policy_step(read, link, arc, msat).or_else(back)
             }
         };
-        let asked = arc.map(|arc| arc.policy).unwrap_or_default();
+        let policy = arc.map(|arc| arc.policy).unwrap_or_default();
         Member {
             name: Circle::name(read, &link.from),
             key: crate::search::names::hex(&link.from),
             channel: Circle::id(read, link).map(|id| id.to_string()),
             capacity_sat: arc.map_or(0, |arc| arc.capacity_sat),
-            ppm: asked.ppm,
-            base_msat: asked.base_msat,
+            ppm: policy.ppm,
+            base_msat: policy.base_msat,
             step,
         }
     };
-    circle.links.iter().zip(crossing(read, circle, sat)).enumerate().map(one).collect()
+    circle.links.iter().zip(htlc_amounts(read, circle, sat)).enumerate().map(one).collect()
 }
 
 /// Asks the members with the highest fees to lower them, so that moving `sat` costs at most
 /// `limit_msat`.
 pub(super) fn lower_fees(read: &Read, circle: &Circle, members: &mut [Member], terms: (u64, u64)) {
     let (sat, limit_msat) = terms;
-    let amounts = crossing(read, circle, sat);
+    let amounts = htlc_amounts(read, circle, sat);
     let fees = (1..).zip(amounts.windows(2)).filter_map(|(at, pair)| match pair {
         [came, goes] => Some((came.saturating_sub(*goes), *goes, at)),
         _ => None,
     });
     let mut fees: Vec<(u64, u64, usize)> = fees.collect();
     fees.sort_unstable();
-    // From the cheapest up, each may charge an equal share of what is left.
+    // From the cheapest up, each member may charge an equal share of the remaining fee budget.
     let mut left_msat = limit_msat;
     for (count, (fee_msat, msat, at)) in (1..=fees.len() as u64).rev().zip(fees) {
         let share_msat = left_msat / count;
@@ -186,7 +186,7 @@ pub(super) fn timelock(read: &Read, circle: &Circle, limit: u32) -> Option<(usiz
     Some((at, text))
 }
 
-/// The ring's CLTV deltas add up to more than the default limit: what to change.
+/// Returns advice for the operator if the ring's CLTV deltas exceed the default limit in total.
 #[must_use]
 pub fn too_long(read: &Read, circle: &Circle) -> Option<String> {
     timelock(read, circle, MAX_DELTA).map(|(_, text)| text)

@@ -8,7 +8,8 @@ use crate::model::{Line, Network, read};
 use crate::node::Node;
 use clap::Parser;
 
-/// Each member has nearly all of the channel to the next one; `fees` are what they ask, ppm.
+/// A ring in which each member holds nearly all the balance of its channel to the next, and charges
+/// its entry of `fees`, in ppm.
 fn ring(fees: [u64; 4]) -> Network {
     Network::new(&lines(fees))
 }
@@ -48,7 +49,7 @@ async fn shares(network: &Network) -> Vec<u64> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_payment_brings_the_whole_ring_to_the_middle() {
+async fn one_payment_balances_the_whole_ring() {
     let network = ring([500, 0, 0, 0]);
     let all = "ada bob cyd me";
     let ready = checked(&network, all, None).await.unwrap();
@@ -66,7 +67,7 @@ async fn one_payment_brings_the_whole_ring_to_the_middle() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_order_may_be_the_other_way_round_and_we_may_be_missing_in_it() {
+async fn the_member_list_may_be_reversed_or_omit_our_node() {
     for words in ["me cyd bob ada", "cyd bob ada", "bob cyd me ada"] {
         let ready = checked(&ring([0; 4]), words, None).await.unwrap();
         assert_eq!(ready.code, 0, "{words}: {}", ready.text);
@@ -74,7 +75,7 @@ async fn the_order_may_be_the_other_way_round_and_we_may_be_missing_in_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn everybody_is_told_what_to_do_first() {
+async fn each_member_gets_its_next_step() {
     let defensive = checked(&ring([0, 0, 1_000_000, 0]), "ada bob cyd me", None).await.unwrap();
     assert_eq!(defensive.code, 4);
     let line = defensive.text.lines().find(|line| line.starts_with("bob")).unwrap();
@@ -87,7 +88,7 @@ async fn everybody_is_told_what_to_do_first() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_limit_is_kept_and_the_refusal_says_what_is_needed() {
+async fn the_fee_limit_is_enforced_and_the_error_names_the_required_rate() {
     let network = ring([0, 100, 0, 50]);
     let state = tempfile::tempdir().unwrap();
     let paying = Paying { state: Some(state.path().to_owned()), ..Paying::default() };
@@ -99,7 +100,7 @@ async fn a_limit_is_kept_and_the_refusal_says_what_is_needed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_the_ring_carries_is_found_when_the_wish_is_too_much() {
+async fn probes_find_a_smaller_amount_when_liquidity_is_short() {
     let text = "network ring\nme ada 2000000 1980000 0 0 0 0 0 0\n\
                 ada bob 2000000 300000 0 0 0 0 0 0\nbob me 2000000 1980000 0 0 0 0 0 0\n";
     let network = Network::new(&read(text)[0].1);
@@ -114,7 +115,7 @@ async fn what_the_ring_carries_is_found_when_the_wish_is_too_much() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_founding_is_explained_and_missing_lines_are_named() {
+async fn the_setup_is_explained_and_missing_member_lines_are_named() {
     let (network, ring) = (ring([0; 4]), (&options(None), &members("ada bob cyd me")));
     let plan = kept(&network, ring, (None, None), None).await.unwrap();
     for words in ["debal group create ring-me\n", "# for cyd\n", "debal ring balance /"] {
@@ -140,7 +141,7 @@ fn igniter(settings: &str) -> file::RingFile {
     file::read(&format!("pub_keys=(ada bob cyd me)\n{settings}")).unwrap()
 }
 
-/// Runs `ring balance` with the options that follow those words in `text`.
+/// Runs the last `debal ring balance` command that appears in `text`.
 async fn follow(network: &Network, listed: &file::RingFile, text: &str) -> Shown {
     #[derive(Parser)]
     struct Line {
@@ -164,10 +165,14 @@ fn step_of<'a>(shown: &'a Shown, name: &str) -> &'a str {
 #[tokio::test(start_paused = true)]
 async fn a_ring_above_the_fee_limit_is_not_ready_and_the_advice_works() {
     let listed = igniter("AMOUNT=900000\nMAX_FEE=100");
-    let dear = check(&ring([0, 100_000, 50, 0]), (&options(None), &listed), false).await.unwrap();
-    assert!(dear.code == 4 && !dear.text.contains("ring balance"), "{}", dear.text);
-    assert!(dear.text.contains("costs 90,049 sat"), "{}", dear.text);
-    assert_eq!((step_of(&dear, "ada"), step_of(&dear, "bob")), ("charge at most 61 ppm", "ready"));
+    let expensive =
+        check(&ring([0, 100_000, 50, 0]), (&options(None), &listed), false).await.unwrap();
+    assert!(expensive.code == 4 && !expensive.text.contains("ring balance"), "{}", expensive.text);
+    assert!(expensive.text.contains("costs 90,049 sat"), "{}", expensive.text);
+    assert_eq!(
+        (step_of(&expensive, "ada"), step_of(&expensive, "bob")),
+        ("charge at most 61 ppm", "ready")
+    );
     let network = ring([0, 61, 50, 0]);
     let ready = check(&network, (&options(None), &listed), false).await.unwrap();
     assert!(ready.code == 0 && !ready.text.contains("--max-ppm"), "{}", ready.text);

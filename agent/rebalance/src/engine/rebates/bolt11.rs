@@ -1,6 +1,6 @@
-//! The two fields of an invoice that a payment over a route of our own needs.
+//! Parses an invoice's payment secret and final CLTV delta, to pay it over an explicit route.
 //!
-//! The node has verified the invoice by then, but lnd's released client type has no room for them.
+//! The node has already verified the invoice, but our released lnd client type lacks these fields.
 
 use crate::engine::node::{Error, Result};
 
@@ -10,7 +10,7 @@ const HEAD: usize = 7;
 const TAIL: usize = 104 + 6;
 const PAYMENT_SECRET: u8 = 16;
 const MIN_FINAL_CLTV_DELTA: u8 = 24;
-/// BOLT 11's value for an invoice without that field.
+/// BOLT 11's default for an invoice without `min_final_cltv_expiry_delta`.
 const DEFAULT_FINAL_CLTV_DELTA: u32 = 18;
 
 /// The payee's terms for the last hop.

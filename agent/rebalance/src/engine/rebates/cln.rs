@@ -16,17 +16,18 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// `xpay` can fail while another part still waits to be sent. By then that part is listed.
+/// The delay before a failure of `xpay` is trusted. It can fail while another part of the payment
+/// is still queued; after this delay the node lists that part.
 const LATE_PARTS: Duration = Duration::from_secs(3);
 
-/// One Core Lightning node.
+/// Issues and pays rebate invoices on a Core Lightning node.
 #[derive(Debug)]
 pub struct ClnRebates {
     cln: Rebates,
 }
 
 impl ClnRebates {
-    /// A node by its socket; nothing is dialled yet.
+    /// Creates a client for the node's RPC socket, without connecting yet.
     #[must_use]
     pub fn new(socket: PathBuf) -> Self {
         Self { cln: Rebates::new(socket, Limits::default()) }

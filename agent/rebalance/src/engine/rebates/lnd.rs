@@ -18,14 +18,14 @@ use std::time::Duration;
 /// Timeout for the result of a payment.
 const WAIT: Duration = Duration::from_secs(RETRY_S as u64 + 5);
 
-/// One lnd.
+/// Issues and pays rebate invoices on an lnd node.
 #[derive(Debug)]
 pub struct LndRebates {
     lnd: Rebates,
 }
 
 impl LndRebates {
-    /// Takes a client that may pay invoices.
+    /// Wraps a client whose macaroon permits paying invoices.
     #[must_use]
     pub const fn new(lnd: Rebates) -> Self {
         Self { lnd }

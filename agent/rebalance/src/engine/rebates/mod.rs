@@ -1,8 +1,8 @@
 //! The node interface for the rebates of forwarded cycles: its settled forwards, and
 //! ordinary invoices to issue and to pay.
 //!
-//! Unlike [`crate::engine::Payer`], this can pay other nodes. The node never pays one hash twice, but
-//! it cannot detect two invoices for the same debt: the caller must check that.
+//! Unlike [`crate::engine::Payer`], this can pay other nodes. The node never pays one hash twice,
+//! but it cannot detect two invoices for the same debt: the caller must check that.
 
 mod bolt11;
 mod cln;
@@ -52,7 +52,7 @@ impl Forward {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DecodedInvoice {
-    /// The node that signed it.
+    /// The node that signed the invoice.
     pub payee: Key,
     /// The payment hash.
     pub hash: [u8; 32],
@@ -76,11 +76,11 @@ impl DecodedInvoice {
 pub enum InvoiceState {
     /// The node has no such invoice: it was never created, or was deleted, paid or not.
     Unknown,
-    /// It can be paid.
+    /// The invoice can be paid.
     Open,
-    /// It was paid in full.
+    /// The invoice was paid in full.
     Paid,
-    /// It was cancelled or has expired, unpaid.
+    /// The invoice was cancelled or has expired, unpaid.
     Cancelled,
 }
 
@@ -88,9 +88,9 @@ pub enum InvoiceState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PaymentState {
-    /// The node has no record of it. One that was requested a moment ago may still appear.
+    /// The node has no record of the payment. One that was just requested may still appear.
     Unknown,
-    /// It may still succeed.
+    /// The payment is in flight, and may still succeed.
     Pending,
     /// The payee has the amount.
     Succeeded {
@@ -110,7 +110,7 @@ pub enum PaymentState {
 pub struct PrivateChannel {
     /// Its id in [`crate::engine::Payer::channels`].
     pub id: u64,
-    /// The other end.
+    /// The peer's public key.
     pub peer: Key,
     /// Its funding output, `txid:index`.
     pub outpoint: String,
@@ -127,11 +127,11 @@ pub struct PrivateChannel {
 pub struct RouteAttempt {
     /// The state of the payment.
     pub state: PaymentState,
-    /// The hop that could not be sent, if the node says.
+    /// The index of the hop that failed, if the node reports it.
     pub failed_hop: Option<usize>,
 }
 
-/// The blocks that a route's last hop gets beyond the invoice's delta, as a new one may be found.
+/// Blocks added to the invoice's final CLTV delta, in case a block is mined during the payment.
 const PADDING_BLOCKS: u32 = 3;
 
 /// The payment secret of an invoice, and `hops` with its final CLTV delta.

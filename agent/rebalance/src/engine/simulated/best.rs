@@ -1,25 +1,24 @@
-//! What a planner that knew every balance would reach on a simulated network: the measure for all
-//! others.
+//! The optimal rebalance on a simulated network, given every balance: the benchmark for planners.
 //!
-//! Every way around within the limit is listed, so it is for small networks only. Fixed fees are
-//! left out, as in every such bound: the truth lies a little lower.
+//! All circular routes within the fee limit are enumerated, so this suits small networks only. Base
+//! fees are ignored, so the result is an upper bound, slightly above the true optimum.
 
 use super::Network;
 use crate::search::graph::{Arc, Map};
 use crate::search::packing::Packing;
 use std::collections::BTreeSet;
 
-/// Hops of the longest way around.
-const HOPS: usize = 7;
-/// One sat more is worth any fee.
-const WORTH: f64 = 100_000.0;
+/// The maximum number of hops in a route.
+const MAX_HOPS: usize = 7;
+/// The value of moving a sat, in ppm: high enough that the amount takes priority over fees.
+const VALUE_PPM: f64 = 100_000.0;
 
-/// The most that can be moved, and what it costs at least.
+/// The maximum amount that can be moved, and its minimum cost.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Best {
-    /// Moved, sat.
+    /// The amount moved, in sat.
     pub sat: f64,
-    /// Fee, millionths.
+    /// The average fee rate, in ppm.
     pub ppm: f64,
 }
 
@@ -33,8 +32,8 @@ struct Listing<'a> {
 impl Listing<'_> {
     fn follow(&mut self, path: &mut Vec<u32>, last: &Arc, ppm: i64) {
         for (number, arc) in (0u32..).zip(self.map.arcs()) {
-            let asks = i64::try_from(arc.policy.ppm).unwrap_or(i64::MAX);
-            let ppm = ppm.saturating_add(asks.saturating_add(last.inbound.1).max(0));
+            let fee_ppm = i64::try_from(arc.policy.ppm).unwrap_or(i64::MAX);
+            let ppm = ppm.saturating_add(fee_ppm.saturating_add(last.inbound.1).max(0));
             if arc.from != last.to || arc.id == last.id || ppm > self.max_ppm {
                 continue;
             }
@@ -44,7 +43,7 @@ impl Listing<'_> {
                 if self.ends.contains(&number) {
                     self.found.push((path.clone(), ppm));
                 }
-            } else if path.len() < HOPS && !path.iter().rev().skip(1).any(seen) {
+            } else if path.len() < MAX_HOPS && !path.iter().rev().skip(1).any(seen) {
                 self.follow(path, arc, ppm);
             }
             path.pop();
@@ -52,7 +51,8 @@ impl Listing<'_> {
     }
 }
 
-/// The optimum: `from` may pay and `to` may be paid, each at most so many sat.
+/// Computes the optimum for the sources `from` and targets `to`, each a channel direction with its
+/// limit in sat.
 #[must_use]
 pub fn best(network: &Network, from: &[(u32, u64)], to: &[(u32, u64)], max_ppm: u64) -> Best {
     let map = network.map();
@@ -80,7 +80,7 @@ pub fn best(network: &Network, from: &[(u32, u64)], to: &[(u32, u64)], max_ppm: 
     };
     let limits: Vec<f64> = arcs.iter().map(limit).collect();
     let packing = Packing {
-        values: found.iter().map(|(_, ppm)| WORTH - *ppm as f64).collect(),
+        values: found.iter().map(|(_, ppm)| VALUE_PPM - *ppm as f64).collect(),
         uses: found.iter().map(|(ways, _)| uses(ways)).collect(),
     };
     let amounts = packing.solve(&limits).amounts;

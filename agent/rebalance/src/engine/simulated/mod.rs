@@ -1,8 +1,8 @@
-//! A simulated network that pays as lnd does: balances nobody tells, exact fees, parallel channels
-//! of which the peer picks one, and the time that hops take.
+//! A simulated network that routes payments as lnd does, with hidden balances, exact fees,
+//! non-strict forwarding over parallel channels, and per-hop latency.
 //!
-//! For tests and comparisons. It must never be kinder than a real node: as there, a payment goes on
-//! when nobody waits for it any more.
+//! For tests and comparisons. It must never be more forgiving than a real node: for example, a
+//! payment stays in flight after its caller stops waiting.
 
 mod best;
 mod sender;
@@ -26,28 +26,28 @@ use std::sync::{Arc as Shared, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// What one hop takes on real nodes: two rounds of commitments.
-const HOP: Duration = Duration::from_millis(150);
-/// Turns of the scheduler that stand for a hop where nobody waits: more than any answer takes.
-const TURNS: u32 = 6;
+/// The latency of one hop on real nodes: two rounds of commitment updates.
+const HOP_LATENCY: Duration = Duration::from_millis(150);
+/// Scheduler yields per hop under [`Network::without_waiting`]; more than any node call needs.
+const YIELDS_PER_HOP: u32 = 6;
 const HEIGHT: u32 = 800;
 
 /// A channel of the simulated network.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
-    /// Its ends, by name.
+    /// The aliases of the channel's two nodes.
     pub ends: [String; 2],
-    /// All of it.
+    /// The channel capacity.
     pub capacity_sat: u64,
-    /// What the first end has.
+    /// The first node's balance.
     pub local_sat: u64,
-    /// What each end asks.
+    /// Each node's routing policy, in the order of `ends`.
     pub policies: [Policy; 2],
 }
 
-/// A payment on its way or at its end.
+/// The state of a hold invoice.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Course {
+enum InvoiceState {
     Waiting,
     Held { channel: u64, msat: u64 },
     Settled,
@@ -58,17 +58,17 @@ enum Course {
 struct Invoice {
     secret: [u8; 32],
     msat: u64,
-    course: watch::Sender<Course>,
+    state: watch::Sender<InvoiceState>,
 }
 
 #[derive(Debug, Default)]
 struct World {
-    /// By direction: what can be sent, msat.
+    /// The spendable balance of each channel direction, in msat.
     sendable: Vec<u64>,
     invoices: BTreeMap<[u8; 32], Invoice>,
     attempts: usize,
     picks: u64,
-    unwaited: bool,
+    skips_sleep: bool,
     busy: Duration,
 }
 
@@ -94,8 +94,9 @@ fn key(name: &str) -> Key {
     key
 }
 
-/// Reads networks: `network NAME`, then a line for each channel: both ends, capacity and what the
-/// first end has (sat), then base fee (msat), ppm and inbound ppm of the one end and of the other.
+/// Parses networks. Each is a line `network NAME`, then one line per channel: both aliases, the
+/// capacity and the first node's balance (sat), then each node's base fee (msat), fee rate (ppm)
+/// and inbound fee rate (ppm).
 #[must_use]
 pub fn read(text: &str) -> Vec<(String, Vec<Line>)> {
     let mut networks: Vec<(String, Vec<Line>)> = Vec::new();
@@ -144,7 +145,7 @@ impl Network {
             let ends = [one, two];
             names.extend(ends.into_iter().zip(line.ends.clone()));
             edges.push(Edge { id, capacity_sat: line.capacity_sat, ends, policies });
-            // One part in a hundred is each end's reserve; the opener also pays for the commitment.
+            // Each side keeps a 1 % reserve; the funder also pays the commitment fee.
             let reserve = line.capacity_sat / 100;
             let other = line.capacity_sat - line.local_sat;
             let [a, b] = [line.local_sat.saturating_sub(3_000), other]
@@ -160,37 +161,38 @@ impl Network {
         Self(Shared::new(Inner { edges, names, map, me, world }))
     }
 
-    /// HTLCs that left our node so far.
+    /// The number of HTLCs that our node has sent.
     #[must_use]
     pub fn attempts(&self) -> usize {
         self.0.world().attempts
     }
 
-    /// The network's map, as our node has it.
+    /// The channel graph, as our node sees it.
     #[must_use]
     pub fn map(&self) -> &Map {
         &self.0.map
     }
 
-    /// What each direction can send, msat.
+    /// The spendable balance of each channel direction, in msat.
     #[must_use]
     pub fn sendable(&self) -> Vec<u64> {
         self.0.world().sendable.clone()
     }
 
-    /// Reads or changes what each direction can send, msat: other people's payments.
+    /// Reads or changes each direction's spendable balance in msat, to simulate other traffic.
     pub fn balances<T>(&self, change: impl FnOnce(&mut [u64]) -> T) -> T {
         change(&mut self.0.world().sendable)
     }
 
-    /// Hops take turns of the scheduler instead of time: for programs whose clock cannot be paused.
+    /// Makes hops yield to the scheduler instead of sleeping, for programs whose clock cannot be
+    /// paused.
     #[must_use]
     pub fn without_waiting(self) -> Self {
-        self.0.world().unwaited = true;
+        self.0.world().skips_sleep = true;
         self
     }
 
-    /// For how long at least one payment was under way so far.
+    /// The total simulated time during which at least one payment was in flight.
     #[must_use]
     pub fn busy(&self) -> Duration {
         self.0.world().busy
@@ -199,26 +201,26 @@ impl Network {
 
 impl Inner {
     fn world(&self) -> MutexGuard<'_, World> {
-        // Each change under this lock is complete in itself.
+        // Every update leaves the state consistent, so a poisoned lock is safe to use.
         self.world.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets some hops go by on a payment's own clock.
+    /// Waits for the latency of `hops` hops, and advances the payment's `clock`.
     async fn wait(&self, clock: &mut Duration, hops: u32) {
-        if self.world().unwaited {
-            for _ in 0..hops * TURNS {
+        if self.world().skips_sleep {
+            for _ in 0..hops * YIELDS_PER_HOP {
                 tokio::task::yield_now().await;
             }
         } else {
-            tokio::time::sleep(HOP * hops).await;
+            tokio::time::sleep(HOP_LATENCY * hops).await;
         }
-        *clock += HOP * hops;
+        *clock += HOP_LATENCY * hops;
         let mut world = self.world();
         world.busy = world.busy.max(*clock);
     }
 
-    /// The channel that a node really takes for a hop: any to the same peer that has the balance
-    /// and asks no more than the one it was told. Locks the amount on it.
+    /// Non-strict forwarding: picks any channel to the same peer that has the balance and charges
+    /// no more than `named`, and locks the amount on it.
     fn lock(&self, named: u32, msat: u64) -> std::result::Result<u32, FailureReason> {
         let mut world = self.world();
         let able: Vec<u32> = self
@@ -245,14 +247,14 @@ impl Inner {
         }
     }
 
-    /// Whether a node gets what it asks for passing on `msat`.
-    fn content(&self, (into, came): (u32, u64), out: &Arc, msat: u64) -> bool {
+    /// Whether the incoming HTLC covers `msat` and the node's fee for forwarding it.
+    fn covers_fee(&self, (into, incoming_msat): (u32, u64), out: &Arc, msat: u64) -> bool {
         let into = self.map.arc(into);
-        into.is_some_and(|into| came >= msat + Map::toll_msat(into.inbound, out, msat))
+        into.is_some_and(|into| incoming_msat >= msat + Map::toll_msat(into.inbound, out, msat))
     }
 
-    /// Carries a payment hop by hop; what it locked, or who gave it back.
-    async fn carry(
+    /// Forwards a payment hop by hop. Returns the `(direction, msat)` pairs locked, or the failure.
+    async fn forward(
         &self,
         payment: &Payment,
         clock: &mut Duration,
@@ -264,7 +266,7 @@ impl Inner {
             let failed = |why| SendResult::Failed { at, why };
             let taken = arc.ok_or(FailureReason::Away).and_then(|arc| {
                 let out = self.map.arc(arc).ok_or(FailureReason::Away)?;
-                if before.is_some_and(|before| !self.content(before, out, hop.amount_msat)) {
+                if before.is_some_and(|before| !self.covers_fee(before, out, hop.amount_msat)) {
                     return Err(FailureReason::Policy(None));
                 }
                 self.lock(arc, hop.amount_msat)
@@ -284,38 +286,38 @@ impl Inner {
         Ok(locked)
     }
 
-    /// One payment, from its first HTLC to its end.
+    /// Simulates a payment from its first HTLC until it settles or fails.
     async fn pay(&self, payment: &Payment) -> SendResult {
         self.world().attempts += 1;
         let mut clock = self.world().busy;
-        let locked = match self.carry(payment, &mut clock).await {
+        let locked = match self.forward(payment, &mut clock).await {
             Ok(locked) => locked,
             Err(end) => return end,
         };
         let refused = SendResult::Failed { at: payment.hops.len(), why: FailureReason::Ours };
         let (channel, msat) = locked.last().copied().unwrap_or_default();
         let channel = self.map.arc(channel).map_or(0, |arc| arc.id);
-        let course = {
+        let state = {
             let world = self.world();
             let invoice = world.invoices.get(&payment.hash);
             invoice.filter(|invoice| invoice.secret == payment.secret && msat >= invoice.msat).map(
                 |invoice| {
-                    invoice.course.send_if_modified(|course| {
-                        let waits = *course == Course::Waiting;
+                    invoice.state.send_if_modified(|state| {
+                        let waits = *state == InvoiceState::Waiting;
                         if waits {
-                            *course = Course::Held { channel, msat };
+                            *state = InvoiceState::Held { channel, msat };
                         }
                         waits
                     });
-                    invoice.course.subscribe()
+                    invoice.state.subscribe()
                 },
             )
         };
-        let paid = match course {
-            Some(mut course) => course
-                .wait_for(|course| matches!(course, Course::Settled | Course::Cancelled))
+        let paid = match state {
+            Some(mut state) => state
+                .wait_for(|state| matches!(state, InvoiceState::Settled | InvoiceState::Cancelled))
                 .await
-                .is_ok_and(|course| *course == Course::Settled),
+                .is_ok_and(|state| *state == InvoiceState::Settled),
             None => false,
         };
         self.release(&locked, paid);
@@ -387,25 +389,25 @@ impl Payer for Network {
     async fn hold(&self, request: &HoldRequest<'_>) -> Result<PaymentSecret> {
         let HoldRequest { hash: PaymentHash(hash), amount_msat: msat, .. } = *request;
         let secret: [u8; 32] = Sha256::digest(hash).into();
-        let invoice = Invoice { secret, msat, course: watch::Sender::new(Course::Waiting) };
+        let invoice = Invoice { secret, msat, state: watch::Sender::new(InvoiceState::Waiting) };
         let used = self.0.world().invoices.insert(hash, invoice).is_some();
         if used { Err(PayerError::DuplicateHash) } else { Ok(PaymentSecret::new(secret)) }
     }
 
     async fn send(&self, payment: &Payment) -> Result<SendResult> {
         let (network, payment) = (Shared::clone(&self.0), payment.clone());
-        let course = tokio::spawn(async move { network.pay(&payment).await });
-        course.await.map_err(PayerError::no_response)
+        let task = tokio::spawn(async move { network.pay(&payment).await });
+        task.await.map_err(PayerError::no_response)
     }
 
     async fn arrival(&self, PaymentHash(hash): PaymentHash) -> Result<Arrival> {
         let found =
-            self.0.world().invoices.get(&hash).map(|one| (one.secret, one.course.subscribe()));
-        let (secret, mut course) = found.ok_or(PayerError::NotHeld)?;
-        let held = course.wait_for(|course| *course != Course::Waiting).await;
+            self.0.world().invoices.get(&hash).map(|one| (one.secret, one.state.subscribe()));
+        let (secret, mut state) = found.ok_or(PayerError::NotHeld)?;
+        let held = state.wait_for(|state| *state != InvoiceState::Waiting).await;
         let held = held.map_err(|_| PayerError::NotHeld)?.clone();
         match held {
-            Course::Held { channel, msat } => {
+            InvoiceState::Held { channel, msat } => {
                 Ok(Arrival { hash, secret, channel, msat, expiry: HEIGHT + 40 })
             }
             _ => Err(PayerError::NotHeld),
@@ -413,20 +415,20 @@ impl Payer for Network {
     }
 
     async fn settle(&self, preimage: &Preimage) -> Result<()> {
-        self.0.end(preimage.hash(), Course::Settled)
+        self.0.end(preimage.hash(), InvoiceState::Settled)
     }
 
     async fn cancel(&self, PaymentHash(hash): PaymentHash) -> Result<()> {
-        self.0.end(hash, Course::Cancelled)
+        self.0.end(hash, InvoiceState::Cancelled)
     }
 
     async fn status(&self, PaymentHash(hash): PaymentHash) -> Result<PaymentStatus> {
         let world = self.0.world();
-        let course = world.invoices.get(&hash).map(|invoice| invoice.course.borrow().clone());
-        Ok(match course {
-            Some(Course::Settled) => PaymentStatus::Paid,
-            Some(Course::Waiting | Course::Held { .. }) => PaymentStatus::Open,
-            Some(Course::Cancelled) | None => PaymentStatus::Over,
+        let state = world.invoices.get(&hash).map(|invoice| invoice.state.borrow().clone());
+        Ok(match state {
+            Some(InvoiceState::Settled) => PaymentStatus::Paid,
+            Some(InvoiceState::Waiting | InvoiceState::Held { .. }) => PaymentStatus::Open,
+            Some(InvoiceState::Cancelled) | None => PaymentStatus::Over,
         })
     }
 
@@ -436,13 +438,14 @@ impl Payer for Network {
 }
 
 impl Inner {
-    fn end(&self, hash: [u8; 32], end: Course) -> Result<()> {
+    fn end(&self, hash: [u8; 32], end: InvoiceState) -> Result<()> {
         let world = self.world();
         let invoice = world.invoices.get(&hash);
         let invoice = invoice.ok_or(PayerError::NotHeld)?;
-        let ended = matches!(&*invoice.course.borrow(), Course::Settled | Course::Cancelled);
+        let ended =
+            matches!(&*invoice.state.borrow(), InvoiceState::Settled | InvoiceState::Cancelled);
         if !ended {
-            invoice.course.send_replace(end);
+            invoice.state.send_replace(end);
         }
         Ok(())
     }

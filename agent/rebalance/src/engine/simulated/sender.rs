@@ -1,46 +1,47 @@
-//! The simulated node's own path finding and mission control, which other rebalancers rely on: as
-//! lnd 0.20 chooses with its default estimator.
+//! Simulates the pathfinding and mission control of lnd 0.20 with its default estimator, which
+//! other rebalancers rely on.
 //!
-//! It must never see a balance but our own. Like lnd it keeps one path for each node, and so misses
-//! some routes within the fee limit. Nothing fades: a run is short beside lnd's half-life.
+//! Pathfinding sees only our own balances. Like lnd it keeps one path per node, and so misses some
+//! routes within the fee limit. Results do not decay, as a run is much shorter than lnd's
+//! half-life.
 
 use super::Network;
 use crate::search::graph::{Arc, Map};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// Chance of a hop that was never tried, of one that worked, and the least of a route.
-const UNTRIED: f64 = 0.6;
-const WORKED: f64 = 0.95;
-const HOPELESS: f64 = 0.01;
+/// Success probabilities: of an untried hop, of a hop that succeeded, and the minimum for a route.
+const APRIORI_PROBABILITY: f64 = 0.6;
+const PREVIOUS_SUCCESS_PROBABILITY: f64 = 0.95;
+const MIN_ROUTE_PROBABILITY: f64 = 0.01;
 
 /// A call of `QueryRoutes` from the node to itself.
 #[derive(Clone, Copy, Debug)]
 pub struct Request<'a> {
-    /// Our directions that may be left by.
+    /// The channel directions permitted as the first hop.
     pub from: &'a [u32],
-    /// A direction from the peer that is to be the last hop.
+    /// A channel direction from the peer that must be the last hop.
     pub to: u32,
-    /// How much.
+    /// The amount, in sat.
     pub sat: u64,
-    /// Highest fee, millionths.
+    /// The fee limit, in ppm of the amount.
     pub max_ppm: u64,
-    /// -1 for low fees alone, 0 as usual.
+    /// lnd's time preference: -1 optimizes for fees only, and 0 is the default.
     pub time_pref: f64,
 }
 
-/// What became of an HTLC.
+/// The result of sending an HTLC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sent {
-    /// It came around.
+    /// The HTLC returned to our node.
     Arrived,
-    /// The hop of this number had too little.
+    /// The hop at this index lacked liquidity.
     Failed(usize),
-    /// The route does not take this amount: nothing left the node.
+    /// No HTLC was sent: the route's policies or our balance do not allow the amount.
     Unfit,
 }
 
-/// What mission control knows of the way to one peer, msat.
+/// Mission control's success and failure amounts for a node pair, in msat.
 #[derive(Clone, Copy, Debug)]
 struct Pair {
     to: u32,
@@ -48,7 +49,7 @@ struct Pair {
     failed: u64,
 }
 
-/// The best path from a node on; amounts in msat.
+/// The best known path from a node to the destination; amounts in msat.
 #[derive(Clone, Copy, Debug)]
 struct Path {
     arc: u32,
@@ -63,13 +64,13 @@ struct Path {
 #[derive(Debug)]
 pub struct Sender<'a> {
     network: &'a Network,
-    /// By node: what reaches it, parallel channels side by side.
+    /// Each node's incoming channel directions, sorted so that parallel channels are adjacent.
     entering: Vec<Vec<(u32, Arc)>>,
     tried: Vec<Vec<Pair>>,
 }
 
 impl<'a> Sender<'a> {
-    /// With an empty mission control.
+    /// Creates a sender with an empty mission control.
     #[must_use]
     pub fn new(network: &'a Network) -> Self {
         let map = network.map();
@@ -94,11 +95,11 @@ impl<'a> Sender<'a> {
     fn chance(&self, arc: &Arc, msat: u64) -> f64 {
         let filled = msat as f64 / (arc.capacity_sat as f64 * 1e3);
         let tight = if filled < 0.5 { 0.0 } else { 0.5 / (1.0 + ((1.0 - filled) * 40.0).exp()) };
-        // What a node's other channels did counts for this one.
-        let (mut sum, mut count) = (UNTRIED * (1.0 - tight), 1.0);
+        // Results on the node's other channels adjust the prior for this channel.
+        let (mut sum, mut count) = (APRIORI_PROBABILITY * (1.0 - tight), 1.0);
         for pair in self.tried.get(arc.from as usize).into_iter().flatten() {
             if msat <= pair.passed || msat >= pair.failed {
-                let known = if msat <= pair.passed { WORKED } else { 0.0 };
+                let known = if msat <= pair.passed { PREVIOUS_SUCCESS_PROBABILITY } else { 0.0 };
                 if pair.to == arc.to {
                     return known;
                 }
@@ -108,7 +109,7 @@ impl<'a> Sender<'a> {
         sum / count
     }
 
-    /// A path with one more hop in front: the dearest of these parallel channels.
+    /// Prepends a hop to `path`, using the most expensive eligible channel of `parallel`.
     fn extend(&self, path: &Path, parallel: &[(u32, Arc)], request: &Request<'_>) -> Option<Path> {
         let (me, msat) = (self.network.map().me(), path.receives as u64);
         let fits = |(number, arc): &&(u32, Arc)| {
@@ -119,10 +120,10 @@ impl<'a> Sender<'a> {
             }
             (arc.policy.min_msat..=arc.policy.max_msat).contains(&msat)
         };
-        let asks =
+        let fee_of =
             |arc: &Arc| arc.policy.base_msat as f64 + arc.policy.ppm as f64 * path.receives * 1e-6;
         let (number, arc) =
-            parallel.iter().filter(fits).max_by(|a, b| asks(&a.1).total_cmp(&asks(&b.1)))?;
+            parallel.iter().filter(fits).max_by(|a, b| fee_of(&a.1).total_cmp(&fee_of(&b.1)))?;
         let inbound = arc.inbound.0 as f64 + arc.inbound.1 as f64 * path.receives * 1e-6;
         let inbound = if arc.to == me { 0.0 } else { inbound.max(-path.fee) };
         let (sends, amount) = (path.receives + inbound, request.sat as f64 * 1e3);
@@ -130,16 +131,16 @@ impl<'a> Sender<'a> {
             return None;
         }
         let (fee, delta, chance) = if arc.from == me {
-            (0.0, 0, WORKED)
+            (0.0, 0, PREVIOUS_SUCCESS_PROBABILITY)
         } else {
-            // A little more, so that rounding never hides a failure at this very amount.
-            (asks(arc), arc.policy.delta, self.chance(arc, sends as u64 + 500))
+            // Adds 500 msat, so that rounding never hides a failure at the same amount.
+            (fee_of(arc), arc.policy.delta, self.chance(arc, sends as u64 + 500))
         };
         let chance = path.chance * chance;
         let weight = path.weight + (fee + inbound).max(0.0) + sends * f64::from(delta) * 15e-9;
         let attempt = (1e5 + amount * 1e-3) * ((0.5 - 0.45 * request.time_pref).recip() - 1.0);
         let (distance, receives) = (weight + attempt / chance, sends + fee);
-        (chance >= HOPELESS).then_some(Path {
+        (chance >= MIN_ROUTE_PROBABILITY).then_some(Path {
             arc: *number,
             distance,
             weight,
@@ -149,14 +150,14 @@ impl<'a> Sender<'a> {
         })
     }
 
-    /// The route that lnd would answer with, as directions.
+    /// Returns the route that `QueryRoutes` would find, as channel directions.
     #[must_use]
     pub fn query(&self, request: &Request<'_>) -> Option<Vec<u32>> {
         let map = self.network.map();
         let (me, last) = (map.me(), map.arc(request.to)?.from);
         let receives = request.sat as f64 * 1e3;
         let end = Path { arc: 0, distance: 0.0, weight: 0.0, chance: 1.0, receives, fee: 0.0 };
-        // By node: its place in `paths`; zero where there is none yet.
+        // The index in `paths` of each node's best path; zero if there is none yet.
         let (mut best, mut paths) = (vec![0usize; map.nodes()], vec![end]);
         let mut heap = BinaryHeap::from([Reverse((0u64, me, 0usize))]);
         while let Some(Reverse((_, node, at))) = heap.pop() {

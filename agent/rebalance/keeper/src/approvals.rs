@@ -1,7 +1,7 @@
 //! The approval queue and the latest snapshot, shared between the operator and the passes.
 //!
-//! Answers come from the last pass, so a question never costs the node anything. It must never
-//! wait for a payment.
+//! Queries are served from the last pass, so they cause no call to the node. They must never wait
+//! for a payment.
 
 use crate::advice::Advisor;
 use crate::book::{Book, BookError, Pending};
@@ -9,7 +9,7 @@ use crate::capacity::CapacityReport;
 use crate::config::Terms;
 use crate::preview::OfferPreview;
 use crate::requests::AnsweredRequest;
-use crate::survey::{Grounds, Verdict};
+use crate::survey::{Verdict, VerdictDetails};
 use debal_liquidity::{Method, Policy, Proposal, Remaining};
 use debal_rebalance::Stop;
 use debal_rebalance::engine::node::{Channel, Info};
@@ -22,10 +22,10 @@ use tokio::sync::Notify;
 /// A failure to approve or decline a proposal.
 #[derive(Debug, thiserror::Error)]
 pub enum NotOpen {
-    /// It was decided before, is too old, or never was.
+    /// The proposal is already decided, has expired, or does not exist.
     #[error("{0:?} is not awaiting approval; see `debal approvals`")]
     Gone(String),
-    /// The book.
+    /// The book could not be written.
     #[error(transparent)]
     Book(#[from] BookError),
 }
@@ -33,35 +33,35 @@ pub enum NotOpen {
 /// The snapshot of the last pass.
 #[derive(Clone, Debug)]
 pub struct Picture {
-    /// The node.
+    /// The node's key, alias and block height.
     pub info: Info,
-    /// Its channels, each with its verdict.
+    /// The node's channels, each with its verdict.
     pub channels: Vec<(Channel, Verdict)>,
     /// Stuck HTLCs.
     pub hanging: Vec<Pending>,
-    /// When, Unix seconds.
+    /// The time of the pass, in Unix seconds.
     pub at_s: u64,
 }
 
 #[derive(Default)]
 pub(crate) struct State {
     pub(crate) book: Book,
-    pub(crate) picture: Option<Picture>,
+    pub(crate) last_pass: Option<Picture>,
     pub(crate) policy: Arc<Policy>,
     pub(crate) chosen: Vec<Proposal>,
     pub(crate) advisor: Arc<Advisor>,
     capacity: Option<Arc<CapacityReport>>,
     offer_preview: Option<OfferPreview>,
-    pub(crate) grounds: BTreeMap<u64, Grounds>,
+    pub(crate) details: BTreeMap<u64, VerdictDetails>,
     requests: Vec<AnsweredRequest>,
-    pub(crate) trouble: Option<String>,
+    pub(crate) last_error: Option<String>,
 }
 
 /// The proposals, policy and latest snapshot, shared between the operator and the passes.
 pub struct ApprovalQueue {
     terms: Terms,
     state: Mutex<State>,
-    /// Outside `state`, so that a pause works even if a pass hangs with that lock.
+    /// Outside `state`, so that pausing works even if a pass blocks while holding that lock.
     paused: AtomicBool,
     wake: Notify,
     stop: Stop,
@@ -91,11 +91,11 @@ impl ApprovalQueue {
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
-        // Every change under this lock is complete in itself.
+        // Poisoning is harmless: no change under this lock leaves the state half updated.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The limits that it was created with. [`Self::policy`] has those in force.
+    /// The limits that the queue was created with. [`Self::policy`] has the current limits.
     #[must_use]
     pub const fn terms(&self) -> &Terms {
         &self.terms
@@ -117,13 +117,13 @@ impl ApprovalQueue {
         self.state().book.update(change)
     }
 
-    /// The policy in force. Until another is set, it is that of [`Self::terms`].
+    /// The current policy, initially derived from [`Self::terms`].
     #[must_use]
     pub fn policy(&self) -> Arc<Policy> {
         Arc::clone(&self.state().policy)
     }
 
-    /// Replaces the policy for everything that has not begun.
+    /// Replaces the policy. Rebalances that have already started are not affected.
     pub fn set_policy(&self, policy: Policy) {
         self.update_policy(|current| *current = policy);
     }
@@ -153,7 +153,7 @@ impl ApprovalQueue {
         self.stop.clone()
     }
 
-    /// The node's totals and own flows at the last pass.
+    /// The node's total send and receive capacity and its own payment flows, as of the last pass.
     #[doc(hidden)]
     #[must_use]
     pub fn capacity(&self) -> Option<Arc<CapacityReport>> {
@@ -180,14 +180,14 @@ impl ApprovalQueue {
         &self,
         picture: Picture,
         chosen: Vec<Proposal>,
-        grounds: BTreeMap<u64, Grounds>,
+        details: BTreeMap<u64, VerdictDetails>,
         requests: Vec<AnsweredRequest>,
     ) -> Result<(), BookError> {
         let mut state = self.state();
         let policy = Arc::clone(&state.policy);
         state.book.update(|book| book.propose(&chosen, &policy, picture.at_s))?;
-        (state.picture, state.chosen, state.trouble) = (Some(picture), chosen, None);
-        state.grounds = grounds;
+        (state.last_pass, state.chosen, state.last_error) = (Some(picture), chosen, None);
+        state.details = details;
         state.requests = requests;
         Ok(())
     }
@@ -204,14 +204,14 @@ impl ApprovalQueue {
 
     /// Reads the snapshot of the last pass, if one has finished.
     pub fn picture<T>(&self, read: impl FnOnce(&Picture) -> T) -> Option<T> {
-        self.state().picture.as_ref().map(read)
+        self.state().last_pass.as_ref().map(read)
     }
 
     /// The budget that held up a rebalance in the last pass, if one did.
     /// [`debal_liquidity::Reason::Budget`] describes it.
     #[must_use]
     pub fn exhausted_budget(&self) -> Option<Remaining> {
-        self.state().grounds.values().find_map(|grounds| grounds.exhausted)
+        self.state().details.values().find_map(|details| details.exhausted)
     }
 
     /// Triggers the next pass immediately.
@@ -219,30 +219,30 @@ impl ApprovalQueue {
         self.wake.notify_one();
     }
 
-    /// The last pass failed; whether that is news.
+    /// Records the error of a failed pass. Returns `false` if the previous pass failed too.
     pub fn failed(&self, why: &str) -> bool {
-        self.state().trouble.replace(why.to_owned()).is_none()
+        self.state().last_error.replace(why.to_owned()).is_none()
     }
 
-    /// Waits until somebody decided something.
+    /// Waits until a proposal is approved or declined, or `pause` or `wake` is called.
     pub async fn decided(&self) {
         self.wake.notified().await;
     }
 
-    /// Whether nothing new is begun.
+    /// Whether rebalancing is paused, so that no new rebalance starts.
     #[must_use]
     pub fn is_paused(&self) -> bool {
         self.paused.load(Ordering::SeqCst)
     }
 
-    /// Whether a reader would have to wait now.
+    /// Whether the state lock is held, so that a query would block.
     #[doc(hidden)]
     #[must_use]
     pub fn is_locked(&self) -> bool {
         matches!(self.state.try_lock(), Err(TryLockError::WouldBlock))
     }
 
-    /// Begins nothing new, or goes on.
+    /// Pauses or resumes rebalancing. Payments in flight continue.
     pub fn pause(&self, paused: bool) {
         self.paused.store(paused, Ordering::SeqCst);
         self.wake.notify_one();
@@ -266,9 +266,9 @@ impl ApprovalQueue {
         Ok(proposal)
     }
 
-    /// The node's key, once it was seen.
+    /// The node's public key in hex; `None` before the first pass.
     #[must_use]
     pub fn node(&self) -> Option<String> {
-        self.state().picture.as_ref().map(|picture| hex(&picture.info.key))
+        self.state().last_pass.as_ref().map(|picture| hex(&picture.info.key))
     }
 }

@@ -15,46 +15,46 @@ pub use crate::compat::{Left, Refill};
 
 /// Name of the file in the state directory.
 pub const FILE_NAME: &str = "keeper.json";
-/// A proposal expires after this long.
+/// The lifetime of a proposal, in seconds.
 pub const OPEN_S: u64 = debal_liquidity::PROPOSAL_TTL_S;
-/// Larger files are not ours.
+/// The read limit for the file; a valid book is smaller.
 const MAX_BYTES: u64 = 16 << 20;
 
 /// Why the book cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum BookError {
-    /// The disk.
+    /// The file could not be read or written.
     #[error("{}: {error}", path.display())]
     Io {
         /// The file.
         path: PathBuf,
-        /// What it says.
+        /// The underlying I/O error.
         error: std::io::Error,
     },
-    /// It is damaged. Budgets would begin anew without it, so nothing is paid.
+    /// The file is corrupt. Ignoring it would reset the budgets, so no payment is made.
     #[error("{} is corrupt ({reason}); moving it aside resets the spending record", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
-        /// What is wrong.
+        /// The parser's error message.
         reason: String,
     },
 }
 
-/// An HTLC, and since when it is there.
+/// A pending HTLC, and the time at which it was first seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pending {
-    /// The channel.
+    /// The short channel id.
     pub channel: u64,
-    /// Towards us.
+    /// Whether the peer offered the HTLC to our node.
     pub incoming: bool,
-    /// How much.
+    /// The amount, in sat.
     pub sat: u64,
     /// The block at which it expires.
     pub expiry: u32,
-    /// Unix seconds.
+    /// When the HTLC was first seen, in Unix seconds.
     pub since_s: u64,
-    /// The operator was told that it hangs.
+    /// Whether the operator has been notified that the HTLC is stuck.
     pub told: bool,
 }
 
@@ -64,7 +64,8 @@ struct Stored {
     #[serde(flatten)]
     book: debal_liquidity::Book,
     pending: Vec<Pending>,
-    /// Empty once the fee history has them. A [`crate::Keeper`] alone has no such history.
+    /// The channel id map; empty once the fee history stores it. A standalone [`crate::Keeper`] has
+    /// no fee history.
     #[serde(skip_serializing_if = "ChannelIds::is_empty")]
     channel_ids: ChannelIds,
     /// The approval queue of the first format, which knew only circular payments.
@@ -72,26 +73,26 @@ struct Stored {
     waiting: Vec<Refill>,
 }
 
-/// The book on disk.
+/// The persistent record of spending, reservations, proposals and pending HTLCs.
 #[derive(Debug, Default)]
 pub struct Book {
     path: Option<PathBuf>,
     stored: Stored,
-    /// The ids, if the fee history stores them.
+    /// The channel id map, if the fee history stores it instead of this file.
     history_ids: Option<ChannelIds>,
-    /// The file's content.
+    /// The JSON last read or written, to skip writes that change nothing.
     written: String,
     /// Whether the pending HTLCs may differ from those in the file.
     unsaved: bool,
     /// The queue's circular payments, for the methods that return a borrowed [`Refill`].
-    pub(crate) refills: Vec<Refill>,
+    pub(crate) circular_proposals: Vec<Refill>,
 }
 
 impl Book {
-    /// Opens the book in a directory, or begins one.
+    /// Opens the book in `directory`, or creates an empty one.
     ///
     /// # Errors
-    /// The disk's, or a file that is damaged.
+    /// The file cannot be read, or is corrupt.
     pub fn open(directory: &Path) -> Result<Self, BookError> {
         let path = directory.join(FILE_NAME);
         let io = |error| BookError::Io { path: path.clone(), error };
@@ -109,8 +110,15 @@ impl Book {
             stored.book.restore(Proposal::from(&refill));
         }
         let written = serde_json::to_string(&stored).unwrap_or_default();
-        let refills = Refill::queue(&stored.book);
-        Ok(Self { path: Some(path), refills, stored, history_ids: None, written, unsaved: false })
+        let circular_proposals = Refill::queue(&stored.book);
+        Ok(Self {
+            path: Some(path),
+            circular_proposals,
+            stored,
+            history_ids: None,
+            written,
+            unsaved: false,
+        })
     }
 
     /// A copy that is kept in memory only.
@@ -119,21 +127,21 @@ impl Book {
         Self {
             stored: self.stored.clone(),
             history_ids: self.history_ids.clone(),
-            refills: self.refills.clone(),
+            circular_proposals: self.circular_proposals.clone(),
             ..Self::default()
         }
     }
 
-    /// Its content.
+    /// The book's content.
     #[must_use]
     pub const fn read(&self) -> &debal_liquidity::Book {
         &self.stored.book
     }
 
-    /// Changes its content, and persists the change atomically.
+    /// Changes the book's content, and persists the change atomically.
     ///
     /// # Errors
-    /// The disk's.
+    /// The file cannot be written; the change is then reverted.
     pub fn update<T>(
         &mut self,
         change: impl FnOnce(&mut debal_liquidity::Book) -> T,
@@ -144,7 +152,7 @@ impl Book {
         if self.unsaved || self.stored.book != before {
             self.save().inspect_err(|_| self.stored.book = before)?;
         }
-        self.refills = Refill::queue(&self.stored.book);
+        self.circular_proposals = Refill::queue(&self.stored.book);
         Ok(result)
     }
 
@@ -189,10 +197,10 @@ impl Book {
         self.save()
     }
 
-    /// Takes in which HTLCs are open now. Those that were there keep the time they were first seen.
+    /// Replaces the list of pending HTLCs. Known HTLCs keep the time at which they were first seen.
     ///
     /// # Errors
-    /// The disk's.
+    /// The file cannot be written.
     pub fn see(&mut self, open: Vec<Pending>) -> Result<(), BookError> {
         let before = std::mem::take(&mut self.stored.pending);
         let same = |one: &Pending, other: &Pending| {
@@ -202,20 +210,20 @@ impl Book {
         let known =
             |one: Pending| before.iter().find(|old| same(old, &one)).copied().unwrap_or(one);
         let known = open.into_iter().map(|htlc| {
-            // An earlier sighting cannot lie in the future, unless the clock was wrong then.
+            // A stored time in the future came from a wrong clock, so the earlier time is kept.
             Pending { since_s: known(htlc).since_s.min(htlc.since_s), ..known(htlc) }
         });
         self.stored.pending = known.collect();
         self.save()
     }
 
-    /// HTLCs that are open for longer than this.
+    /// The stuck HTLCs: those pending for more than `longer_s` seconds.
     pub fn hanging(&self, longer_s: u64, now_s: u64) -> impl Iterator<Item = &Pending> {
         let old = move |one: &&Pending| one.since_s.saturating_add(longer_s) < now_s;
         self.stored.pending.iter().filter(old)
     }
 
-    /// Hanging HTLCs that the operator has not been told of; they count as told from now on.
+    /// Returns the stuck HTLCs not yet reported to the operator, and marks them as reported.
     pub fn news_of_hanging(&mut self, longer_s: u64, now_s: u64) -> Vec<Pending> {
         let new: Vec<Pending> =
             self.hanging(longer_s, now_s).filter(|one| !one.told).copied().collect();
@@ -225,7 +233,7 @@ impl Book {
         new
     }
 
-    /// Channels in which an HTLC hangs.
+    /// The channels with an HTLC that has been pending for more than `longer_s` seconds.
     #[must_use]
     pub fn stuck(&self, longer_s: u64, now_s: u64) -> BTreeSet<u64> {
         self.hanging(longer_s, now_s).map(|one| one.channel).collect()

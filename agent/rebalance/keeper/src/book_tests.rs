@@ -1,4 +1,4 @@
-//! The book across crashes.
+//! Tests of the book's budgets, cooldowns and proposals, and of their persistence across crashes.
 
 use super::*;
 use crate::config::{Mode, Terms};
@@ -24,7 +24,7 @@ fn terms() -> Terms {
     }
 }
 
-fn refill(from: u64, to: u64) -> Refill {
+fn rebalance(from: u64, to: u64) -> Refill {
     Refill {
         id: String::new(),
         from,
@@ -42,7 +42,7 @@ fn refill(from: u64, to: u64) -> Refill {
 }
 
 #[test]
-fn what_was_set_aside_counts_after_a_crash() {
+fn a_reservation_counts_after_a_crash() {
     let directory = tempfile::tempdir().unwrap();
     let mut book = Book::open(directory.path()).unwrap();
     let id = book.set_aside("ab", 60_000, NOW).unwrap();
@@ -50,7 +50,7 @@ fn what_was_set_aside_counts_after_a_crash() {
     let mut book = Book::open(directory.path()).unwrap();
     let left = book.left(&terms(), "ab", [0, 0], NOW + 5);
     assert_eq!((left.msat, left.code), (40_000, "budget_hour"));
-    // What another payer spent out of the same budget counts, too.
+    // Fees that other methods paid from the same budget count too.
     assert_eq!(book.left(&terms(), "ab", [30_000, 30_000], NOW + 5).msat, 10_000);
     book.paid(id, 10_000).unwrap();
     assert_eq!(book.left(&terms(), "ab", [0, 0], NOW + 5).msat, 90_000);
@@ -62,22 +62,22 @@ fn what_was_set_aside_counts_after_a_crash() {
 }
 
 #[test]
-fn nothing_goes_back_for_the_cool_down() {
+fn the_cooldown_blocks_the_reverse_rebalance() {
     let mut book = Book::default();
-    book.ended(&refill(1, 2), true, NOW).unwrap();
+    book.ended(&rebalance(1, 2), true, NOW).unwrap();
     assert_eq!(book.rests_s(2, 1, DAY_S, NOW + 10), DAY_S - 10);
     assert_eq!(book.rests_s(1, 2, DAY_S, NOW + 10), 0, "the same way again is no way back");
-    book.ended(&refill(3, 4), false, NOW).unwrap();
+    book.ended(&rebalance(3, 4), false, NOW).unwrap();
     assert_eq!(book.rests_s(3, 4, 0, NOW), 1_800);
 }
 
 #[test]
-fn a_refill_is_decided_once_and_keeps_its_name() {
+fn a_proposal_is_decided_once_and_keeps_its_id() {
     let directory = tempfile::tempdir().unwrap();
     let mut book = Book::open(directory.path()).unwrap();
-    book.propose(&[refill(1, 2), refill(3, 4)], Mode::Suggest, NOW).unwrap();
-    let dearer = Refill { max_ppm: 900, ..refill(1, 2) };
-    book.propose(&[dearer, refill(3, 4)], Mode::Suggest, NOW + 60).unwrap();
+    book.propose(&[rebalance(1, 2), rebalance(3, 4)], Mode::Suggest, NOW).unwrap();
+    let costlier = Refill { max_ppm: 900, ..rebalance(1, 2) };
+    book.propose(&[costlier, rebalance(3, 4)], Mode::Suggest, NOW + 60).unwrap();
     let shown: Vec<_> = book.waiting().map(|one| (one.id.clone(), one.max_ppm)).collect();
     assert_eq!(shown, [("r1".to_owned(), 250), ("r2".to_owned(), 250)]);
     assert!(book.decide("r1", true, NOW + 70).unwrap().is_some());
@@ -87,17 +87,17 @@ fn a_refill_is_decided_once_and_keeps_its_name() {
     drop(book);
     let mut book = Book::open(directory.path()).unwrap();
     assert_eq!((book.waiting().count(), book.approved().count()), (0, 1));
-    // Whoever only watches has nothing to agree to.
-    book.propose(&[refill(5, 6)], Mode::Observe, NOW + 90).unwrap();
+    // In `observe` mode the approval queue is empty.
+    book.propose(&[rebalance(5, 6)], Mode::Observe, NOW + 90).unwrap();
     assert_eq!((book.waiting().count(), book.approved().count()), (0, 0));
 }
 
 #[test]
-fn what_waits_too_long_is_asked_anew_and_what_is_not_worth_it_any_more_is_gone() {
+fn an_expired_proposal_is_renewed_and_an_unprofitable_one_is_withdrawn() {
     let mut book = Book::default();
-    book.propose(&[refill(1, 2)], Mode::Suggest, NOW).unwrap();
+    book.propose(&[rebalance(1, 2)], Mode::Suggest, NOW).unwrap();
     assert!(book.decide("r1", true, NOW + OPEN_S).unwrap().is_none(), "too old");
-    let fresh = Refill { made_s: NOW + OPEN_S, ..refill(1, 2) };
+    let fresh = Refill { made_s: NOW + OPEN_S, ..rebalance(1, 2) };
     book.propose(&[fresh], Mode::Suggest, NOW + OPEN_S).unwrap();
     assert_eq!(book.waiting().next().unwrap().id, "r2");
     book.propose(&[], Mode::Suggest, NOW + OPEN_S + 1).unwrap();
@@ -105,7 +105,7 @@ fn what_waits_too_long_is_asked_anew_and_what_is_not_worth_it_any_more_is_gone()
 }
 
 #[test]
-fn an_htlc_hangs_from_when_it_was_first_seen_and_is_told_once() {
+fn a_stuck_htlc_is_timed_from_when_it_was_first_seen_and_reported_once() {
     let directory = tempfile::tempdir().unwrap();
     let mut book = Book::open(directory.path()).unwrap();
     let open = |since_s| Pending {
@@ -128,7 +128,7 @@ fn an_htlc_hangs_from_when_it_was_first_seen_and_is_told_once() {
 }
 
 #[test]
-fn a_damaged_book_stops_payments_rather_than_budgets() {
+fn a_corrupt_book_fails_to_open_instead_of_resetting_budgets() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join(FILE_NAME), "{\"next\": ").unwrap();
     assert!(matches!(Book::open(directory.path()), Err(BookError::Damaged { .. })));
@@ -143,7 +143,7 @@ fn a_released_book_keeps_its_spending_cooldown_and_approvals() {
     std::fs::write(directory.path().join(FILE_NAME), old).unwrap();
     let old: serde_json::Value = serde_json::from_str(old).unwrap();
     let waiting: Refill = serde_json::from_value(old["waiting"][0].clone()).unwrap();
-    // The second time it is read in the new format.
+    // The second iteration reads the file in the new format.
     for paid_msat in [182_350, 182_351] {
         let mut book = Book::open(directory.path()).unwrap();
         assert_eq!(book.spent_msat(WRITTEN_S), [paid_msat; 2]);

@@ -1,4 +1,4 @@
-//! The node's own payments in a pass: the liquidity that is kept for them, and the node's totals.
+//! The liquidity reserved for the node's own payments, and its total send and receive capacity.
 
 use crate::outages::{Link, Outages};
 use crate::pass::{Deletion, OwnRecords};
@@ -15,32 +15,34 @@ use debal_rebalance::engine::node::Channel;
 use debal_rebalance::search::graph::{Edge, Key};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A reserve is a multiple of this part of the capacity, because a group sees what is withheld.
+/// A reserve is rounded up to one of this many steps of the channel's capacity, because a group can
+/// infer the withheld amount.
 const RESERVE_STEPS: u64 = 10;
-/// Less than this is not worth a reserve.
+/// The smallest amount for which liquidity is reserved.
 const DUST_SAT: u64 = 10_000;
 /// A channel with this share of the node's own volume is known to work.
 const USED_SHARE: f64 = 0.05;
-/// Uncounted payments of this part of the node's total raise the question of its role.
-const DOUBTFUL_PART: u64 = 10;
+/// The operator is prompted for the node's role once payments not counted as demand exceed its
+/// total liquidity divided by this number.
+const ROLE_PROMPT_DIVISOR: u64 = 10;
 
-/// The node's totals and own flows, as of one pass.
+/// The node's total send and receive capacity and its own payment flows, as of one pass.
 #[derive(Clone, Debug, Default)]
 pub struct CapacityReport {
-    /// The totals.
+    /// The amounts that the node as a whole can send and receive.
     pub totals: NodeCapacity,
-    /// By channel, where there are any.
+    /// The node's own payment flows, for each channel that has any.
     pub flows: BTreeMap<u64, OwnFlows>,
-    /// The role that the records suggest, unless one is declared.
+    /// The role that the node's payments and invoices suggest, unless one is declared.
     pub proposed_role: Option<RoleProposal>,
     /// The channels whose peers were offline.
     offline: BTreeSet<u64>,
-    /// While a warning is open: the outgoing HTLCs beyond the incoming ones.
+    /// The amount of the node's own payments in flight; `None` unless a capacity warning is open.
     sending_sat: Option<u64>,
     /// The sum of the local balances.
     local_sat: u64,
     pending_sat: u64,
-    /// A change of that sum by more than this calls for another pass.
+    /// The largest change in liquidity that does not trigger another pass.
     tolerance_sat: u64,
 }
 
@@ -55,19 +57,21 @@ fn pending_sat(channel: &Channel) -> ByDirection<u64> {
     })
 }
 
-/// A forward has an HTLC in each direction, so the rest are own payments.
+/// The amount of own payments in flight: outgoing less incoming HTLCs, as a forward has one of
+/// each.
 fn sending_sat(pending: impl Iterator<Item = ByDirection<u64>> + Clone) -> u64 {
     sum(pending.clone().map(|sat| sat.send)).saturating_sub(sum(pending.map(|sat| sat.receive)))
 }
 
 impl CapacityReport {
-    /// Whether own payments have moved the node's total since, a remedy has started or failed, or
-    /// an outage has ended. Another pending HTLC changes nothing, as it may end on either side.
+    /// Whether, since this report, own payments have changed the total balance, a payment that may
+    /// resolve a warning has started or failed, or a peer has reconnected. Other pending HTLCs are
+    /// ignored, as they may settle or fail.
     #[must_use]
     pub fn is_outdated_by(&self, channels: &[Channel]) -> bool {
         let now_sending_sat = sending_sat(channels.iter().map(pending_sat));
         let remedy_sat = self.sending_sat.map_or(0, |sat| sat.abs_diff(now_sending_sat));
-        // Two passes that each fall into a short outage would otherwise see one long one.
+        // Without a pass on reconnection, two short outages would appear as one long outage.
         let returned =
             channels.iter().filter(|channel| channel.usable && self.offline.contains(&channel.id));
         let returned_sat = sum(returned.map(|channel| channel.capacity_sat));
@@ -82,7 +86,7 @@ impl CapacityReport {
     }
 }
 
-/// The inputs of the totals and their warnings.
+/// The inputs from which the node's total capacity and its capacity warnings are computed.
 pub(crate) struct CapacityReading {
     reading: Reading,
     flows: BTreeMap<u64, OwnFlows>,
@@ -92,7 +96,7 @@ pub(crate) struct CapacityReading {
 }
 
 impl CapacityReading {
-    /// Lets a warning wait for the cycles on the channels that a group's offers lend (L6).
+    /// Delays capacity warnings so that cycles can first rebalance the channels with loans (L6).
     pub(crate) fn await_loans(&mut self, group: Option<(&GroupOffers, &GroupTerms)>) {
         let Some((GroupOffers { lending: Some(limits), .. }, terms)) = group else { return };
         if limits.trusted.is_empty() {
@@ -145,7 +149,7 @@ impl CapacityReading {
 
         let mut doubts =
             ByDirection::from_fn(|side| doubts.get(side).filter(|_| is_used.get(side)));
-        if !is_used.send && self.uncounted_sent_sat > total_sat / DOUBTFUL_PART {
+        if !is_used.send && self.uncounted_sent_sat > total_sat / ROLE_PROMPT_DIVISOR {
             doubts.send = Some(Doubt::PaymentsMayBeSwaps);
         }
         RoleProposal::new(is_used, doubts)
@@ -221,10 +225,11 @@ impl Survey<'_> {
         self.demand().channel(id).map(|demand| demand.own).unwrap_or_default()
     }
 
-    /// The two directions are not set against each other: the payments may come first.
+    /// The node's own payment flows on a channel, and the liquidity reserved for them. Payments and
+    /// receipts are not netted, because the payments may come first.
     pub(crate) fn own_flows(&self, channel: &ChannelState) -> OwnFlows {
         let OwnDemand { sent, received } = self.own_demand(channel.id);
-        // The goal `balance` is the operator's choice, so it yields only to another such choice.
+        // The operator chose the goal `balance`, so only an explicit role reserves against it.
         let is_overridden =
             self.policy.effects(&channel.peer).serves_own_payments && self.policy.role.is_none();
         let reserved_sat = |flow: OwnFlow| {
@@ -262,13 +267,13 @@ impl Survey<'_> {
     }
 
     /// Whether most receipts only replace the balance that forwards take from their channels.
-    fn receipts_refill_forwards(&self) -> bool {
-        let refills = self.node.channels.iter().map(|channel| {
+    fn receipts_offset_forwards(&self) -> bool {
+        let offsets = self.node.channels.iter().map(|channel| {
             let forwards = self.expected_demand(channel.id);
             let drained_msat = forwards.out_msat_per_day.saturating_sub(forwards.in_msat_per_day);
             self.own_demand(channel.id).received.steady_sat_per_day.min(drained_msat as f64 / 1e3)
         });
-        refills.sum::<f64>() > self.demand().own.received.steady_sat_per_day / 2.0
+        offsets.sum::<f64>() > self.demand().own.received.steady_sat_per_day / 2.0
     }
 
     fn doubts(&self, records: &OwnRecords) -> ByDirection<Option<Doubt>> {
@@ -279,7 +284,7 @@ impl Survey<'_> {
         };
         let may_be_rebalances = match records.deletion {
             Deletion::Excluded => false,
-            Deletion::Possible => self.receipts_refill_forwards(),
+            Deletion::Possible => self.receipts_offset_forwards(),
             Deletion::Certain => true,
         };
 
@@ -337,7 +342,7 @@ impl Survey<'_> {
         node.channels.iter().map(access).collect()
     }
 
-    /// `outages` is kept from pass to pass.
+    /// Collects the inputs of the capacity report, and updates `outages`, which outlives the pass.
     pub(crate) fn read_capacity(
         &self,
         records: &OwnRecords,

@@ -1,4 +1,4 @@
-//! The map of channel ids under its released name.
+//! A wrapper of the channel id map that keeps its released type name.
 
 use debal_fees::ids::{IdMap, ListedChannel};
 use debal_rebalance::engine::node::ChannelAliases;
@@ -28,7 +28,7 @@ impl ChannelIds {
         self.map == IdMap::EMPTY
     }
 
-    /// Learns from the node's list of open channels.
+    /// Updates the map from the node's list of open channels.
     pub(crate) fn observe(&mut self, channels: &[ChannelAliases]) {
         let listed = channels.iter().map(|channel| ListedChannel {
             id: channel.id,
@@ -40,7 +40,7 @@ impl ChannelIds {
 }
 
 impl crate::ApprovalQueue {
-    /// Takes the map of the fee history, into which the book's own has been merged.
+    /// Switches to the fee history's channel id map, into which the book's map has been merged.
     #[doc(hidden)]
     pub fn use_channel_ids(&self, ids: &IdMap) -> Result<(), crate::BookError> {
         self.book(|book| book.use_channel_ids(ChannelIds { map: ids.clone() }))?;

@@ -18,15 +18,15 @@ use debal_rebalance::search::{RunNode, run};
 use debal_rebalance::{Options, Request};
 use std::collections::BTreeMap;
 
-/// The options of a route search. Its channels and its fee limit are decided before it.
+/// The options of a route search. The caller sets the channels and the fee limit.
 pub(crate) fn search_options(policy: &Policy) -> Options {
     let mut options = Options::default();
     options.settings.min_payment_sat = policy.settings.min_payment_sat;
     options
 }
 
-/// The balance beyond which a payment for a target has overshot it. Other nodes on its route may
-/// have the same target, and be paying for the same correction.
+/// The local balance above which a payment has overshot the channel's target. Other nodes on the
+/// route may have the same target, and be paying to rebalance the same channel.
 fn arrival_ceiling_sat(need: &Need, policy: &Policy, channels: &[Channel]) -> Option<u64> {
     let channel = channels.iter().find(|channel| channel.id == need.channel)?;
     let settings = policy.settings.channel(channel.id, &channel.peer);
@@ -38,8 +38,9 @@ fn arrival_ceiling_sat(need: &Need, policy: &Policy, channels: &[Channel]) -> Op
 }
 
 impl Keeper<'_> {
-    /// The budget counts an interrupted payment as made now, at its maximum price. The payback
-    /// limit counts the fees in the payment journal of `node`.
+    /// Closes the reservations of interrupted circular payments. The budget counts each as paid
+    /// now, at its maximum cost; the payback limit counts the fees in the payment journal of
+    /// `node`.
     pub(crate) fn close_interrupted(&self, node: &Key, now_s: u64) -> Result<(), BookError> {
         self.desk.update(|book| {
             let open: Vec<_> =
@@ -105,7 +106,7 @@ impl Keeper<'_> {
                 moved.quote.cost_msat = done.fee_msat;
                 moved.gain_msat = proposal.gain_msat.saturating_mul(moved.quote.amount_sat)
                     / proposal.quote.amount_sat.max(1);
-                // Even the dearest route for a need from demand stays below its value.
+                // Only a target can cause a loss: a need from demand caps fees below its value.
                 let loss = moved.loss().filter(|_| proposal.need.origin == Origin::Target);
                 let loss = loss.map_or_else(String::new, |loss| format!("; {loss}"));
                 self.report("refill", format!("{what} for {fee} ({ppm} ppm){loss}"));
@@ -114,7 +115,7 @@ impl Keeper<'_> {
         Ok(done)
     }
 
-    /// Cuts a proposal to what balances and settings allow now.
+    /// Reduces a proposal to the amount that current balances and settings allow.
     fn recheck(
         &self,
         proposal: &Proposal,
@@ -177,7 +178,7 @@ impl Keeper<'_> {
         options.stop = Some(self.desk.stop_signal());
         options.arrival_ceiling_sat = arrival_ceiling_sat(&proposal.need, policy, channels);
         options.avoided_hops = self.last.memory.partner_hops.avoided(sat);
-        // A payment that turns out to be paid after an outage must reach the books.
+        // A payment that is found to have settled after an outage must still be recorded.
         options.records_moves = true;
         let mark = self.desk.update(|book| book.mark_purchase(held.id))?;
         options.label = mark.map(|mark| mark.to_string());
@@ -205,14 +206,14 @@ impl Keeper<'_> {
         let outcome = if moved {
             Outcome::Moved { cost_msat }
         } else if result.was_superseded && cost_msat == 0 {
-            // The route works, and the other payments may have been failed back too.
+            // No cooldown: the route works, and the competing payments may have failed back too.
             Outcome::Released
         } else {
             Outcome::Failed { cost_msat }
         };
         let ended_s = now_s.saturating_add(report.took_ms.div_ceil(1_000));
         self.desk.update(|book| {
-            // A stuck payment has lost its invoice and fails back, so it has nothing to recover.
+            // A stuck payment's invoice is cancelled, so it fails back and has no cost to recover.
             let bought = Bought::new(report.moved_sat, report.fee_msat);
             book.finish_with(held.id, outcome, bought, ended_s);
             book.note_purchase(to, report.moved_sat, report.fee_msat, ended_s);

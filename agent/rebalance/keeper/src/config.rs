@@ -1,4 +1,4 @@
-//! What the keeper may do, and up to where.
+//! The mode and limits of automatic rebalancing.
 
 use debal_liquidity::payback::{PaybackLimits, Scope};
 use debal_liquidity::{Policy, Thresholds};
@@ -6,38 +6,38 @@ use std::time::Duration;
 
 pub use debal_liquidity::Mode;
 
-/// What is allowed. Shares are millionths of a channel's capacity.
+/// The mode and limits of automatic rebalancing. Shares are in ppm of a channel's capacity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Terms {
-    /// What becomes of a refill.
+    /// Whether a rebalance is only reported, proposed for approval, or paid.
     pub mode: Mode,
-    /// Outbound share that a refill leads to.
+    /// The local balance that a rebalance aims for, in ppm of capacity.
     pub target_ppm: u32,
-    /// A channel this near to its target is left alone.
+    /// The distance from the target within which a channel is not rebalanced, in ppm of capacity.
     pub band_ppm: u32,
-    /// Nobody lends below this outbound share.
+    /// The local balance that a source channel must keep, in ppm of capacity.
     pub floor_ppm: u32,
-    /// Highest fee, millionths of the amount.
+    /// The maximum fee, in ppm of the amount.
     pub fee_max_ppm: u32,
-    /// Most that may be spent in an hour.
+    /// The hourly fee budget.
     pub hour_msat: u64,
-    /// In a day.
+    /// The daily fee budget.
     pub day_msat: u64,
-    /// In a day for the channels of one peer.
+    /// The daily fee budget for the channels with one peer.
     pub peer_msat: u64,
-    /// For so long nothing goes back between the same two channels.
+    /// The time after a rebalance during which the reverse rebalance is not allowed, in seconds.
     pub cooldown_s: u64,
-    /// Over so many days demand is observed.
+    /// The days of history from which demand is estimated.
     pub demand_days: u32,
-    /// So far ahead it is counted what a refill earns, hours.
+    /// The period over which a rebalance's earnings are forecast, in hours.
     pub horizon_h: u32,
-    /// What a refill must earn beyond its cost, as a share of what it earns, millionths.
+    /// The minimum profit of a rebalance, in ppm of its expected earnings.
     pub margin_ppm: u32,
 }
 
 impl Terms {
-    /// The configuration's defaults in `act` mode, for simulations. A test of the agent compares
-    /// them.
+    /// The configuration's defaults in `act` mode, for simulations. A test in the agent checks that
+    /// the two match.
     #[doc(hidden)]
     pub const DEFAULT: Self = Self {
         mode: Mode::Act,
@@ -83,7 +83,7 @@ impl From<&Terms> for Policy {
     }
 }
 
-/// A part in millionths, rounded down.
+/// `ppm` parts per million of `amount`, rounded down.
 #[must_use]
 pub fn part(amount: u64, ppm: u32) -> u64 {
     let product = u128::from(amount).saturating_mul(u128::from(ppm));

@@ -1,5 +1,5 @@
-//! The demand model's estimates, as a pass uses them: the fee of a rebalance is certain, and what
-//! it sells is not.
+//! The demand model's estimates, discounted for a pass: a rebalance's fee is certain, but the
+//! forwards that it enables are not.
 
 use crate::survey::Survey;
 use debal_fees::NodeState;
@@ -9,10 +9,11 @@ use debal_learn::needs::{ExpectedFlow, Flow, Observation, RECENT_DAYS};
 use debal_liquidity::ChannelState;
 use std::collections::BTreeMap;
 
-/// Failures within the same span of this length count as one payment, tried again.
+/// Failed forwards within one interval of this many seconds count as retries of one payment.
 const RETRY_S: i64 = 60;
-/// Fewer equal payments than this show no demand. One that fails costs its sender nothing.
-const LEAST_PAYMENTS: f64 = 2.0;
+/// The minimum effective number of payments that establishes demand. A single one does not, as a
+/// failed payment costs its sender nothing.
+const MIN_PAYMENTS: f64 = 2.0;
 const WEEK_DAYS: f64 = 7.0;
 
 fn msat(sat: f64) -> u64 {
@@ -20,12 +21,12 @@ fn msat(sat: f64) -> u64 {
 }
 
 fn is_established(demand: &ChannelDemand) -> bool {
-    // Sums of squares are not exact.
-    demand.effective_payments + 1e-9 >= LEAST_PAYMENTS
+    // The epsilon absorbs floating-point error in the effective count.
+    demand.effective_payments + 1e-9 >= MIN_PAYMENTS
 }
 
-/// The standard deviation of a mean, in sat a day.
-fn doubt_sat(payments: &Expectation) -> f64 {
+/// The standard error of the mean daily volume, in sat a day.
+fn standard_error_sat(payments: &Expectation) -> f64 {
     payments.uncertainty * payments.sat_per_day()
 }
 
@@ -33,7 +34,7 @@ fn doubt_sat(payments: &Expectation) -> f64 {
 #[derive(Debug, Default)]
 pub(crate) struct Discounts {
     by_outgoing_channel: BTreeMap<u64, u64>,
-    /// It stands in where no recent forward shows how customers arrive.
+    /// The largest discount on any channel: the fallback for channels without recent forwards.
     largest_ppm: u64,
 }
 
@@ -69,12 +70,12 @@ impl Discounts {
 }
 
 impl Survey<'_> {
-    /// Nothing for a channel that stays disabled.
+    /// A channel's estimated demand; `None` if it would be disabled even at its target balance.
     fn channel_demand(&self, id: u64) -> Option<&ChannelDemand> {
         self.demand().channel(id).filter(|_| !self.stays_disabled(id))
     }
 
-    /// The mean demand while the channel has the balance for it.
+    /// The mean daily demand, assuming that the channel has the liquidity to serve it.
     pub(crate) fn expected_demand(&self, id: u64) -> Demand {
         self.channel_demand(id).map_or_else(Demand::default, |demand| Demand {
             out_msat_per_day: msat(demand.outgoing.proven_sat_per_day),
@@ -89,8 +90,8 @@ impl Survey<'_> {
         daily_msat.saturating_mul(self.terms.horizon_h.into()).div_ceil(24_000)
     }
 
-    /// The amount by which the node's own receipts fill a channel, beyond its own payments. It
-    /// lowers a need; a net outflow raises none.
+    /// The node's own receipts less its own payments on a channel, or zero: net receipts lower a
+    /// need, but net payments never raise one.
     pub(crate) fn net_receipts_sat_per_day(&self, id: u64) -> f64 {
         let own = self.own_demand(id);
         (own.received.sat_per_day - own.sent.sat_per_day).max(0.0)
@@ -102,21 +103,21 @@ impl Survey<'_> {
         (1.0 - self.net_receipts_sat_per_day(id) / outflow_sat.max(1.0)).max(0.0)
     }
 
-    /// The demand that may pay for a rebalance: the mean less what may be chance.
+    /// The demand that may justify a rebalance: the mean, less a deduction for sampling error.
     pub(crate) fn dependable_demand(&self, id: u64) -> Demand {
         let Some(demand) = self.channel_demand(id).filter(|demand| is_established(demand)) else {
             return Demand::default();
         };
         let ChannelDemand { outgoing, incoming, .. } = demand;
-        let mut doubt = doubt_sat(outgoing);
+        let mut standard_error = standard_error_sat(outgoing);
         if incoming.proven_sat_per_day > 0.0 {
-            doubt = doubt.hypot(doubt_sat(incoming));
+            standard_error = standard_error.hypot(standard_error_sat(incoming));
         }
-        // Next to nothing is deducted from a steady outflow, and half from one within its doubt.
+        // A steady outflow loses almost nothing; one as large as its standard error loses half.
         let outflow_sat = (outgoing.sat_per_day() - incoming.proven_sat_per_day).max(1.0);
-        let chance_sat = (doubt * doubt / outflow_sat).min(outgoing.sat_per_day());
-        let cautious_sat = outgoing.sat_per_day() - chance_sat / 2.0;
-        // Of several equal payments, half of one is put down to chance.
+        let noise_sat = (standard_error * standard_error / outflow_sat).min(outgoing.sat_per_day());
+        let cautious_sat = outgoing.sat_per_day() - noise_sat / 2.0;
+        // Half of one effective payment is deducted as noise.
         let proven_sat = outgoing.proven_sat_per_day * (1.0 - 0.5 / demand.effective_payments);
         Demand {
             out_msat_per_day: msat(cautious_sat.min(proven_sat)),
@@ -124,9 +125,9 @@ impl Survey<'_> {
         }
     }
 
-    /// The most that a sat which is bought for a channel can be expected to earn: what its
-    /// customers have paid, and no more than the rate in force after inbound discounts. `None` if
-    /// nothing has sold.
+    /// The highest fee rate that bought balance can be expected to earn: the rate that forwards
+    /// have paid, capped at the current rate after inbound discounts. `None` without settled
+    /// forwards.
     pub(crate) fn proven_rate_ppm(&self, id: u64) -> Option<u64> {
         let paid_ppm = self.channel_demand(id)?.paid_ppm?;
         Some(paid_ppm.min(self.net_rate_ppm(id, self.fee_rate_ppm(id)?.unsigned_abs())))
@@ -164,7 +165,7 @@ impl Survey<'_> {
         seen
     }
 
-    /// The payments of the last days, as they came.
+    /// The channel's raw settled and failed forwards of the last [`RECENT_DAYS`], retries merged.
     fn recent_flow(&self, id: u64) -> Flow {
         let Activity { sent_msat, received_msat, failed, .. } =
             self.valuation.activity(id, RECENT_DAYS);

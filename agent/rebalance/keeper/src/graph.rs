@@ -1,7 +1,7 @@
 //! The one copy of the public graph, for passes, payments and a group's plans.
 //!
-//! The whole graph is a node's most expensive response, so it is read seldom. Our own channels,
-//! the members', and those on which a payment has failed are read singly before each use.
+//! The whole graph is a node's most expensive query, so it is rarely read. Our channels, the
+//! members' channels and channels on which a payment failed are queried individually before use.
 
 use async_trait::async_trait;
 use debal_rebalance::engine::node::{Channel, FailureReason, Graph};
@@ -12,13 +12,14 @@ use debal_rebalance::search::graph::{Edge, Hop, Key, Policy};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Other nodes choose the suspect channels, and each costs one call.
+/// The most channels marked as possibly outdated. Other nodes can cause the failures that mark
+/// them, and each costs one query.
 const MAX_SUSPECTS: usize = 64;
-/// The first pause after a failed refresh. It doubles.
+/// The initial backoff after a failed refresh, in seconds. It doubles with each failure.
 const RETRY_S: u64 = 60;
-/// While refreshes fail, a graph serves for this multiple of its maximum age.
+/// While refreshes fail, the cached graph is used up to this multiple of its maximum age.
 const STALE_FACTOR: u64 = 3;
-/// However many passes an epoch has, the members' channels are read at most this often in it.
+/// The maximum number of queries of the members' channels per epoch, however many passes it has.
 const MEMBER_READS_PER_EPOCH: u64 = 10;
 
 /// The group whose plans are made and checked on the graph.
@@ -30,7 +31,7 @@ pub struct PlanningGroup {
     pub epoch_s: u64,
 }
 
-/// A policy from a failure message. It holds until gossip brings the node a new one.
+/// A channel policy from an onion failure. It overrides the graph's until gossip updates that.
 #[derive(Debug)]
 struct Correction {
     outdated: Policy,
@@ -45,7 +46,7 @@ struct Cached {
     /// Our channels at the last reading, whether or not the graph has them.
     own: BTreeSet<u64>,
     suspects: VecDeque<u64>,
-    /// By channel and by the index of the policy.
+    /// Policy overrides, by channel id and direction (the index into the edge's policies).
     corrections: BTreeMap<(u64, usize), Correction>,
     retry_at_s: u64,
     retry_pause_s: u64,
@@ -60,11 +61,11 @@ struct State {
     is_syncing: bool,
 }
 
-/// Differs whenever the planner needs the graph again.
+/// A token that changes whenever the graph must be sent to the group's planner again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct GraphVersion {
     changes: u64,
-    /// The planner renews its estimates with each graph, and should every second epoch.
+    /// Advances every second epoch, as the planner renews its estimates only on receiving a graph.
     period: Option<u64>,
 }
 
@@ -74,11 +75,12 @@ pub(crate) enum Purpose {
     Payment,
 }
 
-/// Clones share one graph.
+/// The cached public graph. Clones share one cache.
 #[derive(Clone, Debug, Default)]
 pub struct GraphCache(Arc<Mutex<State>>);
 
-/// A time in the future is of a clock that has been set back.
+/// The seconds since `then_s`. A future time means that the clock was set back, and counts as
+/// expired.
 fn age_s(then_s: u64, now_s: u64) -> u64 {
     now_s.checked_sub(then_s).unwrap_or(u64::MAX)
 }
@@ -88,12 +90,12 @@ impl GraphCache {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// `None` outside a group.
+    /// Sets the group whose members' channels are kept current; `None` outside a group.
     pub fn set_group(&self, group: Option<PlanningGroup>) {
         self.state().group = group;
     }
 
-    /// The alias that a node has announced, as it chose it.
+    /// The alias that a node has announced, unsanitised.
     #[must_use]
     pub fn alias_of(&self, node: &Key) -> Option<String> {
         let state = self.state();
@@ -105,7 +107,7 @@ impl GraphCache {
         self.state().max_age_s = max_age_s;
     }
 
-    /// A graph that was read during the node's sync is dropped when that ends.
+    /// Records whether the node is syncing gossip. The cache is dropped when the sync ends.
     pub(crate) fn set_syncing(&self, is_syncing: bool) {
         let mut state = self.state();
         if std::mem::replace(&mut state.is_syncing, is_syncing) && !is_syncing {
@@ -123,7 +125,7 @@ impl GraphCache {
         GraphVersion { changes: state.changes, period }
     }
 
-    /// Has a channel read singly until the next refresh, because our copy may be outdated.
+    /// Marks a channel as possibly outdated, so it is queried individually until the next refresh.
     pub fn suspect(&self, channel: u64) {
         if let Some(cached) = &mut self.state().cached
             && !cached.suspects.contains(&channel)
@@ -219,7 +221,7 @@ impl State {
         })
     }
 
-    /// Returns whether the old graph can serve until the next attempt.
+    /// Schedules a retry of a failed refresh. Returns `false` if no cached graph is recent enough.
     fn postpone_refresh(&mut self, now_s: u64) -> bool {
         let Some(cached) = &mut self.cached else { return false };
         if age_s(cached.read_s, now_s) >= self.max_age_s.saturating_mul(STALE_FACTOR) {
@@ -230,7 +232,7 @@ impl State {
         true
     }
 
-    /// The peers of new channels, and the members if they are due.
+    /// The nodes whose channels to query: the peers of new channels, and the members when due.
     fn nodes_to_read(&mut self, channels: &[Channel], now_s: u64) -> Vec<Key> {
         let Some(cached) = &mut self.cached else { return Vec::new() };
         let new = channels.iter().filter(|channel| !cached.own.contains(&channel.id));
@@ -272,7 +274,8 @@ impl State {
         Some(cached.graph.clone())
     }
 
-    /// The graph as it is, unless we have a new channel, or it is too old to check plans against.
+    /// The fallback if individual queries fail: the cached graph, unless we have a new channel or
+    /// the graph is too old to check plans against.
     fn without_single_reads(&self, channels: &[Channel], now_s: u64) -> Option<Graph> {
         let cached = self.cached.as_ref()?;
         let has_own = channels.iter().all(|channel| cached.own.contains(&channel.id));
@@ -291,7 +294,7 @@ impl Cached {
         let current = Policy {
             inbound_msat: outdated.inbound_msat,
             inbound_ppm: outdated.inbound_ppm,
-            // On our own channels it includes the limit on the amount in flight.
+            // For our own channels, the cached maximum includes the in-flight limit.
             max_msat: update.max_msat.min(outdated.max_msat),
             ..update
         };

@@ -14,19 +14,20 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The band of a peer that the operator has excluded in both directions.
 const CLOSED: Band = Band { floor_sat: u64::MAX, ceiling_sat: 0 };
 
-/// The wider band stops this far from theta, so that neither end has a request after a loan.
+/// The gap between theta and the wider band for trusted members, in ppm of capacity, so that a loan
+/// triggers no request at either end of the channel.
 const THETA_MARGIN_PPM: u32 = 20_000;
 
-/// The other members, as the goal `balance` divides them. It is empty under another goal.
+/// The other members, classified by trust. Empty unless the goal is `balance`.
 #[derive(Clone, Debug, Default)]
 pub struct Partners {
-    /// Those that the operator trusts.
+    /// The members that the operator trusts.
     pub trusted: BTreeSet<NodeKey>,
-    /// The rest. A channel with them is lent only towards half.
+    /// All other members. A loan may move a channel with them only towards half of its capacity.
     pub untrusted: BTreeSet<NodeKey>,
-    /// Those of the rest whose trust the operator has revoked. A channel with them is not lent.
+    /// The untrusted members whose trust was revoked. Channels with them have no loans.
     pub revoked: BTreeSet<NodeKey>,
-    /// The recent loans of the trusted ones.
+    /// The loans that trusted members have recently published.
     pub loans: BTreeMap<NodeKey, Lending>,
     /// Whether a member that is online would, as the leader, ignore that a node only opens cycles.
     pub has_old_member: bool,
@@ -49,7 +50,7 @@ impl GroupOffers {
     #[doc(hidden)]
     #[must_use]
     pub fn awaiting_cycles(&self, corrections: &Corrections) -> BTreeSet<u64> {
-        // A channel without a request has a need only to take the surplus of a full one.
+        // A channel with a need but no request only absorbs the surplus of a full channel.
         let surplus_waits = corrections.values().any(|full| full.is_surplus && full.awaits_cycles);
         let waits = |peer| corrections.get(peer).map_or(surplus_waits, |own| own.awaits_cycles);
 
@@ -65,7 +66,7 @@ impl Survey<'_> {
         self.corrections.get(&peer.into()).copied().unwrap_or_default()
     }
 
-    /// The limits of the loans beside these offers; `None` if the node does not lend.
+    /// The limits of the loans that accompany `offers`; `None` if the node does not lend.
     pub(crate) fn lending_limits(
         &self,
         terms: &GroupTerms,
@@ -122,7 +123,8 @@ impl Survey<'_> {
         ((is_short && can_receive) || (is_full && can_send)).then_some(target)
     }
 
-    /// A node forwards over any channel to a peer, so one exclusion holds for all of them.
+    /// The combined lending band of a peer's channels; `None` if one is offline or has a stuck
+    /// HTLC. Forwarding is non-strict, so an exclusion on one channel applies to all.
     fn peer_band(
         &self,
         terms: &GroupTerms,
@@ -152,7 +154,7 @@ impl Survey<'_> {
 
         let mut floor_sat = band.floor_sat.max(local_sat.saturating_sub(terms.exposure_sat));
         let mut ceiling_sat = band.ceiling_sat.min(local_sat.saturating_add(terms.exposure_sat));
-        // Such a member can only be a paid hop, and gains no more than a non-member would (L7).
+        // An untrusted member can only be a paid hop, and gains no more than a non-member (L7).
         if terms.partners.untrusted.contains(&peer) {
             floor_sat = floor_sat.max(half_sat);
             ceiling_sat = ceiling_sat.min(half_sat);
@@ -163,7 +165,7 @@ impl Survey<'_> {
         })
     }
 
-    /// The balance that the agent would pay to buy back after lending it.
+    /// The local balance below which the agent would pay to undo a loan.
     fn bought_back_sat(&self, channel: &ChannelState, has_need: bool) -> u64 {
         let follows_demand = !self.policy.effects(&channel.peer).serves_requests;
         if self.has_target(channel)
@@ -176,11 +178,11 @@ impl Survey<'_> {
         let left = self.times_to_depletion.get(&channel.id);
         let tau_sat =
             left.map_or(0, |left| self.policy.thresholds.tau_sat(channel.local_sat, *left));
-        // The forecast is not quite proportional to the balance.
+        // A 25 % margin, as the time to depletion is not exactly proportional to the balance.
         tau_sat.saturating_add(tau_sat / 4)
     }
 
-    /// The balance that customers are expected to buy, on a channel outside the goal's scope.
+    /// The expected net outflow by forwards; zero if the goal `balance` covers the channel.
     fn expected_sales_sat(&self, channel: &ChannelState) -> u64 {
         if self.policy.balances(&channel.peer) { 0 } else { self.expected_outflow_sat(channel.id) }
     }
@@ -248,11 +250,11 @@ impl Survey<'_> {
 /// The most that our own payments may move over the partners' channels (L6).
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PartnerHops {
-    /// By sender and receiver.
+    /// The limit of each hop, by its sending and receiving node.
     limits_sat: BTreeMap<[Key; 2], u64>,
     /// The epoch of the newest loans.
     epoch: Option<u64>,
-    /// Our payments since then, which those loans do not show. Each may have passed any hop.
+    /// The amount that we have paid since those loans were published. It counts against every hop.
     paid_sat: u64,
 }
 
@@ -301,7 +303,7 @@ impl PartnerHops {
     }
 }
 
-/// The most that leaves a balance no further from half than it is.
+/// The most that a channel can send within its loan without ending further from half its capacity.
 fn harmless_send_sat(loan: &Loan) -> u64 {
     loan.local_sat.saturating_mul(2).saturating_sub(loan.capacity_sat).min(loan.send_sat)
 }

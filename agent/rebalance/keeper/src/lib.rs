@@ -12,7 +12,7 @@
 //! | `survey`, `value`, `need` | the value of each channel's liquidity, and its need |
 //! | `offers`, `lending` | the offers and loans for a group |
 //! | [`quote`], `circular` | the price and the execution of a circular payment |
-//! | [`book`], `payback`, `approvals` | the budget's file, the payback limit and the approval queue |
+//! | [`book`], `payback`, `approvals` | the budget file, payback limit and approval queue |
 //! | `compat` | released interfaces that the agent no longer uses |
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]

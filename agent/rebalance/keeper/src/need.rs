@@ -1,7 +1,8 @@
 //! Each channel's need.
 //!
-//! By the rule, a rebalance is worth what it sells within the horizon, at the fees that apply while
-//! it drains. The learned policy can take the rule's place. Neither exceeds the valuation.
+//! The rule values a rebalance by the forwards that it enables within the horizon, at the fees that
+//! apply as the channel drains. The learned policy can replace the rule. Neither exceeds the
+//! valuation.
 
 use crate::advice::Advice;
 use crate::survey::{Survey, Verdict, Wish, signed};
@@ -9,7 +10,7 @@ use debal_fees::worth::{Demand, Worth};
 use debal_learn::needs::{NeedModel, Observation};
 use debal_liquidity::{ChannelState, Deficit, Method, Need, Origin, Reason};
 
-/// Three quarters of a real node's forwards were smaller.
+/// The amount of a trial rebalance. Three quarters of a real node's forwards were smaller.
 const TRIAL_SAT: u64 = 100_000;
 
 /// A request of the learned policy.
@@ -22,7 +23,7 @@ fn gain_msat(worth: &Worth) -> u64 {
     u64::try_from(worth.gain_msat).unwrap_or(0)
 }
 
-/// Pending HTLCs count as ours, as they do in the deficit.
+/// The local balance plus all pending HTLCs, as in the calculation of the deficit.
 const fn expected_sat(channel: &ChannelState) -> u64 {
     channel.local_sat.saturating_add(channel.pending_sat)
 }
@@ -68,14 +69,14 @@ impl Survey<'_> {
             let traffic = self.traffic(channel);
             let request =
                 self.learned_request(model, channel.id, traffic, expected_sat(channel), most_sat);
-            // A model that only advises must not hold up the rule.
+            // An error of an advisory model must not block the rule's decision.
             let request = if self.advisor.decides() { request? } else { request.unwrap_or(None) };
             let learned = request.and_then(|request| self.by_model(channel, request));
             let wish = |(wish, _): &(Wish, Worth)| *wish;
             let rule = chosen.as_ref().ok().map(wish);
             *advice = Some(Advice { rule, learned: learned.as_ref().map(wish) });
             if self.advisor.decides() {
-                // Where both decline, the rule can say why.
+                // If both policies decline, the rule's more specific reason is reported.
                 let waits = Reason::NotRequested { local_percent: channel.local_percent() };
                 chosen = learned.ok_or(chosen.err().unwrap_or(waits));
             }
@@ -97,8 +98,8 @@ impl Survey<'_> {
         })
     }
 
-    /// One drain long ago is weak evidence: on a real node, restocked channels sold a fifth of
-    /// their estimated demand.
+    /// Whether a channel gets only a trial amount, because it drained just once, long ago. On a
+    /// real node, such channels forwarded a fifth of their estimated demand after a rebalance.
     pub(crate) fn needs_trial(&self, channel: u64) -> bool {
         self.demand().channel(channel).is_some_and(|demand| demand.sold_once_long_ago)
     }
@@ -127,7 +128,7 @@ impl Survey<'_> {
         if sold_sat == 0 {
             return Err(self.no_demand(channel, demand));
         }
-        // More than is sold would only cost.
+        // Balance beyond the expected forwards would cost fees and earn none.
         let least_sat = self.policy.min_payment_sat().min(most_sat);
         let sat = sold_sat.next_multiple_of(1_000).clamp(least_sat, most_sat);
         let worth = if sat == most_sat { Ok(*whole) } else { self.worth(channel.id, signed(sat)) };
@@ -150,7 +151,7 @@ impl Survey<'_> {
         (gain_msat > 0).then_some((Wish { sat, gain_msat }, worth))
     }
 
-    /// What the learned policy requests at a balance.
+    /// The amount and fee rate that the learned policy requests at a balance of `local_sat`.
     pub(crate) fn learned_request(
         &self,
         model: &NeedModel,
@@ -165,7 +166,7 @@ impl Survey<'_> {
         seen.fee_ppm = [fee_after(0)?, fee_after(deficit_sat)?];
         let request = model.decide_monotone(&seen).map_err(|_| Reason::NotFinite)?;
         let Some(request) = request else { return Ok(None) };
-        // Rules may cut the fee once the channel is rebalanced. That is the rate at which it sells.
+        // Forwards pay the rate after the rebalance, which the fee rules may lower.
         let ppm = request.value_ppm.min(fee_after(request.amount_sat)?);
         Ok(Some(LearnedRequest { sat: request.amount_sat, ppm }))
     }

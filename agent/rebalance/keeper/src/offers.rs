@@ -15,10 +15,11 @@ use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Lone quotes price a bid for this long, where a pass has no time to search again.
+/// How long the node's quotes for rebalancing alone may price a bid without a new search, in
+/// seconds.
 const QUOTES_TTL_S: u64 = 3_600;
 /// A channel whose demand is not known yet offers this share of its capacity in an epoch.
-const YOUNG_SHARE_PPM: u32 = 100_000;
+const UNPROVEN_SHARE_PPM: u32 = 100_000;
 const BLOCKS_PER_DAY: u32 = 144;
 
 /// The group's state and limits, as input to a pass.
@@ -34,14 +35,14 @@ pub struct GroupTerms {
     /// The maximum distance from its target to which cycles may move a channel, in ppm of its
     /// capacity.
     pub lend_band_ppm: u32,
-    /// The same for loans on the channels with trusted members, if that is wider.
+    /// Replaces `lend_band_ppm` for loans on channels with trusted members, if it is wider.
     #[doc(hidden)]
     pub trusted_band_ppm: u32,
-    /// The least that is charged for lending below the target.
+    /// The minimum ask for local balance below the target.
     pub price_ppm: u32,
     /// The most that is offered in each direction of one peer.
     pub exposure_sat: u64,
-    /// The incoming peer, start in Unix seconds and cost of recent cycles.
+    /// The incoming peer, start in Unix seconds and cost in msat of recent cycles.
     pub costs: Vec<(NodeKey, u64, u64)>,
     /// The other members, under the goal `balance`.
     #[doc(hidden)]
@@ -49,7 +50,7 @@ pub struct GroupTerms {
     /// Whether the node takes part in cycles only as their opener.
     #[doc(hidden)]
     pub opens_only: bool,
-    /// Whether it makes no ordinary offer. A pass sets this.
+    /// Whether the node publishes only loans, and no bids or asks. Set by the pass.
     #[doc(hidden)]
     pub lends_only: bool,
 }
@@ -58,15 +59,15 @@ pub struct GroupTerms {
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct GroupOffers {
-    /// By peer.
+    /// The offer for the channels with each peer.
     pub peers: BTreeMap<NodeKey, Offer>,
-    /// The channels whose needs wait for the plans.
+    /// The channels whose needs wait for the group's plans.
     pub bidding: BTreeSet<u64>,
     /// By channel: the cost of its spare balance to the node's own payments. Never published.
     pub source_costs: BTreeMap<u64, Tiers>,
-    /// Those of them that request outbound liquidity.
+    /// The channels of [`Self::bidding`] that request outbound liquidity.
     pub urgent: BTreeSet<u64>,
-    /// The policy that they follow. A reload during the pass makes them outdated.
+    /// The policy behind these offers, to detect a configuration reload during the pass.
     pub policy: Arc<Policy>,
     /// The limits of the loans, under the goal `balance`.
     #[doc(hidden)]
@@ -94,16 +95,16 @@ impl GroupOffers {
 /// The state of offered needs, kept between passes.
 #[derive(Debug, Default)]
 pub(crate) struct Bidding {
-    /// The lone quotes of each need, and when they were made.
+    /// By channel: the Unix time of the last search, and its quotes for rebalancing alone.
     quotes: BTreeMap<u64, (u64, Vec<Quote>)>,
-    /// Needs that have outlived an epoch's plans.
+    /// The channels whose needs an epoch's plans have left unserved.
     unserved: BTreeSet<u64>,
 }
 
-/// Records in `book` what the member has paid for cycles, so that it asks no less for that balance.
+/// Records in `book` the rates that the member has paid for cycles, as a floor for its asks.
 pub fn note_cycle_purchases(book: &mut Book, member: &Member) {
-    // The time of the commit counts, since a hop can hold a cycle for a week. So does the full
-    // rate of a small cycle: it is within the bid, whatever the base fees were.
+    // The commit time is used, since a hop can hold a cycle for a week. Even a small cycle counts
+    // at its full rate, which is within the bid whatever the base fees were.
     for (committed_ms, attempt) in member.commits() {
         let [channel, _] = attempt.channels;
         let [amount_msat, _] = attempt.amounts_msat;
@@ -121,21 +122,22 @@ fn share(sat: u64, ppm: u32) -> u64 {
     sat.saturating_mul(ppm.into()) / 1_000_000
 }
 
-/// Whether the payback limit has cut bids below the amount of a cycle.
+/// Whether the payback limit has reduced the bids below the minimum payment amount.
 fn is_too_small(bids: &[Tier; 2], need: &Need, policy: &Policy) -> bool {
     let bid_sat = bids.iter().map(|bid| bid.amount_sat).fold(0, u64::saturating_add);
     bid_sat < policy.min_payment_sat().min(need.amount_sat)
 }
 
 impl GroupTerms {
-    /// The configuration's defaults, for simulations. A test of the agent compares them.
+    /// The configuration's defaults, for simulations. A test in the agent checks that they match.
     #[doc(hidden)]
     #[must_use]
     pub fn with_default_limits() -> Self {
         Self { lend_band_ppm: 200_000, exposure_sat: 20_000_000, ..Self::default() }
     }
 
-    /// Either node may forward over any channel between the two, so all of those must be shared.
+    /// Whether a channel is offered to the group. Forwarding is non-strict, so all channels with
+    /// its peer must be shared.
     pub(crate) fn offers(&self, survey: &Survey<'_>, channel: &Channel) -> bool {
         let mut parallel = survey.node.channels.iter().filter(|other| other.peer == channel.peer);
         parallel.all(|other| {
@@ -159,7 +161,7 @@ impl GroupTerms {
             && self.offers(survey, channel)
     }
 
-    /// The highest rate, and the rest of the price, that the operator has approved for a channel.
+    /// The maximum rate (ppm) and unspent cost (msat) approved for cycles into a channel.
     fn approved(&self, survey: &Survey<'_>, channel: &Channel) -> Option<(u32, u64)> {
         let held = survey.book.serving(channel.id, survey.node.now_s);
         let held = held.filter(|it| it.method == Method::Cycle)?;
@@ -170,7 +172,7 @@ impl GroupTerms {
 }
 
 impl Bidding {
-    /// Forgets the needs that are gone.
+    /// Starts a pass: marks planned needs as unserved, and drops ended needs and expired quotes.
     pub(crate) fn begin(&mut self, terms: &GroupTerms, needy: &BTreeSet<u64>, now_s: u64) {
         self.unserved.extend(&terms.planned);
         self.unserved.retain(|id| needy.contains(id));
@@ -178,7 +180,8 @@ impl Bidding {
             .retain(|id, it| needy.contains(id) && it.0.saturating_add(QUOTES_TTL_S) > now_s);
     }
 
-    /// Whether the group has had its turn with a need. A proposal must outlast the round.
+    /// Whether the group has had its turn with a need, so that the node may pay alone. In `suggest`
+    /// mode this stays true in later passes, so that the proposal can await approval.
     pub(crate) fn is_released(&self, terms: &GroupTerms, mode: Mode, channel: u64) -> bool {
         let released = if mode == Mode::Suggest { &self.unserved } else { &terms.planned };
         released.contains(&channel)
@@ -192,7 +195,7 @@ impl Bidding {
         self.quotes.insert(channel, (now_s, lone.iter().flatten().cloned().collect()));
     }
 
-    /// `None` until the cost alone is known: a bid could exceed it.
+    /// The bids for a need; `None` until the cost of rebalancing alone, which caps them, is known.
     fn bids(&self, survey: &Survey<'_>, need: &Need) -> Option<[Tier; 2]> {
         let (_, quotes) = self.quotes.get(&need.channel)?;
         let lone = |quote: &Quote| {
@@ -206,8 +209,8 @@ impl Bidding {
         Some(survey.within_payback(bids, need))
     }
 
-    /// The answers to choose from: the group's quote while the need is its turn, else `lone`.
-    /// `None` leaves the need to a price that is already approved.
+    /// The quotes to choose from: the group's during its turn with the need, otherwise `lone`.
+    /// `None` if the operator has already approved a price for cycles.
     pub(crate) fn answers(
         &self,
         (survey, terms): (&Survey<'_>, &GroupTerms),
@@ -290,7 +293,7 @@ impl Bidding {
             let mut offer = Offer::default();
             offer.channels = shared.iter().map(|it| ChannelId(it.channel.id)).collect();
             offer.local_sat = shared.iter().map(|it| it.channel.local_sat).sum();
-            // A node forwards over any channel to the peer, so one exclusion holds for all.
+            // Forwarding is non-strict, so an exclusion applies to all channels with the peer.
             let [mut receives, mut sends] =
                 [survey.policy.group_mode != Mode::Observe && !terms.lends_only; 2];
             for Offered { state, .. } in &all {
@@ -303,7 +306,8 @@ impl Bidding {
             if receives {
                 self.offer_to_receive(survey, terms, &usable, &mut offer, &mut offers.bidding);
             } else {
-                // These needs get no bid, but their turn must end for the lone path to have them.
+                // These needs get no bid, but are listed so that the group's turn ends and the node
+                // can rebalance them alone.
                 let needy = usable.iter().filter(|it| it.need.is_some());
                 offers.bidding.extend(needy.map(|it| it.channel.id));
             }
@@ -316,7 +320,7 @@ impl Bidding {
         offers.urgent = offers.bidding.clone();
         offers.urgent.retain(|id| survey.requests_outbound(*id));
         let mut bidding = offers.bidding.iter().filter_map(|id| needs.get(id));
-        // Under `balance` the loans serve that purpose, and only for trusted members.
+        // Under `balance`, surplus is released through loans instead, and only to trusted members.
         if !survey.policy.lends() && bidding.all(|need| need.origin == Origin::Target) {
             release_surplus_for_targets(&mut offers.peers, &unclaimed);
         }
@@ -354,7 +358,7 @@ impl Bidding {
         }
         paid.sort_by_key(|tier| std::cmp::Reverse(tier.price_ppm));
         let paid = paid.into_iter().collect::<Tiers>().limited(deficit_sat);
-        // Cycles that nobody pays for lower earnings, so only the operator's own target wants one.
+        // Free cycles lower earnings, so they are requested only for a target set by the operator.
         let wanted = deficit_sat >= share(capacity_sat, survey.policy.band_ppm)
             && channels.iter().all(|offered| survey.has_target(&offered.state));
         let ceiling_sat = sum(&|offered| offered.ceiling_sat(survey, terms));
@@ -374,7 +378,7 @@ impl Bidding {
     }
 }
 
-/// A channel while its offer is made.
+/// A channel with the inputs of its offer.
 struct Offered<'a> {
     channel: &'a Channel,
     state: ChannelState,
@@ -385,10 +389,14 @@ impl Offered<'_> {
     /// The most that is offered in one direction, apart from bids.
     fn limit_sat(&self, survey: &Survey<'_>) -> u64 {
         let capacity_sat = self.state.capacity_sat;
-        if self.is_unproven(survey) { share(capacity_sat, YOUNG_SHARE_PPM) } else { capacity_sat }
+        if self.is_unproven(survey) {
+            share(capacity_sat, UNPROVEN_SHARE_PPM)
+        } else {
+            capacity_sat
+        }
     }
 
-    /// Whether neither a full period of demand nor the operator's target says what it needs.
+    /// Whether the channel is younger than the demand window and has no operator target.
     fn is_unproven(&self, survey: &Survey<'_>) -> bool {
         // The alias of an unconfirmed channel lies above the tip, which gives an age of zero.
         let age = u64::from(self.state.height).saturating_sub(ChannelId(self.state.id).block());
@@ -396,8 +404,8 @@ impl Offered<'_> {
         age < u64::from(period) && !survey.has_target(&self.state)
     }
 
-    /// The balance up to which it receives for free. A bid cannot be negative, so inbound capacity
-    /// that has a price is not offered.
+    /// The balance up to which the channel receives for free. A bid cannot be negative, so inbound
+    /// capacity that has a price is not offered.
     fn ceiling_sat(&self, survey: &Survey<'_>, terms: &GroupTerms) -> u64 {
         let target_sat = survey.target_sat(&self.state);
         let band_sat = if self.is_unproven(survey) {
@@ -414,7 +422,7 @@ impl Offered<'_> {
         }
     }
 
-    /// The surplus, and what may be lent beyond it; `None` if their value is not known.
+    /// The asks for the surplus and for balance below the target; `None` without a valuation.
     fn send_tiers(&self, survey: &Survey<'_>, terms: &GroupTerms) -> Option<[Tier; 2]> {
         let (policy, state) = (&survey.policy, &self.state);
         let target_sat = survey.target_sat(state);
@@ -428,7 +436,7 @@ impl Offered<'_> {
                     .min(target_sat.saturating_sub(share(state.capacity_sat, terms.lend_band_ppm)))
             });
         let value = survey.value(state).ok()?;
-        // Even a young channel is known not to need what its customers keep adding.
+        // Even a new channel can spare the balance that incoming forwards keep adding.
         let most_sat = state.can_send_sat.min(self.limit_sat(survey).max(value.inflow_sat));
         let above = |sat: u64| state.local_sat.saturating_sub(sat).min(most_sat);
         let surplus_sat = above(target_sat.max(lowest_sat));
@@ -445,7 +453,8 @@ impl Offered<'_> {
     }
 }
 
-/// The balance of a peer's channels that has no price but the least ask.
+/// The local balance with a peer that no demand, target or recent cost prices above the minimum
+/// ask.
 fn unclaimed_sat(survey: &Survey<'_>, channels: &[&Offered<'_>]) -> u64 {
     let claimed_sat = |offered: &&Offered<'_>| {
         let value = survey.value(&offered.state);
@@ -455,8 +464,8 @@ fn unclaimed_sat(survey: &Survey<'_>, channels: &[&Offered<'_>]) -> u64 {
     local_sat.saturating_sub(channels.iter().map(claimed_sat).sum())
 }
 
-/// The node's own least asks must not keep it from meeting the operator's targets. Where they take
-/// most of the bid, the surplus is offered for free, and every offer to receive except the bids is
+/// Keeps the node's minimum asks from blocking the operator's targets. If the lowest ask exceeds
+/// half of the best bid, the surplus is offered for free and all free offers to receive are
 /// withdrawn. A cycle can then take that surplus only by serving a target.
 fn release_surplus_for_targets(
     offers: &mut BTreeMap<NodeKey, Offer>,
@@ -493,11 +502,12 @@ fn send_tiers(survey: &Survey<'_>, terms: &GroupTerms, channels: &[&Offered<'_>]
     for tiers in channels.iter().filter_map(|it| it.send_tiers(survey, terms)) {
         merged.iter_mut().zip(tiers).for_each(|(all, tier)| merge(all, tier, u32::max));
     }
-    // One channel's surplus is none while a parallel one lacks as much.
+    // A channel's surplus is netted against the deficits of its parallel channels.
     let local_sat: u64 = channels.iter().map(|it| it.state.local_sat).sum();
     let target_sat: u64 = channels.iter().map(|it| survey.target_sat(&it.state)).sum();
     let [surplus, lent] = merged;
-    // Nor is one lent while a parallel one bids: the peer could buy here and sell there.
+    // No balance below the target is offered while a parallel channel bids: the peer could buy on
+    // one channel and sell on the other.
     let lent = lent.filter(|_| channels.iter().all(|offered| offered.need.is_none()));
     let surplus = surplus.into_iter().collect::<Tiers>();
     let surplus = surplus.limited(local_sat.saturating_sub(target_sat));

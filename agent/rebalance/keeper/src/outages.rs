@@ -1,13 +1,13 @@
-//! Tells a peer that is restarting from one whose capacity is lost.
+//! Distinguishes a peer's restart from an outage that makes its capacity unavailable.
 
 use std::collections::BTreeMap;
 
-/// A peer that is offline for less may only be restarting.
+/// A peer that is offline for fewer seconds than this may only be restarting.
 const RESTART_S: u64 = 600;
-/// lnd enables a channel 19 minutes after the reconnection.
+/// The time allowed for a peer to re-enable a channel. lnd takes 19 minutes after reconnecting.
 const ENABLED_WITHIN_S: u64 = 1_800;
 
-/// A channel as one pass sees it.
+/// A channel's connection state in one pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Link {
     Up,
@@ -28,7 +28,7 @@ pub(crate) struct Outages {
     channels: BTreeMap<u64, Outage>,
     /// Whether the last pass saw no connection at all.
     was_isolated: bool,
-    /// The first pass after the last outage of our own.
+    /// The Unix time of the first pass after our own node's last outage.
     returned_s: Option<u64>,
 }
 
@@ -42,7 +42,7 @@ impl Outages {
         let new = Outage { first_seen_s: now_s, last_seen_s: now_s };
         self.channels.retain(|id, _| links.get(id).is_some_and(|link| *link != Link::Up));
 
-        // After an outage of our own, peers return one by one, so their time starts with the first.
+        // After our own outage, peers reconnect gradually, so their timers restart with the first.
         let is_isolated = links.values().all(|link| *link == Link::Offline);
         let was_isolated = std::mem::replace(&mut self.was_isolated, is_isolated);
         if was_isolated {
@@ -54,7 +54,7 @@ impl Outages {
 
         // If every peer has disabled us, our node has probably been down.
         let was_down = links.len() > 1 && links.values().all(|link| *link != Link::Up);
-        // The update with which a peer disabled us meanwhile can arrive after the first pass.
+        // A `channel_update` that disabled us during our outage can arrive after the first pass.
         let returned_s = self.returned_s.filter(|at_s| at_s.abs_diff(now_s) < ENABLED_WITHIN_S);
         let disabled_s = returned_s.or(was_down.then_some(now_s));
         for (id, link) in links {

@@ -1,9 +1,9 @@
-//! Connects the payback limit to a pass: the sales that it credits, the bids and consents that it
-//! bounds, and what the operator is told.
+//! Applies the payback limit in a pass: credits forwarding fees, caps bids and the cost of accepted
+//! cycles, and notifies the operator.
 
 use crate::channel_ids::ChannelIds;
 use crate::pass::Inputs;
-use crate::survey::{Grounds, Survey, plain};
+use crate::survey::{Survey, VerdictDetails, plain};
 use crate::{Event, PassSummary};
 use debal_cycles::{Attempt, Member, NodeKey, Offer, PaybackRoom, RebatePayment, Tier};
 use debal_fees::state::Forward;
@@ -54,7 +54,7 @@ fn peer_balances(inputs: &Inputs<'_>) -> BTreeMap<String, PeerBalance> {
 /// the book did not have.
 pub(crate) fn reconcile(book: &mut Book, inputs: &Inputs<'_>, ids: &ChannelIds) -> Option<Event> {
     let own = &inputs.own_records;
-    // Sales must not be passed over before the purchases that they recover are known.
+    // Wait until all purchases are known, or forwards that pay them back would go uncredited.
     if own.is_pending {
         return None;
     }
@@ -139,7 +139,7 @@ pub fn mirror_rebate_fees(
     book.mirror_rebate_fees(payments().map(fee).collect(), &trusted, now_s);
 }
 
-/// The mark of a cycle that this node opens.
+/// The payment label that identifies a cycle opened by this node as an automatic rebalance.
 #[must_use]
 pub fn cycle_mark(attempt: &Attempt, policy: &Policy) -> Mark {
     let [channel, _] = attempt.channels;
@@ -183,8 +183,8 @@ pub fn cycle_room<'a>(
     room
 }
 
-/// Cuts bids to a total price of `room_msat`. The cheaper one keeps its amount first, because it
-/// buys more.
+/// Reduces the bids' amounts to a total cost of `room_msat`. The cheaper bid is funded first,
+/// because it buys more.
 fn affordable(mut bids: [Tier; 2], mut room_msat: u64) -> [Tier; 2] {
     let mut cheapest_first = bids.each_mut();
     cheapest_first.sort_by_key(|bid| bid.price_ppm);
@@ -199,19 +199,20 @@ fn affordable(mut bids: [Tier; 2], mut room_msat: u64) -> [Tier; 2] {
     bids
 }
 
-/// Lowers bids to the one highest price at which `room_msat` buys all of them, but not below
-/// `least_ppm`. A share is usually far below its bid, so a lower price gets more than a cut amount.
+/// Caps the bids at the highest rate at which `room_msat` buys their full amounts, but not below
+/// `least_ppm`. A member usually pays far less than its bid, so lowering the rate buys more than
+/// reducing the amount.
 fn spread(mut bids: [Tier; 2], room_msat: u64, least_ppm: u32) -> [Tier; 2] {
     let mut sorted = bids;
     sorted.sort_by_key(|bid| bid.price_ppm);
-    let [cheap, dear] = sorted;
+    let [cheap, expensive] = sorted;
     let room = room_msat.saturating_mul(1_000);
 
-    let for_both = room / cheap.amount_sat.saturating_add(dear.amount_sat).max(1);
+    let for_both = room / cheap.amount_sat.saturating_add(expensive.amount_sat).max(1);
     let rest = room.saturating_sub(cheap.amount_sat.saturating_mul(cheap.price_ppm.into()));
-    let for_dear =
-        if for_both < cheap.price_ppm.into() { 0 } else { rest / dear.amount_sat.max(1) };
-    let most_ppm = u32::try_from(for_both.max(for_dear)).unwrap_or(u32::MAX).max(least_ppm);
+    let for_expensive =
+        if for_both < cheap.price_ppm.into() { 0 } else { rest / expensive.amount_sat.max(1) };
+    let most_ppm = u32::try_from(for_both.max(for_expensive)).unwrap_or(u32::MAX).max(least_ppm);
 
     bids.iter_mut().for_each(|bid| bid.price_ppm = bid.price_ppm.min(most_ppm));
     bids
@@ -225,7 +226,7 @@ impl Survey<'_> {
         if let Some(channel) =
             channel.filter(|own| self.policy.effects(&own.peer).finishes_requests)
         {
-            // The estimate leaves out rounding, and base fees on small amounts.
+            // Add a margin: the estimate omits rounding, and base fees on small amounts.
             let needed_ppm = self.correction(channel.peer).needed_ppm.unwrap_or(0);
             let least_ppm = needed_ppm.saturating_add(needed_ppm / 8).saturating_add(1);
             bids = spread(bids, account.remaining_msat(), least_ppm);
@@ -244,13 +245,13 @@ pub(crate) fn take_events(
     book: &mut Book,
     policy: &Policy,
     snapshot: &PassSummary,
-    grounds: &BTreeMap<u64, Grounds>,
+    details: &BTreeMap<u64, VerdictDetails>,
 ) -> Vec<Event> {
     let now_s = snapshot.at_s;
     let mut events = Vec::new();
     let mut is_node_blocking = stops_cycles(book, policy, now_s);
     for (channel, _) in &snapshot.channels {
-        let blocked_by = grounds.get(&channel.id).and_then(|grounds| grounds.payback.as_ref());
+        let blocked_by = details.get(&channel.id).and_then(|details| details.payback.as_ref());
         let peer = hex(&channel.peer);
         let event = match blocked_by {
             Some(account) if account.level == Level::Node => {
@@ -274,7 +275,8 @@ fn on_hold(target: &str, account: &Account) -> Event {
     Event { kind: "payback_limit", text }
 }
 
-/// The warning for a channel that has passed a limit from which it is exempt.
+/// The warning for a channel that is exempt from the payback limit and has lost more than the
+/// limit.
 fn unlimited_loss(book: &Book, policy: &Policy, channel: &Channel, now_s: u64) -> Option<Event> {
     let setting = policy.target_setting(channel.id, &channel.peer);
     if policy.payback.scope.covers(policy.origin(channel.id, &channel.peer)) {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 pub struct ProspectiveGroup {
     /// The channels and limits.
     pub terms: GroupTerms,
-    /// The mode of its cycles.
+    /// The mode that would apply to group cycles.
     pub mode: Mode,
 }
 
@@ -21,9 +21,9 @@ pub struct ProspectiveGroup {
 pub struct OfferPreview {
     /// The local balance that is for sale.
     pub sell_sat: u64,
-    /// The lowest price of any part of it.
+    /// The lowest ask for that local balance.
     pub lowest_ask_ppm: u32,
-    /// The highest.
+    /// The highest ask for that local balance.
     pub highest_ask_ppm: u32,
     /// The inbound capacity that cycles may use up for free.
     pub free_inbound_sat: u64,
@@ -46,7 +46,7 @@ impl OfferPreview {
 }
 
 impl ProspectiveGroup {
-    /// Makes a member's offers. It consumes the survey, because it changes its mode.
+    /// Sums the offers that the node would make. Consumes `survey`, whose group mode it overrides.
     pub(crate) fn preview(
         &self,
         mut survey: Survey<'_>,

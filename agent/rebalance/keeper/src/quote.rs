@@ -1,6 +1,6 @@
 //! Quotes for circular payments.
 //!
-//! Prices come from a dry run over a snapshot of the node; no HTLC leaves for them.
+//! Prices come from a dry run over a snapshot of the node; no HTLC is sent.
 
 use crate::circular::search_options;
 use crate::survey::{Survey, percent};
@@ -16,14 +16,14 @@ use std::collections::BTreeMap;
 /// A second search is made for sources that would save this share of a need's value.
 const SAVING_PPM: u32 = 200_000;
 
-/// The route search of one pass. Its index of the public graph takes several times the memory of
-/// the graph itself, and a small part of the pass to build, so it is not kept for the next one.
+/// The route search of one pass. Its graph index takes several times the graph's memory and is
+/// quick to build, so it is not kept between passes.
 #[derive(Debug)]
 pub(crate) struct RouteSearch {
     quoter: Option<Quoter>,
-    /// It moves into the quoter.
+    /// The routing history, moved into the quoter on first use.
     history: RoutingHistory,
-    /// What the node's payments had found when the pass began.
+    /// The per-hop results of the node's payments, as of the start of the pass.
     hop_results: Vec<HopResult>,
 }
 
@@ -32,7 +32,7 @@ impl RouteSearch {
         Self { quoter: None, history, hop_results }
     }
 
-    /// Prepared on first use, since most passes search for no route.
+    /// The quoter, built on first use, since most passes search for no route.
     fn quoter(&mut self, snapshot: &NodeSnapshot) -> &mut Quoter {
         self.quoter.get_or_insert_with(|| {
             let node = (snapshot.info.clone(), snapshot.channels.clone(), &snapshot.graph);
@@ -44,14 +44,14 @@ impl RouteSearch {
     }
 }
 
-/// What one channel pays for another's refill.
+/// The amount and fee that one source channel contributes to a rebalance.
 struct Part {
     from: u64,
     sat: u64,
     fee_msat: u64,
 }
 
-/// Payments by the channel that pays.
+/// Sums the planned payments by source channel.
 fn parts(attempts: &[Attempt]) -> Vec<Part> {
     let mut parts: Vec<Part> = Vec::new();
     for Attempt { source, payment, .. } in attempts {
@@ -72,7 +72,7 @@ fn loss_msat(quote: &Quote) -> u64 {
     quote.source.as_ref().map_or(0, |source| source.loss_msat)
 }
 
-/// The gain of the quotes that cost less than `worth_ppm`, with the loss of their sources.
+/// The total profit of the quotes that cost less than `worth_ppm`, including their sources' loss.
 fn surplus_msat(quotes: &[Result<Quote, Reason>], worth_ppm: u64) -> u64 {
     let surplus = |quote: &Quote| {
         let worth_msat = quote.amount_sat.saturating_mul(worth_ppm) / 1_000;
@@ -88,8 +88,8 @@ impl Survey<'_> {
         if need.origin != Origin::Target || spare_sat == 0 {
             return spare_sat;
         }
-        // A target is paid for whatever the source loses, so it must not take what the source would
-        // then buy back.
+        // A need from a target ignores the source's loss, so it must not take balance that the
+        // source would then pay to restore.
         let kept_sat = self.value(source).map_or(0, |value| value.bought_below_sat);
         spare_sat.min(source.local_sat.saturating_sub(kept_sat))
     }
@@ -123,7 +123,8 @@ impl Survey<'_> {
         }
         let quoter = search.quoter(self.node);
         let quotes = self.search_quotes(need, sources.clone(), quoter).await?;
-        // The search weighs fees only, so a valuable source can hide one that costs less in all.
+        // The search compares only routing fees, so it can miss a source that is cheaper once the
+        // value of its balance is counted.
         let limit_ppm = self.policy.max_price_ppm(need, Method::Circular, need.value_ppm());
         let worth_ppm = need.value_ppm().max(limit_ppm);
         let losses = quotes.iter().flatten().map(|quote| ppm(loss_msat(quote), quote.amount_sat));
@@ -167,7 +168,7 @@ impl Survey<'_> {
         ppm(value.loss_msat(channel.local_sat, amount_sat), amount_sat)
     }
 
-    /// The spare balance of a channel, priced by what the node's own payments lose by taking it.
+    /// A channel's spare balance, priced by the value lost if the node's own rebalances spend it.
     pub(crate) fn source_costs(&self, channel: &ChannelState) -> Tiers {
         let Ok(value) = self.value(channel) else { return Tiers::default() };
         let part_sat = self.policy.spare_sat(channel) / TIERS as u64;
@@ -188,8 +189,7 @@ impl Survey<'_> {
         let value = self.value(&channel)?;
         let source =
             Source::new(part.from, &channel.alias, value.loss_msat(channel.local_sat, part.sat));
-        // The cheapest route may fail, so more expensive ones are allowed, but not by a surprising
-        // amount.
+        // The cheapest route may fail, so allow more expensive ones, within a bound near the quote.
         let max_ppm = ppm(part.fee_msat, part.sat).saturating_mul(3).saturating_add(100);
         let max_msat = part.sat.saturating_mul(max_ppm) / 1_000;
         Ok(Quote::new(Method::Circular, part.sat, part.fee_msat, max_msat).with_source(source))

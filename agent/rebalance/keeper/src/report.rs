@@ -22,7 +22,7 @@ const fn msat(sat: u64) -> u64 {
 }
 
 impl ApprovalQueue {
-    /// The part of the status that the book and the last pass know.
+    /// The status fields that come from the book and the last pass.
     #[doc(hidden)]
     #[must_use]
     pub fn status(&self, now_s: u64) -> Status {
@@ -41,13 +41,13 @@ impl ApprovalQueue {
             budget_hour_msat: ceiling.hour_msat,
             budget_day_msat: ceiling.day_msat,
             fee_max_ppm: policy.fee_max_ppm,
-            trouble: state.trouble.clone(),
+            trouble: state.last_error.clone(),
             payback: payback_status(&account, policy, Origin::Demand),
             channels: state.channel_statuses(),
             requests,
             ..Status::default()
         };
-        if let Some(pass) = &state.picture {
+        if let Some(pass) = &state.last_pass {
             status.node = Some(hex(&pass.info.key));
             status.alias = Some(pass.info.name.clone());
             status.height = Some(pass.info.height);
@@ -77,14 +77,14 @@ impl ApprovalQueue {
     #[must_use]
     pub fn held_back(&self) -> Vec<HeldBack> {
         let state = self.state();
-        let Some(pass) = state.picture.as_ref().filter(|_| !self.is_paused()) else {
+        let Some(pass) = state.last_pass.as_ref().filter(|_| !self.is_paused()) else {
             return Vec::new();
         };
         let held = pass.channels.iter().filter_map(|(channel, verdict)| {
             let request = verdict.wish?;
             Some(HeldBack {
                 channel: Scid(channel.id),
-                obstacle: state.grounds.get(&channel.id)?.obstacle?,
+                obstacle: state.details.get(&channel.id)?.obstacle?,
                 amount_sat: request.sat,
                 gain_msat: request.gain_msat,
             })
@@ -100,9 +100,9 @@ impl ApprovalQueue {
         let request = requests.iter().find(|answered| answered.request.channel() == Some(id));
         let state = self.state();
         let policy = &state.policy;
-        let pass = state.picture.as_ref()?;
+        let pass = state.last_pass.as_ref()?;
         let (channel, verdict) = pass.channels.iter().find(|(channel, _)| channel.id == id.0)?;
-        let grounds = state.grounds.get(&id.0)?;
+        let details = state.details.get(&id.0)?;
         let code = if self.is_paused() { "paused" } else { verdict.code };
         let serves = |proposal: &&Proposal| proposal.need.channel == id.0;
         let chosen: Vec<&Proposal> = state.chosen.iter().filter(serves).collect();
@@ -121,13 +121,13 @@ impl ApprovalQueue {
             needs_msat: verdict.wish.map(|wish| msat(wish.sat)),
             method: chosen.first().map(|proposal| proposal.quote.method),
             reason: code.to_owned(),
-            blocked_by: if self.is_paused() || grounds.blocked { code } else { "none" }.to_owned(),
+            blocked_by: if self.is_paused() || details.blocked { code } else { "none" }.to_owned(),
             explanation: verdict.text.clone(),
             next: verdict.next.clone(),
             request: request.map(request_status),
-            advice: grounds.advice.map(|advice| advice.report(&state.advisor)),
-            value_ppm: grounds.prices.map(|prices| prices.value_ppm),
-            ask_ppm: grounds.prices.map(|prices| prices.ask_ppm),
+            advice: details.advice.map(|advice| advice.report(&state.advisor)),
+            value_ppm: details.prices.map(|prices| prices.value_ppm),
+            ask_ppm: details.prices.map(|prices| prices.ask_ppm),
             payback: payback_status(&account, policy, policy.origin(channel.id, &channel.peer)),
             fees: Some(fee_value(verdict, policy)),
             ..Explanation::default()
@@ -145,7 +145,7 @@ impl ApprovalQueue {
 
 impl State {
     pub(crate) fn channel_statuses(&self) -> Vec<ChannelStatus> {
-        let Some(pass) = &self.picture else { return Vec::new() };
+        let Some(pass) = &self.last_pass else { return Vec::new() };
         let channels = pass.channels.iter();
         channels.map(|(channel, verdict)| channel_status(channel, verdict, &self.policy)).collect()
     }

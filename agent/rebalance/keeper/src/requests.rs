@@ -11,17 +11,17 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// A request, and the last pass's answer to it.
+/// A request, and the last pass's decision on it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct AnsweredRequest {
     /// The request.
     pub request: Request,
-    /// The fees that a week in this state is expected to cost.
+    /// The forwarding fees that are expected to be lost in a week at the current balance.
     #[doc(hidden)]
     pub stake_msat: u64,
-    /// Whether a rebalance is needed, or anything else that the operator could do. Otherwise no
-    /// demand suffers from the channel's state.
+    /// Whether a rebalance or an action by the operator is needed. If not, the channel's balance
+    /// leaves no demand unserved.
     #[doc(hidden)]
     pub needs_action: bool,
     statement: String,
@@ -45,7 +45,8 @@ impl AnsweredRequest {
 
 /// The channels that an own payment or a group's cycles have filled only in part.
 ///
-/// Either can lift a channel just above theta, which would end its request far from half.
+/// A partial rebalance can lift a channel just above theta, which would otherwise end its request
+/// far below half of its capacity.
 #[derive(Debug, Default)]
 pub(crate) struct UnfinishedRequests {
     paid_s: BTreeMap<u64, u64>,
@@ -135,7 +136,7 @@ fn outcome(verdict: &Verdict) -> String {
 }
 
 impl Survey<'_> {
-    /// Finds the requests. It must precede every valuation.
+    /// Finds the crossed thresholds. Must be called before any channel is valued.
     pub(crate) fn find_requests(&mut self, depletion: &BTreeMap<u64, Duration>) {
         let channels: Vec<ChannelState> =
             self.node.channels.iter().map(|channel| self.state_of(channel)).collect();
@@ -201,8 +202,8 @@ impl Survey<'_> {
             && !self.is_covered(channel, |own| own.capacity_sat.saturating_sub(own.local_sat))
     }
 
-    /// Whether any member can have the balance above the target at no more than the expected loss.
-    /// Under `balance`, a full channel gives it only to trusted members.
+    /// Whether the balance above the target is offered to all members for no more than the expected
+    /// loss. Under `balance`, a full channel's surplus goes only to trusted members.
     pub(crate) fn gives_surplus_away(&self, channel: &ChannelState) -> bool {
         let keeps_surplus = self.policy.effects(&channel.peer).keeps_surplus;
         self.has_target(channel) || (self.sheds_surplus(channel.id) && !keeps_surplus)
@@ -216,8 +217,8 @@ impl Survey<'_> {
             && !self.has_target(&self.state_of(channel))
     }
 
-    /// The part of a channel's deficit that requests pay for: all of it for its own request, or
-    /// else as much as the full channels can give.
+    /// The part of a channel's deficit that requests justify rebalancing: all of it if the channel
+    /// has a request, otherwise up to the surplus of the full channels.
     pub(crate) fn requested_sat(
         &self,
         channel: &ChannelState,
@@ -319,7 +320,7 @@ impl Survey<'_> {
                       target would restore it"
                 .to_owned();
         }
-        // Going offline gives a channel no demand.
+        // An offline channel's verdict hides `no_demand`, so it is idle unless it has a target.
         let is_idle = verdict.code == "no_demand" || !(state.online || self.has_target(&state));
         let needs_action = stake_msat > 0
             || is_own

@@ -1,4 +1,4 @@
-//! Reads the node for a pass, and reports what the pass has found.
+//! Reads the node for a pass, and reports the pass's events.
 
 use crate::approvals::ApprovalQueue;
 use crate::book::{BookError, Pending};
@@ -24,13 +24,13 @@ use std::time::Duration;
 /// An error that aborted a pass or a rebalance.
 #[derive(Debug, thiserror::Error)]
 pub enum KeeperError {
-    /// The node.
+    /// A call to the node, a route search or a payment failed.
     #[error("{0}")]
     Node(String),
     /// The [`StateSource`] failed.
     #[error("{0}")]
     Eyes(String),
-    /// The book.
+    /// The book could not be read or written.
     #[error(transparent)]
     Book(#[from] BookError),
 }
@@ -48,39 +48,38 @@ pub trait StateSource {
     /// A human-readable message.
     async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String>;
 
-    /// The demand from the node's history. Without it, the state's forwards are all that is known.
-    /// It follows [`Self::state`].
+    /// The demand estimated from the node's history; with `None`, only the state's forwards are
+    /// used. Called after [`Self::state`].
     #[doc(hidden)]
     fn demand(&mut self) -> Option<Arc<NodeDemand>> {
         None
     }
 
-    /// The forecast time until each channel is depleted, where there is one. It follows
-    /// [`Self::state`].
+    /// The time until depletion, for each channel with a forecast. Called after [`Self::state`].
     fn times_to_depletion(&mut self, _channels: &[Channel]) -> BTreeMap<u64, Duration> {
         BTreeMap::new()
     }
 
-    /// By channel: the amount that settled forwards have taken from it in the last [`SALES_DAYS`],
-    /// as far as that is known beyond the state's forwards. It follows [`Self::state`].
+    /// Each channel's settled outgoing volume in the last [`SALES_DAYS`], if a longer history than
+    /// the state's is available. Called after [`Self::state`].
     fn sales_sat(&mut self) -> BTreeMap<u64, u64> {
         BTreeMap::new()
     }
 
-    /// The node's fees in the last [`debal_liquidity::payback::INCOME_DAYS`], if they are known
-    /// beyond the state's forwards. It follows [`Self::state`].
+    /// The node's fee income in the last [`debal_liquidity::payback::INCOME_DAYS`], if a longer
+    /// history than the state's is available. Called after [`Self::state`].
     #[doc(hidden)]
     fn income_msat(&mut self, _now_s: u64) -> Option<u64> {
         None
     }
 
-    /// The node's own payments and invoices. It follows [`Self::state`].
+    /// The node's own payments and invoices. Called after [`Self::state`].
     #[doc(hidden)]
     fn own_records(&mut self) -> OwnRecords {
         OwnRecords::default()
     }
 
-    /// See [`Advisers::fees`]. The source keeps its decisions, and its owner executes them.
+    /// See [`Advisers::fees`]. The implementor stores the fee decisions for its owner to apply.
     #[doc(hidden)]
     fn decide_fees(&mut self, _rules: &Rules, _state: &NodeState, _costs: &RefillCosts) -> Fees {
         Fees::default()
@@ -96,17 +95,17 @@ pub trait StateSource {
         BTreeSet::new()
     }
 
-    /// The cost of group cycles in the last hour and day.
+    /// The cost of group cycles in the last hour and day, in msat.
     async fn elsewhere(&mut self) -> [u64; 2] {
         [0, 0]
     }
 
-    /// The terms of the node's group, if its cycles are forwarded ones.
+    /// The terms of the node's group, if the group runs its cycles as ordinary forwards.
     async fn group(&mut self) -> Option<GroupTerms> {
         None
     }
 
-    /// The terms of a membership, for a node that is in no group.
+    /// The terms on which a node outside a group would join one, for the offer preview.
     #[doc(hidden)]
     fn prospective_group(&mut self, _state: &NodeState) -> Option<ProspectiveGroup> {
         None
@@ -125,7 +124,7 @@ pub use StateSource as Eyes;
 /// An event to report to the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct News {
-    /// Stable name.
+    /// The stable, machine-readable event type.
     pub kind: &'static str,
     /// A human-readable message.
     pub text: String,
@@ -164,9 +163,9 @@ pub struct Last {
     #[doc(hidden)]
     pub graph: GraphCache,
     pub(crate) memory: Memory,
-    /// The graph that the group was last given.
+    /// The version of the graph that was last sent to the group's planner.
     shared_graph: Option<GraphVersion>,
-    /// The open channels when their other ids were last read.
+    /// The channels that were open when channel aliases were last queried.
     identified: BTreeSet<u64>,
 }
 
@@ -192,7 +191,7 @@ impl Advisers for SourceAdvisers<'_> {
 }
 
 impl<'a> Keeper<'a> {
-    /// The client behind the released field `node`.
+    /// The `node` field, whose type is fixed by the released API, as a payer.
     #[doc(hidden)]
     #[must_use]
     pub fn payer(&self) -> PayerRef<'a> {
@@ -224,7 +223,7 @@ impl<'a> Keeper<'a> {
         let (rules, state) = source.state(now_s).await.map_err(KeeperError::Eyes)?;
         let [hour_msat, day_msat] = source.elsewhere().await;
         let own_records = source.own_records();
-        let stuck_htlcs = self.watch(&node, &own_records)?;
+        let stuck_htlcs = self.track_stuck_htlcs(&node, &own_records)?;
         let mut inputs = Inputs {
             node: &node,
             is_graph_syncing: self.last.graph.is_syncing(),
@@ -275,16 +274,20 @@ impl<'a> Keeper<'a> {
         Ok(())
     }
 
-    /// Finds HTLCs that hang, and says each once.
-    fn watch(&mut self, look: &NodeSnapshot, own: &OwnRecords) -> Result<Vec<Pending>, BookError> {
-        let open = look.channels.iter().flat_map(|channel| {
+    /// Returns the stuck HTLCs, and notifies the operator of each once.
+    fn track_stuck_htlcs(
+        &mut self,
+        node: &NodeSnapshot,
+        own: &OwnRecords,
+    ) -> Result<Vec<Pending>, BookError> {
+        let open = node.channels.iter().flat_map(|channel| {
             channel.open.iter().filter_map(move |htlc| {
                 Some(Pending {
                     channel: channel.id,
                     incoming: htlc.incoming,
                     sat: htlc.sat,
                     expiry: htlc.expiry,
-                    since_s: own.pending_since_s(channel.id, htlc, look.info.height, look.now_s)?,
+                    since_s: own.pending_since_s(channel.id, htlc, node.info.height, node.now_s)?,
                     told: false,
                 })
             })
@@ -292,13 +295,13 @@ impl<'a> Keeper<'a> {
         let open = open.collect();
         let (new, all) = self.desk.book(|book| {
             book.see(open)?;
-            let new = book.news_of_hanging(STUCK_AFTER_S, look.now_s);
-            Ok::<_, BookError>((new, book.hanging(STUCK_AFTER_S, look.now_s).copied().collect()))
+            let new = book.news_of_hanging(STUCK_AFTER_S, node.now_s);
+            Ok::<_, BookError>((new, book.hanging(STUCK_AFTER_S, node.now_s).copied().collect()))
         })?;
         for one in new {
-            let name = look.channel(one.channel).map_or("", |channel| channel.name.as_str());
-            let hours = u64::from(one.expiry.saturating_sub(look.info.height)) / 6;
-            // Who has the HTLC last has to give it back.
+            let name = node.channel(one.channel).map_or("", |channel| channel.name.as_str());
+            let hours = u64::from(one.expiry.saturating_sub(node.info.height)) / 6;
+            // Only the last node that the HTLC has reached can fail it back.
             let who = if one.incoming {
                 "it is held by this node or further downstream".to_owned()
             } else {

@@ -10,13 +10,13 @@ use std::collections::BTreeMap;
 /// The node at one moment.
 #[derive(Clone, Debug)]
 pub struct NodeSnapshot {
-    /// Who it is.
+    /// The node's key, alias and block height.
     pub info: Info,
-    /// Its channels.
+    /// The node's open channels.
     pub channels: Vec<Channel>,
-    /// The network.
+    /// The public channel graph.
     pub graph: Graph,
-    /// Unix seconds.
+    /// The time of the snapshot, in Unix seconds.
     pub now_s: u64,
 }
 
@@ -35,7 +35,7 @@ impl NodeSnapshot {
         Ok(snapshot)
     }
 
-    /// Takes from the graph the aliases that the list of channels lacks.
+    /// Fills in missing peer aliases from the graph.
     pub(crate) fn name_peers(&mut self) {
         let mut unnamed: BTreeMap<Key, Vec<&mut String>> = BTreeMap::new();
         for channel in self.channels.iter_mut().filter(|channel| channel.name.is_empty()) {
@@ -53,5 +53,5 @@ impl NodeSnapshot {
     }
 }
 
-/// For how long an HTLC may be in a channel before it hangs, seconds: as everywhere.
+/// The seconds after which a pending HTLC counts as stuck; shared with the route search.
 pub const STUCK_AFTER_S: u64 = HANGS_S;

@@ -26,63 +26,63 @@ use std::time::Duration;
 
 pub use crate::compat::Sight;
 
-/// A refill that would earn something.
+/// The amount and expected earnings of a rebalance that a channel needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Wish {
-    /// How much.
+    /// The amount, in sat.
     pub sat: u64,
-    /// What the channel earns more by it.
+    /// The channel's expected additional fee income.
     pub gain_msat: u64,
 }
 
 impl Wish {
-    /// What it earns for each sat, millionths.
+    /// The expected additional income, in ppm of the amount.
     #[must_use]
     pub fn worth_ppm(&self) -> u64 {
         debal_rebalance::search::report::ppm(self.gain_msat, self.sat)
     }
 }
 
-/// What the keeper thinks of a channel.
+/// A pass's decision for one channel, with its reason.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Verdict {
-    /// Stable name.
+    /// The stable, machine-readable reason code.
     pub code: &'static str,
-    /// In plain words.
+    /// The human-readable explanation.
     pub text: String,
-    /// The smallest change that would help.
+    /// The smallest change by the operator that would allow a rebalance.
     pub next: Option<String>,
-    /// It may lend this much, sat.
+    /// The amount that the channel can provide as a source, in sat.
     pub spare_sat: u64,
-    /// A refill that would earn something.
+    /// The rebalance that the channel needs, if any.
     pub wish: Option<Wish>,
-    /// What is asked of the channel.
+    /// The expected daily forwarding volume in each direction.
     pub demand: Demand,
-    /// The rate that the rules ask now, and right after a refill, ppm.
+    /// The fee rate that the rules set now and right after a rebalance, in ppm.
     pub fee_ppm: [i64; 2],
 }
 
-/// A verdict while a pass forms it.
+/// A verdict and its details, as a pass builds them.
 #[derive(Default)]
 pub(crate) struct Assessment {
     pub(crate) verdict: Verdict,
-    pub(crate) grounds: Grounds,
+    pub(crate) details: VerdictDetails,
 }
 
 /// The typed values behind a verdict's code and text.
 #[derive(Default)]
-pub(crate) struct Grounds {
+pub(crate) struct VerdictDetails {
     /// The recommendations of the rule and the learned policy.
     pub(crate) advice: Option<Advice>,
-    /// Absent if the fee rules cannot price the channel.
+    /// The channel's marginal value and ask; `None` if the fee rules cannot price the channel.
     pub(crate) prices: Option<Prices>,
     /// Whether something holds up a rebalance that the channel may need.
     pub(crate) blocked: bool,
-    /// The budget that does.
+    /// The exhausted budget that blocks the rebalance.
     pub(crate) exhausted: Option<Remaining>,
-    /// The payback limit that does.
+    /// The payback account whose limit blocks the rebalance.
     pub(crate) payback: Option<Account>,
-    /// The setting that the operator could change to allow it.
+    /// The setting that the operator could change to allow the rebalance.
     pub(crate) obstacle: Option<Obstacle>,
 }
 
@@ -93,15 +93,15 @@ impl Assessment {
         self.verdict.next = next.map(str::to_owned);
     }
 
-    /// The first reason gives the code and the remedy. Other kinds of reason add their text.
+    /// Records why no rebalance is made. The first reason sets the code and remedy; all add text.
     pub(crate) fn reject(&mut self, reasons: &[Reason]) {
         let Some(first) = reasons.first() else { return };
         let mut texts: Vec<String> = reasons.iter().map(ToString::to_string).collect();
         texts.dedup();
         let remedy = first.remedy(self.verdict.fee_ppm[1].unsigned_abs());
         self.set(first.code(), texts.join("; "), remedy.as_deref());
-        self.grounds.obstacle = Obstacle::of(first, self.verdict.fee_ppm[1].unsigned_abs());
-        self.grounds.blocked = !matches!(
+        self.details.obstacle = Obstacle::of(first, self.verdict.fee_ppm[1].unsigned_abs());
+        self.details.blocked = !matches!(
             first,
             Reason::Balanced { .. }
                 | Reason::NoForwards { .. }
@@ -115,20 +115,20 @@ impl Assessment {
                 | Reason::InProgress(_)
         );
         match first {
-            Reason::Budget(remaining) => self.grounds.exhausted = Some(*remaining),
-            Reason::Payback(account) => self.grounds.payback = Some(*account),
+            Reason::Budget(remaining) => self.details.exhausted = Some(*remaining),
+            Reason::Payback(account) => self.details.payback = Some(*account),
             _ => {}
         }
     }
 
-    /// Adds to the advice to raise a budget that the rebalance which it would allow loses money.
+    /// If the remedy is to raise a budget, adds a warning when the rebalance would lose money.
     fn warn_of_loss(&mut self, need: &Need, reason: Option<&Reason>, cost_ppm: u64) {
         let value_ppm = need.value_ppm();
         if let Some(next) = &mut self.verdict.next
             && matches!(reason, Some(Reason::Budget(_)))
             && cost_ppm > value_ppm
         {
-            self.grounds.obstacle = None;
+            self.details.obstacle = None;
             *next += &format!(
                 "; but the rebalance loses money: it costs {cost_ppm} ppm and earns {value_ppm} ppm"
             );
@@ -162,25 +162,25 @@ impl Assessment {
             Mode::Observe => {
                 let next = "rebalancing.mode = \"suggest\" asks for approval, \"act\" pays";
                 self.set("observe", text, Some(next));
-                self.grounds.blocked = true;
+                self.details.blocked = true;
             }
             Mode::Suggest => {
                 self.set("approval", text, Some("approve or decline it"));
-                self.grounds.blocked = true;
+                self.details.blocked = true;
             }
             Mode::Act => self.set("none", text, None),
         }
     }
 }
 
-/// Whole percents of a channel's capacity.
+/// `sat` as a percentage of `capacity_sat`, rounded down.
 #[must_use]
 pub fn percent(sat: u64, capacity_sat: u64) -> u64 {
     sat.saturating_mul(100).checked_div(capacity_sat).unwrap_or(0)
 }
 
-/// A channel as the liquidity decisions take it, without its fee rate. `stuck` has the channels
-/// with a stuck HTLC.
+/// Converts a channel to a [`ChannelState`], without its fee rate. `stuck` lists the channels with
+/// a stuck HTLC.
 #[must_use]
 pub fn channel_state(channel: &Channel, height: u32, stuck: &BTreeSet<u64>) -> ChannelState {
     let mut state =
@@ -201,7 +201,7 @@ pub(crate) struct Survey<'a> {
     pub(crate) valuation: Valuation<'a>,
     state: &'a NodeState,
     fee_channels: BTreeMap<u64, &'a FeeChannel>,
-    /// Without a history, it is estimated from the state on first use.
+    /// The node's demand. Without a history, it is estimated from `state` on first use.
     demand: OnceCell<Arc<NodeDemand>>,
     pub(crate) discounts: Discounts,
     /// Whether each channel stays disabled, computed on first use.
@@ -211,7 +211,7 @@ pub(crate) struct Survey<'a> {
     pub(crate) advisor: Arc<Advisor>,
     pub(crate) inbound: InboundRates,
     pub(crate) requests: BTreeSet<Request>,
-    /// Those that only the node's own payments cause. They are reported, and pay for nothing.
+    /// Requests caused only by the node's own payments. They are reported, but create no need.
     pub(crate) own_requests: BTreeSet<Request>,
     /// See [`crate::requests::UnfinishedRequests`].
     pub(crate) unfinished_requests: BTreeSet<u64>,
@@ -222,9 +222,9 @@ pub(crate) struct Survey<'a> {
     pub(crate) partner_hops: PartnerHops,
     /// See [`crate::lending::Partners::corrections`].
     pub(crate) corrections: Corrections,
-    /// The forecasts of the channels that customers drain.
+    /// The forecast time to depletion of each channel that forwards are draining.
     pub(crate) times_to_depletion: BTreeMap<u64, Duration>,
-    /// Computed on first use, after the advisor is set.
+    /// Each channel's valuation, computed on first use, which must follow setting `advisor`.
     values: BTreeMap<u64, OnceCell<Result<ChannelValue, Reason>>>,
 }
 
@@ -311,7 +311,7 @@ impl<'a> Survey<'a> {
         settings.target_sat(channel.capacity_sat).unwrap_or_else(default_sat)
     }
 
-    /// Whether the operator wants the target for its own sake.
+    /// Whether the operator has set a target that applies regardless of demand.
     pub(crate) fn has_target(&self, channel: &ChannelState) -> bool {
         let settings = self.policy.settings.channel(channel.id, &channel.peer);
         self.policy.enforce_target || settings.target_sat(channel.capacity_sat).is_some()
@@ -329,7 +329,7 @@ impl<'a> Survey<'a> {
         self.fee_channels.get(&id)?.remote_policy
     }
 
-    /// A channel without the liquidity that is kept for the node's own payments.
+    /// A channel's state, less the liquidity that is reserved for the node's own payments.
     pub(crate) fn state_of(&self, channel: &Channel) -> ChannelState {
         let mut state = channel_state(channel, self.node.info.height, &self.stuck);
         state.fee_rate_ppm = self.fee_rate_ppm(channel.id).unwrap_or(0).unsigned_abs();
@@ -337,9 +337,9 @@ impl<'a> Survey<'a> {
         state
     }
 
-    /// What a move is worth to a channel; below zero sats leave it.
+    /// The value of moving `sat` into a channel, or out of it if negative.
     pub(crate) fn worth(&self, chan_id: u64, sat: i64) -> Result<Worth, String> {
-        // Doubt counts against a move on both sides: the source is judged by all that was asked.
+        // Conservative on both sides: a destination gets discounted demand, a source full demand.
         let demand =
             if sat > 0 { self.dependable_demand(chan_id) } else { self.expected_demand(chan_id) };
         let horizon_h = self.terms.horizon_h;
@@ -367,11 +367,11 @@ impl<'a> Survey<'a> {
             ..Verdict::default()
         };
         let prices = self.value(&state).ok().map(|value| value.prices(state.local_sat));
-        let mut grounds = Grounds { prices, ..Grounds::default() };
-        let need = self.need(&state, &mut verdict, &mut grounds.advice);
+        let mut details = VerdictDetails { prices, ..VerdictDetails::default() };
+        let need = self.need(&state, &mut verdict, &mut details.advice);
         verdict.wish =
             need.as_ref().ok().map(|it| Wish { sat: it.amount_sat, gain_msat: it.value_msat });
-        let mut assessment = Assessment { verdict, grounds };
+        let mut assessment = Assessment { verdict, details };
         let need = need.map_err(|reason| assessment.reject(&[reason])).ok();
         (assessment, need)
     }
@@ -385,7 +385,7 @@ impl<'a> Survey<'a> {
         })
     }
 
-    /// Chooses among the answers of all methods, and writes the result into the verdict.
+    /// Chooses among the quotes of all methods, and writes the result into the verdict.
     pub(crate) fn decide(
         &self,
         channel: &Channel,
@@ -442,19 +442,19 @@ impl<'a> Survey<'a> {
     }
 }
 
-/// A peer's name, or a word for one without.
+/// A peer's alias, or a placeholder if it is blank.
 #[must_use]
 pub fn plain(name: &str) -> &str {
     if name.trim().is_empty() { "an unnamed peer" } else { name }
 }
 
-/// Amounts of a real channel are far below 2^63.
+/// A saturating conversion. Real channel amounts are far below 2^63.
 pub(crate) fn signed(sat: u64) -> i64 {
     i64::try_from(sat).unwrap_or(i64::MAX)
 }
 
-/// Gives channels the ids that the graph has, as the search does: a channel that was used before it
-/// was confirmed has another one in the fee rules' state.
+/// Replaces the aliases of zero-conf channels in the fee rules' state with their confirmed ids,
+/// which the graph and the route search use.
 pub fn rename(state: &mut NodeState, known: &BTreeSet<u64>) {
     let renamed: Vec<(u64, u64)> = state
         .channels

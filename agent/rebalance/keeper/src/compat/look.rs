@@ -10,11 +10,11 @@ use debal_rebalance::node::{
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Look {
-    /// Asks the node for everything, by reads alone. The public graph is the dearest answer of a
-    /// large node: one that was read a short while ago serves again, if it has all our channels.
+    /// Takes a snapshot with read-only calls. The public graph is the most expensive query on a
+    /// large node, so the `known` graph is reused if it has all our channels.
     ///
     /// # Errors
-    /// The node's.
+    /// A query of the node fails.
     pub async fn at(node: &dyn Node, known: Option<Graph>, now_s: u64) -> Result<Self> {
         let info = node.info().await?;
         let channels = node.channels().await?;
@@ -37,23 +37,23 @@ impl Look {
     }
 }
 
-/// Sets what a channel may still lend: nothing below its floor.
-fn capped(channel: &mut Channel, most: &BTreeMap<u64, u64>) {
+/// Caps a channel's sendable amount at its entry in `most`, so that it keeps its floor.
+fn apply_send_limit(channel: &mut Channel, most: &BTreeMap<u64, u64>) {
     if let Some(most_sat) = most.get(&channel.id) {
         channel.can_send_sat = channel.can_send_sat.min(*most_sat);
     }
 }
 
-fn only_looks<T>() -> Result<T> {
+fn read_only_error<T>() -> Result<T> {
     Err(Error::Refused("a read-only snapshot cannot pay".to_owned()))
 }
 
-/// A look as a node, for plans.
+/// A read-only [`Node`] backed by a snapshot, for route planning.
 #[derive(Debug)]
 pub struct Still<'a> {
-    /// What is shown.
+    /// The snapshot from which queries are served.
     pub look: &'a Look,
-    /// The most that channels lend, sat, where there is a limit.
+    /// The send limit in sat, for each channel that has one.
     pub most: BTreeMap<u64, u64>,
 }
 
@@ -64,37 +64,37 @@ impl Node for Still<'_> {
     }
     async fn channels(&self) -> Result<Vec<Channel>> {
         let mut channels = self.look.channels.clone();
-        channels.iter_mut().for_each(|channel| capped(channel, &self.most));
+        channels.iter_mut().for_each(|channel| apply_send_limit(channel, &self.most));
         Ok(channels)
     }
     async fn graph(&self) -> Result<Graph> {
         Ok(self.look.graph.clone())
     }
     async fn hold(&self, _: [u8; 32], _: u64) -> Result<[u8; 32]> {
-        only_looks()
+        read_only_error()
     }
     async fn send(&self, _: &Payment) -> Result<End> {
-        only_looks()
+        read_only_error()
     }
     async fn arrival(&self, _: [u8; 32]) -> Result<Arrival> {
-        only_looks()
+        read_only_error()
     }
     async fn settle(&self, _: [u8; 32]) -> Result<()> {
-        only_looks()
+        read_only_error()
     }
     async fn cancel(&self, _: [u8; 32]) -> Result<()> {
-        only_looks()
+        read_only_error()
     }
     async fn standing(&self, _: [u8; 32]) -> Result<Standing> {
-        only_looks()
+        read_only_error()
     }
 }
 
-/// The real node, whose channels lend no more than they may.
+/// A wrapper of a live node that caps each channel's sendable amount.
 pub struct Floored<'a> {
     /// The node that pays.
     pub node: &'a dyn Node,
-    /// The most that channels lend, sat, where there is a limit.
+    /// The send limit in sat, for each channel that has one.
     pub most: BTreeMap<u64, u64>,
 }
 
@@ -108,7 +108,7 @@ impl Node for Floored<'_> {
     }
     async fn channels(&self) -> Result<Vec<Channel>> {
         let mut channels = self.node.channels().await?;
-        channels.iter_mut().for_each(|channel| capped(channel, &self.most));
+        channels.iter_mut().for_each(|channel| apply_send_limit(channel, &self.most));
         Ok(channels)
     }
     async fn graph(&self) -> Result<Graph> {
@@ -162,49 +162,49 @@ impl Node for Floored<'_> {
 mod tests {
     use super::*;
 
-    /// Cannot check what comes back, and wants to be told what is due.
-    struct Wary;
+    /// A node that overrides `ready` and `expect`, to show whether a wrapper delegates them.
+    struct StrictNode;
 
     #[async_trait]
-    impl Node for Wary {
+    impl Node for StrictNode {
         async fn info(&self) -> Result<Info> {
-            only_looks()
+            read_only_error()
         }
         async fn ready(&self) -> Result<()> {
-            only_looks()
+            read_only_error()
         }
         async fn channels(&self) -> Result<Vec<Channel>> {
-            only_looks()
+            read_only_error()
         }
         async fn graph(&self) -> Result<Graph> {
-            only_looks()
+            read_only_error()
         }
         async fn hold(&self, _: [u8; 32], _: u64) -> Result<[u8; 32]> {
-            only_looks()
+            read_only_error()
         }
         async fn expect(&self, due: &Due) -> Result<[u8; 32]> {
             Ok(due.hash)
         }
         async fn send(&self, _: &Payment) -> Result<End> {
-            only_looks()
+            read_only_error()
         }
         async fn arrival(&self, _: [u8; 32]) -> Result<Arrival> {
-            only_looks()
+            read_only_error()
         }
         async fn settle(&self, _: [u8; 32]) -> Result<()> {
-            only_looks()
+            read_only_error()
         }
         async fn cancel(&self, _: [u8; 32]) -> Result<()> {
-            only_looks()
+            read_only_error()
         }
         async fn standing(&self, _: [u8; 32]) -> Result<Standing> {
-            only_looks()
+            read_only_error()
         }
     }
 
     #[tokio::test]
-    async fn a_floor_hides_none_of_the_nodes_own_checks() {
-        let floored = Floored { node: &Wary, most: BTreeMap::new() };
+    async fn send_limit_wrapper_delegates_ready_and_expect() {
+        let floored = Floored { node: &StrictNode, most: BTreeMap::new() };
         assert!(floored.ready().await.is_err());
         let due = Due { hash: [7; 32], msat: 1, channel: 2, expiry: 3 };
         assert_eq!(floored.expect(&due).await.unwrap(), due.hash);

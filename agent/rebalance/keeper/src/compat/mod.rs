@@ -28,7 +28,7 @@ use crate::config::{Mode, Terms, part};
 use crate::quote::RouteSearch;
 use crate::runner::{Done, Keeper, KeeperError, StateSource};
 use crate::snapshot::NodeSnapshot;
-use crate::survey::{Assessment, Grounds, Survey, Verdict};
+use crate::survey::{Assessment, Survey, Verdict, VerdictDetails};
 use debal_fees::worth::Worth;
 use debal_fees::{NodeState, Rules};
 use debal_liquidity::{Method, Need, Origin, Policy, Proposal, Quote, Source, Spent};
@@ -39,20 +39,20 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-/// A refill that would earn more than it costs.
+/// A circular rebalance that would earn more than it costs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refill {
-    /// Its id in the approval queue.
+    /// The id in the approval queue.
     pub id: String,
     /// The source channel.
     pub from: u64,
-    /// The channel that is refilled.
+    /// The destination channel, which gains local balance.
     pub to: u64,
-    /// Names of both peers.
+    /// The aliases of the source and destination peers.
     pub names: [String; 2],
-    /// Key of the peer whose channel is refilled, hex.
+    /// The destination peer's public key, in hex.
     pub peer: String,
-    /// The amount.
+    /// The amount, in sat.
     pub sat: u64,
     /// The maximum fee rate, in ppm.
     pub max_ppm: u64,
@@ -62,14 +62,14 @@ pub struct Refill {
     pub gain_msat: u64,
     /// The human-readable justification.
     pub why: String,
-    /// When it was found, Unix seconds.
+    /// When the rebalance was proposed, in Unix seconds.
     pub made_s: u64,
     /// Whether the operator approved it.
     pub approved: bool,
 }
 
 impl Refill {
-    /// The most it can cost.
+    /// The maximum routing fee.
     #[must_use]
     pub fn cost_msat(&self) -> u64 {
         part(self.sat.saturating_mul(1_000), u32::try_from(self.max_ppm).unwrap_or(u32::MAX))
@@ -206,17 +206,17 @@ impl Book {
         self.update(|book| book.propose(&found, &policy, now_s))
     }
 
-    /// Refills that await approval.
+    /// Circular rebalances that await approval.
     pub fn waiting(&self) -> impl Iterator<Item = &Refill> {
-        self.refills.iter().filter(|refill| !refill.approved)
+        self.circular_proposals.iter().filter(|refill| !refill.approved)
     }
 
-    /// Approved refills, oldest first.
+    /// Approved circular rebalances, oldest first.
     pub fn approved(&self) -> impl Iterator<Item = &Refill> {
-        self.refills.iter().filter(|refill| refill.approved)
+        self.circular_proposals.iter().filter(|refill| refill.approved)
     }
 
-    /// Approves or declines a refill; `None` if no pending one has that id.
+    /// Approves or declines a rebalance; `None` if no pending one has that id.
     ///
     /// # Errors
     /// The book cannot be written.
@@ -231,13 +231,13 @@ impl ApprovalQueue {
     /// # Errors
     /// The book cannot be written.
     pub fn seen(&self, picture: Picture, found: Vec<Refill>) -> Result<(), BookError> {
-        // A caller's verdict has nothing but its code.
-        let grounds = picture.channels.iter().map(|(channel, verdict)| {
+        // The caller supplies no typed details, so `blocked` is derived from the verdict's code.
+        let details = picture.channels.iter().map(|(channel, verdict)| {
             let idle = ["balanced", "no_demand", "members", "in_progress"].contains(&verdict.code);
-            (channel.id, Grounds { blocked: !idle, ..Grounds::default() })
+            (channel.id, VerdictDetails { blocked: !idle, ..VerdictDetails::default() })
         });
-        let grounds = grounds.collect();
-        self.publish(picture, found.iter().map(Proposal::from).collect(), grounds, Vec::new())
+        let details = details.collect();
+        self.publish(picture, found.iter().map(Proposal::from).collect(), details, Vec::new())
     }
 
     /// [`Self::resolve`], for a circular payment.
@@ -262,7 +262,7 @@ impl Keeper<'_> {
         Ok(Refill::circular(&self.plan(source, now_s).await?))
     }
 
-    /// [`Self::pay_circular`], for a refill.
+    /// [`Self::pay_circular`], for a [`Refill`].
     ///
     /// # Errors
     /// [`KeeperError`]; any amount that may have been spent stays reserved.
@@ -275,19 +275,19 @@ impl Keeper<'_> {
 pub struct Sight<'a> {
     /// The configured limits.
     pub terms: &'a Terms,
-    /// The node.
+    /// The snapshot of the node.
     pub look: &'a NodeSnapshot,
     /// The node's state for the fee rules, with settled and failed forwards.
     pub state: &'a NodeState,
-    /// The rules that set its fees.
+    /// The node's fee rules.
     pub rules: &'a Rules,
     /// Earlier rebalances and their costs.
     pub book: &'a Book,
     /// Channels with a stuck HTLC.
     pub stuck: &'a BTreeSet<u64>,
-    /// Channels that cycles of members can refill at no cost.
+    /// Channels that group cycles can rebalance at no cost.
     pub provided: &'a BTreeSet<u64>,
-    /// Fees that others paid out of the same budget in the last hour and day.
+    /// Fees that other methods paid from the same budget in the last hour and day, in msat.
     pub elsewhere: [u64; 2],
 }
 
@@ -324,8 +324,8 @@ impl Sight<'_> {
         assessment.verdict
     }
 
-    /// Finds refills for a channel that would earn by one, and records any obstacle in the verdict.
-    /// `state` is where findings of earlier payments are kept.
+    /// Finds profitable rebalances into `to`, and records any obstacle in the verdict. `state` is
+    /// the directory of the routing history.
     ///
     /// # Errors
     /// A message if the route search fails.
@@ -356,7 +356,7 @@ impl crate::ApprovalQueue {
         json!(self.proposals())
     }
 
-    /// Adds what is known here to a status.
+    /// Adds the mode, budgets, fees paid and results of the last pass to a JSON status.
     pub fn tell(&self, status: &mut Value, now_s: u64) {
         let own = self.status(now_s);
         status["mode"] = json!(own.mode);
@@ -378,13 +378,13 @@ impl crate::ApprovalQueue {
         }
     }
 
-    /// The node's channels, as a status has them.
+    /// The status of each channel, as JSON.
     #[must_use]
     pub fn channels(&self) -> Vec<Value> {
         self.state().channel_statuses().iter().map(|channel| json!(channel)).collect()
     }
 
-    /// What would be done with a channel, and what stands in the way.
+    /// The last pass's decision for a channel and any obstacle to it, as JSON.
     #[must_use]
     pub fn why(&self, id: debal_types::ChannelId) -> Option<Value> {
         self.explain(id).map(|explained| json!(explained))

@@ -10,11 +10,11 @@ use debal_rebalance::engine::node::Channel;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-/// Route searches in one pass; other channels come in the next ones.
+/// The maximum number of route searches in one pass. Further channels wait for later passes.
 const SEARCHES_MAX: usize = 8;
 
 /// Each method's quotes, or its reason for having none.
-type Answers = Vec<Result<Quote, Reason>>;
+type QuoteResults = Vec<Result<Quote, Reason>>;
 
 pub(super) struct Chooser<'a, 's, 'q> {
     pub(super) survey: &'a Survey<'s>,
@@ -46,7 +46,7 @@ impl Chooser<'_, '_, '_> {
         });
         let mut proposals = Vec::new();
         for (need, Assessed { channel, assessment, .. }) in needy {
-            if let Some(answers) = self.lone_answers(&need, assessment).await? {
+            if let Some(answers) = self.lone_quotes(&need, assessment).await? {
                 proposals.extend(self.choose(channel, &need, answers, assessment));
             }
         }
@@ -58,12 +58,12 @@ impl Chooser<'_, '_, '_> {
         self.cycles_expected
     }
 
-    /// The answers of all methods but the group's plans; `None` if the need has to wait.
-    async fn lone_answers(
+    /// The quotes of all methods except the group's plans; `None` if the need has to wait.
+    async fn lone_quotes(
         &mut self,
         need: &Need,
         assessment: &mut Assessment,
-    ) -> Result<Option<Answers>, KeeperError> {
+    ) -> Result<Option<QuoteResults>, KeeperError> {
         let node = self.survey.node;
         let serving = self.survey.book.serving(need.channel, node.now_s).map(|held| held.method);
         if let Some(method) = serving.filter(|method| *method != Method::Cycle) {
@@ -81,7 +81,7 @@ impl Chooser<'_, '_, '_> {
             assessment.left_to_cycles();
             return Ok(None);
         }
-        // No route beats a free cycle for the whole amount, and without a graph there is none.
+        // Skip the search if a free cycle covers the whole amount, or if there is no graph.
         if !answers.contains(&free) && !node.graph.edges.is_empty() {
             if self.searches == SEARCHES_MAX {
                 self.cycles_expected.extend(self.group.map(|_| need.channel));
@@ -104,7 +104,7 @@ impl Chooser<'_, '_, '_> {
         &mut self,
         channel: &Channel,
         need: &Need,
-        mut answers: Answers,
+        mut answers: QuoteResults,
         assessment: &mut Assessment,
     ) -> Vec<Proposal> {
         let survey = self.survey;

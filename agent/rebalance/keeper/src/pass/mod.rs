@@ -1,7 +1,8 @@
 //! One pass: from one reading of the node to fees, needs, proposals and offers.
 //!
-//! [`ApprovalQueue::run_pass`] books the reading, calls [`decide`] and stores the result. The
-//! caller then executes it. The daemon and the benchmarks differ only in how they read and execute.
+//! [`ApprovalQueue::run_pass`] records the inputs in the book, calls [`decide`] and stores the
+//! result, which the caller executes. The daemon and the benchmarks differ only in how they read
+//! and execute.
 
 mod choice;
 mod own_records;
@@ -22,7 +23,7 @@ use crate::payback;
 use crate::preview::{OfferPreview, ProspectiveGroup};
 use crate::quote::RouteSearch;
 use crate::requests::{AnsweredRequest, Decisions, UnfinishedRequests};
-use crate::survey::{Assessment, Grounds, Survey, Verdict, rename};
+use crate::survey::{Assessment, Survey, Verdict, VerdictDetails, rename};
 use crate::value::purchases_since_s;
 use crate::{ApprovalQueue, Event, KeeperError, NodeSnapshot, PassSummary};
 use async_trait::async_trait;
@@ -45,7 +46,7 @@ use std::time::Duration;
 pub struct Inputs<'a> {
     /// The balances, the public graph and the time. Without a graph, no route is searched for.
     pub node: &'a NodeSnapshot,
-    /// Whether that graph may be incomplete.
+    /// Whether the node is still syncing gossip, so that its graph may be incomplete.
     pub(crate) is_graph_syncing: bool,
     /// The fee rules.
     pub rules: &'a Rules,
@@ -71,14 +72,14 @@ pub struct Inputs<'a> {
     pub free_cycles: BTreeSet<u64>,
     /// The HTLCs that are stuck.
     pub stuck_htlcs: Vec<Pending>,
-    /// The liquidity that the node's other payments have found.
+    /// The per-hop liquidity observed by the node's other payments.
     pub hop_results: Vec<HopResult>,
     /// The results of the agent's own payments.
     pub routing_history: RoutingHistory,
 }
 
 impl<'a> Inputs<'a> {
-    /// The inputs of a lone node.
+    /// The inputs of a node outside a group, without history.
     #[must_use]
     pub fn new(node: &'a NodeSnapshot, rules: &'a Rules, state: NodeState) -> Self {
         Self {
@@ -110,11 +111,11 @@ pub type FeePolicies = BTreeMap<u64, debal_fees::state::Policy>;
 pub struct Fees {
     /// The policies that change.
     pub policies: FeePolicies,
-    /// The learned rates at other balances.
+    /// Each channel's learned fee rate as a function of its balance.
     pub curves: Curves,
 }
 
-/// The parts of a decision that have state of their own. They change nothing on the node.
+/// The stateful providers of fee decisions and quotes for a pass. They change nothing on the node.
 #[async_trait(?Send)]
 pub trait Advisers {
     /// The policies that will be set after this pass: those of the rules and the fee learner, as
@@ -130,13 +131,13 @@ pub trait Advisers {
 /// The state that one pass leaves to the next.
 #[derive(Debug, Default)]
 pub struct Memory {
-    /// When a channel was last priced and no rebalance was found.
+    /// By channel: the Unix time of the last search that led to no rebalance by the node itself.
     misses: BTreeMap<u64, u64>,
     bidding: Bidding,
-    /// The same for the preview, which must leave no trace in a later membership.
+    /// Separate bidding state for the offer preview, which must not affect a later membership.
     preview_bidding: Bidding,
     pub(crate) outages: Outages,
-    /// A payment searches for its route again, within the same limits as its quote.
+    /// Kept so that a payment's route search obeys the same hop limits as its quote.
     pub(crate) partner_hops: PartnerHops,
     pub(crate) unfinished_requests: UnfinishedRequests,
 }
@@ -166,7 +167,7 @@ struct Context<'a> {
 /// The part of a pass's result that explains it.
 struct Explanation {
     verdicts: Vec<(Channel, Verdict)>,
-    grounds: BTreeMap<u64, Grounds>,
+    details: BTreeMap<u64, VerdictDetails>,
     requests: Vec<AnsweredRequest>,
     capacity: CapacityReading,
     /// The channels whose approved prices for cycles are still needed.
@@ -182,7 +183,7 @@ struct Assessed<'a> {
 }
 
 impl ApprovalQueue {
-    /// Books what was read, decides, and stores the result for the operator.
+    /// Records the inputs in the book, decides, and stores the result for the operator.
     ///
     /// # Errors
     /// The book cannot be written, or the route search fails. The previous result then stays.
@@ -215,24 +216,24 @@ impl ApprovalQueue {
 
         let (mut decision, explanation) = decide(inputs, context, memory, advisers).await?;
 
-        let Explanation { verdicts, grounds, requests, capacity, cycles_expected, preview } =
+        let Explanation { verdicts, details, requests, capacity, cycles_expected, preview } =
             explanation;
         self.set_offer_preview(preview);
         self.update(|book| release_cycles(book, &cycles_expected, now_s))?;
         let snapshot = PassSummary { info: info.clone(), channels: verdicts, hanging, at_s: now_s };
         events
-            .extend(self.update(|book| payback::take_events(book, &policy, &snapshot, &grounds))?);
+            .extend(self.update(|book| payback::take_events(book, &policy, &snapshot, &details))?);
         self.set_capacity(self.update(|book| capacity.record(book, &mut events))?);
         decision.events = events;
-        self.publish(snapshot, decision.proposals.clone(), grounds, requests)?;
+        self.publish(snapshot, decision.proposals.clone(), details, requests)?;
         Ok(decision)
     }
 }
 
 /// Decides fees, demand, valuations, needs, proposals and offers.
 ///
-/// It changes nothing but `memory`, and uses neither IO nor a clock; the route search runs on the
-/// snapshot. Only the quote for a version 1 swap, in [`Advisers::quotes`], asks the node.
+/// Changes nothing but `memory`, and uses neither IO nor a clock; the route search runs on the
+/// snapshot. Only the quote for a version 1 swap, in [`Advisers::quotes`], queries the node.
 async fn decide(
     mut inputs: Inputs<'_>,
     context: Context<'_>,
@@ -242,7 +243,7 @@ async fn decide(
     let Context { terms, policy, advisor, book, channel_ids } = context;
     let Inputs { node, rules, .. } = inputs;
     let since_s = purchases_since_s(terms, &policy, node.now_s);
-    let costs = refill_costs(&inputs.state, &book, &channel_ids, since_s);
+    let costs = rebalance_costs(&inputs.state, &book, &channel_ids, since_s);
     let Fees { policies: fees, mut curves } = advisers.fees(rules, &inputs.state, &costs);
     use_new_policies(&mut inputs.state, &fees);
     use_current_ids(&mut inputs, &mut curves, &channel_ids);
@@ -291,10 +292,10 @@ async fn decide(
     }
 
     let mut verdicts = Vec::new();
-    let mut grounds = BTreeMap::new();
+    let mut details = BTreeMap::new();
     for Assessed { channel, assessment, .. } in assessed {
         verdicts.push((channel.clone(), assessment.verdict));
-        grounds.insert(channel.id, assessment.grounds);
+        details.insert(channel.id, assessment.details);
     }
     let asks_ppm = offers.as_ref().map(GroupOffers::asks_ppm).unwrap_or_default();
     let requests =
@@ -304,7 +305,7 @@ async fn decide(
         survey.read_capacity(&inputs.own_records, inputs.is_graph_syncing, &mut memory.outages);
     capacity.await_loans(decision.offers.as_ref().zip(group));
     let preview = prospect.map(|group| group.preview(survey, &mut memory.preview_bidding, &needs));
-    Ok((decision, Explanation { verdicts, grounds, requests, capacity, cycles_expected, preview }))
+    Ok((decision, Explanation { verdicts, details, requests, capacity, cycles_expected, preview }))
 }
 
 /// Assesses every channel, and leaves one need for each peer.
@@ -324,8 +325,8 @@ fn assess_all<'a>(survey: &Survey<'a>) -> Vec<Assessed<'a>> {
     assessed
 }
 
-/// Nothing is offered while the payback limit is unknown. While rebates have overdrawn it, only
-/// loans are, since their rebates have a limit of their own.
+/// Withholds all offers while the payback limit is unknown. While rebate fees have overdrawn the
+/// limit, only loans are offered, since their rebates have a separate limit.
 fn withhold_offers_if_unsafe(inputs: &mut Inputs<'_>, book: &Book, policy: &Policy) {
     let Some(group) = &mut inputs.group else { return };
     let now_s = inputs.node.now_s;
@@ -350,19 +351,19 @@ fn borrowing_channels(
         .collect()
 }
 
-/// Liquidity is sold after this pass, and so at the new policies.
+/// Applies the new fee policies to `state`, because future forwards will pay those rates.
 fn use_new_policies(state: &mut NodeState, fees: &FeePolicies) {
     for channel in &mut state.channels {
         if let Some(policy) = fees.get(&channel.chan_id) {
             channel.local_policy = *policy;
         }
-        // With these, `revenue_max` would value a channel at an earlier rate instead of its own.
+        // With fee trials, `revenue_max` would value a channel at an earlier rate, not the current.
         channel.fee_trials.clear();
     }
 }
 
-/// The fee learner's view of the book, under the node's own ids.
-fn refill_costs(state: &NodeState, book: &Book, ids: &ChannelIds, since_s: u64) -> RefillCosts {
+/// For the fee learner: each channel's highest rebalancing cost in ppm, by the node's channel id.
+fn rebalance_costs(state: &NodeState, book: &Book, ids: &ChannelIds, since_s: u64) -> RefillCosts {
     let cost = |channel: &debal_fees::state::Channel| {
         let ppm = book.highest_paid_ppm(ids.current(channel.chan_id), since_s);
         (channel.chan_id, u32::try_from(ppm).unwrap_or(u32::MAX))

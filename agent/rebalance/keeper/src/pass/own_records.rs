@@ -7,9 +7,10 @@ use debal_rebalance::engine::node::OpenHtlc;
 use debal_rebalance::search::graph::Key;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Loop waits up to half an hour, and then for confirmations.
-const SWAP_PATIENCE_S: u64 = 6 * 3_600;
-/// This leaves the operator about four hours before a force close.
+/// How long a swap HTLC may be pending before it counts as stuck. Loop waits up to half an hour,
+/// and then for confirmations.
+const SWAP_STUCK_AFTER_S: u64 = 6 * 3_600;
+/// A swap HTLC this close to expiry counts as stuck, about four hours before a force close.
 const SWAP_EXPIRY_MARGIN_BLOCKS: u32 = 24;
 
 /// A settled HTLC of a payment by the node, to itself or to another.
@@ -17,42 +18,43 @@ const SWAP_EXPIRY_MARGIN_BLOCKS: u32 = 24;
 pub struct SentHtlc {
     /// The outgoing channel.
     pub channel: u64,
-    /// Unix seconds.
+    /// The time of the payment, in Unix seconds.
     pub at_s: u64,
     /// The amount, with its routing fee.
     pub amount_sat: u64,
 }
 
-/// The evidence that payments from the time of the receipts have been deleted.
+/// Whether outgoing payments have been deleted from the node for the period of its settled
+/// invoices.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Deletion {
     /// The node has a payment that is older than the receipts, or keeps all of them.
     #[default]
     Excluded,
-    /// It has none, as a shop that never pays has none either.
+    /// The node has no payment that old, which is also true of a merchant that never pays.
     Possible,
     /// An invoice of DEBAL's own rebalances lacks its payment.
     Certain,
 }
 
-/// The default stands for a node whose payments cannot be listed.
+/// The node's own payments and invoices. The default is for a node that cannot list them.
 #[derive(Clone, Debug, Default)]
 pub struct OwnRecords {
-    /// Whether their first reading is still under way. Nothing is bought or offered meanwhile.
+    /// Whether the records are still being loaded. Nothing is bought or offered meanwhile.
     pub is_pending: bool,
-    /// The payments that are no demand only because no role is declared.
+    /// The amount of the payments that would count as demand if a role were declared.
     pub uncounted_sent_sat: u64,
     /// Whether the payments that make up a direction's volume come less than daily.
     pub is_rare: ByDirection<bool>,
-    /// Whether lnd's payments may have been deleted, which leaves a rebalance only its invoice.
+    /// Whether lnd's payments may have been deleted, which makes rebalances appear as receipts.
     pub deletion: Deletion,
     /// The payments in flight, and the failed swaps.
     pub transfers: Transfers,
     /// The automatic rebalances within the period of the payback limit.
     pub marked: Vec<MarkedPayment>,
-    /// The payments that can have taken bought balance.
+    /// The outgoing HTLCs that may have spent balance bought by a rebalance.
     pub sent: Vec<SentHtlc>,
-    /// The forwards of a longer time than the state has, if the book lacks a purchase.
+    /// A longer forwarding history than the fee state's, loaded if the book lacks a purchase.
     pub forwards: Option<Vec<Forward>>,
     /// The peers of channels that may have closed since their last sale was credited.
     pub former_peers: BTreeMap<u64, Key>,
@@ -63,7 +65,8 @@ pub struct OwnRecords {
 }
 
 impl OwnRecords {
-    /// The latest time since which an HTLC is pending; `None` if it is held on purpose.
+    /// The Unix time from which to count an HTLC as pending, unless it was seen earlier; `None` if
+    /// a hold invoice or a swap holds it on purpose.
     pub(crate) fn pending_since_s(
         &self,
         channel: u64,
@@ -79,7 +82,7 @@ impl OwnRecords {
             return Some(now_s);
         };
 
-        let is_overdue = now_s.saturating_sub(sent_s) > SWAP_PATIENCE_S;
+        let is_overdue = now_s.saturating_sub(sent_s) > SWAP_STUCK_AFTER_S;
         let expires_soon = htlc.expiry.saturating_sub(height) <= SWAP_EXPIRY_MARGIN_BLOCKS;
         (is_overdue || expires_soon).then_some(sent_s.min(now_s))
     }

@@ -3,10 +3,10 @@
 use async_trait::async_trait;
 use debal_liquidity::{Method, Proposal};
 
-/// Circular payments in one round.
+/// The maximum number of circular payments in one round.
 const PAYMENTS_MAX: usize = 5;
 
-/// The reading and the execution around the passes of a round.
+/// The IO of a round: running passes and executing their proposals.
 #[async_trait(?Send)]
 pub trait Round {
     /// The error that ends a round.
@@ -31,7 +31,7 @@ pub async fn run_round<R: Round>(round: &mut R) -> Result<(), R::Error> {
         for proposal in others {
             round.execute(proposal).await?;
         }
-        // A payment changes balances and what is known of routes, so the rest is planned anew.
+        // A payment changes balances and routing history, so the other payments are replanned.
         let Some(best) = circular.first() else { break };
         if !round.execute(best).await? {
             break;

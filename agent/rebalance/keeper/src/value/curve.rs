@@ -1,13 +1,13 @@
 //! The value of the next sat of a channel, as a function of its local balance.
 
-/// The claim that each of the first `up_to_sat` of the local balance is worth at least `ppm`.
+/// A lower bound on value: each of the first `up_to_sat` of a balance is worth at least `ppm`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Claim {
     pub(crate) up_to_sat: u64,
     pub(crate) ppm: u64,
 }
 
-/// The claims on a channel's two sides.
+/// The lower bounds on the value of a channel's local and remote balance.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Claims {
     /// Expected earnings of the local balance.
@@ -72,14 +72,14 @@ impl Curve {
         u64::try_from(self.sum(from_sat, to_sat, least_ppm).div_ceil(1_000)).unwrap_or(u64::MAX)
     }
 
-    /// The same as a rate.
+    /// [`Self::value_msat`] in ppm of the amount, rounded up.
     pub(crate) fn mean_ppm(&self, from_sat: u64, to_sat: u64, least_ppm: i64) -> u64 {
         let amount_sat = u128::from(to_sat.saturating_sub(from_sat).max(1));
         u64::try_from(self.sum(from_sat, to_sat, least_ppm).div_ceil(amount_sat))
             .unwrap_or(u64::MAX)
     }
 
-    /// In millionths of a sat.
+    /// The integral of the curve between two balances, in sat × ppm.
     fn sum(&self, from_sat: u64, to_sat: u64, least_ppm: i64) -> u128 {
         let mut start_sat = from_sat;
         let mut sum = 0_i128;

@@ -1,7 +1,7 @@
-//! The one valuation of a channel: what the next sat is worth at each balance.
+//! A channel's valuation: the marginal value of its local balance, at each balance.
 //!
-//! No bid is above it, and no ask or source cost below it. It does not depend on the current
-//! balance, so no sequence of moves can return a channel to its balance at a net cost.
+//! No bid is above the valuation, and no ask or source cost below it. It does not depend on the
+//! current balance, so no sequence of rebalances can return a channel to its balance at a net cost.
 
 mod curve;
 #[cfg(test)]
@@ -15,16 +15,16 @@ use debal_liquidity::{ChannelState, Origin, Policy, Reason};
 use std::collections::BTreeMap;
 
 /// The share of a channel's fee rate that its local balance is worth without any demand.
-const LEAST_SHARE_PPM: u32 = 150_000;
-/// Demand raises the value of at most this multiple of what customers have paid for. Beyond that,
-/// it consists of failed forwards, which anyone can cause for free.
+const MIN_VALUE_SHARE_PPM: u32 = 150_000;
+/// Demand adds value to at most this multiple of a channel's settled volume. Further demand
+/// consists of failed forwards, which anyone can cause for free.
 const DEMAND_PER_SETTLED: u64 = 10;
 /// The fee rules and the learned policy are evaluated at this many balances.
 const LEVELS: u64 = 20;
 const HOUR_S: u64 = 3_600;
 const DAY_S: i64 = 86_400;
 
-/// The price of a purchase counts from this time on.
+/// The Unix time from which past rebalancing costs count towards the valuation.
 pub(crate) fn purchases_since_s(terms: &Terms, policy: &Policy, now_s: u64) -> u64 {
     now_s.saturating_sub((u64::from(terms.horizon_h) * HOUR_S).max(policy.cooldown_s))
 }
@@ -33,13 +33,13 @@ pub(crate) fn purchases_since_s(terms: &Terms, policy: &Policy, now_s: u64) -> u
 #[derive(Clone, Debug)]
 pub(crate) struct ChannelValue {
     curve: Curve,
-    /// The same without what customers have not shown that they pay. It is never higher.
+    /// The curve for bids: `curve`, capped at the fee rates that forwards have actually paid.
     bid_curve: Curve,
     /// The least that other members are charged, even where we would gain inbound capacity.
     least_ask_ppm: u64,
-    /// The policy may pay for local balance up to here.
+    /// The local balance below which the policy may pay for a rebalance.
     pub(crate) bought_below_sat: u64,
-    /// Above this balance there is no demand, target or recent cost, but only the least value.
+    /// The balance above which no demand, target or recent cost applies, only the minimum value.
     pub(crate) claimed_below_sat: u64,
     /// The net amount that customers are expected to add to the local balance.
     pub(crate) inflow_sat: u64,
@@ -48,9 +48,9 @@ pub(crate) struct ChannelValue {
 /// The prices of the next sat at the current balance.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Prices {
-    /// What one more sat of local balance is worth; negative if inbound capacity is worth more.
+    /// The marginal value of local balance; negative if inbound capacity is worth more.
     pub(crate) value_ppm: i64,
-    /// What other members pay for one sat of it.
+    /// The marginal rate that other members are charged for local balance.
     pub(crate) ask_ppm: u64,
 }
 
@@ -74,8 +74,8 @@ impl ChannelValue {
         )
     }
 
-    /// The balance up to which the channel accepts local balance without being paid for the
-    /// inbound capacity. Above its target it must gain by that.
+    /// The balance up to which the channel receives without compensation for its inbound capacity.
+    /// Above the target, the marginal value must be strictly positive.
     pub(crate) fn accepts_up_to_sat(&self, target_sat: u64) -> u64 {
         self.curve.worth_at_least(0).min(target_sat).max(self.curve.worth_at_least(1))
     }
@@ -89,12 +89,12 @@ impl ChannelValue {
     }
 }
 
-/// What inbound capacity earns: the fees of the forwards that arrive through it.
+/// The earnings of inbound capacity: the fees of the forwards that arrive through each channel.
 #[derive(Debug, Default)]
 pub(crate) struct InboundRates {
     by_channel: BTreeMap<u64, u64>,
-    /// By channel: the daily amount that settled forwards have added, less what they have taken.
-    /// Failed forwards are free to cause, so they must not make inbound capacity look unused.
+    /// Each channel's daily net inflow from settled forwards. Failed forwards are free to cause, so
+    /// they must not make inbound capacity appear unused.
     net_inflow_msat: BTreeMap<u64, i64>,
     /// The median of the node's own fee rates.
     typical_ppm: u64,
@@ -155,7 +155,7 @@ impl Survey<'_> {
             self.inbound.daily_inflow_msat(id).saturating_mul(horizon_h).div_ceil(24_000);
         let mut claims = Claims::default();
 
-        // Customers are expected to buy this much, each sat at the fee that applies by then.
+        // Value the expected outflow, each sat at the fee rate that applies at its balance.
         for level in Level::all(capacity_sat).take_while(|level| level.start_sat < outflow_sat) {
             let ppm = self.fee_ppm_at(id, level.start_sat)?;
             claims.outbound.push(Claim { up_to_sat: level.end_sat.min(outflow_sat), ppm });
@@ -171,14 +171,14 @@ impl Survey<'_> {
         // A week without forwards does not show that a side is worthless. The operator can
         // declare a surplus worthless, by setting a target.
         let has_target = self.has_target(channel);
-        let least_ppm = part(self.fee_ppm_at(id, target_sat)?, LEAST_SHARE_PPM);
+        let least_ppm = part(self.fee_ppm_at(id, target_sat)?, MIN_VALUE_SHARE_PPM);
         let surplus_is_free = self.gives_surplus_away(channel);
         let least_sat = if surplus_is_free { target_sat } else { capacity_sat };
         let least = Claim { up_to_sat: least_sat, ppm: least_ppm };
         claims.outbound.push(least);
         claims.inbound.push(Claim {
             up_to_sat: capacity_sat.saturating_sub(target_sat),
-            ppm: part(self.inbound.typical_ppm, LEAST_SHARE_PPM),
+            ppm: part(self.inbound.typical_ppm, MIN_VALUE_SHARE_PPM),
         });
 
         let paid_ppm = self.recently_paid_ppm(channel);
@@ -211,7 +211,7 @@ impl Survey<'_> {
         })
     }
 
-    /// The most that a bid may count on for the balance up to `up_to_sat`.
+    /// The highest earning rate that a bid may assume for the balance up to `up_to_sat`.
     fn highest_bid_ppm(&self, id: u64, up_to_sat: u64, least_ppm: u64) -> Result<u64, Reason> {
         Ok(match self.proven_rate_ppm(id) {
             None if self.stays_disabled(id) => 0,
@@ -224,10 +224,10 @@ impl Survey<'_> {
         })
     }
 
-    /// The highest rate that a refill has cost within the horizon or the cooldown.
+    /// The highest rate that a rebalance has cost within the horizon or the cooldown.
     fn recently_paid_ppm(&self, channel: &ChannelState) -> u64 {
         let since_s = purchases_since_s(self.terms, &self.policy, self.node.now_s);
-        // The peer chooses which of its channels a refill arrives on.
+        // The peer chooses which of its channels a rebalance arrives on.
         let parallel = self.node.channels.iter().filter(|other| other.peer == channel.peer);
         parallel.map(|other| self.book.highest_paid_ppm(other.id, since_s)).max().unwrap_or(0)
     }

@@ -75,14 +75,15 @@ struct TestNode {
     parallel: bool,
     /// The number of forwards of 100,000 sat that have failed on each channel.
     failures: u64,
-    /// What each channel has forwarded before the last week.
+    /// The amount that each channel forwarded before the last week.
     earlier_sales_sat: u64,
-    /// What the last week's forwards have paid, if not the channel's rate.
+    /// The fee rate that last week's forwards paid; `None` for the channel's current rate.
     paid_ppm: Option<u64>,
-    /// On every channel.
+    /// The inbound fee discount on every channel.
     discount_ppm: i64,
     book: Book,
-    /// Set where balances change: a state has no samples, so its past would change with them.
+    /// A fixed demand, for tests that change balances. The state has no balance history, so an
+    /// estimate from it would change with the balances.
     demand: Option<Arc<NodeDemand>>,
 }
 
@@ -141,8 +142,8 @@ impl TestNode {
                 "remote_constraints": limits, "local_policy": policy }),
             );
             let forward = |number: u64, from: &str, to: &str| {
-                json!({ "timestamp": NOW_S - 1 - number * 3_600, "chan_id_in": from, "chan_id_out": to,
-                    "amt_in_sat": 100_050, "amt_out_sat": 100_000 })
+                json!({ "timestamp": NOW_S - 1 - number * 3_600, "chan_id_in": from,
+                    "chan_id_out": to, "amt_in_sat": 100_050, "amt_out_sat": 100_000 })
             };
             // A discount applies to the customers that arrive over one of the node's channels.
             let last = self.channels.len() - 1;
@@ -159,12 +160,12 @@ impl TestNode {
                     "amt_msat": 100_000_000 })
             }));
         }
-        let node = json!({ "pubkey": "02", "version": "0.20.1", "block_height": HEIGHT, "now": NOW_S,
-            "forwards": forwards, "failed_forwards": failed });
+        let node = json!({ "pubkey": "02", "version": "0.20.1", "block_height": HEIGHT,
+            "now": NOW_S, "forwards": forwards, "failed_forwards": failed });
         serde_json::from_value(json!({ "node": node, "channels": channels })).unwrap()
     }
 
-    fn look(&self) -> NodeSnapshot {
+    fn snapshot(&self) -> NodeSnapshot {
         let channel = |(index, channel): (usize, &TestChannel)| Channel {
             id: self.id(index),
             peer: [if self.parallel { 0 } else { index as u8 }; 33],
@@ -188,13 +189,13 @@ impl TestNode {
         let no_files = &mut |_: &str| Err(String::new());
         let rules = Rules::compile(self.rules, "", no_files, Options::default()).unwrap();
         let state = self.state();
-        let look = self.look();
+        let snapshot = self.snapshot();
         let policy = Arc::new(self.policy.clone());
         let curves = Default::default();
         let mut survey = Survey::new(
             &TERMS,
             policy,
-            &look,
+            &snapshot,
             (&rules, &state),
             self.book.clone(),
             BTreeSet::new(),
@@ -204,19 +205,20 @@ impl TestNode {
             survey.advisor = Arc::new(Advisor::deciding(self.model.clone()));
         }
         survey.sales_sat =
-            look.channels.iter().map(|channel| (channel.id, self.earlier_sales_sat)).collect();
+            snapshot.channels.iter().map(|channel| (channel.id, self.earlier_sales_sat)).collect();
         survey.find_requests(&BTreeMap::new());
-        let needs = look
+        let needs = snapshot
             .channels
             .iter()
             .filter_map(|channel| Some((channel.id, survey.assess(channel).1?)));
         let needs: BTreeMap<u64, Need> = needs.collect();
-        // Without a route of its own, a member bids all that it may.
+        // Without a route of its own, a member bids its maximum price.
         let mut bidding = Bidding::default();
-        let offered = look.channels.iter().filter(|channel| !survey.only_takes_surplus(channel));
+        let offered =
+            snapshot.channels.iter().filter(|channel| !survey.only_takes_surplus(channel));
         offered.for_each(|channel| bidding.searched(channel.id, &[], NOW_S));
         let terms = GroupTerms {
-            public: look.channels.iter().map(|channel| channel.id).collect(),
+            public: snapshot.channels.iter().map(|channel| channel.id).collect(),
             has_partners: true,
             lend_band_ppm: 200_000,
             exposure_sat: u64::MAX,
@@ -224,17 +226,19 @@ impl TestNode {
         };
         let offers = bidding.offers(&survey, &terms, &needs);
         let verdict = |channel: &Channel| (channel.clone(), survey.assess(channel).0.verdict);
-        let channels: Vec<_> = look.channels.iter().map(verdict).collect();
+        let channels: Vec<_> = snapshot.channels.iter().map(verdict).collect();
         let decisions =
             Decisions { channels: &channels, proposals: &[], asks_ppm: BTreeMap::new() };
         let requests = survey.answer_requests(&decisions);
         let mut payments = BTreeMap::new();
-        for (to, target) in look.channels.iter().enumerate() {
+        for (to, target) in snapshot.channels.iter().enumerate() {
             let Some(need) = needs.get(&target.id).filter(|need| need.amount_sat >= STEP_SAT)
             else {
                 continue;
             };
-            for (from, source) in look.channels.iter().enumerate().filter(|(from, _)| *from != to) {
+            for (from, source) in
+                snapshot.channels.iter().enumerate().filter(|(from, _)| *from != to)
+            {
                 if let Some(cost_msat) = highest_own_price(&survey, need, source) {
                     payments.insert([from, to], cost_msat);
                 }
@@ -254,7 +258,7 @@ impl TestNode {
     }
 }
 
-/// Every move of the property has this size, so that balances recur.
+/// The amount of every rebalance in the property test; fixed, so that balances recur.
 const STEP_SAT: u64 = CAPACITY_SAT / 40;
 
 fn highest_own_price(survey: &Survey<'_>, need: &Need, source: &Channel) -> Option<u64> {
@@ -274,14 +278,14 @@ fn tiers(tiers: &Tiers) -> Vec<(u64, u32)> {
 }
 
 #[test]
-fn a_quiet_channel_asks_a_share_of_its_fee_rate_and_wants_no_free_cycle() {
+fn an_idle_channel_charges_a_share_of_its_fee_rate_and_requests_no_free_cycle() {
     let offer = TestNode::new(&[QUIET]).first_offer();
     assert_eq!(tiers(&offer.send), [(2_400_000, 300), (1_000_000, 300)]);
     assert!(offer.send.iter().all(|tier| !tier.wanted));
 }
 
 #[test]
-fn the_surplus_above_the_operators_target_is_free_and_wanted_gone() {
+fn the_surplus_above_the_operators_target_is_free_and_requests_a_cycle() {
     let mut node = TestNode::new(&[QUIET]);
     node.policy.enforce_target = true;
     let offer = node.first_offer();
@@ -319,7 +323,7 @@ fn a_young_channel_offers_a_tenth_and_nothing_past_its_target() {
 
 #[test]
 fn parallel_channels_do_not_sell_below_what_one_of_them_bids_or_paid() {
-    // Its demand exceeds the balance of the other channel.
+    // This channel's demand exceeds the balance of the parallel channel.
     let draining = TestChannel { local_sat: 0, outgoing: 60, ..QUIET };
     let mut node = TestNode::new(&[draining, TestChannel { local_sat: 2_500_000, ..QUIET }]);
     node.parallel = true;
@@ -388,7 +392,7 @@ fn a_bid_counts_on_no_more_than_customers_have_paid_and_will_pay() {
 }
 
 #[test]
-fn a_channel_asks_what_it_paid_until_the_horizon_has_passed() {
+fn a_channel_charges_its_rebalancing_cost_until_the_horizon_has_passed() {
     let mut node = TestNode::new(&[QUIET]);
     node.book.note_purchase(node.id(0), 1_000_000, 1_200_000, NOW_S - 7 * 86_400 - 1);
     assert_eq!(tiers(&node.first_offer().send)[0].1, 300);
@@ -401,10 +405,10 @@ fn inbound_capacity_that_has_a_price_is_not_given_away() {
     let empty = TestChannel { local_sat: 0, fee_ppm: 100, ..QUIET };
     let free_sat =
         |channel| TestNode::new(&[channel, QUIET, QUIET]).first_offer().receive.total_sat();
-    // Quiet inbound capacity is kept above the target, unless local balance is worth more there.
+    // Unused inbound capacity is kept above the target, unless local balance is worth more there.
     assert_eq!(free_sat(empty), 2_500_000);
     assert_eq!(free_sat(TestChannel { fee_ppm: 3_000, ..empty }), 3_500_000);
-    // Customers are expected to use 4,002,000 sat of it, and pay 500 ppm.
+    // Forwards are expected to use 4,002,000 sat of inbound capacity, and pay 500 ppm.
     assert_eq!(free_sat(TestChannel { incoming: 40, ..empty }) / 1_000, 998);
 }
 

@@ -1,4 +1,4 @@
-//! The property that the prices allow no paid loop.
+//! Property test: no sequence of rebalances returns to the same balances at a net cost.
 
 use super::*;
 use rand::{Rng, SeedableRng};

@@ -1,4 +1,4 @@
-//! The node's own payments and receipts protect liquidity, and pay for none.
+//! The node's own payments and receipts reserve liquidity, but never justify a paid rebalance.
 
 use super::*;
 use debal_fees_learn::traffic::{OwnPayment, OwnTally};

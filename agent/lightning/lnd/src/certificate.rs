@@ -1,21 +1,18 @@
-//! The pinned certificate: its exact bytes and its validity.
+//! The pinned certificates: their exact bytes and their validity.
 //!
 //! It reads the operator's own `tls.cert` only. It must never decide that a certificate is good
 //! because it parses: the node must show it, or one that it has signed; see `tls`.
 
-use crate::encoded;
 use crate::error::CertificateProblem;
+use crate::{Address, encoded, files};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use time::UtcDateTime;
 use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::pki_types::CertificateDer;
-use tokio_rustls::rustls::pki_types::pem::PemObject;
 
-/// Largest certificate file; LND's own has about 800 bytes.
-const MAX_BYTES: u64 = 64 << 10;
-/// Largest list of authorities; a system's own has some 250 KiB.
-const MAX_LIST_BYTES: u64 = 4 << 20;
+/// Largest certificate file; a system's list of authorities has some 250 KiB.
+const MAX_BYTES: u64 = 4 << 20;
 /// Where systems keep it.
 const AUTHORITIES: [&str; 4] = [
     "/etc/ssl/certs/ca-certificates.crt",
@@ -24,46 +21,65 @@ const AUTHORITIES: [&str; 4] = [
     "/etc/ssl/cert.pem",
 ];
 
-/// The certificate that a node must show, or that of the CA which has signed the node's.
-#[derive(Clone)]
-pub struct Certificate {
+pub(crate) const PUBLIC_CA_ADVICE: &str = "if a public CA has signed the node's certificate, use \
+                                           --public-certificate or lightning.public_certificate";
+
+/// One of the certificates that the operator has given.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Pin {
     pub(crate) der: CertificateDer<'static>,
     pub(crate) from_s: u64,
     pub(crate) until_s: u64,
+}
+
+/// The certificates that a node may show, or those of the CAs which have signed the node's.
+#[derive(Clone)]
+pub struct Certificate {
+    pub(crate) pins: Vec<Pin>,
     /// Whoever of these signed it, instead.
     pub(crate) authorities: Option<Arc<RootCertStore>>,
     /// The file it was read from.
     source: Option<PathBuf>,
+    /// Another gRPC address of its holder. It is kept here because `Config` cannot gain a field.
+    pub(crate) grpc_fallback: Option<Address>,
 }
 
 impl Certificate {
-    /// The first certificate of a PEM text, such as LND's `tls.cert`.
+    /// Accepts no node.
+    const EMPTY: Self =
+        Self { pins: Vec::new(), authorities: None, source: None, grpc_fallback: None };
+
+    /// The certificates of a PEM text, such as LND's `tls.cert`.
     ///
     /// # Errors
     /// [`CertificateProblem::Unreadable`].
     pub fn from_pem(pem: &[u8]) -> Result<Self, CertificateProblem> {
-        let der = CertificateDer::from_pem_slice(pem)
-            .map_err(|error| CertificateProblem::Unreadable(error.to_string()))?;
-        Self::from_der(der)
+        Self::from_list(split_pem(pem))
     }
 
-    /// A certificate in PEM or DER, either of which may be written in hex or base64.
+    /// Certificates in PEM or DER, either of which may be written in hex or base64.
     pub(crate) fn from_any(content: &[u8]) -> Result<Self, CertificateProblem> {
         let parse =
-            |bytes: &[u8]| Self::from_der(bytes.to_vec().into()).or_else(|_| Self::from_pem(bytes));
+            |bytes: &[u8]| Self::from_list(split_der(bytes)).or_else(|_| Self::from_pem(bytes));
         // PEM comes first, because its dashes and letters can pass for base64.
         parse(content).or_else(|problem| parse(&encoded::decode(content).ok_or(problem)?))
     }
 
+    /// Whether `path` is no file name, but a certificate as text.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_inline(path: &Path) -> bool {
+        path.to_str().is_some_and(encoded::is_certificate)
+    }
+
     /// A placeholder for a file that does not exist yet.
     pub(crate) fn unread(path: PathBuf) -> Self {
-        let der = CertificateDer::from(Vec::new());
-        Self { der, from_s: 0, until_s: u64::MAX, authorities: None, source: Some(path) }
+        Self { source: Some(path), ..Self::EMPTY }
     }
 
     /// The file of a placeholder.
     pub(crate) fn awaited_file(&self) -> Option<&Path> {
-        self.source.as_deref().filter(|_| self.der.is_empty())
+        self.source.as_deref().filter(|_| self.pins.is_empty())
     }
 
     /// Trusts the CAs of a PEM file as well. A file that cannot be read adds none.
@@ -76,12 +92,26 @@ impl Certificate {
         self
     }
 
-    fn from_der(der: CertificateDer<'static>) -> Result<Self, CertificateProblem> {
-        let validity = validity(&der);
-        let (from_s, until_s) = validity.ok_or_else(|| {
-            CertificateProblem::Unreadable("its validity period cannot be read".into())
-        })?;
-        Ok(Self { der, from_s, until_s, authorities: None, source: None })
+    fn from_list(certificates: Vec<Vec<u8>>) -> Result<Self, CertificateProblem> {
+        let pin = |der: Vec<u8>| {
+            let (from_s, until_s) = validity(&der)?;
+            Some(Pin { der: der.into(), from_s, until_s })
+        };
+        let pins: Vec<Pin> = certificates.into_iter().filter_map(pin).collect();
+        if pins.is_empty() {
+            return Err(CertificateProblem::Unreadable(
+                "it contains no complete certificate".into(),
+            ));
+        }
+
+        Ok(Self { pins, ..Self::EMPTY })
+    }
+
+    /// The pinned certificates as CAs.
+    pub(crate) fn roots(&self) -> RootCertStore {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(self.pins.iter().map(|pin| pin.der.clone()));
+        roots
     }
 
     /// No certificate of its own: the node shows one that a public authority signed for its name,
@@ -102,24 +132,21 @@ impl Certificate {
     /// # Errors
     /// [`CertificateProblem::Unreadable`] with the path and the reason.
     pub fn signed_by(authorities: &Path) -> Result<Self, CertificateProblem> {
-        let pem = bounded(authorities, MAX_LIST_BYTES)?;
-        let listed = CertificateDer::pem_slice_iter(&pem).filter_map(std::result::Result::ok);
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(listed);
+        let roots = Self::read(authorities)?.roots();
         if roots.is_empty() {
-            let why = format!("{}: it contains no CA certificate", authorities.display());
-            return Err(CertificateProblem::Unreadable(why));
+            return Err(unreadable(authorities, "it contains no CA certificate"));
         }
-        let (der, authorities) = (CertificateDer::from(Vec::new()), Some(Arc::new(roots)));
-        Ok(Self { der, from_s: 0, until_s: u64::MAX, authorities, source: None })
+
+        Ok(Self { authorities: Some(Arc::new(roots)), ..Self::EMPTY })
     }
 
-    /// Reads a file in PEM or DER, either of which may be written in hex or base64.
+    /// Reads a file in PEM or DER, either of which may be written in hex or base64. `path` may also
+    /// be that text itself.
     ///
     /// # Errors
     /// [`CertificateProblem::Unreadable`] with the path and the reason.
     pub fn read(path: &Path) -> Result<Self, CertificateProblem> {
-        let read = Self::from_any(&bounded(path, MAX_BYTES)?).map_err(|problem| match problem {
+        let read = Self::from_any(&content(path)?).map_err(|problem| match problem {
             CertificateProblem::Unreadable(reason) => unreadable(path, &reason),
             other => other,
         })?;
@@ -129,24 +156,13 @@ impl Certificate {
     /// What its file holds now, if that is another certificate.
     pub(crate) fn read_again(&self) -> Option<Self> {
         let fresh = Self::read(self.source.as_deref()?).ok()?;
-        (fresh.der != self.der).then_some(fresh)
+        (fresh.pins != self.pins).then_some(fresh)
     }
 
     /// When it ends, Unix seconds: a daemon can warn before that.
     #[must_use]
     pub fn valid_until_s(&self) -> u64 {
-        self.until_s
-    }
-
-    /// Whether `now_s` is within its validity.
-    pub(crate) fn check_time(&self, now_s: u64) -> Result<(), CertificateProblem> {
-        if now_s < self.from_s {
-            return Err(CertificateProblem::NotYetValid { from_s: self.from_s });
-        }
-        if now_s > self.until_s {
-            return Err(CertificateProblem::Expired { until_s: self.until_s });
-        }
-        Ok(())
+        self.pins.first().map_or(u64::MAX, |pin| pin.until_s)
     }
 }
 
@@ -155,14 +171,40 @@ fn unreadable(path: &Path, reason: &str) -> CertificateProblem {
     CertificateProblem::Unreadable(format!("{}: {reason}", encoded::redacted(&name)))
 }
 
-/// A file up to a bound.
-fn bounded(path: &Path, most: u64) -> Result<Vec<u8>, CertificateProblem> {
+/// The start of a file, or the text that was given in place of its name.
+fn content(path: &Path) -> Result<Vec<u8>, CertificateProblem> {
     use std::io::Read as _;
-    let failed = |error: std::io::Error| unreadable(path, &error.to_string());
-    let mut pem = Vec::new();
+    if Certificate::is_inline(path) {
+        return Ok(path.as_os_str().as_encoded_bytes().to_vec());
+    }
+
+    let failed = |error: std::io::Error| match error.kind() {
+        std::io::ErrorKind::NotFound => unreadable(path, &format!("{error}; {PUBLIC_CA_ADVICE}")),
+        _ => unreadable(path, &files::explain(path, &error)),
+    };
+    let mut content = Vec::new();
     let file = std::fs::File::open(path).map_err(failed)?;
-    file.take(most).read_to_end(&mut pem).map_err(failed)?;
-    Ok(pem)
+    file.take(MAX_BYTES).read_to_end(&mut content).map_err(failed)?;
+    Ok(content)
+}
+
+/// Lines do not matter, because in a variable their ends often become spaces or a literal `\n`.
+fn split_pem(pem: &[u8]) -> Vec<Vec<u8>> {
+    let text = String::from_utf8_lossy(pem).replace("\\n", "").replace("\\r", "");
+    let sections = text.split("-----BEGIN CERTIFICATE-----").skip(1);
+    let bodies = sections.filter_map(|section| section.split_once("-----END CERTIFICATE-----"));
+    bodies.filter_map(|(body, _)| encoded::decode(body.as_bytes())).collect()
+}
+
+/// Splits values that follow each other, by reading them as the content of a sequence.
+fn split_der(der: &[u8]) -> Vec<Vec<u8>> {
+    let sequence =
+        yasna::construct_der(|writer| writer.write_sequence(|items| items.next().write_der(der)));
+    fields(&sequence).unwrap_or_default()
+}
+
+fn fields(sequence: &[u8]) -> Option<Vec<Vec<u8>>> {
+    yasna::parse_der(sequence, |reader| reader.collect_sequence_of(|field| field.read_der())).ok()
 }
 
 /// The day of a Unix second, `2026-12-17`.
@@ -173,15 +215,13 @@ pub(crate) fn day(at_s: u64) -> String {
 
 impl std::fmt::Debug for Certificate {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Certificate(valid {} to {})", self.from_s, self.until_s)
+        let from_s = self.pins.first().map_or(0, |pin| pin.from_s);
+        write!(f, "Certificate(valid {from_s} to {})", self.valid_until_s())
     }
 }
 
 /// Start and end of an X.509 certificate's validity, Unix seconds. Its other fields are skipped.
 fn validity(certificate: &[u8]) -> Option<(u64, u64)> {
-    let fields = |der: &[u8]| {
-        yasna::parse_der(der, |reader| reader.collect_sequence_of(|field| field.read_der())).ok()
-    };
     let body = fields(fields(certificate)?.first()?)?;
     // An explicit version is optional; then come serial number, algorithm and issuer.
     let has_version = body.first()?.first() == Some(&0xa0);
@@ -226,9 +266,34 @@ mod tests {
             let made = rcgen::generate_simple_self_signed(["a".repeat(length)]).unwrap().cert;
             let pem = made.pem().into_bytes();
             for content in [hex::encode(&pem).into_bytes(), made.der().to_vec(), pem] {
-                assert_eq!(Certificate::from_any(&content).unwrap().der, *made.der());
+                assert_eq!(Certificate::from_any(&content).unwrap().pins[0].der, *made.der());
             }
         }
+    }
+
+    #[test]
+    fn a_chain_is_read_as_text_in_every_form_and_never_printed() {
+        use base64::prelude::{BASE64_STANDARD, Engine as _};
+        let chain = ["a", "b"]
+            .map(|name| rcgen::generate_simple_self_signed([name.to_owned()]).unwrap().cert);
+        let pem: String = chain.iter().map(rcgen::Certificate::pem).collect();
+        let der: Vec<u8> = chain.iter().flat_map(|made| made.der().to_vec()).collect();
+
+        for text in [
+            hex::encode(&der),
+            hex::encode_upper(&pem),
+            BASE64_STANDARD.encode(&der),
+            BASE64_STANDARD.encode(&pem),
+            pem.replace('\n', " "),
+            pem.replace('\n', "\\n"),
+            format!("subject=a\n{pem}"),
+        ] {
+            assert_eq!(Certificate::read(text.as_ref()).unwrap().pins.len(), 2, "{text}");
+
+            let error = Certificate::read(text[..300].as_ref()).unwrap_err().to_string();
+            assert!(error.ends_with("(not shown): it contains no complete certificate"), "{error}");
+        }
+        assert!(!Certificate::is_inline("3082/tls.cert".as_ref()));
     }
 
     #[test]
@@ -244,6 +309,7 @@ mod tests {
         #[test]
         fn no_bytes_panic(bytes: Vec<u8>, digits in "[0-9]{12,14}Z") {
             let _ = validity(&bytes);
+            let _ = Certificate::from_any(&bytes);
             for text in [&bytes, digits.as_bytes()] {
                 let _ = (time(UTC_TIME, text), time(GENERALIZED_TIME, text));
             }

@@ -74,6 +74,9 @@ impl Lnd {
             Dial::new(address, &certificate, protocol, limits.connect)
         };
         let grpc = grpc.map(|address| dial(&address, b"h2")).transpose()?;
+        let fallback = certificate.grpc_fallback.as_ref();
+        let fallback = fallback.map(|address| dial(address, b"h2")).transpose()?;
+        let grpc = grpc.map(|dial| dial.with_fallback(fallback));
         let rest = rest.map(|address| dial(&address, b"http/1.1")).transpose()?;
         let grpc = grpc.map(|dial| Grpc::new(dial, limits.answer).calling(list));
         let rest = rest.map(|dial| Rest::new(dial, limits.answer).calling(list));

@@ -9,6 +9,10 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+pub(crate) const NO_TLS_ADVICE: &str = "A connection without TLS would expose the macaroon, and is \
+                                        not supported; if lnd has no-rest-tls, use its gRPC \
+                                        address with --grpc or lightning.grpc";
+
 /// One of the node's two interfaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transport {
@@ -64,6 +68,10 @@ impl Address {
     /// [`Error::Invalid`] if it is neither a name nor an address, or asks for plain HTTP.
     pub fn parse(text: &str, default_port: u16) -> Result<Self, Error> {
         let shown = crate::redacted(text);
+        if text.trim().to_ascii_lowercase().starts_with("http://") {
+            return Err(Error::Invalid(format!("{shown:?} is plain HTTP. {NO_TLS_ADVICE}")));
+        }
+
         let invalid =
             || Error::Invalid(format!("{shown:?} is not an address; {}", address_advice(text)));
         let rest = text.trim().trim_end_matches('/');
@@ -89,6 +97,17 @@ impl Address {
         }
         Ok(Self { host: host.to_owned(), port })
     }
+
+    /// Whether both are spellings of one address.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_same(&self, other: &Self) -> bool {
+        let host = |address: &Self| match address.host.to_ascii_lowercase() {
+            host if host == "localhost" => "127.0.0.1".to_owned(),
+            host => host,
+        };
+        self.port == other.port && host(self) == host(other)
+    }
 }
 
 fn address_advice(text: &str) -> &'static str {
@@ -96,7 +115,7 @@ fn address_advice(text: &str) -> &'static str {
     let parts = location.trim().split_once('/');
     if parts.is_some_and(|(host, path)| !host.is_empty() && !path.is_empty()) {
         "expected host:port. REST below a path, as on BTCPay Server, is not supported; use lnd's \
-         gRPC address with --grpc or lightning.grpc"
+         own gRPC port with --grpc or lightning.grpc"
     } else {
         "expected host:port"
     }
@@ -159,6 +178,12 @@ impl Config {
         let limits = Limits::default();
         Self { grpc: None, rest: None, prefer, certificate, macaroon, limits }
     }
+
+    /// Sets a gRPC address for the case that no connection or handshake succeeds at `grpc`.
+    #[doc(hidden)]
+    pub fn set_grpc_fallback(&mut self, address: Option<Address>) {
+        self.certificate.grpc_fallback = address;
+    }
 }
 
 #[cfg(test)]
@@ -190,6 +215,7 @@ mod tests {
         ] {
             assert!(error(text).contains("--grpc") && !error(text).contains("02ff"), "{text}");
         }
-        assert!(!error("http://a:1/").contains("--grpc"));
+        assert!(!error("https://a:b/").contains("--grpc"));
+        assert!(error("HTTP://a:1/").contains("without TLS"));
     }
 }

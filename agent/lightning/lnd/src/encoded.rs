@@ -7,13 +7,21 @@ use zeroize::Zeroizing;
 
 /// The first bytes of every macaroon that lnd bakes, in hex and in base64.
 const MACAROON_STARTS: [&str; 3] = ["0201036c6e64", "0201036C6E64", "AgEDbG5k"];
+/// The first bytes of DER and of PEM, in hex and in base64.
+const CERTIFICATE_STARTS: [&str; 5] = ["3082", "MII", "2d2d2d2d2d", "2D2D2D2D2D", "LS0tLS"];
+/// No file name is longer, and no certificate is as short.
+const FILE_NAME_MAX: usize = 255;
 const LNDCONNECT: &str = "lndconnect://";
 const HIDDEN: &str = "(not shown)";
 
 /// An address or path as it may be printed: without the query of a URI, and without a macaroon
-/// that was given in its place.
+/// or certificate that was given in its place. PEM text may include a private key.
 #[must_use]
 pub fn redacted(text: &str) -> Cow<'_, str> {
+    if is_certificate(text) {
+        return Cow::Borrowed(HIDDEN);
+    }
+
     let query = text.find('?').filter(|_| text.contains('=')).map(|at| at + 1);
     let macaroons = MACAROON_STARTS.iter().filter_map(|start| text.find(start));
     match macaroons.chain(query).min().and_then(|at| text.get(..at)) {
@@ -24,6 +32,11 @@ pub fn redacted(text: &str) -> Cow<'_, str> {
 
 pub(crate) fn is_macaroon(text: &str) -> bool {
     MACAROON_STARTS.iter().any(|start| text.trim_start().starts_with(start))
+}
+
+pub(crate) fn is_certificate(text: &str) -> bool {
+    let is_encoded = CERTIFICATE_STARTS.iter().any(|start| text.trim_start().starts_with(start));
+    text.contains("-----BEGIN ") || (is_encoded && text.len() > FILE_NAME_MAX)
 }
 
 /// The bytes of a text in hex or in either alphabet of base64. Line breaks and padding are ignored.

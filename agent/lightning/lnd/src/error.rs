@@ -147,7 +147,8 @@ pub enum CertificateProblem {
     #[error(
         "it is not the pinned certificate, nor a valid one signed by it; if the node generated a \
          new one, copy its tls.cert again (with tlsencryptkey, a locked wallet shows another one \
-         until it is unlocked)"
+         until it is unlocked); behind a proxy, use the certificate of the proxy or its CA; {}",
+        crate::certificate::PUBLIC_CA_ADVICE
     )]
     Different,
     /// It was valid until this Unix second.
@@ -164,7 +165,8 @@ pub enum CertificateProblem {
     },
     /// It does not name the host that was dialled.
     #[error(
-        "it is not valid for {host}; add tlsextradomain or tlsextraip to the node's configuration"
+        "it is not valid for {host}; use a name that it lists, or add tlsextradomain or \
+         tlsextraip to the node's configuration"
     )]
     Name {
         /// The host.

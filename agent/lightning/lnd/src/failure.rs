@@ -56,6 +56,20 @@ impl Failure {
         Self::Answered { code, message: crate::convert::text(message, 400) }
     }
 
+    /// Combines the failures to connect to two addresses of one node.
+    pub(crate) fn at_both_addresses(self, second: Self) -> Self {
+        match (self, second) {
+            (_, refused @ Self::Certificate(_)) => refused,
+            (first, second) if first.reason().contains(&second.reason()) => first,
+            // The first address may be another node's, so its certificate is not the whole cause.
+            (Self::Certificate(problem), second) => Self::NotSent(format!(
+                "{}; the certificate at lnd's other address was refused: {problem}",
+                second.reason()
+            )),
+            (first, second) => Self::NotSent(format!("{}; {}", first.reason(), second.reason())),
+        }
+    }
+
     /// Whether the same request may be sent on the other transport.
     pub(crate) fn may_try_other(&self, kind: Kind) -> bool {
         match self {

@@ -198,7 +198,10 @@ fn checked(response: Response<Incoming>) -> Result<Response<Incoming>, Failure> 
         return Ok(response);
     }
     Err(match response.status().as_u16() {
-        404 => Failure::answered(code::UNIMPLEMENTED, "no gRPC service at this address"),
+        404 => Failure::answered(
+            code::UNIMPLEMENTED,
+            "no gRPC service at this address; a proxy may not forward it",
+        ),
         status => Failure::Lost(format!("not a gRPC response (HTTP status {status})")),
     })
 }

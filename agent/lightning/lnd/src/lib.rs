@@ -43,6 +43,8 @@
 pub mod bakery;
 mod body;
 mod certificate;
+#[doc(hidden)]
+pub mod choice;
 pub mod circular;
 mod client;
 pub mod coins;
@@ -51,6 +53,8 @@ mod convert;
 mod encoded;
 mod error;
 mod failure;
+#[doc(hidden)]
+pub mod files;
 mod graph;
 mod grpc;
 mod history;
@@ -68,6 +72,8 @@ pub mod records;
 mod rest;
 #[cfg(test)]
 mod samples;
+#[doc(hidden)]
+pub mod services;
 mod tls;
 mod types;
 mod version;

@@ -2,8 +2,8 @@
 //!
 //! Its bytes must never be printed, logged or put into an error; it has no `Debug` that shows them.
 
-use crate::encoded;
 use crate::error::{Error, Result};
+use crate::{encoded, files};
 use std::fmt::{self, Write as _};
 use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
@@ -105,7 +105,8 @@ impl Macaroon {
             let bytes = encoded::decode(name.as_bytes());
             return Self::from_bytes(bytes.ok_or_else(|| failed(&"invalid hex or base64"))?);
         }
-        let file = std::fs::File::open(path).map_err(|error| failed(&error))?;
+        let file =
+            std::fs::File::open(path).map_err(|error| failed(&files::explain(path, &error)))?;
         // Reserved at once: a growing vector would leave copies behind.
         let mut content = Zeroizing::new(Vec::with_capacity(MAX_BYTES as usize + 1));
         file.take(MAX_BYTES + 1).read_to_end(&mut content).map_err(|error| failed(&error))?;
@@ -133,10 +134,19 @@ impl Macaroon {
         let folder = lnd_directory.join("data/chain/bitcoin").join(network);
         let [ours, others @ ..] = NAMES;
         let own = [folder.join(ours), lnd_directory.join(ours), PathBuf::from(ours)];
-        let mut places = own.into_iter().chain(others.iter().map(|name| folder.join(name)));
-        places.find(|path| path.is_file()).ok_or_else(|| {
-            Error::Invalid(format!("no {} in {}", NAMES.join(", no "), folder.display()))
-        })
+        let of_network = others.map(|name| folder.join(name));
+        // As in BTCPay Server's volume, or in a folder of downloaded credentials.
+        let beside_certificate = others.map(|name| lnd_directory.join(name));
+        let mut places = own.iter().chain(&of_network).chain(&beside_certificate);
+        if let Some(path) = places.find(|path| path.is_file()) {
+            return Ok(path.clone());
+        }
+
+        let mut places = of_network.iter().chain(&beside_certificate);
+        Err(Error::Invalid(match places.find(|path| files::is_forbidden(path)) {
+            Some(path) => format!("cannot read lnd's macaroon: {}", files::permission_denied(path)),
+            None => format!("no {} in {}", NAMES.join(", no "), folder.display()),
+        }))
     }
 
     pub(crate) fn hex(&self) -> &str {

@@ -24,7 +24,7 @@ pub struct LndConfig {
     pub grpc: Option<String>,
     /// host:port of REST, or an lndconnect URI.
     pub rest: Option<String>,
-    /// The certificate, if it is not in the directory.
+    /// The certificate's file, if it is not in the directory, or the certificate as text.
     pub certificate: Option<PathBuf>,
     /// The node shows a certificate of a public authority instead.
     pub public_certificate: bool,
@@ -35,12 +35,13 @@ pub struct LndConfig {
 impl fmt::Debug for LndConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let macaroon = self.macaroon.as_ref().map(|path| path.to_string_lossy());
+        let certificate = self.certificate.as_ref().map(|path| path.to_string_lossy());
         f.debug_struct("LndConfig")
             .field("directory", &self.directory)
             .field("network", &self.network)
             .field("grpc", &self.grpc.as_deref().map(redacted))
             .field("rest", &self.rest.as_deref().map(redacted))
-            .field("certificate", &self.certificate)
+            .field("certificate", &certificate.as_deref().map(redacted))
             .field("public_certificate", &self.public_certificate)
             .field("macaroon", &macaroon.as_deref().map(redacted))
             .finish()
@@ -91,19 +92,40 @@ impl LndConfig {
         self.load(prefer, true)
     }
 
-    fn load(&self, prefer: Prefer, awaits_files: bool) -> Result<Config, PlaceError> {
-        let address = |text: &str, transport: Transport| {
-            let text = ConnectUri::parse(text).map_or(text, |uri| uri.address);
-            Address::parse(text, transport.default_port()).map_err(PlaceError::Address)
+    /// The address of one interface, if it is used.
+    #[doc(hidden)]
+    pub fn address(&self, transport: Transport) -> Result<Option<Address>, PlaceError> {
+        let text = match transport {
+            Transport::Grpc => self.grpc.clone().or_else(|| self.rest.is_none().then(default_grpc)),
+            Transport::Rest => self.rest.clone(),
         };
+        let Some(text) = text.as_deref() else { return Ok(None) };
+
+        let text = ConnectUri::parse(text).map_or(text, |uri| uri.address);
+        Address::parse(text, transport.default_port()).map(Some).map_err(PlaceError::Address)
+    }
+
+    /// The file from which the macaroon is read, if that succeeds.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn macaroon_file(&self) -> Option<PathBuf> {
+        self.load_macaroon(false).ok()?.file().map(PathBuf::from)
+    }
+
+    /// The first pinned certificate, without the rest of its chain, in hex.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn first_certificate(&self) -> Option<String> {
+        self.load_certificate(false).ok()?.pins.first().map(|pin| hex::encode(&pin.der))
+    }
+
+    fn load(&self, prefer: Prefer, awaits_files: bool) -> Result<Config, PlaceError> {
+        let grpc = self.address(Transport::Grpc)?;
+        let rest = self.address(Transport::Rest)?;
         let certificate = self.load_certificate(awaits_files)?;
-        let default_grpc = default_grpc();
-        let grpc = self.grpc.as_deref().or(self.rest.is_none().then_some(&default_grpc));
-        Ok(Config {
-            grpc: grpc.map(|text| address(text, Transport::Grpc)).transpose()?,
-            rest: self.rest.as_deref().map(|text| address(text, Transport::Rest)).transpose()?,
-            ..Config::new(certificate, self.load_macaroon(awaits_files)?, prefer)
-        })
+        let macaroon = self.load_macaroon(awaits_files)?;
+
+        Ok(Config { grpc, rest, ..Config::new(certificate, macaroon, prefer) })
     }
 
     fn uri(&self) -> Option<ConnectUri<'_>> {
@@ -139,7 +161,7 @@ impl LndConfig {
         }
         let path = self.certificate.clone();
         let path = path.unwrap_or_else(|| self.lnd_directory().join("tls.cert"));
-        if awaits_file && !path.exists() {
+        if awaits_file && !Certificate::is_inline(&path) && !path.exists() {
             return Ok(Certificate::unread(path));
         }
         Ok(Certificate::read(&path)?)
@@ -177,6 +199,7 @@ mod tests {
             LndConfig { directory, ..LndConfig::default() }.config(Prefer::Grpc).unwrap_err();
         let said = missing.see("--cert-path", "--macaroon-path");
         assert!(said.contains("tls.cert") && said.ends_with("see --cert-path"), "{said}");
+        assert!(said.contains("--public-certificate"), "{said}");
         assert_eq!(said.matches("tls.cert").count(), 1, "{said}");
     }
 }

@@ -24,10 +24,10 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::{
     AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, Error as TlsError,
-    RootCertStore, SignatureScheme,
+    SignatureScheme,
 };
 
-/// Accepts one certificate, and those that it has signed, as `lncli` does.
+/// Accepts the given certificates, and those that they have signed, as `lncli` does.
 #[derive(Debug)]
 struct Pinned {
     certificate: Certificate,
@@ -35,10 +35,9 @@ struct Pinned {
 }
 
 impl Pinned {
-    /// A verifier with the pinned certificate as its only CA.
+    /// A verifier with the pinned certificates as its only CAs.
     fn as_authority(&self) -> Option<Arc<WebPkiServerVerifier>> {
-        let mut roots = RootCertStore::empty();
-        roots.add(self.certificate.der.clone()).ok()?;
+        let roots = self.certificate.roots();
         let provider = Arc::clone(&self.provider);
         WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build().ok()
     }
@@ -53,7 +52,7 @@ impl ServerCertVerifier for Pinned {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, TlsError> {
-        if end_entity.as_ref() != self.certificate.der.as_ref() {
+        let Some(pin) = self.certificate.pins.iter().find(|pin| pin.der == *end_entity) else {
             let different = || TlsError::from(CertificateError::ApplicationVerificationFailure);
             let authority = self.as_authority().ok_or_else(different)?;
             let verified = authority.verify_server_cert(
@@ -63,18 +62,26 @@ impl ServerCertVerifier for Pinned {
                 ocsp_response,
                 now,
             );
-            // The name is checked last, so this error means that the CA did sign it.
             return verified.map_err(|error| match error {
-                TlsError::InvalidCertificate(CertificateError::NotValidForNameContext {
-                    ..
-                }) => error,
+                // Another copy of the certificate would not cure these.
+                TlsError::InvalidCertificate(
+                    CertificateError::NotValidForNameContext { .. }
+                    | CertificateError::ExpiredContext { .. }
+                    | CertificateError::NotValidYetContext { .. },
+                ) => error,
                 _ => different(),
             });
+        };
+
+        let not_before = UnixTime::since_unix_epoch(Duration::from_secs(pin.from_s));
+        let not_after = UnixTime::since_unix_epoch(Duration::from_secs(pin.until_s));
+        if now < not_before {
+            return Err(CertificateError::NotValidYetContext { time: now, not_before }.into());
         }
-        self.certificate.check_time(now.as_secs()).map_err(|problem| match problem {
-            CertificateProblem::NotYetValid { .. } => CertificateError::NotValidYet,
-            _ => CertificateError::Expired,
-        })?;
+        if now > not_after {
+            return Err(CertificateError::ExpiredContext { time: now, not_after }.into());
+        }
+
         verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
         Ok(ServerCertVerified::assertion())
     }
@@ -112,6 +119,8 @@ pub(crate) struct Dial {
     protocol: Vec<u8>,
     trusted: Mutex<(TlsConnector, Certificate)>,
     deadline: Duration,
+    /// Tried when no connection or handshake succeeds here, so before any macaroon is sent.
+    fallback: Option<Box<Self>>,
 }
 
 /// A connector that accepts one certificate, or the one that an authority signed for the host.
@@ -155,7 +164,11 @@ impl Dial {
         let connector = connector(certificate, protocol).map_err(invalid)?;
         let trusted = Mutex::new((connector, certificate.clone()));
         let protocol = protocol.to_vec();
-        Ok(Self { host, port: address.port, name, protocol, trusted, deadline })
+        Ok(Self { host, port: address.port, name, protocol, trusted, deadline, fallback: None })
+    }
+
+    pub(crate) fn with_fallback(self, fallback: Option<Self>) -> Self {
+        Self { fallback: fallback.map(Box::new), ..self }
     }
 
     fn trusted(&self) -> (TlsConnector, Certificate) {
@@ -186,6 +199,15 @@ impl Dial {
     /// A new connection, handshake done, within the deadline. A failure here means that no request
     /// was sent.
     pub(crate) async fn open(&self) -> Result<TlsStream<TcpStream>, Failure> {
+        match (self.open_own_address().await, &self.fallback) {
+            (Err(first), Some(fallback)) => {
+                fallback.open_own_address().await.map_err(|second| first.at_both_addresses(second))
+            }
+            (result, _) => result,
+        }
+    }
+
+    async fn open_own_address(&self) -> Result<TlsStream<TcpStream>, Failure> {
         match tokio::time::timeout(self.deadline, self.open_unhurried()).await {
             Ok(opened) => opened,
             Err(_) => Err(Failure::NotSent(format!(
@@ -206,7 +228,7 @@ impl Dial {
             *self.trusted.lock().unwrap_or_else(PoisonError::into_inner) =
                 (connector.clone(), certificate.clone());
         }
-        let refused = match self.connect(&connector, &certificate).await {
+        let refused = match self.connect(&connector).await {
             Err(Failure::Certificate(problem)) => problem,
             answer => return answer,
         };
@@ -216,17 +238,13 @@ impl Dial {
             return Err(Failure::Certificate(refused));
         };
         let connector = self::connector(&fresh, &self.protocol).map_err(Failure::NotSent)?;
-        let stream = self.connect(&connector, &fresh).await?;
+        let stream = self.connect(&connector).await?;
         tracing::info!(node = self.authority(), "the node has a new certificate");
         *self.trusted.lock().unwrap_or_else(PoisonError::into_inner) = (connector, fresh);
         Ok(stream)
     }
 
-    async fn connect(
-        &self,
-        connector: &TlsConnector,
-        certificate: &Certificate,
-    ) -> Result<TlsStream<TcpStream>, Failure> {
+    async fn connect(&self, connector: &TlsConnector) -> Result<TlsStream<TcpStream>, Failure> {
         let failed = |error: &std::io::Error| {
             Failure::NotSent(format!("cannot connect to {}: {error}", self.authority()))
         };
@@ -241,26 +259,37 @@ impl Dial {
                     let what = if self.protocol == b"h2" { "gRPC" } else { "REST" };
                     Failure::NotSent(self.speaks_no(what))
                 }
-                Some(tls) => Failure::Certificate(self.problem(tls, certificate)),
+                Some(TlsError::InvalidMessage(_)) => Failure::NotSent(format!(
+                    "{} does not speak TLS. {}",
+                    self.authority(),
+                    crate::config::NO_TLS_ADVICE
+                )),
+                Some(tls) => Failure::Certificate(self.problem(tls)),
                 None => failed(&error),
             }
         })
     }
 
     /// The certificate problem inside a failed handshake.
-    fn problem(&self, error: &TlsError, certificate: &Certificate) -> CertificateProblem {
+    fn problem(&self, error: &TlsError) -> CertificateProblem {
         let TlsError::InvalidCertificate(reason) = error else {
             return CertificateProblem::Handshake(error.to_string());
         };
-        let Certificate { from_s, until_s, .. } = *certificate;
         match reason {
             CertificateError::ApplicationVerificationFailure => CertificateProblem::Different,
-            CertificateError::NotValidYet => CertificateProblem::NotYetValid { from_s },
-            CertificateError::Expired => CertificateProblem::Expired { until_s },
+            CertificateError::NotValidYetContext { not_before, .. } => {
+                CertificateProblem::NotYetValid { from_s: not_before.as_secs() }
+            }
+            CertificateError::ExpiredContext { not_after, .. } => {
+                CertificateProblem::Expired { until_s: not_after.as_secs() }
+            }
             CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
                 CertificateProblem::Name { host: self.host.clone() }
             }
-            other => CertificateProblem::Handshake(format!("{other:?}")),
+            other => CertificateProblem::Handshake(format!(
+                "no public CA has signed it ({other:?}); name lnd's tls.cert or the private CA's \
+                 certificate with --cert-path or lightning.cert_path, without public_certificate"
+            )),
         }
     }
 }
@@ -283,16 +312,20 @@ mod tests {
         let (stranger, _) = authority();
         let params = CertificateParams::new(["node.example".to_owned()]).unwrap();
         let node = params.signed_by(&KeyPair::generate().unwrap(), &ours, &our_key).unwrap();
-        let accepts = |pinned: &rcgen::Certificate, host: &'static str| {
-            let certificate = Certificate::from_pem(pinned.pem().as_bytes()).unwrap();
+        let accepts = |pinned: &[&rcgen::Certificate], host: &'static str| {
+            let pem: String = pinned.iter().map(|pin| pin.pem()).collect();
+            let certificate = Certificate::from_pem(pem.as_bytes()).unwrap();
             #[allow(deprecated, reason = "ring stays; see decision 015")]
             let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
             let name = ServerName::try_from(host).unwrap();
             let verifier = Pinned { certificate, provider };
             verifier.verify_server_cert(node.der(), &[], &name, &[], UnixTime::now()).is_ok()
         };
-        assert!(accepts(&ours, "node.example"));
-        assert!(!accepts(&ours, "other.example"));
-        assert!(!accepts(&stranger, "node.example"));
+        assert!(accepts(&[&ours], "node.example"));
+        assert!(!accepts(&[&ours], "other.example"));
+        assert!(accepts(&[&stranger, &ours], "node.example"));
+        assert!(accepts(&[&stranger, &node], "node.example"));
+        assert!(!accepts(&[&stranger, &node], "other.example"));
+        assert!(!accepts(&[&stranger], "node.example"));
     }
 }

@@ -4,8 +4,14 @@ use crate::engine::Payer;
 use crate::engine::cln::ClnPayer;
 use crate::engine::lnd::LndPayer;
 use crate::failure::Failure;
+use crate::search::names::hex;
+use debal_access::candidate::Candidate;
+use debal_access::selection::Selection;
 use debal_lnd::Prefer;
+use debal_lnd::choice::{Purpose, choose};
 use debal_lnd::payments::Payments;
+use debal_lnd::services::{Availability, Service, ServiceProbe};
+use std::io::Write;
 
 pub use debal_access::Access;
 
@@ -27,4 +33,68 @@ pub fn node(access: &Access) -> Result<Box<dyn Payer>, Failure> {
         config.map_err(|error| Failure::invalid(error.see("--cert-path", "--macaroon-path")))?;
     let client = Payments::new(config).map_err(|error| Failure::invalid(error.to_string()))?;
     Ok(Box::new(LndPayer::new(client)))
+}
+
+/// The client of a command.
+pub(crate) struct Connection {
+    pub(crate) node: Box<dyn Payer>,
+    /// The options by which a suggested command reaches the same node.
+    pub(crate) access: Access,
+}
+
+/// Chooses among the candidates, and names the node on `err` if another may have been meant.
+pub(crate) async fn connect(
+    selection: &Selection,
+    purpose: Purpose,
+    err: &mut dyn Write,
+) -> Result<Connection, Failure> {
+    let mut access = selection.access.clone();
+    let mut chosen = None;
+    if !selection.candidates.is_empty() {
+        let candidate = choose(&selection.candidates, purpose).await;
+        let candidate = candidate.map_err(|error| Failure::failed("node", error.to_string()))?;
+        access.network.clone_from(&candidate.lnd.network);
+        access.grpc.clone_from(&candidate.lnd.grpc);
+        chosen = Some(candidate);
+    }
+
+    let node = node(&access)?;
+    if selection.has_alternative() {
+        let notice = notice(node.as_ref(), selection, chosen).await;
+        let _ = err.write_all(debal_text::wrapped(&notice, 2).as_bytes());
+    }
+    Ok(Connection { node, access })
+}
+
+async fn notice(node: &dyn Payer, selection: &Selection, candidate: Option<&Candidate>) -> String {
+    // If the node is down, the command's own first call reports that.
+    let info = node.info().await;
+    let name =
+        info.map(|info| format!(", {} ({}),", debal_text::visible(&info.name), hex(&info.key)));
+    let address = candidate.map_or_else(|| "its socket".to_owned(), Candidate::to_string);
+
+    let mut text =
+        format!("Using the node of {}{} at {address}.", selection.source, name.unwrap_or_default());
+    let others: Vec<String> = selection.passed_over.iter().map(ToString::to_string).collect();
+    if !others.is_empty() {
+        text += &format!(" Not used: {}.", others.join(", "));
+    }
+    text
+}
+
+/// A probe needs no hold invoice, so it can succeed at an address where no payment would.
+pub(crate) async fn hold_invoice_warning(access: &Access) -> Option<String> {
+    if access.cln_socket().is_some() {
+        return None;
+    }
+
+    let probe = ServiceProbe::new(access.lnd().config(Prefer::Grpc).ok()?).ok()?;
+    let Availability::Missing(error) = probe.check(Service::HoldInvoices).await else {
+        return None;
+    };
+    let text = format!(
+        "warning: no payment will succeed, because hold invoices cannot be reached: {error}. Use \
+         lnd's own gRPC port."
+    );
+    Some(debal_text::wrapped(&text, 2))
 }

@@ -3,7 +3,7 @@
 //! Exit codes: 0 full amount moved, 1 failed, 2 wrong usage, 3 invalid input, 4 part of it moved,
 //! 5 nothing moved.
 
-use crate::access::{Access, node};
+use crate::access::{Access, connect};
 use crate::engine::stop::Stop;
 use crate::failure::Failure;
 use crate::search::graph::Map;
@@ -15,8 +15,10 @@ use crate::search::session::{Budget, Try};
 use crate::search::targets::{Aim, Ask, LEAST_SAT};
 use crate::{moves, show};
 use clap::{CommandFactory, Parser};
+use debal_access::selection::{Inputs, Precedence, Selection, select};
 use debal_liquidity::Settings;
-use debal_text::amount;
+use debal_lnd::choice::Purpose;
+use debal_text::{Parsed, amount};
 use std::cell::RefCell;
 use std::io::Write;
 use std::path::PathBuf;
@@ -81,9 +83,10 @@ pub struct Args {
     (--data-dir DIR). --config FILE applies the channel settings of a debal.toml.\n\n\
     Exit codes: 0 full amount moved, 1 failed, 2 wrong usage, 3 invalid input, 4 part of it \
     moved, 5 nothing moved.")]
-struct CommandLine {
+#[doc(hidden)]
+pub struct CommandLine {
     #[command(flatten)]
-    args: Args,
+    pub args: Args,
     /// Minimum local balance of a source: a share such as 0.6, or an amount.
     #[arg(long, value_name = "LEVEL", value_parser = level, help_heading = "Further limits")]
     floor: Vec<Level>,
@@ -200,13 +203,26 @@ pub fn run_with(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> u8 {
-    let mut line = match debal_text::command::<CommandLine>("debal rebalance", words, out, err) {
-        Ok(line) => line,
+    let Parsed { args, matches } = match Parsed::new(command(), words, out, err) {
+        Ok(parsed) => parsed,
         Err(code) => return code,
     };
-    line.args.access.ignore_environment_if_named(words);
+
+    let inputs = Inputs::new(debal_access::options::given(&matches), None);
+    run_on(&args, &select(&inputs, Precedence::REBALANCE, || None), settings, out, err)
+}
+
+/// Runs a parsed command line on the selected node.
+#[doc(hidden)]
+pub fn run_on(
+    line: &CommandLine,
+    selection: &Selection,
+    settings: &Settings,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> u8 {
     let args = &line.args;
-    match work(args, line.options(settings), err) {
+    match work(args, selection, line.options(settings), err) {
         Ok(report) => {
             let text = if args.json {
                 format!("{}\n", serde_json::to_string(&report).unwrap_or_default())
@@ -285,9 +301,13 @@ fn ask(args: &Args) -> Result<Ask, Failure> {
     Ok(Ask { from, to, avoid: args.avoid.clone(), aim, max_ppm: args.max_ppm })
 }
 
-fn work(args: &Args, mut options: Options, err: &mut dyn Write) -> Result<Report, Failure> {
+fn work(
+    args: &Args,
+    selection: &Selection,
+    mut options: Options,
+    err: &mut dyn Write,
+) -> Result<Report, Failure> {
     let ask = ask(args)?;
-    let node = node(&args.access)?;
     let msat = |sat: Option<u64>| sat.map(|sat| sat.saturating_mul(1_000));
     let terms = Terms {
         budget: Budget { run_msat: msat(args.max_fee), day_msat: msat(args.max_fee_day) },
@@ -297,6 +317,10 @@ fn work(args: &Args, mut options: Options, err: &mut dyn Write) -> Result<Report
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::failed("failed", error.to_string()))?;
+
+    let purpose = if args.dry_run { Purpose::Other } else { Purpose::Pay };
+    let node = runtime.block_on(connect(selection, purpose, err))?.node;
+
     let err = RefCell::new(err);
     runtime.block_on(async {
         let info = node.info().await;

@@ -35,8 +35,6 @@ pub(crate) struct DaemonApi {
     pub(crate) door: Option<Door>,
     /// Sends notifications, if any service is configured.
     pub(crate) teller: watch::Receiver<Option<Teller>>,
-    /// The reason why the macaroon of `lightning.bake` is not baked yet.
-    pub(crate) baking_obstacle: watch::Receiver<Option<String>>,
     /// Becomes true when the operator requests a stop.
     pub(crate) stop: watch::Sender<bool>,
 }
@@ -108,12 +106,6 @@ impl DaemonApi {
         }
         status.pid = std::process::id();
         status.rss_bytes = common::rss_bytes();
-        // The missing macaroon is only a consequence.
-        if let Some(obstacle) = &*self.baking_obstacle.borrow()
-            && let Some(trouble) = &mut status.trouble
-        {
-            trouble.clone_from(obstacle);
-        }
         status
     }
 

@@ -2,7 +2,7 @@
 
 use super::{Failure, Shown, agent};
 use crate::config::{AgentConfig, LiquidityConfig};
-use crate::doctor::{Doctor, Finding, Severity};
+use crate::doctor::{Doctor, Finding, Probes, Severity};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -29,16 +29,17 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     let config = AgentConfig::load(sources.clone()).map_err(|e| Failure::invalid(e.to_string()))?;
     sources.swaps()?;
     let mut doctor = Doctor::new(&config, &LiquidityConfig::load(&sources)?).ok_or_else(|| {
-        Failure::invalid(
+        Failure::invalid(format!(
             "no Lightning node is configured; pass --config FILE, --set lightning.lnddir=DIR or \
-             --set lightning.cln_rpc=SOCKET",
-        )
+             --set lightning.cln_rpc=SOCKET{}",
+            super::locate::forbidden_note().unwrap_or_default()
+        ))
     })?;
     doctor.lnd_conf = args.lnd_conf;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime
         .map_err(|error| Failure::failed(format!("cannot start the async runtime: {error}")))?;
-    let findings = runtime.block_on(doctor.examine());
+    let findings = runtime.block_on(doctor.examine(Probes::All));
     let ok = findings.iter().all(|finding| finding.severity != Severity::Error);
     let text = findings.iter().map(row).collect();
     Ok(Shown { json: json!({ "ok": ok, "findings": findings }), text, code: u8::from(!ok) })

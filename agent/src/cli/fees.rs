@@ -1,118 +1,97 @@
 //! Points `debal fees` at the agent's node and history, unless its command line names others.
 
-use super::args::Target;
+use super::agent_node::{FoundAgent, data_dir_option, named_data_dir};
 use super::group::print_stderr;
-use super::{client, rebalance};
-use crate::api::Extension;
-use crate::config::{AgentConfig, Sources};
-use crate::daemon::configured_node;
-use crate::liquidity::manual::Grant;
 use crate::store::{CONFIG_NAME, DataDir};
-use std::path::{Path, PathBuf};
+use clap::{ArgMatches, CommandFactory};
+use debal_access::options;
+use debal_access::selection::{Inputs, Precedence, select};
+use debal_fees_cli::{Args, Command};
+use debal_text::Parsed;
+use std::io::Write;
+use std::path::Path;
 
 /// The history of `debal fees` without an agent.
 const OWN_HISTORY: &str = "debal-fees.db";
 
-/// The arguments of `debal fees` without `--data-dir`, and with the options that it stands for.
-pub(super) fn with_agent(mut words: Vec<String>) -> Vec<String> {
-    let named = rebalance::take(&mut words, "--data-dir").map(super::args::expand_home);
-    let has = |flag| rebalance::has(&words, &[flag]);
-    let names_node = debal_access::names_node(words.iter().map(String::as_str))
-        || (named.is_none() && debal_access::environment_names_node());
-    let names_history = has("--history") || std::env::var_os("DEBAL_FEES_HISTORY").is_some();
-    let needs_node = match subcommand(&words) {
-        Some("status" | "report" | "replay") => false,
-        Some("rollback" | "snapshot" | "test-channel") => true,
-        // These may be a cron job that has always run beside an agent, with its own settings.
-        Some("apply" | "daemon") if named.is_some() || has("--dry-run") => true,
-        _ => return words,
+/// Runs the arguments after `fees`.
+pub(super) fn run(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+    let mut parsed = match Parsed::new(Args::command().arg(data_dir_option()), words, out, err) {
+        Ok(parsed) => parsed,
+        Err(code) => return code,
     };
-    if named.is_none() && (names_node || names_history || Path::new(OWN_HISTORY).exists()) {
-        return words;
+
+    let mut inputs = Inputs::new(options::given(&parsed.matches), None);
+    let agent = applicable_agent(&parsed, &inputs);
+    let agent_of_node = agent.as_ref().filter(|_| !reads_only_history(&parsed.args.command));
+    inputs.agent = agent_of_node.map(|agent| agent.source);
+
+    let selection = select(&inputs, Precedence::FEES, || agent_of_node?.node());
+    // Not an error, because a script may name a directory only for its history.
+    if let Some(message) = agent_of_node.and_then(|agent| agent.replacement_by(selection.source)) {
+        warn(&format!("{message}. Using the default node."));
     }
-    let is_named = named.is_some();
-    let data_dir = named.or_else(super::args::data_dir_from_environment);
-    let target = Target { data_dir, ..Target::default() };
-    let Ok(directory) = client::directory_of(&target) else { return words };
-    let history = DataDir::new(&directory).fee_history();
-    let adds_history = !names_history && history.exists();
-    let has_network = has("--network");
-    if needs_node && !names_node {
-        let options = node_options(&target, &directory);
-        // Not an error, because a script may name a directory only for its history.
-        if options.is_none() && is_named {
-            warn(&format!("{}. Using the default node.", unknown_node(&directory)));
-        }
-        let options = options.into_iter().flatten();
-        words.extend(options.filter(|word| !(has_network && word.starts_with("--network="))));
+
+    if let Some(agent) = &agent {
+        use_history_of(agent, &mut parsed);
     }
-    if adds_history && subcommand(&words) == Some("rollback") && !names_rules(&words) {
-        if let Some(file) = configured_rules(&directory) {
-            words.push(format!("--config={}", file.display()));
-        } else if !rebalance::has(&words, &["--last-run", "--threshold"]) {
-            warn(&format!(
-                "cannot read fees.rules from {}, so the default threshold applies to every \
-                 channel. Pass your rule file with -c.",
-                directory.join(CONFIG_NAME).display()
-            ));
-        }
+    debal_fees_cli::run_on(parsed, &selection, out, err)
+}
+
+fn applicable_agent(parsed: &Parsed<Args>, inputs: &Inputs) -> Option<FoundAgent> {
+    let named = named_data_dir(&parsed.matches);
+    let is_standalone = !inputs.ranking(Precedence::FEES).is_empty()
+        || names_history(&parsed.matches)
+        || Path::new(OWN_HISTORY).exists();
+    if named.is_none() && is_standalone {
+        return None;
     }
-    words.extend(adds_history.then(|| format!("--history={}", history.display())));
-    words
+
+    let applies = match &parsed.args.command {
+        // These may be a cron job that has always run beside an agent, with its own settings.
+        Command::Apply { dry_run: false, .. } | Command::Daemon { .. } => named.is_some(),
+        Command::Apply { .. }
+        | Command::Rollback { .. }
+        | Command::Snapshot { .. }
+        | Command::TestChannel { .. } => true,
+        other => reads_only_history(other),
+    };
+    if applies { FoundAgent::find(named) } else { None }
+}
+
+const fn reads_only_history(command: &Command) -> bool {
+    matches!(command, Command::Status { .. } | Command::Report { .. } | Command::Replay { .. })
+}
+
+fn has_option(matches: &ArgMatches, id: &str) -> bool {
+    matches.subcommand().is_some_and(|(_, subcommand)| options::is_given(subcommand, id))
+}
+
+fn names_history(matches: &ArgMatches) -> bool {
+    has_option(matches, "history") || std::env::var_os("DEBAL_FEES_HISTORY").is_some()
+}
+
+/// A rollback of the agent's changes also follows the agent's rules.
+fn use_history_of(agent: &FoundAgent, parsed: &mut Parsed<Args>) {
+    let Parsed { args, matches } = parsed;
+    let history = DataDir::new(&agent.directory).fee_history();
+    match args.command.memory_mut() {
+        Some(memory) if !names_history(matches) && history.exists() => memory.history = history,
+        _ => return,
+    }
+
+    let Command::Rollback { last_run, .. } = args.command else { return };
+    let rules = &mut args.common.config;
+    *rules = rules.take().or_else(|| Some(agent.configuration()?.fees?.rules));
+    if rules.is_none() && !last_run && !has_option(matches, "threshold") {
+        warn(&format!(
+            "cannot read fees.rules from {}, so the default threshold applies to every channel. \
+             Pass your rule file with -c.",
+            agent.directory.join(CONFIG_NAME).display()
+        ));
+    }
 }
 
 fn warn(text: &str) {
     print_stderr(&debal_text::wrapped(&format!("warning: {text}"), 2));
-}
-
-/// The message for a data directory that has no [`node_options`].
-pub(super) fn unknown_node(directory: &Path) -> String {
-    format!(
-        "cannot find the node of the agent in {}; check that path, its permissions and its \
-         {CONFIG_NAME}",
-        directory.display()
-    )
-}
-
-fn subcommand(words: &[String]) -> Option<&str> {
-    let mut words = words.iter().map(String::as_str);
-    loop {
-        match words.next()? {
-            "-c" | "--config" => _ = words.next(),
-            option if option.starts_with('-') => {}
-            name => return Some(name),
-        }
-    }
-}
-
-fn names_rules(words: &[String]) -> bool {
-    words.iter().any(|word| {
-        let short_options = word.strip_prefix('-').unwrap_or_default();
-        word.starts_with("--config") || short_options.trim_start_matches('v').starts_with('c')
-    })
-}
-
-fn configuration(directory: &Path) -> Option<AgentConfig> {
-    let file = Some(directory.join(CONFIG_NAME));
-    let sources = Sources { file, environment: std::env::vars().collect(), flags: Vec::new() };
-    AgentConfig::load(sources).ok()
-}
-
-/// The agent's `fees.rules`.
-fn configured_rules(directory: &Path) -> Option<PathBuf> {
-    Some(configuration(directory)?.fees.as_ref()?.rules.clone())
-}
-
-/// The connection options of the running agent, or else of its configuration file.
-pub(super) fn node_options(target: &Target, directory: &Path) -> Option<Vec<String>> {
-    if let Some(options) = running_node_options(target) {
-        return Some(options);
-    }
-    configured_node(&configuration(directory)?).ok()?.options()
-}
-
-pub(super) fn running_node_options(target: &Target) -> Option<Vec<String>> {
-    let request = Extension::BeginRebalance { max_fee_msat: 0, dry_run: true };
-    let grant: Grant = serde_json::from_value(client::ask(target, &request).ok()?).ok()?;
-    Some(grant.options)
 }

@@ -72,7 +72,13 @@ fn lnd_settings(directory: &Path) -> Result<Vec<Setting>, Failure> {
     };
     let directory = std::path::absolute(debal_access::expand_home(directory));
     let directory = directory.map_err(|error| invalid(&error))?;
-    std::fs::read_dir(&directory).map_err(|error| invalid(&error))?;
+    std::fs::read_dir(&directory).map_err(|error| match error.kind() {
+        std::io::ErrorKind::PermissionDenied => invalid(&format!(
+            "{error}; give this user read access, or name a directory with copies of tls.cert, \
+             admin.macaroon and lnd.conf"
+        )),
+        _ => invalid(&error),
+    })?;
     let conf_file = lnd_conf::file_in(&directory);
     let conf_name = conf_file.file_name().unwrap_or_default().display();
     let in_conf = |error| invalid(&format!("{conf_name}: {error}"));
@@ -85,11 +91,19 @@ fn lnd_settings(directory: &Path) -> Result<Vec<Setting>, Failure> {
     let macaroon = conf.moved_admin_macaroon(&directory, network.unwrap_or("mainnet"));
     let has_default_layout = directory.join("data/chain/bitcoin").exists();
     let macaroon = macaroon.filter(|path| may_exist(path) || !has_default_layout);
+
+    let grpc = conf.grpc_address();
+    if grpc.is_none() && conf.text("rpclisten").is_some() {
+        return Err(invalid(
+            &"lnd listens only on a Unix socket; add rpclisten=localhost:10009 to lnd.conf",
+        ));
+    }
+
     let text = |path: &Path| path.display().to_string();
     let values = [
         ("lnddir", Some(text(&directory))),
         ("network", network.map(str::to_owned)),
-        ("grpc", grpc_address(&conf).map_err(|reason| invalid(&reason))?),
+        ("grpc", grpc),
         ("cert_path", cert.as_deref().map(text)),
         ("macaroon_path", macaroon.as_deref().map(text)),
     ];
@@ -100,37 +114,6 @@ fn lnd_settings(directory: &Path) -> Result<Vec<Setting>, Failure> {
 /// Also true if the user has no permission to look.
 fn may_exist(path: &Path) -> bool {
     path.try_exists().unwrap_or(true)
-}
-
-/// The best of lnd's gRPC listeners, or `None` for its default.
-pub(super) fn grpc_address(conf: &LndConf) -> Result<Option<String>, &'static str> {
-    let addresses = conf.list("rpclisten").filter_map(dial_address);
-    // lnd's certificate always names the loopback addresses.
-    let is_loopback = |address: &String| {
-        ["localhost", "127.0.0.1", "[::1]"].iter().any(|host| address.starts_with(host))
-    };
-    match addresses.min_by_key(|address| !is_loopback(address)) {
-        None if conf.text("rpclisten").is_some() => {
-            Err("lnd listens only on a Unix socket; add rpclisten=localhost:10009 to lnd.conf")
-        }
-        address => Ok(address),
-    }
-}
-
-/// The address at which a client reaches a TCP listener of lnd on this machine.
-fn dial_address(listen: &str) -> Option<String> {
-    let without_scheme = |scheme| listen.strip_prefix(scheme);
-    let listen =
-        ["tcp://", "tcp4://", "tcp6://"].into_iter().find_map(without_scheme).unwrap_or(listen);
-    if listen.parse::<u16>().is_ok() {
-        return Some(format!("localhost:{listen}"));
-    }
-    let any_host = ["0.0.0.0", "[::]"].iter().find_map(|host| listen.strip_prefix(host));
-    match any_host.or(listen.strip_prefix(':').filter(|port| !port.contains(':')).and(Some(listen)))
-    {
-        Some(port) => Some(format!("localhost{port}")),
-        None => (!listen.is_empty() && !listen.contains('/')).then(|| listen.to_owned()),
-    }
 }
 
 /// Sets keys of `[lightning]`, in place of the comments that show them.

@@ -35,6 +35,17 @@ fn system_dir() -> PathBuf {
     replacement.map_or_else(|| SYSTEM_DIR.into(), PathBuf::from)
 }
 
+/// The end of a message that no agent was found, if the package's is hidden from this user.
+pub(super) fn forbidden_note() -> Option<String> {
+    let directory = system_dir();
+    debal_lnd::files::is_forbidden(&directory.join(CONFIG_NAME)).then(|| {
+        format!(
+            ". Permission denied for {}; to use its agent, run as its user",
+            directory.display()
+        )
+    })
+}
+
 fn installed() -> [PathBuf; 2] {
     [system_dir(), debal_access::expand_home(HOME_DIR.as_ref())]
 }

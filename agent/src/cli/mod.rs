@@ -6,6 +6,7 @@
 
 mod advise;
 pub(crate) mod agent;
+mod agent_node;
 mod approvals;
 pub(crate) mod args;
 mod books;
@@ -146,7 +147,7 @@ pub fn run(args: impl Iterator<Item = OsString>) -> ExitCode {
     let args: Vec<OsString> = args.collect();
     if let Some(words) = rebalance_words(&args) {
         let json = words.iter().any(|word| word == "--json");
-        if let Some(result) = rebalance::run(words) {
+        if let Some(result) = rebalance::run(&words) {
             return result.unwrap_or_else(|failure| failure.report(json));
         }
     }
@@ -186,10 +187,6 @@ fn import(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     debal_import::run(words, out, err, &|key: &str| table::find(key).is_some())
 }
 
-fn fees(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    debal_fees_cli::run(&fees::with_agent(words.to_vec()), out, err)
-}
-
 fn own_line(run: Run, words: &[String]) -> ExitCode {
     run(words, &mut std::io::stdout(), &mut debal_text::stderr()).into()
 }
@@ -199,13 +196,12 @@ fn handed_on(command: &Command, json: bool) -> Option<ExitCode> {
     let json = json.then_some("--json");
     let (run, first, words): (Run, _, _) = match command {
         Command::Plan { words } => (debal_plan::run, json, words),
-        Command::Fees { words } => (fees, json, words),
+        Command::Fees { words } => (fees::run, json, words),
         Command::ChargeLnd { words } => (debal_fees_cli::run, Some("charge-lnd"), words),
         Command::Import { words } => (import, json, words),
         Command::Ring { words } => {
-            return Some(ring::run(
-                json.map(str::to_owned).into_iter().chain(words.clone()).collect(),
-            ));
+            let words = json.map(str::to_owned).into_iter().chain(words.clone());
+            return Some(ring::run(&Vec::from_iter(words)));
         }
         Command::Learn { words } => {
             let words = ["learn"].into_iter().chain(json).chain(words.iter().map(String::as_str));

@@ -1,41 +1,22 @@
-//! The node that options or `LND_*` variables name, and whether it is the installed agent's.
+//! Finds out whether the `LND_*` variables name the installed agent's node.
 
 use super::args::Target;
 use super::locate;
 use crate::config::NodeAccess;
 use crate::node::NodeClient;
 use crate::store::DataDir;
-use clap::{Args, FromArgMatches};
 use debal_access::Access;
-use debal_access::lnd_conf::find_macaroon;
+use debal_access::selection::{Inputs, Precedence, select};
+use debal_lnd::choice::{Purpose, choose};
 use debal_lnd::{Address, Place, Prefer, Transport};
 use std::path::PathBuf;
-
-pub(super) fn named_node(access: &Access) -> Option<NodeAccess> {
-    if let Some(socket) = access.cln_socket() {
-        return Some(NodeAccess::Cln { socket });
-    }
-    let mut place = access.names_lnd().then(|| access.lnd())?;
-    if access.macaroon_path.is_none() && access.lnddir.is_some() {
-        // It allows all that is read here, and nothing else.
-        let file = find_macaroon(&place, "readonly");
-        place.macaroon = file.filter(|file| std::fs::File::open(file).is_ok()).or(place.macaroon);
-    }
-    Some(NodeAccess::Lnd(place))
-}
-
-/// Connection options, with the `LND_*` variables for those that are missing.
-pub(super) fn parse_access(words: &[String]) -> Option<Access> {
-    let command = Access::augment_args(clap::Command::new("").no_binary_name(true));
-    Access::from_arg_matches(&command.try_get_matches_from(words).ok()?).ok()
-}
 
 /// The node of the `LND_*` variables, compared with that of the installed agent.
 ///
 /// Operators also export the variables for the agent's own node, and its budget and exclusions must
 /// then still apply.
 pub(super) enum VariableNode {
-    /// The variables change nothing: they name the agent's node, or something else precedes them.
+    /// The variables change nothing: they name the agent's node.
     Same,
     /// They name another node.
     Other,
@@ -56,11 +37,10 @@ pub(super) struct UnidentifiedNode {
 }
 
 impl VariableNode {
-    pub(super) async fn identify(access: &Access, target: &Target) -> Self {
-        let installed = locate::installed_data_dir(target);
-        let Some(directory) = installed.filter(|_| debal_access::environment_names_node()) else {
-            return Self::Same;
-        };
+    /// For inputs whose variables rank first.
+    pub(super) async fn identify(inputs: &Inputs, target: &Target) -> Self {
+        let Some(directory) = locate::installed_data_dir(target) else { return Self::Same };
+        let selection = select(inputs, Precedence::REPORT, || None);
 
         let file = locate::config_in(directory.clone());
         let configured = match file.and_then(|file| locate::node_in(&file)) {
@@ -69,28 +49,28 @@ impl VariableNode {
             Some(_) => return Self::Other,
             None => None,
         };
-        if configured.as_ref().is_some_and(|place| repeats(access, place)) {
+        if configured.as_ref().is_some_and(|place| repeats(&selection.access, place)) {
             return Self::Same;
         }
 
-        let named = match named_node(access) {
-            Some(NodeAccess::Lnd(place)) => place,
-            _ => access.lnd(),
-        };
         let agents_key = match (DataDir::new(&directory).fee_history_owner(), &configured) {
             (Some(key), _) => Ok(key),
             (None, Some(place)) => node_key(place.clone()).await,
             // The agent has never had a Lightning node.
             (None, None) => return Self::Other,
         };
-        let named_key = node_key(with_credentials(&named, configured.as_ref())).await;
+        let named_key = match choose(&selection.candidates, Purpose::Other).await {
+            Ok(named) => node_key(with_credentials(&named.lnd, configured.as_ref())).await,
+            Err(error) => Err(error.to_string()),
+        };
 
         match (named_key, agents_key) {
             (Ok(named_key), Ok(agents_key)) if named_key == agents_key => Self::Same,
             (Ok(_), Ok(_)) => Self::Other,
             (Err(cause), _) | (_, Err(cause)) => {
                 let is_likely_same = configured.is_some_and(|place| {
-                    certificate(&named).is_none_or(|own| Some(own) == certificate(&place))
+                    let named = selection.access.lnd().first_certificate();
+                    named.is_none() || named == place.first_certificate()
                 });
                 Self::Unidentified(UnidentifiedNode { directory, cause, is_likely_same })
             }
@@ -114,28 +94,18 @@ fn repeats(access: &Access, configured: &Place) -> bool {
 }
 
 fn is_same_address(one: &str, other: &str, transport: Transport) -> bool {
-    let parse = |text| {
-        let Address { host, port } = Address::parse(text, transport.default_port()).ok()?;
-        let host = host.to_ascii_lowercase();
-        Some(Address { host: if host == "localhost" { "127.0.0.1".into() } else { host }, port })
-    };
-    one == other || parse(one).is_some_and(|address| Some(address) == parse(other))
+    let parse = |text| Address::parse(text, transport.default_port()).ok();
+    one == other || parse(one).zip(parse(other)).is_some_and(|(one, other)| one.is_same(&other))
 }
 
-fn certificate(place: &Place) -> Option<Vec<u8>> {
-    let default_directory = || debal_access::expand_home("~/.lnd".as_ref());
-    let default_file =
-        || place.directory.clone().unwrap_or_else(default_directory).join("tls.cert");
-    std::fs::read(place.certificate.clone().unwrap_or_else(default_file)).ok()
-}
-
-/// Completes a bare address with the agent's credentials. Its certificate is pinned, so no other
-/// node receives its macaroon.
+/// Completes a bare address with the agent's credentials. Its certificate is pinned without the
+/// CAs of its chain, so no other node receives its macaroon.
 fn with_credentials(named: &Place, configured: Option<&Place>) -> Place {
     let is_bare = named.directory.is_none() && named.certificate.is_none();
     match configured {
         Some(own) if is_bare && !own.public_certificate && named.config(Prefer::Grpc).is_err() => {
-            Place { grpc: named.grpc.clone(), rest: named.rest.clone(), ..own.clone() }
+            let certificate = own.first_certificate().map(PathBuf::from);
+            Place { grpc: named.grpc.clone(), rest: named.rest.clone(), certificate, ..own.clone() }
         }
         _ => named.clone(),
     }

@@ -3,9 +3,9 @@
 //! The books are the agent's if there is one for that node, and otherwise in the state directory.
 
 use super::args::Target;
-use super::named_node::{VariableNode, named_node, parse_access};
+use super::named_node::VariableNode;
 use super::show::thousands;
-use super::{Failure, client, locate, paid};
+use super::{Failure, agent_node, client, locate, paid};
 use crate::books::update::{NewForwards, Update, Updated};
 use crate::books::{Books, Part};
 use crate::clock;
@@ -14,8 +14,11 @@ use crate::node::{Identity, NodeClient, RecordError, Records};
 use crate::store::reader::{HistoryReader, Selection};
 use crate::store::{DataDir, manual};
 use debal_access::Access;
+use debal_access::options::Options;
+use debal_access::selection::{Inputs, Precedence, Source, select};
 use debal_fees_history::FeeHistory;
 use debal_lnd::Prefer;
+use debal_lnd::choice::{Purpose, choose};
 use debal_rebalance::run::usual_state;
 use debal_store::history::MoveKind;
 use std::io::IsTerminal;
@@ -25,9 +28,9 @@ use std::path::{Path, PathBuf};
 #[derive(Clone, Copy)]
 pub(super) struct Location<'a> {
     target: &'a Target,
-    access: &'a Access,
+    options: &'a Access,
     state_dir: Option<&'a Path>,
-    /// Whether `access` takes precedence over an agent's node.
+    /// Whether options or variables take precedence over an agent's node.
     is_node_named: bool,
 }
 
@@ -50,9 +53,11 @@ pub(super) fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Res
 }
 
 pub(super) fn no_node() -> Failure {
-    Failure::failed(
-        "specify the node with --lnddir or --cln-rpc, or the agent's data directory with --data-dir",
-    )
+    Failure::failed(format!(
+        "specify the node with --lnddir or --cln-rpc, or the agent's data directory with \
+         --data-dir{}",
+        locate::forbidden_note().unwrap_or_default()
+    ))
 }
 
 /// Replaces the line of progress on a terminal. An empty text removes it.
@@ -62,17 +67,24 @@ pub(super) fn progress(text: &str) {
     }
 }
 
-/// The node of a running agent, which may have it from `--set`.
-fn running_node(target: &Target) -> Option<NodeAccess> {
-    let words = super::fees::running_node_options(target)?;
-    let mut access = parse_access(&words)?;
-    access.ignore_environment_if_named(&words);
-    named_node(&access)
+/// The node that these inputs name without an agent.
+async fn named_node(inputs: &Inputs) -> Result<NodeAccess, RecordError> {
+    let selection = select(inputs, Precedence::REPORT, || None);
+    if let Some(socket) = selection.access.cln_socket() {
+        return Ok(NodeAccess::Cln { socket });
+    }
+    if !selection.access.names_lnd() {
+        return Err(RecordError::Unsupported);
+    }
+
+    let chosen = choose(&selection.candidates, Purpose::Other).await;
+    let chosen = chosen.map_err(|error| RecordError::Config(error.to_string()))?;
+    Ok(NodeAccess::Lnd(chosen.lnd.clone()))
 }
 
 /// These commands only read, so the agent's books may stand in for a node that is probably its own.
-async fn variables_name_other_node(access: &Access, target: &Target) -> bool {
-    match VariableNode::identify(access, target).await {
+async fn variables_name_other_node(inputs: &Inputs, target: &Target) -> bool {
+    match VariableNode::identify(inputs, target).await {
         VariableNode::Same => false,
         VariableNode::Unidentified(node) if node.is_likely_same => {
             eprint!("{}", debal_text::wrapped(&format!("Note: {node}. Using that agent"), 2));
@@ -85,13 +97,20 @@ async fn variables_name_other_node(access: &Access, target: &Target) -> bool {
 impl<'a> Location<'a> {
     pub(super) async fn resolve(
         target: &'a Target,
-        access: &'a Access,
+        Options(options): &'a Options,
         state_dir: Option<&'a Path>,
     ) -> Self {
-        let mut location = Self { target, access, state_dir, is_node_named: false };
-        location.is_node_named = named_node(&location.flags()).is_some()
-            || variables_name_other_node(access, target).await;
-        location
+        let agent = client::directory_of(target).ok().map(|_| agent_node::source_of(target));
+        let inputs = Inputs::new(options.clone(), agent);
+        let is_node_named = match inputs.ranking(Precedence::REPORT).as_slice() {
+            [Source::Options, ..] => true,
+            [Source::Variables, Source::InstalledAgent] => {
+                variables_name_other_node(&inputs, target).await
+            }
+            _ => false,
+        };
+
+        Self { target, options, state_dir, is_node_named }
     }
 
     /// The configuration for a node. An installed agent's does not apply to another node.
@@ -112,22 +131,12 @@ impl<'a> Location<'a> {
         Sources { file, environment: std::env::vars().collect(), flags: Vec::new() }
     }
 
-    /// The options that the command line has set, rather than `LND_*` variables.
-    fn flags(self) -> Access {
-        let inherited = parse_access(&[]).unwrap_or_default();
-        let mut flags = self.access.clone();
-        flags.lnddir.take_if(|value| Some(&*value) == inherited.lnddir.as_ref());
-        flags.grpc.take_if(|value| Some(&*value) == inherited.grpc.as_ref());
-        flags.rest.take_if(|value| Some(&*value) == inherited.rest.as_ref());
-        flags.macaroon_path.take_if(|value| Some(&*value) == inherited.macaroon_path.as_ref());
-        flags
-    }
-
     /// The named node, or else the agent's, or else that of the environment.
-    fn node(self) -> Result<NodeClient, RecordError> {
+    async fn node(self) -> Result<NodeClient, RecordError> {
+        let inputs = Inputs::new(self.options.clone(), None);
         let directory = client::directory_of(self.target).ok().filter(|_| !self.is_node_named);
         let Some(directory) = directory.map(DataDir::new) else {
-            let access = named_node(self.access).ok_or(RecordError::Unsupported)?;
+            let access = named_node(&inputs).await?;
             if let NodeAccess::Lnd(place) = &access
                 && let Err(error) = place.config(Prefer::Grpc)
             {
@@ -146,15 +155,24 @@ impl<'a> Location<'a> {
             Some(_) => RecordError::Unnamed,
             None => RecordError::Unsupported,
         };
-        let mut access = configured.or_else(|| running_node(self.target)).ok_or_else(unnamed)?;
-        if let (NodeAccess::Lnd(place), Some(file)) = (&mut access, self.flags().macaroon_path) {
+        let mut access = match configured {
+            Some(access) => access,
+            None => {
+                let options = agent_node::running_node(self.target).ok_or_else(unnamed)?;
+                named_node(&Inputs { options, ..Inputs::default() }).await?
+            }
+        };
+
+        let inherited = inputs.variables.macaroon_path;
+        let macaroon = inputs.options.macaroon_path.filter(|file| Some(file) != inherited.as_ref());
+        if let (NodeAccess::Lnd(place), Some(file)) = (&mut access, macaroon) {
             place.macaroon = Some(debal_access::expand_home(&file));
         }
         Ok(NodeClient::new(access))
     }
 
     pub(super) async fn connect(self) -> Result<Connection, RecordError> {
-        let node = self.node()?;
+        let node = self.node().await?;
         let records = node.records()?;
         let identity = records.identity().await?;
         Ok(Connection { node, records, identity })

@@ -3,15 +3,19 @@
 //! Both cases run `debal_rebalance::cli`. Only an agent on the embedded ledger pays by itself.
 
 use super::args::Target;
-use super::named_node::{VariableNode, parse_access};
+use super::named_node::VariableNode;
 use super::node_books::block_on;
-use super::{Failure, client, locate};
+use super::{Failure, agent_node, client};
 use crate::api::Extension;
 use crate::config::{LiquidityConfig, Sources};
 use crate::init::CONFIG_NAME;
 use crate::liquidity::manual::Grant;
 use clap::{Args, Command};
+use debal_access::options;
+use debal_access::selection::{Inputs, Precedence, Selection, Source, select};
 use debal_liquidity::{Settings, thousands};
+use debal_rebalance::cli::CommandLine;
+use debal_text::Parsed;
 use std::io::Write as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
@@ -33,76 +37,70 @@ pub(super) fn command() -> Command {
     Target::augment_args(command).arg(ledger).about(about)
 }
 
-/// Removes `--name VALUE` or `--name=VALUE`, and returns the value.
-pub(super) fn take(words: &mut Vec<String>, name: &str) -> Option<String> {
-    let at = words.iter().position(|word| word.split('=').next() == Some(name))?;
-    if let Some((_, value)) = words[at].split_once('=') {
-        let value = value.to_owned();
-        words.remove(at);
-        return Some(value);
-    }
-    // Without a value it is left for the parser to refuse.
-    (at + 1 < words.len()).then(|| words.drain(at..at + 2).next_back()).flatten()
+/// The options on a Lightning node, without those of the embedded ledger.
+fn lightning_command() -> Command {
+    Target::augment_args(debal_rebalance::cli::command())
 }
 
-pub(super) fn has(words: &[String], names: &[&str]) -> bool {
-    words.iter().any(|word| names.contains(&word.split('=').next().unwrap_or(word)))
+fn parse<T: clap::FromArgMatches>(definition: Command, words: &[String]) -> Result<Parsed<T>, u8> {
+    // `DEBAL_DATA_DIR` does not apply to a node that the options name.
+    let definition = definition.mut_arg("data_dir", |arg| arg.env(None));
+    Parsed::new(definition, words, &mut std::io::stdout(), &mut debal_text::stderr())
 }
 
 /// Runs the arguments after `rebalance`; `None` if the agent has no Lightning node to run them on.
-pub(super) fn run(mut words: Vec<String>) -> Option<Result<ExitCode, Failure>> {
-    if has(&words, &["-h", "--help"]) {
+pub(super) fn run(words: &[String]) -> Option<Result<ExitCode, Failure>> {
+    if words.iter().any(|word| word == "-h" || word == "--help") {
         // A closed pipe is not an error.
         let _ = command().print_help();
         return Some(Ok(ExitCode::SUCCESS));
     }
-    let [data_dir, socket, config] = ["--data-dir", "--socket", "--config"]
-        .map(|name| take(&mut words, name).map(super::args::expand_home));
-    if debal_rebalance::cli::names_node(words.iter().map(String::as_str)) {
-        let file = config.or(data_dir.map(|directory| directory.join(CONFIG_NAME)));
-        return Some(settings(file).map(|settings| pay(&words, &settings).into()));
-    }
-    let data_dir = data_dir.or_else(super::args::data_dir_from_environment);
-    let target = Target { data_dir, socket, config };
-    match uses_variables(&target, &words) {
-        Ok(true) => return Some(Ok(pay(&words, &Settings::default()).into())),
-        Ok(false) => {}
-        Err(failure) => return Some(Err(failure)),
-    }
-    if !client::runs(&target).unwrap_or(false) {
-        let line = std::iter::once("debal rebalance").chain(words.iter().map(String::as_str));
-        if let Err(error) = command().try_get_matches_from(line) {
-            let _ = error.print();
-            return Some(Ok(ExitCode::from(2)));
-        }
-        let mut failure = client::ask(&target, &crate::api::Op::Status).err()?;
-        failure.message += ". Without an agent, specify the node with --lnddir or --cln-rpc";
-        return Some(Err(failure));
-    }
-    match through_agent(&target, words) {
+
+    // The node decides which options are required or valid, so this pass admits those of any.
+    let lenient = command().mut_arg("amount", |arg| arg.value_parser(debal_text::amount::sat));
+    let Parsed::<Target> { args: named, matches } = match parse(lenient, words) {
+        Ok(parsed) => parsed,
+        Err(code) => return Some(Ok(code.into())),
+    };
+
+    match run_on_node(words, named, options::given(&matches)) {
         Err(failure) if matches!(failure.kind.as_str(), "unsupported" | "bad_request") => None,
-        result => Some(result),
+        result => Some(result.map(ExitCode::from)),
     }
 }
 
-/// Whether the `LND_*` variables select the node, rather than an agent.
-fn uses_variables(target: &Target, words: &[String]) -> Result<bool, Failure> {
-    if !debal_access::environment_names_node() {
-        return Ok(false);
-    }
-    // An agent that is only down keeps its settings and budget, so there must be none at all.
-    if target.config.is_none() && client::socket_of(target).is_err() {
-        return Ok(true);
-    }
+fn run_on_node(
+    words: &[String],
+    named: Target,
+    options: debal_access::Access,
+) -> Result<u8, Failure> {
+    let data_dir = named.data_dir.clone().or_else(super::args::data_dir_from_environment);
+    let target = Target { data_dir, ..named.clone() };
+    // An agent that is only down keeps its settings and budget.
+    let has_agent = target.config.is_some() || client::socket_of(&target).is_ok();
+    let mut inputs = Inputs::new(options, has_agent.then(|| agent_node::source_of(&target)));
 
-    let Some(mut access) = parse_access(&[]) else {
-        // The command's own parser names the invalid variable.
-        return Ok(locate::installed_data_dir(target).is_some());
-    };
-    if let Some(network) = take(&mut words.to_vec(), "--network") {
-        access.network = network;
+    match inputs.ranking(Precedence::REBALANCE).as_slice() {
+        [Source::Variables, Source::InstalledAgent] if !is_other_node(&inputs, &target)? => {
+            inputs.variables = debal_access::Access::default();
+            through_agent(&target, &inputs, words)
+        }
+        [Source::Options | Source::Variables, ..] => {
+            let file = named.config.or(named.data_dir.map(|directory| directory.join(CONFIG_NAME)));
+            let settings = settings(file)?;
+            let selection = select(&inputs, Precedence::REBALANCE, || None);
+            Ok(match parse(lightning_command(), words) {
+                Ok(parsed) => pay(&parsed.args, &selection, &settings),
+                Err(code) => code,
+            })
+        }
+        _ => through_agent(&target, &inputs, words),
     }
-    match block_on(async { Ok(VariableNode::identify(&access, target).await) })? {
+}
+
+/// Whether the `LND_*` variables name another node than the installed agent's.
+fn is_other_node(inputs: &Inputs, target: &Target) -> Result<bool, Failure> {
+    match block_on(async { Ok(VariableNode::identify(inputs, target).await) })? {
         VariableNode::Same => Ok(false),
         VariableNode::Other => Ok(true),
         VariableNode::Unidentified(node) => Err(Failure::failed(format!(
@@ -118,41 +116,57 @@ fn settings(file: Option<PathBuf>) -> Result<Settings, Failure> {
     config.map(|config| config.settings).map_err(|error| Failure::invalid(error.to_string()))
 }
 
-fn pay(words: &[String], settings: &Settings) -> u8 {
-    let (mut out, mut err) = (std::io::stdout(), debal_text::stderr());
-    debal_rebalance::cli::run_with(words, settings, &mut out, &mut err)
+fn pay(line: &CommandLine, selection: &Selection, settings: &Settings) -> u8 {
+    let mut err = debal_text::stderr();
+    debal_rebalance::cli::run_on(line, selection, settings, &mut std::io::stdout(), &mut err)
 }
 
-fn through_agent(target: &Target, mut words: Vec<String>) -> Result<ExitCode, Failure> {
-    let max_fee = take(&mut words, "--max-fee").map(|text| debal_text::amount::sat(&text));
-    let max_fee =
-        max_fee.transpose().map_err(|error| Failure::usage(format!("--max-fee: {error}")))?;
-    let max_fee_msat = max_fee.map_or(u64::MAX, |sat| sat.saturating_mul(1_000));
-    let begin = |dry_run| {
-        let grant = client::ask(target, &Extension::BeginRebalance { max_fee_msat, dry_run })?;
-        serde_json::from_value::<Grant>(grant).map_err(|error| Failure::failed(error.to_string()))
+fn request_grant(target: &Target, max_fee_msat: u64, dry_run: bool) -> Result<Grant, Failure> {
+    let grant = client::ask(target, &Extension::BeginRebalance { max_fee_msat, dry_run })?;
+    serde_json::from_value(grant).map_err(|error| Failure::failed(error.to_string()))
+}
+
+fn through_agent(target: &Target, inputs: &Inputs, words: &[String]) -> Result<u8, Failure> {
+    let mut grant = request_grant(target, u64::MAX, true).map_err(|mut failure| {
+        if !client::runs(target).unwrap_or(false) {
+            failure.message += ". Without an agent, specify the node with --lnddir or --cln-rpc";
+        }
+        failure
+    })?;
+    let selection = select(inputs, Precedence::REBALANCE, || options::of_agent(&grant.options));
+    if !selection.source.is_agent() {
+        return Err(Failure::failed("cannot read the agent's connection options; restart it"));
+    }
+
+    let definition =
+        lightning_command().mut_arg("max_ppm", |arg| arg.required(false).default_value("0"));
+    let Parsed::<CommandLine> { args: mut line, matches } = match parse(definition, words) {
+        Ok(parsed) => parsed,
+        Err(code) => return Ok(code),
     };
-    let mut grant = begin(true)?;
-    if has(&words, &["--state-dir"]) {
+    if line.args.state_dir.is_some() {
         return Err(Failure::usage(
             "--state-dir requires a connection option; the agent uses its own state",
         ));
     }
-    if !has(&words, &["--dry-run"]) {
+
+    let max_fee_msat = line.args.max_fee.map_or(u64::MAX, |sat| sat.saturating_mul(1_000));
+    if !line.args.dry_run {
         // Files that root creates there would lock the agent out of its own payment journal.
         let owner = std::fs::metadata(&grant.state_dir).map(|metadata| metadata.uid());
         if owner.is_ok_and(|owner| owner != rustix::process::geteuid().as_raw()) {
             return Err(Failure::failed("run `debal rebalance` as the user who runs the agent"));
         }
-        grant = begin(false)?;
+        grant = request_grant(target, max_fee_msat, false)?;
     }
-    if !has(&words, &["--max-ppm", "--max-fee-ppm"]) {
-        words.push(format!("--max-ppm={}", grant.max_ppm));
+
+    if !options::is_given(&matches, "max_ppm") {
+        line.args.max_ppm = grant.max_ppm.into();
     }
-    words.push(format!("--max-fee={}", grant.max_fee_msat / 1_000));
-    words.push(format!("--state-dir={}", grant.state_dir.display()));
-    words.extend(grant.options);
-    let code = pay(&words, &grant.settings);
+    line.args.max_fee = Some(grant.max_fee_msat.min(max_fee_msat) / 1_000);
+    line.args.state_dir = Some(grant.state_dir);
+
+    let code = pay(&line, &selection, &grant.settings);
     if matches!(code, 4 | 5) && grant.max_fee_msat < max_fee_msat {
         let (sat, key) = (thousands(grant.max_fee_msat / 1_000), grant.limited_by);
         let _ = writeln!(debal_text::stderr(), "The agent's budget allowed {sat} sat ({key}).");
@@ -161,22 +175,12 @@ fn through_agent(target: &Target, mut words: Vec<String>) -> Result<ExitCode, Fa
         // If this fails, the agent frees the reservation when it finds the journal unlocked.
         let _ = client::ask(target, &Extension::FinishRebalance { reservation });
     }
-    Ok(code.into())
+    Ok(code)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn options_are_taken_in_both_spellings() {
-        let line = "--max-fee-day 9 --max-fee=5 --to bob --config a=b --socket";
-        let mut words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-        assert_eq!(take(&mut words, "--max-fee").as_deref(), Some("5"));
-        assert_eq!(take(&mut words, "--config").as_deref(), Some("a=b"));
-        assert_eq!(take(&mut words, "--socket"), None);
-        assert_eq!(words.join(" "), "--max-fee-day 9 --to bob --socket");
-    }
 
     #[test]
     fn help_lists_the_options_of_both_uses() {

@@ -1,8 +1,8 @@
 //! `debal ring` on the agent's node, and the set-up that `debal ring keep --write` saves.
 
+use super::agent_node::{FoundAgent, data_dir_option, named_data_dir};
 use super::args::Target;
 use super::group::{confirm, print_stderr};
-use super::rebalance::{has, take};
 use super::{Failure, Shown, agent, client, typed};
 use crate::api::Op;
 use crate::config::{
@@ -10,49 +10,53 @@ use crate::config::{
 };
 use crate::node::{MissingPermissions, NodeClient, Requirements};
 use crate::store::DataDir;
-use debal_access::lnd_conf::LndConf;
+use clap::CommandFactory;
+use debal_access::selection::{Inputs, Precedence, select};
 use debal_liquidity::status::Status;
 use debal_liquidity::{GoalScope, Mode, Thresholds, thousands};
 use debal_rebalance::ring::{self, ListedMember};
-use debal_text::wrapped;
+use debal_text::{Parsed, wrapped};
 use serde_json::json;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// The node of a command line without connection options, where no agent is meant.
-const DEFAULT_LND_DIR: &str = "~/.lnd";
-
 /// Runs the arguments after `ring`.
-pub(super) fn run(mut words: Vec<String>) -> ExitCode {
-    let data_dir = take(&mut words, "--data-dir").map(super::args::expand_home);
-    let is_json = has(&words, &["--json"]);
-    if has(&words, &["-h", "--help"]) {
-        return super::own_line(ring::run, &words);
-    }
-
-    let is_write = has(&words, &["--write"]);
-    if let Some(end) = end_of_options(&words) {
-        let options = match node_options(&words, data_dir.clone()) {
-            Ok(options) => options,
-            // The set-up uses a node only to suggest the key behind an alias.
-            Err(_) if is_write => Vec::new(),
-            Err(failure) => return failure.report(is_json),
-        };
-        words.splice(end..end, options);
-    }
-    if !is_write {
-        return super::own_line(ring::run, &words);
-    }
-
-    let members =
-        match ring::listed_members(&words, &mut std::io::stdout(), &mut debal_text::stderr()) {
-            Ok(members) => members,
+pub(super) fn run(words: &[String]) -> ExitCode {
+    let mut out = std::io::stdout();
+    let mut err = debal_text::stderr();
+    let definition = ring::Args::command().arg(data_dir_option());
+    let Parsed::<ring::Args> { args, matches } =
+        match Parsed::new(definition, words, &mut out, &mut err) {
+            Ok(parsed) => parsed,
             Err(code) => return code.into(),
         };
+
+    let data_dir = named_data_dir(&matches);
+    let agent = FoundAgent::find(data_dir.clone());
+    let options = debal_access::options::given(&matches);
+    let inputs = Inputs::new(options, agent.as_ref().map(|agent| agent.source));
+    let selection = select(&inputs, Precedence::RING, || agent.as_ref()?.node());
+    // Any other node may be another member of the ring, and would pay instead.
+    let refusal = agent.and_then(|agent| agent.replacement_by(selection.source));
+
+    let is_json = args.json;
+    if !args.writes_setup() {
+        return match refusal {
+            Some(message) => Failure::failed(message).report(is_json),
+            None => ring::run_on(args, &selection, &mut out, &mut err).into(),
+        };
+    }
+
+    // The set-up uses a node only to suggest the key behind an alias.
+    let selection = refusal.is_none().then_some(&selection);
+    let members = match ring::listed_members(&args, selection, &mut out, &mut err) {
+        Ok(members) => members,
+        Err(code) => return code.into(),
+    };
     let data_dir = data_dir.or_else(super::args::data_dir_from_environment);
-    match write_setup(&members, data_dir, has(&words, &["--yes", "-y"])) {
+    match write_setup(&members, data_dir, args.skips_confirmation()) {
         Ok(Shown { json, text, .. }) => {
             let text = if is_json { format!("{json}\n") } else { text };
             // A reader that went away (`| head`) is no failure.
@@ -61,54 +65,6 @@ pub(super) fn run(mut words: Vec<String>) -> ExitCode {
         }
         Err(failure) => failure.report(is_json),
     }
-}
-
-/// The position for further options; `None` if the command line has no command that takes them.
-fn end_of_options(words: &[String]) -> Option<usize> {
-    let command = words.iter().find(|word| !word.starts_with('-'))?;
-    let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
-    (command != "help").then_some(end)
-}
-
-/// The connection options that the command line leaves to the agent, or to `lnd.conf`.
-fn node_options(words: &[String], data_dir: Option<PathBuf>) -> Result<Vec<String>, Failure> {
-    let has_network = has(words, &["--network"]);
-    let mut options = Vec::new();
-    if let Some(directory) = take(&mut words.to_vec(), "--lnddir") {
-        let has_address = has(words, &["--grpc", "--lnd-grpc-host", "--rest", "--lnd-rest-url"]);
-        options = lnd_conf_options(&super::args::expand_home(directory), has_address);
-    } else if !debal_access::names_node(words.iter().map(String::as_str)) {
-        if let Some(directory) = data_dir {
-            // The default node may be another member of the ring, and would pay instead.
-            options = agent_options(Some(directory.clone()))
-                .ok_or_else(|| Failure::failed(super::fees::unknown_node(&directory)))?;
-        } else if !has_default_node() {
-            options = agent_options(super::args::data_dir_from_environment()).unwrap_or_default();
-        }
-    }
-
-    options.retain(|option| !(has_network && option.starts_with("--network=")));
-    Ok(options)
-}
-
-/// Such a node precedes the agent's: cron jobs have always used it, and its macaroon can pay.
-fn has_default_node() -> bool {
-    debal_access::environment_names_node()
-        || debal_access::expand_home(DEFAULT_LND_DIR.as_ref()).join("tls.cert").exists()
-}
-
-fn agent_options(data_dir: Option<PathBuf>) -> Option<Vec<String>> {
-    let target = Target { data_dir, ..Target::default() };
-    super::fees::node_options(&target, &client::directory_of(&target).ok()?)
-}
-
-fn lnd_conf_options(directory: &Path, has_address: bool) -> Vec<String> {
-    let Ok(conf) = LndConf::in_directory(directory) else { return Vec::new() };
-    let address = super::init::grpc_address(&conf).ok().flatten().filter(|_| !has_address);
-    let network = conf.network(directory).ok().flatten().filter(|network| *network != "mainnet");
-
-    let address = address.map(|address| format!("--grpc={address}"));
-    address.into_iter().chain(network.map(|network| format!("--network={network}"))).collect()
 }
 
 fn write_setup(
@@ -254,18 +210,4 @@ fn bake_if_needed(sources: &Sources, path: &Path) -> Result<Option<String>, Fail
             2,
         ),
     }))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn connection_options_follow_only_a_command_and_precede_a_double_dash() {
-        let end = |line: &str| end_of_options(&Vec::from_iter(line.split(' ').map(str::to_owned)));
-
-        assert_eq!(end("--json check ring.txt"), Some(3));
-        assert_eq!(end("check --no-probe -- ring.txt"), Some(2));
-        assert_eq!([end("help"), end("help check"), end("--json")], [None; 3]);
-    }
 }

@@ -114,7 +114,6 @@ impl Lone {
             door: self.door.get().cloned(),
             teller: watch::channel(self.teller.get().cloned()).1,
             admin: None,
-            baking_obstacle: watch::channel(None).1,
             stop: self.stop.clone(),
         }
     }

@@ -24,6 +24,11 @@ impl Baking {
         (!baking.is_restricted()).then_some(baking)
     }
 
+    /// Whether no macaroon has been baked yet.
+    pub(crate) fn is_pending(&self) -> bool {
+        matches!(self.file.try_exists(), Ok(false))
+    }
+
     /// Whether the source exists, and cannot bake.
     pub(crate) fn is_restricted(&self) -> bool {
         let config = self.admin_place().config(Prefer::Grpc).ok();

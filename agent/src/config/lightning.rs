@@ -4,7 +4,8 @@ use super::Baking;
 use super::raw::ConfigError;
 use super::reader::Reader;
 use debal_access::Access;
-use debal_lnd::{Macaroon, Place};
+use debal_access::selection::Selection;
+use debal_lnd::{Certificate, Macaroon, Place};
 use std::path::PathBuf;
 
 pub use crate::compat::config::LightningConfig;
@@ -52,14 +53,22 @@ pub(super) fn baking(read: &Reader) -> Option<Baking> {
 fn named_node(read: &Reader) -> Result<Option<NodeAccess>, ConfigError> {
     let text = |key| Some(read.text(key)).filter(|text| !text.is_empty());
     let path = |key| text(key).map(|_| read.path(key));
+    let credential = |key| {
+        let written = text(key).map(PathBuf::from);
+        let inline =
+            written.filter(|text| Macaroon::is_inline(text) || Certificate::is_inline(text));
+        inline.or_else(|| path(key))
+    };
+
     let mut access = Access::default();
-    (access.lnddir, access.network) = (path("lightning.lnddir"), read.text("lightning.network"));
+    access.lnddir = path("lightning.lnddir");
+    if read.is_set("lightning.network") {
+        access.network = read.text("lightning.network");
+    }
     (access.grpc, access.rest) = (text("lightning.grpc"), text("lightning.rest"));
-    access.cert_path = path("lightning.cert_path");
+    access.cert_path = credential("lightning.cert_path");
     access.public_certificate = read.switch("lightning.public_certificate");
-    let macaroon = text("lightning.macaroon_path").map(PathBuf::from);
-    let inline = macaroon.filter(|written| Macaroon::is_inline(written));
-    access.macaroon_path = inline.or_else(|| path("lightning.macaroon_path"));
+    access.macaroon_path = credential("lightning.macaroon_path");
     access.cln_rpc = path("lightning.cln_rpc");
     access.lightning_dir = path("lightning.lightning_dir");
     for key in ["lightning.cln_rpc", "lightning.lightning_dir"] {
@@ -72,7 +81,7 @@ fn named_node(read: &Reader) -> Result<Option<NodeAccess>, ConfigError> {
     if access.cln_rpc.is_some() && access.lightning_dir.is_some() {
         return Err(read.wrong("lightning.lightning_dir", "unset if lightning.cln_rpc is set"));
     }
-    let lnd = access.names_lnd().then(|| NodeAccess::Lnd(access.lnd()));
+    let lnd = access.names_lnd().then(|| NodeAccess::Lnd(lnd_place(&access)));
     let cln = access.cln_socket().map(|socket| NodeAccess::Cln { socket });
     let ldk = match (text("lightning.ldk"), path("lightning.ldk_token")) {
         (Some(address), Some(token)) => Some(NodeAccess::Ldk { address, token }),
@@ -88,4 +97,11 @@ fn named_node(read: &Reader) -> Result<Option<NodeAccess>, ConfigError> {
         return Err(read.wrong(key, expected));
     }
     Ok(node)
+}
+
+/// The agent cannot try networks, because it starts while lnd is down. It takes the first
+/// candidate's, and leaves the choice of an address to each connection.
+fn lnd_place(access: &Access) -> Place {
+    let first = Selection::of(access).candidates.into_iter().next();
+    Place { grpc: access.grpc.clone(), ..first.map(|first| first.lnd).unwrap_or_default() }
 }

@@ -127,7 +127,7 @@ impl Daemon {
         let earlier_events = store.history.recent_events();
         services.start_history(&store, liquidity.history_days());
         let (door, teller) = services.start_web(&config, &liquidity).await?;
-        let baking_obstacle = services.start_baking(&config, &liquidity);
+        services.start_baking(&config, &liquidity, &node);
         let metrics_listener = bind_metrics(&config).await?;
         let supervisor = services.supervisor.clone();
         let context = Context { node, store, feed, metrics: Arc::default(), supervisor };
@@ -151,7 +151,6 @@ impl Daemon {
             directory: config.data_dir.clone(),
             door,
             teller,
-            baking_obstacle,
             stop: watch::Sender::new(false),
         });
         let failure_handled = services.start_watchdog(&api, &context.metrics);

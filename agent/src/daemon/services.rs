@@ -7,7 +7,7 @@ use crate::error::StartError;
 use crate::events::Feed;
 use crate::liquidity::{Context, LiquidityManager, wait_for_queue};
 use crate::metrics::{self, Metrics};
-use crate::node::{Requirements, bake_when_ready};
+use crate::node::{NodeClient, Requirements};
 use crate::store::{DataDir, Store};
 use crate::supervisor::{Supervisor, Task};
 use crate::{books, task, web};
@@ -104,14 +104,13 @@ impl Services {
         &mut self,
         config: &AgentConfig,
         liquidity: &LiquidityConfig,
-    ) -> watch::Receiver<Option<String>> {
-        let (obstacle, receiver) = watch::channel(None);
+        node: &NodeClient,
+    ) {
         if let Some(baking) = liquidity.baking() {
             let needs = Requirements::of(config, liquidity);
             let needs = if liquidity.has_web_admin() { needs.with_dashboard() } else { needs };
-            self.spawn(Task::Baking, bake_when_ready(baking, needs, obstacle));
+            self.spawn(Task::Baking, node.start_baking(baking, needs));
         }
-        receiver
     }
 }
 

@@ -1,9 +1,9 @@
 //! The checks of an lnd node: version, sync, macaroon and `lnd.conf`.
 
-use super::{Check, Doctor, Finding, Severity};
+use super::{Check, Doctor, Finding, Probes, Severity, services};
 use crate::node::{self, Requirements, missing_lnd_methods};
 use debal_access::lnd_conf::{self, LndConf};
-use debal_lnd::{Error, Grant, Macaroon, Place, Prefer, Version};
+use debal_lnd::{CertificateProblem, Error, Grant, Macaroon, Place, PlaceError, Prefer, Version};
 use debal_settle::lnd::hold_expiry_delta;
 use debal_settle::permission::Task;
 use debal_text::TextError;
@@ -18,15 +18,19 @@ const FORCE_CLOSE_AFTER: u32 = 2;
 /// With more than this, the last leg of a cycle (60 blocks) leaves no time for a safe claim.
 const HOLD_DELTA_MAX: u32 = 40;
 
-pub(super) async fn examine(doctor: &Doctor, place: &Place) -> Vec<Finding> {
+pub(super) async fn examine(doctor: &Doctor, place: &Place, probes: Probes) -> Vec<Finding> {
+    // Before the first start, only the macaroon to bake from exists.
+    let baking = doctor.baking.as_ref().filter(|baking| baking.is_pending());
+    let place = &baking.map_or_else(|| place.clone(), |baking| baking.admin_place());
     let config = match place.config(Prefer::Grpc) {
-        Ok(config) => config,
-        Err(error) => {
-            let fix = "Set lightning.lnddir, or lightning.cert_path and lightning.macaroon_path";
-            return vec![Finding::unreachable(&error, fix)];
-        }
+        Ok(config) => node::with_candidate_addresses(config, place),
+        Err(error) => return vec![Finding::unreachable(&error, setting_fix(&error))],
     };
-    let permissions = permissions(&doctor.needs, &config.macaroon);
+
+    let permissions = match baking {
+        Some(_) => Finding::ok(Check::Permissions, "The agent bakes its macaroon when it starts"),
+        None => permissions(&doctor.needs, &config.macaroon),
+    };
     let info = match node::lnd_reader(config) {
         Ok(lnd) => lnd.get_info().await,
         Err(error) => Err(error),
@@ -34,17 +38,8 @@ pub(super) async fn examine(doctor: &Doctor, place: &Place) -> Vec<Finding> {
     let info = match info {
         Ok(info) => info,
         Err(error) => {
-            let fix = match error {
-                Error::Denied { .. } | Error::Refused { .. } => {
-                    "Set lightning.macaroon_path to a current macaroon of this node"
-                }
-                Error::Certificate(_) => "Set lightning.cert_path to lnd's tls.cert, or to its CA",
-                _ => {
-                    "Check that lnd is running and unlocked, and that lightning.grpc or \
-                     lightning.rest is its address"
-                }
-            };
-            return vec![Finding::unreachable(&error, fix), permissions];
+            let fix = connection_fix(&error).to_owned() + &network_note(place).unwrap_or_default();
+            return vec![Finding::unreachable(&error, &fix), permissions];
         }
     };
     let alias = debal_text::visible(&info.alias);
@@ -58,7 +53,56 @@ pub(super) async fn examine(doctor: &Doctor, place: &Place) -> Vec<Finding> {
     if doctor.needs.tasks().contains(&Task::Settle) {
         findings.extend(conf_file(doctor, place, info.version));
     }
+    findings.extend(services::examine(doctor, place, probes).await);
     findings
+}
+
+const fn setting_fix(error: &PlaceError) -> &'static str {
+    match error {
+        PlaceError::Address(_) => "Correct lightning.grpc or lightning.rest",
+        PlaceError::Certificate(_) => {
+            "Set lightning.lnddir to a directory that this user can read, or lightning.cert_path \
+             to a copy of tls.cert"
+        }
+        PlaceError::Macaroon(_) => {
+            "Set lightning.macaroon_path to a macaroon that this user can read; `debal \
+             permissions` prints the command that bakes one"
+        }
+    }
+}
+
+const fn connection_fix(error: &Error) -> &'static str {
+    match error {
+        Error::Denied { .. } | Error::Refused { .. } => {
+            "Set lightning.macaroon_path to a current macaroon of this node"
+        }
+        Error::Locked { .. } => "Run `lncli unlock`, or `lncli create` on a new node",
+        Error::Starting { .. } => "Wait until lnd has started",
+        Error::Unimplemented { .. } | Error::Protocol { .. } => {
+            "Set lightning.grpc to lnd's own gRPC port, or have the proxy forward lnrpc"
+        }
+        Error::Certificate(CertificateProblem::Name { .. }) => {
+            "Correct the host name in lightning.grpc or lightning.rest, or add it to lnd.conf as \
+             tlsextradomain or tlsextraip, with tlsautorefresh=true, and restart lnd"
+        }
+        Error::Certificate(CertificateProblem::Expired { .. }) => {
+            "Restart lnd, which renews its certificate, or renew that of the proxy"
+        }
+        Error::Certificate(CertificateProblem::NotYetValid { .. }) => "Correct the clock",
+        Error::Certificate(_) => {
+            "Set lightning.cert_path to lnd's tls.cert or, behind a proxy, to the certificate of \
+             the proxy or its CA"
+        }
+        _ => "Check that lnd is running, and that lightning.grpc or lightning.rest is its address",
+    }
+}
+
+/// A further remedy, if `lnd.conf` suggests another network than the one in use.
+fn network_note(place: &Place) -> Option<String> {
+    let directory = lnd_conf::directory_of(place)?;
+    let network = LndConf::in_directory(&directory).ok()?.network(&directory).ok()??;
+    (network != place.network)
+        .then(|| format!(". If the node is on {network}, set lightning.network to that"))
 }
 
 fn version(version: Version) -> Finding {
@@ -199,7 +243,14 @@ mod tests {
     fn doctor() -> Doctor {
         let node = NodeAccess::Lnd(Place::default());
         let needs = Requirements { legs: true, swaps: true, ..Requirements::default() };
-        Doctor { node, needs, directory: crate::store::DataDir::new(""), lnd_conf: None }
+        Doctor {
+            node,
+            needs,
+            baking: None,
+            reached: Default::default(),
+            directory: crate::store::DataDir::new(""),
+            lnd_conf: None,
+        }
     }
 
     fn grants(words: &str) -> Vec<Grant> {

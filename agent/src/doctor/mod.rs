@@ -5,8 +5,11 @@
 
 mod cln;
 mod lnd;
+mod services;
 
-use crate::config::{AgentConfig, LiquidityConfig, NodeAccess};
+pub(crate) use services::Probes;
+
+use crate::config::{AgentConfig, Baking, LiquidityConfig, NodeAccess};
 use crate::node::Requirements;
 use crate::store::DataDir;
 use debal_fees_history::FeeHistory;
@@ -35,6 +38,7 @@ pub(crate) enum Check {
     Version,
     Sync,
     Permissions,
+    Services,
     Settings,
 }
 
@@ -84,6 +88,8 @@ pub(crate) struct Doctor {
     node: NodeAccess,
     needs: Requirements,
     directory: DataDir,
+    baking: Option<Baking>,
+    reached: services::Reached,
     /// lnd's configuration file, if it is not in its usual place.
     pub(crate) lnd_conf: Option<PathBuf>,
 }
@@ -95,6 +101,8 @@ impl Doctor {
             node: config.lightning.as_ref()?.node.clone(),
             needs: Requirements::of(config, liquidity),
             directory: DataDir::new(&config.data_dir),
+            baking: liquidity.baking(),
+            reached: services::Reached::default(),
             lnd_conf: None,
         })
     }
@@ -116,9 +124,9 @@ impl Doctor {
         })
     }
 
-    pub(crate) async fn examine(&self) -> Vec<Finding> {
+    pub(crate) async fn examine(&self, probes: Probes) -> Vec<Finding> {
         match &self.node {
-            NodeAccess::Lnd(place) => lnd::examine(self, place).await,
+            NodeAccess::Lnd(place) => lnd::examine(self, place, probes).await,
             NodeAccess::Cln { socket } => cln::examine(self, socket).await,
             NodeAccess::Ldk { .. } => Vec::new(),
         }
@@ -126,10 +134,10 @@ impl Doctor {
 
     /// Logs any problems once the node responds.
     pub(crate) async fn log_findings(self) {
-        let mut findings = self.examine().await;
+        let mut findings = self.examine(Probes::None).await;
         while findings.iter().any(|it| it.check == Check::Connection && it.fix.is_some()) {
             tokio::time::sleep(RETRY_AFTER).await;
-            findings = self.examine().await;
+            findings = self.examine(Probes::None).await;
         }
         for Finding { severity, text, fix, .. } in findings {
             let fix = fix.unwrap_or_default();

@@ -154,6 +154,7 @@ impl Follower {
         let unusable = |reason: &dyn std::fmt::Display| {
             format!("The group of group.members cannot be formed: {reason}")
         };
+        settings.node.wait_for_baking().await;
         node::check_permissions(settings).map_err(|error| unusable(&error))?;
         let node = Node::connect(&settings.node).await.map_err(|error| unusable(&error))?;
         if node.peers.is_none() {

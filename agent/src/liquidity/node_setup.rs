@@ -2,7 +2,7 @@
 
 use super::Shared;
 use super::warnings::Topic;
-use crate::doctor::{Check, Finding, Severity};
+use crate::doctor::{Check, Finding, Probes, Severity};
 use std::time::{Duration, Instant};
 
 /// While there is an error, the node is checked after every round instead.
@@ -22,7 +22,7 @@ pub(super) async fn watch(shared: &Shared) {
             continue;
         }
 
-        let findings = doctor.clone().with_needs(needs).examine().await;
+        let findings = doctor.clone().with_needs(needs).examine(Probes::Required).await;
         let has_permission_alert = shared.missing_permissions().warnings().next().is_some();
         if let Some(errors) = errors(findings, has_permission_alert) {
             checked_tasks = needs.tasks();
@@ -41,7 +41,7 @@ fn errors(findings: Vec<Finding>, has_permission_alert: bool) -> Option<Vec<Stri
             Check::Connection => return None,
             Check::Sync => {}
             Check::Permissions if has_permission_alert => {}
-            Check::Permissions | Check::Version | Check::Settings => {
+            Check::Permissions | Check::Version | Check::Services | Check::Settings => {
                 errors.push(format!("{}. {}", finding.text, finding.fix.unwrap_or_default()));
             }
         }

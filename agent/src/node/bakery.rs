@@ -1,6 +1,7 @@
 //! Bakes the agent's own macaroon from lnd's admin macaroon.
 
-use super::{Requirements, lnd_config};
+use super::probe::lnd_fault;
+use super::{Cause, Fault, NodeClient, Requirements, lnd_config};
 use crate::config::{Baking, ConfigError};
 use debal_liquidity::Mode;
 use debal_lnd::records::{LIST_INVOICES, PENDING_CHANNELS};
@@ -21,6 +22,28 @@ pub(crate) enum BakeError {
     Node(#[from] debal_lnd::Error),
     #[error("cannot write {}: {source}", .path.display())]
     Write { path: PathBuf, source: std::io::Error },
+}
+
+impl From<BakeError> for Fault {
+    fn from(error: BakeError) -> Self {
+        match error {
+            BakeError::Node(error) => lnd_fault(error),
+            // lnd may not have written its files yet.
+            BakeError::Config(_) => Self { cause: Cause::Unreachable, text: error.to_string() },
+            BakeError::Write { .. } => Self { cause: Cause::Other, text: error.to_string() },
+        }
+    }
+}
+
+/// The progress of `lightning.bake` since the start.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) enum BakeState {
+    /// There is a macaroon to work with, perhaps of an earlier start.
+    #[default]
+    Ready,
+    FirstAttempt,
+    /// There is no macaroon yet, for this reason.
+    Blocked(Fault),
 }
 
 impl Requirements {
@@ -56,29 +79,76 @@ pub(crate) async fn bake(baking: &Baking, needs: &Requirements) -> Result<usize,
     Ok(methods.len())
 }
 
-/// Bakes once the node is up; until then `obstacle` has the reason. The agent's clients read the
-/// file when it appears or changes.
-pub(crate) async fn bake_when_ready(
-    baking: Baking,
-    needs: Requirements,
-    obstacle: watch::Sender<Option<String>>,
-) {
-    loop {
-        let baked = bake(&baking, &needs).await;
-        let reason = baked.as_ref().err().map(BakeError::to_string);
-        let is_new = obstacle.send_replace(reason.clone()) != reason;
-        match baked {
-            Ok(methods) => return tracing::info!(methods, "baked the agent's macaroon"),
-            Err(error) if is_new => tracing::warn!(%error, "cannot bake the agent's macaroon yet"),
-            Err(_) => {}
-        }
-        tokio::time::sleep(RETRY_AFTER).await;
+impl NodeClient {
+    /// The task that bakes once the node is up. The clients read the file when it changes.
+    pub(crate) fn start_baking(
+        &self,
+        baking: Baking,
+        needs: Requirements,
+    ) -> impl Future<Output = ()> + use<> {
+        // Set before the task runs, so that no other task can overtake it.
+        self.baking.send_replace(BakeState::FirstAttempt);
+        bake_when_ready(baking, needs, self.baking.clone())
     }
+
+    /// Waits for the first attempt to bake. Until then, a missing macaroon is no fault.
+    pub(crate) async fn wait_for_baking(&self) {
+        let _ = self.baking.subscribe().wait_for(|state| *state != BakeState::FirstAttempt).await;
+    }
+}
+
+async fn bake_when_ready(baking: Baking, needs: Requirements, state: watch::Sender<BakeState>) {
+    let mut logged = None;
+    let methods = loop {
+        let fault = match bake(&baking, &needs).await {
+            Ok(methods) => break methods,
+            Err(error) => Fault::from(error),
+        };
+        if logged.as_ref() != Some(&fault) {
+            tracing::warn!(error = %fault.text, "cannot bake the agent's macaroon yet");
+            logged = Some(fault.clone());
+        }
+
+        state.send_replace(if baking.is_pending() {
+            BakeState::Blocked(fault)
+        } else {
+            BakeState::Ready
+        });
+        tokio::time::sleep(RETRY_AFTER).await;
+    };
+
+    state.send_replace(BakeState::Ready);
+    tracing::info!(methods, "baked the agent's macaroon");
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_macaroon_that_is_not_baked_yet_is_no_fault_but_its_obstacle_is() {
+        use futures::FutureExt as _;
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("baked");
+        let place = debal_lnd::Place {
+            directory: Some(directory.path().into()),
+            grpc: Some("127.0.0.1:0".into()),
+            ..Default::default()
+        };
+        let own = debal_lnd::Place { macaroon: Some(file.clone()), ..place.clone() };
+        let node = NodeClient::new(crate::config::NodeAccess::Lnd(own));
+
+        let task = node.start_baking(Baking { place, file }, Requirements::default());
+        assert_eq!(node.probe().fault().await, None);
+        assert_eq!(node.wait_for_baking().now_or_never(), None);
+
+        tokio::select! {
+            () = task => panic!("there is no node"),
+            () = node.wait_for_baking() => {}
+        }
+        let text = node.probe().fault().await.unwrap().text;
+        assert!(text.contains("tls.cert") && !text.contains("baked"), "{text}");
+    }
 
     #[test]
     fn a_baked_macaroon_never_writes_on_chain_and_an_observers_cannot_pay() {

@@ -10,7 +10,7 @@ mod permissions;
 mod probe;
 mod records;
 
-pub(crate) use bakery::{bake, bake_when_ready};
+pub(crate) use bakery::bake;
 pub(crate) use marker::{Marker, MarkerError};
 pub(crate) use permissions::{MissingPermissions, Requirements, missing_lnd_methods};
 pub(crate) use probe::{Cause, Fault, Probe};
@@ -19,6 +19,7 @@ pub(crate) use records::{Identity, RecordError, Records};
 use crate::config::{ConfigError, NodeAccess};
 use debal_access::Access;
 use debal_access::lnd_conf::{self, LndConf};
+use debal_access::selection::Selection;
 use debal_cln::{Cln, Limits};
 use debal_fees_manager::{ClnNode, FeeNode, LndNode};
 use debal_htlc::HtlcNode;
@@ -26,7 +27,7 @@ use debal_keeper::graph::GraphCache;
 use debal_ldk_client::LdkNode;
 use debal_lnd::payments::Payments;
 use debal_lnd::payments::rebates::Rebates;
-use debal_lnd::{ClosedChannel, Config, Grant, Lnd, Place, PlaceError, Prefer};
+use debal_lnd::{ClosedChannel, Config, Grant, Lnd, Place, PlaceError, Prefer, Transport};
 use debal_rebalance::cln::ClnPayer;
 use debal_rebalance::engine::Payer;
 use debal_rebalance::lnd::LndPayer;
@@ -51,6 +52,7 @@ pub(crate) struct NodeClient {
     /// Whether the last probe failed.
     offline: Arc<AtomicBool>,
     payments_lock: Arc<tokio::sync::Mutex<()>>,
+    baking: tokio::sync::watch::Sender<bakery::BakeState>,
 }
 
 fn invalid(error: impl std::fmt::Display) -> ConfigError {
@@ -69,6 +71,7 @@ impl NodeClient {
             marker: Arc::default(),
             offline: Arc::default(),
             payments_lock: Arc::default(),
+            baking: tokio::sync::watch::Sender::default(),
         }
     }
 
@@ -205,7 +208,20 @@ fn invalid_place(error: &PlaceError) -> ConfigError {
 
 /// The configuration of a client that waits for lnd's files as it waits for lnd's port.
 fn client_config(place: &Place) -> Result<Config, ConfigError> {
-    place.config_awaiting_files(Prefer::Grpc).map_err(|error| invalid_place(&error))
+    let config =
+        place.config_awaiting_files(Prefer::Grpc).map_err(|error| invalid_place(&error))?;
+    Ok(with_candidate_addresses(config, place))
+}
+
+/// Lets each connection try both lnd's default address and that of `lnd.conf`, if none is set.
+pub(crate) fn with_candidate_addresses(mut config: Config, place: &Place) -> Config {
+    let candidates = Selection::of(&place.into()).candidates;
+    let mut addresses =
+        candidates.iter().filter_map(|candidate| candidate.lnd.address(Transport::Grpc).ok()?);
+
+    config.grpc = addresses.next();
+    config.set_grpc_fallback(addresses.next());
+    config
 }
 
 /// Certificate, macaroon and addresses; nothing is dialled.
@@ -213,7 +229,8 @@ fn client_config(place: &Place) -> Result<Config, ConfigError> {
 /// # Errors
 /// [`ConfigError`] names the key to change.
 pub fn lnd_config(place: &Place) -> Result<Config, ConfigError> {
-    place.config(Prefer::Grpc).map_err(|error| invalid_place(&error))
+    let config = place.config(Prefer::Grpc).map_err(|error| invalid_place(&error))?;
+    Ok(with_candidate_addresses(config, place))
 }
 
 /// Connects to lnd, ready to read and set fees.

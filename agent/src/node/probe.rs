@@ -1,5 +1,6 @@
 //! Finds out whether the node can be used, and if not, why.
 
+use super::bakery::BakeState;
 use super::{NodeClient, client_config, cln_reader, lnd_reader};
 use crate::config::NodeAccess;
 use std::sync::Arc;
@@ -36,6 +37,7 @@ pub(crate) struct Probe {
     /// `None` for a node of a test cluster.
     client: Option<Client>,
     offline: Arc<AtomicBool>,
+    baking: tokio::sync::watch::Receiver<BakeState>,
 }
 
 impl NodeClient {
@@ -48,18 +50,21 @@ impl NodeClient {
             NodeAccess::Cln { socket } => Some(Client::Cln(Box::new(cln_reader(socket)))),
             NodeAccess::Ldk { .. } => None,
         };
-        Probe { client, offline: Arc::clone(&self.offline) }
+        Probe { client, offline: Arc::clone(&self.offline), baking: self.baking.subscribe() }
     }
 }
 
 impl Probe {
     /// `None` if the node answers and is synced to the chain.
     pub(crate) async fn fault(&self) -> Option<Fault> {
-        let synced = match self.client.as_ref()? {
-            Client::Lnd(lnd) => {
+        let baking = self.baking.borrow().clone();
+        let synced = match (baking, self.client.as_ref()?) {
+            (BakeState::FirstAttempt, _) => return None,
+            (BakeState::Blocked(fault), _) => Err(fault),
+            (BakeState::Ready, Client::Lnd(lnd)) => {
                 lnd.get_info().await.map(|info| info.synced_to_chain).map_err(lnd_fault)
             }
-            Client::Cln(cln) => {
+            (BakeState::Ready, Client::Cln(cln)) => {
                 cln.get_info().await.map(|info| info.synced_to_chain).map_err(cln_fault)
             }
         };
@@ -75,7 +80,7 @@ impl Probe {
     }
 }
 
-fn lnd_fault(error: debal_lnd::Error) -> Fault {
+pub(super) fn lnd_fault(error: debal_lnd::Error) -> Fault {
     use debal_lnd::Error;
     let cause = match error {
         Error::Unavailable { .. } | Error::Starting { .. } => Cause::Unreachable,

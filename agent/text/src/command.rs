@@ -15,14 +15,40 @@ pub fn command<T: Parser>(
     err: &mut dyn Write,
 ) -> Result<T, u8> {
     let line = std::iter::once(program).chain(words.iter().map(String::as_str));
-    T::try_parse_from(line).map_err(|error| {
-        let text = error.render().to_string();
-        // Help is an answer, not an error; clap knows which is which.
-        let to: &mut dyn Write = if error.use_stderr() { err } else { out };
-        // If the text cannot be written, neither can a message about it.
-        drop(to.write_all(text.as_bytes()));
-        u8::try_from(error.exit_code()).unwrap_or(2)
-    })
+    T::try_parse_from(line).map_err(|error| print_usage(&error, out, err))
+}
+
+/// A parsed command line. Its matches have the source of each value, and any further arguments.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Parsed<T> {
+    pub args: T,
+    pub matches: clap::ArgMatches,
+}
+
+impl<T: clap::FromArgMatches> Parsed<T> {
+    /// As [`command`], by a definition that may extend that of `T`.
+    pub fn new(
+        definition: clap::Command,
+        words: &[String],
+        out: &mut dyn Write,
+        err: &mut dyn Write,
+    ) -> Result<Self, u8> {
+        let program = definition.get_name().to_owned();
+        let matches = definition.try_get_matches_from(std::iter::once(&program).chain(words));
+        let parsed =
+            matches.and_then(|matches| Ok(Self { args: T::from_arg_matches(&matches)?, matches }));
+        parsed.map_err(|error| print_usage(&error, out, err))
+    }
+}
+
+fn print_usage(error: &clap::Error, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+    let text = error.render().to_string();
+    // Help is an answer, not an error; clap knows which is which.
+    let to: &mut dyn Write = if error.use_stderr() { err } else { out };
+    // If the text cannot be written, neither can a message about it.
+    drop(to.write_all(text.as_bytes()));
+    u8::try_from(error.exit_code()).unwrap_or(2)
 }
 
 #[cfg(test)]

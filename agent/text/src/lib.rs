@@ -20,6 +20,9 @@ mod shown;
 mod table;
 
 #[cfg(feature = "commands")]
+#[doc(hidden)]
+pub use command::Parsed;
+#[cfg(feature = "commands")]
 pub use command::command;
 pub use decode::{bytes, decode, read};
 pub use json::{NotJson, json};

@@ -5,21 +5,26 @@
 use crate::Shown;
 use crate::args::{Access, Memory};
 use crate::failure::Failure;
+use debal_access::selection::Selection;
 use debal_breaker::Breaker;
 use debal_cln::Cln;
 use debal_fees_history::{FeeHistory, HistoryError};
 use debal_fees_manager::{ClnNode, FeeNode, LndNode, NodeError};
+use debal_lnd::choice::{Purpose, choose};
 use debal_lnd::{Lnd, Prefer};
 use fs4::FileExt;
 use serde_json::json;
 use std::fs::File;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Makes a client; nothing is dialled yet.
-fn client(access: &Access) -> Result<Lnd, Failure> {
+async fn client(access: &Access) -> Result<Lnd, Failure> {
+    let candidates = Selection::of(&access.node()).candidates;
+    let chosen = choose(&candidates, Purpose::Other).await;
+    let chosen = chosen.map_err(|error| Failure::of(1, "node", error.to_string()))?;
+
     let invalid = |text: String| Failure::invalid("invalid", text);
     let prefer = if access.prefer_rest { Prefer::Rest } else { Prefer::Grpc };
-    let config = access.node().lnd().config(prefer);
+    let config = chosen.lnd.config(prefer);
     let config = config.map_err(|error| invalid(error.see("--cert-path", "--macaroon-path")))?;
     Lnd::new(config).map_err(|error| invalid(error.to_string()))
 }
@@ -42,7 +47,7 @@ pub async fn connect_for(
         let node = ClnNode::connect(Cln::new(socket, debal_cln::Limits::default())).await;
         return Ok((Box::new(node.map_err(|error| failed(&error))?), String::new()));
     }
-    let client = client(access)?;
+    let client = client(access).await?;
     let excess = client.audit().map(|audit| audit.excess).unwrap_or_default();
     let warning = if excess.is_empty() {
         String::new()

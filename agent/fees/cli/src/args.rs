@@ -209,6 +209,31 @@ pub enum Command {
     },
 }
 
+impl Command {
+    pub(crate) const fn access_mut(&mut self) -> Option<&mut Access> {
+        match self {
+            Self::TestChannel { access, .. }
+            | Self::Apply { access, .. }
+            | Self::ChargeLnd { access, .. }
+            | Self::Snapshot { access, .. }
+            | Self::Rollback { access, .. }
+            | Self::Daemon { access, .. } => Some(access),
+            _ => None,
+        }
+    }
+
+    /// The history, if the command has one.
+    #[doc(hidden)]
+    pub fn memory_mut(&mut self) -> Option<&mut Memory> {
+        match self {
+            Self::Replay { memory, .. } | Self::Status { memory } | Self::Report { memory, .. } => {
+                Some(memory)
+            }
+            other => other.access_mut().map(|access| &mut access.memory),
+        }
+    }
+}
+
 /// The history of decisions, changes and forwards.
 #[derive(Debug, Clone, Group)]
 pub struct Memory {

@@ -53,6 +53,20 @@ impl Access {
         node.public_certificate = it.public_certificate;
         node
     }
+
+    pub(crate) fn set_node(&mut self, node: debal_access::Access) {
+        *self = NodeOptions { node, ..self.options() }.into();
+    }
+
+    fn options(&self) -> NodeOptions {
+        NodeOptions {
+            node: self.node(),
+            prefer_rest: self.prefer_rest,
+            circuitbreaker: self.circuitbreaker.clone(),
+            accept_positive_inbound: self.accept_positive_inbound,
+            memory: self.memory.clone(),
+        }
+    }
 }
 
 impl From<NodeOptions> for Access {
@@ -83,13 +97,7 @@ impl FromArgMatches for Access {
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
-        let mut options = NodeOptions {
-            node: self.node(),
-            prefer_rest: self.prefer_rest,
-            circuitbreaker: self.circuitbreaker.clone(),
-            accept_positive_inbound: self.accept_positive_inbound,
-            memory: self.memory.clone(),
-        };
+        let mut options = self.options();
         options.update_from_arg_matches(matches)?;
         *self = options.into();
         Ok(())

@@ -21,7 +21,9 @@ mod undo;
 mod vectors;
 
 use clap::CommandFactory;
-use clap::parser::ValueSource;
+use debal_access::options;
+use debal_access::selection::{Inputs, Precedence, Selection, select};
+use debal_text::Parsed;
 use std::io::Write;
 
 pub use args::{Access, Args, Command, Common, DialectName, Form, Given, Memory};
@@ -32,23 +34,34 @@ pub use live::{RuleFile, read_rule_file};
 /// Runs one command line (without the program's name and the word `fees`), prints to `out` what it
 /// answers and to `err` what went wrong, and returns the exit code.
 pub fn run(args: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    match debal_text::command::<Args>("debal fees", args, out, err) {
-        Ok(mut parsed) => {
-            if states_threshold(args) {
-                // `run_command` cannot tell the default from the same value as an option.
-                parsed.common.config = None;
-            }
-            run_command(&parsed.command, &parsed.common, out, err)
-        }
-        Err(code) => code,
-    }
+    let parsed = match Parsed::new(Args::command(), args, out, err) {
+        Ok(parsed) => parsed,
+        Err(code) => return code,
+    };
+
+    let inputs = Inputs::new(options::given(&parsed.matches), None);
+    run_on(parsed, &select(&inputs, Precedence::FEES, || None), out, err)
 }
 
-/// Whether a command line is `rollback` with the option `--threshold`.
-fn states_threshold(args: &[String]) -> bool {
-    let matches = Args::command().no_binary_name(true).try_get_matches_from(args).ok();
-    let rollback = matches.as_ref().and_then(|matches| matches.subcommand_matches("rollback"));
-    rollback.and_then(|matches| matches.value_source("threshold")) == Some(ValueSource::CommandLine)
+/// Runs a parsed command line on the selected node.
+#[doc(hidden)]
+pub fn run_on(
+    parsed: Parsed<Args>,
+    selection: &Selection,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> u8 {
+    let Parsed { mut args, matches } = parsed;
+    if let Some(access) = args.command.access_mut() {
+        access.set_node(selection.access.clone());
+    }
+
+    // `run_command` cannot tell the default from the same value as an option.
+    let rollback = matches.subcommand_matches("rollback");
+    if rollback.is_some_and(|rollback| options::is_given(rollback, "threshold")) {
+        args.common.config = None;
+    }
+    run_command(&args.command, &args.common, out, err)
 }
 
 /// Runs one command; for a program that has its own command line around it.

@@ -1,15 +1,25 @@
 //! The options that name a Lightning node.
 //!
 //! `debal fees`, `charge-lnd`, `rebalance` and `ring` parse them from the command line, and the
-//! agent reads them from its `[lightning]` table. Nothing here connects to a node.
+//! agent reads them from its `[lightning]` table. `selection::select` decides between them.
+//! Nothing here connects to a node.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 #[doc(hidden)]
+pub mod candidate;
+mod compat;
+#[doc(hidden)]
 pub mod lnd_conf;
+#[doc(hidden)]
+pub mod options;
+#[doc(hidden)]
+pub mod selection;
+
+pub use compat::names_node;
 
 use clap::{Args, Command};
-use debal_lnd::{LndConfig, Macaroon, redacted};
+use debal_lnd::{Certificate, LndConfig, Macaroon, redacted};
 use std::path::{Path, PathBuf};
 
 const DEFAULT_NETWORK: &str = "mainnet";
@@ -20,28 +30,31 @@ const DEFAULT_NETWORK: &str = "mainnet";
 #[non_exhaustive]
 pub struct Access {
     /// lnd's directory, with its certificate and macaroon.
-    #[arg(long, alias = "lnd-dir", value_name = "DIR", env = "LND_DIR")]
+    #[arg(long, alias = "lnd-dir", value_name = "DIR")]
+    #[arg(env = unless_empty("LND_DIR"))]
     pub lnddir: Option<PathBuf>,
-    /// The bitcoin network, which selects the default macaroon or socket.
+    /// The bitcoin network, which selects the default macaroon or socket; lnd.conf may select
+    /// another default.
     #[arg(long, default_value = DEFAULT_NETWORK)]
     pub network: String,
     /// lnd's gRPC address, or an lndconnect URI.
-    #[arg(long, alias = "lnd-grpc-host", value_name = "HOST:PORT", env = "LND_GRPC_HOST")]
-    #[arg(hide_env_values = true)]
+    #[arg(long, alias = "lnd-grpc-host", value_name = "HOST:PORT")]
+    #[arg(env = unless_empty("LND_GRPC_HOST"), hide_env_values = true)]
     pub grpc: Option<String>,
     /// lnd's REST address; a fallback if --grpc is given too.
-    #[arg(long, alias = "lnd-rest-url", value_name = "HOST:PORT", env = "LND_REST_URL")]
-    #[arg(hide_env_values = true)]
+    #[arg(long, alias = "lnd-rest-url", value_name = "HOST:PORT")]
+    #[arg(env = unless_empty("LND_REST_URL"), hide_env_values = true)]
     pub rest: Option<String>,
     /// lnd's TLS certificate, or that of the CA which signed it.
-    #[arg(long, visible_alias = "tlscert", value_name = "FILE", env = "LND_CERT_PATH")]
+    #[arg(long, visible_alias = "tlscert", value_name = "FILE")]
+    #[arg(env = unless_empty("LND_CERT_PATH"), hide_env_values = true)]
     pub cert_path: Option<PathBuf>,
     /// Verify lnd's certificate with the system's CAs, as for `letsencryptdomain` or a proxy.
     #[arg(long)]
     pub public_certificate: bool,
     /// The macaroon; `debal permissions` prints how to bake a minimal one.
-    #[arg(long, visible_alias = "macaroon", value_name = "FILE", env = "LND_MACAROON_PATH")]
-    #[arg(hide_env_values = true)]
+    #[arg(long, visible_alias = "macaroon", value_name = "FILE")]
+    #[arg(env = unless_empty("LND_MACAROON_PATH"), hide_env_values = true)]
     pub macaroon_path: Option<PathBuf>,
     /// Path to Core Lightning's RPC socket (lightning-rpc), to use it instead of lnd.
     #[arg(long, value_name = "SOCKET")]
@@ -70,48 +83,18 @@ fn definition() -> Command {
     Access::augment_args(Command::new("access"))
 }
 
-/// The fields that a command line sets, in any spelling.
-fn given<'a>(words: impl Iterator<Item = &'a str>) -> Vec<String> {
-    let flags = words.filter_map(|word| word.split('=').next()?.strip_prefix("--"));
-    let (flags, definition) = (flags.collect::<Vec<_>>(), definition());
-    let is_given = |arg: &&clap::Arg| {
-        let mut names = arg.get_all_aliases().into_iter().flatten().chain(arg.get_long());
-        names.any(|name| flags.contains(&name))
-    };
-    definition.get_arguments().filter(is_given).map(|arg| arg.get_id().to_string()).collect()
-}
-
-/// Whether a command line names a node. `--network` alone does not.
-pub fn names_node<'a>(words: impl Iterator<Item = &'a str>) -> bool {
-    given(words).iter().any(|field| field != "network")
+/// An empty variable counts as unset.
+fn unless_empty(variable: &'static str) -> Option<&'static str> {
+    std::env::var_os(variable).is_none_or(|value| !value.is_empty()).then_some(variable)
 }
 
 /// Whether one of the `LND_*` variables is set.
 #[must_use]
 pub fn environment_names_node() -> bool {
-    let definition = definition();
-    let mut variables = definition.get_arguments().filter_map(clap::Arg::get_env);
-    variables.any(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()))
+    Access::from_variables().has_values()
 }
 
 impl Access {
-    /// Drops the values of `LND_*` variables if the command line `words` names a node.
-    ///
-    /// Commands that pay call this. A variable may be set for another node, or name a macaroon
-    /// that cannot pay.
-    pub fn ignore_environment_if_named(&mut self, words: &[String]) {
-        if !names_node(words.iter().map(String::as_str)) {
-            return;
-        }
-        let given = given(words.iter().map(String::as_str));
-        let inherited = |field: &str| !given.iter().any(|it| it == field);
-        self.lnddir.take_if(|_| inherited("lnddir"));
-        self.grpc.take_if(|_| inherited("grpc"));
-        self.rest.take_if(|_| inherited("rest"));
-        self.cert_path.take_if(|_| inherited("cert_path"));
-        self.macaroon_path.take_if(|_| inherited("macaroon_path"));
-    }
-
     /// Whether lnd's directory or an address is set.
     #[must_use]
     pub const fn names_lnd(&self) -> bool {
@@ -135,7 +118,10 @@ impl Access {
     /// Core Lightning's socket, if that node is named.
     #[must_use]
     pub fn cln_socket(&self) -> Option<PathBuf> {
-        let network = if self.network == DEFAULT_NETWORK { "bitcoin" } else { &self.network };
+        let network = match self.network.as_str() {
+            "" | DEFAULT_NETWORK => "bitcoin",
+            other => other,
+        };
         let in_directory = |directory: PathBuf| {
             // `getinfo` names the network's own directory.
             let own = directory.join("lightning-rpc");
@@ -149,7 +135,8 @@ impl Access {
     pub fn flags(&self, locate: &dyn Fn(&Path) -> PathBuf) -> Vec<(&'static str, Option<String>)> {
         let path = |path: &Option<PathBuf>| {
             let path = path.as_ref()?;
-            let located = if Macaroon::is_inline(path) { path.clone() } else { locate(path) };
+            let is_inline = Macaroon::is_inline(path) || Certificate::is_inline(path);
+            let located = if is_inline { path.clone() } else { locate(path) };
             Some(located.display().to_string())
         };
         let network =

@@ -2,7 +2,8 @@
 //!
 //! litd's `lit.conf` has the same options, with the prefix `lnd.`.
 
-use debal_lnd::{LndConfig, PlaceError, Prefer};
+use debal_lnd::LndConfig;
+use debal_lnd::files::is_forbidden;
 use debal_text::TextError;
 use std::path::{Path, PathBuf};
 
@@ -128,13 +129,42 @@ impl LndConf {
         Some(base.join(crate::expand_home(&path)))
     }
 
-    /// The network that the file selects or, as lnd may have it from a flag, the one that has data.
-    pub fn network(&self, directory: &Path) -> Result<Option<&'static str>, TextError> {
+    /// The address of lnd's best TCP listener for gRPC, if the file has one.
+    pub fn grpc_address(&self) -> Option<String> {
+        // lnd's certificate always names the loopback addresses.
+        let is_loopback = |address: &String| {
+            ["localhost", "127.0.0.1", "[::1]"].iter().any(|host| address.starts_with(host))
+        };
+        self.list("rpclisten").filter_map(dial_address).min_by_key(|address| !is_loopback(address))
+    }
+
+    pub(crate) fn selected_network(&self) -> Result<Option<&'static str>, TextError> {
         for network in NETWORKS {
             if self.switch(&format!("bitcoin.{network}"))? {
                 return Ok(Some(network));
             }
         }
+        Ok(None)
+    }
+
+    /// The networks whose own folder has a macaroon.
+    pub(crate) fn networks_with_macaroon(&self, directory: &Path) -> Vec<&'static str> {
+        let has_macaroon = |folder: PathBuf| {
+            let names = ["admin", "readonly", "debal", "charge-lnd"];
+            names.iter().any(|name| folder.join(format!("{name}.macaroon")).exists())
+        };
+        let is_used = |network: &&str| {
+            self.chain_directories(directory).any(|chain| has_macaroon(chain.join(network)))
+        };
+        NETWORKS.into_iter().filter(is_used).collect()
+    }
+
+    /// The network that the file selects or, as lnd may have it from a flag, the one that has data.
+    pub fn network(&self, directory: &Path) -> Result<Option<&'static str>, TextError> {
+        if let Some(network) = self.selected_network()? {
+            return Ok(Some(network));
+        }
+
         let chain = first_existing(self.chain_directories(directory));
         let is_possible = |network: &&str| self.last(&format!("bitcoin.{network}")).is_none();
         Ok(NETWORKS.into_iter().filter(is_possible).find(|network| chain.join(network).exists()))
@@ -150,8 +180,11 @@ impl LndConf {
     pub fn macaroon(&self, name: &str, directory: &Path, network: &str) -> PathBuf {
         let data =
             first_existing(self.chain_directories(directory).map(|chain| chain.join(network)));
-        let named = self.path(&format!("{name}macaroonpath"), directory);
-        first_existing(named.into_iter().chain([data.join(format!("{name}.macaroon"))]))
+        let option = format!("{name}macaroonpath");
+        let file = format!("{name}.macaroon");
+
+        let places = self.path(&option, directory).into_iter().chain([data.join(&file)]);
+        first_existing(places.chain(self.mounted(&option, directory)).chain([directory.join(file)]))
     }
 
     /// The admin macaroon's file, if the options move it out of its default place.
@@ -161,7 +194,9 @@ impl LndConf {
     }
 
     fn chain_directories(&self, directory: &Path) -> impl Iterator<Item = PathBuf> {
-        self.places("datadir", "data", directory).map(|data| data.join("chain/bitcoin"))
+        // A container's volume may be the data directory itself.
+        let places = self.places("datadir", "data", directory).chain([directory.to_owned()]);
+        places.map(|data| data.join("chain/bitcoin"))
     }
 
     /// The places of a path, the likeliest first. lnd ignores `option` unless it runs in its
@@ -172,7 +207,38 @@ impl LndConf {
         if own.ends_with(".lnd") || own.ends_with("Application Support/Lnd") {
             places.reverse();
         }
-        places.into_iter().flatten().chain([directory.join(name)])
+        places
+            .into_iter()
+            .flatten()
+            .chain([directory.join(name)])
+            .chain(self.mounted(option, directory))
+    }
+
+    /// The places of a container's path, if one of its ancestors is mounted at `directory`.
+    fn mounted(&self, option: &str, directory: &Path) -> Vec<PathBuf> {
+        let Some(path) = self.text(option).map(Path::new) else { return Vec::new() };
+        let tails = path.ancestors().skip(1).filter_map(|volume| path.strip_prefix(volume).ok());
+
+        let mut places: Vec<PathBuf> = tails.map(|tail| directory.join(tail)).collect();
+        // The longest match is the most specific.
+        places.reverse();
+        places
+    }
+}
+
+/// The address at which a client reaches a TCP listener of lnd on this machine.
+fn dial_address(listen: &str) -> Option<String> {
+    let without_scheme = |scheme| listen.strip_prefix(scheme);
+    let listen =
+        ["tcp://", "tcp4://", "tcp6://"].into_iter().find_map(without_scheme).unwrap_or(listen);
+    if listen.parse::<u16>().is_ok() {
+        return Some(format!("localhost:{listen}"));
+    }
+    let any_host = ["0.0.0.0", "[::]"].iter().find_map(|host| listen.strip_prefix(host));
+    match any_host.or(listen.strip_prefix(':').filter(|port| !port.contains(':')).and(Some(listen)))
+    {
+        Some(port) => Some(format!("localhost{port}")),
+        None => (!listen.is_empty() && !listen.contains('/')).then(|| listen.to_owned()),
     }
 }
 
@@ -211,16 +277,23 @@ pub fn find_macaroon(lnd: &LndConfig, name: &str) -> Option<PathBuf> {
 pub(crate) fn with_moved_files(mut lnd: LndConfig) -> LndConfig {
     let Some(directory) = directory_of(&lnd) else { return lnd };
     let Ok(conf) = LndConf::in_directory(&directory) else { return lnd };
+
+    // A forbidden file is kept, so that the error names it. But a `.lnd` elsewhere is probably this
+    // directory as a container sees it, and the file may still appear here.
+    let may_exist = |file: &PathBuf| {
+        let is_in_container =
+            !file.starts_with(&directory) && file.iter().any(|part| part == ".lnd");
+        file.is_file() || (is_forbidden(file) && !is_in_container)
+    };
     if lnd.certificate.is_none() && !lnd.public_certificate {
-        lnd.certificate = conf.moved_certificate(&directory).filter(|file| file.is_file());
+        lnd.certificate = conf.moved_certificate(&directory).filter(may_exist);
     }
-    // A restricted macaroon in a usual place comes first.
-    if lnd.macaroon.is_none()
-        && let Some(moved) = conf.moved_admin_macaroon(&directory, &lnd.network)
-        && moved.is_file()
-        && matches!(lnd.config(Prefer::Grpc), Err(PlaceError::Macaroon(_)))
-    {
-        lnd.macaroon = Some(moved);
+
+    // A restricted macaroon in a usual place comes first, but not a copy beside the certificate.
+    let is_copy =
+        |file: PathBuf| file.parent() == Some(&directory) && !file.ends_with("debal.macaroon");
+    if lnd.macaroon.is_none() && lnd.macaroon_file().is_none_or(is_copy) {
+        lnd.macaroon = conf.moved_admin_macaroon(&directory, &lnd.network).filter(may_exist);
     }
     lnd
 }

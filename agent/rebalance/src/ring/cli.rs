@@ -7,9 +7,12 @@ use super::commands::{balance, check, kept, look};
 use super::limits::Limits;
 use super::listed::{self, ListedMember};
 use super::{file, keep, show};
-use crate::access::{Access, node};
+use crate::access::{Access, Connection, connect, hold_invoice_warning};
 use crate::failure::Failure;
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
+use debal_access::selection::{Inputs, Precedence, Selection, select};
+use debal_lnd::choice::Purpose;
+use debal_text::Parsed;
 use serde_json::Value;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -28,12 +31,26 @@ const MAX_BYTES: u64 = 1 << 20;
     after_help = "Exit codes: 0 success or ready, 1 failure, 2 usage error, 3 invalid input, 4 members \
                   must act first, 5 nothing moved."
 )]
-struct Args {
+#[doc(hidden)]
+pub struct Args {
     #[command(subcommand)]
     command: Command,
     /// Print JSON instead of text.
     #[arg(long, global = true)]
-    json: bool,
+    pub json: bool,
+}
+
+impl Args {
+    /// Whether the command is `keep --write`.
+    #[must_use]
+    pub const fn writes_setup(&self) -> bool {
+        matches!(self.command, Command::Keep { write: true, .. })
+    }
+
+    #[must_use]
+    pub const fn skips_confirmation(&self) -> bool {
+        matches!(self.command, Command::Keep { yes: true, .. })
+    }
 }
 
 #[derive(Debug, Subcommand)]
@@ -135,15 +152,29 @@ fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
     runtime.map_err(|error| Failure::failed("failed", error.to_string()))
 }
 
-fn work(args: Args) -> Result<Shown, Failure> {
+fn work(mut args: Args, selection: &Selection, err: &mut dyn Write) -> Result<Shown, Failure> {
+    let purpose = match args.command {
+        Command::Balance { dry_run: false, .. } => Purpose::Pay,
+        _ => Purpose::Other,
+    };
     let (Command::Check { ring, .. } | Command::Balance { ring, .. } | Command::Keep { ring, .. }) =
-        &args.command;
+        &mut args.command;
     let listed = file::read(&text_of(&ring.file)?)?;
-    let node = node(&ring.access)?;
+
+    let runtime = runtime()?;
+    let Connection { node, access } = runtime.block_on(connect(selection, purpose, err))?;
+    ring.access = access;
+
     let node = node.as_ref();
-    runtime()?.block_on(async {
+    runtime.block_on(async {
         match args.command {
-            Command::Check { ring, no_probe } => check(node, (&ring, &listed), no_probe).await,
+            Command::Check { ring, no_probe } => {
+                let shown = check(node, (&ring, &listed), no_probe).await?;
+                if !no_probe && let Some(warning) = hold_invoice_warning(&ring.access).await {
+                    let _ = err.write_all(warning.as_bytes());
+                }
+                Ok(shown)
+            }
             Command::Balance { ring, dry_run, state_dir } => {
                 let paying = Paying { handles_signals: true, dry_run, state: state_dir };
                 balance(node, (&ring, &listed), paying).await
@@ -161,23 +192,18 @@ fn work(args: Args) -> Result<Shown, Failure> {
 }
 
 /// The node is needed only to look up the lines that are refused.
-fn read_members(ring: &Ring) -> Result<Vec<ListedMember>, Failure> {
+fn read_members(ring: &Ring, selection: Option<&Selection>) -> Result<Vec<ListedMember>, Failure> {
     let text = text_of(&ring.file)?;
     let file = file::read(&text)?;
     if let Some(members) = listed::members(&file, &text) {
         return Ok(members);
     }
 
-    let read = node(&ring.access).and_then(|node| runtime()?.block_on(look(node.as_ref())));
-    Err(listed::refusal(&file, read.ok().as_ref()))
-}
-
-fn parse(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> Result<Args, u8> {
-    let mut args = debal_text::command::<Args>("debal ring", words, out, err)?;
-    let (Command::Check { ring, .. } | Command::Balance { ring, .. } | Command::Keep { ring, .. }) =
-        &mut args.command;
-    ring.access.ignore_environment_if_named(words);
-    Ok(args)
+    let read = runtime()?.block_on(async {
+        let connection = connect(selection?, Purpose::Other, &mut std::io::sink()).await.ok()?;
+        look(connection.node.as_ref()).await.ok()
+    });
+    Err(listed::refusal(&file, read.as_ref()))
 }
 
 /// Prints a failure, and returns its exit code.
@@ -196,24 +222,39 @@ fn report(failure: &Failure, as_json: bool, out: &mut dyn Write, err: &mut dyn W
 /// # Errors
 /// The exit code, after the failure has been printed.
 pub fn listed_members(
-    words: &[String],
+    args: &Args,
+    selection: Option<&Selection>,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<Vec<ListedMember>, u8> {
-    let args = parse(words, out, err)?;
     let (Command::Check { ring, .. } | Command::Balance { ring, .. } | Command::Keep { ring, .. }) =
         &args.command;
-    read_members(ring).map_err(|failure| report(&failure, args.json, out, err))
+    if ring.limits.has_fee_limit() {
+        let text = "--write would ignore --max-ppm and --max-fee, so nothing was written. Leave \
+                    them out, and limit the agent with `debal set caps.fee_max_ppm PPM` and \
+                    `debal set rebalancing.budget_day_sat SAT`";
+        return Err(report(&Failure::usage(text), args.json, out, err));
+    }
+
+    read_members(ring, selection).map_err(|failure| report(&failure, args.json, out, err))
 }
 
 /// Runs one command line, without the words `debal ring`; returns the exit code.
 pub fn run(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let args = match parse(words, out, err) {
-        Ok(args) => args,
+    let Parsed { args, matches } = match Parsed::new(Args::command(), words, out, err) {
+        Ok(parsed) => parsed,
         Err(code) => return code,
     };
+
+    let inputs = Inputs::new(debal_access::options::given(&matches), None);
+    run_on(args, &select(&inputs, Precedence::RING, || None), out, err)
+}
+
+/// Runs a parsed command line on the selected node.
+#[doc(hidden)]
+pub fn run_on(args: Args, selection: &Selection, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let as_json = args.json;
-    match work(args) {
+    match work(args, selection, err) {
         Ok(Shown { code, text, json }) => {
             let text = if as_json { format!("{json}\n") } else { text };
             // A reader that went away (`| head`) is no failure.

@@ -24,8 +24,8 @@ pub mod step;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
-pub use cli::listed_members;
 pub use cli::run;
+#[doc(hidden)]
+pub use cli::{Args, listed_members, run_on};
 #[doc(hidden)]
 pub use listed::ListedMember;

@@ -14,7 +14,7 @@ use crate::books::update::OpenChannel;
 use crate::clock;
 use crate::config::LiquidityConfig;
 use crate::node::RecordError;
-use debal_access::Access;
+use debal_access::options::Options;
 use debal_htlc::LightningKey;
 use debal_rebalance::map::Key;
 use debal_rebalance::names::{Named, Names};
@@ -54,7 +54,7 @@ pub struct Args {
     #[command(flatten)]
     target: Target,
     #[command(flatten, next_help_heading = "Without an agent")]
-    access: Access,
+    access: Options,
 }
 
 /// A ranked peer.

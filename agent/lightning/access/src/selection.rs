@@ -1,0 +1,258 @@
+//! Decides which node a command uses; `docs/spec/precedence.md` has the rules.
+
+use crate::candidate::{Candidate, PartSources, candidates};
+use crate::{Access, expand_home, lnd_conf};
+use debal_lnd::Prefer;
+use std::fmt;
+use std::path::PathBuf;
+
+/// The origin of a node, or of one part of its connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Source {
+    Options,
+    Variables,
+    /// An agent that an option names, or the caller itself.
+    NamedAgent,
+    /// The agent of `DEBAL_DATA_DIR` or of the working directory.
+    NearbyAgent,
+    InstalledAgent,
+    /// `~/.lnd`, if it has a node.
+    HomeDirectory,
+    LndConf,
+    Default,
+}
+
+impl Source {
+    #[must_use]
+    pub const fn is_agent(self) -> bool {
+        matches!(self, Self::NamedAgent | Self::NearbyAgent | Self::InstalledAgent)
+    }
+}
+
+impl fmt::Display for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Options => "the options",
+            Self::Variables => "the LND_* variables",
+            Self::NamedAgent | Self::NearbyAgent | Self::InstalledAgent => "the agent",
+            Self::HomeDirectory => "~/.lnd",
+            Self::LndConf => "lnd.conf",
+            Self::Default => "lnd's defaults",
+        })
+    }
+}
+
+/// The released differences between commands, on which scripts depend.
+#[derive(Clone, Copy, Debug)]
+pub struct Precedence {
+    order: &'static [Source],
+    /// Variables supply the parts that the selected source lacks. Never where funds move, because
+    /// they may be set for another node.
+    fills_from_variables: bool,
+    /// Only a directory or address selects a node, and not as an option that repeats its variable.
+    needs_location: bool,
+    prefers_readonly_macaroon: bool,
+}
+
+impl Precedence {
+    pub const REBALANCE: Self = Self {
+        order: &[
+            Source::Options,
+            Source::NamedAgent,
+            Source::NearbyAgent,
+            Source::Variables,
+            Source::InstalledAgent,
+        ],
+        fills_from_variables: false,
+        needs_location: false,
+        prefers_readonly_macaroon: false,
+    };
+
+    /// `profit` and `advise`.
+    pub const REPORT: Self = Self {
+        fills_from_variables: true,
+        needs_location: true,
+        prefers_readonly_macaroon: true,
+        ..Self::REBALANCE
+    };
+
+    /// Cron jobs used `~/.lnd` before this command knew of agents.
+    pub const RING: Self = Self {
+        order: &[
+            Source::Options,
+            Source::NamedAgent,
+            Source::Variables,
+            Source::HomeDirectory,
+            Source::NearbyAgent,
+            Source::InstalledAgent,
+        ],
+        ..Self::REBALANCE
+    };
+
+    /// `fees` and `charge-lnd`.
+    pub const FEES: Self = Self {
+        order: &[
+            Source::Options,
+            Source::NamedAgent,
+            Source::Variables,
+            Source::NearbyAgent,
+            Source::InstalledAgent,
+        ],
+        fills_from_variables: true,
+        ..Self::REBALANCE
+    };
+}
+
+/// Everything that can name a node. An empty network is one that was not given.
+#[derive(Clone, Debug, Default)]
+pub struct Inputs {
+    pub options: Access,
+    pub variables: Access,
+    /// How the caller has found an agent, if there is one.
+    pub agent: Option<Source>,
+}
+
+impl Inputs {
+    /// With the variables of this process.
+    #[must_use]
+    pub fn new(options: Access, agent: Option<Source>) -> Self {
+        Self { options, variables: Access::from_variables(), agent }
+    }
+
+    /// The sources that name a node, the deciding one first.
+    #[must_use]
+    pub fn ranking(&self, precedence: Precedence) -> Vec<Source> {
+        let names_node = |source: &Source| match source {
+            Source::Options if precedence.needs_location => self.options_add_location(),
+            Source::Options => self.options.has_values(),
+            Source::Variables => self.variables.has_values(),
+            Source::HomeDirectory => self.has_node_at_home(),
+            agent => self.agent == Some(*agent),
+        };
+        precedence.order.iter().copied().filter(names_node).collect()
+    }
+
+    fn options_add_location(&self) -> bool {
+        let Self { options, variables, .. } = self;
+        options.cln_socket().is_some()
+            || (options.lnddir.is_some() && options.lnddir != variables.lnddir)
+            || (options.grpc.is_some() && options.grpc != variables.grpc)
+            || (options.rest.is_some() && options.rest != variables.rest)
+    }
+
+    fn has_node_at_home(&self) -> bool {
+        let access = Access { network: self.options.network.clone(), ..Access::default() };
+        let is_usable = |candidate: &Candidate| candidate.lnd.config(Prefer::Grpc).is_ok();
+        home_directory().join("tls.cert").exists()
+            || Selection::of(&access).candidates.iter().any(is_usable)
+    }
+}
+
+/// The node of a command.
+#[derive(Clone, Debug)]
+pub struct Selection {
+    pub source: Source,
+    /// The values of its sources, without those of `lnd.conf`.
+    pub access: Access,
+    /// The connections to try, in order; none for Core Lightning.
+    pub candidates: Vec<Candidate>,
+    /// The other sources that name a node. They are never tried, even if this one is down.
+    pub passed_over: Vec<Source>,
+}
+
+impl Selection {
+    /// For settings that nothing can override, such as the agent's own.
+    #[must_use]
+    pub fn of(access: &Access) -> Self {
+        let inputs = Inputs { options: access.clone(), ..Inputs::default() };
+        select(&inputs, Precedence::REBALANCE, || None)
+    }
+
+    /// Whether the operator may have meant another node.
+    #[must_use]
+    pub fn has_alternative(&self) -> bool {
+        let differ = |pair: &[Candidate]| matches!(pair, [one, other] if !one.is_same(other));
+        !self.passed_over.is_empty() || self.candidates.windows(2).any(differ)
+    }
+}
+
+/// Selects the node of a command, or else that of lnd's defaults.
+///
+/// `agents_node` is called only if the agent ranks first, because it may wait for that agent. If it
+/// returns `None`, the next source decides.
+pub fn select(
+    inputs: &Inputs,
+    precedence: Precedence,
+    agents_node: impl FnOnce() -> Option<Access>,
+) -> Selection {
+    let mut ranking = inputs.ranking(precedence).into_iter().peekable();
+    let agent = ranking.next_if(|source| source.is_agent());
+    let agent = agent.and_then(|source| Some(Layer { source, access: agents_node()? }));
+    let source = agent.as_ref().map(|agent| agent.source).or_else(|| ranking.next());
+    let source = source.unwrap_or(Source::Default);
+
+    let mut layers = vec![Layer { source: Source::Options, access: inputs.options.clone() }];
+    layers.extend(agent);
+    if source == Source::Variables || precedence.fills_from_variables {
+        layers.push(Layer { source: Source::Variables, access: inputs.variables.clone() });
+    }
+
+    let access = merge(&layers);
+    let mut candidates = candidates(&access, part_sources(&layers));
+    if precedence.prefers_readonly_macaroon
+        && access.lnddir.is_some()
+        && access.macaroon_path.is_none()
+    {
+        candidates.iter_mut().for_each(Candidate::prefer_readonly_macaroon);
+    }
+
+    let is_at_home = candidates.first().and_then(|first| lnd_conf::directory_of(&first.lnd))
+        == Some(home_directory());
+    let passed_over = ranking.filter(|other| !(is_at_home && *other == Source::HomeDirectory));
+    Selection { source, access, candidates, passed_over: passed_over.collect() }
+}
+
+fn home_directory() -> PathBuf {
+    expand_home("~/.lnd".as_ref())
+}
+
+/// The values of one source.
+struct Layer {
+    source: Source,
+    access: Access,
+}
+
+/// Takes each value from the first layer that has it.
+fn merge(layers: &[Layer]) -> Access {
+    let values = layers.iter().map(|layer| layer.access.clone());
+    values.fold(Access::default(), |first, next| Access {
+        lnddir: first.lnddir.or(next.lnddir),
+        network: if first.network.is_empty() { next.network } else { first.network },
+        grpc: first.grpc.or(next.grpc),
+        rest: first.rest.or(next.rest),
+        cert_path: first.cert_path.or(next.cert_path),
+        public_certificate: first.public_certificate || next.public_certificate,
+        macaroon_path: first.macaroon_path.or(next.macaroon_path),
+        cln_rpc: first.cln_rpc.or(next.cln_rpc),
+        lightning_dir: first.lightning_dir.or(next.lightning_dir),
+    })
+}
+
+fn part_sources(layers: &[Layer]) -> PartSources {
+    let source_of = |is_set: fn(&Access) -> bool| {
+        layers.iter().find(|layer| is_set(&layer.access)).map(|layer| layer.source)
+    };
+    let uri =
+        source_of(|access| access.grpc.iter().chain(&access.rest).any(|text| text.contains('?')));
+    let files =
+        uri.or(source_of(|access| access.lnddir.is_some())).unwrap_or(Source::HomeDirectory);
+
+    PartSources {
+        address: source_of(|access| access.grpc.is_some() || access.rest.is_some())
+            .unwrap_or(Source::Default),
+        network: source_of(|access| !access.network.is_empty()).unwrap_or(Source::Default),
+        certificate: source_of(|access| access.cert_path.is_some() || access.public_certificate)
+            .unwrap_or(files),
+        macaroon: source_of(|access| access.macaroon_path.is_some()).unwrap_or(files),
+    }
+}

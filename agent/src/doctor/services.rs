@@ -1,0 +1,87 @@
+//! Checks that lnd's address leads to every service that the configuration needs.
+
+use super::{Check, Doctor, Finding, Severity};
+use crate::node::{self, Requirements};
+use debal_lnd::Place;
+use debal_lnd::services::{Availability, Service, ServiceProbe};
+use debal_settle::permission::Task;
+use std::sync::Arc;
+use tokio::sync::Mutex;
+
+/// The services to probe.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Probes {
+    None,
+    /// Those whose absence is an error.
+    Required,
+    All,
+}
+
+/// Services that are not probed again, because lnd logs each probe as an error.
+pub(super) type Reached = Arc<Mutex<Vec<Service>>>;
+
+struct Dependency {
+    service: Service,
+    is_required: bool,
+    consequence: &'static str,
+}
+
+fn dependencies(needs: &Requirements) -> Vec<Dependency> {
+    let required = |service, consequence| Dependency { service, is_required: true, consequence };
+    let mut dependencies = if needs.tasks().contains(&Task::Settle) {
+        vec![
+            required(Service::HoldInvoices, "without hold invoices, nothing can be rebalanced"),
+            required(Service::Payments, "without payments, nothing can be rebalanced"),
+        ]
+    } else {
+        let optional =
+            |service, consequence| Dependency { service, is_required: false, consequence };
+        vec![
+            optional(Service::HoldInvoices, "the agent can observe, but not rebalance"),
+            optional(Service::RoutingResults, "failed forwards cannot be observed"),
+        ]
+    };
+
+    dependencies.push(Dependency {
+        service: Service::FeeEstimates,
+        is_required: needs.legs || needs.swaps,
+        consequence: "on-chain fees cannot be estimated",
+    });
+    dependencies
+}
+
+/// The findings for services that are missing, or required and not confirmed.
+pub(super) async fn examine(doctor: &Doctor, place: &Place, probes: Probes) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let Ok(Ok(probe)) = node::lnd_config(place).map(ServiceProbe::new) else { return findings };
+
+    let mut reached = doctor.reached.lock().await;
+    for Dependency { service, is_required, consequence } in dependencies(&doctor.needs) {
+        let is_wanted = probes == Probes::All || (probes == Probes::Required && is_required);
+        if !is_wanted || reached.contains(&service) {
+            continue;
+        }
+
+        let name = service.name();
+        match probe.check(service).await {
+            Availability::Available => reached.push(service),
+            Availability::Missing(error) => findings.push(Finding::new(
+                Check::Services,
+                if is_required { Severity::Error } else { Severity::Warning },
+                format!("lnd's {name} cannot be reached; {consequence} ({error})"),
+                format!(
+                    "Set lightning.grpc to lnd's own gRPC port, or have the proxy forward {name}. \
+                     Without a proxy, use a build of lnd with that tag, such as an official release"
+                ),
+            )),
+            Availability::Unknown if is_required => findings.push(Finding::new(
+                Check::Services,
+                Severity::Skipped,
+                format!("lnd's {name} was not checked: no permission, or no response"),
+                "Remove any other errors, and run `debal doctor` again",
+            )),
+            Availability::Unknown => {}
+        }
+    }
+    findings
+}

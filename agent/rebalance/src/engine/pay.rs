@@ -184,7 +184,7 @@ async fn verify(
         msat: order.msat,
         channels: order.channels.clone(),
     };
-    let height = node.info().await.map_or(order.height, |info| info.height);
+    let height = node.info().await.map_or(payment.height, |info| info.height);
     check(&expected, arrival, height)
 }
 

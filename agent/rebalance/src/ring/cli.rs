@@ -5,7 +5,7 @@
 
 use super::commands::{balance, check, kept, look};
 use super::limits::Limits;
-use super::listed::{self, ListedMember};
+use super::listed::{ListedMember, MemberList};
 use super::{file, keep, show};
 use crate::access::{Access, Connection, connect, hold_invoice_warning};
 use crate::failure::Failure;
@@ -159,7 +159,9 @@ fn work(mut args: Args, selection: &Selection, err: &mut dyn Write) -> Result<Sh
     };
     let (Command::Check { ring, .. } | Command::Balance { ring, .. } | Command::Keep { ring, .. }) =
         &mut args.command;
-    let listed = file::read(&text_of(&ring.file)?)?;
+    let document = file::Document::read(&text_of(&ring.file)?)?;
+    let listed = document.ring()?;
+    print_notes(document.list.prose_notes(), err);
 
     let runtime = runtime()?;
     let Connection { node, access } = runtime.block_on(connect(selection, purpose, err))?;
@@ -192,18 +194,22 @@ fn work(mut args: Args, selection: &Selection, err: &mut dyn Write) -> Result<Sh
 }
 
 /// The node is needed only to look up the lines that are refused.
-fn read_members(ring: &Ring, selection: Option<&Selection>) -> Result<Vec<ListedMember>, Failure> {
-    let text = text_of(&ring.file)?;
-    let file = file::read(&text)?;
-    if let Some(members) = listed::members(&file, &text) {
-        return Ok(members);
-    }
+fn read_members(ring: &Ring, selection: Option<&Selection>) -> Result<MemberList, Failure> {
+    let document = file::Document::read(&text_of(&ring.file)?)?;
+    document.ring()?;
 
-    let read = runtime()?.block_on(async {
+    let graph = async {
         let connection = connect(selection?, Purpose::Other, &mut std::io::sink()).await.ok()?;
         look(connection.node.as_ref()).await.ok()
-    });
-    Err(listed::refusal(&file, read.as_ref()))
+    };
+    MemberList::of(document.list, || runtime().ok()?.block_on(graph))
+        .map_err(|failure| Failure::invalid(format!("nothing was written.\n{}", failure.message)))
+}
+
+fn print_notes(notes: impl IntoIterator<Item = String>, err: &mut dyn Write) {
+    for note in notes {
+        let _ = writeln!(err, "note: {note}");
+    }
 }
 
 /// Prints a failure, and returns its exit code.
@@ -236,7 +242,10 @@ pub fn listed_members(
         return Err(report(&Failure::usage(text), args.json, out, err));
     }
 
-    read_members(ring, selection).map_err(|failure| report(&failure, args.json, out, err))
+    let list =
+        read_members(ring, selection).map_err(|failure| report(&failure, args.json, out, err))?;
+    print_notes(list.notes, err);
+    Ok(list.members)
 }
 
 /// Runs one command line, without the words `debal ring`; returns the exit code.

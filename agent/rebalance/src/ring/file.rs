@@ -3,14 +3,11 @@
 //! It must never leave out a line that it does not understand: a ring with one member missing is
 //! another ring.
 
+use super::pasted::{Entry, PastedList, Row, invalid};
 use crate::failure::Failure;
 use debal_text::amount;
 use debal_types::ChannelId;
 
-/// A node's key has so many digits.
-const KEY_DIGITS: usize = 66;
-/// Words of so many digits were meant to be a key.
-const NEARLY_KEY: std::ops::RangeInclusive<usize> = 58..=74;
 /// An onion has room for so many hops.
 const MOST: usize = 20;
 
@@ -34,10 +31,6 @@ pub struct RingFile {
     pub channel: Option<u64>,
     /// `MAX_FEE`, sat.
     pub max_fee_sat: Option<u64>,
-}
-
-fn invalid(line: usize, text: impl std::fmt::Display) -> Failure {
-    Failure::invalid(format!("line {line}: {text}"))
 }
 
 /// The name and value of a shell assignment, after any `declare -a` or the like.
@@ -75,88 +68,65 @@ fn setting(ring: &mut RingFile, line: usize, name: &str, text: &str) -> Result<(
     Ok(())
 }
 
-/// The key in a row, if there is one: other text beside it is a note.
-fn key(line: usize, row: &str) -> Result<Option<String>, Failure> {
-    let mut words = row.split(|c: char| !c.is_ascii_alphanumeric());
-    let long = |word: &&str| word.len() == KEY_DIGITS || NEARLY_KEY.contains(&word.len());
-    let Some(word) = words.find(long) else { return Ok(None) };
-    let fault = if let Some(odd) = word.chars().find(|c| !c.is_ascii_hexdigit()) {
-        format!("{odd:?} is not a hex digit")
-    } else if word.len() != KEY_DIGITS {
-        format!("this key has {} digits, not {KEY_DIGITS}", word.len())
-    } else if !word.starts_with("02") && !word.starts_with("03") {
-        "a public key starts with 02 or 03".to_owned()
-    } else {
-        return Ok(Some(word.to_lowercase()));
-    };
-    Err(invalid(line, format!("{fault}; copy it again")))
-}
-
-/// A name without the number or the mark that lists have before it.
-fn name(row: &str) -> &str {
-    let row = row.trim().trim_start_matches(['-', '*', '>']).trim_start();
-    let digits = row.trim_start_matches(|c: char| c.is_ascii_digit());
-    let rest = digits.strip_prefix(['.', ')']).filter(|_| digits.len() < row.len());
-    rest.filter(|rest| rest.starts_with(' ')).unwrap_or(row).trim().trim_matches(['"', ',', ';'])
-}
-
-fn listed(line: usize, row: &str) -> Result<Option<Listed>, Failure> {
-    let row = row.split('#').next().unwrap_or_default();
-    if row.trim().is_empty() {
-        return Ok(None);
-    }
-    if row.contains("_EDIT_ME_") {
-        let text = "this is still the sample: remove _EDIT_ME_, and put your members' keys here";
-        return Err(invalid(line, text));
-    }
-    let word = match key(line, row)? {
-        Some(key) => key,
-        None => name(row).to_owned(),
-    };
-    Ok((!word.is_empty()).then_some(Listed { word, line }))
-}
-
 /// Reads a ring.
 ///
 /// # Errors
 /// A line that cannot be a member, a member twice, too few or too many.
 pub fn read(text: &str) -> Result<RingFile, Failure> {
-    let mut ring = RingFile::default();
-    let lists_keys = |statement| assignment(statement).is_some_and(|(name, _)| name == "pub_keys");
-    if text.lines().flat_map(statements).any(lists_keys) {
-        igniter(&mut ring, text)?;
-        return checked(ring);
-    }
-    for (line, row) in (1..).zip(text.lines()) {
-        let (row, comment) = row.split_once('#').unwrap_or((row, " "));
-        let words = row.split(|c: char| !c.is_ascii_alphanumeric());
-        let keys = words.filter(|word| word.len() == KEY_DIGITS);
-        let may_be_alias = comment.starts_with(|first: char| first.is_ascii_digit())
-            || (!comment.starts_with(' ') && row.ends_with(char::is_alphanumeric));
-        if may_be_alias && !name(row).is_empty() && keys.clone().count() == 0 {
-            let text = "the # may be part of the alias or start a comment: use the node's key, or \
-                        put spaces around the #";
-            return Err(invalid(line, text));
-        }
-        if keys.clone().count() > 1 {
-            keys.into_iter().try_for_each(|key| add(&mut ring, line, key))?;
+    Document::read(text)?.ring()
+}
+
+/// A text in either format, with any number of members.
+pub(super) struct Document {
+    pub(super) list: PastedList,
+    /// igniter's settings, without the members.
+    settings: RingFile,
+}
+
+impl Document {
+    pub(super) fn read(text: &str) -> Result<Self, Failure> {
+        let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
+        let lists_keys =
+            |statement| assignment(statement).is_some_and(|(name, _)| name == "pub_keys");
+
+        let mut settings = RingFile::default();
+        let list = if text.lines().flat_map(statements).any(lists_keys) {
+            igniter(&mut settings, &text)?
         } else {
-            add(&mut ring, line, row)?;
-        }
+            PastedList::read(&text)?
+        };
+        Ok(Self { list, settings })
     }
-    checked(ring)
+
+    /// Fails unless one payment can pass all members.
+    pub(super) fn ring(&self) -> Result<RingFile, Failure> {
+        let entries = &self.list.entries;
+        if let Some(excess) = entries.get(MOST) {
+            let text = format!("more than {MOST} members do not fit in one route; split the ring");
+            return Err(invalid(excess.line, text));
+        }
+        if entries.len() < 2 {
+            return Err(Failure::invalid(
+                "a ring needs at least 3 members: write one key or alias per line, in ring order",
+            ));
+        }
+
+        let listed = |entry: &Entry| Listed { word: entry.word.clone(), line: entry.line };
+        Ok(RingFile { members: entries.iter().map(listed).collect(), ..self.settings })
+    }
 }
 
 /// Reads `igniter.conf`. Outside of `pub_keys=(...)` there are settings and, in older versions, a
 /// whole script.
-fn igniter(ring: &mut RingFile, text: &str) -> Result<(), Failure> {
+fn igniter(ring: &mut RingFile, text: &str) -> Result<PastedList, Failure> {
+    let mut members = PastedList::default();
     let mut inside = false;
     for (line, row) in (1..).zip(text.lines()) {
         for mut statement in statements(row) {
             match assignment(statement).filter(|_| !inside) {
                 Some((name @ ("pub_keys" | "pub_keys+"), value)) => {
                     if name == "pub_keys" {
-                        ring.members.clear();
+                        members = PastedList::default();
                     }
                     (inside, statement) = (true, value.trim_start_matches('('));
                 }
@@ -166,38 +136,16 @@ fn igniter(ring: &mut RingFile, text: &str) -> Result<(), Failure> {
             if inside {
                 let (list, rest) = statement.split_once(')').unzip();
                 inside = rest.is_none();
-                let mut words = list.unwrap_or(statement).split_whitespace();
-                words.try_for_each(|word| add(ring, line, word.trim_matches(['\'', '\\', '('])))?;
+                for word in list.unwrap_or(statement).split_whitespace() {
+                    let row = Row::new(line, word.trim_matches(['\'', '\\', '(']));
+                    members.entries.extend(row.entries(&mut members.doubts)?);
+                }
             }
         }
     }
-    Ok(())
-}
 
-fn add(ring: &mut RingFile, line: usize, text: &str) -> Result<(), Failure> {
-    ring.members.extend(listed(line, text)?);
-    if ring.members.len() > MOST {
-        let text = format!("more than {MOST} members do not fit in one route; split the ring");
-        return Err(invalid(line, text));
-    }
-    Ok(())
-}
-
-fn checked(ring: RingFile) -> Result<RingFile, Failure> {
-    for (at, one) in ring.members.iter().enumerate() {
-        let before = ring.members.iter().take(at);
-        let mut same = before.filter(|other| other.word.eq_ignore_ascii_case(&one.word));
-        if let Some(other) = same.next() {
-            let text = format!("{} is already on line {}; remove one", one.word, other.line);
-            return Err(invalid(one.line, text));
-        }
-    }
-    match ring.members.len() {
-        0 | 1 => Err(Failure::invalid(
-            "a ring needs at least 3 members: write one key or alias per line, in ring order",
-        )),
-        _ => Ok(ring),
-    }
+    members.merge_repetitions()?;
+    Ok(members)
 }
 
 #[cfg(test)]

@@ -2,7 +2,8 @@
 //!
 //! A listed node is trusted, and anybody can take an alias, so only full keys are accepted.
 
-use super::file::{Listed, RingFile};
+use super::file::Document;
+use super::pasted::{Entry, Form, PastedList, invalid};
 use crate::failure::Failure;
 use crate::search::graph::Key;
 use crate::search::names::{Named, hex};
@@ -27,35 +28,68 @@ impl fmt::Display for ListedMember {
     }
 }
 
-fn is_key(listed: &Listed) -> bool {
-    crate::engine::cln::bytes::<33>(&listed.word).is_some()
+/// A pasted list in which every member has its key.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct MemberList {
+    /// In the order of the text.
+    pub members: Vec<ListedMember>,
+    /// The skipped lines that the operator should check.
+    pub notes: Vec<String>,
 }
 
-/// `None` if a line has no key. `text` is the file that `ring` was read from.
-pub(super) fn members(ring: &RingFile, text: &str) -> Option<Vec<ListedMember>> {
-    let member = |listed: &Listed| {
-        let row = text.lines().nth(listed.line.saturating_sub(1)).unwrap_or_default();
-        let member = ListedMember { key: listed.word.clone(), address: address(row, &listed.word) };
-        is_key(listed).then_some(member)
-    };
-    ring.members.iter().map(member).collect()
+impl MemberList {
+    /// Reads any text that `debal ring` reads, with any number of members.
+    ///
+    /// # Errors
+    /// A member has no key, or a line has more than one reading.
+    pub fn read(text: &str) -> Result<Self, Failure> {
+        let list = Self::of(Document::read(text)?.list, || None)?;
+        if list.members.is_empty() && text.contains(char::is_alphanumeric) {
+            return Err(Failure::invalid("the list has no node key outside its comments"));
+        }
+        Ok(list)
+    }
+
+    /// `graph` is called only to suggest the keys of aliases.
+    pub(super) fn of(
+        list: PastedList,
+        graph: impl FnOnce() -> Option<Read>,
+    ) -> Result<Self, Failure> {
+        let aliases = Vec::from_iter(list.entries.iter().filter(|entry| entry.form == Form::Alias));
+        if !aliases.is_empty() {
+            return Err(alias_refusal(&aliases, graph().as_ref()));
+        }
+
+        let commented = |line| format!("line {line}: a key in a comment was skipped");
+        let notes = list.prose_notes().chain(list.commented_lines.iter().map(commented)).collect();
+        if let Some(doubt) = list.doubts.into_iter().next() {
+            return Err(doubt);
+        }
+
+        let members = list.entries.into_iter().map(member).collect::<Result<_, _>>()?;
+        Ok(Self { members, notes })
+    }
+
+    /// Each member as `KEY` or `KEY@HOST:PORT`.
+    #[must_use]
+    pub fn entries(&self) -> Vec<String> {
+        self.members.iter().map(ToString::to_string).collect()
+    }
 }
 
-/// A Telegram name also follows an `@`, and has no port.
-fn address(row: &str, key: &str) -> Option<String> {
-    let row = row.to_ascii_lowercase();
-    let (_, rest) = row.split_once(key)?;
-    let rest = rest.trim_start().strip_prefix('@')?.trim_start();
-    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || ".:-[]".contains(letter);
-    let address = rest.split(|letter| !is_allowed(letter)).next()?;
-
-    let (host, port) = address.rsplit_once(':')?;
-    (!host.is_empty() && port.parse::<u16>().is_ok()).then(|| address.to_owned())
+fn member(mut entry: Entry) -> Result<ListedMember, Failure> {
+    entry.addresses.dedup();
+    if let [first, second, ..] = entry.addresses.as_slice() {
+        let text = format!("a member can have one address; remove {first} or {second}");
+        return Err(invalid(entry.line, text));
+    }
+    Ok(ListedMember { key: entry.word, address: entry.addresses.pop() })
 }
 
 /// The refusal of the lines without a key, with the keys that the graph has for them.
-pub(super) fn refusal(ring: &RingFile, read: Option<&Read>) -> Failure {
-    let found = |listed: &Listed| {
+fn alias_refusal(aliases: &[&Entry], read: Option<&Read>) -> Failure {
+    let found = |listed: &Entry| {
         let read = read?;
         let senders = read.map.arcs().iter().map(|arc| read.map.key(arc.from));
         let nodes: BTreeSet<Key> = senders.chain([read.info.key]).collect();
@@ -64,7 +98,7 @@ pub(super) fn refusal(ring: &RingFile, read: Option<&Read>) -> Failure {
             _ => None,
         }
     };
-    let line = |listed: &Listed| {
+    let line = |listed: &Entry| {
         let word = debal_text::visible(&listed.word);
         format!(
             "line {}: {word} is no full key{}\n",
@@ -73,33 +107,9 @@ pub(super) fn refusal(ring: &RingFile, read: Option<&Read>) -> Failure {
         )
     };
 
-    let lines: String = ring.members.iter().filter(|listed| !is_key(listed)).map(line).collect();
+    let lines: String = aliases.iter().copied().map(line).collect();
     Failure::invalid(format!(
-        "nothing was written.\n{lines}Anybody can take an alias: ask each member to confirm its \
-         key, and write that in the file"
+        "{lines}Anybody can take an alias: ask each member to confirm its key, and list that. \
+         Start a line that is no member with \"# \""
     ))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn entries(text: &str) -> Option<Vec<String>> {
-        let members = members(&super::super::file::read(text).unwrap(), text)?;
-        Some(members.iter().map(ToString::to_string).collect())
-    }
-
-    #[test]
-    fn keys_keep_their_addresses_and_an_alias_is_refused() {
-        let [a, b, c, d] = ["aa", "bb", "cc", "dd"].map(|byte| format!("02{}", byte.repeat(32)));
-        let text = format!(
-            "{}@Node.example:9735, # ada\n- {b} @ [2001:db8::1]:9736\n{c} @carol\n{d}\n",
-            a.to_uppercase()
-        );
-        let expected = [format!("{a}@node.example:9735"), format!("{b}@[2001:db8::1]:9736"), c, d];
-        assert_eq!(entries(&text), Some(expected.to_vec()));
-
-        assert_eq!(entries(&format!("{a}\nbob\n")), None);
-        assert_eq!(entries(&format!("{a}\n{}\n", &b[..20])), None);
-    }
 }

@@ -19,6 +19,7 @@ pub mod file;
 pub mod keep;
 pub(crate) mod limits;
 mod listed;
+mod pasted;
 mod show;
 pub mod step;
 #[cfg(test)]
@@ -28,4 +29,4 @@ pub use cli::run;
 #[doc(hidden)]
 pub use cli::{Args, listed_members, run_on};
 #[doc(hidden)]
-pub use listed::ListedMember;
+pub use listed::{ListedMember, MemberList};

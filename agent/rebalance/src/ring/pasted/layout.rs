@@ -1,0 +1,281 @@
+//! Separates the rows of members from comments, headers, titles and the frame of a table.
+
+use super::row::{Row, SEPARATORS, has_key, has_several_keys, keys, without_marker, words};
+use super::{PastedList, address, invalid};
+use crate::failure::Failure;
+
+/// The limit of BOLT 7.
+const ALIAS_BYTES: usize = 32;
+const KEY_COLUMNS: [&str; 8] =
+    ["key", "pubkey", "publickey", "nodekey", "nodepubkey", "nodeid", "uri", "nodeuri"];
+const OTHER_COLUMNS: [&str; 7] = ["from", "name", "alias", "node", "id", "member", "address"];
+const TITLE_WORDS: [&str; 9] =
+    ["ring", "rof", "group", "members", "participants", "list", "nodes", "keys", "pubkeys"];
+
+/// The rows that are members. Notes on the others are added to `list`.
+pub(super) fn rows(text: &str, list: &mut PastedList) -> Result<Vec<Row>, Failure> {
+    let lines = records(text);
+    let frame = Frame::of(&lines);
+
+    let mut rows = Vec::new();
+    let mut prose = Vec::new();
+    for (index, line) in lines.iter().enumerate() {
+        if is_decoration(&line.text) || (frame.header == Some(index) && frame.has_key_column()) {
+            continue;
+        }
+        if frame.header == Some(index) || frame.is_prose(index) {
+            prose.push(line);
+            continue;
+        }
+
+        let text = frame.without_comment(line, list)?;
+        if !is_decoration(text) {
+            rows.push(Row { address: frame.address(text), ..Row::new(line.line, text) });
+        }
+    }
+
+    // Among aliases, a short title cannot be told from one more alias.
+    let has_aliases = frame.header.is_none() && rows.iter().any(|row| !has_key(&row.text));
+    for line in prose {
+        let text = before_comment(&line.text).trim();
+        if has_aliases && text.len() <= ALIAS_BYTES && !text.ends_with(':') {
+            rows.push(Row::new(line.line, frame.without_comment(line, list)?));
+        } else {
+            list.prose_lines.push(line.line);
+        }
+    }
+    rows.sort_by_key(|row| row.line);
+    Ok(rows)
+}
+
+/// The lines, of which those that a quoted cell spans are joined.
+fn records(text: &str) -> Vec<Row> {
+    let has_odd_quotes = |text: &str| text.matches('"').count() % 2 == 1;
+    let mut records: Vec<Row> = Vec::new();
+    let mut open_index = None;
+    for (number, line) in (1..).zip(text.lines()) {
+        records.push(Row::new(number, line));
+        if !has_odd_quotes(line) || line.starts_with('#') {
+            continue;
+        }
+
+        let Some(start) = open_index.take() else {
+            let opens_cell = line.split(SEPARATORS).any(|cell| cell.starts_with('"'));
+            open_index = opens_cell.then_some(records.len() - 1);
+            continue;
+        };
+        let parts: Vec<&str> = records[start..].iter().map(|part| part.text.as_str()).collect();
+        if parts.iter().filter(|part| has_key(part)).count() == 1 {
+            records[start].text = parts.join(" ");
+            records.truncate(start + 1);
+        }
+    }
+    records
+}
+
+fn cells(text: &str) -> Vec<&str> {
+    let separator = SEPARATORS.into_iter().max_by_key(|mark| text.matches(*mark).count());
+    let mut is_quoted = false;
+    let cells = text.split(|letter| {
+        is_quoted ^= letter == '"';
+        !is_quoted && Some(letter) == separator
+    });
+    cells.map(|cell| cell.trim().trim_matches(['"', '`'])).collect()
+}
+
+fn column_name(cell: &str) -> String {
+    cell.to_lowercase().chars().filter(|letter| letter.is_alphanumeric()).collect()
+}
+
+/// Blank lines, brackets, rules and code fences. An emoji can be an alias.
+fn is_decoration(text: &str) -> bool {
+    let is_mark = |letter: char| {
+        debal_text::is_space(letter)
+            || (letter.is_ascii_punctuation() && !"?!$%&@^".contains(letter))
+            || matches!(letter, '—' | '─'..='╿')
+    };
+    let is_directive = text.starts_with("```") || text.trim_start_matches('"').starts_with("sep=");
+    text.chars().all(is_mark) || (is_directive && !mentions_key(text))
+}
+
+fn mentions_key(text: &str) -> bool {
+    words(text).any(|word| word.resembles_key())
+}
+
+fn is_list_item(text: &str) -> bool {
+    !text.starts_with("**") && without_marker(text) != text.trim()
+}
+
+/// The text before a `#` with a space on either side.
+fn before_comment(text: &str) -> &str {
+    let is_gap = |letter: Option<char>| letter.is_none_or(char::is_whitespace);
+    let start = text.match_indices('#').map(|(index, _)| index).find(|index| {
+        is_gap(text[..*index].chars().next_back())
+            && is_gap(text[*index..].trim_start_matches('#').chars().next())
+    });
+    &text[..start.unwrap_or(text.len())]
+}
+
+fn is_header(text: &str, next: &str) -> bool {
+    let is_known = |cell: &str| {
+        let name = column_name(cell);
+        KEY_COLUMNS.contains(&name.as_str()) || OTHER_COLUMNS.contains(&name.as_str())
+    };
+    if mentions_key(text) || is_decoration(text) || is_list_item(text) {
+        return false;
+    }
+
+    let mut cells = cells(before_comment(text));
+    cells.retain(|cell| !cell.is_empty());
+    match cells.as_slice() {
+        _ if is_decoration(next) && next.contains('|') && next.contains("--") => true,
+        [cell] if KEY_COLUMNS.contains(&column_name(cell).as_str()) => true,
+        [cell] if cell.starts_with('#') => false,
+        [cell] => cell.split_whitespace().filter(|word| is_known(word)).count() > 1,
+        _ => cells.into_iter().any(is_known),
+    }
+}
+
+/// The position of the members within the lines.
+struct Frame<'a> {
+    lines: &'a [Row],
+    /// The indices of the lines with a key.
+    keyed: Vec<usize>,
+    header: Option<usize>,
+    columns: Vec<String>,
+    /// Whether all members are numbered as `#1`, `#2` and so on.
+    has_hash_numbers: bool,
+}
+
+impl<'a> Frame<'a> {
+    fn of(lines: &'a [Row]) -> Self {
+        let text = |index: usize| lines[index].text.as_str();
+        let keyed: Vec<usize> =
+            (0..lines.len()).filter(|index| has_key(before_comment(text(*index)))).collect();
+
+        let first = keyed.first().copied().unwrap_or(0);
+        let header = (0..first).find(|index| is_header(text(*index), text(index + 1)));
+        let columns = header.into_iter().flat_map(|index| cells(text(index))).map(column_name);
+
+        let has_hash_numbers =
+            keyed.len() > 1 && keyed.iter().all(|index| has_hash_number(text(*index)));
+        Self { lines, keyed, header, columns: columns.collect(), has_hash_numbers }
+    }
+
+    /// Without one, the header is only a guess.
+    fn has_key_column(&self) -> bool {
+        self.columns.iter().any(|column| KEY_COLUMNS.contains(&column.as_str()))
+    }
+
+    fn address(&self, text: &str) -> Option<String> {
+        address::from_fields(|name| {
+            let index = self.columns.iter().position(|column| column == name)?;
+            cells(text).get(index).map(|cell| (*cell).to_owned())
+        })
+    }
+
+    /// Whether a line is a title, a footer, or the label of the key below it.
+    fn is_prose(&self, index: usize) -> bool {
+        let line = |index: usize| self.lines.get(index).map_or("", |row| row.text.trim());
+        let text = before_comment(line(index)).trim();
+        let (Some(&first), Some(&last)) = (self.keyed.first(), self.keyed.last()) else {
+            return false;
+        };
+        if text.is_empty() || text.starts_with('#') || mentions_key(line(index)) {
+            return false;
+        }
+
+        let next_key = keys(line(index + 1)).next();
+        let is_label = text.ends_with(':')
+            && next_key.is_some_and(|key| !key.before.contains(char::is_alphabetic))
+            && !(is_list_item(text) && is_list_item(line(index + 1)));
+        if is_label || self.header.is_some_and(|header| index < header) {
+            return true;
+        }
+
+        let words: Vec<String> = words(text).map(|word| word.text.to_lowercase()).collect();
+        if index > last
+            && matches!(words.as_slice(), [word, ..] if word == "total" || word == "sum")
+        {
+            return text.contains(SEPARATORS) || text.contains(':');
+        }
+
+        // A line that has the shape of the members' lines is a member without its key.
+        let width = cells(line(first)).len();
+        if is_list_item(text) || (width > 1 && cells(text).len() == width) {
+            return false;
+        }
+
+        let is_long = text.len() > ALIAS_BYTES;
+        if index < first && self.header.is_none() {
+            let stands_apart = is_decoration(line(index + 1)) || is_list_item(line(first));
+            let is_phrase = words.len() > 1 && text.ends_with(':');
+            let has_title_word = words.iter().any(|word| TITLE_WORDS.contains(&word.as_str()));
+            return has_title_word
+                || is_phrase
+                || (stands_apart && (is_long || text.ends_with(':')));
+        }
+        index > last && is_long && (is_decoration(line(last + 1)) || is_list_item(line(last)))
+    }
+
+    /// Aliases can contain a `#`, so that not each one starts a comment.
+    fn without_comment(&self, row: &'a Row, list: &mut PastedList) -> Result<&'a str, Failure> {
+        let ambiguous = |remedy: &str| {
+            let text = format!("the # may be part of the alias or start a comment: {remedy}");
+            invalid(row.line, text)
+        };
+        let remedy = "remove it, or put spaces around it to leave out the rest of the line";
+
+        let text = before_comment(&row.text);
+        if keys(&row.text).last().is_some_and(|key| !text.contains(key.text)) {
+            list.commented_lines.push(row.line);
+        }
+
+        let Some(key) = keys(text).next() else {
+            let is_table_row = self.columns.len() > 1 && cells(text).len() == self.columns.len();
+            if is_table_row || (self.has_hash_numbers && has_hash_number(text)) {
+                return Ok(text);
+            }
+
+            let (name, comment) = text.split_once('#').unwrap_or((text, " "));
+            let may_be_alias = comment.starts_with(|letter: char| letter.is_ascii_digit())
+                || (!comment.starts_with(' ') && name.ends_with(char::is_alphanumeric));
+            if may_be_alias && !without_marker(name).is_empty() && !mentions_key(name) {
+                return Err(ambiguous("use the node's key, or put spaces around the #"));
+            }
+            return Ok(name);
+        };
+
+        let label = key.before.trim_start();
+        if label.trim_end_matches(['"', '\'']).ends_with('#') {
+            list.commented_lines.push(row.line);
+            list.doubts.extend(has_several_keys(text).then(|| ambiguous(remedy)));
+            return Ok(label.split('#').next().unwrap_or_default());
+        }
+
+        let may_be_remark = label.rsplit_once(" #").is_some_and(|(_, rest)| {
+            rest.starts_with(char::is_alphabetic) && !rest.contains(SEPARATORS)
+        });
+        if may_be_remark || (label.starts_with('#') && !self.has_hash_numbers) {
+            return Err(ambiguous(remedy));
+        }
+        if label.starts_with("//") || (label.contains("~~") && key.after.contains("~~")) {
+            let text = "this member seems to be struck out; delete the line, or its marks";
+            list.doubts.push(invalid(row.line, text));
+        }
+
+        if let Some((_, rest)) = key.after.split_once('#')
+            && keys(rest).any(|other| !other.text.eq_ignore_ascii_case(key.text))
+        {
+            list.doubts.push(ambiguous(remedy));
+            return Ok(&text[..text.len() - rest.len()]);
+        }
+        Ok(text)
+    }
+}
+
+fn has_hash_number(text: &str) -> bool {
+    words(text)
+        .next()
+        .is_some_and(|word| word.before.trim() == "#" && word.text.parse::<u8>().is_ok())
+}

@@ -1,0 +1,128 @@
+//! Reads a member list as it is pasted from a chat, a spreadsheet or another tool.
+//!
+//! A line that could be a member is never skipped silently: it becomes an entry, an error or a
+//! note.
+
+mod address;
+mod json;
+mod layout;
+mod row;
+#[cfg(test)]
+mod tests;
+
+use crate::failure::Failure;
+use std::collections::BTreeMap;
+
+pub(super) use row::Row;
+
+/// The way in which a member is written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Form {
+    Alias,
+    Key,
+    Uri,
+    Link,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Entry {
+    pub(super) line: usize,
+    /// A key in lower case, or an alias.
+    pub(super) word: String,
+    pub(super) form: Form,
+    /// Each as `HOST:PORT`.
+    pub(super) addresses: Vec<String>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct PastedList {
+    pub(super) entries: Vec<Entry>,
+    /// The lines that were taken for a title or a footer.
+    pub(super) prose_lines: Vec<usize>,
+    /// The lines whose comment has a key.
+    pub(super) commented_lines: Vec<usize>,
+    /// Faults beside the keys. They do not affect a payment, but such a list is not saved.
+    pub(super) doubts: Vec<Failure>,
+}
+
+pub(super) fn invalid(line: usize, text: impl std::fmt::Display) -> Failure {
+    Failure::invalid(format!("line {line}: {text}"))
+}
+
+impl PastedList {
+    pub(super) fn read(text: &str) -> Result<Self, Failure> {
+        let mut list = Self::default();
+        let rows = match json::rows(text) {
+            Some(rows) => rows,
+            None => layout::rows(text, &mut list)?,
+        };
+
+        let entries = rows.iter().map(|row| row.entries(&mut list.doubts));
+        let entries = entries.collect::<Result<Vec<_>, _>>()?;
+        if let Some(chain) = chain_of_pairs(&entries) {
+            list.entries = chain;
+        } else {
+            list.doubts.extend(rows.iter().filter_map(Row::stray_field));
+            list.entries = entries.into_iter().flatten().collect();
+        }
+
+        list.merge_repetitions()?;
+        Ok(list)
+    }
+
+    /// Any other repetition is refused, because it may stand where another key was meant.
+    pub(super) fn merge_repetitions(&mut self) -> Result<(), Failure> {
+        // A key may be followed by its URI or its link.
+        self.entries.dedup_by(|next, kept| next.form != kept.form && kept.absorb(next));
+
+        // The first member may close the ring.
+        if let [first, _, _, .., last] = self.entries.as_mut_slice()
+            && first.absorb(last)
+        {
+            self.entries.pop();
+        }
+
+        let mut lines = BTreeMap::new();
+        for Entry { line, word, .. } in &self.entries {
+            if let Some(earlier) = lines.insert(word.to_ascii_lowercase(), line) {
+                let text = format!("{word} is already on line {earlier}; remove one");
+                return Err(invalid(*line, text));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn prose_notes(&self) -> impl Iterator<Item = String> {
+        self.prose_lines.iter().map(|line| format!("line {line} has no key, and was skipped"))
+    }
+}
+
+impl Entry {
+    /// Takes the addresses of `other` if that is the same member, and returns whether it is.
+    fn absorb(&mut self, other: &Self) -> bool {
+        let is_same = self.word == other.word;
+        if is_same {
+            self.addresses.extend_from_slice(&other.addresses);
+        }
+        is_same
+    }
+}
+
+/// The members in ring order, if each row names the two ends of a channel and they all connect.
+fn chain_of_pairs(rows: &[Vec<Entry>]) -> Option<Vec<Entry>> {
+    let pairs = rows.iter().map(|row| <&[Entry; 2]>::try_from(row.as_slice()).ok());
+    let mut pairs: Vec<_> = pairs.collect::<Option<_>>()?;
+    if pairs.len() < 2 {
+        return None;
+    }
+
+    let mut chain = pairs.remove(0).to_vec();
+    while !pairs.is_empty() {
+        let last = chain.last_mut()?;
+        let index = pairs.iter().position(|pair| pair.iter().any(|end| end.word == last.word))?;
+        let next = pairs.remove(index).iter().filter(|end| !last.absorb(end));
+        let next: Vec<Entry> = next.cloned().collect();
+        chain.extend(next);
+    }
+    Some(chain)
+}

@@ -6,7 +6,9 @@ use super::log::Log;
 use super::{DATA_DIR, Failure, Shown, locate};
 use crate::api::PAUSED;
 use crate::config::volume;
-use crate::config::{AgentConfig, ConfigError, LiquidityConfig, NodeAccess, Sources};
+use crate::config::{
+    AgentConfig, ConfigError, IgnoredVariable, LiquidityConfig, NodeAccess, Sources,
+};
 use crate::daemon::{Daemon, configured_node};
 use crate::error::StartError;
 use crate::fees::keys_not_in_force;
@@ -48,6 +50,14 @@ pub(super) fn sources(config: Option<PathBuf>, flags: Vec<String>) -> Sources {
     // With `--set`, a command can describe an agent that has no file.
     let file = config.or_else(if flags.is_empty() { locate::config } else { locate::agent_config });
     Sources { file, environment: std::env::vars().collect(), flags }
+}
+
+/// Adds the unknown variables to a failure, because a misspelt one may be its cause.
+pub(super) fn with_unknown_variables(mut failure: Failure) -> Failure {
+    let unknown =
+        std::env::vars().filter_map(|(name, value)| IgnoredVariable::unknown(&name, &value));
+    failure.message.extend(unknown.map(|variable| format!("\n{variable}")));
+    failure
 }
 
 /// The configuration file of a command that changes it.
@@ -156,8 +166,12 @@ impl Launch {
         let config = &self.config;
         let changes = self.liquidity.sources.changes()?;
         let node = configured_node(config)?;
-        node.check_files()?;
-        let warnings = self.fee_warnings(&node.access);
+        match self.liquidity.baking().filter(|baking| baking.is_pending()) {
+            Some(baking) => drop(crate::node::lnd_config(&baking.admin_place())?),
+            None => node.check_files()?,
+        }
+        let mut warnings = self.fee_warnings(&node.access);
+        warnings.extend(self.liquidity.sources.ignored_variables().iter().map(ToString::to_string));
         let is_paused = !config.rebalancing || DataDir::new(&config.data_dir).is_paused();
         let mode = self.liquidity.mode();
         let name = mode.unwrap_or_default().name();
@@ -165,6 +179,9 @@ impl Launch {
         let role = match (DataDir::new(&config.data_dir).group_state().exists(), mode) {
             (true, None) => "group member; no mode is set, so only cycles run".to_owned(),
             (true, Some(_)) => format!("group member, {name} mode"),
+            (false, None) if !self.liquidity.listed.is_empty() => {
+                "no mode is set, so cycles run once the listed group has formed".to_owned()
+            }
             (false, _) => format!("standalone Lightning node, {name} mode"),
         };
         let warning = |text: &String| debal_text::wrapped(&format!("warning: {text}"), 2);
@@ -191,6 +208,12 @@ impl Launch {
     ) -> Result<Shown, Failure> {
         let log = Log::start(&self.config.log)?;
         tracing::debug!(config = ?self.config, "configuration");
+        // A daemon's liquidity manager reports these, but a version 1 agent may have none.
+        if self.config.is_version_1() {
+            for variable in self.liquidity.sources.ignored_variables() {
+                tracing::warn!("{variable}");
+            }
+        }
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(WORKERS)
             .enable_all()

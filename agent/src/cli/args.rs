@@ -11,6 +11,8 @@ use std::path::PathBuf;
 /// Earlier releases took it literally, and may have kept their data under that name.
 pub(super) fn expand_home(path: impl Into<PathBuf>) -> PathBuf {
     let path = path.into();
+    // The configuration's reader trims a variable too, and both must find the same directory.
+    let path = path.to_str().map(|text| PathBuf::from(text.trim())).unwrap_or(path);
     if path.exists() { path } else { debal_access::expand_home(&path) }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{Failure, Shown, agent};
 use crate::config::{AgentConfig, LiquidityConfig};
-use crate::doctor::{Doctor, Finding, Probes, Severity};
+use crate::doctor::{Check, Doctor, Finding, Probes, Severity};
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -39,7 +39,13 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime
         .map_err(|error| Failure::failed(format!("cannot start the async runtime: {error}")))?;
-    let findings = runtime.block_on(doctor.examine(Probes::All));
+    let mut findings = runtime.block_on(doctor.examine(Probes::All));
+    findings.extend(sources.ignored_variables().iter().map(|variable| Finding {
+        check: Check::Settings,
+        severity: Severity::Warning,
+        text: variable.problem(),
+        fix: Some(variable.remedy()),
+    }));
     let ok = findings.iter().all(|finding| finding.severity != Severity::Error);
     let text = findings.iter().map(row).collect();
     Ok(Shown { json: json!({ "ok": ok, "findings": findings }), text, code: u8::from(!ok) })

@@ -227,8 +227,8 @@ fn dispatch(command: Command) -> Result<Shown, Failure> {
     match command {
         Command::Init(args) => init::run(args),
         Command::Set(args) => set::run(args),
-        Command::Agent(args) => run_agent(args),
-        Command::Doctor(args) => doctor::run(args),
+        Command::Agent(args) => run_agent(args).map_err(agent::with_unknown_variables),
+        Command::Doctor(args) => doctor::run(args).map_err(agent::with_unknown_variables),
         Command::Verify { file } => verify(&file),
         Command::Status { check, verbose, target } => {
             let shown = show_status(&target, verbose)?;

@@ -1,13 +1,17 @@
 //! `debal set`: lists settings, or checks them and saves them in the configuration file.
 
 use super::{Failure, Shown, agent};
-use crate::config::{AgentConfig, Changes, EditError, GOAL, LiquidityConfig, SettingsFile, table};
+use crate::config::{
+    AgentConfig, Changes, EditError, GOAL, LiquidityConfig, MEMBERS, SettingsFile, read_members,
+    table,
+};
 use crate::node::{MissingPermissions, NodeClient, Requirements};
 use crate::store::DataDir;
 use debal_liquidity::Goal;
 use debal_text::amount;
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use serde_json::{Map, json};
+use std::io::IsTerminal as _;
 use std::path::PathBuf;
 
 #[derive(Debug, clap::Args)]
@@ -69,6 +73,11 @@ fn read_secret(key: &str) -> Result<String, Failure> {
     value
 }
 
+fn read_remaining_input() -> Result<String, Failure> {
+    let text = std::io::read_to_string(std::io::stdin()).ok().filter(|text| !text.is_empty());
+    text.ok_or_else(|| Failure::invalid("standard input has no value"))
+}
+
 /// The starter keys, and all others that the operator has set.
 fn list(file: &SettingsFile) -> Result<Shown, Failure> {
     let written = file.written_keys()?;
@@ -111,12 +120,17 @@ fn change_line(key: &str, old: Option<&str>, new: Option<&str>) -> Option<String
 
 fn changes(args: &Args) -> Result<Changes, Failure> {
     let mut changes: Changes = args.unset.iter().map(|key| (key.clone(), None)).collect();
-    for pair in args.pairs.chunks(2) {
+    let last_input =
+        args.pairs.chunks(2).rposition(|pair| matches!(pair, [_, value] if value == "-"));
+    for (index, pair) in args.pairs.chunks(2).enumerate() {
         let [key, value] = pair else {
             return Err(Failure::usage("a key has no value; write `debal set KEY VALUE`"));
         };
         let mut value = value.clone();
-        if value == "-" {
+        let is_list = table::find(key).is_some_and(|knob| knob.kind == table::Kind::List);
+        if is_list && last_input == Some(index) && !std::io::stdin().is_terminal() {
+            value = read_remaining_input()?;
+        } else if value == "-" {
             value = read_secret(key)?;
         }
         changes.insert(key.clone(), Some(value));
@@ -138,10 +152,10 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
         DataDir::new(&config.data_dir).check_config(&sources)?;
     }
     if let Some(Some(filter)) = changes.get("log") {
-        super::log::log_filter(filter)?;
+        super::log::log_filter(filter.trim())?;
     }
     if let Some(Some(rules)) = changes.get("fees.rules") {
-        let rules = path.with_file_name(".").join(super::args::expand_home(rules));
+        let rules = path.with_file_name(".").join(super::args::expand_home(rules.trim()));
         debal_fees_cli::read_rule_file(&rules).map_err(Failure::invalid)?;
     }
     let old: Vec<Option<String>> = changes.keys().map(|key| file.shown(key)).collect();
@@ -160,6 +174,9 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     };
     let restart: Vec<&String> = changes.keys().filter(needs_restart).collect();
     let mut notes = ineffective(&file)?;
+    if let Some(Some(pasted)) = changes.get(MEMBERS) {
+        notes.extend(read_members(pasted)?.notes);
+    }
     if changes.contains_key(GOAL) && liquidity.goal == Goal::Balance {
         notes.extend(super::goal::notes(&config, &liquidity));
     }

@@ -163,7 +163,7 @@ pub(super) fn written(sources: &Sources) -> Result<BTreeMap<Subject, Values>, Co
     for ((table, name, key), text) in flags.filter_map(|(key, text)| Some((split(key)?, text))) {
         let subject = Subject::parse(table, name, &Place::Flag)?;
         let knob = find(subject, key, &Place::Flag)?;
-        let value = raw::parse_value(knob, text, Place::Flag)?;
+        let value = super::value::parse(knob, text, Place::Flag)?;
         all.entry(subject).or_default().insert(knob.key, (value, Place::Flag));
     }
     Ok(all)

@@ -9,7 +9,7 @@ use super::lines::{self, Address};
 use super::raw::{self, ConfigError, Place, Value, Values};
 use super::reader::Reader;
 use super::{AgentConfig, Sources};
-use super::{LiquidityConfig, table, telling};
+use super::{LiquidityConfig, table, telling, value};
 use debal_htlc::LightningKey;
 use debal_liquidity::Mode;
 use debal_liquidity::capacity::Role;
@@ -27,6 +27,9 @@ const INHERITED: [(&str, &str); 3] = [
     ("fee_ratio", "rebalancing.fee_ratio"),
     ("min_age_blocks", "rebalancing.min_age_blocks"),
 ];
+
+/// These take a certificate or a macaroon as text too.
+const MULTI_LINE_KEYS: [&str; 2] = ["lightning.cert_path", "lightning.macaroon_path"];
 
 /// The line with which `debal agent --init` keeps a member from paying for cycles. Saving any mode
 /// replaces it, so the file itself shows whether the operator has chosen one.
@@ -323,24 +326,26 @@ fn parse(key: &str, knob: Option<&table::Knob>, text: &str) -> Result<String, Ed
         expected: expected.trim_end().to_owned(),
         found: found.to_owned(),
     };
-    if text.contains(char::is_control) {
-        return Err(wrong("one line", "a control character"));
-    }
-    if key == "web.password" && text.chars().count() < debal_web::PASSWORD_MIN {
-        return Err(wrong(&format!("at least {} characters", debal_web::PASSWORD_MIN), "fewer"));
-    }
-    let is_text = |knob: &&table::Knob| matches!(knob.kind, table::Kind::Text | table::Kind::Path);
-    let Some(knob) = knob.filter(|knob| !is_text(knob)) else {
-        return Ok(literal(&Value::Text(text.to_owned())));
+    let value = match knob.map(|knob| value::parse(knob, text, Place::Flag)) {
+        Some(Err(ConfigError::Value { expected, found, .. })) => {
+            return Err(wrong(&expected, &found));
+        }
+        Some(parsed) => parsed?,
+        None => Value::Text(value::secret(text).to_owned()),
     };
-    match raw::parse_value(knob, text.trim(), Place::Flag) {
-        Ok(Value::List(_)) if text.contains('"') => Err(wrong("a list such as a,b", "quotes")),
-        Ok(list @ Value::List(_)) => Ok(literal(&list)),
-        // The reader of shares takes a text without digits for zero.
-        Ok(value) if text.contains(char::is_alphanumeric) => Ok(literal(&value)),
-        Err(ConfigError::Value { expected, found, .. }) => Err(wrong(&expected, &found)),
-        _ => Err(wrong(&format!("{} {}", knob.kind.range(), knob.unit), &format!("{text:?}"))),
+
+    if let Value::Text(text) = &value {
+        if text.contains(char::is_control) && !MULTI_LINE_KEYS.contains(&key) {
+            return Err(wrong("one line", "a control character"));
+        }
+        if key == value::PASSWORD && text.chars().count() < debal_web::PASSWORD_MIN {
+            return Err(wrong(
+                &format!("at least {} characters", debal_web::PASSWORD_MIN),
+                "fewer",
+            ));
+        }
     }
+    Ok(literal(&value))
 }
 
 fn literal(value: &Value) -> String {

@@ -7,6 +7,7 @@ use debal_cycles::{CreditLimits, NodeKey};
 use debal_htlc::LightningKey;
 use debal_joint::Prior;
 use debal_liquidity::{Goal, Mode};
+use debal_rebalance::ring::{ListedMember, MemberList};
 use std::sync::Arc;
 
 pub(crate) const MEMBERS: &str = "group.members";
@@ -21,6 +22,14 @@ pub(crate) fn is_node_address(text: &str) -> bool {
         && text.rsplit_once(':').is_some_and(is_host)
 }
 
+/// Reads a pasted text as the value of `group.members`.
+pub(crate) fn read_members(text: &str) -> Result<MemberList, ConfigError> {
+    MemberList::read(text).map_err(|failure| {
+        let cause = debal_lnd::redacted(&failure.message);
+        ConfigError::Invalid(format!("{MEMBERS} must list full node keys: {cause}"))
+    })
+}
+
 /// An entry of `group.members`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ListedNode {
@@ -30,37 +39,30 @@ pub(crate) struct ListedNode {
 }
 
 impl ListedNode {
-    fn parse(text: &str) -> Option<Self> {
-        let (key, address) =
-            text.split_once('@').map_or((text, None), |(key, rest)| (key, Some(rest)));
-        let LightningKey(key @ [2 | 3, ..]) = key.trim().to_ascii_lowercase().parse().ok()? else {
-            return None;
-        };
-        let address = address.map(|address| address.trim().to_owned());
-        address
-            .iter()
-            .all(|address| is_node_address(address))
-            .then(|| Self { key: key.into(), address })
+    fn new(member: &ListedMember) -> Option<Self> {
+        let LightningKey(key) = member.key.parse().ok()?;
+        let address = member.address.clone();
+        address.as_deref().is_none_or(is_node_address).then(|| Self { key: key.into(), address })
     }
 
     /// The entries in the order of their keys.
     pub(super) fn read_all(read: &Reader) -> Result<Arc<[Self]>, ConfigError> {
         let Some(Value::List(texts)) = read.value(MEMBERS) else { return Ok(Arc::default()) };
         let invalid = |reason: String| ConfigError::Invalid(format!("{MEMBERS} {reason}"));
-        let parse = |text: &String| {
-            Self::parse(text).ok_or_else(|| {
-                let found = debal_lnd::redacted(text);
-                invalid(format!(
-                    "must list full node keys, as KEY or KEY@HOST:PORT; found {found:?}"
-                ))
-            })
+
+        // Each element is read alone first, so that none can pass as the title of the others.
+        let mut entries = Vec::new();
+        for text in texts {
+            entries.extend(read_members(text)?.entries());
+        }
+        let list = read_members(&entries.join("\n"))?;
+
+        let node = |member| {
+            Self::new(member).ok_or_else(|| invalid(format!("has an invalid address: {member}")))
         };
-        let mut nodes = texts.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
+        let mut nodes = list.members.iter().map(node).collect::<Result<Vec<_>, _>>()?;
         nodes.sort_by_key(|node| node.key);
 
-        if let Some([node, _]) = nodes.windows(2).find(|pair| pair[0].key == pair[1].key) {
-            return Err(invalid(format!("has {} twice", node.key)));
-        }
         let most = debal_group::limits::MEMBERS;
         if nodes.len() == 1 || nodes.len() > most {
             return Err(invalid(format!("must have 2 to {most} keys, with this node's own")));
@@ -161,7 +163,8 @@ mod tests {
             read.iter().map(|node| (node.key.to_string(), node.address.as_deref())).collect();
         assert_eq!(entries, [(a.clone(), None), (b.clone(), Some("node.example:9735"))]);
 
-        for wrong in [a.clone(), format!("{a},bob"), format!("{a},{a}"), format!("{a},{b}@host")] {
+        for wrong in [a.clone(), format!("{a},bob"), format!("{a},{a}"), format!("{a},{b}@host:x")]
+        {
             assert!(members(&wrong).unwrap_err().to_string().contains(MEMBERS), "{wrong}");
         }
     }

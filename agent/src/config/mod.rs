@@ -19,6 +19,8 @@ mod sources;
 pub mod table;
 pub mod telling;
 mod truncation;
+mod value;
+mod variables;
 pub(crate) mod volume;
 
 pub use crate::compat::config::{AgentConfig, LightningConfig};
@@ -26,7 +28,7 @@ pub use crate::compat::config_paths::*;
 pub(crate) use baking::{BAKED_NAME, Baking};
 pub(crate) use edit::{Changes, EditError, PROVISIONAL_MODE, SettingsFile};
 pub(crate) use effects::{BUDGET, GOAL, Ineffective, MODE};
-pub(crate) use group::{GroupConfig, ListedNode, MEMBERS, is_node_address};
+pub(crate) use group::{GroupConfig, ListedNode, MEMBERS, is_node_address, read_members};
 pub use keeping::KeepingConfig;
 pub use lightning::NodeAccess;
 pub(crate) use liquidity::{LiquidityConfig, SwapBudget};
@@ -36,6 +38,7 @@ pub(crate) use services::FeeOptions;
 pub use services::{FeesConfig, Model, WebConfig};
 pub use sources::Sources;
 pub(crate) use truncation::ConfigText;
+pub(crate) use variables::IgnoredVariable;
 
 #[cfg(test)]
 mod tests;

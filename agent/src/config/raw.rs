@@ -4,8 +4,9 @@
 //! meaning.
 
 use super::table::{self, KNOBS, Kind, Knob};
+use super::value;
+use super::variables::{self, WhenEmpty};
 use debal_crypto::NodeId;
-use debal_text::amount;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -213,16 +214,20 @@ impl<'a> Reader<'a> {
         knob: &Knob,
         value: &Spanned<DeValue<'_>>,
     ) -> Result<Value, ConfigError> {
-        let wrong = |found: String| wrong(knob, self.place(value.span().start), found);
+        let place = || self.place(value.span().start);
+        let wrong = |found: String| wrong(knob, place(), found);
         match (knob.kind, value.get_ref()) {
-            (Kind::Text | Kind::Path, DeValue::String(text)) => Ok(Value::Text(text.to_string())),
+            (_, DeValue::String(text)) => value::parse(knob, text, place()),
+            (Kind::Switch, DeValue::Integer(number)) => {
+                value::parse(knob, number.as_str(), place())
+            }
             (Kind::Switch, DeValue::Boolean(on)) => Ok(Value::Switch(*on)),
             (Kind::List, DeValue::Array(items)) => {
                 let texts = items.iter().map(|item| match item.get_ref() {
-                    DeValue::String(text) => Ok(text.to_string()),
+                    DeValue::String(text) => Ok(value::list(knob, text)),
                     _ => Err(wrong("a non-string element".to_owned())),
                 });
-                texts.collect::<Result<_, _>>().map(Value::List)
+                Ok(Value::List(texts.collect::<Result<Vec<_>, _>>()?.concat()))
             }
             (Kind::Whole { .. }, DeValue::Integer(number)) if number.radix() == 10 => {
                 checked(knob, number.as_str()).ok_or_else(|| wrong(number.to_string()))
@@ -290,14 +295,14 @@ fn kind_of(value: &DeValue<'_>) -> &'static str {
     }
 }
 
-fn wrong(knob: &Knob, place: Place, found: String) -> ConfigError {
+pub(super) fn wrong(knob: &Knob, place: Place, found: String) -> ConfigError {
     let unit = if knob.unit.is_empty() { String::new() } else { format!(" {}", knob.unit) };
     let expected = format!("{}{unit}", knob.kind.range());
     ConfigError::Value { place, key: knob.key.to_owned(), expected, found }
 }
 
 /// A number of the knob's kind within its range.
-fn checked(knob: &Knob, text: &str) -> Option<Value> {
+pub(super) fn checked(knob: &Knob, text: &str) -> Option<Value> {
     match knob.kind {
         Kind::Whole { min, max } => {
             let number = text.parse().ok()?;
@@ -348,40 +353,10 @@ pub fn from_words(
         let nearest = table::nearest(key);
         return Err(ConfigError::Unknown { place, key: key.to_owned(), nearest });
     };
-    Ok((knob.key, parse_value(knob, text, place)?))
+    Ok((knob.key, value::parse(knob, text, place)?))
 }
 
-pub(super) fn parse_value(knob: &Knob, text: &str, place: Place) -> Result<Value, ConfigError> {
-    let items = || text.split(',').map(str::trim).filter(|item| !item.is_empty());
-    let value = match knob.kind {
-        Kind::Text | Kind::Path => Some(Value::Text(text.to_owned())),
-        Kind::Switch => text.parse().ok().map(Value::Switch),
-        Kind::List => Some(Value::List(items().map(str::to_owned).collect())),
-        Kind::Whole { .. } => match amount::in_unit(text, knob.unit) {
-            Ok(number) => checked(knob, &number.to_string()),
-            Err(error) => match error.readings() {
-                Some(readings) => {
-                    let found = format!("{text:?}, which is ambiguous: it can mean {readings}");
-                    return Err(wrong(knob, place, found));
-                }
-                None => checked(knob, text),
-            },
-        },
-        Kind::Share { .. } => checked(knob, text).or_else(|| {
-            checked(knob, &table::share_text(amount::share_ppm(text).ok()?.try_into().ok()?))
-        }),
-        Kind::Peers => items().map(peer_of).collect::<Option<_>>().map(Value::Peers),
-    };
-    value.ok_or_else(|| wrong(knob, place, format!("{text:?}")))
-}
-
-/// `NODE@ADDRESS`.
-fn peer_of(text: &str) -> Option<Peer> {
-    let (node, address) = text.split_once('@')?;
-    Some(Peer { node: node.parse().ok()?, address: address.to_owned() })
-}
-
-/// Values of all `DEBAL_...` variables that name a knob.
+/// Values of all `DEBAL_...` variables that name a knob, except empty ones that could lift a limit.
 ///
 /// # Errors
 /// [`ConfigError`] of the first bad value.
@@ -391,11 +366,14 @@ pub fn from_environment(
     let names: BTreeMap<String, &Knob> = KNOBS.iter().map(|knob| (knob.variable(), knob)).collect();
     let mut values = Values::new();
     for (name, text) in variables {
-        if let Some(knob) = names.get(&name) {
-            let place = Place::Environment(name);
-            let (key, value) = from_words(knob.key, &text, place.clone())?;
-            values.insert(key, (value, place));
+        let Some(knob) = names.get(&name) else { continue };
+        let text = if variables::is_empty(knob, &text) { "" } else { &text };
+        if text.is_empty() && WhenEmpty::of(knob) == WhenEmpty::Ignored {
+            continue;
         }
+
+        let place = Place::Environment(name);
+        values.insert(knob.key, (value::parse(knob, text, place.clone())?, place));
     }
     Ok(values)
 }

@@ -2,6 +2,8 @@
 
 use super::raw::{self, ConfigError, Place, Value, Values};
 use super::reader::defaults;
+use super::table::{KNOBS, Knob};
+use super::variables::{self, IgnoredVariable};
 use std::path::PathBuf;
 
 /// Where the values come from, strongest last in [`super::AgentConfig::load`].
@@ -26,7 +28,8 @@ impl std::fmt::Debug for Sources {
 impl Sources {
     /// What the operator wrote, each value from its strongest place.
     pub(crate) fn written(&self) -> Result<Values, ConfigError> {
-        let mut values = self.file.as_deref().map(raw::from_file).transpose()?.unwrap_or_default();
+        let mut file = self.file.as_deref().map(raw::from_file).transpose()?.unwrap_or_default();
+        let mut values = file.clone();
         values.extend(raw::from_environment(self.environment.clone())?);
         for flag in &self.flags {
             let (key, text) = flag.split_once('=').ok_or_else(|| {
@@ -39,7 +42,32 @@ impl Sources {
             let (key, value) = raw::from_words(key, text, Place::Flag)?;
             values.insert(key, (value, Place::Flag));
         }
+
+        let is_emptied = |key: &&str| matches!(values.get(key), Some((Value::Text(text), Place::Environment(_))) if text.is_empty());
+        file.retain(|key, (value, _)| {
+            is_emptied(key) && variables::loses_macaroon(key, value, &values)
+        });
+        values.extend(file);
         Ok(values)
+    }
+
+    /// The variables that the operator may wrongly believe to be in force.
+    pub(crate) fn ignored_variables(&self) -> Vec<IgnoredVariable> {
+        // The caller reports an invalid configuration, which an unknown variable may explain.
+        let values = super::Reader::of(self).map(|read| read.values).unwrap_or_default();
+        let keeps_value = |knob: &Knob| match values.get(knob.key) {
+            Some((Value::List(items), _)) if items.is_empty() => false,
+            found => matches!(found, Some((_, Place::File { .. } | Place::Default))),
+        };
+
+        let ignored = |(name, text): &(String, String)| match KNOBS
+            .iter()
+            .find(|knob| knob.variable() == *name)
+        {
+            Some(knob) => keeps_value(knob).then_some(IgnoredVariable::Empty(knob)),
+            None => IgnoredVariable::unknown(name, text),
+        };
+        self.environment.iter().filter_map(ignored).collect()
     }
 
     /// The addresses advertised to a group's members, if the operator has set them.

@@ -298,9 +298,9 @@ pub fn document() -> String {
     text.push_str(
         "\n## Changing a setting\n\n\
          Precedence: flag (`--set KEY=VALUE`), then environment, then file, then default. An\n\
-         unknown key is rejected with its place and the nearest valid name. Outside the file, a\n\
-         number may have separators and its unit: `20k`, `1,200 ppm`, `30%`, `12h`. One with two\n\
-         readings, such as `1.000`, is refused. `debal set budget` also raises\n\
+         unknown key is rejected with its place and the nearest valid name; an unknown `DEBAL_`\n\
+         variable is a warning. [Values](spec/values.md) are read alike everywhere: `20k`, `30%`,\n\
+         `12h`, `yes`. An empty variable lifts no limit. `debal set budget` also raises\n\
          `caps.fees_day_sat` if that is lower. `debal set`, `debal agent --check` and \
          the log name\n\
          each setting that has no effect.\n\n\

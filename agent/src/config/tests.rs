@@ -34,8 +34,8 @@ fn values_of_another_kind_or_range_are_refused_with_the_range() {
         "debal.toml:2:16: policy.summary_bits must be 1 to 8 bit, found 9"
     );
     assert_eq!(
-        error_of("loopback = \"yes\"\n"),
-        "debal.toml:1:12: loopback must be true or false, found a string"
+        error_of("loopback = 0.5\n"),
+        "debal.toml:1:12: loopback must be true or false, found a decimal"
     );
 }
 

@@ -16,6 +16,7 @@ const POLL_EVERY: Duration = Duration::from_secs(1);
 pub(super) async fn watch(shared: &Shared) {
     let started = &shared.config.liquidity;
     warn_of_ineffective(started);
+    warn_of_variables(shared);
     let Some(path) = &started.sources.file else { return std::future::pending().await };
     let stamp = || std::fs::metadata(path).ok().map(|file| (file.modified().ok(), file.len()));
     let mut reloader = Reloader {
@@ -44,6 +45,11 @@ pub(super) async fn watch(shared: &Shared) {
         });
         shared.warnings.set(Topic::ConfigFile, warning);
     }
+}
+
+fn warn_of_variables(shared: &Shared) {
+    let ignored = shared.config.liquidity.sources.ignored_variables();
+    shared.warnings.set(Topic::IgnoredVariables, ignored.iter().map(ToString::to_string));
 }
 
 fn warn_of_ineffective(config: &LiquidityConfig) {
@@ -86,6 +92,7 @@ impl Reloader<'_> {
         }
         if !changed.is_empty() || fresh.settings != self.in_force.settings {
             warn_of_ineffective(&fresh);
+            warn_of_variables(self.shared);
         }
         let mut waiting = fresh.differences(started);
         waiting.retain(|key| table::needs_restart(key, config.is_version_1()));

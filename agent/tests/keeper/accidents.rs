@@ -153,3 +153,45 @@ async fn a_login_outlasts_a_restart_but_not_a_logout_or_a_new_password() {
     restart("the second password");
     assert!(!is_valid(&cookie));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn empty_and_misspelt_variables_are_named_and_change_nothing() {
+    let mut agent = Agent::new();
+    let (_fake, lightning) = lnd(&agent).await;
+    agent.write("debal.toml", &format!("{lightning}[rebalancing]\nmode = \"suggest\"\n"));
+    let [mut check, mut doctor, start] = ["agent --check", "doctor", "agent"].map(|line| {
+        let mut command = agent.command();
+        command.args(line.split(' ')).env("DEBAL_REBALANCING_MODE", "").env("DEBAL_BUDGET", "50");
+        command
+    });
+    let names_both = |text: &str| {
+        text.contains("DEBAL_REBALANCING_MODE is empty")
+            && text.contains("(rebalancing.budget_day_sat)")
+    };
+
+    for command in [&mut check, &mut doctor] {
+        let output = command.output().unwrap();
+        assert!(
+            output.status.success() && names_both(&String::from_utf8_lossy(&output.stdout)),
+            "{output:?}"
+        );
+    }
+
+    agent.spawn(start);
+    agent.until("status", |status| names_both(&status["todo"].to_string()));
+    assert_eq!(agent.json("status")["mode"], "suggest");
+    agent.stop();
+    assert!(names_both(&agent.log()), "{}", agent.log());
+}
+
+#[test]
+fn a_list_on_standard_input_is_read_to_its_end() {
+    let agent = Agent::new();
+    let keys = ["aa", "bb", "cc"].map(|byte| format!("02{}", byte.repeat(32)));
+    agent.write("debal.toml", "");
+    agent.write("ring.txt", &format!("{},{}\n{}\n", keys[0], keys[1], keys[2]));
+
+    let input = std::fs::File::open(agent.path("ring.txt")).unwrap();
+    let output = agent.command().args(["set", "group.members", "-"]).stdin(input).output().unwrap();
+    assert!(agent.read("debal.toml").contains(&format!("{keys:?}")), "{output:?}");
+}

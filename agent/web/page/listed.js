@@ -1,5 +1,6 @@
 // The field of `group.members`, the list of nodes that form a group by themselves.
 
+import { administer } from "./admin.js";
 import { fixedNote } from "./fees.js";
 import { counted, el } from "./words.js";
 
@@ -15,8 +16,8 @@ const savedEntries = ({ value }) => JSON.parse(value ?? "[]");
 /** An agent of an earlier release has no such setting. @param {{ values: Record<string, Setting> } | null | undefined} settings */
 export const hasList = settings => Boolean(settings?.values[MEMBERS] && savedEntries(settings.values[MEMBERS]).length);
 
-/** A list that is pasted from a variable has commas. @param {string} text */
-const typedEntries = text => text.split(/[\s,]+/).filter(Boolean);
+/** @param {string} text */
+const withoutSpacing = text => text.trim().replace(/\s+/g, " ");
 
 /** @param {Setting} setting */
 export function membersField(setting) {
@@ -34,15 +35,17 @@ export function membersField(setting) {
 }
 
 /** @param {HTMLTextAreaElement} field */
-export const isListEdited = field => typedEntries(field.value).join() !== typedEntries(field.defaultValue).join();
+export const isListEdited = field => withoutSpacing(field.value) !== withoutSpacing(field.defaultValue);
 
 /**
- * The field's new value for the configuration, its tidied text, and its lines in the confirmation. The agent checks the keys.
+ * The field's new value for the configuration, its tidied text, and its lines in the confirmation. Only the agent reads the list.
  * @param {HTMLTextAreaElement} field
  * @param {Setting} setting
  */
-export function readMembers(field, setting) {
-  const [before, after] = [savedEntries(setting), typedEntries(field.value)];
+export async function readMembers(field, setting) {
+  /** @type {{ entries: string[], notes: string[] }} */
+  const { entries: after, notes } = await administer({ op: "read_members", text: field.value });
+  const before = savedEntries(setting);
   const added = after.filter(entry => !before.includes(entry));
   const removed = before.filter(entry => !after.includes(entry));
 
@@ -51,6 +54,7 @@ export function readMembers(field, setting) {
   const details = [
     ...(added.length ? ["Added, and trusted under the goal Balance:", ...added] : []),
     ...(removed.length ? ["Removed:", ...removed] : []),
+    ...notes,
   ];
   return { key: MEMBERS, value: after.join(",") || null, text: after.join("\n"), line: `Listed nodes: ${size(before)} → ${size(after)}.`, details };
 }

@@ -34,6 +34,7 @@ const TABLE: &[(&str, Access)] = &[
     ("money", Access::Session),
     ("network", Access::Session),
     ("preview_fees", Access::Session),
+    ("read_members", Access::Session),
     ("read_number", Access::Session),
     ("rebates", Access::Session),
     ("returns", Access::Session),

@@ -30,6 +30,11 @@ pub enum AdminAction {
         /// Its keys; without any, the service is removed.
         fields: BTreeMap<String, String>,
     },
+    /// Reads a pasted member list, and changes nothing: `{"entries","notes"}`.
+    ReadMembers {
+        /// The list, in any layout.
+        text: String,
+    },
     /// The rule files to choose from: `{"sources":[{"id","name","error"}]}`.
     FeeSources {},
     /// The changes that one of them would make now: `{"channels","changes","errors"}`.

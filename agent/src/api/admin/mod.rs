@@ -97,6 +97,7 @@ impl Admin {
             AdminAction::SaveNotifications { service, fields } => {
                 blocking(move || self.save_notifications(&service, fields)).await
             }
+            AdminAction::ReadMembers { text } => settings::preview_members(&text),
             AdminAction::FeeSources {} => blocking(move || self.list_fee_sources()).await,
             AdminAction::PreviewFees { source } => {
                 on_thread(async move || self.preview_fees(&source).await).await

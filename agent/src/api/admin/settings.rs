@@ -2,7 +2,7 @@
 
 use super::Admin;
 use crate::api::history::Result;
-use crate::config::{BUDGET, Changes, GOAL, MEMBERS, MODE, SettingsFile, telling};
+use crate::config::{BUDGET, Changes, GOAL, MEMBERS, MODE, SettingsFile, read_members, telling};
 use crate::error::ApiError;
 use debal_fees::learned::LearningStart;
 use debal_liquidity::Mode;
@@ -35,7 +35,7 @@ const READ_ONLY_KEYS: [&str; 5] = [
 ];
 
 fn rank(mode: &str) -> Option<usize> {
-    let mode = Mode::named(mode)?;
+    let mode = Mode::named(&mode.trim().to_ascii_lowercase())?;
     [Mode::Observe, Mode::Suggest, Mode::Act].iter().position(|known| *known == mode)
 }
 
@@ -51,6 +51,12 @@ fn restricts(key: &str, old: Option<&str>, new: Option<&str>) -> bool {
         _ => text.parse::<u64>().ok(),
     };
     LIMITS.contains(&key) && number(old).zip(number(new)).is_some_and(|(old, new)| new <= old)
+}
+
+/// The entries that a pasted list would be saved as, for the confirmation.
+pub(super) fn preview_members(text: &str) -> Result {
+    let list = read_members(text).map_err(|error| ApiError::invalid(error.to_string()))?;
+    Ok(json!({ "entries": list.entries(), "notes": list.notes }))
 }
 
 impl Admin {

@@ -171,6 +171,14 @@ impl Source for Listed {
     }
 
     async fn administer(&self, request: AdminRequest) -> Answer {
+        if let AdminAction::ReadMembers { text } = &request.action {
+            if text.contains("bob") {
+                return Err(Refusal::new("invalid", "group.members must list full node keys"));
+            }
+            let entries = text.split([' ', ',', '\n']).filter(|word| word.len() >= 66);
+            return Ok(json!({ "entries": Vec::from_iter(entries), "notes": [] }));
+        }
+
         let AdminAction::SaveSettings { mut changes, .. } = request.action else {
             return Err(Refusal::absent());
         };
@@ -179,9 +187,6 @@ impl Source for Listed {
         }
 
         let list = changes.remove(MEMBERS).unwrap();
-        if list.as_deref().is_some_and(|list| list.contains("bob")) {
-            return Err(Refusal::new("invalid", "group.members must list full node keys"));
-        }
         *self.list.lock().unwrap() = list;
         Ok(self.settings())
     }
@@ -225,16 +230,17 @@ fn editing(browser: &mut Browser, runtime: &Runtime) {
     browser.click(&page, "#limits .main");
     browser.shows(&page, "#said", "Nothing has changed.");
 
-    save_list(browser, &page, &format!("{own}\nbob"), &format!("Removed:\n{second}"));
+    browser.fill(&page, "#listed textarea", &format!("{own}\nbob"));
+    browser.click(&page, "#limits .main");
     browser.shows(&page, "#limits .result", "must list full node keys");
 
     let added = format!("trusted under the goal Balance:\n{third}");
-    save_list(browser, &page, &format!("{own}\n{second}, {third}\n"), &added);
+    save_list(browser, &page, &format!("Our ring\n{own}\n{second}, {third}\n"), &added);
     browser.shows(&page, "#said", "Listed nodes: 2 keys → 3 keys.");
     assert_eq!(agent.list(), Some(format!("{own},{second},{third}")));
 
     browser.until(&page, &format!("{field}.defaultValue.endsWith({third:?})"));
-    save_list(browser, &page, "", "3 keys → none");
+    save_list(browser, &page, "", &format!("Removed:\n{own}"));
     browser.shows(&page, "#said", "3 keys → none");
     assert_eq!(agent.list(), None);
 }

@@ -47,14 +47,14 @@ pub(super) const KNOBS: &[Knob] = &[
         Kind::Text,
         "",
         "\"mainnet\"",
-        "The bitcoin network, which selects the macaroon in lnd's directory.",
+        "The bitcoin network, which selects the macaroon. lnd.conf may select another default.",
     ),
     knob(
         "lightning.cert_path",
         Kind::Path,
         "",
         "",
-        "lnd's TLS certificate, if it is not in lnd's directory, or that of the CA which signed it.",
+        "lnd's TLS certificate, its CA or its chain, as a file or as text. Not set: tls.cert.",
     ),
     knob(
         "lightning.public_certificate",

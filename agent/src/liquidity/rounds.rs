@@ -87,11 +87,6 @@ impl<'a> Rounds<'a> {
         watcher: &RequestWatcher<'_>,
         probe: &Probe,
     ) {
-        tokio::select! {
-            () = self.shared.context.node.wait_for_baking() => {}
-            _ = self.stopping.wait_for(|stop| *stop) => {}
-        }
-
         let mut retry_after = RETRY_AFTER;
         let desk = Arc::clone(&self.keeper.desk);
         while !self.is_stopping() {

@@ -99,6 +99,7 @@ async fn manage(
 
 /// Waits until the node answers.
 async fn connect_fees(shared: &Shared, probe: &Probe) -> Option<Box<dyn FeeNode>> {
+    shared.context.node.wait_for_baking().await;
     if shared.config.fee_access == FeeAccess::Absent {
         return None;
     }

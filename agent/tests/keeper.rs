@@ -10,12 +10,16 @@ mod accidents;
 #[path = "keeper/books.rs"]
 mod books;
 mod common;
+#[path = "keeper/connection.rs"]
+mod connection;
 #[path = "keeper/fee_pass.rs"]
 mod fee_pass;
 #[path = "keeper/health.rs"]
 mod health;
 #[path = "keeper/moves.rs"]
 mod moves;
+#[path = "keeper/node_matrix.rs"]
+mod node_matrix;
 #[path = "keeper/precedence.rs"]
 mod precedence;
 #[path = "keeper/real.rs"]

@@ -71,7 +71,8 @@ async fn notice(node: &dyn Payer, selection: &Selection, candidate: Option<&Cand
     let info = node.info().await;
     let name =
         info.map(|info| format!(", {} ({}),", debal_text::visible(&info.name), hex(&info.key)));
-    let address = candidate.map_or_else(|| "its socket".to_owned(), Candidate::to_string);
+    let address = candidate
+        .map_or_else(|| "its socket".to_owned(), |chosen| chosen.describe(selection.source));
 
     let mut text =
         format!("Using the node of {}{} at {address}.", selection.source, name.unwrap_or_default());

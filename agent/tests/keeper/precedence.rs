@@ -50,27 +50,27 @@ const OTHER_COMMANDS: &[&str] =
 const REBALANCE: &str = "rebalance --dry-run --to-half --max-ppm=5000";
 
 /// A user's home directory, which is also the working directory, and exported variables.
-struct Shell {
-    home: Agent,
+pub(crate) struct Shell {
+    pub(crate) home: Agent,
     variables: BTreeMap<&'static str, String>,
 }
 
 impl Shell {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { home: Agent::new(), variables: BTreeMap::new() }
     }
 
-    fn export(&mut self, name: &'static str, value: impl ToString) {
+    pub(crate) fn export(&mut self, name: &'static str, value: impl ToString) {
         self.variables.insert(name, value.to_string());
     }
 
-    fn create(&self, directory: &str, name: &str, text: &str) {
+    pub(crate) fn create(&self, directory: &str, name: &str, text: &str) {
         std::fs::create_dir_all(self.home.path(directory)).unwrap();
         self.home.write(&format!("{directory}/{name}"), text);
     }
 
     /// Both outputs of a command, on one line.
-    fn run(&self, line: &str) -> String {
+    pub(crate) fn run(&self, line: &str) -> String {
         let mut command = self.home.command();
         command.env_remove("DEBAL_DATA_DIR").envs(&self.variables).args(line.split_whitespace());
         let output = command.output().unwrap();
@@ -79,7 +79,7 @@ impl Shell {
     }
 
     #[track_caller]
-    fn assert_all_print(&self, commands: &[&str], options: &str, expected: &str) {
+    pub(crate) fn assert_all_print(&self, commands: &[&str], options: &str, expected: &str) {
         let outputs = commands.iter().map(|line| (line, self.run(&format!("{line} {options}"))));
         let wrong: Vec<_> = outputs.filter(|(_, output)| !output.contains(expected)).collect();
         assert!(wrong.is_empty(), "expected {expected}: {wrong:#?}");

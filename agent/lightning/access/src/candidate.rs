@@ -7,7 +7,6 @@ use crate::lnd_conf::{self, LndConf};
 use crate::selection::Source;
 use crate::{Access, DEFAULT_NETWORK};
 use debal_lnd::{Address, LndConfig, Transport};
-use std::fmt;
 
 /// The origin of each part of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,6 +45,27 @@ impl Candidate {
             .find_map(|transport| self.lnd.address(transport).ok()?)
     }
 
+    /// The address, and the origin of each part that is neither `selected` nor a default.
+    #[must_use]
+    pub fn describe(&self, selected: Source) -> String {
+        let mut text = match self.address() {
+            Some(Address { host, port }) if host.contains(':') => format!("[{host}]:{port}"),
+            Some(Address { host, port }) => format!("{host}:{port}"),
+            None => "an invalid address".to_owned(),
+        };
+
+        let mut add = |part: &str, source: Source| {
+            if source != selected && source != Source::Default {
+                text += &format!(", {part} from {source}");
+            }
+        };
+        add("address", self.sources.address);
+        add("network", self.sources.network);
+        add("certificate", self.sources.certificate);
+        add("macaroon", self.sources.macaroon);
+        text
+    }
+
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         self.address().zip(other.address()).is_some_and(|(own, other)| own.is_same(&other))
     }
@@ -73,18 +93,6 @@ impl Candidate {
 impl AsRef<LndConfig> for Candidate {
     fn as_ref(&self) -> &LndConfig {
         &self.lnd
-    }
-}
-
-impl fmt::Display for Candidate {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let PartSources { address, certificate, macaroon, .. } = self.sources;
-        match self.address() {
-            Some(Address { host, port }) if host.contains(':') => write!(f, "[{host}]:{port}")?,
-            Some(Address { host, port }) => write!(f, "{host}:{port}")?,
-            None => f.write_str("an invalid address")?,
-        }
-        write!(f, " (from {address}; certificate from {certificate}, macaroon from {macaroon})")
     }
 }
 
@@ -123,8 +131,9 @@ pub(crate) fn candidates(access: &Access, sources: PartSources) -> Vec<Candidate
         return candidates;
     };
 
-    // The default address comes first, because scripts rely on it. None can if only the file leads
-    // to the macaroon; and in a shared directory, the other network's node would accept there.
+    // The default address comes first, because scripts rely on it. No release dialled it if only
+    // the file's network has a macaroon. In a shared directory, the other network's node would
+    // complete the handshake there, and receive this one's macaroon.
     let depends_on_conf = main.sources.network == Source::LndConf && access.macaroon_path.is_none();
     let is_shared = selected.is_some() && used_networks.len() > 1;
     if (depends_on_conf || is_shared) && main.has_macaroon_of_network() {

@@ -195,7 +195,8 @@ impl LndConf {
 
     fn chain_directories(&self, directory: &Path) -> impl Iterator<Item = PathBuf> {
         // A container's volume may be the data directory itself.
-        let places = self.places("datadir", "data", directory).chain([directory.to_owned()]);
+        let volume = self.text("datadir").map(|_| directory.to_owned());
+        let places = self.places("datadir", "data", directory).chain(volume);
         places.map(|data| data.join("chain/bitcoin"))
     }
 

@@ -183,7 +183,7 @@ impl LndConfig {
     }
 }
 
-fn default_grpc() -> String {
+pub(crate) fn default_grpc() -> String {
     let replacement = std::env::var(GRPC_VARIABLE).ok().filter(|address| !address.is_empty());
     replacement.unwrap_or_else(|| GRPC.to_owned())
 }

@@ -246,7 +246,11 @@ impl Dial {
 
     async fn connect(&self, connector: &TlsConnector) -> Result<TlsStream<TcpStream>, Failure> {
         let failed = |error: &std::io::Error| {
-            Failure::NotSent(format!("cannot connect to {}: {error}", self.authority()))
+            let mut reason = format!("cannot connect to {}: {error}", self.authority());
+            if self.authority() == crate::place::default_grpc() {
+                reason += "; if lnd listens elsewhere, use --grpc or lightning.grpc";
+            }
+            Failure::NotSent(reason)
         };
         let stream =
             TcpStream::connect((self.host.as_str(), self.port)).await.map_err(|e| failed(&e))?;

@@ -43,7 +43,10 @@ impl Sources {
             values.insert(key, (value, Place::Flag));
         }
 
-        let is_emptied = |key: &&str| matches!(values.get(key), Some((Value::Text(text), Place::Environment(_))) if text.is_empty());
+        let is_emptied = |key: &str| match values.get(key) {
+            Some((Value::Text(text), Place::Environment(_))) => text.is_empty(),
+            _ => false,
+        };
         file.retain(|key, (value, _)| {
             is_emptied(key) && variables::loses_macaroon(key, value, &values)
         });

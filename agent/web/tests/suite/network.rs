@@ -175,7 +175,8 @@ impl Source for Listed {
             if text.contains("bob") {
                 return Err(Refusal::new("invalid", "group.members must list full node keys"));
             }
-            let entries = text.split([' ', ',', '\n']).filter(|word| word.len() >= 66);
+            let entries =
+                text.split([' ', ',', '\n']).filter(|word| word.starts_with(char::is_numeric));
             return Ok(json!({ "entries": Vec::from_iter(entries), "notes": [] }));
         }
 

@@ -2,12 +2,12 @@
 
 use super::address;
 use super::row::{Row, has_key, has_several_keys, keys};
+use crate::failure::Failure;
 use serde_json::Value;
 
 /// `None` unless the text is an array or an object, with or without a code fence.
 pub(super) fn rows(text: &str) -> Option<Vec<Row>> {
-    let body = text.trim().trim_matches('`').trim_start_matches("json");
-    let document: Value = serde_json::from_str(body).ok()?;
+    let document: Value = serde_json::from_str(without_fence(text)).ok()?;
     if !document.is_array() && !document.is_object() {
         return None;
     }
@@ -25,6 +25,17 @@ pub(super) fn rows(text: &str) -> Option<Vec<Row>> {
         row.line = 1 + text[..offset(row)].matches('\n').count();
     }
     Some(rows)
+}
+
+/// The fault of a text that was meant to be JSON with objects.
+pub(super) fn syntax_error(text: &str) -> Option<Failure> {
+    let error = serde_json::from_str::<Value>(without_fence(text)).err()?;
+    let has_objects = text.contains('{') && text.contains("\":");
+    has_objects.then(|| Failure::invalid(format!("the list is not valid JSON: {error}")))
+}
+
+fn without_fence(text: &str) -> &str {
+    text.trim().trim_matches('`').trim_start_matches("json")
 }
 
 fn collect(value: &Value, rows: &mut Vec<Row>) {

@@ -57,6 +57,13 @@ impl PastedList {
             None => layout::rows(text, &mut list)?,
         };
 
+        // Invalid JSON is still readable as text if each of its lines has a key.
+        if rows.iter().any(|row| row.text.contains("\":") && !row::has_key(&row.text))
+            && let Some(failure) = json::syntax_error(text)
+        {
+            return Err(failure);
+        }
+
         let entries = rows.iter().map(|row| row.entries(&mut list.doubts));
         let entries = entries.collect::<Result<Vec<_>, _>>()?;
         if let Some(chain) = chain_of_pairs(&entries) {

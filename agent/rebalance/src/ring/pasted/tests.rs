@@ -1,3 +1,5 @@
+//! Lists as people paste them, and the members that they must give.
+
 use crate::ring::{MemberList, file};
 
 const NAMES: [&str; 4] = ["$A", "$B", "$C", "$D"];
@@ -91,6 +93,7 @@ fn a_possible_member_or_address_is_never_dropped() {
         ("$A\n$B\n$B\n$C", "line 3: $B is already on line 2"),
         ("$A@node.example:97350\n$B", "line 1: the address is invalid"),
         ("$A@node.example $A@abc.onion\n$B", "line 1: a member can have one address"),
+        ("[{\"id\": \"$A\",\n\"sat\": 1,}]", "not valid JSON: trailing comma at line 2"),
         ("# $A,$B", "no node key"),
     ] {
         assert!(read(text).contains(cause), "{text}: {}", read(text));

@@ -477,6 +477,23 @@ fn what_is_imported_from_the_node_changes_neither_observations_nor_plans() {
 }
 
 #[test]
+fn no_observation_names_a_private_channel_of_other_members() {
+    let name = debal_cycles::private::private_name("ab:0");
+    let mut world = apart(1);
+    world.edges[1].id = name.0;
+
+    let mut planner = world.planner(1, None);
+    for id in [name.0, 5] {
+        let way = Way { id, capacity_sat: CAPACITY_SAT, back: false };
+        planner.beliefs.passed(way, 654_321, NOW_S);
+    }
+
+    let observations = planner.observations(NOW_S);
+    let observed: Vec<_> = observations.iter().map(|observation| observation.channel).collect();
+    assert_eq!(observed, [ChannelId(5)]);
+}
+
+#[test]
 fn findings_pass_from_one_members_lone_path_to_anothers() {
     let (world, state) = (apart(1), tempfile::tempdir().unwrap());
     let place = |node: u8| moves::place(state.path(), &[node; 33]);

@@ -221,6 +221,18 @@ fn a_tag_holds_for_its_summary_and_the_next() {
 }
 
 #[test]
+fn only_two_endings_of_an_amount_get_a_consent() {
+    let gets_consent = |ending_msat: &u64| {
+        let mut b = Victim::new(2_000_000, 0);
+        b.next_epoch();
+        b.next_epoch();
+        b.request(0, through_b(key(A), 100_000_000 + ending_msat, 0, 0)).is_ok()
+    };
+
+    assert_eq!((0..1_000).filter(gets_consent).count(), 2);
+}
+
+#[test]
 fn a_tag_is_never_zero_and_keeps_the_order_of_summaries() {
     assert!((0..2_000).all(|entropy| !AmountTag::draw(entropy).matches(5_000)));
     let summary = |sequence| Summary { sequence, ..Summary::default() };

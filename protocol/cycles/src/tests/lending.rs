@@ -46,6 +46,20 @@ fn a_loan_needs_a_trusted_leader_and_trusted_parties() {
 }
 
 #[test]
+fn one_untrusted_forwarder_prevents_a_loan_to_a_trusted_opener() {
+    let Cycle { hops, parties, .. } = loan(A, 500_000, 0);
+    let mut parties = parties.into_vec();
+    parties.push(Party::new(key(Y), 3, 0, 0));
+    let cycles = [Cycle::new(hops.into_vec(), parties, 0, Scorer::Bounds).unwrap()];
+
+    let mut lender = lender(A);
+    assert_eq!(accepted(lender.clone(), 1, &cycles), 0);
+
+    lender.lend(1, LendingLimits { trusted: [key(A), key(Y)].into(), ..limits(true) }, NOW);
+    assert_eq!(accepted(lender, 1, &cycles), 1);
+}
+
+#[test]
 fn loans_end_with_their_epoch_and_with_the_offers() {
     assert_eq!(accepted(lender(A), 2, &[loan(A, 500_000, 0)]), 0);
 
@@ -81,6 +95,17 @@ fn no_loan_goes_below_the_floor_after_customers_have_moved_the_balance() {
 
     assert_eq!(accepted(drained.clone(), 1, &[loan(A, 400_000, 0)]), 1);
     assert_eq!(accepted(drained, 1, &[loan(A, 400_001, 0)]), 0);
+}
+
+#[test]
+fn no_loan_goes_above_the_ceiling_after_customers_have_moved_the_balance() {
+    let mut node = Pair::new().node_b;
+    node.channels[0].local_sat = 1_000_000;
+    let mut filled = lender(A);
+    let _ = filled.handle(Input::Node(node), NOW);
+
+    assert_eq!(accepted(filled.clone(), 1, &[loan(A, 400_000, 0)]), 1);
+    assert_eq!(accepted(filled, 1, &[loan(A, 400_001, 0)]), 0);
 }
 
 #[test]

@@ -179,6 +179,38 @@ fn no_shortage_is_passed_to_a_bystander() {
 }
 
 #[test]
+fn a_cycle_ends_where_either_channel_of_a_bystander_reaches_half() {
+    for channel in [1, 2] {
+        let mut percents = [95; 4];
+        percents[channel] = 60;
+        let mut world = ring(&percents);
+
+        for cycle in world.plan_loans(&with_bystander(&world, true)) {
+            assert_eq!(world.pay(&mut world.planner(1, None), &cycle), Outcome::Committed);
+        }
+        assert!((50..60).contains(&world.percents()[channel]), "{:?}", world.percents());
+    }
+}
+
+#[test]
+fn a_member_that_withholds_its_loans_is_paid_only_for_an_overdue_request() {
+    let mut world = ring(&[50, 50, 50, 90]);
+    world.members = vec![(1, 1_000, 100), (2, 0, 100), (3, 0, 100), (4, 0, 100)];
+
+    let plan = |is_overdue| {
+        let mut request = with_bystander(&world, is_overdue);
+        request.offers = world.offers(1);
+        world.plan_loans(&request)
+    };
+    assert_eq!(plan(false), []);
+
+    // As a party it is bound by its own offers, which go past half.
+    let cycles = plan(true);
+    assert!(!cycles.is_empty());
+    assert!(cycles.iter().all(|cycle| cycle.party(key(3)).unwrap().price_msat > 0), "{cycles:?}");
+}
+
+#[test]
 fn a_member_of_two_circles_lends_in_both() {
     let triangles = [(1, 2), (2, 3), (3, 1), (1, 4), (4, 5), (5, 1)];
     let mut world = world(&triangles.map(|(one, other)| (one, other, 90, 100, 100)), 5);

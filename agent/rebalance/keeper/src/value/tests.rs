@@ -1,5 +1,6 @@
 //! The prices that follow from the valuation.
 
+mod bounds;
 mod finite;
 mod loops;
 mod own_payments;

@@ -2,6 +2,7 @@
 
 mod limits;
 mod member;
+mod trust;
 
 use crate::config::{SettingsFile, Sources, channels, table};
 use debal_cln_fake::Fake;

@@ -39,7 +39,7 @@
 //! | node state and DRL | `agent/liquidity/src/request.rs`, `agent/learning/src/needs.rs` |
 //! | leader election | `protocol/group/src/election.rs` |
 //! | graph neural network (GNN) | `agent/learning/src/gnn` |
-//! | engine | `agent/rebalance/joint`, `protocol/cycles/src/member`, `agent/rebalance/src/engine/pay.rs` |
+//! | engine | `agent/rebalance/joint`, `protocol/cycles/src/member`, `agent/rebalance/src/engine` |
 //! | scheduler | `protocol/cycles/src/epoch.rs`, `agent/liquidity/src/trigger.rs` |
 //!
 //! Thresholds and a policy from deep reinforcement learning (DRL) decide which channels need

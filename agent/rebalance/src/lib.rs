@@ -6,31 +6,29 @@
 //! | --- | --- |
 //! | `engine` | sends one payment atomically, and recovers it after a crash |
 //! | `search` | chooses the routes and amounts, and learns from each result |
-//! | `cli.rs`, `ring` | `debal rebalance` and `debal ring` |
+//! | `command` | `debal rebalance` and `debal ring` |
 //! | `compat` | adapts the released [`node::Node`] to the engine |
 //!
 //! The modules below are the released paths into those directories.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
-mod access;
-pub mod cli;
+mod command;
 #[doc(hidden)]
 pub mod compat;
 #[doc(hidden)]
 pub mod engine;
 pub mod failure;
-pub mod ring;
 #[doc(hidden)]
 pub mod search;
-pub mod show;
-pub mod suggest;
 
 pub use engine::stop::Stop;
 pub use search::options::Options;
 pub use search::quoter::{Quoter, RoutingHistory};
 pub use search::request::Request;
 
+#[doc(inline)]
+pub use command::{cli, output as show, ring, suggest};
 #[doc(inline)]
 pub use compat::{node, pay, run};
 #[doc(inline)]

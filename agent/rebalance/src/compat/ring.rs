@@ -3,11 +3,11 @@
 use super::PayerRef;
 use super::node::Node;
 use crate::Options;
+use crate::command::ring::around::{Found, move_within, probe_within, widest_within};
+use crate::command::ring::circle::Circle;
+use crate::command::ring::limits::Limits;
 use crate::engine::journal::Journal;
 use crate::failure::Failure;
-use crate::ring::around::{Found, move_within, probe_within, widest_within};
-use crate::ring::circle::Circle;
-use crate::ring::limits::Limits;
 use crate::search::targets::Read;
 
 /// Probes whether the ring can carry `sat`. Applies channel updates from failures to `read`.

@@ -156,7 +156,7 @@ async fn a_need_beside_an_excluded_parallel_channel_goes_to_the_lone_path() {
     let (world, directory) = (World::new(&[]), tempfile::tempdir().unwrap());
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
     let (mut member, peer) = (Member::new(&world).await, world.with("ada").await.peer);
-    let mut parallel = debal_rebalance::node::Node::channels(&world).await.unwrap();
+    let mut parallel = debal_rebalance::engine::Payer::channels(&world).await.unwrap();
     parallel.retain(|channel| channel.peer == peer);
     parallel.sort_by_key(|channel| channel.local_sat);
     let (mut policy, mut settings) =

@@ -4,6 +4,7 @@
 //! Causes are tested in the order in which they would have to be removed, so that the advice works.
 
 use super::{Reason, Row, Shortfall, outcome};
+use crate::command::output::thousands;
 use crate::engine::Outcome;
 use crate::engine::node::FailureReason;
 use crate::engine::pay::FINAL_CLTV_DELTA;
@@ -14,7 +15,6 @@ use crate::search::routes::{Query, Route, cheapest};
 use crate::search::selection::End;
 use crate::search::session::{Start, Try};
 use crate::search::targets::{Absent, Place, Role};
-use crate::show::thousands;
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 

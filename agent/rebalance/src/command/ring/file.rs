@@ -54,7 +54,8 @@ fn setting(ring: &mut RingFile, line: usize, name: &str, text: &str) -> Result<(
     let text = Some(text).filter(|text| !text.is_empty());
     match name {
         "AMOUNT" => {
-            ring.amount_sat = text.map(crate::cli::sat).transpose().map_err(|it| wrong(&it))?;
+            ring.amount_sat =
+                text.map(crate::command::cli::sat).transpose().map_err(|it| wrong(&it))?;
         }
         "MAX_FEE" => {
             ring.max_fee_sat = text.map(amount::sat).transpose().map_err(|it| wrong(&it))?

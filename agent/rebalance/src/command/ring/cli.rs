@@ -7,7 +7,7 @@ use super::commands::{balance, check, kept, look};
 use super::limits::Limits;
 use super::listed::{ListedMember, MemberList};
 use super::{file, keep, show};
-use crate::access::{Access, Connection, connect, hold_invoice_warning};
+use crate::command::connection::{Access, Connection, connect, hold_invoice_warning};
 use crate::failure::Failure;
 use clap::{CommandFactory, Parser, Subcommand};
 use debal_access::selection::{Inputs, Precedence, Selection, select};
@@ -106,7 +106,7 @@ pub(super) struct Ring {
     #[arg(value_name = "FILE")]
     pub(super) file: PathBuf,
     /// Amount to move, instead of the amount that balances your channels.
-    #[arg(long, value_name = "SAT", value_parser = crate::cli::sat)]
+    #[arg(long, value_name = "SAT", value_parser = crate::command::cli::sat)]
     pub(super) amount: Option<u64>,
     /// Ignore AMOUNT in igniter.conf, and move the amount that balances your channels.
     #[arg(long, conflicts_with = "amount")]

@@ -2,9 +2,9 @@
 
 use super::around::Price;
 use super::file::RingFile;
+use crate::command::output::thousands;
 use crate::failure::Failure;
 use crate::search::routes::MAX_DELTA;
-use crate::show::thousands;
 use debal_text::amount;
 
 /// The highest fee rate for which a command is suggested if the operator has set no limit. Higher

@@ -5,10 +5,10 @@
 use super::around::Found;
 use super::circle::Circle;
 use super::step::{DEFENSIVE_PPM, Member};
+use crate::command::output::thousands;
+pub(super) use crate::command::output::wrapped;
 use crate::engine::node::Channel;
 use crate::search::targets::Read;
-use crate::show::thousands;
-pub(super) use crate::show::wrapped;
 
 /// The width of the alias column, in characters.
 const NAME: usize = 14;

@@ -8,6 +8,7 @@ pub use crate::compat::ring::{move_around, probe, widest};
 use super::circle::Circle;
 use super::limits::Limits;
 use super::step::timelock;
+use crate::command::output::thousands;
 use crate::engine::journal::{Entry, Journal, JournalError, Mark};
 use crate::engine::moves;
 use crate::engine::node::{FailureReason, Payment, SendResult};
@@ -18,7 +19,6 @@ use crate::failure::Failure;
 use crate::search::graph::Hop;
 use crate::search::options::Options;
 use crate::search::targets::Read;
-use crate::show::thousands;
 use std::time::Duration;
 
 /// The maximum number of probes in the binary search for the largest amount.

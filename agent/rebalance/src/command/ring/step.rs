@@ -2,10 +2,10 @@
 
 use super::circle::{Circle, Link};
 use super::limits::Limits;
+use crate::command::output::thousands;
 use crate::search::graph::{Arc, Map};
 use crate::search::routes::MAX_DELTA;
 use crate::search::targets::Read;
-use crate::show::thousands;
 use serde::Serialize;
 
 /// The fee rate with which members deter forwards until their ring is balanced.

@@ -1,6 +1,6 @@
 //! Lists as people paste them, and the members that they must give.
 
-use crate::ring::{MemberList, file};
+use crate::command::ring::{MemberList, file};
 
 const NAMES: [&str; 4] = ["$A", "$B", "$C", "$D"];
 

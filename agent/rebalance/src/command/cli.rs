@@ -3,7 +3,7 @@
 //! Exit codes: 0 full amount moved, 1 failed, 2 wrong usage, 3 invalid input, 4 part of it moved,
 //! 5 nothing moved.
 
-use crate::access::{Access, connect};
+use crate::command::connection::{Access, connect};
 use crate::engine::stop::Stop;
 use crate::failure::Failure;
 use crate::search::graph::Map;

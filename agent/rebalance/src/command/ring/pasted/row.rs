@@ -13,7 +13,7 @@ const TXID_DIGITS: usize = 64;
 pub(super) const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 
 /// A line without its comment, or an element of an array.
-pub(in crate::ring) struct Row {
+pub(in crate::command::ring) struct Row {
     pub(super) line: usize,
     pub(super) text: String,
     /// The content of its address column.
@@ -86,12 +86,12 @@ pub(super) fn without_marker(text: &str) -> &str {
 }
 
 impl Row {
-    pub(in crate::ring) fn new(line: usize, text: &str) -> Self {
+    pub(in crate::command::ring) fn new(line: usize, text: &str) -> Self {
         Self { line, text: text.to_owned(), address: None }
     }
 
     /// Its distinct keys, or else its alias.
-    pub(in crate::ring) fn entries(
+    pub(in crate::command::ring) fn entries(
         &self,
         doubts: &mut Vec<Failure>,
     ) -> Result<Vec<Entry>, Failure> {

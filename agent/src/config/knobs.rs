@@ -203,7 +203,7 @@ const AGENT: &[Knob] = &[
         SAT,
         "sat",
         "20000000",
-        "Maximum amount locked in cycles with one peer, both directions together.",
+        "Maximum amount that cycles move with one peer between two passes, in each direction.",
     ),
     knob(
         "caps.cycles_per_plan",

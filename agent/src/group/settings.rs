@@ -57,12 +57,13 @@ impl Settings {
                 ))
             })
         });
-        let listen = listen.collect::<Result<_, _>>()?;
+        let listen = listen.collect::<Result<Vec<_>, _>>()?;
         let announce = sources.announced()?;
         let invalid = |error: AddressError| ConfigError::Invalid(format!("announce: {error}"));
         check_addresses(&announce).map_err(invalid)?;
         let loopback = config.loopback;
-        let is_local_group = loopback && (tcp || written.contains_key("loopback"));
+        // An empty `listen`, as from an empty variable, says nothing about where the members are.
+        let is_local_group = loopback && (!listen.is_empty() || written.contains_key("loopback"));
         Ok(Self {
             directory: config.data_dir.clone(),
             node: node.clone(),

@@ -39,7 +39,7 @@ struct Source {
 impl Source {
     /// The code without its tests.
     fn product(&self) -> &str {
-        let is_test = self.path.ends_with("tests.rs");
+        let is_test = self.path.ends_with("tests.rs") || self.path.contains("/tests/");
         if is_test { "" } else { self.code.split("#[cfg(test)]\nmod tests {").next().unwrap() }
     }
 

@@ -224,6 +224,9 @@ impl<'a> Keeper<'a> {
         let [hour_msat, day_msat] = source.elsewhere().await;
         let own_records = source.own_records();
         let stuck_htlcs = self.track_stuck_htlcs(&node, &own_records)?;
+        // The group's terms are read before the pass takes its policy. A reload in between must
+        // outdate the offers, or they would pass for current with the old limits.
+        let policy = self.desk.policy();
         let mut inputs = Inputs {
             node: &node,
             is_graph_syncing: self.last.graph.is_syncing(),
@@ -254,7 +257,7 @@ impl<'a> Keeper<'a> {
         let version = offers.as_ref().map(|_| version);
         let is_new_graph = std::mem::replace(&mut self.last.shared_graph, version) != version;
         if let Some(offers) = offers {
-            source.offer(offers, is_new_graph.then_some(&node.graph));
+            source.offer(GroupOffers { policy, ..offers }, is_new_graph.then_some(&node.graph));
         }
         Ok(proposals)
     }

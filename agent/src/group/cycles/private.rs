@@ -150,6 +150,11 @@ impl Service<'_> {
     pub(super) fn update_private_channels(&mut self) {
         let handle = self.handle;
         let Some((sharing, group)) = self.sharing.as_mut().zip(handle.view()) else { return };
+        if !handle.shares_private_channels() {
+            // The list is not read meanwhile, and would lack a new channel that is withheld.
+            sharing.own.clear();
+        }
+
         let view = handle.private_view(&group, &sharing.own);
         if let Some(message) = sharing.book.poll(&view, clock::unix_ms()) {
             handle.link.publish(Topic::Summaries, message.to_payload());

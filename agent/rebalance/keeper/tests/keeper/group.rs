@@ -23,6 +23,8 @@ struct Member<'a> {
     offers: GroupOffers,
     /// The mode that it would have in a group, if it is in none yet.
     prospective_mode: Option<Mode>,
+    /// Its policy is replaced just after the terms have been read.
+    reloading: Option<Arc<debal_keeper::ApprovalQueue>>,
 }
 
 #[async_trait(?Send)]
@@ -34,6 +36,9 @@ impl StateSource for Member<'_> {
         self.past.demand()
     }
     async fn group(&mut self) -> Option<GroupTerms> {
+        if let Some(queue) = self.reloading.take() {
+            queue.update_policy(|_| ());
+        }
         self.prospective_mode.is_none().then(|| self.terms.clone())
     }
     fn prospective_group(&mut self, _: &NodeState) -> Option<ProspectiveGroup> {
@@ -50,7 +55,13 @@ impl<'a> Member<'a> {
         terms.public = world.locals().await.into_keys().collect();
         (terms.has_partners, terms.lend_band_ppm, terms.exposure_sat) = (true, 200_000, u64::MAX);
         let past = Past { world, provided: BTreeSet::new() };
-        Self { past, terms, offers: GroupOffers::default(), prospective_mode: None }
+        Self {
+            past,
+            terms,
+            offers: GroupOffers::default(),
+            prospective_mode: None,
+            reloading: None,
+        }
     }
 
     /// One pass; after an epoch's plans if `planned`.
@@ -258,5 +269,19 @@ async fn an_observer_outside_a_group_previews_the_offers_that_it_then_makes() {
         member.pass(&mut keeper, false).await;
         assert_eq!(OfferPreview::of(&member.offers), preview, "{mode:?}");
         assert_eq!(keeper.desk.offer_preview(), None);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reload_after_the_terms_were_read_outdates_the_offers() {
+    let world = World::new(&[]);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    let mut member = Member::new(&world).await;
+
+    member.reloading = Some(Arc::clone(&keeper.desk));
+    for is_current in [false, true] {
+        member.pass(&mut keeper, false).await;
+        assert_eq!(Arc::ptr_eq(&member.offers.policy, &keeper.desk.policy()), is_current);
     }
 }

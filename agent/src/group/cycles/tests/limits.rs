@@ -123,14 +123,11 @@ fn node_rows() -> Vec<Row> {
         row("rebalancing.min_payment_sat", "200000", &[LeastCycle(200_000)]),
         row("rebalancing.fee_ratio", "0.02", &[BidPpm(10)]),
         row("rebalancing.budget_day_sat", "100", &[Budget(100)]),
-        row("rebalancing.payback_peer_sat", "0", &[BidPpm(0)]),
         row("policy.theta", "0.4", &[LendsOut(Bob, 5_000_000), LendsIn(Dave, 1_000_000)]),
         row("policy.tau_s", "604800", &[LendsOut(Shop, 4_000_000)]),
         row("policy.target", "0.7", &[LendsOut(Shop, 4_000_000), OffersOut(Bob, 4_000_000)]),
         row("policy.lend_band", "0.1", &sends(Shop, 5_000_000)),
         row("policy.price_ppm", "5000", &[LeastAskPpm(Carol, 5_000)]),
-        row("policy.min_send_sat", "40000000", &[sends(Bob, 0), sends(Carol, 0)].concat()),
-        row("policy.min_receive_sat", "40000000", &receives(Sink, 0)),
         row(
             "caps.exposure_sat",
             "1000000",
@@ -148,7 +145,6 @@ fn node_rows() -> Vec<Row> {
         row("group.rebate_fees_sat", "5", &[OpensOnly]),
         row("group.credit_member_sat", "100", &[MemberCredit(100)]),
         row("group.credit_total_sat", "100", &[TotalCredit(100)]),
-        row("rebalancing.payback_node_sat", "0", &[BidPpm(0)]),
     ]
 }
 
@@ -178,7 +174,7 @@ pub(super) fn rows() -> Vec<Row> {
     rows
 }
 
-/// The settings that put no limit of their own on what is lent, offered or published.
+/// The settings that put no fixed limit on what is lent, offered or published.
 pub(super) const WITHOUT_LIMIT: &[&str] = &[
     // They decide which needs arise, and their value. The rows limit the resulting bids.
     "rebalancing.policy",
@@ -188,11 +184,15 @@ pub(super) const WITHOUT_LIMIT: &[&str] = &[
     "fees.horizon_h",
     "fees.demand_days",
     "fees.margin",
-    // Under the goal `balance` it can only lift the payback limit.
+    // The payback limit grows with the node's income. The keeper's tests hold bids to it.
     "rebalancing.payback",
-    // They classify own payments. Their reserve is withheld like that of `policy.min_send_sat`.
+    "rebalancing.payback_peer_sat",
+    "rebalancing.payback_node_sat",
+    // They set warnings, and classify own payments. The keeper's tests hold loans to their reserve.
     "policy.role",
     "policy.swap_providers",
+    "policy.min_send_sat",
+    "policy.min_receive_sat",
     // They concern only the node's own circular payments.
     "rebalancing.fees_peer_sat",
     "rebalancing.cooldown_h",

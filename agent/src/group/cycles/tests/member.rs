@@ -229,6 +229,12 @@ impl Agent {
         events.iter().any(|(_, entry)| crate::events::kind(&entry.what) == "settings_reloaded")
     }
 
+    /// Whether a plan could still use the offers of the last summary.
+    pub(super) fn has_offers(&self) -> bool {
+        let state = self.parts.cycles.state();
+        state.member.offers().peers.values().any(|offer| offer.send.total_sat() > 0)
+    }
+
     /// Books routing fees of rebates to a trusted member.
     pub(super) fn pay_rebate_fees(&self, sat: u64) {
         let fees = [RebateFee { at_ms: clock::unix_ms(), msat: sat * 1_000 }];

@@ -64,6 +64,8 @@ impl Operator {
         if change == Change::Reload {
             self.set(key, value);
             agent.run_until(&mut self.group, key, |agent, _| agent.has_reloaded()).await;
+            let withdrawal = format!("{key}: the end of this epoch's offers");
+            agent.run_until(&mut self.group, &withdrawal, |agent, _| !agent.has_offers()).await;
             return agent;
         }
 

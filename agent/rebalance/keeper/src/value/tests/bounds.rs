@@ -4,6 +4,7 @@ use super::*;
 use crate::outages::Outages;
 use crate::pass::OwnRecords;
 use debal_liquidity::Goal;
+use debal_liquidity::capacity::{Direction, Role};
 use debal_rebalance::map::{Edge, Key};
 
 const FIRST_PEER: Key = [0; 33];
@@ -34,7 +35,10 @@ fn with_survey<T>(
     let state = node.state();
     let policy = Arc::new(node.policy.clone());
 
-    read(Survey::new(&TERMS, policy, snapshot, (&rules, &state), Book::default(), BTreeSet::new()))
+    let curves = Default::default();
+    let survey =
+        Survey::new(&TERMS, policy, snapshot, (&rules, &state), Book::default(), BTreeSet::new());
+    read(survey.with_history(node.demand.clone(), &curves))
 }
 
 /// The floor and the ceiling of each peer's loan.
@@ -131,4 +135,14 @@ fn a_capacity_warning_waits_three_epochs_for_the_loans_of_trusted_members() {
     assert_eq!(minutes_until_capacity_warning(|_| ()), Some(30));
     assert_eq!(minutes_until_capacity_warning(|terms| terms.partners.epoch_s = 120), Some(6));
     assert_eq!(minutes_until_capacity_warning(|terms| terms.partners.trusted.clear()), Some(0));
+}
+
+#[test]
+fn the_liquidity_of_a_declared_role_is_not_lent() {
+    let mut shop = lender(&[600_000]).with_own(Direction::Receive, 250_000);
+    shop.policy.role = Some(Role::Receiver);
+    let terms = trusting_first_peer(&shop);
+
+    let [_, ceiling_percent] = band_percents(&shop, &terms)[0];
+    assert_eq!(ceiling_percent, 600_000 * 100 / CAPACITY_SAT);
 }

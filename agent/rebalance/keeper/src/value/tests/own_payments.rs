@@ -9,7 +9,7 @@ const DRAINING: TestChannel =
 
 impl TestNode {
     /// Gives the first channel two payments a day for a week.
-    fn with_own(mut self, direction: Direction, sat: u64) -> Self {
+    pub(super) fn with_own(mut self, direction: Direction, sat: u64) -> Self {
         let mut tally = OwnTally::default();
         for age in (0..14).rev() {
             tally.add(&OwnPayment {

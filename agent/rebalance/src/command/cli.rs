@@ -190,13 +190,13 @@ pub fn names_node<'a>(words: impl Iterator<Item = &'a str>) -> bool {
     debal_access::names_node(words)
 }
 
-/// Runs one command line (without the program's name and the word `rebalance`), prints to `out`
-/// what it answers and to `err` how it goes, and returns the exit code.
+/// Runs one command line (without the program's name and the word `rebalance`), prints its result
+/// to `out` and its progress to `err`, and returns the exit code.
 pub fn run(args: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     run_with(args, &Settings::default(), out, err)
 }
 
-/// The same with the operator's settings per channel and peer.
+/// [`run`] with the operator's settings per channel and peer.
 pub fn run_with(
     words: &[String],
     settings: &Settings,

@@ -17,7 +17,7 @@ use serde_json::Value;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-/// Files with members or lines are smaller.
+/// The size limit of an input file.
 const MAX_BYTES: u64 = 1 << 20;
 
 /// Balance a ring of fire: members whose channels form a circle.
@@ -117,7 +117,7 @@ pub(super) struct Ring {
     pub(super) access: Access,
 }
 
-/// What a command shows.
+/// The output and exit code of a command.
 #[derive(Debug)]
 pub(super) struct Shown {
     pub(super) code: u8,
@@ -125,7 +125,7 @@ pub(super) struct Shown {
     pub(super) json: Value,
 }
 
-/// Where and how something is paid.
+/// The options of the payment around the ring.
 #[derive(Debug, Default)]
 pub(super) struct Paying {
     /// SIGINT and SIGTERM end the payment cleanly instead of ending the process.

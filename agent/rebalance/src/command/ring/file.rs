@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use debal_text::amount;
 use debal_types::ChannelId;
 
-/// An onion has room for so many hops.
+/// The largest ring, because a route has at most 20 hops.
 const MOST: usize = 20;
 
 /// One member as it is written.
@@ -25,11 +25,11 @@ pub struct Listed {
 pub struct RingFile {
     /// The members in the order of the circle.
     pub members: Vec<Listed>,
-    /// `AMOUNT`, sat.
+    /// The amount to move: igniter's `AMOUNT`.
     pub amount_sat: Option<u64>,
-    /// `OUTGOING_CHAN_ID`.
+    /// The first channel of the payment: igniter's `OUTGOING_CHAN_ID`.
     pub channel: Option<u64>,
-    /// `MAX_FEE`, sat.
+    /// The fee limit: igniter's `MAX_FEE`.
     pub max_fee_sat: Option<u64>,
 }
 

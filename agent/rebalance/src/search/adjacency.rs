@@ -9,7 +9,7 @@ use crate::search::graph::{Arc, Map};
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Link {
     pub number: u32,
-    /// The node at its other end.
+    /// The index of the node at the channel's other end.
     pub other: u32,
     /// The lowest possible fee rate, given the forwarding node's largest inbound discount.
     pub ppm: f64,
@@ -18,7 +18,7 @@ pub(crate) struct Link {
     pub max_msat: u64,
 }
 
-/// The outgoing and incoming links of each node.
+/// The outgoing and incoming channel directions of each node.
 #[derive(Clone, Debug)]
 pub(crate) struct Links {
     leaving: Vec<Vec<Link>>,
@@ -60,8 +60,8 @@ impl Links {
         Self { leaving, entering }
     }
 
-    /// A node's outgoing links that accept `msat` for at most `milli_ppm`, each with its lowest
-    /// fee.
+    /// A node's outgoing channels that forward `msat` for a fee rate of at most `milli_ppm`, each
+    /// with its lowest rate in thousandths of a ppm.
     pub fn leaving(
         &self,
         node: u32,
@@ -71,7 +71,8 @@ impl Links {
         within(self.leaving.get(node as usize), msat, milli_ppm)
     }
 
-    /// Like [`Self::leaving`], for a node's incoming links.
+    /// A node's incoming channels that forward `msat` for a fee rate of at most `milli_ppm`, each
+    /// with its lowest rate in thousandths of a ppm.
     pub fn entering(
         &self,
         node: u32,

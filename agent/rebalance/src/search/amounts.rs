@@ -10,11 +10,12 @@ pub struct Limits {
     pub price: f64,
     /// The maximum total amount to move.
     pub whole: f64,
-    /// The minimum payment, unless a smaller one completes `whole`.
+    /// The minimum payment, unless a smaller one completes the total amount.
     pub least: f64,
 }
 
-/// The distinct sampled liquidities, ascending, with prefix sums of the samples' values and counts.
+/// A route's distinct sampled liquidities in ascending order, with running totals of the number of
+/// samples and of their value per sat moved.
 struct Levels {
     sat: Vec<f64>,
     worth: Vec<f64>,
@@ -44,10 +45,10 @@ impl Levels {
 /// The first payment of the best series of payments over a route.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Beginning {
-    /// The first amount.
+    /// The amount of the first payment.
     pub sat: f64,
-    /// The gain of the whole series net of attempt costs, summed over the liquidity samples, in
-    /// sat.
+    /// The gain of all payments planned over the route, less a cost per attempt, summed over the
+    /// liquidity samples, in sat.
     pub brings: f64,
 }
 
@@ -57,8 +58,8 @@ pub struct Beginning {
 pub fn begin(reach: &[(f64, f64)], limits: Limits) -> Option<Beginning> {
     let levels = Levels::new(reach);
     let size = levels.sat.len();
-    // Dynamic programming table: the best further gain once level `low` is paid and level `high`
-    // has failed. It is also stored transposed, so that the inner loop reads sequentially.
+    // Dynamic programming table: `[low][high]` is the best remaining gain once the sampled amount
+    // with index `low` is paid and that with index `high` has failed.
     let mut by_low = vec![vec![0.0f64; size + 1]; size + 1];
     let mut by_high = by_low.clone();
     let mut found: Option<Beginning> = None;

@@ -41,8 +41,8 @@ pub const MAX_BOUNDS: usize = 20_000;
 const RESERVE: u64 = 100;
 /// A probability mass below this counts as zero.
 const EPSILON: f64 = 1e-9;
-/// Members' reports cannot lower a success probability below this fraction of its value without
-/// them.
+/// Other members' liquidity reports can lower a success probability only to this fraction of the
+/// estimate from our own HTLCs, so that a false report cannot rule out a channel.
 const REPORT_FLOOR: f64 = 0.05;
 
 /// A direction of a channel.
@@ -60,17 +60,18 @@ pub struct Way {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Beliefs {
     entries: BTreeMap<u64, Entry>,
-    /// The accuracy of members' reports, measured against our own attempts.
+    /// The accuracy of each member's liquidity reports, measured against our own HTLC results.
     records: BTreeMap<Witness, Record>,
     losses: Losses,
     history: History,
-    /// The results of the node's other payments. Never stored, so that they cannot reach the group
-    /// through the state directory.
+    /// Liquidity ranges from the node's payment history, such as lnd's mission control. They are
+    /// private, so they are never written to the state directory, from which the group could get
+    /// them.
     imported: Arc<Imported>,
     estimates: Option<Arc<Estimates>>,
-    /// The prior of [`Self::without_reports`].
+    /// The prior balance distributions, computed without other members' liquidity reports.
     unaided_estimates: Option<Arc<Estimates>>,
-    /// Our own channels, whose results test neither a prior nor a member.
+    /// The ids of our own channels. Their balances are known, so no prediction is scored on them.
     own: BTreeSet<u64>,
 }
 
@@ -94,8 +95,8 @@ impl Beliefs {
         kept
     }
 
-    /// Runs the prior over a graph, given the bounds and the balances of our own channels. Until
-    /// the first call the fixed prior applies.
+    /// Computes each channel's prior balance distribution from the known liquidity bounds and our
+    /// `own` balances. Until the first call, all channels have the same fixed prior.
     pub fn estimate(&mut self, graph: &ModelGraph, prior: Prior, own: &[(Way, u64)], now_s: u64) {
         self.own = own.iter().map(|(way, _)| way.id).collect();
         let others = self.entries.iter().filter(|(id, _)| !self.own.contains(id));
@@ -111,8 +112,8 @@ impl Beliefs {
         self.estimates = Estimates::new(graph, prior, known).map(Arc::new);
     }
 
-    /// Runs the GNN with and without the reports: it generalises from them, so false ones also
-    /// change the estimates of other channels.
+    /// Runs the GNN with and without other members' liquidity reports, because a false report also
+    /// distorts its estimates of other channels.
     pub(crate) fn estimate_both(&mut self, graph: &ModelGraph, own: &[(Way, u64)], now_s: u64) {
         self.estimate(graph, Prior::Model, own, now_s);
         self.unaided_estimates = self.without_reports().and_then(|mut unaided| {
@@ -121,13 +122,13 @@ impl Beliefs {
         });
     }
 
-    /// The estimator's state without members' reports; `None` if no remote channel has any.
+    /// A copy without other members' liquidity reports; `None` if no remote channel has any.
     pub(crate) fn without_reports(&self) -> Option<Self> {
         let mut others = self.entries.iter().filter(|(id, _)| !self.own.contains(id));
         others.any(|(_, entry)| entry.has_reports()).then(|| {
             let bounds = self.entries.iter().map(|(id, entry)| (*id, entry.own_bound()));
             let known = bounds.filter(|(_, bound)| bound.latest_s() > 0);
-            // Without the calibration: that is scored on estimates that include the reports.
+            // Omit the priors' accuracy scores, which members' liquidity reports have influenced.
             Self {
                 history: self.history.clone(),
                 imported: Arc::clone(&self.imported),
@@ -137,31 +138,33 @@ impl Beliefs {
         })
     }
 
-    /// The channels with bounds.
+    /// The ids of the channels with recorded liquidity bounds.
     pub fn known_channels(&self) -> impl ExactSizeIterator<Item = u64> + '_ {
         self.entries.keys().copied()
     }
 
-    /// The prior in use, without the channel's history.
+    /// A channel direction's prior liquidity distribution, without its long-term history.
     fn prior(&self, way: Way) -> Shape {
         let estimates = self.estimates.as_ref();
         estimates.and_then(|estimates| estimates.shape(way, &self.losses)).unwrap_or(Shape::FIXED)
     }
 
-    /// The liquidity distribution between the bounds; `now` holds the bounds after decay.
+    /// A channel direction's liquidity distribution: the prior, weighted towards the last measured
+    /// range. `now` holds the current liquidity bounds.
     fn shape(&self, way: Way, now: &Bound, now_s: u64) -> Shape {
         let prior = self.prior(way);
         let Some(evidence) = self.soft_evidence(way, now_s) else { return prior };
         prior.with_evidence(evidence.range.shares(now), evidence.weight)
     }
 
-    /// A direction's entry as recorded, before decay.
+    /// A channel direction's liquidity bounds as recorded, before they decay with age.
     fn recorded(&self, way: Way) -> Entry {
         let entry = self.entries.get(&way.id).copied();
         entry.unwrap_or_else(|| Entry::new(Bound::unknown_balance(way.capacity_sat))).along(way)
     }
 
-    /// An entry's bounds after decay. Reports of less credible members are treated as older.
+    /// The liquidity bounds of `entry`, widened by age. A bound that a less credible member
+    /// reported is treated as older.
     fn decayed(&self, entry: &Entry, now_s: u64) -> Bound {
         let mut bound = entry.bound;
         let doubt_s = |by| ((1.0 - self.trust(by, now_s)) * FADE_S as f64) as u64;
@@ -176,12 +179,13 @@ impl Beliefs {
     pub fn bound(&self, way: Way, now_s: u64) -> Bound {
         match self.entries.get(&way.id) {
             Some(entry) => self.decayed(&entry.along(way), now_s),
-            // Nearly every channel of a search is one that no HTLC has crossed.
+            // The common case: no HTLC has measured this channel's liquidity.
             None => Bound::unknown_balance(way.capacity_sat),
         }
     }
 
-    /// Applies a result of our own, with and without the reports.
+    /// Applies one of our HTLC results to both copies of a channel's liquidity bounds: with and
+    /// without other members' reports.
     fn update(&mut self, way: Way, now_s: u64, change: impl Fn(&mut Entry, Bound)) {
         let mut entry = self.recorded(way);
         if entry.has_reports() {
@@ -234,7 +238,7 @@ impl Beliefs {
         self.chances(way, now_s).1(sat)
     }
 
-    /// The likeliest bounds of a direction, and [`Self::chance`] for any amount.
+    /// A direction's likeliest liquidity bounds, and its success probability by amount in sat.
     pub fn chances(&self, way: Way, now_s: u64) -> (Bound, impl Fn(u64) -> f64 + use<>) {
         let entry = self.recorded(way);
         let now =
@@ -256,7 +260,7 @@ impl Beliefs {
         self.quantiles(way, now_s)(part)
     }
 
-    /// [`Self::quantile`] as a function of `part`, for repeated evaluation.
+    /// A function from a probability (0 to 1) to that quantile of a direction's liquidity, in sat.
     pub(crate) fn quantiles(&self, way: Way, now_s: u64) -> impl Fn(f64) -> f64 + use<> {
         let bound = self.bound(way, now_s);
         let shape = self.shape(way, &bound, now_s);
@@ -314,7 +318,7 @@ mod tests {
         beliefs.refused(way, 300_000, 100_000);
         let after = |seconds| beliefs.chance(way, 300_000, 100_000 + seconds);
         assert!(after(0) == 0.0 && after(600) < 0.03);
-        // Once the bound has faded, the history leaves about half of the probability.
+        // After its liquidity bound expires, a past failure still halves the success probability.
         assert!((after(FADE_S) / unknown - 0.51).abs() < 0.01, "{}", after(FADE_S));
     }
 

@@ -4,17 +4,17 @@ use crate::search::options::Options;
 use crate::search::targets::{Place, Read, Role};
 use std::collections::BTreeMap;
 
-/// With `--lost-profit`, the cap on a target's fee rate: higher rates are not expected to sell.
+/// With `--lost-profit`, the highest fee rate that a target channel is assumed to earn.
 const EARNS_MAX_PPM: u64 = 2_000;
 
-/// Fee limits below that of the run, in ppm, by the direction in which a channel is used.
+/// Per-channel fee limits in ppm, which apply in addition to the run's overall fee limit.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FeeLimits {
-    /// The target's own limit.
+    /// By target channel: its configured fee limit, in ppm.
     fixed: BTreeMap<u32, u64>,
-    /// The target's fee rate times its fee ratio.
+    /// By target channel: the fee limit set as a fraction of our fee rate on it, in ppm.
     relative: BTreeMap<u32, u64>,
-    /// The source's fee rate, which `--lost-profit` subtracts from the relative limit.
+    /// By source channel: our fee rate on it, which `--lost-profit` counts as lost income.
     forgone: BTreeMap<u32, u64>,
     max_hops: Option<usize>,
 }
@@ -42,7 +42,7 @@ impl FeeLimits {
         limits
     }
 
-    /// The highest limit of any route into `target`.
+    /// The highest fee limit of any route into the channel `target`, in ppm.
     pub(crate) fn of_target(&self, target: u32, max_ppm: u64) -> u64 {
         let own = [&self.fixed, &self.relative].map(|limits| limits.get(&target).copied());
         own.into_iter().flatten().fold(max_ppm, u64::min)
@@ -52,8 +52,8 @@ impl FeeLimits {
         self.max_hops.is_some_and(|most| ways.len() > most)
     }
 
-    /// The limit of a route; `None` if it is too long, or its source forgoes more than its target
-    /// would earn.
+    /// A route's fee limit in ppm; `None` if the route is too long, or the fee income lost on its
+    /// source channel exceeds the income counted for its target channel.
     pub(crate) fn of_route(&self, ways: &[u32], max_ppm: u64) -> Option<u64> {
         let (source, target) = (ways.first()?, ways.last().filter(|_| !self.is_too_long(ways))?);
         let limit = self.of_target(*target, max_ppm);

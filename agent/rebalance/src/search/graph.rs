@@ -84,7 +84,8 @@ pub struct Arc {
 }
 
 impl Arc {
-    /// [`Self::counted`] without discounts, which Core Lightning and LDK do not see.
+    /// The highest inbound fee (base msat, ppm) of this and its parallel channels, with discounts
+    /// counted as zero, because Core Lightning and LDK do not see them.
     #[must_use]
     pub fn undiscounted(&self) -> (i64, i64) {
         (self.counted.0.max(0), self.counted.1.max(0))
@@ -225,7 +226,7 @@ impl Map {
         self.entering.get(node as usize).map_or(&[], Vec::as_slice)
     }
 
-    /// The largest payment that a direction takes, with room for the fees of later hops.
+    /// A direction's maximum HTLC, less 1 % for the fees of later hops.
     pub(crate) fn largest_sat(&self, number: u32) -> u64 {
         self.arc(number).map_or(0, |arc| arc.policy.max_msat / 1_010)
     }
@@ -280,7 +281,8 @@ impl Map {
         self.price_with_extras(ways, msat, last, safe, &[])
     }
 
-    /// Like [`Self::price`], but the sender of hop `i` gets `extras_msat[i]` on top of its fee.
+    /// Computes a route's hop amounts and expiries, paying the sender of hop `i` `extras_msat[i]`
+    /// on top of its fee. The other arguments are those of [`Self::price`].
     #[must_use]
     pub fn price_with_extras(
         &self,
@@ -294,7 +296,8 @@ impl Map {
         self.price_by(ways, msat, last, inbound, extras_msat)
     }
 
-    /// Like [`Self::price_with_extras`], but `inbound` supplies each direction's inbound fee.
+    /// Computes a route's hop amounts and expiries, with `inbound` supplying each inbound fee. The
+    /// other arguments are those of [`Self::price_with_extras`].
     #[must_use]
     pub fn price_by(
         &self,
@@ -341,7 +344,7 @@ mod tests {
         Some(Policy { base_msat, ppm, inbound_ppm, delta: 40, max_msat, ..Policy::default() })
     }
 
-    /// 1 -> 2 -> 3 -> 1.
+    /// A ring of the nodes 1 (ours), 2 and 3. Node 2 charges `inbound_ppm` on HTLCs from us.
     fn ring(inbound_ppm: i64) -> Map {
         let edge = |id, a, b, one, two| Edge {
             id,

@@ -32,7 +32,7 @@ pub fn hex(key: &Key) -> String {
 /// The error for a name that matches no channel or node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Miss {
-    /// The name identifies a channel or node that is no candidate, such as a closed channel.
+    /// The name identifies a channel or node that cannot be selected, such as a closed channel.
     Gone,
     /// Nothing is known by that name: a typo, or a node that has changed its alias.
     Unknown,
@@ -153,7 +153,7 @@ impl Names {
             let known = [Some(&id), self.aliases.get(&id)].into_iter().flatten();
             match known.into_iter().find(|id| ids.contains(id)) {
                 Some(id) => return Ok(Named::Channel(*id)),
-                // A small number has no block height, and may be an alias.
+                // Only a number with a block height is a channel id; others may be node aliases.
                 None if id >> 40 > 0 => return Err(closed()),
                 None => {}
             }
@@ -175,7 +175,7 @@ impl Names {
         let is_called = |key: &Key| name(key).is_some_and(|name| name == lower);
         let mut found = matching(&|key| is_called(key) || (digits && hex(key).starts_with(lower)));
         if found.is_empty() {
-            // The full alias of another node is not an abbreviation of a peer's.
+            // A name that equals any node's full alias is not tried as a prefix of a peer's alias.
             if self.nodes.keys().any(is_called) {
                 let message = format!("no open channel with {word:?}");
                 return Err(Unresolved { miss: Miss::Gone, message });
@@ -212,7 +212,7 @@ mod tests {
     const ID: u64 = 800_000 << 40 | 1 << 16;
     const ALIAS: u64 = 16_000_000 << 40 | 4;
 
-    /// Nodes 2 to 7 are candidates; node 9 is only in the graph.
+    /// Resolves `word` among the test nodes 2 to 7. Node 9 is in the graph, but not selectable.
     fn resolve(word: &str) -> Result<Named, Unresolved> {
         let graph = [
             (2, "Ada's node"),

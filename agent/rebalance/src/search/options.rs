@@ -1,4 +1,4 @@
-//! Limits of a run beyond those of [`crate::search::targets::Ask`].
+//! The optional settings of a rebalance run, such as limits on balances, fee rates and hops.
 
 use crate::engine::node::Channel;
 use crate::engine::stop::Stop;
@@ -11,17 +11,17 @@ use std::collections::BTreeMap;
 pub struct Options {
     /// The operator's settings per channel and peer.
     pub settings: Settings,
-    /// Ends the run early. Without one, Ctrl-C does.
+    /// A signal that ends the run early. If `None`, the run listens for Ctrl-C instead.
     pub stop: Option<Stop>,
-    /// No source goes below this local balance, in percent of its capacity.
+    /// No source channel goes below this local balance, in percent of its capacity.
     pub floor_percent: Option<u64>,
-    /// No target goes above this local balance, in percent of its capacity.
+    /// No target channel goes above this local balance, in percent of its capacity.
     pub ceiling_percent: Option<u64>,
-    /// No source goes below this local balance.
+    /// No source channel goes below this local balance.
     pub floor_sat: Option<u64>,
-    /// No target goes above this local balance.
+    /// No target channel goes above this local balance.
     pub ceiling_sat: Option<u64>,
-    /// Targets keep this much remote balance.
+    /// Target channels keep at least this much remote balance.
     pub min_inbound_sat: Option<u64>,
     /// Only channels on which we charge at most this rate are sources, in ppm.
     pub max_source_rate: Option<u64>,
@@ -31,17 +31,17 @@ pub struct Options {
     pub max_hops: Option<usize>,
     /// Fee limit as a share of the target channel's own fee rate, in ppm of that rate.
     pub fee_ratio_ppm: Option<u64>,
-    /// Subtracts the source channel's own fee rate from the limit of the fee ratio, and counts the
-    /// target's rate up to 2,000 ppm.
+    /// Counts the source channel's fee rate as lost income, which lowers the fee limit from
+    /// `fee_ratio_ppm`. The target channel is assumed to earn at most 2,000 ppm.
     pub lost_profit: bool,
     /// Smallest payment, unless a smaller one completes the amount.
     pub min_payment_sat: Option<u64>,
-    /// Younger channels are neither source nor target.
+    /// Channels younger than this are not rebalanced.
     pub min_age_blocks: Option<u32>,
     /// Leaves failed payments and cancelled invoices in the node's database.
     pub keep_failed: bool,
-    /// The caller records each payment that succeeds. One that is found to be paid only after a
-    /// crash or an outage is then written to [`crate::engine::moves`].
+    /// Whether the caller keeps records of successful payments. If so, a payment whose success is
+    /// discovered only after a crash or an outage is saved for it in [`crate::engine::moves`].
     pub records_moves: bool,
     /// The label of each payment in the node's records.
     #[doc(hidden)]
@@ -67,7 +67,7 @@ impl Options {
         }
     }
 
-    /// The highest local balance of a target, if there is a bound.
+    /// The highest local balance that a target channel may reach, if one is configured.
     pub(crate) fn ceiling(&self, capacity_sat: u64) -> Option<u64> {
         let by_share = self.ceiling_percent.map(|it| (capacity_sat / 100).saturating_mul(it));
         // Reserve and commitment fee are not usable inbound liquidity.
@@ -76,7 +76,7 @@ impl Options {
         [by_share, self.ceiling_sat, by_inbound].into_iter().flatten().min()
     }
 
-    /// The lowest local balance of a source, if there is a bound.
+    /// The local balance that a source channel must keep, if one is configured.
     pub(crate) fn floor(&self, capacity_sat: u64) -> Option<u64> {
         let by_share = self.floor_percent.map(|it| capacity_sat.div_ceil(100).saturating_mul(it));
         by_share.max(self.floor_sat)

@@ -15,26 +15,26 @@ pub struct Packing {
     pub uses: Vec<Vec<(u32, f64)>>,
 }
 
-/// The optimal solution for one set of limits.
+/// The optimal allocation of amounts to routes for one set of liquidity limits.
 #[derive(Clone, Debug, Default)]
 pub struct Best {
     /// The objective value.
     pub worth: f64,
-    /// The amount allocated to each column.
+    /// The amount allocated to each route.
     pub amounts: Vec<f64>,
-    /// The reduced cost of each column: the objective value lost by forcing in one unit.
+    /// Each route's reduced cost: the objective value lost by forcing one unit over that route.
     pub regrets: Vec<f64>,
 }
 
 impl Packing {
-    /// Solves for these non-negative limits. The number of pivots has a generous cap; a solution
-    /// that reaches the cap is still feasible.
+    /// Finds the best allocation to routes within these non-negative liquidity limits. If the cap
+    /// on simplex iterations is reached, the result is feasible but may not be optimal.
     #[must_use]
     pub fn solve(&self, limits: &[f64]) -> Best {
         self.solver(limits.len()).solve(limits)
     }
 
-    /// Builds a solver that can be reused for many sets of `rows` limits.
+    /// Builds a reusable solver for this linear program, which has `rows` constraints.
     pub(crate) fn solver(&self, rows: usize) -> Solver<'_> {
         let mut users = vec![Vec::new(); rows];
         for (column, uses) in self.uses.iter().enumerate().take(self.values.len()) {
@@ -51,12 +51,12 @@ impl Packing {
 /// A [`Packing`] with its constraint matrix also indexed by row.
 pub(crate) struct Solver<'a> {
     packing: &'a Packing,
-    /// The (column, coefficient) pairs of each row.
+    /// The (column, coefficient) pairs of each row of the constraint matrix.
     users: Vec<Vec<(usize, f64)>>,
 }
 
 impl Solver<'_> {
-    /// As [`Packing::solve`].
+    /// Finds the best allocation to routes within these liquidity limits, by the simplex method.
     pub(crate) fn solve(&self, limits: &[f64]) -> Best {
         let mut table = Table::new(self, limits);
         let mut rates = vec![0.0; limits.len()];
@@ -93,9 +93,9 @@ struct Table<'a> {
     left: Vec<f64>,
     gains: Vec<f64>,
     worth: f64,
-    /// The nonbasic variable of each dictionary column.
+    /// For each column of the simplex tableau: the index of its nonbasic (zero-valued) variable.
     free: Vec<usize>,
-    /// The dictionary column of each route; `None` if the route is basic.
+    /// Each route's column in the simplex tableau; `None` if the route is in the basis.
     columns: Vec<Option<usize>>,
 }
 
@@ -123,7 +123,7 @@ impl<'a> Table<'a> {
         }
     }
 
-    /// The column that gains most for each unit.
+    /// The column that enters the simplex basis next: the one with the highest gain per unit.
     fn entering(&self) -> Option<usize> {
         let (mut best, mut most) = (None, EPSILON);
         for (column, gain) in self.gains.iter().enumerate() {
@@ -134,7 +134,7 @@ impl<'a> Table<'a> {
         best
     }
 
-    /// How much of each limit a unit of a column takes.
+    /// Fills `rates` with the liquidity that one unit of `column` consumes in each constraint.
     fn rates(&self, column: usize, rates: &mut [f64]) {
         rates.fill(0.0);
         let own = self.free.get(column).map(|variable| (*variable, 1.0));
@@ -173,7 +173,7 @@ impl<'a> Table<'a> {
         self.worth += step * at(&self.gains, column);
     }
 
-    /// Takes a basic variable's row out of the dictionary.
+    /// Extracts the simplex tableau's row for a variable that leaves the basis.
     fn take_row(&mut self, variable: usize) -> Option<Vec<f64>> {
         let place = |route: usize| self.used.iter().position(|used| used.route == route);
         let Some(row) = variable.checked_sub(self.free.len()) else {

@@ -48,7 +48,7 @@ impl Quoter {
         Self::with_history(node, history, now_s)
     }
 
-    /// [`Self::new`] without IO.
+    /// Indexes a graph for dry runs, using payment results that are already loaded.
     #[doc(hidden)]
     #[must_use]
     pub fn with_history(
@@ -83,7 +83,7 @@ impl Quoter {
         Self { read: Read::indexed((map, &model), node, (beliefs, &open_htlcs), now_s), model }
     }
 
-    /// Uses the node's own hop results until the next [`Self::updated`], as a run does.
+    /// Adds the node's payment history to the liquidity estimates, until [`Self::updated`].
     pub fn import(&mut self, results: &[HopResult]) {
         self.read.beliefs.import(&self.read.map, results, self.read.now_s);
     }

@@ -108,9 +108,9 @@ pub struct RunResult {
     pub report: Report,
     /// The payment attempts, in order of completion.
     pub attempts: Vec<Attempt>,
-    /// By channel: the reason that it took no part, or as a target received less than requested.
+    /// By channel: the reason that it was unusable, or received less than requested.
     pub shortfalls: BTreeMap<u64, Shortfall>,
-    /// Whether a payment was failed back because others had filled its channel meanwhile.
+    /// Whether a payment was failed back because other payments had filled its target channel.
     #[doc(hidden)]
     pub was_superseded: bool,
 }
@@ -125,7 +125,7 @@ pub struct Attempt {
     pub payment: Try,
 }
 
-/// The reason that a channel fell short.
+/// The reason that a channel moved less than its requested amount.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Shortfall {

@@ -18,8 +18,8 @@ pub struct Request {
 }
 
 impl Request {
-    /// Moves `amount_sat` into the channel `target`. Without `sources`, every channel with a
-    /// surplus is one.
+    /// A request to move `amount_sat` into the channel `target`. If `sources` is empty, any channel
+    /// with surplus local balance may send.
     #[must_use]
     pub fn new(sources: BTreeSet<u64>, target: u64, amount_sat: u64, max_ppm: u64) -> Self {
         Self {
@@ -32,21 +32,22 @@ impl Request {
     }
 }
 
-/// The channels on one side of a request. If none is named, their balances decide.
+/// The source or the target channels of a rebalance. If the operator specifies none, they are
+/// chosen by their balances.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Selection {
     pub(crate) named: BTreeSet<u64>,
     pub(crate) excluded: BTreeSet<u64>,
 }
 
-/// The point at which a request is complete.
+/// The condition under which a rebalance is complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Goal {
     /// This many sat have moved.
     Amount(u64),
-    /// The targets are filled to this percentage.
+    /// The target channels' local balances have risen to this percentage of capacity.
     Fill(u64),
-    /// The sources are drained to this percentage.
+    /// The source channels' local balances have fallen to this percentage of capacity.
     Drain(u64),
 }
 
@@ -69,7 +70,8 @@ impl Goal {
 pub(crate) type Note<'a> = &'a mut dyn FnMut(&str);
 
 impl Ask {
-    /// The request's goal. A percentage applies to the sources if only sources are named.
+    /// The condition that completes the rebalance. A percentage applies to the target channels,
+    /// unless the operator specified only source channels.
     pub(crate) fn goal(&self) -> Goal {
         let named = |words: &[String]| words.iter().any(|word| !word.starts_with('!'));
         match self.aim {
@@ -134,7 +136,8 @@ impl Read {
 }
 
 impl Selection {
-    /// Fails if every named channel was skipped, and otherwise notes the reasons.
+    /// Passes the reasons for skipping channels to `note`. Fails instead if all channels that the
+    /// operator specified were skipped.
     pub(crate) fn after_skipping(
         self,
         reasons: &[String],

@@ -8,11 +8,11 @@ use crate::search::graph::{Arc, MAX_HOPS, Map};
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 
-/// The maximum number of partial routes extended through one node, per target.
+/// The maximum number of partial routes extended through one node, per target channel.
 const MAX_VISITS: u8 = 12;
-/// The maximum number of partial routes examined per target.
+/// The maximum number of partial routes examined per target channel.
 const MAX_STEPS: usize = 60_000;
-/// The maximum number of routes returned per target.
+/// The maximum number of routes returned per target channel.
 const MAX_ROUTES: usize = 60;
 /// The penalty per hop, as a negative log probability. Any hop may fail for reasons other than
 /// liquidity, so the shorter of two equal routes is preferred.
@@ -53,7 +53,7 @@ pub struct Route {
 #[derive(Clone, Copy)]
 struct Label {
     arc: u32,
-    /// The fees plus the liquidity penalties.
+    /// The route's fees plus its penalties for the risk of insufficient liquidity.
     cost: u64,
     milli_ppm: u64,
     hops: usize,
@@ -71,7 +71,7 @@ pub fn find(map: &Map, beliefs: &Beliefs, query: &Query<'_>) -> Vec<Route> {
     Search::new(map, beliefs, query, query.max_ppm.max(1) as f64 * 1e3).all()
 }
 
-/// Like [`find`], but ranks by fee alone. Channels known to lack liquidity are still skipped.
+/// Finds circular routes, ranked by fee alone. Channels known to lack liquidity are skipped.
 pub(crate) fn cheapest(map: &Map, beliefs: &Beliefs, query: &Query<'_>) -> Vec<Route> {
     Search::new(map, beliefs, query, 0.0).all()
 }
@@ -84,7 +84,7 @@ struct Search<'a> {
     msat: u64,
     limit: u64,
     weight: f64,
-    /// The cached liquidity penalty of each direction; zero until computed.
+    /// By channel direction: the cached penalty for its risk of failure; zero until computed.
     penalties: Vec<u64>,
     /// The lowest fee from our node to each node.
     fees: Vec<u64>,
@@ -115,7 +115,7 @@ impl<'a> Search<'a> {
         ends.into_iter().flat_map(|(end, _)| self.routes_to(end)).collect()
     }
 
-    /// The lowest fee that the peer charges for forwarding into the target `end`.
+    /// The lowest fee that the peer charges for forwarding into the target channel `end`.
     fn last_fee(&self, end: u32) -> Option<u64> {
         let out = self.map.arc(end).filter(|out| !out.policy.disabled)?;
         let into = self.map.entering(out.from).iter().filter_map(|into| self.map.arc(*into));
@@ -171,7 +171,7 @@ impl<'a> Search<'a> {
         least
     }
 
-    /// Finds the routes to the target `end` by searching backwards from it.
+    /// Finds the routes to the target channel `end` by searching backwards from it.
     fn routes_to(&mut self, end: u32) -> Vec<Route> {
         let map = self.map;
         let first = Label { arc: end, cost: 0, milli_ppm: 0, hops: 1, delta: 0, before: None };
@@ -212,7 +212,7 @@ impl<'a> Search<'a> {
         if delta > MAX_DELTA {
             return Vec::new();
         }
-        // Each direction with its penalty, and the lowest fee and cost from our node to its end.
+        // Candidate hops: (direction, failure penalty, lowest fee and lowest cost from our node).
         let mut hops: Vec<(u32, u64, u64, u64)> = Vec::new();
         for first in query.from.iter().filter(|first| **first ^ 1 != end) {
             if map.arc(*first).is_some_and(|arc| arc.to == out.from)

@@ -21,9 +21,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
 
-/// Payments that a dry run lists at most.
+/// The maximum number of payments that a dry run lists.
 const MAX_DRY_RUN_PAYMENTS: usize = 30;
-/// Unless the operator sets a minimum payment, a channel's HTLC limit can lower it this far.
+/// The floor when the default minimum payment is lowered to fit a channel's maximum HTLC.
 const LOWEST_SAT: u64 = 10_000;
 
 /// The execution settings of a run.
@@ -174,7 +174,7 @@ async fn unless_stopped<T>(
     }
 }
 
-/// A run that has read the node.
+/// A rebalance run with its journal open and a snapshot of the node loaded.
 struct Run {
     journal: Journal,
     read: Read,
@@ -267,7 +267,7 @@ pub(crate) async fn search(
     wish.least_sat = options.min_payment_sat().unwrap_or(wish.least_sat);
     let fees = FeeLimits::new(read, &places, options);
     let start = Start {
-        // Moved into the session and back: a copy of the public graph costs more than a search.
+        // Lend the graph to the session: cloning it would take longer than a route search.
         map: std::mem::take(&mut read.map),
         beliefs: read.beliefs.clone(),
         wish,
@@ -303,7 +303,7 @@ pub(crate) async fn search(
     Ok(result)
 }
 
-/// Pays or plans until the session is done. Returns the reason if it ended early.
+/// Sends a session's payments, or plans them in a dry run. Returns the reason for an early end.
 async fn drive(
     session: &mut Session<'_>,
     dry_run: bool,
@@ -324,7 +324,7 @@ async fn drive(
     Ok((session.tries.len() >= MAX_ATTEMPTS).then_some(StopReason::Attempts(MAX_ATTEMPTS)))
 }
 
-/// Queries the node's channels, aliases and graph concurrently, then imports its hop results.
+/// Queries the node's channels, aliases and graph concurrently, then imports its payment history.
 pub(crate) async fn read(
     node: RunNode<'_>,
     info: crate::engine::node::Info,

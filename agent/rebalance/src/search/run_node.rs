@@ -1,4 +1,4 @@
-//! The node of a run, and the source of its graph.
+//! The Lightning node that pays for a rebalance, and the source of its channel graph.
 
 use super::graph::Hop;
 use crate::compat::PayerRef;

@@ -17,14 +17,15 @@ use std::collections::{BTreeMap, BTreeSet};
 const FINALISTS: usize = 4;
 /// The number of routes whose best amount is computed.
 const SHORTLIST: usize = 8;
-/// The floor on the usual attempt cost, as a share of the run's expected total amount.
+/// The default minimum that an attempt must be expected to move, as a fraction of the run's
+/// expected total amount.
 const MIN_ATTEMPT_COST_SHARE: f64 = 0.005;
-/// After this many attempts to one target, the next must be expected to move 1 % of its remaining
-/// amount. The threshold grows quadratically, as a large graph always has another marginal route.
+/// After this many attempts to one target channel, the next must be expected to move 1 % of the
+/// remaining amount. The threshold grows quadratically, so that a run stops trying poor routes.
 const PATIENCE: f64 = 30.0;
 /// The maximum number of routes compared; the best-ranked are kept.
 const MAX_CANDIDATES: usize = 400;
-/// The shares of [`Weights::spoiled`] that are tried in turn, until a payment has a net gain.
+/// Multipliers of a payment's opportunity cost, tried in turn until some payment has a net gain.
 const STRICTNESS: [f64; 3] = [1.0, 0.25, 0.0625];
 
 /// The tuning parameters of route selection. The defaults were tuned on 200 random networks.
@@ -34,15 +35,17 @@ pub struct Weights {
     pub drawn: usize,
     /// The value of a sat moved, as a multiple of the fee limit, so that amounts outweigh fees.
     pub worth: f64,
-    /// The weight of the amount and the fee savings that a payment takes from other routes. It is
-    /// high because a postponed payment is not lost, whereas an overpaid fee is.
+    /// The weight of a payment's opportunity cost: the value lost by using liquidity that other
+    /// routes need. It is high because a payment can be made later, but an overpaid fee is lost.
     pub spoiled: f64,
-    /// The attempt cost, which is the amount that an HTLC must be expected to move, as a share of
-    /// the mean amount per attempt.
+    /// The amount that an HTLC must be expected to move to be worth sending, as a fraction of the
+    /// mean amount per attempt.
     pub price: f64,
-    /// The cap on the attempt cost, as a share of the target's requested amount.
+    /// The cap on the amount that an HTLC must be expected to move, as a fraction of the amount
+    /// requested for its target channel.
     pub price_most: f64,
-    /// The minimum attempt cost in sat, subject to `price_most`.
+    /// The floor on the amount that an HTLC must be expected to move, in sat. The cap `price_most`
+    /// takes precedence.
     pub price_least: f64,
     /// The number of completed attempts for each additional concurrent HTLC.
     pub wider: usize,
@@ -69,7 +72,7 @@ pub struct End {
     pub arc: u32,
     /// The maximum amount still to send or receive.
     pub most_sat: u64,
-    /// The minimum payment: a smaller one might arrive over a parallel channel that is no target.
+    /// The minimum payment: a smaller one might arrive over an unwanted parallel channel.
     pub least_sat: u64,
 }
 
@@ -101,7 +104,7 @@ pub struct Choice {
     pub yields_sat: f64,
 }
 
-/// The totals of a run's earlier attempts to one target.
+/// The totals of a run's earlier attempts to one target channel.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Past {
     /// The amount settled or in flight.
@@ -116,17 +119,18 @@ pub struct Board<'a> {
     wish: &'a Wish,
     routes: Vec<&'a Route>,
     packing: Packing,
-    /// By sample: the limit of each row of `packing`, in sat.
+    /// For each random sample: the liquidity of each channel direction, then the total amount to
+    /// move, in sat.
     drawn: Vec<Vec<f64>>,
-    /// By route: the rows of `packing` that constrain it.
+    /// By route: the indices of its liquidity constraints in the linear program.
     rows: Vec<Vec<usize>>,
     /// Directions in which an HTLC of ours is in flight.
     busy: BTreeSet<u32>,
-    /// By route: the least amount that it takes within the fee limit, sat.
+    /// By route: the smallest amount that meets its HTLC minimums and the fee limit, in sat.
     smallest: Vec<u64>,
     /// By route: the minimum payment, sat.
     minimum: Vec<u64>,
-    /// By target: the largest payment, where an HTLC limit of its own or its source caps it.
+    /// By target channel: the largest payment in sat, if a maximum HTLC on our channels limits it.
     largest: BTreeMap<u32, u64>,
 }
 
@@ -175,7 +179,7 @@ impl<'a> Board<'a> {
         let routes: Vec<&Route> = routes.iter().take(MAX_CANDIDATES).collect();
         let arcs: BTreeSet<u32> = routes.iter().flat_map(|route| &route.ways).copied().collect();
         let row: BTreeMap<u32, usize> = arcs.iter().copied().zip(0..).collect();
-        // The last row limits the total amount.
+        // The linear program has one row per channel direction, and a last one for the total.
         let all = row.len();
         let value = weights.worth * (wish.max_ppm.max(1) as f64);
         let mut packing = Packing::default();
@@ -196,7 +200,7 @@ impl<'a> Board<'a> {
         for arc in &arcs {
             let carries = match ends.get(arc) {
                 Some(most_sat) => {
-                    // The limit of one of our channels may be on all its HTLCs together.
+                    // Subtract HTLCs in flight: our channel's HTLC limit may apply to their sum.
                     let held = sight.held.get(arc).copied().unwrap_or(0) as f64;
                     let room = (sight.max_htlc_sat(*arc) - held).max(0.0);
                     vec![room.min(*most_sat as f64); weights.drawn]
@@ -224,8 +228,8 @@ impl<'a> Board<'a> {
         }
     }
 
-    /// Applies each route's own fee limit. Where one of our two channels accepts no HTLC of the
-    /// minimum payment, lowers the minimum as far as `lowest_sat`.
+    /// Applies each route's fee limit. Lowers a route's minimum payment, at most to `lowest_sat`,
+    /// if it exceeds the maximum HTLC of the source or target channel.
     pub(crate) fn limited(mut self, map: &Map, limits: &FeeLimits, lowest_sat: u64) -> Self {
         let each = self.routes.iter().zip(self.smallest.iter_mut().zip(&mut self.minimum));
         for (route, (least, minimum)) in each {
@@ -265,8 +269,8 @@ impl<'a> Board<'a> {
             let better = |a: Choice, b: Choice| if b.yields_sat > a.yields_sat { b } else { a };
             exact.reduce(better).filter(|choice| choice.yields_sat > 0.0)
         };
-        // Competing routes can all fail the strict test. Relaxing it in steps keeps the cheap ones
-        // ahead, because the last step ranks by amount alone.
+        // If routes compete for liquidity, opportunity costs can cancel every gain. Lower their
+        // weight gradually, because ignoring them would rank routes by amount regardless of fees.
         STRICTNESS
             .into_iter()
             .find_map(|share| pick(self.weights.spoiled * share))
@@ -274,7 +278,8 @@ impl<'a> Board<'a> {
             .or_else(|| if self.busy.is_empty() { pick(0.0) } else { None })
     }
 
-    /// The most promising routes, each with its first amount. `care` weights the opportunity cost.
+    /// The most promising routes, each with the amount to try first. `care` is the weight of the
+    /// opportunity cost; `apart` skips routes whose remote channels carry one of our HTLCs.
     fn shortlist(
         &self,
         best: &[Best],
@@ -307,8 +312,8 @@ impl<'a> Board<'a> {
             if small_remainder && reach.last().is_some_and(|(most, _)| *most >= limits.whole) {
                 sat = limits.whole;
             }
-            // Later payments may use other routes, so average the gains of the first HTLC and the
-            // whole series.
+            // The gain of this first HTLC alone. It is averaged with the gain of all payments
+            // planned on the route, because the later ones may take other routes.
             let first: f64 = reach.iter().filter(|it| it.0 >= sat).map(|it| it.1 * sat).sum();
             Some((route, Beginning { sat, brings: brings.midpoint(first) }))
         });
@@ -324,8 +329,8 @@ impl<'a> Board<'a> {
         between.iter().all(|way| !self.busy.contains(way))
     }
 
-    /// The ascending quantiles of a route's liquidity over all combinations of its channels'
-    /// samples. With the joint samples alone, sampling noise would often decide the best route.
+    /// The quantiles of a route's liquidity, in ascending order. They cover every combination of
+    /// its channels' sampled balances, which reduces sampling noise.
     fn liquidity_quantiles(&self, route: usize) -> Vec<f64> {
         let rows = self.rows.get(route).map_or(&[][..], Vec::as_slice);
         let count = self.drawn.len() as f64;
@@ -347,7 +352,8 @@ impl<'a> Board<'a> {
         spread
     }
 
-    /// The bottleneck of these rows in sat, with each at its highest sampled liquidity.
+    /// An upper bound on a route's liquidity in sat: the minimum, over its constraints `rows`, of
+    /// the highest sampled value.
     fn max_liquidity(&self, rows: &[usize]) -> f64 {
         let most = |row: &usize| {
             self.drawn.iter().filter_map(|limits| limits.get(*row)).copied().fold(0.0, f64::max)
@@ -355,8 +361,8 @@ impl<'a> Board<'a> {
         rows.iter().map(most).fold(f64::MAX, f64::min)
     }
 
-    /// The attempt cost by target: the amount in sat that an HTLC must be expected to move. It
-    /// grows with the run's expected total, so that a large run skips small payments.
+    /// By target channel: the amount in sat that an HTLC must be expected to move. It grows with
+    /// the run's expected total, so that a large run skips small payments.
     fn attempt_costs(&self, past: &BTreeMap<u32, Past>, best: &[Best]) -> BTreeMap<u32, f64> {
         let Weights { price, price_most, price_least, .. } = self.weights;
         let hope = best.iter().flat_map(|best| &best.amounts).sum::<f64>() / best.len() as f64;
@@ -369,7 +375,7 @@ impl<'a> Board<'a> {
             let lacks = end.most_sat.min(self.wish.most_sat) as f64;
             let tired = (past.tries as f64 / PATIENCE).powi(2) * lacks / 100.0;
             let whole = lacks + past.sat as f64;
-            // An amount that an HTLC limit splits is finished, however small its last part.
+            // If the maximum HTLC forces several payments, even a small last one is worth sending.
             let split = self.largest.get(&end.arc).is_some_and(|sat| whole > *sat as f64);
             let most = if split && past.sat > 0 { price_most * lacks } else { price_most * whole };
             (end.arc, usual.min(most).max(tired))
@@ -377,8 +383,8 @@ impl<'a> Board<'a> {
         each.collect()
     }
 
-    /// The share of a sat's value that remains on this route after the opportunity cost in a
-    /// sample.
+    /// The fraction of a payment's value that remains after subtracting the route's opportunity
+    /// cost in the allocation `best`, weighted by `spoiled`.
     fn net_value_share(&self, route: usize, best: &Best, spoiled: f64) -> f64 {
         let value = self.packing.values.get(route).copied().unwrap_or(1.0).max(1.0);
         let regret = best.regrets.get(route).copied().unwrap_or(0.0);
@@ -402,7 +408,7 @@ impl<'a> Board<'a> {
         let from = end(&self.wish.from, route.ways.first())?;
         let to = end(&self.wish.to, route.ways.last())?;
         let whole = from.most_sat.min(to.most_sat).min(self.wish.most_sat) as f64;
-        // In-flight HTLCs may fail, so a remainder below the minimum is final only without them.
+        // Allow a last payment below the minimum only if no HTLC is in flight that could fail.
         let rest =
             if self.busy.is_empty() { to.most_sat.min(self.wish.most_sat) } else { u64::MAX };
         let least = minimum.min(rest).max(to.least_sat).max(smallest) as f64;
@@ -410,8 +416,8 @@ impl<'a> Board<'a> {
         (whole >= least).then_some(Limits { price, whole, least })
     }
 
-    /// Computes a payment's exact expected gain, by solving each sample again with the liquidity
-    /// that the payment leaves for other routes.
+    /// Computes a payment's exact expected gain: in each sample of channel balances, it reallocates
+    /// the liquidity that the payment leaves to the other routes.
     fn evaluate(
         &self,
         solver: &Solver<'_>,

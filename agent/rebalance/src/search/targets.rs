@@ -1,7 +1,7 @@
 //! Converts an operator's request into a role and an amount for each channel.
 //!
-//! Channels that are not named move towards half their capacity, and those near it are skipped, so
-//! that balances do not oscillate. A channel must never become a source against the request.
+//! Channels that the operator did not specify move towards half their capacity, unless already near
+//! it, so that balances do not oscillate. No channel may become a source against the request.
 
 use crate::engine::journal::Seen;
 use crate::engine::node::{Channel, Graph, Info};
@@ -16,7 +16,7 @@ use debal_liquidity::ChannelSettings;
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
 
-/// Unnamed channels this close to their target balance are skipped, in percent of capacity.
+/// Automatic selection skips channels this close to their target balance, in percent of capacity.
 const TOLERANCE_PERCENT: u64 = 10;
 /// The default minimum payment, unless a smaller one completes the amount.
 pub const LEAST_SAT: u64 = 50_000;
@@ -78,7 +78,7 @@ pub struct Place {
     pub role: Role,
     /// The amount that the channel should send or receive.
     pub wish_sat: u64,
-    /// The index of the direction in use: incoming for a target, otherwise outgoing.
+    /// The channel direction's index in the graph: incoming for a target channel, else outgoing.
     pub arc: Option<u32>,
     /// The reason that the channel cannot be used, if any.
     pub absent: Option<Absent>,
@@ -112,7 +112,7 @@ impl Read {
         Self::indexed((map, &model), node, known, now_s)
     }
 
-    /// Like [`Self::new`], for a graph that is already indexed.
+    /// Builds the node's snapshot from a graph that is already indexed.
     pub(crate) fn indexed(
         (map, model): (Map, &ModelGraph),
         (info, channels, graph): (Info, Vec<Channel>, &Graph),
@@ -181,7 +181,7 @@ impl Read {
         own
     }
 
-    /// The reason that the settings or options rule a channel out of a role.
+    /// The reason, if any, that the configuration forbids a channel as a source or target (`role`).
     fn exclusion(&self, channel: &Channel, role: Role, options: &Options) -> Option<String> {
         let (own, height) = (self.settings(channel, options), self.info.height);
         let (allowed, limit) = match role {
@@ -202,7 +202,7 @@ impl Read {
         excluded.then(|| format!("its fee rate of {rate} ppm is {option}"))
     }
 
-    /// Returns `selection` with the exclusions that the settings and options impose on `role`.
+    /// Returns `selection` without the channels that the configuration forbids in `role`.
     fn side(
         &self,
         selection: &Selection,
@@ -268,7 +268,8 @@ impl Read {
         let part = |percent: u64| (capacity / 100).saturating_mul(percent);
         let own = self.settings(channel, options);
         let named = (from.named.contains(&channel.id), to.named.contains(&channel.id));
-        // A channel's own target replaces the requested share unless the channel is named.
+        // The local balance to reach. A channel's configured target balance overrides the requested
+        // percentage, unless the operator selected that channel explicitly.
         let level = |share: Option<u64>| match (share, own.target_sat(capacity)) {
             (Some(share), _) if named.0 || named.1 => part(share),
             (_, Some(target)) => target,
@@ -279,7 +280,7 @@ impl Read {
             Goal::Fill(share) => (level(None), level(Some(share))),
             Goal::Drain(share) => (level(Some(share)), level(None)),
         };
-        // Fees leave through the source too, and must not take it below its floor.
+        // A source channel must keep its minimum balance after also paying the routing fees.
         let floor = options.floor(capacity);
         let above_floor = floor.max(own.floor_sat(capacity)).map_or(u64::MAX, |floor| {
             let sat = u128::from(local.saturating_sub(floor)) * 1_000_000;
@@ -337,8 +338,8 @@ impl Read {
         Wish { from, to, most_sat, max_ppm, least_sat: LEAST_SAT }
     }
 
-    /// The smallest payment to this target, in sat, that cannot arrive over a parallel channel that
-    /// is no target. The peer may forward over any channel that has the balance.
+    /// The smallest payment to a target channel that is too large for any unwanted parallel
+    /// channel. The peer may forward over any channel that has the balance.
     fn min_unambiguous_sat(&self, place: &Place, places: &[Place]) -> u64 {
         let Some(arc) = place.arc else { return 0 };
         let alike: Vec<u64> =

@@ -4,8 +4,8 @@ use super::shape::Shape;
 use super::{EPSILON, FADE_S, RESERVE, Way, Witness};
 use serde::{Deserialize, Serialize};
 
-/// The bounds on a channel's liquidity in the direction that leaves the smaller public key. The
-/// reverse direction holds the rest of the usable capacity.
+/// The bounds on the amount that a channel's end with the smaller public key can send. The other
+/// end holds the rest of the usable capacity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bound {
     /// The capacity minus both channel reserves.
@@ -18,8 +18,8 @@ pub struct Bound {
     pub low_at_s: u64,
     /// When the upper bound was found, Unix seconds.
     pub high_at_s: u64,
-    /// The net amount that known payments have moved away from the smaller key; negative if towards
-    /// it. The prior describes the balance before these payments, so it is shifted by this amount.
+    /// The net amount that known payments have sent from the end with the smaller key; negative if
+    /// it received more. The prior balance distribution is shifted by this amount.
     pub moved_sat: i64,
     /// When `moved_sat` last changed, Unix seconds.
     pub moved_at_s: u64,
@@ -76,7 +76,8 @@ impl Bound {
         self.low_at_s.max(self.high_at_s)
     }
 
-    /// Converts a liquidity of `sat` to a share of the usable capacity, before `moved_sat` moved.
+    /// Converts a liquidity of `sat` to a fraction of the usable capacity. Known payments are added
+    /// back, because the prior distribution describes the balance before them.
     pub(super) fn share(&self, sat: f64) -> f64 {
         ((sat + self.moved_sat as f64) / self.usable_sat.max(1) as f64).clamp(0.0, 1.0)
     }
@@ -94,10 +95,10 @@ impl Bound {
     }
 }
 
-/// A direction's bounds after decay.
+/// A direction's aged liquidity bounds, as a mixture of two cases.
 ///
-/// A depleted channel mostly stays so, and is otherwise refilled by a large amount. An upper bound
-/// therefore either still holds or has widened, and the second grows more likely as it fades.
+/// A depleted channel usually stays depleted, or else receives a large amount. So its upper bound
+/// either still holds or has widened, which grows more likely with age.
 #[derive(Clone, Copy)]
 pub(super) struct Faded {
     pub(super) widened: Bound,
@@ -131,13 +132,13 @@ pub(super) struct Entry {
     /// The time of our last own HTLC result, Unix seconds.
     #[serde(default)]
     pub(super) own_at_s: u64,
-    /// The amount that our own payments have moved. Unlike [`Bound::moved_sat`] it does not fade.
+    /// The net amount that our own payments have moved over the channel. It does not decay.
     #[serde(default)]
     pub(super) own_moved_sat: i64,
     /// When one of the channel's ends last published its balance.
     #[serde(default)]
     pub(super) stated_at_s: u64,
-    /// The bounds from our own HTLCs alone, once reports have changed `bound`.
+    /// The liquidity bounds from our own HTLCs alone, saved when a member reports on the channel.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) own: Option<Bound>,
 }
@@ -151,7 +152,7 @@ impl Entry {
         self.own.is_some() || self.by != [None; 2]
     }
 
-    /// The bounds without any report.
+    /// The liquidity bounds from our own HTLCs alone, ignoring those that members reported.
     pub(super) fn own_bound(&self) -> Bound {
         if let Some(own) = self.own {
             return own;
@@ -167,7 +168,8 @@ impl Entry {
         own
     }
 
-    /// Mirrors the entry if `way` is the channel's reverse direction.
+    /// Converts the liquidity bounds between the direction `way` and the stored direction, in which
+    /// the node with the smaller key sends.
     pub(super) fn along(self, way: Way) -> Self {
         if !way.back {
             return self;
@@ -190,7 +192,7 @@ impl Entry {
         bound.high_sat = bound.high_sat.max(bound.low_sat);
     }
 
-    /// Lowers the upper bound.
+    /// Lowers the upper liquidity bound to `sat`; `now` holds the bounds after decay.
     pub(super) fn at_most(&mut self, now: Bound, sat: u64, by: Option<Witness>, at_s: u64) {
         let (bound, [low_by, high_by]) = (&mut self.bound, &mut self.by);
         if sat < now.low_sat {
@@ -207,8 +209,8 @@ impl Entry {
         let (bound, [_, high_by]) = (&mut self.bound, &mut self.by);
         bound.low_sat = bound.low_sat.saturating_sub(sat);
         if surely {
-            // An amount that reached the other end is still there, so it acts as a measured upper
-            // bound.
+            // The sender now lacks at least the amount sent. That is an upper bound on its
+            // liquidity, so give the bound a timestamp if it has none.
             if bound.high_at_s == 0 {
                 (bound.high_at_s, *high_by) = (at_s, by);
             }

@@ -9,22 +9,23 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-/// The weight of a range halves in this time.
+/// The half-life of the probability that a measured liquidity range still holds.
 const HALF_LIFE_S: u64 = 7 * 86_400;
-/// A range is dropped after this time.
+/// A measured liquidity range is dropped after this time.
 pub(super) const KEPT_S: u64 = 4 * HALF_LIFE_S;
-/// The weight of a new range before any result has tested one.
+/// The probability that a newly measured liquidity range persists, before any training.
 const FIRST_PERSISTENCE: f64 = 0.5;
-/// The highest weight that a new range can reach through learning.
+/// The cap on the learned probability that a newly measured liquidity range persists.
 const MAX_PERSISTENCE: f64 = 0.75;
-/// The step of gradient ascent on the likelihood of a result.
+/// The learning rate for the probability that a measured liquidity range persists.
 const RATE: f64 = 0.01;
-/// The fixed-point scale of the learned weight.
+/// The fixed-point scale for storing a probability as an integer.
 const UNIT: f64 = 1e6;
-/// The initial weight of a result of the node's other payments. It decays over [`FADE_S`].
+/// The probability that a new liquidity range from the node's payment history is correct. It decays
+/// over [`FADE_S`].
 const IMPORTED_WEIGHT: f64 = 0.9;
-/// An imported result at most this much later than our own is taken to be the same attempt, because
-/// the node also records our attempts.
+/// The node's payment history includes our rebalances. A result in it at most this long after one
+/// of our attempts is treated as a duplicate.
 const SAME_ATTEMPT_S: u64 = 10;
 
 /// A direction's liquidity range, as measured at `at_s`.
@@ -36,18 +37,18 @@ pub(super) struct Range {
 }
 
 impl Range {
-    /// The range as shares of a channel whose current bounds are `now`.
+    /// This liquidity range as fractions of the usable capacity; `now` holds the channel's bounds.
     pub(super) fn shares(&self, now: &Bound) -> RangeInclusive<f64> {
         now.share(self.low_sat as f64)..=now.share(self.high_sat as f64)
     }
 
-    /// The decay factor of the range's weight, from 1 (new) to 0.
+    /// The factor that discounts this measurement for its age, from 1 (new) to 0.
     pub(super) fn freshness(&self, now_s: u64) -> f64 {
         0.5_f64.powf(now_s.saturating_sub(self.at_s) as f64 / HALF_LIFE_S as f64)
     }
 }
 
-/// A range, and the probability that it still holds.
+/// A measured liquidity range, and the probability that it still holds.
 pub(super) struct SoftEvidence {
     pub(super) range: Range,
     pub(super) weight: f64,
@@ -55,18 +56,19 @@ pub(super) struct SoftEvidence {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct History {
-    /// Ranges by channel id, for the direction that leaves the smaller key. In an `Arc`, because
+    /// By channel id: the liquidity range of the end with the smaller key. In an `Arc`, because
     /// searches clone the estimator often.
     #[serde(with = "shared_map")]
     ranges: Arc<BTreeMap<u64, Range>>,
-    /// The learned offset to [`FIRST_PERSISTENCE`], scaled by [`UNIT`].
+    /// The learned probability that a measured liquidity range persists, as a fixed-point offset
+    /// from [`FIRST_PERSISTENCE`].
     persistence: i32,
     /// The number of HTLC results that have trained `persistence`.
     results: u64,
 }
 
 impl History {
-    /// Replaces a channel's range with the bounds that our own HTLCs give it now.
+    /// Stores `now`, the bounds from our own HTLCs, as a channel's last measured liquidity range.
     pub(super) fn record(&mut self, id: u64, now: &Bound, now_s: u64) {
         let range = Range { low_sat: now.low_sat, high_sat: now.high_sat, at_s: now_s };
         Arc::make_mut(&mut self.ranges).insert(id, range);
@@ -83,8 +85,8 @@ impl History {
         (FIRST_PERSISTENCE + f64::from(self.persistence) / UNIT).clamp(0.0, MAX_PERSISTENCE)
     }
 
-    /// Learns from a result that had the probability `if_held` if its channel's range still held,
-    /// and `otherwise` under the prior.
+    /// Trains the probability that measured liquidity ranges persist on one HTLC result. The
+    /// result's likelihood is `if_held` if its channel's range persisted, and `otherwise` if not.
     pub(super) fn learn(&mut self, freshness: f64, if_held: f64, otherwise: f64) {
         let weight = self.persistence() * freshness;
         let likelihood = weight * if_held + (1.0 - weight) * otherwise;
@@ -93,7 +95,8 @@ impl History {
         self.results = self.results.saturating_add(1);
     }
 
-    /// Adopts the newer ranges of `other`, and its learned weight if more results have trained it.
+    /// Adopts the newer liquidity ranges of `other`, and its estimate of how often ranges persist
+    /// if that is based on more HTLC results.
     pub(super) fn merge(&mut self, other: &Self) {
         let ranges = Arc::make_mut(&mut self.ranges);
         for (id, range) in other.ranges.iter() {
@@ -107,7 +110,7 @@ impl History {
         }
     }
 
-    /// Drops expired ranges, and the oldest beyond [`MAX_BOUNDS`].
+    /// Drops expired liquidity ranges, and keeps at most the newest [`MAX_BOUNDS`].
     pub(super) fn forget(&mut self, now_s: u64) {
         let mut kept: Vec<(u64, Range)> =
             self.ranges.iter().map(|(id, range)| (*id, *range)).collect();
@@ -117,7 +120,7 @@ impl History {
     }
 }
 
-/// Stores the map behind its `Arc`.
+/// Serializes an `Arc` of liquidity ranges by channel id as a list of pairs.
 mod shared_map {
     use super::{Arc, BTreeMap, MAX_BOUNDS, Range};
     use serde::{Deserialize, Deserializer, Serializer};
@@ -135,7 +138,8 @@ mod shared_map {
 }
 
 impl Beliefs {
-    /// The newer of a direction's own and imported liquidity range, with its weight.
+    /// A direction's latest liquidity range, from our rebalances or the node's payment history,
+    /// with the probability that it still holds.
     pub(super) fn soft_evidence(&self, way: Way, now_s: u64) -> Option<SoftEvidence> {
         let own = self.history.range(way);
         let is_news = |imported: &Range| {

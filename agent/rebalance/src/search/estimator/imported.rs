@@ -10,7 +10,7 @@ use crate::search::graph::{Key, Map};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-/// Ranges by channel and by [`Way::back`].
+/// Liquidity ranges from the node's payment history, by channel id and direction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Imported(BTreeMap<(u64, bool), Range>);
 
@@ -19,8 +19,8 @@ impl Imported {
         self.0.get(&(way.id, way.back)).copied()
     }
 
-    /// Adds a result that is no older than the others. It narrows a recent range that agrees with
-    /// it, and replaces any other.
+    /// Adds an HTLC result; call in chronological order. The direction's liquidity range is
+    /// narrowed if it is recent and consistent with the result, and replaced otherwise.
     fn add(&mut self, way: Way, result: &HopResult, at_s: u64) {
         let sat = result.amount_msat / 1_000;
         let mut range = if result.passed {
@@ -39,7 +39,7 @@ impl Imported {
     }
 }
 
-/// The directions of other nodes' channels that the results are about.
+/// The remote channel directions that match each node pair or channel in `results`.
 fn directions(map: &Map, results: &[&HopResult]) -> HashMap<ResultOf, Vec<Way>> {
     let mut found: HashMap<ResultOf, Vec<Way>> =
         results.iter().map(|result| (result.of, Vec::new())).collect();
@@ -59,12 +59,12 @@ fn directions(map: &Map, results: &[&HopResult]) -> HashMap<ResultOf, Vec<Way>> 
 }
 
 impl Beliefs {
-    /// Replaces the imported results with the newest [`MAX_BOUNDS`] of `results`. They are private
-    /// and only for the node's own circular payments: a planner must not call this.
+    /// Loads the newest [`MAX_BOUNDS`] results of the node's payment history, replacing any earlier
+    /// import. They reveal whom the operator pays, so a group's planner must not call this.
     pub fn import(&mut self, map: &Map, results: &[HopResult], now_s: u64) {
         let is_recent = |result: &&HopResult| now_s < result.at_s.saturating_add(KEPT_S);
         let mut results: Vec<&HopResult> = results.iter().filter(is_recent).collect();
-        // Of two results in one second the failure counts as the later one, and so prevails.
+        // Newest first. Within one second a failure counts as newer, so it overrides a success.
         results.sort_by_key(|result| std::cmp::Reverse((result.at_s, !result.passed)));
         results.truncate(MAX_BOUNDS);
         let mut imported = Imported::default();
@@ -72,7 +72,8 @@ impl Beliefs {
             let directions = directions(map, &results);
             for result in results.into_iter().rev() {
                 let Some(ways) = directions.get(&result.of) else { continue };
-                // A failure applies to all parallel channels; a success fits no particular one.
+                // Parallel channels share a failure; a success is skipped, as its channel is
+                // unknown.
                 for way in ways.iter().filter(|_| !result.passed || ways.len() == 1) {
                     imported.add(*way, result, result.at_s.min(now_s));
                 }

@@ -23,8 +23,8 @@ pub enum Prior {
     Model,
     /// One bimodal distribution for all channels.
     Fixed,
-    /// Bimodal, with the side that has the lower fee rate the emptier one in four of five channels.
-    /// A baseline for benchmarks.
+    /// A baseline for benchmarks: a bimodal distribution in which the end with the lower fee rate
+    /// is the depleted one in 80 % of channels.
     CheaperSideEmpty,
     /// Bimodal, with the side that has the higher fee rate usually the emptier one, as on mainnet.
     DearerSideEmpty,
@@ -39,7 +39,7 @@ pub struct ModelGraph {
 }
 
 impl ModelGraph {
-    /// The channels of `map` that a route can pass.
+    /// Builds the GNN's input from the channels of `map` that can be part of a route.
     #[must_use]
     pub fn new(map: &Map) -> Self {
         let enabled =
@@ -106,8 +106,9 @@ pub(super) struct Estimates {
 }
 
 impl Estimates {
-    /// Evaluates `prior` on the graph; `None` if the fixed prior applies. `known` bounds, by
-    /// channel id, the balance share of the end with the smaller key.
+    /// Computes each channel's balance distribution under `prior`; `None` if the fixed prior
+    /// applies. `known` holds, by channel id, the balance range of the end with the smaller key, as
+    /// fractions of the capacity.
     pub(super) fn new(
         graph: &ModelGraph,
         prior: Prior,
@@ -133,12 +134,12 @@ impl Estimates {
         Some(Self { prior, positions: Arc::clone(&graph.positions), fee_rates, distributions })
     }
 
-    /// The prior that scores routes.
+    /// The prior used for routing: the configured one, or a simpler one that outperforms the GNN.
     pub(super) fn in_use(&self, losses: &Losses) -> Prior {
         if self.prior == Prior::Model { losses.choice() } else { self.prior }
     }
 
-    /// The shape of the prior in use; `None` where that is the fixed one.
+    /// A direction's liquidity distribution under the prior in use; `None` for the fixed prior.
     pub(super) fn shape(&self, way: Way, losses: &Losses) -> Option<Shape> {
         let rule = |fee_rate| Shape::simple(Bimodal::dearer_side_empty(fee_rate));
         match self.in_use(losses) {

@@ -1,5 +1,5 @@
-//! Each result of our own HTLCs tests the three priors, the channel's history, and the members
-//! whose reports predicted it.
+//! Scores liquidity predictions against our own HTLC results: those of the prior distributions, of
+//! earlier measurements, and of other members' reports.
 
 use super::prior::Prior;
 use super::shape::{Correction, Shape};
@@ -7,23 +7,23 @@ use super::{Beliefs, Bound, Faded, Way, Witness};
 use debal_learn::gnn::balances::Bimodal;
 use serde::{Deserialize, Serialize};
 
-/// Losses and counts are kept in thousandths.
+/// The fixed-point scale: log losses and counts are stored in thousandths.
 const UNIT: u64 = 1_000;
 /// The approximate number of recent HTLC results that the log losses cover.
 const MEMORY: u64 = 300;
-/// The GNN is set aside while another prior explains the results 20 times better.
+/// The lead in log loss at which a simpler prior replaces the GNN: a likelihood ratio of 20.
 const MARGIN: u64 = 3 * UNIT;
 /// The floor on a result's likelihood, so that one outlier cannot decide the choice of prior.
 const MIN_LIKELIHOOD: f64 = 0.01;
-/// The half-life of a member's counts of confirmed and contradicted reports.
+/// The half-life of a member's counts of confirmed and contradicted liquidity reports.
 const HALF_LIFE_S: f64 = 86_400.0;
-/// The number of confirmed reports that each member is credited with from the start.
+/// The number of confirmed liquidity reports that each member is credited with from the start.
 const INITIAL_CONFIRMED: f64 = 3.0;
-/// The shares of confirmed reports at which a member's credibility is 0 and 1. The second is below
-/// 100 % because other payments make some honest reports wrong.
+/// The fractions of a member's liquidity reports that must prove correct for a credibility of 0 and
+/// of 1. Full credibility allows errors, because later payments outdate honest reports.
 const ACCURACY_RANGE: (f64, f64) = (0.4, 0.75);
 
-/// Log losses of the three priors, with older results fading, and the GNN's correction.
+/// Each liquidity prior's log loss on our recent HTLC results, and the GNN's calibration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Losses {
     pub(super) results: u64,
@@ -36,7 +36,7 @@ pub(super) struct Losses {
     pub(super) correction: Correction,
 }
 
-/// The probabilities that the priors gave to one result.
+/// The probability that each liquidity prior assigned to one HTLC result.
 struct Likelihoods {
     model: f64,
     rule: f64,
@@ -55,7 +55,7 @@ impl Losses {
         self.bounds = add(self.bounds, loss(likelihoods.fixed));
     }
 
-    /// The GNN, unless another prior is better by [`MARGIN`].
+    /// The prior to use: the GNN, unless another's log loss is lower by more than [`MARGIN`].
     pub(super) fn choice(&self) -> Prior {
         if self.model <= self.rule.min(self.bounds).saturating_add(MARGIN) {
             Prior::Model
@@ -67,7 +67,7 @@ impl Losses {
     }
 }
 
-/// The accuracy of the three priors on the node's own HTLCs, given the same bounds.
+/// How accurately each liquidity prior (GNN, fee rate rule, fixed) predicts our HTLC results.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Calibration {
@@ -79,16 +79,15 @@ pub struct Calibration {
     pub bounds_loss: f64,
     /// Whether the GNN scores routes.
     pub model_in_use: bool,
-    /// The mean log loss of the fee rate rule, [`Prior::DearerSideEmpty`].
+    /// The mean log loss of the rule that the end with the higher fee rate is depleted.
     #[serde(default)]
     pub rule_loss: f64,
-    /// Whether the fee rate rule scores routes. If neither it nor the GNN does, the fixed prior
-    /// does.
+    /// Whether routing uses the rule that the end with the higher fee rate is depleted.
     #[serde(default)]
     pub rule_in_use: bool,
 }
 
-/// Counts of a member's confirmed and contradicted bounds.
+/// The counts of a member's liquidity reports that our own HTLCs confirmed and contradicted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Record {
     right: u64,
@@ -104,7 +103,7 @@ impl Record {
 
     fn add(&mut self, confirmed: bool, now_s: u64) {
         let [right, wrong] = self.counts(now_s);
-        // A long honest past must not cover many lies.
+        // A false liquidity report cuts the confirmed count, so past honesty cannot mask lies.
         let kept = if confirmed { 1.0 } else { 0.8 };
         let stored = |count: f64| (count * UNIT as f64) as u64;
         self.right = stored(right * kept + f64::from(confirmed));
@@ -133,7 +132,7 @@ impl Beliefs {
         }
     }
 
-    /// The trust in a member's reports, from 0 to 1.
+    /// The trust in a member's liquidity reports, from 0 to 1.
     #[must_use]
     pub fn credibility(&self, member: Witness, now_s: u64) -> f64 {
         let Some(record) = self.records.get(&member).filter(|it| it.wrong > 0) else { return 1.0 };
@@ -146,8 +145,8 @@ impl Beliefs {
         by.map_or(1.0, |member| self.credibility(member, now_s))
     }
 
-    /// Scores the priors, the history and the reporting member against an HTLC result. Must be
-    /// called before the result changes the bounds.
+    /// Scores each prediction of a direction's liquidity against an HTLC result. Must be called
+    /// before the result changes the liquidity bounds.
     pub(super) fn score(&mut self, way: Way, sat: u64, passed: bool, now_s: u64) {
         if self.own.contains(&way.id) {
             return;
@@ -177,8 +176,8 @@ impl Beliefs {
             rule: trial.likelihood(&Shape::simple(Bimodal::dearer_side_empty(fee_rate))),
             fixed: trial.likelihood(&Shape::FIXED),
         });
-        // Train the correction only on channels without bounds or history, where the probability is
-        // the GNN's alone. Retries would bias it.
+        // Calibrate the GNN only on channels that were never measured, where the prediction is the
+        // GNN's alone. Retries on measured channels would bias the calibration.
         if trial.is_unbounded() && self.history.range(trial.way).is_none() {
             let uncorrected = Shape::learned(distribution, Correction::default());
             self.losses.correction.learn(trial.faded.chance(&uncorrected, trial.sat), trial.passed);
@@ -194,13 +193,13 @@ impl Beliefs {
     }
 }
 
-/// An HTLC result whose amount lay between the channel's bounds.
+/// An HTLC result that the channel's known liquidity bounds did not already determine.
 struct Trial {
     way: Way,
     sat: u64,
     passed: bool,
     faded: Faded,
-    /// The bounds after decay, before the result.
+    /// The channel's liquidity bounds just before the HTLC result.
     bound: Bound,
 }
 

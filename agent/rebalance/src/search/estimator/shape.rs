@@ -1,16 +1,17 @@
-//! The distribution of the share that one direction can send: a prior, the correction that our own
-//! results have taught, and soft evidence about this channel.
+//! The distribution of a channel direction's liquidity, as a fraction of the usable capacity: a
+//! prior, calibrated on our HTLC results and weighted towards the last measured range.
 
 use super::EPSILON;
 use debal_learn::gnn::balances::{Bimodal, Distribution};
 use serde::{Deserialize, Serialize};
 use std::ops::RangeInclusive;
 
-/// The fixed-point scale of the correction's parameters.
+/// The fixed-point scale of the GNN's calibration parameters.
 const UNIT: f64 = 1e6;
-/// The step of gradient descent. About the last 200 results determine the correction.
+/// The learning rate of the GNN's calibration, which reflects about the last 200 HTLC results.
 const RATE: f64 = 0.02;
-/// The limits of a correction, so that peers who fail our HTLCs on purpose cannot rule out others.
+/// Limits on the GNN's calibration, so that peers that fail our HTLCs on purpose cannot make all
+/// other channels appear depleted.
 const SLOPES: RangeInclusive<f64> = 0.5..=1.5;
 const SHIFTS: RangeInclusive<f64> = -0.7..=0.7;
 
@@ -25,7 +26,7 @@ fn logistic(logit: f64) -> f64 {
 /// Platt scaling of the GNN's success probabilities, fitted online to our own results.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Correction {
-    /// The factor on the log odds, less one.
+    /// The multiplier of the log odds, stored as a fixed-point offset from 1.
     slope: i32,
     /// The offset that is added to the log odds.
     shift: i32,
@@ -54,7 +55,7 @@ impl Correction {
         logistic((logit(chance.clamp(0.0, 1.0)) - self.shift()) / self.slope())
     }
 
-    /// Learns from a result to which the GNN gave `chance` before correction.
+    /// Updates the calibration with an HTLC result; `chance` is the GNN's raw success probability.
     pub(super) fn learn(&mut self, chance: f64, passed: bool) {
         let chance = chance.clamp(0.02, 0.98);
         let step = RATE * (f64::from(passed) - self.apply(chance));
@@ -107,8 +108,8 @@ impl Shape {
         Self { base: Base::Learned(distribution, correction), emphasis: None }
     }
 
-    /// The mixture of this prior and, with `weight`, its part within `shares`. Quantiles need a
-    /// weight below 1.
+    /// Adds evidence that, with probability `weight`, the liquidity lies within `shares` (fractions
+    /// of the usable capacity). Computing quantiles requires a weight below 1.
     pub(super) fn with_evidence(self, shares: RangeInclusive<f64>, weight: f64) -> Self {
         let from = self.prior_below(*shares.start());
         let to = self.prior_below(*shares.end());
@@ -130,7 +131,7 @@ impl Shape {
         self.emphasis.map_or(part, |emphasis| emphasis.apply(part))
     }
 
-    /// The inverse of [`Self::below`].
+    /// The inverse CDF: the liquidity at probability `part`, as a fraction of the usable capacity.
     pub(super) fn quantile(&self, part: f64) -> f64 {
         let part = self.emphasis.map_or(part, |emphasis| emphasis.invert(part));
         match &self.base {

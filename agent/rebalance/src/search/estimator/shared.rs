@@ -16,30 +16,30 @@ impl Witness {
     }
 }
 
-/// Our own HTLCs' observations of the direction that leaves a channel's smaller key.
+/// The liquidity of a channel's end with the smaller key, as measured by our own HTLCs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct OwnFinding {
     /// The short channel id.
     pub id: u64,
-    /// The lower bound, if it is our own.
+    /// The lower liquidity bound, if one of our own HTLCs established it.
     pub low_sat: Option<u64>,
-    /// The upper bound, if it is our own.
+    /// The upper liquidity bound, if one of our own HTLCs established it.
     pub high_sat: Option<u64>,
-    /// The amount that our payments have moved since the channel has had bounds.
+    /// The net amount that our payments have moved over the channel since tracking began.
     pub moved_sat: i64,
     /// The time of the last result, Unix seconds.
     pub at_s: u64,
 }
 
 impl Beliefs {
-    /// Whether a report by `member` may replace the bounds that it contradicts.
+    /// Whether `member` is at least as credible as `other`; `None` stands for our own node.
     fn outranks(&self, member: Witness, other: Option<Witness>, now_s: u64) -> bool {
         self.credibility(member, now_s) >= self.trust(other, now_s)
     }
 
-    /// Applies a report, unless it contradicts our own bounds after decay. Our own channels are
-    /// exempt: their balances come from our own summary.
+    /// Applies a member's liquidity report, unless it contradicts our own HTLC results. The check
+    /// is skipped for our own channels, whose balances come from our own summary.
     fn apply_report(&mut self, way: Way, at_s: u64, change: impl FnOnce(&mut Entry, Bound)) {
         let mut entry = self.recorded(way);
         let own = entry.own_bound();
@@ -54,7 +54,7 @@ impl Beliefs {
         }
     }
 
-    /// The end that sends in `way` states that its local balance is in this range.
+    /// Records the local balance range that `member` published for the sending end of `way`.
     pub fn hear_balance(&mut self, way: Way, local_sat: (u64, u64), member: Witness, now_s: u64) {
         let (found, now) = (self.recorded(way), self.bound(way, now_s));
         let sendable =
@@ -72,8 +72,8 @@ impl Beliefs {
         });
     }
 
-    /// A member's HTLC found at `at_s` that `way` can send an amount in this range. A bound that it
-    /// contradicts stays if that is our own, newer or more credible.
+    /// Records a member's report that `way` could send an amount in this range at `at_s`. A
+    /// conflicting liquidity bound prevails if it is our own, newer or more credible.
     pub fn hear_bounds(&mut self, way: Way, sendable_sat: (u64, u64), member: Witness, at_s: u64) {
         let ((low_sat, high_sat), found) = (sendable_sat, self.recorded(way));
         let (now, [low_by, high_by]) = (self.decayed(&found, at_s), found.by);
@@ -95,7 +95,8 @@ impl Beliefs {
         }
     }
 
-    /// A member's payment moved `sat` over `way` at `at_s`; see [`Self::moved`].
+    /// Records that a member's payment moved `sat` over `way`. `surely` is false if a parallel
+    /// channel may have carried the payment.
     pub fn hear_move(&mut self, way: Way, sat: u64, surely: bool, member: Witness, at_s: u64) {
         let found = self.recorded(way);
         // A balance that was published later already includes the payment.

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct BalanceEstimate {
-    /// The quantiles of 10, 50 and 90 %, by the prior in use.
+    /// The 10th, 50th and 90th percentiles of the estimated balance.
     pub quantiles_sat: [u64; 3],
     /// Whether the prior in use is the GNN.
     pub is_by_gnn: bool,
@@ -28,7 +28,7 @@ pub struct BalanceEstimate {
 pub struct Prediction([f64; TESTED_SHARES.len()]);
 
 impl Prediction {
-    /// The loss in nats, given the share of the capacity that the end really holds.
+    /// The prediction's log loss in nats, given the true balance as a fraction of the capacity.
     #[must_use]
     pub fn log_loss(&self, true_share: f64) -> f64 {
         log_loss(self.0, true_share)

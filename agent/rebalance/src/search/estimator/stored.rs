@@ -13,13 +13,14 @@ struct Channel {
     entry: Entry,
 }
 
-/// The stored form of [`Beliefs`]. The first release wrote `bounds` alone, and ignores the rest.
+/// The liquidity estimator's state on disk. The first release reads and writes only `bounds`.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Stored {
     bounds: Vec<Channel>,
     #[serde(default)]
     members: Vec<(Witness, Record)>,
-    /// The priors' log losses. Release 4d07068's `losses` scored another model, and are ignored.
+    /// The log losses of the liquidity priors. Not named `losses`, because older files hold the
+    /// scores of a different model under that key.
     #[serde(default)]
     scores: Losses,
     #[serde(default)]
@@ -57,8 +58,8 @@ impl From<Stored> for Beliefs {
 }
 
 impl Beliefs {
-    /// Adopts the newer entries of `other`. Our own results take precedence over reports, which the
-    /// group sends again.
+    /// Adopts the newer liquidity data of `other`. Our own HTLC results take precedence over
+    /// members' reports, which the group sends again.
     pub(crate) fn merge(&mut self, other: Self) {
         let age = |entry: &Entry| (entry.own_at_s, entry.bound.latest_s(), entry.bound.moved_at_s);
         for (id, entry) in other.entries {
@@ -75,7 +76,7 @@ impl Beliefs {
         }
     }
 
-    /// Drops expired entries, and the oldest bounds beyond [`MAX_BOUNDS`].
+    /// Drops expired liquidity data, and keeps bounds for at most [`MAX_BOUNDS`] channels.
     pub fn forget(&mut self, now_s: u64) {
         let kept: BTreeSet<u64> = self.kept(now_s).into_iter().map(|(id, _)| id).collect();
         self.entries.retain(|id, _| kept.contains(id));

@@ -18,7 +18,7 @@ use crate::search::targets::{Absent, Place, Role};
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
-/// Routes are searched up to this fee to find the limit that would be needed.
+/// The fee limit of the diagnostic search that finds routes too expensive for the operator's limit.
 const DIAGNOSIS_MAX_PPM: u64 = 20_000;
 
 /// The reason that a run ended with routes left to try.
@@ -39,12 +39,12 @@ pub(crate) struct RunOutcome {
     /// A fee budget was used up.
     pub(crate) broke: bool,
     pub(crate) cut: Option<StopReason>,
-    /// Targets to which no route was worth an HTLC.
+    /// The target channels that were abandoned because no route to them was worth an attempt.
     pub(crate) given_up: BTreeSet<u32>,
-    /// Directions that the operator ruled out.
+    /// The channel directions that the operator excluded from routes.
     pub(crate) avoided: BTreeSet<u32>,
     pub(crate) fees: FeeLimits,
-    /// The lowest value to which our own channels' HTLC limits may reduce the minimum payment.
+    /// The floor when the minimum payment is lowered to fit one of our channels' maximum HTLC.
     pub(crate) lowest_sat: Option<u64>,
 }
 
@@ -62,8 +62,8 @@ pub(super) fn absence(absent: Absent) -> Reason {
     }
 }
 
-/// Gives the sources of an incomplete run a shortfall reason, if the goal was to drain them or no
-/// target has a reason.
+/// Adds a reason to each source channel that sent less than requested. Applies only if the run was
+/// to drain the sources, or if no target channel explains the shortfall.
 pub(super) fn explain_sources(rows: &mut [(Role, Row)], goal: Goal) {
     let mut targets = rows.iter().filter(|(role, _)| *role == Role::To);
     let of_target = targets.find_map(|(_, row)| row.reason.clone());
@@ -79,7 +79,7 @@ pub(super) fn explain_sources(rows: &mut [(Role, Row)], goal: Goal) {
     }
 }
 
-/// Determines the reason for each target's shortfall.
+/// Determines why each target channel received less than requested.
 pub(super) struct Reasons<'a> {
     names: &'a Names,
     now: &'a Start,
@@ -146,7 +146,8 @@ impl<'a> Reasons<'a> {
         Some(plain("no_way", text))
     }
 
-    /// The reason if a payment failed on a policy that the run could not correct.
+    /// The explanation for a payment that failed on an outdated channel policy, if the run then
+    /// excluded that channel.
     fn outdated_policy(&self, one: &Try) -> Option<Reason> {
         let Outcome::Failed { at, why: FailureReason::Policy(_) } = one.outcome else {
             return None;
@@ -171,7 +172,7 @@ impl<'a> Reasons<'a> {
         Some(plain("no_source", format!("no source channel is usable; {why}")))
     }
 
-    /// The restriction, if any, from the peer's policy on the target.
+    /// The reason, if any, that the peer's policy blocks payments into the target channel `arc`.
     fn last_hop(&self, arc: u32, left: u64) -> Option<Reason> {
         let last = self.now.map.arc(arc)?;
         let peer = self.names.of(&self.now.map.key(last.from));
@@ -188,7 +189,7 @@ impl<'a> Reasons<'a> {
         self.htlc_limit(std::iter::once(arc), self.now.wish.least_sat.min(left), &peer)
     }
 
-    /// The reason if none of these directions takes an HTLC of the minimum payment.
+    /// The explanation if every direction in `arcs` has a maximum HTLC below the minimum payment.
     fn htlc_limit(&self, arcs: impl Iterator<Item = u32>, least: u64, who: &str) -> Option<Reason> {
         let arc = arcs.max_by_key(|arc| self.now.map.largest_sat(*arc))?;
         let largest = self.now.map.largest_sat(arc);
@@ -217,8 +218,8 @@ impl<'a> Reasons<'a> {
         })
     }
 
-    /// The fee limit with which a route would be used for `left` sat. Base fees make it depend on
-    /// the amount, so it is priced at the smallest payment that the route would have to take.
+    /// The fee limit needed to move `left` sat over a route. Base fees weigh most on small amounts,
+    /// so the rate is that of the smallest payment expected.
     fn needed_ppm(&self, route: &Route, left: u64) -> Option<u64> {
         let Start { map, beliefs, wish, now_s, .. } = self.now;
         let [source, between @ .., _] = route.ways.as_slice() else { return None };
@@ -268,7 +269,7 @@ impl<'a> Reasons<'a> {
         Shortfall { reason, required_ppm: Some(needed) }
     }
 
-    /// The shortfall reason of a target that has routes within its fee limit.
+    /// The reason that a target channel received too little despite routes within its fee limit.
     fn affordable(&self, arc: u32, left: u64, next: Option<u64>) -> Reason {
         if self.ending.broke {
             return plain("budget", "the fee budget (--max-fee or --max-fee-day) is used up");

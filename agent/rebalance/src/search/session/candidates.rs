@@ -1,4 +1,4 @@
-//! Selects the targets that a run works on, and decides when to search for routes to them.
+//! Selects the target channels of a run, and decides when to search for routes to them.
 //!
 //! A target must be abandoned only after a search that used all results so far.
 
@@ -10,7 +10,7 @@ use crate::search::routes::{Query, Route, find};
 use crate::search::selection::{Choice, End};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The maximum number of targets rebalanced together; the work per HTLC is quadratic in it.
+/// The most target channels rebalanced together; the work per HTLC is quadratic in their number.
 const MAX_TARGETS: usize = 8;
 
 impl Session<'_> {
@@ -62,14 +62,15 @@ impl Session<'_> {
         let routes =
             routes.into_values().filter(|route| !self.rejected_routes.contains(&route.ways));
         let mut routes: Vec<Route> = routes.collect();
-        // Sort by rank first, so that a truncated list still has routes to every target.
+        // Ranks are per target channel, so a truncated list still has routes to each of them.
         routes.sort_by_key(|route| (route.rank, route.milli_ppm));
         routes
     }
 
-    /// Allows smaller amounts, or else moves on to the next targets. Returns false if none remain.
+    /// Lifts the current target channels' own minimum payments, or else moves on to the next batch
+    /// of channels. Returns false if no target channel remains.
     pub(super) fn widen(&mut self) -> bool {
-        // Amounts that may arrive over a parallel channel come last, as they are then failed back.
+        // Small payments are a last resort: they fail if the peer uses a parallel channel.
         let open = self.now.wish.to.iter_mut().filter(|end| end.most_sat > 0);
         let open = open.filter(|end| self.active_targets.contains(&end.arc));
         if open.map(|end| std::mem::take(&mut end.least_sat)).max().unwrap_or(0) > 0 {
@@ -79,7 +80,7 @@ impl Session<'_> {
         !self.targets().is_empty()
     }
 
-    /// The next batch of targets, lowest last-hop fee rate first.
+    /// The next batch of target channels, lowest last-hop fee rate first.
     fn targets(&self) -> Vec<End> {
         let Start { map, wish, barred, .. } = &self.now;
         let open = |end: &End| {
@@ -94,8 +95,8 @@ impl Session<'_> {
         ends
     }
 
-    /// Counts the candidate routes that a result affects. The route search dominates CPU time, so
-    /// the candidates become stale only once the count reaches half their number.
+    /// Marks the candidate routes as stale once payment results have affected about half of them.
+    /// Searching again after every result would take too much CPU time.
     pub(super) fn update_staleness(&mut self, choice: &Choice, outcome: &Outcome) {
         let affected = match outcome {
             Outcome::Failed { at, why: FailureReason::Balance } => choice.ways.get(*at),

@@ -8,8 +8,8 @@ use crate::search::selection::{Choice, End};
 
 /// The policy updates accepted per channel direction and run; one more excludes the direction.
 const MAX_POLICY_UPDATES: u8 = 2;
-/// The arrivals over a wrong parallel channel after which a target is excluded. lnd picks among
-/// parallel channels at random, so a retry may succeed.
+/// A target channel is excluded after this many payments arrive over a parallel channel instead.
+/// lnd picks among parallel channels at random, so a retry may succeed.
 const MAX_WRONG_ARRIVALS: u8 = 4;
 /// Retries on one of our channels right after a payment that filled its in-flight limit.
 const SETTLING_RETRIES: u8 = 3;
@@ -63,14 +63,14 @@ impl Session<'_> {
             Outcome::Refused(_) | Outcome::NotSent(_) => barred.extend(choice.ways.last()),
             Outcome::Hangs => self.stuck(choice),
         }
-        // A channel that passed this HTLC on is not where an earlier one is stuck.
+        // A channel that forwarded this HTLC is no longer suspected of holding a stuck one.
         for way in choice.ways.iter().take(passed) {
             self.stuck_on.remove(way);
         }
     }
 
-    /// Any hop may be holding the HTLC. The route's other channels are avoided at once; each of our
-    /// own gets a second chance, and its target waits until the other targets are done.
+    /// Handles a stuck HTLC, which any hop may be holding. Excludes the route's remote channels at
+    /// once and ours on a second occurrence, and moves the target channel to the end of the queue.
     fn stuck(&mut self, choice: &Choice) {
         let [source, between @ .., target] = choice.ways.as_slice() else { return };
         self.now.barred.extend(between);

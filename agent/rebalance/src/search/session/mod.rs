@@ -95,11 +95,11 @@ pub struct Start {
     pub height: u32,
 }
 
-/// The limits and payment options of a run that [`Start`] does not hold.
+/// A run's per-channel fee limits, stop signal and payment options.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rules {
     pub(crate) fees: FeeLimits,
-    /// The lowest value to which our own channels' HTLC limits may reduce the minimum payment.
+    /// The floor when the minimum payment is lowered to fit one of our channels' maximum HTLC.
     pub(crate) lowest_sat: Option<u64>,
     pub(crate) stop: Option<Stop>,
     pub(crate) keep_failed: bool,
@@ -125,15 +125,15 @@ pub struct Session<'a> {
     rejected_routes: BTreeSet<Vec<u32>>,
     corrected: BTreeMap<u32, u8>,
     routes: Vec<Route>,
-    /// The routes that a search finds without other members' reports.
+    /// The candidate routes found when other members' liquidity reports are ignored.
     unaided_routes: Vec<Route>,
-    /// Whether the last payment tests a member's report. The more expensive payment that it
-    /// replaced waits for the result.
+    /// Whether the last payment tests a cheap route that a member reported as depleted. Further
+    /// payments wait for its result.
     verifying: bool,
-    /// The targets of the last route search.
+    /// The target channels of the last route search.
     active_targets: Vec<u32>,
     given_up: BTreeSet<u32>,
-    /// By target: the number of payments that arrived over another channel.
+    /// By target channel: the number of payments that arrived over another channel instead.
     wrong_arrivals: BTreeMap<u32, u8>,
     affected: usize,
     stale: bool,
@@ -142,17 +142,17 @@ pub struct Session<'a> {
     stop: Stop,
     /// Our channels on the route of a stuck HTLC.
     stuck_on: BTreeSet<u32>,
-    /// Targets that wait until all others are done.
+    /// Target channels that are rebalanced last, because a payment to them got stuck.
     deferred: BTreeSet<u32>,
     /// By channel of ours: retries left while its last payment may still be settling.
     settling: BTreeMap<u32, u8>,
-    /// The next payment waits for [`SETTLING`].
+    /// Whether the next payment must wait for a settled HTLC to leave the channel's commitments.
     pause: bool,
     running: FuturesUnordered<BoxFuture<'a, (InFlight, Resolution)>>,
     deleting: FuturesUnordered<BoxFuture<'a, ()>>,
     /// The payment attempts, in order of completion.
     pub tries: Vec<Try>,
-    /// Whether a payment was failed back because others had filled its channel.
+    /// Whether a payment was failed back because other payments had filled its target channel.
     pub(crate) was_superseded: bool,
     /// Whether a fee budget was exhausted.
     pub broke: bool,
@@ -209,7 +209,7 @@ impl<'a> Session<'a> {
         self.stop.is_requested()
     }
 
-    /// Targets to which no route was worth an HTLC.
+    /// The target channels that were abandoned because no route to them was worth an attempt.
     pub(crate) const fn given_up(&self) -> &BTreeSet<u32> {
         &self.given_up
     }
@@ -234,7 +234,7 @@ impl<'a> Session<'a> {
                 match self.launch() {
                     Ok(true) => {}
                     Ok(false) => break,
-                    // Payments in flight still have to be settled or cancelled.
+                    // Return the error later: payments in flight must first be resolved.
                     Err(error) => failure = Some(error),
                 }
             }
@@ -325,7 +325,8 @@ impl<'a> Session<'a> {
         best
     }
 
-    /// Adds a payment to its target's totals, or subtracts its amount again if `arrives` is false.
+    /// Adds a payment to its target channel's attempt count and amount. If `arrives` is false, the
+    /// payment has failed, and its amount is subtracted again.
     fn count(&mut self, choice: &Choice, arrives: bool) {
         let end = choice.ways.last().copied().unwrap_or(0);
         let past = self.past.entry(end).or_default();
@@ -478,8 +479,8 @@ impl<'a> Session<'a> {
         if mark == Mark::Over || !may_be_paid {
             self.spent_msat = self.spent_msat.saturating_sub(fee_msat);
         }
-        // A stuck payment stays reserved if it may yet be paid. Otherwise it can only fail, and
-        // merely locks its amount in the source.
+        // Release the amount reserved along the route, unless the payment is stuck and may still
+        // succeed.
         if outcome != Outcome::Hangs || !may_be_paid {
             self.hold(&choice, false);
         }

@@ -1,4 +1,4 @@
-//! Tests other members' reports before a payment relies on them.
+//! Tests other members' liquidity reports before a payment relies on them.
 //!
 //! A member that reports a cheap channel as empty may own the expensive route around it. So each
 //! choice is compared with the one that the node would make from its own results alone.
@@ -8,12 +8,13 @@ use crate::search::report::ppm;
 use crate::search::routes::Route;
 use crate::search::selection::Choice;
 
-/// Reports go untested if they raise the fee rate by at most 25 % plus this margin.
+/// Members' liquidity reports are not tested if relying on them raises a payment's fee rate by at
+/// most 25 % plus this margin.
 const TOLERANCE_PPM: u64 = 10;
 
 impl Session<'_> {
-    /// The payment to make instead of `informed`, the choice that believes the reports. There is
-    /// one if the node alone would pay clearly less, or would try where the reports leave no route.
+    /// A payment that tests other members' liquidity reports by ignoring them. `None` if
+    /// `informed`, the payment chosen with those reports, is about as cheap.
     pub(super) fn unaided_choice(&self, informed: Option<&Choice>) -> Option<Choice> {
         let beliefs = self.now.beliefs.without_reports()?;
         let same_target =
@@ -30,8 +31,8 @@ impl Session<'_> {
         Some(if self.price(&trial).is_some() { trial } else { choice })
     }
 
-    /// The amount that tests a report: the route's reported liquidity plus one minimum payment. If
-    /// it fails, our own result confirms the report, and no further HTLC is needed.
+    /// The amount that tests a member's liquidity report: the route's reported liquidity plus one
+    /// minimum payment, so that a single failed HTLC confirms the report.
     fn trial_sat(&self, choice: &Choice) -> u64 {
         let Start { map, beliefs, wish, .. } = &self.now;
         let [_, between @ .., target] = choice.ways.as_slice() else { return choice.sat };

@@ -1,10 +1,12 @@
-//! Selects the rule or the learned policy to set a channel's need, and keeps the other's advice.
+//! Selects whether the demand rule or the learned policy computes a channel's need. The other's
+//! result is kept as advice for the operator.
 
 use crate::survey::Wish;
 use debal_learn::needs::NeedModel;
 use debal_liquidity::status::{PolicyAdvice, PolicyRequest};
 
-/// The learned policy and its role. The default has none, and the rule decides.
+/// The learned rebalancing policy, and whether it decides or only advises. By default there is
+/// none, and needs follow from a fixed rule on demand.
 #[derive(Clone, Debug, Default)]
 pub struct Advisor {
     model: Option<NeedModel>,
@@ -12,13 +14,13 @@ pub struct Advisor {
 }
 
 impl Advisor {
-    /// The rule decides, and the model's advice is shown beside it.
+    /// An advisor whose learned model only advises: needs follow from the fixed rule on demand.
     #[must_use]
     pub const fn advising(model: NeedModel) -> Self {
         Self { model: Some(model), decides: false }
     }
 
-    /// The model decides, within the same targets, limits and settings as the rule.
+    /// An advisor whose learned model computes the needs, within the operator's targets and limits.
     #[must_use]
     pub const fn deciding(model: NeedModel) -> Self {
         Self { model: Some(model), decides: true }
@@ -33,7 +35,7 @@ impl Advisor {
     }
 }
 
-/// Each policy's request for a channel below its target.
+/// The rebalances that the fixed rule and the learned policy each recommend for a channel.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Advice {
     pub(crate) rule: Option<Wish>,

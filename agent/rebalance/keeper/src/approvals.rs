@@ -25,7 +25,7 @@ pub enum NotOpen {
     /// The proposal is already decided, has expired, or does not exist.
     #[error("{0:?} is not awaiting approval; see `debal approvals`")]
     Gone(String),
-    /// The book could not be written.
+    /// The file of budgets and proposals could not be written.
     #[error(transparent)]
     Book(#[from] BookError),
 }
@@ -35,7 +35,7 @@ pub enum NotOpen {
 pub struct Picture {
     /// The node's key, alias and block height.
     pub info: Info,
-    /// The node's channels, each with its verdict.
+    /// The node's channels, each with the pass's decision for it.
     pub channels: Vec<(Channel, Verdict)>,
     /// Stuck HTLCs.
     pub hanging: Vec<Pending>,
@@ -101,7 +101,7 @@ impl ApprovalQueue {
         &self.terms
     }
 
-    /// Reads or changes the book.
+    /// Runs `act` under the lock on the book, the record of spending and proposals.
     pub fn book<T>(&self, act: impl FnOnce(&mut Book) -> T) -> T {
         act(&mut self.state().book)
     }
@@ -142,7 +142,7 @@ impl ApprovalQueue {
         Arc::clone(&self.state().advisor)
     }
 
-    /// Sets the learned policy for the next passes. Until then the rule decides alone.
+    /// Sets the learned rebalancing policy for the following passes.
     pub fn set_advisor(&self, advisor: Advisor) {
         self.state().advisor = Arc::new(advisor);
     }
@@ -164,7 +164,7 @@ impl ApprovalQueue {
         self.state().capacity = Some(Arc::new(report));
     }
 
-    /// The offers that the last pass would have made to a group; `None` for a member.
+    /// The offers that the last pass would have made to a group; `None` if the node is in one.
     #[doc(hidden)]
     #[must_use]
     pub fn offer_preview(&self) -> Option<OfferPreview> {
@@ -192,7 +192,7 @@ impl ApprovalQueue {
         Ok(())
     }
 
-    /// The requests of the last pass, the node's own first.
+    /// The requests of the last pass: those for the whole node first, then those of channels.
     #[must_use]
     pub fn requests(&self) -> Vec<AnsweredRequest> {
         let state = self.state();

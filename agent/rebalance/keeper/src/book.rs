@@ -1,4 +1,4 @@
-//! The file of the [`debal_liquidity::Book`], with the HTLCs that were pending at the last pass.
+//! Stores the book: the record of spending, reservations, proposals and pending HTLCs.
 //!
 //! A change counts only once it is on disk, so no crash lets a budget be exceeded.
 
@@ -20,7 +20,7 @@ pub const OPEN_S: u64 = debal_liquidity::PROPOSAL_TTL_S;
 /// The read limit for the file; a valid book is smaller.
 const MAX_BYTES: u64 = 16 << 20;
 
-/// Why the book cannot be used.
+/// A failure to read or write the file of budgets and proposals.
 #[derive(Debug, thiserror::Error)]
 pub enum BookError {
     /// The file could not be read or written.
@@ -64,11 +64,11 @@ struct Stored {
     #[serde(flatten)]
     book: debal_liquidity::Book,
     pending: Vec<Pending>,
-    /// The channel id map; empty once the fee history stores it. A standalone [`crate::Keeper`] has
-    /// no fee history.
+    /// The map from earlier to current channel ids. It is empty once the agent's fee history stores
+    /// the map; a standalone [`crate::Keeper`] has no such history.
     #[serde(skip_serializing_if = "ChannelIds::is_empty")]
     channel_ids: ChannelIds,
-    /// The approval queue of the first format, which knew only circular payments.
+    /// The proposals in the first version of this file, which had only circular payments.
     #[serde(skip_serializing)]
     waiting: Vec<Refill>,
 }
@@ -78,7 +78,7 @@ struct Stored {
 pub struct Book {
     path: Option<PathBuf>,
     stored: Stored,
-    /// The channel id map, if the fee history stores it instead of this file.
+    /// The map from earlier to current channel ids, if the fee history stores it and not this file.
     history_ids: Option<ChannelIds>,
     /// The JSON last read or written, to skip writes that change nothing.
     written: String,
@@ -132,7 +132,7 @@ impl Book {
         }
     }
 
-    /// The book's content.
+    /// The recorded spending, reservations and proposals.
     #[must_use]
     pub const fn read(&self) -> &debal_liquidity::Book {
         &self.stored.book

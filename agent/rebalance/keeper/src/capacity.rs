@@ -15,15 +15,15 @@ use debal_rebalance::engine::node::Channel;
 use debal_rebalance::search::graph::{Edge, Key};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A reserve is rounded up to one of this many steps of the channel's capacity, because a group can
-/// infer the withheld amount.
+/// Liquidity reserved for own payments is rounded up to a multiple of the capacity divided by this
+/// number, because other members can infer the reserved amount from our offers.
 const RESERVE_STEPS: u64 = 10;
 /// The smallest amount for which liquidity is reserved.
 const DUST_SAT: u64 = 10_000;
-/// A channel with this share of the node's own volume is known to work.
+/// A channel that carries more than this share of the node's own payment volume counts as in use.
 const USED_SHARE: f64 = 0.05;
-/// The operator is prompted for the node's role once payments not counted as demand exceed its
-/// total liquidity divided by this number.
+/// The operator is prompted to declare the node's role, such as merchant, once own payments that
+/// are not counted as demand exceed the node's total liquidity divided by this number.
 const ROLE_PROMPT_DIVISOR: u64 = 10;
 
 /// The node's total send and receive capacity and its own payment flows, as of one pass.
@@ -33,7 +33,7 @@ pub struct CapacityReport {
     pub totals: NodeCapacity,
     /// The node's own payment flows, for each channel that has any.
     pub flows: BTreeMap<u64, OwnFlows>,
-    /// The role that the node's payments and invoices suggest, unless one is declared.
+    /// The role that the node's payments and invoices suggest; `None` if one is declared.
     pub proposed_role: Option<RoleProposal>,
     /// The channels whose peers were offline.
     offline: BTreeSet<u64>,
@@ -64,9 +64,8 @@ fn sending_sat(pending: impl Iterator<Item = ByDirection<u64>> + Clone) -> u64 {
 }
 
 impl CapacityReport {
-    /// Whether, since this report, own payments have changed the total balance, a payment that may
-    /// resolve a warning has started or failed, or a peer has reconnected. Other pending HTLCs are
-    /// ignored, as they may settle or fail.
+    /// Whether this report is outdated: the total local balance has changed, a peer has
+    /// reconnected, or own payments in flight have changed while a capacity warning is open.
     #[must_use]
     pub fn is_outdated_by(&self, channels: &[Channel]) -> bool {
         let now_sending_sat = sending_sat(channels.iter().map(pending_sat));
@@ -96,7 +95,7 @@ pub(crate) struct CapacityReading {
 }
 
 impl CapacityReading {
-    /// Delays capacity warnings so that cycles can first rebalance the channels with loans (L6).
+    /// Delays warnings of low send or receive capacity, so that loans can first restore it.
     pub(crate) fn await_loans(&mut self, group: Option<(&GroupOffers, &GroupTerms)>) {
         let Some((GroupOffers { lending: Some(limits), .. }, terms)) = group else { return };
         if limits.trusted.is_empty() {
@@ -229,7 +228,8 @@ impl Survey<'_> {
     /// receipts are not netted, because the payments may come first.
     pub(crate) fn own_flows(&self, channel: &ChannelState) -> OwnFlows {
         let OwnDemand { sent, received } = self.own_demand(channel.id);
-        // The operator chose the goal `balance`, so only an explicit role reserves against it.
+        // The goal `balance` takes priority over reserving liquidity for own payments, unless the
+        // operator has declared the node's role.
         let is_overridden =
             self.policy.effects(&channel.peer).serves_own_payments && self.policy.role.is_none();
         let reserved_sat = |flow: OwnFlow| {
@@ -266,7 +266,7 @@ impl Survey<'_> {
         onward_sat
     }
 
-    /// Whether most receipts only replace the balance that forwards take from their channels.
+    /// Whether most of the amount paid to the node only replaces balance that forwards drain.
     fn receipts_offset_forwards(&self) -> bool {
         let offsets = self.node.channels.iter().map(|channel| {
             let forwards = self.expected_demand(channel.id);
@@ -319,7 +319,7 @@ impl Survey<'_> {
             let own = self.own_demand(id);
             let is_awaited = outages.is_short(id, node.now_s);
             let mut state = channel_state(channel, node.info.height, &BTreeSet::new());
-            // An outage lasts until the peer has enabled its side again.
+            // A reconnected channel counts as offline while the peer is expected to re-enable it.
             state.online &= !is_awaited;
             Access {
                 channel: state,

@@ -1,4 +1,4 @@
-//! A wrapper of the channel id map that keeps its released type name.
+//! Tracks channels whose ids change, for example on confirmation or after a splice.
 
 use debal_fees::ids::{IdMap, ListedChannel};
 use debal_rebalance::engine::node::ChannelAliases;
@@ -48,7 +48,7 @@ impl crate::ApprovalQueue {
         Ok(())
     }
 
-    /// Applies the settings that name an earlier id to the current one.
+    /// Moves the settings that name a channel by an earlier id to its current id.
     pub(crate) fn move_settings(&self) {
         let has_moved = |id| self.book(|book| book.channel_ids().current(id) != id);
         if self.policy().settings.channel_ids().any(has_moved) {

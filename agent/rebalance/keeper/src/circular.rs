@@ -106,7 +106,7 @@ impl Keeper<'_> {
                 moved.quote.cost_msat = done.fee_msat;
                 moved.gain_msat = proposal.gain_msat.saturating_mul(moved.quote.amount_sat)
                     / proposal.quote.amount_sat.max(1);
-                // Only a target can cause a loss: a need from demand caps fees below its value.
+                // Only a rebalance towards a balance target can cost more than it earns.
                 let loss = moved.loss().filter(|_| proposal.need.origin == Origin::Target);
                 let loss = loss.map_or_else(String::new, |loss| format!("; {loss}"));
                 self.report("refill", format!("{what} for {fee} ({ppm} ppm){loss}"));
@@ -140,7 +140,7 @@ impl Keeper<'_> {
         };
         let (source, target) = (state(pair.0)?, state(pair.1)?);
         let quoted_sat = proposal.quote.amount_sat;
-        // Another method may have rebalanced the channel while this waited for approval.
+        // A cycle or a swap may have rebalanced the channel while the proposal awaited approval.
         let wanted_sat = policy.deficit(&target)?.amount_sat.min(quoted_sat);
         let sat = wanted_sat.min(policy.spare_sat(&source));
         if sat < policy.min_payment_sat().min(quoted_sat) {
@@ -166,7 +166,7 @@ impl Keeper<'_> {
         let (from, to, sat) = (proposal.quote.source_id(), held.channel, proposal.quote.amount_sat);
         let max_ppm = held.max_ppm;
         let request = Request::new([from].into(), to, sat, max_ppm);
-        // The outgoing amount includes the fee, and the search keeps room for it.
+        // The source channel's send limit must cover the maximum fee as well as the amount.
         let fee_sat = sat.saturating_mul(max_ppm) / 1_000_000;
         let most = sat.saturating_add(fee_sat).saturating_add(max_ppm).saturating_add(1);
         let payer = self.payer();
@@ -206,7 +206,7 @@ impl Keeper<'_> {
         let outcome = if moved {
             Outcome::Moved { cost_msat }
         } else if result.was_superseded && cost_msat == 0 {
-            // No cooldown: the route works, and the competing payments may have failed back too.
+            // Other payments were filling the channel. The route works, so no cooldown applies.
             Outcome::Released
         } else {
             Outcome::Failed { cost_msat }

@@ -90,14 +90,14 @@ impl Survey<'_> {
         daily_msat.saturating_mul(self.terms.horizon_h.into()).div_ceil(24_000)
     }
 
-    /// The node's own receipts less its own payments on a channel, or zero: net receipts lower a
-    /// need, but net payments never raise one.
+    /// The daily amount that the node receives on a channel as payee, less the amount that it sends
+    /// as payer. Never negative, so that own payments cannot raise a need.
     pub(crate) fn net_receipts_sat_per_day(&self, id: u64) -> f64 {
         let own = self.own_demand(id);
         (own.received.sat_per_day - own.sent.sat_per_day).max(0.0)
     }
 
-    /// The share of a channel's outflow that the node's own receipts do not replace.
+    /// The share of a channel's forwarded outflow that payments to the node do not replace.
     pub(crate) fn unreplaced_share(&self, id: u64) -> f64 {
         let outflow_sat = self.expected_demand(id).out_msat_per_day as f64 / 1e3;
         (1.0 - self.net_receipts_sat_per_day(id) / outflow_sat.max(1.0)).max(0.0)
@@ -113,11 +113,12 @@ impl Survey<'_> {
         if incoming.proven_sat_per_day > 0.0 {
             standard_error = standard_error.hypot(standard_error_sat(incoming));
         }
-        // A steady outflow loses almost nothing; one as large as its standard error loses half.
+        // Discount uncertain demand by `standard_error² / (2 * outflow)`: almost nothing if the net
+        // outflow is steady, and half of that outflow if it equals its standard error.
         let outflow_sat = (outgoing.sat_per_day() - incoming.proven_sat_per_day).max(1.0);
         let noise_sat = (standard_error * standard_error / outflow_sat).min(outgoing.sat_per_day());
         let cautious_sat = outgoing.sat_per_day() - noise_sat / 2.0;
-        // Half of one effective payment is deducted as noise.
+        // An estimate from few payments is uncertain, so deduct half of an average payment.
         let proven_sat = outgoing.proven_sat_per_day * (1.0 - 0.5 / demand.effective_payments);
         Demand {
             out_msat_per_day: msat(cautious_sat.min(proven_sat)),

@@ -43,7 +43,7 @@ struct Cached {
     graph: Graph,
     read_s: u64,
     members_read_s: u64,
-    /// Our channels at the last reading, whether or not the graph has them.
+    /// The ids of our channels when the graph was last read, including any that it lacks.
     own: BTreeSet<u64>,
     suspects: VecDeque<u64>,
     /// Policy overrides, by channel id and direction (the index into the edge's policies).
@@ -145,7 +145,7 @@ impl GraphCache {
             self.suspect(outgoing.id);
         }
         let FailureReason::Policy(update) = why else { return };
-        // An inbound fee belongs to the incoming channel, and is in no failure message.
+        // The cause may be the incoming channel's inbound fee, which failures do not report.
         self.suspect(incoming.id);
         let mut state = self.state();
         if let Some((cached, policy)) = state.cached.as_mut().zip(*update) {

@@ -1,5 +1,5 @@
-//! The goal `balance` in a group: the bands within which the node lends, and the limits that keep
-//! its own payments from passing a shortage to a trusted member.
+//! Limits for the goal `balance`: each peer's band, the range of local balance within which the
+//! node lends, and caps that keep its own payments from draining a trusted member's channels.
 
 use crate::NodeSnapshot;
 use crate::config::part;
@@ -11,11 +11,11 @@ use debal_liquidity::{ChannelState, Mode, Need, Request};
 use debal_rebalance::search::graph::Key;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The band of a peer that the operator has excluded in both directions.
+/// An empty balance range, which permits no loan: for a peer excluded in both directions.
 const CLOSED: Band = Band { floor_sat: u64::MAX, ceiling_sat: 0 };
 
-/// The gap between theta and the wider band for trusted members, in ppm of capacity, so that a loan
-/// triggers no request at either end of the channel.
+/// The distance that loans with trusted members keep from the threshold theta, in ppm of capacity,
+/// so that a loan triggers no request at either end of the channel.
 const THETA_MARGIN_PPM: u32 = 20_000;
 
 /// The other members, classified by trust. Empty unless the goal is `balance`.
@@ -29,9 +29,10 @@ pub struct Partners {
     pub revoked: BTreeSet<NodeKey>,
     /// The loans that trusted members have recently published.
     pub loans: BTreeMap<NodeKey, Lending>,
-    /// Whether a member that is online would, as the leader, ignore that a node only opens cycles.
+    /// Whether an online member runs an older version that, as the leader, would ignore a node's
+    /// restriction to cycles that it opens itself.
     pub has_old_member: bool,
-    /// The result of [`debal_cycles::Member::corrections`].
+    /// By peer: the progress of the group's cycles on the node's open request.
     pub corrections: Corrections,
     /// The length of the group's epochs.
     pub epoch_s: u64,
@@ -46,11 +47,12 @@ impl GroupOffers {
         self.borrowing = channels;
     }
 
-    /// The channels whose needs stay with the group after this epoch's plans (L6).
+    /// The channels whose needs keep waiting for group cycles after this epoch's plans.
     #[doc(hidden)]
     #[must_use]
     pub fn awaiting_cycles(&self, corrections: &Corrections) -> BTreeSet<u64> {
-        // A channel with a need but no request only absorbs the surplus of a full channel.
+        // A channel without a request of its own waits as long as a full channel does, because its
+        // need only serves to absorb that surplus.
         let surplus_waits = corrections.values().any(|full| full.is_surplus && full.awaits_cycles);
         let waits = |peer| corrections.get(peer).map_or(surplus_waits, |own| own.awaits_cycles);
 
@@ -61,7 +63,7 @@ impl GroupOffers {
 }
 
 impl Survey<'_> {
-    /// The state of the request with `peer`; the default if it has none.
+    /// The progress of cycles on the request of the channels with `peer`; the default if none.
     pub(crate) fn correction(&self, peer: Key) -> CorrectionState {
         self.corrections.get(&peer.into()).copied().unwrap_or_default()
     }
@@ -98,7 +100,8 @@ impl Survey<'_> {
         Some(limits)
     }
 
-    /// The target of a peer's channels, if they have a request that the band lets cycles serve.
+    /// The combined target balance of a peer's channels, if they request a rebalance in a direction
+    /// that the lending limits in `band` permit.
     fn peer_request(
         &self,
         peer: Key,
@@ -123,8 +126,8 @@ impl Survey<'_> {
         ((is_short && can_receive) || (is_full && can_send)).then_some(target)
     }
 
-    /// The combined lending band of a peer's channels; `None` if one is offline or has a stuck
-    /// HTLC. Forwarding is non-strict, so an exclusion on one channel applies to all.
+    /// The range of total local balance within which a peer's channels lend; `None` if one is
+    /// offline or has a stuck HTLC. Forwarding is non-strict, so an exclusion applies to them all.
     fn peer_band(
         &self,
         terms: &GroupTerms,
@@ -154,7 +157,7 @@ impl Survey<'_> {
 
         let mut floor_sat = band.floor_sat.max(local_sat.saturating_sub(terms.exposure_sat));
         let mut ceiling_sat = band.ceiling_sat.min(local_sat.saturating_add(terms.exposure_sat));
-        // An untrusted member can only be a paid hop, and gains no more than a non-member (L7).
+        // A loan may move a channel with an untrusted member only towards half of its capacity.
         if terms.partners.untrusted.contains(&peer) {
             floor_sat = floor_sat.max(half_sat);
             ceiling_sat = ceiling_sat.min(half_sat);
@@ -223,8 +226,8 @@ impl Survey<'_> {
         channels.map(|channel| self.state_of(channel))
     }
 
-    /// Whether a channel's request for one `side` is covered by its parallel channels. A loan may
-    /// take any of them below theta, and the node must not pay to undo that.
+    /// Whether a channel and its parallel channels together reach theta in the balance that `side`
+    /// selects. A loan may take one of them below theta, and the node must not pay to undo that.
     pub(crate) fn is_covered(&self, id: u64, side: fn(&ChannelState) -> u64) -> bool {
         let Some(own) = self.node.channel(id).filter(|own| self.pools(&own.peer)) else {
             return false;
@@ -247,14 +250,14 @@ impl Survey<'_> {
     }
 }
 
-/// The most that our own payments may move over the partners' channels (L6).
+/// The most that our own payments may move over the channels of trusted members.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PartnerHops {
     /// The limit of each hop, by its sending and receiving node.
     limits_sat: BTreeMap<[Key; 2], u64>,
     /// The epoch of the newest loans.
     epoch: Option<u64>,
-    /// The amount that we have paid since those loans were published. It counts against every hop.
+    /// The amount paid since the newest loans were published. It reduces every hop's limit.
     paid_sat: u64,
 }
 
@@ -270,7 +273,7 @@ impl PartnerHops {
         }
 
         let mut loans: BTreeMap<[Key; 2], Option<&Loan>> = BTreeMap::new();
-        // The node's own limits apply to its own channels.
+        // Skip our own channels, which are limited by our settings and not by members' loans.
         for edge in node.graph.edges.iter().filter(|edge| !edge.ends.contains(&node.info.key)) {
             let [one, other] = edge.ends;
             for ends @ [partner, _] in [[one, other], [other, one]] {

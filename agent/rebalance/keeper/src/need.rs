@@ -1,8 +1,8 @@
-//! Each channel's need.
+//! Computes each channel's need.
 //!
-//! The rule values a rebalance by the forwards that it enables within the horizon, at the fees that
-//! apply as the channel drains. The learned policy can replace the rule. Neither exceeds the
-//! valuation.
+//! A fixed rule values a rebalance by the forwards that it enables in the forecast period, at the
+//! fees that apply as the channel drains. A learned policy can replace that rule. The channel's
+//! valuation caps the result of either.
 
 use crate::advice::Advice;
 use crate::survey::{Survey, Verdict, Wish, signed};
@@ -10,10 +10,11 @@ use debal_fees::worth::{Demand, Worth};
 use debal_learn::needs::{NeedModel, Observation};
 use debal_liquidity::{ChannelState, Deficit, Method, Need, Origin, Reason};
 
-/// The amount of a trial rebalance. Three quarters of a real node's forwards were smaller.
+/// The amount of a small rebalance that tests uncertain demand. Three quarters of the forwards
+/// measured on a real node were smaller.
 const TRIAL_SAT: u64 = 100_000;
 
-/// A request of the learned policy.
+/// The amount and fee rate of a rebalance that the learned policy recommends.
 pub(crate) struct LearnedRequest {
     pub(crate) sat: u64,
     pub(crate) ppm: u64,
@@ -23,7 +24,7 @@ fn gain_msat(worth: &Worth) -> u64 {
     u64::try_from(worth.gain_msat).unwrap_or(0)
 }
 
-/// The local balance plus all pending HTLCs, as in the calculation of the deficit.
+/// The local balance if all pending HTLCs resolve in our favour.
 const fn expected_sat(channel: &ChannelState) -> u64 {
     channel.local_sat.saturating_add(channel.pending_sat)
 }
@@ -76,7 +77,7 @@ impl Survey<'_> {
             let rule = chosen.as_ref().ok().map(wish);
             *advice = Some(Advice { rule, learned: learned.as_ref().map(wish) });
             if self.advisor.decides() {
-                // If both policies decline, the rule's more specific reason is reported.
+                // The fallback reason for not rebalancing, if only the learned policy declines.
                 let waits = Reason::NotRequested { local_percent: channel.local_percent() };
                 chosen = learned.ok_or(chosen.err().unwrap_or(waits));
             }
@@ -104,7 +105,7 @@ impl Survey<'_> {
         self.demand().channel(channel).is_some_and(|demand| demand.sold_once_long_ago)
     }
 
-    /// The amount of a trial, unless the channel still has the balance for one.
+    /// The amount of a small rebalance that tests demand; an error if enough balance is left.
     fn trial_sat(&self, channel: &ChannelState) -> Result<u64, Reason> {
         // Forwards can also use the balance that is reserved for the node's own payments.
         let can_send_sat = self.node.channel(channel.id).map_or(0, |listed| listed.can_send_sat);
@@ -115,8 +116,8 @@ impl Survey<'_> {
         Ok(TRIAL_SAT.max(self.policy.min_payment_sat()))
     }
 
-    /// Requests the amount that dependable demand will use within the horizon. `whole` is the worth
-    /// of the whole deficit.
+    /// Sizes a rebalance to the demand expected in the forecast period, up to `most_sat`. `whole`
+    /// is the forecast for moving all of `most_sat`.
     fn by_rule(
         &self,
         channel: &ChannelState,

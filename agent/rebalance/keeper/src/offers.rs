@@ -15,8 +15,7 @@ use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// How long the node's quotes for rebalancing alone may price a bid without a new search, in
-/// seconds.
+/// The seconds for which the quoted cost of rebalancing without the group stays valid for bids.
 const QUOTES_TTL_S: u64 = 3_600;
 /// A channel whose demand is not known yet offers this share of its capacity in an epoch.
 const UNPROVEN_SHARE_PPM: u32 = 100_000;
@@ -30,7 +29,7 @@ pub struct GroupTerms {
     pub public: BTreeSet<u64>,
     /// Whether another member is online.
     pub has_partners: bool,
-    /// Channels whose bids were in an epoch that has ended its planning since the last pass.
+    /// The channels whose bids the leader has finished planning since the last pass.
     pub planned: BTreeSet<u64>,
     /// The maximum distance from its target to which cycles may move a channel, in ppm of its
     /// capacity.
@@ -44,7 +43,7 @@ pub struct GroupTerms {
     pub exposure_sat: u64,
     /// The incoming peer, start in Unix seconds and cost in msat of recent cycles.
     pub costs: Vec<(NodeKey, u64, u64)>,
-    /// The other members, under the goal `balance`.
+    /// The other members, classified by trust. Empty unless the goal is `balance`.
     #[doc(hidden)]
     pub partners: Partners,
     /// Whether the node takes part in cycles only as their opener.
@@ -72,7 +71,7 @@ pub struct GroupOffers {
     /// The limits of the loans, under the goal `balance`.
     #[doc(hidden)]
     pub lending: Option<LendingLimits>,
-    /// See [`GroupTerms::opens_only`].
+    /// Whether the node takes part in cycles only as their opener.
     #[doc(hidden)]
     pub opens_only: bool,
     /// The channels of [`Self::bidding`] whose needs wait for the loans of trusted members.
@@ -95,7 +94,7 @@ impl GroupOffers {
 /// The state of offered needs, kept between passes.
 #[derive(Debug, Default)]
 pub(crate) struct Bidding {
-    /// By channel: the Unix time of the last search, and its quotes for rebalancing alone.
+    /// By channel: the Unix time of the last route search, and the quotes without the group.
     quotes: BTreeMap<u64, (u64, Vec<Quote>)>,
     /// The channels whose needs an epoch's plans have left unserved.
     unserved: BTreeSet<u64>,
@@ -103,8 +102,8 @@ pub(crate) struct Bidding {
 
 /// Records in `book` the rates that the member has paid for cycles, as a floor for its asks.
 pub fn note_cycle_purchases(book: &mut Book, member: &Member) {
-    // The commit time is used, since a hop can hold a cycle for a week. Even a small cycle counts
-    // at its full rate, which is within the bid whatever the base fees were.
+    // Date each cycle by its commit, since a hop can delay settlement for a week. Small cycles
+    // count too: the rate paid never exceeds our bid, even with base fees.
     for (committed_ms, attempt) in member.commits() {
         let [channel, _] = attempt.channels;
         let [amount_msat, _] = attempt.amounts_msat;
@@ -180,8 +179,8 @@ impl Bidding {
             .retain(|id, it| needy.contains(id) && it.0.saturating_add(QUOTES_TTL_S) > now_s);
     }
 
-    /// Whether the group has had its turn with a need, so that the node may pay alone. In `suggest`
-    /// mode this stays true in later passes, so that the proposal can await approval.
+    /// Whether the group's plans have left a channel's need to the node's own payments. In
+    /// `suggest` mode this stays true in later passes, so that the proposal can await approval.
     pub(crate) fn is_released(&self, terms: &GroupTerms, mode: Mode, channel: u64) -> bool {
         let released = if mode == Mode::Suggest { &self.unserved } else { &terms.planned };
         released.contains(&channel)
@@ -209,8 +208,8 @@ impl Bidding {
         Some(survey.within_payback(bids, need))
     }
 
-    /// The quotes to choose from: the group's during its turn with the need, otherwise `lone`.
-    /// `None` if the operator has already approved a price for cycles.
+    /// The quotes for a need: a cycle while the need is offered to the group, and otherwise `lone`,
+    /// those of the other methods. `None` if the operator has already approved a price for cycles.
     pub(crate) fn answers(
         &self,
         (survey, terms): (&Survey<'_>, &GroupTerms),
@@ -232,7 +231,7 @@ impl Bidding {
         let turn = match (policy.group_mode, self.unserved.contains(&id)) {
             (_, false) => true,
             (Mode::Suggest, true) => !routed,
-            // Busy channels always have a need. Each epoch the group goes first again.
+            // Offer the need to the group again, except right after its plans left it unserved.
             (_, true) => routed && !terms.planned.contains(&id),
         };
         if !turn {
@@ -246,7 +245,7 @@ impl Bidding {
         terms.approved(survey, channel).is_none().then(|| vec![Ok(quote)])
     }
 
-    /// The bids that the mode allows.
+    /// A channel's bids: in full in `act` mode, and up to the approved cost in `suggest` mode.
     fn paid_tiers(&self, survey: &Survey<'_>, terms: &GroupTerms, it: &Offered<'_>) -> [Tier; 2] {
         let nothing = [Tier::new(0, 0, true); 2];
         let Some(need) = it.need else { return nothing };
@@ -269,7 +268,7 @@ impl Bidding {
         }
     }
 
-    /// The offers for all channels that are shared.
+    /// The node's offers for all channels that the group may use.
     pub(crate) fn offers(
         &self,
         survey: &Survey<'_>,
@@ -306,8 +305,8 @@ impl Bidding {
             if receives {
                 self.offer_to_receive(survey, terms, &usable, &mut offer, &mut offers.bidding);
             } else {
-                // These needs get no bid, but are listed so that the group's turn ends and the node
-                // can rebalance them alone.
+                // These channels make no bid. Listing them lets the next plans mark their needs as
+                // unserved, after which the node may pay for them itself.
                 let needy = usable.iter().filter(|it| it.need.is_some());
                 offers.bidding.extend(needy.map(|it| it.channel.id));
             }
@@ -386,7 +385,7 @@ struct Offered<'a> {
 }
 
 impl Offered<'_> {
-    /// The most that is offered in one direction, apart from bids.
+    /// The most that the channel offers in one direction, apart from bids. Lower if it is new.
     fn limit_sat(&self, survey: &Survey<'_>) -> u64 {
         let capacity_sat = self.state.capacity_sat;
         if self.is_unproven(survey) {
@@ -396,16 +395,16 @@ impl Offered<'_> {
         }
     }
 
-    /// Whether the channel is younger than the demand window and has no operator target.
+    /// Whether the channel is too new for a demand estimate, and has no target set by the operator.
     fn is_unproven(&self, survey: &Survey<'_>) -> bool {
-        // The alias of an unconfirmed channel lies above the tip, which gives an age of zero.
+        // An unconfirmed channel's alias id encodes a future block, which gives an age of zero.
         let age = u64::from(self.state.height).saturating_sub(ChannelId(self.state.id).block());
         let period = survey.terms.demand_days.saturating_mul(BLOCKS_PER_DAY);
         age < u64::from(period) && !survey.has_target(&self.state)
     }
 
-    /// The balance up to which the channel receives for free. A bid cannot be negative, so inbound
-    /// capacity that has a price is not offered.
+    /// The local balance up to which the channel accepts cycles for free. Beyond it, the inbound
+    /// capacity is too valuable or the balance too far above the target.
     fn ceiling_sat(&self, survey: &Survey<'_>, terms: &GroupTerms) -> u64 {
         let target_sat = survey.target_sat(&self.state);
         let band_sat = if self.is_unproven(survey) {
@@ -453,8 +452,8 @@ impl Offered<'_> {
     }
 }
 
-/// The local balance with a peer that no demand, target or recent cost prices above the minimum
-/// ask.
+/// The local balance with a peer that is surplus: not needed for expected forwards or a target, and
+/// not recently paid for.
 fn unclaimed_sat(survey: &Survey<'_>, channels: &[&Offered<'_>]) -> u64 {
     let claimed_sat = |offered: &&Offered<'_>| {
         let value = survey.value(&offered.state);
@@ -464,9 +463,9 @@ fn unclaimed_sat(survey: &Survey<'_>, channels: &[&Offered<'_>]) -> u64 {
     local_sat.saturating_sub(channels.iter().map(claimed_sat).sum())
 }
 
-/// Keeps the node's minimum asks from blocking the operator's targets. If the lowest ask exceeds
-/// half of the best bid, the surplus is offered for free and all free offers to receive are
-/// withdrawn. A cycle can then take that surplus only by serving a target.
+/// Offers surplus balance for free if our lowest ask exceeds half of our best bid, as the asks
+/// would block cycles towards the operator's targets. Free offers to receive are then withdrawn, so
+/// a cycle can take the surplus only by serving a target.
 fn release_surplus_for_targets(
     offers: &mut BTreeMap<NodeKey, Offer>,
     unclaimed_sat: &BTreeMap<NodeKey, u64>,
@@ -487,7 +486,7 @@ fn release_surplus_for_targets(
     }
 }
 
-/// Adds the tier of a parallel channel, at the price that is safe for both.
+/// Adds a parallel channel's offered amount to `all`; `safer` selects one of the two prices.
 fn merge(all: &mut Option<Tier>, tier: Tier, safer: fn(u32, u32) -> u32) {
     if tier.amount_sat > 0 {
         let Tier { amount_sat, price_ppm, wanted, .. } =

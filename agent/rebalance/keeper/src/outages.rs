@@ -26,7 +26,7 @@ struct Outage {
 #[derive(Debug, Default)]
 pub(crate) struct Outages {
     channels: BTreeMap<u64, Outage>,
-    /// Whether the last pass saw no connection at all.
+    /// Whether all peers were offline in the last pass.
     was_isolated: bool,
     /// The Unix time of the first pass after our own node's last outage.
     returned_s: Option<u64>,
@@ -42,7 +42,8 @@ impl Outages {
         let new = Outage { first_seen_s: now_s, last_seen_s: now_s };
         self.channels.retain(|id, _| links.get(id).is_some_and(|link| *link != Link::Up));
 
-        // After our own outage, peers reconnect gradually, so their timers restart with the first.
+        // If all peers are offline, the outage is probably ours. They reconnect gradually, so all
+        // outage timers restart when the first peer is back.
         let is_isolated = links.values().all(|link| *link == Link::Offline);
         let was_isolated = std::mem::replace(&mut self.was_isolated, is_isolated);
         if was_isolated {

@@ -57,8 +57,8 @@ impl Survey<'_> {
         if deficit.amount_sat < least_sat { Err(Reason::ParallelChannel) } else { Ok(deficit) }
     }
 
-    /// The channels whose needs yield to a more valuable one with the same peer. Under `balance`
-    /// none does, because loans are planned for all of a peer's channels together.
+    /// The channels whose needs are dropped for a more valuable need with the same peer. Under
+    /// `balance` none is dropped, because loans are planned for all of a peer's channels together.
     pub(crate) fn duplicate_needs<'n>(
         &self,
         needs: impl Iterator<Item = &'n Need>,

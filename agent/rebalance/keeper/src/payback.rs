@@ -50,11 +50,11 @@ fn peer_balances(inputs: &Inputs<'_>) -> BTreeMap<String, PeerBalance> {
     balances
 }
 
-/// Books the forwards, payments and balances that a pass has read. The event reports purchases that
-/// the book did not have.
+/// Updates the payback limit from a pass's forwards, payments and balances. Returns an event if the
+/// node has paid for automatic rebalances that `book` had no record of.
 pub(crate) fn reconcile(book: &mut Book, inputs: &Inputs<'_>, ids: &ChannelIds) -> Option<Event> {
     let own = &inputs.own_records;
-    // Wait until all purchases are known, or forwards that pay them back would go uncredited.
+    // Wait until past rebalances are loaded, or the forwards that repay them would go uncredited.
     if own.is_pending {
         return None;
     }
@@ -154,7 +154,7 @@ pub fn cycle_mark(attempt: &Attempt, policy: &Policy) -> Mark {
     }
 }
 
-/// Whether the node stays out of ordinary cycles, because of the routing fees of their rebates.
+/// Whether routing fees for rebates have overdrawn the payback limit, which stops bids and asks.
 pub(crate) fn stops_cycles(book: &Book, policy: &Policy, now_s: u64) -> bool {
     policy.payback.scope != Scope::Off
         && book.node_payback(&policy.payback, now_s).is_overdrawn_by_rebates()
@@ -219,14 +219,14 @@ fn spread(mut bids: [Tier; 2], room_msat: u64, least_ppm: u32) -> [Tier; 2] {
 }
 
 impl Survey<'_> {
-    /// Fits the bids for a need to the payback limit (L2).
+    /// Reduces the bids for a need, so that their total cost stays within the payback limit.
     pub(crate) fn within_payback(&self, mut bids: [Tier; 2], need: &Need) -> [Tier; 2] {
         let Some(account) = self.payback(need) else { return bids };
         let channel = self.node.channel(need.channel);
         if let Some(channel) =
             channel.filter(|own| self.policy.effects(&own.peer).finishes_requests)
         {
-            // Add a margin: the estimate omits rounding, and base fees on small amounts.
+            // The estimated rate for a cycle omits rounding and base fees, so a margin is added.
             let needed_ppm = self.correction(channel.peer).needed_ppm.unwrap_or(0);
             let least_ppm = needed_ppm.saturating_add(needed_ppm / 8).saturating_add(1);
             bids = spread(bids, account.remaining_msat(), least_ppm);
@@ -234,7 +234,7 @@ impl Survey<'_> {
         affordable(bids, account.remaining_msat())
     }
 
-    /// The account that limits a need, if the payback limit applies to it.
+    /// The state of the payback limit for a need; `None` if the need is exempt.
     pub(crate) fn payback(&self, need: &Need) -> Option<Account> {
         self.book.payback(need, &self.policy.payback, self.node.now_s)
     }

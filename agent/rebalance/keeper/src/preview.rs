@@ -21,9 +21,9 @@ pub struct ProspectiveGroup {
 pub struct OfferPreview {
     /// The local balance that is for sale.
     pub sell_sat: u64,
-    /// The lowest ask for that local balance.
+    /// The lowest ask for the local balance on offer.
     pub lowest_ask_ppm: u32,
-    /// The highest ask for that local balance.
+    /// The highest ask for the local balance on offer.
     pub highest_ask_ppm: u32,
     /// The inbound capacity that cycles may use up for free.
     pub free_inbound_sat: u64,

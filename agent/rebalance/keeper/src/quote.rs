@@ -13,7 +13,8 @@ use debal_rebalance::search::report::{Attempt, Shortfall, ppm};
 use debal_rebalance::{Quoter, Request, RoutingHistory};
 use std::collections::BTreeMap;
 
-/// A second search is made for sources that would save this share of a need's value.
+/// The route search is repeated with cheaper source channels if they would save at least this share
+/// of a need's value, in ppm.
 const SAVING_PPM: u32 = 200_000;
 
 /// The route search of one pass. Its graph index takes several times the graph's memory and is
@@ -21,7 +22,7 @@ const SAVING_PPM: u32 = 200_000;
 #[derive(Debug)]
 pub(crate) struct RouteSearch {
     quoter: Option<Quoter>,
-    /// The routing history, moved into the quoter on first use.
+    /// The results of earlier payments, moved into the route search on first use.
     history: RoutingHistory,
     /// The per-hop results of the node's payments, as of the start of the pass.
     hop_results: Vec<HopResult>,
@@ -32,7 +33,7 @@ impl RouteSearch {
         Self { quoter: None, history, hop_results }
     }
 
-    /// The quoter, built on first use, since most passes search for no route.
+    /// The route search that prices payments. It is built on first use, as most passes need none.
     fn quoter(&mut self, snapshot: &NodeSnapshot) -> &mut Quoter {
         self.quoter.get_or_insert_with(|| {
             let node = (snapshot.info.clone(), snapshot.channels.clone(), &snapshot.graph);
@@ -88,8 +89,8 @@ impl Survey<'_> {
         if need.origin != Origin::Target || spare_sat == 0 {
             return spare_sat;
         }
-        // A need from a target ignores the source's loss, so it must not take balance that the
-        // source would then pay to restore.
+        // A rebalance towards a target ignores the source channel's lost earnings, so it must not
+        // take balance that the node would then pay to restore.
         let kept_sat = self.value(source).map_or(0, |value| value.bought_below_sat);
         spare_sat.min(source.local_sat.saturating_sub(kept_sat))
     }
@@ -161,7 +162,7 @@ impl Survey<'_> {
         Ok(parts(&plan.attempts).iter().map(|part| self.quote(part)).collect())
     }
 
-    /// The loss from taking `amount_sat` out of a channel, as a rate.
+    /// The value lost by taking `amount_sat` out of a channel, in ppm of that amount.
     fn loss_ppm(&self, id: u64, amount_sat: u64) -> u64 {
         let Some(channel) = self.node.channel(id) else { return u64::MAX };
         let Ok(value) = self.value(&self.state_of(channel)) else { return u64::MAX };

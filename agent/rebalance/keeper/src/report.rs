@@ -1,4 +1,4 @@
-//! The last pass and the book as typed reports.
+//! Typed reports on the last pass, the budgets and the proposals.
 
 use crate::PassSummary;
 use crate::approvals::{ApprovalQueue, State};
@@ -22,7 +22,7 @@ const fn msat(sat: u64) -> u64 {
 }
 
 impl ApprovalQueue {
-    /// The status fields that come from the book and the last pass.
+    /// The status fields that describe spending, proposals and the last pass.
     #[doc(hidden)]
     #[must_use]
     pub fn status(&self, now_s: u64) -> Status {
@@ -57,7 +57,7 @@ impl ApprovalQueue {
         status
     }
 
-    /// The rebalances that await approval, and those that only the mode holds back.
+    /// The rebalances that await approval, and those that only `observe` mode prevents.
     #[doc(hidden)]
     #[must_use]
     pub fn proposals(&self) -> Proposals {

@@ -52,7 +52,7 @@ pub(crate) struct UnfinishedRequests {
     paid_s: BTreeMap<u64, u64>,
     /// The channels that were below theta in the last pass.
     requesting: BTreeSet<u64>,
-    /// The channels that request outbound liquidity, or did when the present cycles began.
+    /// The channels that request outbound liquidity, or did and are still being filled by cycles.
     correcting: BTreeSet<u64>,
 }
 
@@ -111,7 +111,7 @@ fn no_rebalance_helps(cause: &str, remedies: &str) -> String {
     format!("no rebalance can help, because {cause}; {remedies} would")
 }
 
-/// The verdict on a channel that should receive, as the end of a sentence.
+/// Formats the decision for a channel that needs local balance, as the end of a sentence.
 fn outcome(verdict: &Verdict) -> String {
     let action = || {
         let mut letters = verdict.text.chars();
@@ -209,8 +209,8 @@ impl Survey<'_> {
         self.has_target(channel) || (self.sheds_surplus(channel.id) && !keeps_surplus)
     }
 
-    /// Whether a need of this channel would only serve to take the surplus of full channels. No
-    /// other source may be used for it, so it is not offered to the group.
+    /// Whether a channel's need exists only to absorb the surplus of our full channels. Such a need
+    /// is not offered to the group, whose cycles could use other source channels.
     pub(crate) fn only_takes_surplus(&self, channel: &Channel) -> bool {
         self.policy.effects(&channel.peer).serves_requests
             && !self.requests_outbound(channel.id)
@@ -320,7 +320,7 @@ impl Survey<'_> {
                       target would restore it"
                 .to_owned();
         }
-        // An offline channel's verdict hides `no_demand`, so it is idle unless it has a target.
+        // An offline channel's demand is not assessed, so it counts as idle unless it has a target.
         let is_idle = verdict.code == "no_demand" || !(state.online || self.has_target(&state));
         let needs_action = stake_msat > 0
             || is_own

@@ -30,7 +30,7 @@ pub enum KeeperError {
     /// The [`StateSource`] failed.
     #[error("{0}")]
     Eyes(String),
-    /// The book could not be read or written.
+    /// The file of budgets and proposals could not be read or written.
     #[error(transparent)]
     Book(#[from] BookError),
 }
@@ -79,7 +79,7 @@ pub trait StateSource {
         OwnRecords::default()
     }
 
-    /// See [`Advisers::fees`]. The implementor stores the fee decisions for its owner to apply.
+    /// Decides the fee policies to set after this pass, and stores them for the agent to apply.
     #[doc(hidden)]
     fn decide_fees(&mut self, _rules: &Rules, _state: &NodeState, _costs: &RefillCosts) -> Fees {
         Fees::default()
@@ -115,7 +115,7 @@ pub trait StateSource {
     fn offer(&mut self, _offers: GroupOffers, _graph: Option<&Graph>) {}
 }
 
-/// The period in which a channel's settled forwards make its failed ones credible.
+/// The days of settled forwards that bound how far a channel's failed forwards count as demand.
 pub const SALES_DAYS: u32 = 90;
 
 /// The former name of [`StateSource`].
@@ -224,8 +224,8 @@ impl<'a> Keeper<'a> {
         let [hour_msat, day_msat] = source.elsewhere().await;
         let own_records = source.own_records();
         let stuck_htlcs = self.track_stuck_htlcs(&node, &own_records)?;
-        // The group's terms are read before the pass takes its policy. A reload in between must
-        // outdate the offers, or they would pass for current with the old limits.
+        // Read the policy before the group's terms, so that a configuration reload in between marks
+        // the offers as outdated.
         let policy = self.desk.policy();
         let mut inputs = Inputs {
             node: &node,

@@ -62,14 +62,14 @@ pub struct Verdict {
     pub fee_ppm: [i64; 2],
 }
 
-/// A verdict and its details, as a pass builds them.
+/// A pass's decision for one channel, as text and as typed values.
 #[derive(Default)]
 pub(crate) struct Assessment {
     pub(crate) verdict: Verdict,
     pub(crate) details: VerdictDetails,
 }
 
-/// The typed values behind a verdict's code and text.
+/// The typed values that explain a pass's decision for one channel.
 #[derive(Default)]
 pub(crate) struct VerdictDetails {
     /// The recommendations of the rule and the learned policy.
@@ -213,18 +213,18 @@ pub(crate) struct Survey<'a> {
     pub(crate) requests: BTreeSet<Request>,
     /// Requests caused only by the node's own payments. They are reported, but create no need.
     pub(crate) own_requests: BTreeSet<Request>,
-    /// See [`crate::requests::UnfinishedRequests`].
+    /// The channels whose requests stay open because a rebalance filled them only in part.
     pub(crate) unfinished_requests: BTreeSet<u64>,
-    /// See [`crate::StateSource::sales_sat`].
+    /// Each channel's settled outgoing volume, from a longer history than `state` has.
     pub(crate) sales_sat: BTreeMap<u64, u64>,
-    /// See [`crate::pass::OwnRecords::is_pending`].
+    /// Whether the node's own payments are still loading. Nothing is bought or offered meanwhile.
     pub(crate) awaits_records: bool,
     pub(crate) partner_hops: PartnerHops,
-    /// See [`crate::lending::Partners::corrections`].
+    /// By peer: the progress of the group's cycles on the node's open request.
     pub(crate) corrections: Corrections,
     /// The forecast time to depletion of each channel that forwards are draining.
     pub(crate) times_to_depletion: BTreeMap<u64, Duration>,
-    /// Each channel's valuation, computed on first use, which must follow setting `advisor`.
+    /// Each channel's valuation, computed on first use. Set `advisor` before reading it.
     values: BTreeMap<u64, OnceCell<Result<ChannelValue, Reason>>>,
 }
 
@@ -269,7 +269,7 @@ impl<'a> Survey<'a> {
         }
     }
 
-    /// Uses the demand from the node's history, and the learned rates.
+    /// Sets the demand estimated from the node's history, and the learned fee curves.
     pub(crate) fn with_history(self, demand: Option<Arc<NodeDemand>>, curves: &'a Curves) -> Self {
         Self {
             valuation: self.valuation.with_curves(curves),
@@ -339,7 +339,8 @@ impl<'a> Survey<'a> {
 
     /// The value of moving `sat` into a channel, or out of it if negative.
     pub(crate) fn worth(&self, chan_id: u64, sat: i64) -> Result<Worth, String> {
-        // Conservative on both sides: a destination gets discounted demand, a source full demand.
+        // To avoid overstating the gain, use a low demand estimate for a channel that receives, and
+        // the mean for one that sends.
         let demand =
             if sat > 0 { self.dependable_demand(chan_id) } else { self.expected_demand(chan_id) };
         let horizon_h = self.terms.horizon_h;

@@ -1,7 +1,7 @@
-//! `debal rebalance` on a Lightning node of its own.
+//! `debal rebalance`, connected directly to a Lightning node instead of an agent.
 //!
-//! Exit codes: 0 full amount moved, 1 failed, 2 wrong usage, 3 invalid input, 4 part of it moved,
-//! 5 nothing moved.
+//! Exit codes: 0 full amount moved, 1 failed, 2 wrong usage, 3 invalid input, 4 part of it moved, 5
+//! nothing moved.
 
 use crate::command::connection::{Access, connect};
 use crate::engine::stop::Stop;
@@ -146,14 +146,14 @@ fn fraction(text: &str) -> Option<f64> {
     }
 }
 
-/// A share between 0.01 and 0.99, in hundredths.
+/// Parses a share such as `0.5` or `50%` into a percentage from 1 to 99.
 fn share(text: &str) -> Result<u64, String> {
     let hundredths = fraction(text).map(|share| (share * 100.0).round());
     let inside = hundredths.filter(|share| (1.0..=99.0).contains(share));
     inside.map(|share| share as u64).ok_or_else(|| "expected a share such as 0.5 or 50%".to_owned())
 }
 
-/// A local balance.
+/// A balance, as a percentage of the channel's capacity or in sat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Level {
     Percent(u64),
@@ -177,7 +177,7 @@ fn level(text: &str) -> Result<Level, String> {
     level.ok_or_else(|| "expected a share such as 0.6 or 60%, or an amount such as 1M".to_owned())
 }
 
-/// A multiple between 0 and 10, in ppm.
+/// Parses a factor between 0 and 10 into ppm.
 fn ratio(text: &str) -> Result<u64, String> {
     let inside = fraction(text).filter(|ratio| (0.0..=10.0).contains(ratio));
     let ppm = inside.map(|ratio| (ratio * 1e6).round() as u64);
@@ -196,7 +196,7 @@ pub fn run(args: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     run_with(args, &Settings::default(), out, err)
 }
 
-/// [`run`] with the operator's settings per channel and peer.
+/// Runs one command line like [`run`], with the operator's settings per channel and peer.
 pub fn run_with(
     words: &[String],
     settings: &Settings,
@@ -229,7 +229,7 @@ pub fn run_on(
             } else {
                 show::report(&report)
             };
-            // A reader that went away (`| head`) is no failure.
+            // A closed pipe, as with `| head`, is not an error.
             let _ = out.write_all(text.as_bytes());
             code(&report, args.amount.is_none())
         }
@@ -267,7 +267,8 @@ impl CommandLine {
     }
 }
 
-/// Commitment and routing fees leave a run to a share a little short, which is not a failure.
+/// The exit code of a run. If it aimed for a share of the capacity (`to_share`), a small shortfall
+/// counts as success, because commitment and routing fees cause one.
 fn code(report: &Report, to_share: bool) -> u8 {
     match (report.moved_sat, report.wished_sat) {
         (moved, wished) if moved >= wished => 0,
@@ -290,7 +291,7 @@ fn ask(args: &Args) -> Result<Ask, Failure> {
     };
     let side = |named: &[String], never: &[String]| {
         let never = never.iter().map(|word| format!("!{word}"));
-        // An alias that begins with `!` must not turn into an exclusion. Spaces are ignored.
+        // A leading `!` marks an exclusion, so escape such an alias with a space, which is ignored.
         let named = named.iter().map(|word| match word.starts_with('!') {
             true => format!(" {word}"),
             false => word.clone(),

@@ -35,14 +35,14 @@ pub fn node(access: &Access) -> Result<Box<dyn Payer>, Failure> {
     Ok(Box::new(LndPayer::new(client)))
 }
 
-/// The client of a command.
+/// A command's connection to the Lightning node.
 pub(crate) struct Connection {
     pub(crate) node: Box<dyn Payer>,
     /// The options by which a suggested command reaches the same node.
     pub(crate) access: Access,
 }
 
-/// Chooses among the candidates, and names the node on `err` if another may have been meant.
+/// Connects to the selected node, and names it on `err` if the operator may have meant another.
 pub(crate) async fn connect(
     selection: &Selection,
     purpose: Purpose,
@@ -83,7 +83,7 @@ async fn notice(node: &dyn Payer, selection: &Selection, candidate: Option<&Cand
     text
 }
 
-/// A probe needs no hold invoice, so it can succeed at an address where no payment would.
+/// A warning if lnd's hold invoices are unreachable, in which case probes work but payments fail.
 pub(crate) async fn hold_invoice_warning(access: &Access) -> Option<String> {
     if access.cln_socket().is_some() {
         return None;

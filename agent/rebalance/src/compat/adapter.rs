@@ -1,4 +1,4 @@
-//! Converts between the released [`Node`] and the engine's [`Payer`], in both directions.
+//! Converts between the public [`Node`] trait and the engine's [`Payer`], in both directions.
 
 use super::node::{Due, Node};
 use crate::engine::node::{
@@ -23,12 +23,12 @@ enum Target<'a> {
 }
 
 impl<'a> PayerRef<'a> {
-    /// Refers to one of our own clients.
+    /// Wraps a reference to a [`Payer`].
     pub const fn new(payer: &'a dyn Payer) -> Self {
         Self(Target::Direct(payer))
     }
 
-    /// Adapts another program's node. One of our own clients is unwrapped instead.
+    /// Adapts a [`Node`] to a [`Payer`]. If the node already wraps a payer, that is used directly.
     pub fn from_node(node: &'a dyn Node) -> Self {
         node.as_payer().map_or(Self(Target::Outside(OutsideNode(node))), Self::new)
     }
@@ -127,7 +127,7 @@ impl Payer for OutsideNode<'_> {
         };
         let channels: Vec<u64> = request.channels.iter().map(|channel| channel.0).collect();
 
-        // By default, both methods delegate to whichever hold method the node implements.
+        // Unless overridden, `expect_labelled` and `expect_on_any` fall back to `Node::hold`.
         let secret = match request.label {
             Some(label) => self.0.expect_labelled(&due, &channels, label).await?,
             None => self.0.expect_on_any(&due, &channels).await?,

@@ -1,4 +1,4 @@
-//! The released `Node` trait, and the functions that take it.
+//! The `Node` trait and the functions that take it, kept for API compatibility.
 //!
 //! They are adapters over the engine and the route search.
 

@@ -55,17 +55,18 @@ pub trait Node: Send + Sync {
     }
     /// Prepares to hold an incoming HTLC of exactly `msat`, and returns the payment secret.
     async fn hold(&self, hash: [u8; 32], msat: u64) -> Result<[u8; 32]>;
-    /// Like [`Self::hold`], for a node that also needs the HTLC's incoming channel and expiry.
+    /// Prepares to hold the HTLC that `due` describes, and returns the payment secret. For nodes
+    /// that need the incoming channel and expiry, which [`Self::hold`] lacks.
     async fn expect(&self, due: &Due) -> Result<[u8; 32]> {
         self.hold(due.hash, due.msat).await
     }
-    /// [`Self::expect`] for a payment that may also arrive on one of `channels`. A node whose hold
-    /// accepts every channel need not implement it.
+    /// Prepares to hold an HTLC that may also arrive on one of `channels`. A node that holds HTLCs
+    /// from any channel need not implement this.
     async fn expect_on_any(&self, due: &Due, _channels: &[u64]) -> Result<[u8; 32]> {
         self.expect(due).await
     }
-    /// [`Self::expect_on_any`] for a payment that gets `label` in the node's records. The label
-    /// never leaves the node.
+    /// Prepares to hold an HTLC like [`Self::expect_on_any`], and labels the payment in the node's
+    /// records. The label never leaves the node.
     #[doc(hidden)]
     async fn expect_labelled(&self, due: &Due, channels: &[u64], _label: &str) -> Result<[u8; 32]> {
         self.expect_on_any(due, channels).await

@@ -30,7 +30,7 @@ pub async fn recover(node: &dyn Node, journal: &mut Journal) -> Result<usize, Jo
     recovery::recover(&*PayerRef::from_node(node), journal, false).await
 }
 
-/// [`recover`] on the node's journal in the directory `state`, for a program that has just started.
+/// Resolves the payments left open in the journal under `state`, and returns their number.
 ///
 /// # Errors
 /// The node or the directory cannot be used, or another run holds the journal.
@@ -53,7 +53,7 @@ pub async fn execute(
     run::execute(run_node(node), request, terms, options, now_s).await
 }
 
-/// Like [`execute`], with channels as an operator names them. Calls `tell` after each payment.
+/// Rebalances channels given by id, peer key or alias. Calls `tell` after each payment.
 ///
 /// # Errors
 /// The node or the state directory cannot be used, or a name matches no channel or node.
@@ -66,7 +66,7 @@ pub async fn rebalance(
     rebalance_at(node, ask, terms, unix_s(), tell).await
 }
 
-/// Like [`rebalance`], with `now_s` as the Unix time for budgets and for the decay of estimates.
+/// Rebalances with `now_s` as the Unix time for budgets and for the decay of liquidity estimates.
 ///
 /// # Errors
 /// As [`rebalance`].
@@ -80,7 +80,7 @@ pub async fn rebalance_at(
     rebalance_with(node, ask, terms, &Options::default(), now_s, tell).await
 }
 
-/// Like [`rebalance_at`], with per-channel settings and further limits.
+/// Rebalances at the Unix time `now_s`, with per-channel settings and further limits.
 ///
 /// # Errors
 /// As [`rebalance`]. Also fails if the settings exclude all named sources or all named targets, or
@@ -113,7 +113,8 @@ pub async fn quote(
         execute_ask(run_node(node), (ask, &terms, options), now_s, &mut |_, _, _| {}, &mut |_| {})
             .await?;
     let mut held_sat: BTreeMap<u32, u64> = BTreeMap::new();
-    // Other members' observations may only raise the probability: a lower one would raise our bid.
+    // Also estimate without other members' liquidity reports, and use the higher probability.
+    // Otherwise a member could raise our bid by reporting that our routes fail.
     let unaided = read.beliefs.without_reports();
     let chance = |way, sat| {
         let alone = unaided.as_ref().map_or(0.0, |beliefs| beliefs.chance(way, sat, now_s));
@@ -160,7 +161,7 @@ impl Quoter {
         self.plan_over(node.channels().await?, request, options).await
     }
 
-    /// [`Self::plan`] for channels as an operator names them.
+    /// Plans a rebalance without paying, for channels given by id, peer key or alias.
     ///
     /// # Errors
     /// As [`rebalance_with`].

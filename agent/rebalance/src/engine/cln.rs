@@ -1,7 +1,11 @@
 //! The [`Payer`] for Core Lightning.
 //!
-//! lightningd can neither hold nor verify an incoming HTLC, so two hold plugins do both, and
-//! nothing is paid without them. An unknown payment outcome is never treated as a failure.
+//! lightningd can neither hold nor verify an incoming HTLC, so hold plugins do both, and nothing is
+//! paid without them. The plugins also fail an undecided HTLC back before it expires. There are two
+//! because lightningd releases an HTLC when the plugin that holds it exits: the second plugin then
+//! takes it over.
+//!
+//! An unknown payment outcome is never treated as a failure.
 
 use crate::engine::node::{
     Arrival, Channel, ChannelAliases, FailureReason, Graph, HopResult, Info, OpenHtlc, Payment,
@@ -39,7 +43,7 @@ pub struct ClnPayer {
     holds: Payments,
     /// The payment secret of each hold, by payment hash. The hold plugins accept no other secret.
     secrets: Mutex<BTreeMap<[u8; 32], [u8; 32]>>,
-    /// The labels of the payments that are expected, and not sent yet.
+    /// The labels of the payments that are prepared but not yet sent, by payment hash.
     labels: Mutex<BTreeMap<[u8; 32], String>>,
     /// By channel: the id by which its peer forwards to us.
     last_hops: Mutex<BTreeMap<u64, u64>>,
@@ -300,8 +304,8 @@ impl Payer for ClnPayer {
 
         let mut proposed = [0; 32];
         getrandom::fill(&mut proposed).map_err(|error| PayerError::rejected(error.to_string()))?;
-        // lightningd force-closes the channel if a claimed HTLC is still in it half its
-        // `cltv-delta` before the expiry, so the usual final delta can be too short.
+        // lightningd force-closes a channel if a settled HTLC is still pending `cltv-delta / 2`
+        // blocks before its expiry. So raise the final CLTV delta to at least `cltv-delta`.
         let extra_blocks = self.holds.cltv_delta().await?.saturating_sub(FINAL_CLTV_DELTA);
         self.extra_blocks.store(extra_blocks, Ordering::Relaxed);
 

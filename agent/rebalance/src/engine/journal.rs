@@ -140,7 +140,7 @@ impl Journal {
         Self::try_snapshot(directory).unwrap_or_default()
     }
 
-    /// Like [`Self::snapshot`], but returns `None` if the file cannot be read.
+    /// Reads the journal without locking it; `None` if the file cannot be read.
     pub(crate) fn try_snapshot(directory: &Path) -> Option<Self> {
         Some(Self { place: None, entries: read(&directory.join("payments.jsonl")).ok()? })
     }
@@ -191,7 +191,7 @@ impl Journal {
         crate::engine::moves::write(directory, &moves).map_err(io_error(directory))
     }
 
-    /// Like [`Journal::mark`], but also stores the accounting record while the payment is open.
+    /// Appends a payment's state and syncs it to disk, with its accounting record if it is pending.
     pub(crate) fn mark_moving(
         &mut self,
         entry: Entry,

@@ -366,7 +366,7 @@ impl Payer for LndPayer {
                 InvoiceState::Accepted => {}
                 InvoiceState::Settled | InvoiceState::Cancelled => break,
             }
-            // We sent a single HTLC, so a set of several is not ours. Channel 0 fails verification.
+            // We sent one HTLC. Report any other number as channel 0, which fails verification.
             let one = match invoice.htlcs.as_slice() {
                 [one] => *one,
                 _ => HeldHtlc { channel: 0, amount_msat: 0, expiry: 0 },

@@ -1,5 +1,5 @@
-//! The data that a [`Payer`](super::Payer) reports and receives. These types are released, so
-//! their ids and keys are plain integers and arrays.
+//! The data that a [`Payer`](super::Payer) reports and receives. Ids and keys are plain integers
+//! and arrays, to keep the public API compatible.
 
 use crate::search::graph::{Edge, Hop, Key, Policy};
 

@@ -12,12 +12,12 @@ pub enum Resolution {
     Settled(ChannelId),
     /// A node on the route has failed the HTLC.
     Failed {
-        /// That node's position on the route; 0 is our own.
+        /// The failing node's position on the route; 0 is our own.
         position: usize,
-        /// The failure that it reported.
+        /// The failure that the failing node reported.
         reason: FailureReason,
     },
-    /// The HTLC that returned differed from the order, and was failed back.
+    /// The HTLC that returned did not match the payment, and was failed back.
     Mismatch(Refusal),
     /// The HTLC was failed back, because other payments had filled its channel meanwhile.
     Superseded,

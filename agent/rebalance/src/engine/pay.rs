@@ -14,8 +14,8 @@ use tokio::time::{sleep, timeout};
 pub const STUCK_AFTER: Duration = Duration::from_secs(60);
 /// CLTV delta of the last hop.
 pub(crate) const FINAL_CLTV_DELTA: u32 = 40;
-/// The timeouts for a payment to arrive, and then to fail back, once the run is stopped. Both fit
-/// into the ten seconds after which `docker stop` kills.
+/// After a stop request, the timeout for a payment to arrive, and again for it to fail back. Both
+/// fit into the ten seconds after which `docker stop` kills the process.
 const GRACE: Duration = Duration::from_secs(2);
 /// The maximum number of settle calls while the node does not respond.
 const SETTLE_ATTEMPTS: u32 = 20;
@@ -38,7 +38,7 @@ pub struct Order {
 /// The optional terms of a payment.
 #[derive(Clone, Debug, Default)]
 pub struct PayOptions {
-    /// Ends the wait within a few seconds, and leaves no HTLC held.
+    /// A signal that ends the payment within a few seconds, and leaves no HTLC held.
     pub stop: Stop,
     /// The payment's label in the node's records.
     pub label: Option<String>,
@@ -56,6 +56,12 @@ pub struct PayOptions {
 /// after [`check`] has found the full amount in it, on an intended channel, with enough blocks left
 /// to claim it on chain. So the route is paid only once we are, and gains no more than its fees.
 /// A hop that forwards less, or nothing, can lock the amount until the outgoing HTLC expires.
+///
+/// # Assumptions
+///
+/// Each call has a fresh preimage: a hop that knows it from an earlier payment can claim the amount
+/// without forwarding. The caller bounds the route's fees, which are not checked here. If the last
+/// peer does not cooperate, the node can claim the incoming HTLC on chain before it expires.
 ///
 /// # Order of calls
 ///
@@ -79,7 +85,8 @@ pub struct PayOptions {
 /// | in step 2 or 3 | an HTLC in flight, or held | fails it back; no fee is paid |
 /// | in step 4 | a held, settled or failed HTLC | fails a held one back, and records the result |
 ///
-/// Without a recovery, the node itself fails a held HTLC back before it expires.
+/// Without a recovery, lnd fails a held HTLC back before it expires. On Core Lightning the hold
+/// plugins do so, not lightningd.
 pub async fn pay(node: &dyn Payer, order: &Order, options: &PayOptions) -> Resolution {
     let hash = PaymentHash(order.preimage.hash());
     let stop = &options.stop;
@@ -103,7 +110,7 @@ pub async fn pay(node: &dyn Payer, order: &Order, options: &PayOptions) -> Resol
         () = stop.after(GRACE) => None,
     };
     let Some(arrival) = arrival else {
-        // Without its hold the payment can only fail. If this call is lost, recovery repeats it.
+        // Once cancelled, the payment can only fail. If this call is lost, recovery repeats it.
         let _ = node.cancel(hash).await;
         return match timeout(GRACE, sending).await {
             Ok(result) => end_unsettled(node, hash, result).await,
@@ -135,7 +142,7 @@ pub async fn pay(node: &dyn Payer, order: &Order, options: &PayOptions) -> Resol
     }
 }
 
-/// Makes the node hold the HTLC when it returns, and completes the payment with its secret.
+/// Makes the node hold the returning HTLC, and builds the payment with the node's payment secret.
 async fn hold(node: &dyn Payer, order: &Order, label: Option<&str>) -> Result<Payment> {
     node.ready().await?;
     // A run can outlast many blocks, so each payment counts its expiries from the current one.
@@ -160,7 +167,7 @@ async fn hold(node: &dyn Payer, order: &Order, label: Option<&str>) -> Result<Pa
 /// in its channel, pending or settled. So at most one of the two is settled.
 async fn overshoots(node: &dyn Payer, arrival: &Arrival, ceiling_sat: Option<u64>) -> bool {
     let Some(ceiling_sat) = ceiling_sat else { return false };
-    // The HTLC is held meanwhile, and an overshoot only costs a fee that was budgeted.
+    // Skip the check if the node is slow or fails: overfilling only costs a budgeted fee.
     let Ok(Ok(channels)) = timeout(GRACE, node.channels()).await else { return false };
     let Some(channel) = channels.iter().find(|channel| channel.id == arrival.channel) else {
         return false;
@@ -171,7 +178,8 @@ async fn overshoots(node: &dyn Payer, arrival: &Arrival, ceiling_sat: Option<u64
     channel.local_sat.saturating_add(incoming_sat.max(arrival.msat / 1_000)) > ceiling_sat
 }
 
-/// Compares the held HTLC with the order, at the current block height.
+/// Checks the held HTLC against `order` at the current block height. If the node does not respond
+/// with its height, the height at sending is used, which can overstate the blocks left.
 async fn verify(
     node: &dyn Payer,
     order: &Order,
@@ -211,18 +219,22 @@ async fn fail_back(node: &dyn Payer, hash: PaymentHash, cause: Resolution) -> Op
 }
 
 /// Cancels the hold of a payment whose sending has ended without a confirmed settlement.
+///
+/// An unknown result has `may_be_paid: false`, because no hop can claim the payment while the
+/// preimage is secret. [`pay`] changes that to `true` once the HTLC has returned, as the preimage
+/// may then have been revealed.
 async fn end_unsettled(
     node: &dyn Payer,
     hash: PaymentHash,
     result: Result<SendResult>,
 ) -> Resolution {
-    // A hold that stays open costs nothing, because its hash is never used again.
+    // A failure to cancel is harmless, because the payment hash is never used again.
     let _ = node.cancel(hash).await;
 
     match result {
         Ok(SendResult::Failed { at, why }) => Resolution::Failed { position: at, reason: why },
         Err(error) if !error.may_have_changed() => Resolution::NotSent(error),
-        // Neither proves that the payment has failed, so recovery queries it.
+        // These results do not prove a failure, so the payment stays open for recovery to query.
         Ok(SendResult::Paid) | Err(_) => Resolution::Stuck { may_be_paid: false },
     }
 }

@@ -85,7 +85,8 @@ pub struct HoldRequest<'a> {
     pub last_hop: ChannelId,
     /// The channels on which the HTLC may arrive, as the peer can choose among parallel ones.
     pub channels: Vec<ChannelId>,
-    /// The earliest block height at which the HTLC may expire.
+    /// The earliest block height at which the HTLC may expire. Ignored on lnd, whose hold invoice
+    /// requires [`super::verify::LEFT_BLOCKS`] until expiry instead.
     pub expiry: u32,
     /// The payment's label in the node's records. It never leaves the node.
     pub label: Option<&'a str>,
@@ -138,7 +139,7 @@ impl Preimage {
 /// The result of a call to a [`Payer`].
 pub type Result<T> = std::result::Result<T, PayerError>;
 
-/// The error of a node's own client.
+/// An error of the lnd or Core Lightning client.
 type ClientError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The failure of a call to a [`Payer`]; see [`PayerError::may_have_changed`].

@@ -40,7 +40,7 @@ async fn cancel_and_wait(node: &dyn Payer, hash: PaymentHash) -> PaymentStatus {
     for query in 0..STATUS_QUERIES {
         match node.status(hash).await {
             Ok(PaymentStatus::Open) => {
-                // The node refuses this once the HTLC is failing back; the next query shows that.
+                // Cancelling is refused if the HTLC is already failing back, which is harmless.
                 let _ = node.cancel(hash).await;
                 sleep(Duration::from_millis(25) * query).await;
             }

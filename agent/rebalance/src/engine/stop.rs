@@ -27,14 +27,14 @@ impl Stop {
         *self.0.borrow()
     }
 
-    /// Returns `grace` after the stop is requested.
+    /// Waits until a stop is requested, and then for the duration `grace`.
     pub(crate) async fn after(&self, grace: Duration) {
         // The channel cannot close while `self` holds its sender.
         let _ = self.0.subscribe().wait_for(|requested| *requested).await.is_ok();
         tokio::time::sleep(grace).await;
     }
 
-    /// A stop that SIGINT, SIGTERM and SIGHUP request. Must be called inside the runtime.
+    /// Creates a handle that SIGINT, SIGTERM and SIGHUP trigger. Requires a Tokio runtime.
     pub(crate) fn on_signals() -> std::io::Result<Self> {
         let stop = Self::new();
         let hangup = (!hangup_is_ignored()).then(SignalKind::hangup);
@@ -49,8 +49,8 @@ impl Stop {
     }
 }
 
-/// Under `nohup` a closed terminal must not end the run. If the system does not report its
-/// disposition, SIGHUP is left unchanged.
+/// Whether SIGHUP is ignored, as under `nohup`, so that a closed terminal must not end the run.
+/// Also true if the system does not report it.
 fn hangup_is_ignored() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));

@@ -2,6 +2,10 @@
 //!
 //! A hop can forward a smaller amount, use another channel or delay the HTLC, and still claim its
 //! full amount once it learns the preimage. Any mismatch must therefore be rejected.
+//!
+//! On real nodes, lnd or Core Lightning's hold plugins enforce the payment hash and secret before
+//! they hold an HTLC. The [`Arrival`] then repeats our own values, so comparing those two here is
+//! not an independent check.
 
 use crate::engine::node::Arrival;
 

@@ -37,7 +37,7 @@ impl Look {
     }
 }
 
-/// Caps a channel's sendable amount at its entry in `most`, so that it keeps its floor.
+/// Caps a channel's sendable amount at its entry in `most`, to preserve a minimum local balance.
 fn apply_send_limit(channel: &mut Channel, most: &BTreeMap<u64, u64>) {
     if let Some(most_sat) = most.get(&channel.id) {
         channel.can_send_sat = channel.can_send_sat.min(*most_sat);

@@ -1,4 +1,4 @@
-//! The released interface, which knew only circular payments, on top of [`debal_liquidity`].
+//! The earlier public API, for circular payments only, implemented on [`debal_liquidity`].
 
 pub mod look;
 
@@ -240,7 +240,7 @@ impl ApprovalQueue {
         self.publish(picture, found.iter().map(Proposal::from).collect(), details, Vec::new())
     }
 
-    /// [`Self::resolve`], for a circular payment.
+    /// Approves or declines a proposed circular payment.
     ///
     /// # Errors
     /// [`NotOpen`].
@@ -250,7 +250,7 @@ impl ApprovalQueue {
 }
 
 impl Keeper<'_> {
-    /// The circular payments of [`Self::plan`].
+    /// Runs a pass, and returns the circular payments that it proposes.
     ///
     /// # Errors
     /// [`KeeperError`]; the previous snapshot stays in the queue.
@@ -262,7 +262,7 @@ impl Keeper<'_> {
         Ok(Refill::circular(&self.plan(source, now_s).await?))
     }
 
-    /// [`Self::pay_circular`], for a [`Refill`].
+    /// Pays a proposed circular rebalance.
     ///
     /// # Errors
     /// [`KeeperError`]; any amount that may have been spent stays reserved.

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 /// The maximum number of route searches in one pass. Further channels wait for later passes.
 const SEARCHES_MAX: usize = 8;
 
-/// Each method's quotes, or its reason for having none.
+/// The quotes of each rebalancing method, or its reason for having none.
 type QuoteResults = Vec<Result<Quote, Reason>>;
 
 pub(super) struct Chooser<'a, 's, 'q> {
@@ -99,7 +99,7 @@ impl Chooser<'_, '_, '_> {
         Ok(Some(answers))
     }
 
-    /// Offers a need to the group if it is the group's turn, and otherwise chooses among `answers`.
+    /// Leaves a need to the group's cycles while they have priority, or else chooses among quotes.
     fn choose(
         &mut self,
         channel: &Channel,

@@ -52,13 +52,13 @@ pub struct Inputs<'a> {
     pub rules: &'a Rules,
     /// The policies, and the recent settled and failed forwards.
     pub state: NodeState,
-    /// See [`crate::StateSource::demand`].
+    /// The demand estimated from the node's history; `None` to estimate it from `state`.
     pub demand: Option<Arc<NodeDemand>>,
-    /// See [`crate::StateSource::times_to_depletion`].
+    /// The forecast time until each draining channel runs out of local balance.
     pub times_to_depletion: BTreeMap<u64, Duration>,
-    /// See [`crate::StateSource::sales_sat`].
+    /// Each channel's settled outgoing volume, from a longer history than `state` has.
     pub sales_sat: BTreeMap<u64, u64>,
-    /// See [`crate::StateSource::income_msat`].
+    /// The node's recent fee income for the payback limit; `None` to compute it from `state`.
     pub income_msat: Option<u64>,
     /// The node's own payments.
     pub own_records: OwnRecords,
@@ -66,9 +66,9 @@ pub struct Inputs<'a> {
     pub cycle_fees: Spent,
     /// The terms of the node's group.
     pub group: Option<GroupTerms>,
-    /// See [`crate::StateSource::prospective_group`]. It changes no decision.
+    /// The terms on which the node would join a group. Used only to preview its offers.
     pub prospective_group: Option<ProspectiveGroup>,
-    /// See [`crate::StateSource::provided`].
+    /// The channels that group cycles will rebalance at no cost.
     pub free_cycles: BTreeSet<u64>,
     /// The HTLCs that are stuck.
     pub stuck_htlcs: Vec<Pending>,
@@ -124,7 +124,7 @@ pub trait Advisers {
         Fees::default()
     }
 
-    /// The quotes for a need beside those of the route search, or the reasons for not quoting.
+    /// Quotes for a need from methods other than circular payments, or their reasons for none.
     async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>>;
 }
 
@@ -137,7 +137,8 @@ pub struct Memory {
     /// Separate bidding state for the offer preview, which must not affect a later membership.
     preview_bidding: Bidding,
     pub(crate) outages: Outages,
-    /// Kept so that a payment's route search obeys the same hop limits as its quote.
+    /// The amount limits on trusted members' channels, kept so that a payment obeys the same limits
+    /// as its quote.
     pub(crate) partner_hops: PartnerHops,
     pub(crate) unfinished_requests: UnfinishedRequests,
 }
@@ -164,7 +165,7 @@ struct Context<'a> {
     channel_ids: ChannelIds,
 }
 
-/// The part of a pass's result that explains it.
+/// The reasons for a pass's decisions, for reports to the operator.
 struct Explanation {
     verdicts: Vec<(Channel, Verdict)>,
     details: BTreeMap<u64, VerdictDetails>,
@@ -175,7 +176,7 @@ struct Explanation {
     preview: Option<OfferPreview>,
 }
 
-/// A channel during a pass.
+/// A channel with its need, and the pass's decision for it.
 struct Assessed<'a> {
     channel: &'a Channel,
     assessment: Assessment,
@@ -357,7 +358,7 @@ fn use_new_policies(state: &mut NodeState, fees: &FeePolicies) {
         if let Some(policy) = fees.get(&channel.chan_id) {
             channel.local_policy = *policy;
         }
-        // With fee trials, `revenue_max` would value a channel at an earlier rate, not the current.
+        // Drop past fee experiments, or the `revenue_max` strategy would assume an earlier rate.
         channel.fee_trials.clear();
     }
 }
@@ -371,8 +372,8 @@ fn rebalance_costs(state: &NodeState, book: &Book, ids: &ChannelIds, since_s: u6
     state.channels.iter().map(cost).collect()
 }
 
-/// Counts forwards under an alias or an earlier id for the channel's current id. The fee rules keep
-/// the node's own ids, under which their history is stored.
+/// Replaces aliases and earlier channel ids with the current ids in the forwarding history, and
+/// makes the learned fee curves available under confirmed ids.
 fn use_current_ids(inputs: &mut Inputs<'_>, curves: &mut Curves, ids: &ChannelIds) {
     let state = &mut inputs.state;
     for channel in &state.channels {

@@ -28,10 +28,10 @@ pub struct SentHtlc {
 /// invoices.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Deletion {
-    /// The node has a payment that is older than the receipts, or keeps all of them.
+    /// No deletion: the node keeps all payments, or has one older than its settled invoices.
     #[default]
     Excluded,
-    /// The node has no payment that old, which is also true of a merchant that never pays.
+    /// No payment predates the settled invoices: they were deleted, or the node never made any.
     Possible,
     /// An invoice of DEBAL's own rebalances lacks its payment.
     Certain,
@@ -42,9 +42,9 @@ pub enum Deletion {
 pub struct OwnRecords {
     /// Whether the records are still being loaded. Nothing is bought or offered meanwhile.
     pub is_pending: bool,
-    /// The amount of the payments that would count as demand if a role were declared.
+    /// The amount of own payments that would count as demand if the node's role were declared.
     pub uncounted_sent_sat: u64,
-    /// Whether the payments that make up a direction's volume come less than daily.
+    /// For sending and for receiving: whether the main payments occur less than once a day.
     pub is_rare: ByDirection<bool>,
     /// Whether lnd's payments may have been deleted, which makes rebalances appear as receipts.
     pub deletion: Deletion,
@@ -54,9 +54,9 @@ pub struct OwnRecords {
     pub marked: Vec<MarkedPayment>,
     /// The outgoing HTLCs that may have spent balance bought by a rebalance.
     pub sent: Vec<SentHtlc>,
-    /// A longer forwarding history than the fee state's, loaded if the book lacks a purchase.
+    /// An extended forwarding history, loaded if the node has rebalances that our records lack.
     pub forwards: Option<Vec<Forward>>,
-    /// The peers of channels that may have closed since their last sale was credited.
+    /// By channel: its peer, so that forwards over closed channels count for the payback limit.
     pub former_peers: BTreeMap<u64, Key>,
     /// By channel: the HTLCs that the operator's hold invoices have accepted.
     pub held: BTreeMap<u64, BTreeSet<OpenHtlc>>,

@@ -12,7 +12,7 @@ pub(crate) struct Claim {
 pub(crate) struct Claims {
     /// Expected earnings of the local balance.
     pub(crate) outbound: Vec<Claim>,
-    /// Expected earnings of the remote balance, which is counted from the other end.
+    /// Expected earnings of inbound capacity; the amounts refer to the remote balance.
     pub(crate) inbound: Vec<Claim>,
     /// Prices that were or would be paid for the local balance. Inbound value does not lower them.
     pub(crate) paid: Vec<Claim>,
@@ -24,14 +24,14 @@ struct Step {
     ppm: i64,
 }
 
-/// A step function that never rises. It is negative where inbound capacity is worth more than
-/// local balance.
+/// The value of the next sat at each local balance: a step function that never rises. It is
+/// negative where inbound capacity is worth more than local balance.
 #[derive(Clone, Debug)]
 pub(crate) struct Curve {
     steps: Vec<Step>,
 }
 
-/// The highest claim on the sat above `balance_sat`.
+/// The highest of the lower bounds in `claims` on the value of the next sat at `balance_sat`.
 fn highest(claims: &[Claim], balance_sat: u64) -> Option<i64> {
     let covering = claims.iter().filter(|claim| claim.up_to_sat > balance_sat);
     covering.map(|claim| i64::try_from(claim.ppm).unwrap_or(i64::MAX)).max()
@@ -72,7 +72,8 @@ impl Curve {
         u64::try_from(self.sum(from_sat, to_sat, least_ppm).div_ceil(1_000)).unwrap_or(u64::MAX)
     }
 
-    /// [`Self::value_msat`] in ppm of the amount, rounded up.
+    /// The mean value in ppm of the balance between two levels, with each sat counted at no less
+    /// than `least_ppm`. Rounded up.
     pub(crate) fn mean_ppm(&self, from_sat: u64, to_sat: u64, least_ppm: i64) -> u64 {
         let amount_sat = u128::from(to_sat.saturating_sub(from_sat).max(1));
         u64::try_from(self.sum(from_sat, to_sat, least_ppm).div_ceil(amount_sat))

@@ -39,7 +39,8 @@ pub(crate) struct ChannelValue {
     least_ask_ppm: u64,
     /// The local balance below which the policy may pay for a rebalance.
     pub(crate) bought_below_sat: u64,
-    /// The balance above which no demand, target or recent cost applies, only the minimum value.
+    /// The local balance that expected forwards, a target or a recent rebalance account for. Any
+    /// balance above it has only the minimum value.
     pub(crate) claimed_below_sat: u64,
     /// The net amount that customers are expected to add to the local balance.
     pub(crate) inflow_sat: u64,
@@ -168,8 +169,8 @@ impl Survey<'_> {
         }
         claims.inbound.push(Claim { up_to_sat: inflow_sat, ppm: self.inbound.earned_ppm(id) });
 
-        // A week without forwards does not show that a side is worthless. The operator can
-        // declare a surplus worthless, by setting a target.
+        // Even without recent forwards, local and remote balance keep a minimum value. Balance
+        // above a target that the operator has set is an exception.
         let has_target = self.has_target(channel);
         let least_ppm = part(self.fee_ppm_at(id, target_sat)?, MIN_VALUE_SHARE_PPM);
         let surplus_is_free = self.gives_surplus_away(channel);
@@ -184,7 +185,7 @@ impl Survey<'_> {
         let paid_ppm = self.recently_paid_ppm(channel);
         let mut bought_below_sat = earning_sat.min(target_sat);
         if has_target || self.policy.effects(&channel.peer).serves_requests {
-            // The target is restored at up to the fee limit.
+            // Balance up to the target is worth the fee limit, which we would pay to restore it.
             let limit_ppm = self.policy.need(channel, Origin::Target, 0, 0).fee_limit_ppm;
             claims.paid.push(Claim { up_to_sat: target_sat, ppm: limit_ppm.max(least_ppm) });
             bought_below_sat = target_sat;
@@ -224,7 +225,7 @@ impl Survey<'_> {
         })
     }
 
-    /// The highest rate that a rebalance has cost within the horizon or the cooldown.
+    /// The highest fee rate recently paid to rebalance into any channel with this channel's peer.
     fn recently_paid_ppm(&self, channel: &ChannelState) -> u64 {
         let since_s = purchases_since_s(self.terms, &self.policy, self.node.now_s);
         // The peer chooses which of its channels a rebalance arrives on.
@@ -232,7 +233,8 @@ impl Survey<'_> {
         parallel.map(|other| self.book.highest_paid_ppm(other.id, since_s)).max().unwrap_or(0)
     }
 
-    /// The requests that the learned policy would make at each balance, if it decides.
+    /// Lower bounds on the valuation: the rates that the learned policy would pay at each balance.
+    /// Empty if that policy only advises.
     fn learned_claims(&self, channel: &ChannelState) -> Result<Vec<Claim>, Reason> {
         let Some(model) = self.advisor.model().filter(|_| self.advisor.decides()) else {
             return Ok(Vec::new());
@@ -254,7 +256,7 @@ impl Survey<'_> {
                 level.start_sat,
                 deficit.amount_sat,
             )? {
-                // The request stands for every balance of the level.
+                // Assume the same purchase at every balance in this interval, up to its upper end.
                 let end_sat = level.end_sat.saturating_add(request.sat);
                 let up_to_sat = end_sat.min(level.start_sat.saturating_add(deficit.amount_sat));
                 claims.push(Claim { up_to_sat, ppm: request.ppm });
@@ -264,7 +266,7 @@ impl Survey<'_> {
     }
 }
 
-/// One of the equal parts of a channel's capacity.
+/// One of the equal balance intervals into which a channel's capacity is divided.
 struct Level {
     start_sat: u64,
     end_sat: u64,

@@ -51,7 +51,7 @@ struct TestChannel {
     block: u64,
     local_sat: u64,
     fee_ppm: u64,
-    /// The number of payments of 100,000 sat in the last week.
+    /// The number of forwards, of 100,000 sat each, that left through the channel in the last week.
     outgoing: u64,
     incoming: u64,
 }
@@ -90,12 +90,12 @@ struct TestNode {
 
 /// The decisions of one pass, by channel index.
 struct Pass {
-    /// The code of each verdict.
+    /// The reason code of each channel's decision.
     codes: Vec<&'static str>,
     offers: Vec<Offer>,
     urgent: BTreeSet<u64>,
     requests: Vec<AnsweredRequest>,
-    /// The most that an own payment of one step may cost, by source and target.
+    /// The most that a circular payment of `STEP_SAT` may cost, by source and target channel.
     payments: BTreeMap<[usize; 2], u64>,
 }
 
@@ -382,7 +382,7 @@ fn a_bid_counts_on_no_more_than_customers_have_paid_and_will_pay() {
             tiers(&node.first_offer().receive).first().map_or(0, |(_, ppm)| *ppm)
         };
         assert!(bid(FIXED_FEES, None, 0) > 600);
-        // 80 % of the proven rate, rounded down.
+        // The bid is 80 % of the 180 ppm that forwards have paid, rounded down.
         assert_eq!(bid(FIXED_FEES, Some(180), 0), if learned { 144 } else { 143 });
         assert_eq!(bid(FIXED_FEES, None, 800), if learned { 160 } else { 159 });
         assert_eq!(bid("[default]\nstrategy = disable\n", None, 0), 0);
@@ -406,7 +406,7 @@ fn inbound_capacity_that_has_a_price_is_not_given_away() {
     let empty = TestChannel { local_sat: 0, fee_ppm: 100, ..QUIET };
     let free_sat =
         |channel| TestNode::new(&[channel, QUIET, QUIET]).first_offer().receive.total_sat();
-    // Unused inbound capacity is kept above the target, unless local balance is worth more there.
+    // The channel receives for free only up to its target, unless its fee rate is high.
     assert_eq!(free_sat(empty), 2_500_000);
     assert_eq!(free_sat(TestChannel { fee_ppm: 3_000, ..empty }), 3_500_000);
     // Forwards are expected to use 4,002,000 sat of inbound capacity, and pay 500 ppm.
@@ -420,7 +420,7 @@ fn under_the_learned_policy_a_channel_asks_no_less_than_it_bid() {
         TestNode { learned: true, ..node }
     };
     let bid = |node: &TestNode| tiers(&node.first_offer().receive)[0];
-    // The least demand at which the model bids more than the least ask.
+    // Find the lowest demand at which the learned policy bids more than the minimum ask.
     let mut node = (12..40).map(with_sales).find(|node| bid(node).1 > 300).unwrap();
     let (amount_sat, bid_ppm) = bid(&node);
     assert_eq!(tiers(&node.first_offer().send), []);

@@ -110,8 +110,8 @@ fn classify_failure(
     Some(Found::Stopped(at, text))
 }
 
-/// The price of an amount, if the limits allow it. Members can change their policies between two
-/// attempts, so every HTLC is checked.
+/// The route and fee for sending `sat`, if the limits allow them. Members can change their policies
+/// between two attempts, so every HTLC is checked.
 fn permitted(read: &Read, circle: &Circle, sat: u64, limits: Limits) -> Result<Price, Failure> {
     if let Some((_, text)) = timelock(read, circle, limits.cltv()) {
         return Err(Failure::failed("timelock", text));

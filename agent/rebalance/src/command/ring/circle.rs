@@ -32,7 +32,7 @@ pub struct Circle {
     pub links: Vec<Link>,
     /// The amount that brings our two channels as close to 50 % as one payment can.
     pub middle_sat: u64,
-    /// Whether the ring's smallest channel limits `middle_sat`.
+    /// Whether the ring's smallest channel limits the amount to move.
     pub limited: bool,
     /// Whether our node was missing from the list, and was added to close the ring.
     pub added: bool,
@@ -147,8 +147,8 @@ impl Circle {
         if turn {
             circle.links = reverse_links(&circle.links);
         }
-        // Other members' balances are unknown. If each channel began full on one side, all have
-        // moved at most as far as ours have.
+        // Estimate the amount already moved around the ring from our own two channels, assuming
+        // that each channel began with all its balance on one side.
         let moved = out.capacity_sat.saturating_sub(out.local_sat).min(back.local_sat);
         let smallest = circle.links.iter().filter_map(|link| read.map.arc(link.arc?));
         let most =

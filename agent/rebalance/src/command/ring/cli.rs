@@ -193,7 +193,7 @@ fn work(mut args: Args, selection: &Selection, err: &mut dyn Write) -> Result<Sh
     })
 }
 
-/// The node is needed only to look up the lines that are refused.
+/// Reads the ring file's members. The node is queried only to suggest keys for rejected aliases.
 fn read_members(ring: &Ring, selection: Option<&Selection>) -> Result<MemberList, Failure> {
     let document = file::Document::read(&text_of(&ring.file)?)?;
     document.ring()?;
@@ -223,7 +223,7 @@ fn report(failure: &Failure, as_json: bool, out: &mut dyn Write, err: &mut dyn W
     failure.code
 }
 
-/// The members of a command line with `keep --write`.
+/// Reads the members from the file given to `debal ring keep --write`.
 ///
 /// # Errors
 /// The exit code, after the failure has been printed.
@@ -266,7 +266,7 @@ pub fn run_on(args: Args, selection: &Selection, out: &mut dyn Write, err: &mut 
     match work(args, selection, err) {
         Ok(Shown { code, text, json }) => {
             let text = if as_json { format!("{json}\n") } else { text };
-            // A reader that went away (`| head`) is no failure.
+            // A closed pipe, as with `| head`, is not an error.
             let _ = out.write_all(text.as_bytes());
             code
         }

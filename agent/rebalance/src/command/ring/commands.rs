@@ -33,7 +33,7 @@ pub(super) async fn look(node: &dyn Payer) -> Result<Read, Failure> {
         .await?)
 }
 
-/// A ring and its members' steps for one amount.
+/// A ring, and the actions that its members must take before it can carry an amount.
 struct RingState {
     read: Read,
     circle: Circle,
@@ -42,7 +42,7 @@ struct RingState {
     has_explicit_amount: bool,
     limits: Limits,
     members: Vec<Member>,
-    /// Explains a step that concerns the ring as a whole.
+    /// A message about a problem of the whole ring, such as its total fee.
     remark: String,
 }
 
@@ -152,7 +152,7 @@ impl RingState {
     }
 }
 
-/// A command with the same file, amount, limits and node, on a line of its own.
+/// Appends a suggested `debal ring` command to `text`, with this run's file, limits and node.
 fn next(text: &str, command: &str, ring: &Ring, amount: Option<u64>) -> String {
     let amount = match amount.or(ring.amount) {
         Some(sat) => format!(" --amount {sat}"),

@@ -11,10 +11,10 @@ use debal_types::ChannelId;
 /// The largest ring, because a route has at most 20 hops.
 const MOST: usize = 20;
 
-/// One member as it is written.
+/// A ring member, as written in the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listed {
-    /// A key, or a name.
+    /// The member's node key or alias.
     pub word: String,
     /// The line, from 1.
     pub line: usize,
@@ -77,7 +77,7 @@ pub fn read(text: &str) -> Result<RingFile, Failure> {
     Document::read(text)?.ring()
 }
 
-/// A text in either format, with any number of members.
+/// A parsed `igniter.conf` or member list, with any number of members.
 pub(super) struct Document {
     pub(super) list: PastedList,
     /// igniter's settings, without the members.
@@ -99,7 +99,7 @@ impl Document {
         Ok(Self { list, settings })
     }
 
-    /// Fails unless one payment can pass all members.
+    /// Returns the ring; fails if it has too few or too many members for one circular payment.
     pub(super) fn ring(&self) -> Result<RingFile, Failure> {
         let entries = &self.list.entries;
         if let Some(excess) = entries.get(MOST) {

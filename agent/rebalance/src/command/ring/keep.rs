@@ -26,7 +26,7 @@ pub struct Plan {
     pub members: Vec<Founder>,
 }
 
-/// A member of the ring as a founder.
+/// A ring member as a founding member of the proposed network.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Founder {
     /// The member's alias.
@@ -128,7 +128,7 @@ pub fn text(plan: &Plan, words: &str) -> String {
     text_with(plan, words, &format!("debal ring balance {words}"))
 }
 
-/// Like [`text`], with `cron` as the suggested crontab command.
+/// Formats the setup instructions, with `cron` as the suggested crontab command.
 pub(super) fn text_with(plan: &Plan, words: &str, cron: &str) -> String {
     let Plan { network, genesis_unix_ms, members } = plan;
     let founding = format!("--network {network} --genesis-unix-ms {genesis_unix_ms} --htlc");

@@ -58,7 +58,7 @@ impl Limits {
         (blocks <= HIGHEST_CLTV).then_some(blocks)
     }
 
-    /// Refuses a price above the limit; without a limit, any fee.
+    /// Fails if the fee exceeds the limit. If no limit is set, only a zero fee passes.
     pub(super) fn check_fee(&self, price: &Price, sat: u64) -> Result<(), Failure> {
         let limit = self.fee_msat(sat);
         if price.fee_msat <= limit.unwrap_or(0) {

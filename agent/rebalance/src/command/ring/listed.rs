@@ -15,9 +15,9 @@ use std::fmt;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ListedMember {
-    /// In lower-case hex.
+    /// The node's public key, in lower-case hex.
     pub key: String,
-    /// `HOST:PORT`.
+    /// The node's address, as `HOST:PORT`.
     pub address: Option<String>,
 }
 
@@ -32,7 +32,7 @@ impl fmt::Display for ListedMember {
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct MemberList {
-    /// In the order of the text.
+    /// The members, in the order in which they are listed.
     pub members: Vec<ListedMember>,
     /// The skipped lines that the operator should check.
     pub notes: Vec<String>,
@@ -51,7 +51,7 @@ impl MemberList {
         Ok(list)
     }
 
-    /// `graph` is called only to suggest the keys of aliases.
+    /// Converts a parsed list, and rejects aliases. `graph` is called only to suggest their keys.
     pub(super) fn of(
         list: PastedList,
         graph: impl FnOnce() -> Option<Read>,
@@ -87,7 +87,7 @@ fn member(mut entry: Entry) -> Result<ListedMember, Failure> {
     Ok(ListedMember { key: entry.word, address: entry.addresses.pop() })
 }
 
-/// The refusal of the lines without a key, with the keys that the graph has for them.
+/// The error for members listed by alias, which suggests their keys from the graph.
 fn alias_refusal(aliases: &[&Entry], read: Option<&Read>) -> Failure {
     let found = |listed: &Entry| {
         let read = read?;

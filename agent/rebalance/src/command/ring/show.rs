@@ -39,7 +39,7 @@ pub(super) fn share(channel: &Channel) -> u64 {
 }
 
 /// Notes for the operator: our node was added to the list, the smallest channel limits the amount,
-/// or our own fee is still defensive.
+/// or our own fee is still set high to deter forwards.
 pub(super) fn notes(read: &Read, circle: &Circle, members: &[Member]) -> String {
     let mut text = String::new();
     if circle.added {

@@ -32,7 +32,7 @@ pub struct Member {
     pub step: Option<Step>,
 }
 
-/// The next step of a member.
+/// An action that a member must take before the ring can be balanced.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Step {
     /// A stable, machine-readable name.
@@ -63,13 +63,13 @@ fn own_channel_step(read: &Read, arc: &Arc, pays: bool, sat: u64) -> Option<Step
     None
 }
 
-/// The HTLC amount on each link when `sat` arrive: the amount and all later fees, msat.
+/// The HTLC amount in msat on each channel of the ring: `sat` plus the fees of all later hops.
 fn htlc_amounts(read: &Read, circle: &Circle, sat: u64) -> Vec<u64> {
     let arcs: Vec<_> = circle.links.iter().map(|link| read.map.arc(link.arc?)).collect();
     let mut msat = sat.saturating_mul(1_000);
     let mut amounts = vec![msat];
     for pair in arcs.windows(2).rev() {
-        // A defensive fee is about to be removed, and is not counted.
+        // Ignore a fee set to deter forwards, as the member will lower it before the payment.
         if let [Some(into), Some(out)] = pair
             && sat > 0
             && out.policy.ppm < DEFENSIVE_PPM

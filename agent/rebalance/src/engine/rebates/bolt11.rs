@@ -5,7 +5,8 @@
 use crate::engine::node::{Error, Result};
 
 const ALPHABET: &str = "qpzry9x8gf2tvdw0s3jn54khce6mua7l";
-/// Characters of the timestamp, and of the signature with the checksum.
+/// The characters before an invoice's tagged fields: the timestamp. `TAIL` counts those after them:
+/// the signature and the checksum.
 const HEAD: usize = 7;
 const TAIL: usize = 104 + 6;
 const PAYMENT_SECRET: u8 = 16;

@@ -136,7 +136,7 @@ impl RebateNode for ClnRebates {
 
     async fn pay_invoice(&self, invoice: &str, max_fee_msat: u64) -> Result<PaymentState> {
         let hash = self.decode_invoice(invoice).await?.hash;
-        // `xpay` would search for routes until it times out.
+        // Skip a pending or paid invoice, for which `xpay` would search until it times out.
         if let state @ (PaymentState::Pending | PaymentState::Succeeded { .. }) =
             self.payment_state(hash).await?
         {

@@ -168,7 +168,7 @@ impl RebateNode for LndRebates {
             Ok(Ok(state)) => Ok(state),
             Err(_) => Ok(PaymentState::Pending),
             Ok(Err(error)) => match self.payment_state(hash).await? {
-                // A failure would be that of an earlier attempt.
+                // A recorded failure may be from an earlier attempt, so return this call's error.
                 PaymentState::Unknown | PaymentState::Failed { .. } => Err(error),
                 state => Ok(state),
             },

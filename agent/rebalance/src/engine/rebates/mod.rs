@@ -108,11 +108,11 @@ pub enum PaymentState {
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PrivateChannel {
-    /// Its id in [`crate::engine::Payer::channels`].
+    /// The short channel id, as in [`crate::engine::Payer::channels`].
     pub id: u64,
     /// The peer's public key.
     pub peer: Key,
-    /// Its funding output, `txid:index`.
+    /// The channel's funding output, `txid:index`.
     pub outpoint: String,
     /// The id by which our node forwards over it: our alias, if it has one. Both lnd and Core
     /// Lightning refuse the real id of a channel that has negotiated aliases.
@@ -134,7 +134,7 @@ pub struct RouteAttempt {
 /// Blocks added to the invoice's final CLTV delta, in case a block is mined during the payment.
 const PADDING_BLOCKS: u32 = 3;
 
-/// The payment secret of an invoice, and `hops` with its final CLTV delta.
+/// Returns an invoice's payment secret, and `hops` with its final CLTV delta added to each hop.
 fn complete_route(
     invoice: &str,
     terms: &DecodedInvoice,
@@ -175,8 +175,8 @@ pub trait RebateNode: Send + Sync {
         Ok(Vec::new())
     }
 
-    /// Pays an invoice over `hops`, whose CLTV deltas count from the last one's. If its hash is
-    /// pending or paid, the node sends nothing.
+    /// Pays an invoice over `hops`, whose CLTV deltas exclude the invoice's final delta. Sends
+    /// nothing if a payment with the same hash is pending or settled.
     #[doc(hidden)]
     async fn pay_over(&self, _invoice: &str, _hops: &[Hop], _height: u32) -> Result<RouteAttempt> {
         Err(Error::Refused("this node pays only over routes of its own choice".to_owned()))

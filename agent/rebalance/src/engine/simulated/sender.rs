@@ -228,7 +228,7 @@ impl<'a> Sender<'a> {
     }
 }
 
-/// Follows each node's best direction from us back to us.
+/// Builds the circular route from our node, following the channel that `next` gives for each node.
 fn route(map: &Map, next: impl Fn(u32) -> Option<u32>) -> Option<Vec<u32>> {
     let (mut ways, mut node) = (Vec::new(), map.me());
     while ways.len() < map.nodes() {

@@ -100,7 +100,8 @@ fn failed_forwards_alone_cause_no_request_that_would_bid_the_fee_limit() {
     assert_eq!(outlook.depletion.quantile_s(0.5), None);
 }
 
-/// The first peer is a dead end, so the node could send more after a cycle to the second.
+/// The minutes until a warning of low send capacity, on a node whose balance is mostly with a peer
+/// that has no other channels; `None` if there is no warning within an hour.
 fn minutes_until_capacity_warning(change_terms: fn(&mut GroupTerms)) -> Option<u64> {
     let mut node = lender(&[4_900_000, 100_000]);
     node.policy.least_capacity_sat.send = Some(1_000_000);

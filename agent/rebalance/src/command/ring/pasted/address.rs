@@ -26,7 +26,7 @@ pub(super) fn after_key(rest: &str) -> Option<&str> {
     (!is_chat_handle).then_some(word)
 }
 
-/// The words of a row that can only be addresses. A bare domain is also a common alias.
+/// The words of a row that are clearly network addresses. A domain without a port may be an alias.
 pub(super) fn standalone(row: &str) -> impl Iterator<Item = &str> {
     row.split(is_delimiter).map(trim_end).filter(|word| {
         let host = word.rsplit_once(':').map_or(*word, |(host, _)| host);

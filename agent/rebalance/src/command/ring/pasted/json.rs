@@ -5,7 +5,7 @@ use super::row::{Row, has_key, has_several_keys, keys};
 use crate::failure::Failure;
 use serde_json::Value;
 
-/// `None` unless the text is an array or an object, with or without a code fence.
+/// Parses a JSON array or object, optionally in a code fence, into rows; `None` for other text.
 pub(super) fn rows(text: &str) -> Option<Vec<Row>> {
     let document: Value = serde_json::from_str(without_fence(text)).ok()?;
     if !document.is_array() && !document.is_object() {
@@ -15,7 +15,7 @@ pub(super) fn rows(text: &str) -> Option<Vec<Row>> {
     let mut rows = Vec::new();
     collect(&document, &mut rows);
 
-    // The parser keeps neither positions nor the order of an object's fields.
+    // The JSON parser loses positions and field order, so locate each row in the original text.
     let offset = |row: &Row| {
         let key = keys(&row.text).next().map(|key| key.text);
         key.or(row.text.split(", ").next()).and_then(|word| text.find(word)).unwrap_or(0)
@@ -27,7 +27,7 @@ pub(super) fn rows(text: &str) -> Option<Vec<Row>> {
     Some(rows)
 }
 
-/// The fault of a text that was meant to be JSON with objects.
+/// The syntax error of a text that looks like JSON with objects.
 pub(super) fn syntax_error(text: &str) -> Option<Failure> {
     let error = serde_json::from_str::<Value>(without_fence(text)).err()?;
     let has_objects = text.contains('{') && text.contains("\":");
@@ -43,7 +43,7 @@ fn collect(value: &Value, rows: &mut Vec<Row>) {
     match value {
         Value::Array(items) => rows.extend(items.iter().map(|item| row(flatten(item), item))),
         Value::Object(fields) => {
-            // Beside a list, a field without a key describes the ring and is no member.
+            // If one field lists the members, other fields without a node key are metadata.
             let has_list = fields.values().any(is_list);
             for (name, field) in fields {
                 let text = format!("{name}, {}", flatten(field));

@@ -4,7 +4,7 @@ use super::row::{Row, SEPARATORS, has_key, has_several_keys, keys, without_marke
 use super::{PastedList, address, invalid};
 use crate::failure::Failure;
 
-/// The limit of BOLT 7.
+/// The maximum length of a node alias in BOLT 7.
 const ALIAS_BYTES: usize = 32;
 const KEY_COLUMNS: [&str; 8] =
     ["key", "pubkey", "publickey", "nodekey", "nodepubkey", "nodeid", "uri", "nodeuri"];
@@ -12,7 +12,7 @@ const OTHER_COLUMNS: [&str; 7] = ["from", "name", "alias", "node", "id", "member
 const TITLE_WORDS: [&str; 9] =
     ["ring", "rof", "group", "members", "participants", "list", "nodes", "keys", "pubkeys"];
 
-/// The rows that are members. Notes on the others are added to `list`.
+/// Returns the rows of `text` that name members, and records skipped lines in `list`.
 pub(super) fn rows(text: &str, list: &mut PastedList) -> Result<Vec<Row>, Failure> {
     let lines = records(text);
     let frame = Frame::of(&lines);
@@ -34,7 +34,7 @@ pub(super) fn rows(text: &str, list: &mut PastedList) -> Result<Vec<Row>, Failur
         }
     }
 
-    // Among aliases, a short title cannot be told from one more alias.
+    // If members are listed by alias, a short title may be an alias too, so it is kept as a member.
     let has_aliases = frame.header.is_none() && rows.iter().any(|row| !has_key(&row.text));
     for line in prose {
         let text = before_comment(&line.text).trim();
@@ -48,7 +48,7 @@ pub(super) fn rows(text: &str, list: &mut PastedList) -> Result<Vec<Row>, Failur
     Ok(rows)
 }
 
-/// The lines, of which those that a quoted cell spans are joined.
+/// Splits `text` into lines, and joins those that one quoted spreadsheet cell spans.
 fn records(text: &str) -> Vec<Row> {
     let has_odd_quotes = |text: &str| text.matches('"').count() % 2 == 1;
     let mut records: Vec<Row> = Vec::new();
@@ -87,7 +87,8 @@ fn column_name(cell: &str) -> String {
     cell.to_lowercase().chars().filter(|letter| letter.is_alphanumeric()).collect()
 }
 
-/// Blank lines, brackets, rules and code fences. An emoji can be an alias.
+/// Whether a line is blank, punctuation or a code fence. Emoji do not count, as they can be
+/// aliases.
 fn is_decoration(text: &str) -> bool {
     let is_mark = |letter: char| {
         debal_text::is_space(letter)
@@ -136,7 +137,7 @@ fn is_header(text: &str, next: &str) -> bool {
     }
 }
 
-/// The position of the members within the lines.
+/// The layout of a pasted list: its header, its columns and the lines with node keys.
 struct Frame<'a> {
     lines: &'a [Row],
     /// The indices of the lines with a key.
@@ -162,7 +163,7 @@ impl<'a> Frame<'a> {
         Self { lines, keyed, header, columns: columns.collect(), has_hash_numbers }
     }
 
-    /// Without one, the header is only a guess.
+    /// Whether the table's header names a column of node keys.
     fn has_key_column(&self) -> bool {
         self.columns.iter().any(|column| KEY_COLUMNS.contains(&column.as_str()))
     }
@@ -200,7 +201,7 @@ impl<'a> Frame<'a> {
             return text.contains(SEPARATORS) || text.contains(':');
         }
 
-        // A line that has the shape of the members' lines is a member without its key.
+        // A line formatted like those with node keys is a member whose key is missing.
         let width = cells(line(first)).len();
         if is_list_item(text) || (width > 1 && cells(text).len() == width) {
             return false;
@@ -218,7 +219,7 @@ impl<'a> Frame<'a> {
         index > last && is_long && (is_decoration(line(last + 1)) || is_list_item(line(last)))
     }
 
-    /// Aliases can contain a `#`, so that not each one starts a comment.
+    /// Strips a row's `#` comment. Fails if the `#` could also be part of an alias.
     fn without_comment(&self, row: &'a Row, list: &mut PastedList) -> Result<&'a str, Failure> {
         let ambiguous = |remedy: &str| {
             let text = format!("the # may be part of the alias or start a comment: {remedy}");

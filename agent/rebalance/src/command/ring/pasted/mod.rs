@@ -30,7 +30,7 @@ pub(super) struct Entry {
     /// A key in lower case, or an alias.
     pub(super) word: String,
     pub(super) form: Form,
-    /// Each as `HOST:PORT`.
+    /// The member's addresses, each as `HOST:PORT`.
     pub(super) addresses: Vec<String>,
 }
 
@@ -41,7 +41,7 @@ pub(super) struct PastedList {
     pub(super) prose_lines: Vec<usize>,
     /// The lines whose comment has a key.
     pub(super) commented_lines: Vec<usize>,
-    /// Faults beside the keys. They do not affect a payment, but such a list is not saved.
+    /// Problems, such as an invalid address, that allow a payment but prevent saving the list.
     pub(super) doubts: Vec<Failure>,
 }
 
@@ -77,12 +77,13 @@ impl PastedList {
         Ok(list)
     }
 
-    /// Any other repetition is refused, because it may stand where another key was meant.
+    /// Merges a key with its adjacent URI or link, and drops a final repeat of the first member.
+    /// Any other duplicate is an error, because another key may have been meant.
     pub(super) fn merge_repetitions(&mut self) -> Result<(), Failure> {
         // A key may be followed by its URI or its link.
         self.entries.dedup_by(|next, kept| next.form != kept.form && kept.absorb(next));
 
-        // The first member may close the ring.
+        // The first member may be repeated at the end, to close the ring.
         if let [first, _, _, .., last] = self.entries.as_mut_slice()
             && first.absorb(last)
         {

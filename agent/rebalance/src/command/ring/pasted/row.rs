@@ -5,9 +5,9 @@ use crate::failure::Failure;
 use std::ops::RangeInclusive;
 
 const KEY_DIGITS: usize = 66;
-/// A word of this length was meant to be a key.
+/// The word lengths close enough to a node key's 66 digits to suggest a mistyped key.
 const NEARLY_KEY: RangeInclusive<usize> = 58..=74;
-/// So many hex digits after 02 or 03 are a key that was cut off or abbreviated.
+/// The minimum number of hex digits for a word that starts with 02 or 03 to be a truncated key.
 const FRAGMENT_DIGITS: usize = 16;
 const TXID_DIGITS: usize = 64;
 pub(super) const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
@@ -16,7 +16,7 @@ pub(super) const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 pub(in crate::command::ring) struct Row {
     pub(super) line: usize,
     pub(super) text: String,
-    /// The content of its address column.
+    /// The content of the row's address column.
     pub(super) address: Option<String>,
 }
 
@@ -42,7 +42,7 @@ impl Word<'_> {
         self.text.starts_with("02") || self.text.starts_with("03")
     }
 
-    /// Whether it is a key, or a damaged one.
+    /// Whether the word is a node key, possibly mistyped or truncated.
     pub(super) fn resembles_key(&self) -> bool {
         let digits = self.text.bytes().take_while(u8::is_ascii_hexdigit).count();
         NEARLY_KEY.contains(&self.text.len())
@@ -90,7 +90,7 @@ impl Row {
         Self { line, text: text.to_owned(), address: None }
     }
 
-    /// Its distinct keys, or else its alias.
+    /// The members in this row: one for each node key, or its alias if it has no key.
     pub(in crate::command::ring) fn entries(
         &self,
         doubts: &mut Vec<Failure>,
@@ -165,7 +165,7 @@ impl Row {
         Ok(())
     }
 
-    /// In a row of several members, a field without a key may be one more.
+    /// An error if a row with several node keys has a field that may be a member without a key.
     pub(super) fn stray_field(&self) -> Option<Failure> {
         if !has_several_keys(&self.text) {
             return None;

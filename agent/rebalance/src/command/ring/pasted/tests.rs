@@ -12,7 +12,7 @@ fn filled(text: &str) -> String {
     NAMES.iter().fold(text.to_owned(), |text, name| text.replace(name, &key(name)))
 }
 
-/// The saved entries, or the refusal.
+/// Parses a member list, and returns its entries or the error as text.
 fn read(text: &str) -> String {
     let result = MemberList::read(&filled(text));
     let result = result.map_or_else(|failure| failure.message, |list| list.entries().join(" "));

@@ -22,7 +22,7 @@ const RESERVE_STEPS: u64 = 10;
 const DUST_SAT: u64 = 10_000;
 /// A channel that carries more than this share of the node's own payment volume counts as in use.
 const USED_SHARE: f64 = 0.05;
-/// The operator is prompted to declare the node's role, such as merchant, once own payments that
+/// The operator is prompted to declare the node's role, such as `payer`, once own payments that
 /// are not counted as demand exceed the node's total liquidity divided by this number.
 const ROLE_PROMPT_DIVISOR: u64 = 10;
 

@@ -35,7 +35,8 @@ impl Links {
             let into = map.entering(node).iter().filter_map(|into| map.arc(*into));
             let (base, ppm) = into
                 .fold((0, 0), |most, arc| (arc.inbound.0.min(most.0), arc.inbound.1.min(most.1)));
-            // The inbound discount also applies to the outbound fee.
+            // An inbound fee rate applies to the amount plus the outbound fee, so a discount also
+            // scales that fee down.
             let kept = (1.0 + ppm as f64 / 1e6).max(0.0);
             for number in map.entering(node).iter().map(|into| into ^ 1) {
                 let usable = |arc: &&Arc| !arc.policy.disabled && passable(arc.to);

@@ -14,8 +14,8 @@ pub struct Limits {
     pub least: f64,
 }
 
-/// A route's distinct sampled liquidities in ascending order, with running totals of the number of
-/// samples and of their value per sat moved.
+/// A route's distinct liquidity samples in ascending order (`sat`), with cumulative sums of their
+/// number (`count`) and of the value of moving one sat in each (`worth`).
 struct Levels {
     sat: Vec<f64>,
     worth: Vec<f64>,
@@ -42,7 +42,7 @@ impl Levels {
     }
 }
 
-/// The first payment of the best series of payments over a route.
+/// The amount to try first on a route, and the gain of it and the payments that would follow.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Beginning {
     /// The amount of the first payment.
@@ -52,14 +52,14 @@ pub struct Beginning {
     pub brings: f64,
 }
 
-/// The best first payment over a route; `None` if no series has a net gain. `reach` holds, for each
-/// sample in ascending order, the route's liquidity in sat and the relative value of a sat moved.
+/// The best amount to try first on a route; `None` if no attempt is worth its cost. `reach` holds
+/// samples of (route liquidity in sat, relative value of moving one sat), by ascending liquidity.
 #[must_use]
 pub fn begin(reach: &[(f64, f64)], limits: Limits) -> Option<Beginning> {
     let levels = Levels::new(reach);
     let size = levels.sat.len();
-    // Dynamic programming table: `[low][high]` is the best remaining gain once the sampled amount
-    // with index `low` is paid and that with index `high` has failed.
+    // Dynamic programming table: `[low][high]` is the best further gain once `levels.sat[low]` has
+    // been paid, and the route's liquidity is known to be below `levels.sat[high]`.
     let mut by_low = vec![vec![0.0f64; size + 1]; size + 1];
     let mut by_high = by_low.clone();
     let mut found: Option<Beginning> = None;

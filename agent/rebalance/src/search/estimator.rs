@@ -76,7 +76,7 @@ pub struct Beliefs {
 }
 
 impl Beliefs {
-    /// Restores an earlier run's bounds by channel id, and drops inconsistent ones.
+    /// Restores an earlier run's liquidity bounds by channel id, and drops inconsistent ones.
     #[must_use]
     pub fn new(found: impl IntoIterator<Item = (u64, Bound)>) -> Self {
         let sound = found.into_iter().filter(|(_, bound)| bound.is_sound()).take(MAX_BOUNDS);
@@ -84,7 +84,7 @@ impl Beliefs {
         Self { entries, ..Self::default() }
     }
 
-    /// The unexpired bounds by channel id, newest first and at most [`MAX_BOUNDS`].
+    /// The unexpired liquidity bounds by channel id, newest first and at most [`MAX_BOUNDS`].
     #[must_use]
     pub fn kept(&self, now_s: u64) -> Vec<(u64, Bound)> {
         let fresh = |bound: &Bound| now_s < bound.latest_s().saturating_add(FADE_S);
@@ -143,7 +143,7 @@ impl Beliefs {
         self.entries.keys().copied()
     }
 
-    /// A channel direction's prior liquidity distribution, without its long-term history.
+    /// A direction's liquidity distribution, before weighting by its last measured range.
     fn prior(&self, way: Way) -> Shape {
         let estimates = self.estimates.as_ref();
         estimates.and_then(|estimates| estimates.shape(way, &self.losses)).unwrap_or(Shape::FIXED)

@@ -84,8 +84,8 @@ pub struct Arc {
 }
 
 impl Arc {
-    /// The highest inbound fee (base msat, ppm) of this and its parallel channels, with discounts
-    /// counted as zero, because Core Lightning and LDK do not see them.
+    /// The highest inbound fee (base msat, ppm) of this channel and its parallel ones. Discounts
+    /// count as zero, because Core Lightning and LDK do not read inbound fees from gossip.
     #[must_use]
     pub fn undiscounted(&self) -> (i64, i64) {
         (self.counted.0.max(0), self.counted.1.max(0))
@@ -121,7 +121,7 @@ pub struct Map {
 }
 
 impl Map {
-    /// Reads the graph for the node with this key. Channels with no policy at all are left out.
+    /// Indexes the channels `edges` that have a routing policy; `me` is our node's key.
     #[must_use]
     pub fn new(me: Key, edges: &[Edge]) -> Self {
         let mut map = Self::default();

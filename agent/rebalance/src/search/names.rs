@@ -153,7 +153,8 @@ impl Names {
             let known = [Some(&id), self.aliases.get(&id)].into_iter().flatten();
             match known.into_iter().find(|id| ids.contains(id)) {
                 Some(id) => return Ok(Named::Channel(*id)),
-                // Only a number with a block height is a channel id; others may be node aliases.
+                // The top 24 bits of a channel id are its block height. If they are zero, the
+                // number may be a node's alias instead.
                 None if id >> 40 > 0 => return Err(closed()),
                 None => {}
             }

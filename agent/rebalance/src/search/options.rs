@@ -5,7 +5,8 @@ use crate::engine::stop::Stop;
 use debal_liquidity::Settings;
 use std::collections::BTreeMap;
 
-/// Further limits of a run. Where an option and a channel's setting overlap, the stricter applies.
+/// The optional settings of a rebalance run. Where a channel's own configuration sets the same
+/// limit, the stricter value applies.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Options {
@@ -34,7 +35,7 @@ pub struct Options {
     /// Counts the source channel's fee rate as lost income, which lowers the fee limit from
     /// `fee_ratio_ppm`. The target channel is assumed to earn at most 2,000 ppm.
     pub lost_profit: bool,
-    /// Smallest payment, unless a smaller one completes the amount.
+    /// The minimum payment. Only a last payment that completes the rebalance may be smaller.
     pub min_payment_sat: Option<u64>,
     /// Channels younger than this are not rebalanced.
     pub min_age_blocks: Option<u32>,
@@ -46,11 +47,11 @@ pub struct Options {
     /// The label of each payment in the node's records.
     #[doc(hidden)]
     pub label: Option<String>,
-    /// A payment that would take its channel above this local balance when it arrives, together
-    /// with the other incoming HTLCs, is failed back.
+    /// The cap on a target channel's local balance plus incoming HTLCs. A rebalance payment that
+    /// would exceed it on arrival is failed back.
     #[doc(hidden)]
     pub arrival_ceiling_sat: Option<u64>,
-    /// No route has a hop from the first of these nodes to the second.
+    /// The hops that are excluded from routes, as pairs of sending and receiving node.
     #[doc(hidden)]
     pub avoided_hops: Vec<[crate::search::graph::Key; 2]>,
     /// By channel: the most that the run sends over it, fees included.

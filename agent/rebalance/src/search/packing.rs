@@ -18,7 +18,7 @@ pub struct Packing {
 /// The optimal allocation of amounts to routes for one set of liquidity limits.
 #[derive(Clone, Debug, Default)]
 pub struct Best {
-    /// The objective value.
+    /// The total value of the amounts allocated to the routes.
     pub worth: f64,
     /// The amount allocated to each route.
     pub amounts: Vec<f64>,
@@ -84,9 +84,9 @@ struct BasicRoute {
     cells: Vec<f64>,
 }
 
-/// The simplex dictionary. The first variables are the routes, and the rest are the limits' slacks.
-/// Few of the hundreds of limits ever bind, so only basic routes have a stored row; a slack's row
-/// is derived from these when its limit binds.
+/// The simplex tableau, with a variable for each route's amount, then a slack variable for each
+/// liquidity limit. Few limits are ever reached, so only routes in the basis have a stored row; a
+/// slack variable's row is derived from these when needed.
 struct Table<'a> {
     solver: &'a Solver<'a>,
     used: Vec<BasicRoute>,
@@ -148,7 +148,8 @@ impl<'a> Table<'a> {
         }
     }
 
-    /// The ratio test: the basic variable that reaches zero first, and the step size.
+    /// The simplex ratio test: the basic variable that reaches zero first as the variable of
+    /// `column` grows, and the size of that step.
     fn leaving(&self, column: usize, rates: &[f64]) -> Option<(usize, f64)> {
         let mut best: Option<(usize, f64)> = None;
         let mut offer = |variable: usize, left: f64, rate: f64| {
@@ -190,7 +191,7 @@ impl<'a> Table<'a> {
         Some(cells)
     }
 
-    /// Exchanges a basic variable with a nonbasic one.
+    /// A simplex pivot: `variable` leaves the basis, and that of `column` enters at `amount`.
     fn pivot(&mut self, variable: usize, column: usize, amount: f64) -> Option<()> {
         let mut cells = self.take_row(variable)?;
         let scale = std::mem::replace(cells.get_mut(column)?, 1.0).recip();

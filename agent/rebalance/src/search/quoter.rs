@@ -23,8 +23,8 @@ pub struct RoutingHistory {
 }
 
 impl RoutingHistory {
-    /// Reads the history from the directory `state`. It is advisory, so a read error leaves it
-    /// empty.
+    /// Loads the node's stored payment results from the directory `state`. They only guide the
+    /// route search, so a read error yields an empty history.
     #[must_use]
     pub fn read(state: Option<&Path>, node: &Info) -> Self {
         let Some(state) = state else { return Self::default() };
@@ -41,7 +41,7 @@ pub struct Quoter {
 }
 
 impl Quoter {
-    /// Indexes a graph. `state` is the directory with the results of earlier payments.
+    /// Indexes a graph for dry runs. `state` is the directory with earlier payments' results.
     #[must_use]
     pub fn new(node: (Info, Vec<Channel>, &Graph), state: Option<&Path>, now_s: u64) -> Self {
         let history = RoutingHistory::read(state, &node.0);
@@ -61,7 +61,8 @@ impl Quoter {
         Self::indexed((map, model), node, history, now_s)
     }
 
-    /// Takes new balances and payment results. The graph must be the one given to [`Self::new`].
+    /// Reloads our channel balances and stored payment results, but reuses the graph's index. The
+    /// graph must be the one given to [`Self::new`].
     #[must_use]
     pub fn updated(
         self,
@@ -83,12 +84,12 @@ impl Quoter {
         Self { read: Read::indexed((map, &model), node, (beliefs, &open_htlcs), now_s), model }
     }
 
-    /// Adds the node's payment history to the liquidity estimates, until [`Self::updated`].
+    /// Adds the node's payment history to the liquidity estimates. [`Self::updated`] discards it.
     pub fn import(&mut self, results: &[HopResult]) {
         self.read.beliefs.import(&self.read.map, results, self.read.now_s);
     }
 
-    /// A dry run without a fee budget, within the present limits of `channels`.
+    /// Plans a rebalance without a fee budget, limited to what our `channels` can send and receive.
     ///
     /// # Errors
     /// The request contradicts itself or the settings.

@@ -100,11 +100,11 @@ pub struct Report {
     pub payments: Vec<Payment>,
 }
 
-/// The result of a run in typed values, for callers that act on it.
+/// A run's report, with its attempts and shortfalls in a form that callers can act on.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct RunResult {
-    /// The totals, and the text for operators.
+    /// The run's totals, channels and payments, as shown to the operator.
     pub report: Report,
     /// The payment attempts, in order of completion.
     pub attempts: Vec<Attempt>,
@@ -129,7 +129,7 @@ pub struct Attempt {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Shortfall {
-    /// The reason as operators see it.
+    /// The cause of the shortfall, as a code and a text for the operator.
     pub reason: Reason,
     /// The fee rate of the cheapest route, if the fee limit rules out every route.
     pub required_ppm: Option<u64>,

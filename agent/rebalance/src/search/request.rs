@@ -93,8 +93,8 @@ impl Ask {
 }
 
 impl Read {
-    /// Resolves names among our own channels. Closed channels are skipped, but it is an error if no
-    /// named channel remains, because an empty selection means all channels.
+    /// Resolves the channel and peer names in `words` to our channels, skipping closed ones. Fails
+    /// if all selected channels are closed, because an empty selection would allow any channel.
     fn resolve_own(&self, words: &[String], note: Note<'_>) -> Result<Selection, Failure> {
         let mut selection = Selection::default();
         let mut skipped = Vec::new();

@@ -141,8 +141,8 @@ impl<'a> Search<'a> {
         *slot
     }
 
-    /// Dijkstra's algorithm: the lowest cost from our node to each node, for a fee of at most
-    /// `left`.
+    /// Dijkstra's algorithm: the lowest fee from our node to each node, plus failure penalties if
+    /// `penalize` is set. Paths with a fee above `left` are pruned.
     fn lowest_costs(&mut self, left: u64, penalize: bool) -> Vec<u64> {
         let map = self.map;
         let mut least = vec![UNREACHABLE; map.nodes()];
@@ -240,7 +240,7 @@ impl<'a> Search<'a> {
             fits.then_some((whole, Label { arc, cost, milli_ppm, hops, delta, ..label }))
         });
         let mut longer: Vec<(u64, Label)> = longer.collect();
-        // A hub has hundreds of channels, but only the best `MAX_ROUTES` can be in the result.
+        // Keep only the best partial routes: a hub adds hundreds, more than the search can return.
         if longer.len() > MAX_ROUTES {
             longer.select_nth_unstable_by_key(MAX_ROUTES, |(whole, label)| (*whole, label.arc));
             longer.truncate(MAX_ROUTES);

@@ -23,7 +23,7 @@ use tokio::time::Instant;
 
 /// The maximum number of payments that a dry run lists.
 const MAX_DRY_RUN_PAYMENTS: usize = 30;
-/// The floor when the default minimum payment is lowered to fit a channel's maximum HTLC.
+/// The default minimum payment may drop to this amount to fit a channel's maximum HTLC.
 const LOWEST_SAT: u64 = 10_000;
 
 /// The execution settings of a run.
@@ -46,16 +46,16 @@ pub enum RunError {
     /// The node could not be read, or is not ready to pay.
     #[error(transparent)]
     Node(#[from] Error),
-    /// The request contradicts itself or the settings.
+    /// The rebalance request is inconsistent, or conflicts with the operator's channel settings.
     #[error("{}", .0.message)]
     Request(Failure),
     /// The journal could not be opened, or an earlier run's payments could not be recorded.
     #[error(transparent)]
     Journal(#[from] JournalError),
-    /// The run was stopped while it read the node.
+    /// The run was stopped while querying the node, before any payment.
     #[error("stopped before the first payment")]
     Interrupted,
-    /// The journal failed after payments had begun.
+    /// The payment journal could not be written after the run had started paying.
     #[error(transparent)]
     Aborted(JournalError),
 }
@@ -109,14 +109,14 @@ pub async fn end_open(node: &dyn Payer, state: &Path) -> Result<usize, Failure> 
     Ok(recover(node, &mut journal, false).await.map_err(RunError::Journal)?)
 }
 
-/// The number of a node's payments whose outcome is not known. It takes no lock.
+/// The number of unresolved payments in a node's journal, read without locking it.
 #[must_use]
 pub fn count_open(state: &Path, node: &crate::search::graph::Key) -> usize {
     Journal::snapshot(&crate::engine::moves::place(state, node)).open_payments().len()
 }
 
-/// The fees of a node's payments since `since_s` that were paid or still may be; `None` if the
-/// journal does not reach back that far. It takes no lock.
+/// The fees in msat of a node's settled and pending rebalance payments since `since_s`; `None` if
+/// its journal does not reach back that far. The journal is read without locking it.
 #[doc(hidden)]
 #[must_use]
 pub fn fees_since(

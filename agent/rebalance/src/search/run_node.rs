@@ -7,13 +7,13 @@ use crate::engine::payer::Result;
 use crate::engine::{Payer, Resolution};
 use async_trait::async_trait;
 
-/// A cache of the public graph, which failed payments correct.
+/// A cache of the public channel graph, updated when payment failures show it to be outdated.
 #[async_trait]
 pub trait GraphSource: Send + Sync {
     /// Returns the graph for payments that start at `now_s`, and reads outdated parts from `node`.
     async fn graph(&self, node: &dyn Payer, now_s: u64) -> Result<Graph>;
 
-    /// Learns from the result of a payment over `hops`.
+    /// Tells the graph cache how a payment over `hops` ended, so it can correct outdated channels.
     fn note_result(&self, hops: &[Hop], resolution: &Resolution);
 }
 

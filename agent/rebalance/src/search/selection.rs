@@ -13,9 +13,9 @@ use crate::search::packing::{Best, Packing, Solver};
 use crate::search::routes::Route;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The number of routes whose opportunity cost is computed exactly.
+/// The number of top-ranked routes whose expected gain is computed exactly when choosing a payment.
 const FINALISTS: usize = 4;
-/// The number of routes whose best amount is computed.
+/// The number of candidate routes for which the amount to try first is optimized.
 const SHORTLIST: usize = 8;
 /// The default minimum that an attempt must be expected to move, as a fraction of the run's
 /// expected total amount.
@@ -33,7 +33,8 @@ const STRICTNESS: [f64; 3] = [1.0, 0.25, 0.0625];
 pub struct Weights {
     /// The number of samples of the network's liquidity.
     pub drawn: usize,
-    /// The value of a sat moved, as a multiple of the fee limit, so that amounts outweigh fees.
+    /// The value of moving one sat, as a multiple of the fee limit. It exceeds 1, so that route
+    /// selection favors moving more over saving fees.
     pub worth: f64,
     /// The weight of a payment's opportunity cost: the value lost by using liquidity that other
     /// routes need. It is high because a payment can be made later, but an overpaid fee is lost.
@@ -41,13 +42,13 @@ pub struct Weights {
     /// The amount that an HTLC must be expected to move to be worth sending, as a fraction of the
     /// mean amount per attempt.
     pub price: f64,
-    /// The cap on the amount that an HTLC must be expected to move, as a fraction of the amount
+    /// The cap on the expected amount that makes an HTLC worth sending, as a fraction of the amount
     /// requested for its target channel.
     pub price_most: f64,
-    /// The floor on the amount that an HTLC must be expected to move, in sat. The cap `price_most`
-    /// takes precedence.
+    /// The floor on the expected amount that makes an HTLC worth sending, in sat. The cap
+    /// `price_most` takes precedence.
     pub price_least: f64,
-    /// The number of completed attempts for each additional concurrent HTLC.
+    /// A run allows one more concurrent HTLC each time it completes this many attempts.
     pub wider: usize,
 }
 
@@ -72,7 +73,8 @@ pub struct End {
     pub arc: u32,
     /// The maximum amount still to send or receive.
     pub most_sat: u64,
-    /// The minimum payment: a smaller one might arrive over an unwanted parallel channel.
+    /// For a target channel, the smallest payment to try at first: a smaller one also fits a
+    /// parallel channel, which the peer might forward over instead.
     pub least_sat: u64,
 }
 
@@ -87,7 +89,7 @@ pub struct Wish {
     pub most_sat: u64,
     /// The fee limit.
     pub max_ppm: u64,
-    /// The minimum payment, unless a smaller one completes the amount.
+    /// The minimum payment. Only a last payment that completes the rebalance may be smaller.
     pub least_sat: u64,
 }
 
@@ -148,7 +150,7 @@ pub struct Sight<'a> {
 }
 
 impl Sight<'_> {
-    /// The amount that a direction can forward in each of `drawn` samples, in sat.
+    /// Draws `drawn` random samples of the amount that a channel direction can forward, in sat.
     fn sample_liquidity(&self, number: u32, drawn: usize) -> Vec<f64> {
         let mut most = vec![0.0f64; drawn];
         for other in self.map.alike(number) {
@@ -179,7 +181,7 @@ impl<'a> Board<'a> {
         let routes: Vec<&Route> = routes.iter().take(MAX_CANDIDATES).collect();
         let arcs: BTreeSet<u32> = routes.iter().flat_map(|route| &route.ways).copied().collect();
         let row: BTreeMap<u32, usize> = arcs.iter().copied().zip(0..).collect();
-        // The linear program has one row per channel direction, and a last one for the total.
+        // The linear program has one constraint per channel direction, then one on the total sent.
         let all = row.len();
         let value = weights.worth * (wish.max_ppm.max(1) as f64);
         let mut packing = Packing::default();
@@ -258,8 +260,8 @@ impl<'a> Board<'a> {
         let solver = self.packing.solver(self.drawn.first()?.len());
         let best: Vec<Best> = self.drawn.iter().map(|limits| solver.solve(limits)).collect();
         let prices = self.attempt_costs(past, &best);
-        // Concurrent HTLCs in one channel yield overlapping information, so only a long run allows
-        // them, to save time.
+        // Early in a run, avoid remote channels that carry one of our HTLCs: a second HTLC reveals
+        // little more about their liquidity. In a long run, speed matters more.
         let tries: usize = past.values().map(|past| past.tries).sum();
         let apart = tries < self.weights.wider.saturating_mul(2);
         let pick = |care: f64| {
@@ -274,7 +276,7 @@ impl<'a> Board<'a> {
         STRICTNESS
             .into_iter()
             .find_map(|share| pick(self.weights.spoiled * share))
-            // If no other route is worth an HTLC, there is no opportunity cost.
+            // As a last resort, with no HTLC in flight, ignore the liquidity other routes need.
             .or_else(|| if self.busy.is_empty() { pick(0.0) } else { None })
     }
 
@@ -307,7 +309,7 @@ impl<'a> Board<'a> {
                 .zip(self.liquidity_quantiles(route))
                 .for_each(|(drawn, sat)| drawn.0 = sat);
             let Beginning { mut sat, brings } = begin(&reach, limits)?;
-            // Include a small remainder, which would otherwise need an HTLC of its own.
+            // Send the whole amount if `sat` would leave only a small remainder for another HTLC.
             let small_remainder = limits.whole - sat < limits.least.min(limits.whole / 10.0);
             if small_remainder && reach.last().is_some_and(|(most, _)| *most >= limits.whole) {
                 sat = limits.whole;
@@ -375,7 +377,8 @@ impl<'a> Board<'a> {
             let lacks = end.most_sat.min(self.wish.most_sat) as f64;
             let tired = (past.tries as f64 / PATIENCE).powi(2) * lacks / 100.0;
             let whole = lacks + past.sat as f64;
-            // If the maximum HTLC forces several payments, even a small last one is worth sending.
+            // If a target channel's maximum HTLC forces several payments, cap the attempt cost by
+            // the amount still missing, so that a small last payment is sent too.
             let split = self.largest.get(&end.arc).is_some_and(|sat| whole > *sat as f64);
             let most = if split && past.sat > 0 { price_most * lacks } else { price_most * whole };
             (end.arc, usual.min(most).max(tired))
@@ -391,7 +394,7 @@ impl<'a> Board<'a> {
         1.0 - spoiled * regret / value
     }
 
-    /// A route's liquidity in each sample, in sat.
+    /// A route's liquidity in each random sample of the channel balances, in sat.
     fn liquidity(&self, route: usize) -> impl Iterator<Item = f64> + '_ {
         let rows = self.rows.get(route).map_or(&[][..], Vec::as_slice);
         self.drawn.iter().map(move |limits| {
@@ -408,7 +411,8 @@ impl<'a> Board<'a> {
         let from = end(&self.wish.from, route.ways.first())?;
         let to = end(&self.wish.to, route.ways.last())?;
         let whole = from.most_sat.min(to.most_sat).min(self.wish.most_sat) as f64;
-        // Allow a last payment below the minimum only if no HTLC is in flight that could fail.
+        // The last payment may be below the minimum payment, but only with no HTLC in flight, whose
+        // failure would raise the remaining amount again.
         let rest =
             if self.busy.is_empty() { to.most_sat.min(self.wish.most_sat) } else { u64::MAX };
         let least = minimum.min(rest).max(to.least_sat).max(smallest) as f64;

@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 
 /// Automatic selection skips channels this close to their target balance, in percent of capacity.
 const TOLERANCE_PERCENT: u64 = 10;
-/// The default minimum payment, unless a smaller one completes the amount.
+/// The default minimum payment. Only a last payment that completes the rebalance may be smaller.
 pub const LEAST_SAT: u64 = 50_000;
 /// An HTLC that is pending for longer than this counts as stuck, and its channel is not used.
 pub const HANGS_S: u64 = 600;
@@ -104,7 +104,7 @@ pub struct Read {
 }
 
 impl Read {
-    /// Builds the snapshot. HTLCs that are still pending keep the time they were first seen.
+    /// Builds the node's snapshot. Pending HTLCs listed in `known` keep their first-seen time.
     #[must_use]
     pub fn new(node: (Info, Vec<Channel>, &Graph), known: (Beliefs, &[Seen]), now_s: u64) -> Self {
         let map = Map::new(node.0.key, &node.2.edges);

@@ -14,9 +14,9 @@ pub struct Bound {
     pub low_sat: u64,
     /// The upper bound on the liquidity.
     pub high_sat: u64,
-    /// When the lower bound was found, Unix seconds.
+    /// When the lower liquidity bound was observed, in Unix seconds.
     pub low_at_s: u64,
-    /// When the upper bound was found, Unix seconds.
+    /// When the upper liquidity bound was observed, in Unix seconds.
     pub high_at_s: u64,
     /// The net amount that known payments have sent from the end with the smaller key; negative if
     /// it received more. The prior balance distribution is shifted by this amount.
@@ -39,7 +39,7 @@ impl Bound {
         }
     }
 
-    /// The bounds at `now_s`, after linear decay over [`FADE_S`].
+    /// The liquidity bounds at `now_s`. They widen linearly to the full range over [`FADE_S`].
     pub(super) fn now(self, now_s: u64) -> Self {
         let left = |value: u64, at_s: u64| {
             let fresh = FADE_S.saturating_sub(now_s.saturating_sub(at_s));
@@ -103,7 +103,7 @@ impl Bound {
 pub(super) struct Faded {
     pub(super) widened: Bound,
     pub(super) holding: Bound,
-    /// The probability that the upper bound has widened.
+    /// The probability that the recorded upper liquidity bound is outdated, so `widened` applies.
     pub(super) doubt: f64,
 }
 
@@ -121,7 +121,7 @@ impl Faded {
     }
 }
 
-/// A channel's liquidity bounds and their origin.
+/// A channel's liquidity bounds, and whether our HTLCs or members' reports established them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Entry {
     #[serde(flatten)]
@@ -129,7 +129,7 @@ pub(super) struct Entry {
     /// The members that reported the lower and the upper bound; `None` for our own results.
     #[serde(default)]
     pub(super) by: [Option<Witness>; 2],
-    /// The time of our last own HTLC result, Unix seconds.
+    /// The time of our last HTLC result on the channel, in Unix seconds.
     #[serde(default)]
     pub(super) own_at_s: u64,
     /// The net amount that our own payments have moved over the channel. It does not decay.
@@ -179,7 +179,7 @@ impl Entry {
         Self { bound: self.bound.back(), by: [high, low], own_moved_sat, own, ..self }
     }
 
-    /// Raises the lower bound to `sat`; `now` holds the bounds after decay.
+    /// Raises the lower liquidity bound to `sat`; `now` holds the bounds after decay.
     pub(super) fn at_least(&mut self, now: Bound, sat: u64, by: Option<Witness>, at_s: u64) {
         let (bound, [low_by, high_by]) = (&mut self.bound, &mut self.by);
         let sat = sat.min(bound.usable_sat);
@@ -204,13 +204,14 @@ impl Entry {
         bound.low_sat = bound.low_sat.min(bound.high_sat);
     }
 
-    /// Moves `sat` to the other end. `surely` is false if a parallel channel may have been used.
+    /// Lowers a direction's liquidity bounds after a payment of `sat` over it. If a parallel
+    /// channel may have carried the payment (`surely` is false), only the lower bound falls.
     pub(super) fn shift(&mut self, sat: u64, surely: bool, by: Option<Witness>, at_s: u64) {
         let (bound, [_, high_by]) = (&mut self.bound, &mut self.by);
         bound.low_sat = bound.low_sat.saturating_sub(sat);
         if surely {
-            // The sender now lacks at least the amount sent. That is an upper bound on its
-            // liquidity, so give the bound a timestamp if it has none.
+            // The payment caps the sender's liquidity at the usable capacity less `sat`. Without a
+            // timestamp, this upper bound would count as expired.
             if bound.high_at_s == 0 {
                 (bound.high_at_s, *high_by) = (at_s, by);
             }

@@ -24,8 +24,8 @@ const UNIT: f64 = 1e6;
 /// The probability that a new liquidity range from the node's payment history is correct. It decays
 /// over [`FADE_S`].
 const IMPORTED_WEIGHT: f64 = 0.9;
-/// The node's payment history includes our rebalances. A result in it at most this long after one
-/// of our attempts is treated as a duplicate.
+/// A result in the node's payment history at most this long after one of our rebalance attempts on
+/// the same channel is ignored as a duplicate of that attempt.
 const SAME_ATTEMPT_S: u64 = 10;
 
 /// A direction's liquidity range, as measured at `at_s`.
@@ -42,7 +42,7 @@ impl Range {
         now.share(self.low_sat as f64)..=now.share(self.high_sat as f64)
     }
 
-    /// The factor that discounts this measurement for its age, from 1 (new) to 0.
+    /// The weight of this liquidity range: 1 when just measured, halving every [`HALF_LIFE_S`].
     pub(super) fn freshness(&self, now_s: u64) -> f64 {
         0.5_f64.powf(now_s.saturating_sub(self.at_s) as f64 / HALF_LIFE_S as f64)
     }

@@ -72,8 +72,8 @@ impl Beliefs {
             let directions = directions(map, &results);
             for result in results.into_iter().rev() {
                 let Some(ways) = directions.get(&result.of) else { continue };
-                // Parallel channels share a failure; a success is skipped, as its channel is
-                // unknown.
+                // A result for a node pair does not say which parallel channel was used, so apply a
+                // failure to all of them and a success to none.
                 for way in ways.iter().filter(|_| !result.passed || ways.len() == 1) {
                     imported.add(*way, result, result.at_s.min(now_s));
                 }

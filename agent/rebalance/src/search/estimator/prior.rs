@@ -13,7 +13,7 @@ use std::sync::{Arc, LazyLock};
 static SHIPPED_MODEL: LazyLock<Option<Arc<BalanceModel>>> =
     LazyLock::new(|| BalanceModel::shipped().ok().map(Arc::new));
 
-/// The prior that estimates a balance between its bounds.
+/// The assumed distribution of a channel's balance between its known liquidity bounds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Prior {
@@ -86,7 +86,7 @@ impl ModelGraph {
     }
 }
 
-/// The fee rate of the first end, compared with that of the second.
+/// Compares a channel's two fee rates: that of the end with the smaller key to the other's.
 pub(super) fn compare_fee_rates(channel: &Channel) -> Ordering {
     match channel.fees {
         [Some(first), Some(second)] => first.ppm.cmp(&second.ppm),
@@ -94,12 +94,12 @@ pub(super) fn compare_fee_rates(channel: &Channel) -> Ordering {
     }
 }
 
-/// The priors of each channel of a [`ModelGraph`].
+/// The prior balance distribution of each channel of a [`ModelGraph`].
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Estimates {
     pub(super) prior: Prior,
     positions: Arc<HashMap<u64, usize>>,
-    /// The fee rate of each channel's first end, compared with that of the second.
+    /// By channel: how the fee rate of the end with the smaller key compares to the other's.
     fee_rates: Vec<Ordering>,
     /// The GNN's output; empty for the other priors.
     distributions: Vec<Distribution>,

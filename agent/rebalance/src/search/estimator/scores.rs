@@ -11,9 +11,10 @@ use serde::{Deserialize, Serialize};
 const UNIT: u64 = 1_000;
 /// The approximate number of recent HTLC results that the log losses cover.
 const MEMORY: u64 = 300;
-/// The lead in log loss at which a simpler prior replaces the GNN: a likelihood ratio of 20.
+/// A simpler liquidity prior replaces the GNN if its total log loss is lower by more than this: 3
+/// nats, or a likelihood ratio of 20.
 const MARGIN: u64 = 3 * UNIT;
-/// The floor on a result's likelihood, so that one outlier cannot decide the choice of prior.
+/// The floor on an HTLC result's likelihood, so that one outlier cannot decide which prior is used.
 const MIN_LIKELIHOOD: f64 = 0.01;
 /// The half-life of a member's counts of confirmed and contradicted liquidity reports.
 const HALF_LIFE_S: f64 = 86_400.0;
@@ -71,13 +72,13 @@ impl Losses {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Calibration {
-    /// The number of scored hop results: those with an amount between the channel's bounds.
+    /// The number of scored HTLC results. Those that known liquidity bounds implied are not scored.
     pub results: u64,
     /// The GNN's mean log loss on recent results; lower is better.
     pub model_loss: f64,
     /// The mean log loss of the fixed prior.
     pub bounds_loss: f64,
-    /// Whether the GNN scores routes.
+    /// Whether routing uses the GNN's liquidity estimates.
     pub model_in_use: bool,
     /// The mean log loss of the rule that the end with the higher fee rate is depleted.
     #[serde(default)]
@@ -116,7 +117,7 @@ impl Record {
 }
 
 impl Beliefs {
-    /// The scores of the priors, and which one is in use.
+    /// How well each liquidity prior predicts our HTLC results, and which one routing uses.
     #[must_use]
     pub fn calibration(&self) -> Calibration {
         let losses = &self.losses;
@@ -268,7 +269,8 @@ mod tests {
     #[test]
     fn own_results_choose_among_the_model_the_rule_and_the_fixed_prior() {
         let chance = |beliefs: &Beliefs| beliefs.chance(way(899), 490_000, NOW_S);
-        // In our own channels the cheaper side is empty, and the model expects that everywhere.
+        // In our channels the end with the lower fee rate is empty, so the GNN expects the same of
+        // remote channels.
         let mut beliefs = estimated(5_000);
         assert!(beliefs.calibration().model_in_use && chance(&beliefs) < 0.3);
         (0..20).for_each(|id| beliefs.passed(way(id), 490_000, NOW_S));

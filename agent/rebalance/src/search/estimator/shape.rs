@@ -26,9 +26,9 @@ fn logistic(logit: f64) -> f64 {
 /// Platt scaling of the GNN's success probabilities, fitted online to our own results.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Correction {
-    /// The multiplier of the log odds, stored as a fixed-point offset from 1.
+    /// The multiplier of the GNN's log odds of success, as a fixed-point offset from 1.
     slope: i32,
-    /// The offset that is added to the log odds.
+    /// The fixed-point offset added to the GNN's log odds of success.
     shift: i32,
 }
 
@@ -70,7 +70,8 @@ enum Base {
     Learned(Distribution, Correction),
 }
 
-/// With probability `weight`, the balance lies between two quantiles of the prior.
+/// Evidence that, with probability `weight`, a direction's liquidity lies between the quantiles
+/// `from` and `to` of its prior distribution.
 #[derive(Clone, Copy, Debug)]
 struct Emphasis {
     from: f64,

@@ -4,7 +4,7 @@ use super::{Beliefs, Bound, Entry, FADE_S, RESERVE, Way};
 use crate::search::graph::Key;
 use serde::{Deserialize, Serialize};
 
-/// The member that reported a bound: the first 64 bits of its key's x coordinate.
+/// Identifies a member that reports liquidity, by the first 64 bits of its key's x coordinate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Witness(u64);
 
@@ -28,7 +28,7 @@ pub struct OwnFinding {
     pub high_sat: Option<u64>,
     /// The net amount that our payments have moved over the channel since tracking began.
     pub moved_sat: i64,
-    /// The time of the last result, Unix seconds.
+    /// The time of our last HTLC result on the channel, in Unix seconds.
     pub at_s: u64,
 }
 
@@ -38,8 +38,8 @@ impl Beliefs {
         self.credibility(member, now_s) >= self.trust(other, now_s)
     }
 
-    /// Applies a member's liquidity report, unless it contradicts our own HTLC results. The check
-    /// is skipped for our own channels, whose balances come from our own summary.
+    /// Applies a member's liquidity report, unless it contradicts our HTLC results. A report on one
+    /// of our own channels always applies, because our own summary supplies those balances.
     fn apply_report(&mut self, way: Way, at_s: u64, change: impl FnOnce(&mut Entry, Bound)) {
         let mut entry = self.recorded(way);
         let own = entry.own_bound();
@@ -99,21 +99,21 @@ impl Beliefs {
     /// channel may have carried the payment.
     pub fn hear_move(&mut self, way: Way, sat: u64, surely: bool, member: Witness, at_s: u64) {
         let found = self.recorded(way);
-        // A balance that was published later already includes the payment.
+        // Skip a payment older than the channel's last published balance, which includes it.
         if at_s >= found.stated_at_s && self.credibility(member, at_s) > 0.0 {
             let sat = sat.min(found.bound.usable_sat);
             self.apply_report(way, at_s, |entry, _| entry.shift(sat, surely, Some(member), at_s));
         }
     }
 
-    /// The unexpired observations of our own HTLCs, one per channel.
+    /// The liquidity that our own HTLCs measured within the last [`FADE_S`], for each channel.
     pub fn own_findings(&self, now_s: u64) -> impl Iterator<Item = OwnFinding> + '_ {
         let ids = self.entries.iter().filter(|(_, entry)| entry.own_at_s > 0).map(|(id, _)| *id);
         let all = ids.filter_map(|id| self.own_finding(id));
         all.filter(move |found| now_s < found.at_s.saturating_add(FADE_S))
     }
 
-    /// Our own HTLCs' observations of one channel.
+    /// The liquidity of the channel `id`, if our own HTLCs have measured it.
     #[must_use]
     pub fn own_finding(&self, id: u64) -> Option<OwnFinding> {
         let entry = self.entries.get(&id).filter(|entry| entry.own_at_s > 0)?;
@@ -163,7 +163,8 @@ mod tests {
         beliefs.hear_balance(WAY, (950_000, 1_000_000), liar, 100_000);
         beliefs.hear_move(WAY, 900_000, true, liar, 100_000);
         assert_eq!(range(&beliefs, WAY, 100_000), (300_000, 700_000));
-        // The liar first replaces our bound by one of its own, and then contradicts only itself.
+        // A plausible report replaces our lower bound. A second report that the channel is empty
+        // must still be rejected, as it contradicts our HTLC result.
         beliefs.hear_bounds(WAY, (400_000, u64::MAX), liar, 100_000);
         beliefs.hear_bounds(BACK, (980_000, u64::MAX), liar, 100_000);
         assert_eq!(range(&beliefs, WAY, 100_000), (400_000, 700_000));

@@ -1,4 +1,4 @@
-//! A record of one channel's estimate, which a test network can compare with the true balance.
+//! A snapshot of a channel's estimated balance, for comparison with the true one in a test network.
 
 use super::bound::Faded;
 use super::shape::Shape;
@@ -19,11 +19,12 @@ pub struct BalanceEstimate {
     pub gnn: Option<Prediction>,
     /// The prediction of the rule that the side with the higher fee rate is depleted.
     pub rule: Prediction,
-    /// The fixed prior's prediction.
+    /// The balance predicted by the fixed prior, which is the same for all channels.
     pub fixed: Prediction,
 }
 
-/// One prior's CDF of the balance at each of [`TESTED_SHARES`], given the known bounds.
+/// The probability that a channel's balance is below each fraction of its capacity in
+/// [`TESTED_SHARES`], under one prior and the known liquidity bounds.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Prediction([f64; TESTED_SHARES.len()]);
 
@@ -36,7 +37,7 @@ impl Prediction {
 }
 
 impl Beliefs {
-    /// The current estimate of a channel; `None` if no route can pass it.
+    /// The estimated balance of the channel `id`; `None` if it is not in `graph`.
     #[doc(hidden)]
     #[must_use]
     pub fn snapshot(&self, graph: &ModelGraph, id: u64, now_s: u64) -> Option<BalanceEstimate> {

@@ -28,11 +28,11 @@ pub(crate) enum StopReason {
     Interrupted,
     /// A dry run lists only this many payments.
     Listed(usize),
-    /// A run sends only this many HTLCs.
+    /// The run reached this limit on payment attempts.
     Attempts(usize),
 }
 
-/// The outcome of a run.
+/// The limits and final state of a run, from which its shortfalls are explained.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RunOutcome {
     pub(crate) requested_sat: u64,
@@ -44,7 +44,7 @@ pub(crate) struct RunOutcome {
     /// The channel directions that the operator excluded from routes.
     pub(crate) avoided: BTreeSet<u32>,
     pub(crate) fees: FeeLimits,
-    /// The floor when the minimum payment is lowered to fit one of our channels' maximum HTLC.
+    /// The minimum payment may drop to this amount to fit the maximum HTLC of one of our channels.
     pub(crate) lowest_sat: Option<u64>,
 }
 

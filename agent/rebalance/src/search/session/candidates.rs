@@ -62,15 +62,16 @@ impl Session<'_> {
         let routes =
             routes.into_values().filter(|route| !self.rejected_routes.contains(&route.ways));
         let mut routes: Vec<Route> = routes.collect();
-        // Ranks are per target channel, so a truncated list still has routes to each of them.
+        // Put each target channel's best routes first, so that truncation keeps some for each.
         routes.sort_by_key(|route| (route.rank, route.milli_ppm));
         routes
     }
 
-    /// Lifts the current target channels' own minimum payments, or else moves on to the next batch
-    /// of channels. Returns false if no target channel remains.
+    /// Widens a search that found no payment: first allows amounts that also fit a channel parallel
+    /// to a target channel, then moves to the next batch of targets. Returns false if none remains.
     pub(super) fn widen(&mut self) -> bool {
-        // Small payments are a last resort: they fail if the peer uses a parallel channel.
+        // Allow small payments only as a last resort: the peer may forward them over a channel
+        // parallel to the target channel, and we then fail them back.
         let open = self.now.wish.to.iter_mut().filter(|end| end.most_sat > 0);
         let open = open.filter(|end| self.active_targets.contains(&end.arc));
         if open.map(|end| std::mem::take(&mut end.least_sat)).max().unwrap_or(0) > 0 {

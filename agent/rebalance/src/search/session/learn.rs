@@ -11,7 +11,8 @@ const MAX_POLICY_UPDATES: u8 = 2;
 /// A target channel is excluded after this many payments arrive over a parallel channel instead.
 /// lnd picks among parallel channels at random, so a retry may succeed.
 const MAX_WRONG_ARRIVALS: u8 = 4;
-/// Retries on one of our channels right after a payment that filled its in-flight limit.
+/// The number of liquidity failures retried on one of our channels after a payment filled its
+/// in-flight limit, because the settled HTLC may still count against that limit.
 const SETTLING_RETRIES: u8 = 3;
 
 impl Session<'_> {
@@ -88,10 +89,10 @@ impl Session<'_> {
         let end = wish.from.iter_mut().chain(&mut wish.to).find(|end| Some(end.arc) == way);
         match (way, why) {
             (Some(way), FailureReason::Balance) => {
-                // One of our own channels carries less than our node reported.
+                // A failure on a source or target channel: its reported liquidity may be too high.
                 if let Some(end) = end {
-                    // Retry first if the last payment may still be on the commitment, where it
-                    // counts against the limit on the amount in flight.
+                    // The previous payment's HTLC may still count against the channel's in-flight
+                    // limit, so pause and retry before lowering the amount.
                     if let Some(left) = self.settling.get_mut(&way).filter(|left| **left > 0) {
                         *left -= 1;
                         self.pause = true;

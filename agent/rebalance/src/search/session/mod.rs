@@ -99,7 +99,7 @@ pub struct Start {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rules {
     pub(crate) fees: FeeLimits,
-    /// The floor when the minimum payment is lowered to fit one of our channels' maximum HTLC.
+    /// The minimum payment may drop to this amount to fit the maximum HTLC of one of our channels.
     pub(crate) lowest_sat: Option<u64>,
     pub(crate) stop: Option<Stop>,
     pub(crate) keep_failed: bool,
@@ -144,7 +144,8 @@ pub struct Session<'a> {
     stuck_on: BTreeSet<u32>,
     /// Target channels that are rebalanced last, because a payment to them got stuck.
     deferred: BTreeSet<u32>,
-    /// By channel of ours: retries left while its last payment may still be settling.
+    /// By source or target channel: the retries left for liquidity failures that the previous
+    /// payment may cause while its HTLC is still being removed from the commitments.
     settling: BTreeMap<u32, u8>,
     /// Whether the next payment must wait for a settled HTLC to leave the channel's commitments.
     pause: bool,
@@ -289,7 +290,7 @@ impl<'a> Session<'a> {
                 continue;
             };
             let Some(mut ready) = self.price(&choice) else {
-                // Base fees and HTLC limits can rule out a route only once the amount is known.
+                // At the chosen amount the route violates a fee, HTLC or CLTV limit, so drop it.
                 self.rejected_routes.insert(choice.ways.clone());
                 self.routes.retain(|route| route.ways != choice.ways);
                 self.unaided_routes.retain(|route| route.ways != choice.ways);

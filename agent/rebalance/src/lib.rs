@@ -7,9 +7,9 @@
 //! | `engine` | sends one payment atomically, and recovers it after a crash |
 //! | `search` | chooses the routes and amounts, and learns from each result |
 //! | `command` | `debal rebalance` and `debal ring` |
-//! | `compat` | adapts the released [`node::Node`] to the engine |
+//! | `compat` | adapts the public [`node::Node`] trait to the engine |
 //!
-//! The modules below are the released paths into those directories.
+//! The public modules are re-exported from those directories, to keep their paths stable.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 

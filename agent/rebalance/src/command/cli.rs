@@ -130,7 +130,7 @@ pub fn command() -> clap::Command {
     CommandLine::command()
 }
 
-/// An amount above zero.
+/// Parses an amount into sat, and rejects zero.
 pub(crate) fn sat(text: &str) -> Result<u64, String> {
     match amount::sat(text) {
         Ok(0) => Err("the amount must be at least 1 sat".to_owned()),
@@ -291,7 +291,8 @@ fn ask(args: &Args) -> Result<Ask, Failure> {
     };
     let side = |named: &[String], never: &[String]| {
         let never = never.iter().map(|word| format!("!{word}"));
-        // A leading `!` marks an exclusion, so escape such an alias with a space, which is ignored.
+        // A leading `!` excludes a channel from the rebalance. Escape a peer alias that starts with
+        // `!` by prefixing a space, which name matching ignores.
         let named = named.iter().map(|word| match word.starts_with('!') {
             true => format!(" {word}"),
             false => word.clone(),

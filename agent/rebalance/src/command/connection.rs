@@ -15,10 +15,10 @@ use std::io::Write;
 
 pub use debal_access::Access;
 
-/// Makes a client; nothing is dialled yet.
+/// Creates the lnd or Core Lightning client that `access` describes, without connecting yet.
 ///
 /// # Errors
-/// Two nodes, or an address, a certificate or a macaroon that cannot be used.
+/// Options for both are given, or the address, certificate or macaroon cannot be used.
 pub fn node(access: &Access) -> Result<Box<dyn Payer>, Failure> {
     if let Some(socket) = access.cln_socket() {
         if access.names_lnd() {
@@ -42,7 +42,8 @@ pub(crate) struct Connection {
     pub(crate) access: Access,
 }
 
-/// Connects to the selected node, and names it on `err` if the operator may have meant another.
+/// Connects to the selected node. Prints its identity to `err` if the operator may have meant
+/// another node.
 pub(crate) async fn connect(
     selection: &Selection,
     purpose: Purpose,
@@ -67,7 +68,7 @@ pub(crate) async fn connect(
 }
 
 async fn notice(node: &dyn Payer, selection: &Selection, candidate: Option<&Candidate>) -> String {
-    // If the node is down, the command's own first call reports that.
+    // The node's name is optional here. If the node is down, the command reports that later.
     let info = node.info().await;
     let name =
         info.map(|info| format!(", {} ({}),", debal_text::visible(&info.name), hex(&info.key)));
@@ -83,7 +84,7 @@ async fn notice(node: &dyn Payer, selection: &Selection, candidate: Option<&Cand
     text
 }
 
-/// A warning if lnd's hold invoices are unreachable, in which case probes work but payments fail.
+/// Returns a warning if lnd's hold invoice API is unavailable: probes then work, but payments fail.
 pub(crate) async fn hold_invoice_warning(access: &Access) -> Option<String> {
     if access.cln_socket().is_some() {
         return None;

@@ -23,11 +23,12 @@ pub struct Suggestion {
     pub sat: u64,
     /// The routing fee.
     pub fee_msat: u64,
-    /// The expected change in both channels' earnings over the forecast horizon.
+    /// The expected change in the source and target channels' fee earnings over the `days` given to
+    /// [`suggest`].
     pub gain_msat: i64,
     /// Whether the gain exceeds the fee.
     pub pays: bool,
-    /// The error, if the gain could not be estimated.
+    /// The error, if the payment's effect on fee earnings could not be estimated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unjudged: Option<String>,
 }
@@ -81,7 +82,7 @@ pub fn suggest(plan: &Report, rules: &Rules, state: &NodeState, days: u32) -> Ve
     suggestions
 }
 
-/// Moves `sat` from a channel's remote to its local balance in the snapshot.
+/// Moves `sat` from the remote to the local balance of channel `id` in `state`.
 fn shift(state: &mut NodeState, id: u64, sat: i64) {
     let mut channels = state.channels.iter_mut();
     if let Some(Channel { funds, .. }) = channels.find(|channel| channel.chan_id == id) {

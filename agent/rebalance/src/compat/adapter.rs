@@ -160,7 +160,7 @@ impl Payer for OutsideNode<'_> {
     }
 }
 
-/// Implements [`Node::hold`] and its `expect` variants on a [`Payer`]. Returns the payment secret.
+/// Makes `payer` hold the HTLC that `due` describes, and returns the payment secret.
 ///
 /// # Errors
 /// See [`Payer::hold`].
@@ -181,7 +181,7 @@ pub async fn hold(
     Ok(*payer.hold(&request).await?.expose())
 }
 
-/// Implements the released `Node` for a type, given an expression that yields its `Payer`.
+/// Implements the public `Node` trait for a type, given an expression that yields its `Payer`.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! impl_released_node {

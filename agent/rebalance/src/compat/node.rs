@@ -86,7 +86,7 @@ pub trait Node: Send + Sync {
     async fn delete_failed(&self, _hash: [u8; 32]) -> Result<()> {
         Ok(())
     }
-    /// The node behind this adapter, so that the engine can call it directly.
+    /// The [`Payer`] that this node wraps, if any, so that the payment engine can call it directly.
     #[doc(hidden)]
     fn as_payer(&self) -> Option<&dyn Payer> {
         None

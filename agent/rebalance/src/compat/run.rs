@@ -113,8 +113,8 @@ pub async fn quote(
         execute_ask(run_node(node), (ask, &terms, options), now_s, &mut |_, _, _| {}, &mut |_| {})
             .await?;
     let mut held_sat: BTreeMap<u32, u64> = BTreeMap::new();
-    // Also estimate without other members' liquidity reports, and use the higher probability.
-    // Otherwise a member could raise our bid by reporting that our routes fail.
+    // Estimate each hop's success probability with and without other members' liquidity reports,
+    // and use the higher. Otherwise a member could raise our bid by reporting that our routes fail.
     let unaided = read.beliefs.without_reports();
     let chance = |way, sat| {
         let alone = unaided.as_ref().map_or(0.0, |beliefs| beliefs.chance(way, sat, now_s));
@@ -135,7 +135,7 @@ pub async fn quote(
 }
 
 impl<'a> Session<'a> {
-    /// Creates a session, which calls `tell` at the end of each payment.
+    /// Creates a rebalancing session on `node`, which calls `tell` after each payment attempt.
     #[must_use]
     pub fn new(
         node: &'a dyn Node,
@@ -148,7 +148,8 @@ impl<'a> Session<'a> {
 }
 
 impl Quoter {
-    /// A dry run without a fee budget. Only the channels are read from `node`, for their limits.
+    /// Plans a rebalance without paying, and without a fee budget. Only our channels' current state
+    /// is read from `node`, not the graph.
     ///
     /// # Errors
     /// [`RunError`].

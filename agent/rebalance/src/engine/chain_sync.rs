@@ -5,7 +5,7 @@
 use super::payer::{PayerError, Result};
 use std::time::Duration;
 
-/// The interval between polls. lnd briefly reports that it is not synced after every block.
+/// The interval between polls of the node's chain sync. lnd is briefly unsynced after every block.
 const PAUSE: Duration = Duration::from_millis(if cfg!(test) { 5 } else { 250 });
 const POLLS: u32 = 20;
 

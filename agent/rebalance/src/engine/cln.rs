@@ -29,8 +29,8 @@ use std::time::Duration;
 
 /// The timeout of one query for a payment's result, in seconds.
 const WAIT_S: u32 = 60;
-/// The consecutive queries that may fail to find a sent payment before its outcome is reported
-/// unknown.
+/// A sent payment's outcome is reported as unknown after this many consecutive status queries fail
+/// to find the payment.
 const STATUS_POLLS: u32 = 20;
 /// The intervals between polls for a held HTLC; the last one repeats. They start short because an
 /// HTLC usually arrives quickly.
@@ -41,13 +41,14 @@ const HOLD_POLL_INTERVALS_MS: [u64; 5] = [50, 50, 100, 200, 400];
 pub struct ClnPayer {
     around: Around,
     holds: Payments,
-    /// The payment secret of each hold, by payment hash. The hold plugins accept no other secret.
+    /// The payment secret that the hold plugins require of each returning HTLC, by payment hash.
     secrets: Mutex<BTreeMap<[u8; 32], [u8; 32]>>,
     /// The labels of the payments that are prepared but not yet sent, by payment hash.
     labels: Mutex<BTreeMap<[u8; 32], String>>,
-    /// By channel: the id by which its peer forwards to us.
+    /// For each of our channels, the short channel id or alias to use for it as a route's last hop.
     last_hops: Mutex<BTreeMap<u64, u64>>,
-    /// Blocks added to every expiry, so that the last one is at least the node's `cltv-delta` away.
+    /// Blocks added to each hop's CLTV expiry, so that the final CLTV delta is at least
+    /// lightningd's `cltv-delta` setting.
     extra_blocks: AtomicU32,
 }
 
@@ -152,7 +153,7 @@ impl ClnPayer {
         }
     }
 
-    /// Lists our channels, and caches the ids by which their peers forward to us.
+    /// Lists our channels, and caches the id to use for each as a route's last hop.
     async fn own_channels(&self) -> Result<Vec<(debal_cln::Channel, OpenChannel, LastHop)>> {
         let channels = self.around.channels_with_last_hops().await?;
         let ids = channels.iter().map(|(channel, _, last)| (channel.channel_id, last.channel_id));
@@ -179,7 +180,8 @@ impl ClnPayer {
                 max_msat: advertised.max_msat.min(last.max_in_flight_msat),
                 ..advertised
             });
-            // Our own `htlc_maximum_msat` limits forwards only.
+            // Our `htlc_maximum_msat` limits only forwards, so cap our own payments by the
+            // channel's in-flight limit instead.
             let max_msat = channel.max_in_flight_msat;
             let ours = Policy { max_msat, ..policy(&channel.our_policy, true) };
             let edge = Edge {
@@ -193,7 +195,7 @@ impl ClnPayer {
         Ok(edges.into_values().collect())
     }
 
-    /// Queries both hold plugins for the state of a payment hash.
+    /// Queries each of our two Core Lightning hold plugins for the state of the HTLC with `hash`.
     async fn held(&self, hash: [u8; 32]) -> Result<[HeldState; 2]> {
         let name = hex(&hash);
         let [first, second] = Holder::BOTH.map(|holder| self.holds.held(holder, &name));
@@ -425,7 +427,8 @@ impl Payer for ClnPayer {
         if states.iter().any(open) {
             return Ok(PaymentStatus::Open);
         }
-        // No HTLC can be accepted any more, but the outgoing one may still be pending.
+        // The hold plugins no longer accept the returning HTLC, but the outgoing HTLC may still be
+        // pending.
         Ok(match self.around.course(&hex(&hash), 0).await? {
             Course::InFlight => PaymentStatus::Open,
             Course::Paid => PaymentStatus::Paid,

@@ -65,7 +65,7 @@ pub struct Entry {
     pub fee_msat: u64,
 }
 
-/// An entry as it is stored.
+/// A journal entry as stored on disk, with the payment's accounting record while it is pending.
 #[derive(Debug, Serialize, Deserialize)]
 struct Line {
     #[serde(flatten)]
@@ -80,7 +80,7 @@ struct Line {
 pub struct Seen {
     /// The short channel id.
     pub channel: u64,
-    /// The amount, in sat.
+    /// The pending HTLC's amount, in sat.
     pub sat: u64,
     /// The CLTV expiry, as a block height.
     pub expiry: u32,
@@ -135,7 +135,7 @@ impl Journal {
         Ok(Self { place: Some((directory.to_owned(), file, lock)), entries })
     }
 
-    /// A copy for a dry run: it takes no lock and writes nothing.
+    /// Reads the journal into memory for a dry run, without locking it; empty if it is unreadable.
     pub(crate) fn snapshot(directory: &Path) -> Self {
         Self::try_snapshot(directory).unwrap_or_default()
     }
@@ -232,7 +232,7 @@ fn merge(
     seen: Option<&[Seen]>,
     now_s: u64,
 ) -> Result<(), JournalError> {
-    // A separate lock, because a run holds the journal's lock for minutes.
+    // `learned.json` has its own lock, because a rebalance holds the journal's lock for minutes.
     let path = directory.join("learned.lock");
     let lock = OpenOptions::new().write(true).create(true).truncate(false).open(&path);
     let lock = lock.map_err(io_error(&path))?;

@@ -27,14 +27,15 @@ use std::time::Duration;
 pub const INVOICE_MEMO: &str = "debal rebalance";
 /// The expiry of an unpaid hold invoice, in seconds.
 const INVOICE_EXPIRY_S: u32 = 3_600;
-/// The attempts, one second apart, to track a sent payment before its outcome is reported unknown.
+/// The number of attempts, one second apart, to track a sent payment before its outcome is reported
+/// as unknown.
 const STATUS_POLLS: u32 = 20;
 
 /// Sends circular payments through an lnd node.
 #[derive(Debug)]
 pub struct LndPayer {
     lnd: Payments,
-    /// Our channels under each id that our node has for them.
+    /// The ids of each of our channels, keyed by its short channel id and by each local alias.
     ids: Mutex<BTreeMap<u64, ChannelIds>>,
     /// Cleared once the node or the macaroon refuses to delete payments or invoices.
     may_delete: [AtomicBool; 2],
@@ -48,11 +49,12 @@ pub struct LndPayer {
 /// The ids of one of our channels, which differ for private and zero-conf channels.
 #[derive(Clone, Copy, Debug)]
 struct ChannelIds {
-    /// Shown to the operator and used in the search: the confirmed id, once there is one.
+    /// The channel's id in output and route search: its confirmed short channel id, once it has
+    /// one.
     public: u64,
-    /// The id by which our node sends.
+    /// The channel's id when it is a route's first hop.
     first_hop: u64,
-    /// The id by which the peer forwards to us.
+    /// The channel's id when it is a route's last hop, which may be the peer's alias for it.
     last_hop: u64,
 }
 
@@ -79,7 +81,7 @@ impl LndPayer {
         self.ids.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lists our channels and remembers their ids.
+    /// Lists our channels, and caches their short channel ids and aliases in `self.ids`.
     async fn own_channels(&self) -> Result<Vec<(OpenChannel, Aliases)>> {
         let channels = self.lnd.list_channels_with_aliases().await?;
         let each = channels.iter().flat_map(|(open, aliases)| {
@@ -153,7 +155,8 @@ async fn unless_refused<T: Default>(
     }
 }
 
-/// Sets the public id, capacity and in-flight limits of one of our edges from the channel list.
+/// Completes the graph edge of our channel `open`: sets its public id and capacity, and caps each
+/// direction's maximum HTLC by the in-flight limit.
 fn complete(edge: &mut Edge, open: &OpenChannel) {
     edge.id = open.public_id();
     edge.capacity_sat = open.channel.balance.capacity_sat;
@@ -366,7 +369,8 @@ impl Payer for LndPayer {
                 InvoiceState::Accepted => {}
                 InvoiceState::Settled | InvoiceState::Cancelled => break,
             }
-            // We sent one HTLC. Report any other number as channel 0, which fails verification.
+            // We sent one HTLC. If the invoice holds more or none, report an HTLC of zero on
+            // channel 0, so that the caller rejects it.
             let one = match invoice.htlcs.as_slice() {
                 [one] => *one,
                 _ => HeldHtlc { channel: 0, amount_msat: 0, expiry: 0 },

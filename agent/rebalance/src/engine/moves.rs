@@ -73,8 +73,8 @@ pub fn write(place: &Path, one: &Move) -> std::io::Result<()> {
     file.write_all(format!("{}\n", serde_json::to_string(one)?).as_bytes())
 }
 
-/// Reads the records of `nodes`, given as directory names, or of all nodes if it is empty. Returns
-/// them oldest first, and skips unreadable files and lines.
+/// Reads the logged payments of `nodes`, given as directory names, or of all nodes if `nodes` is
+/// empty. Returns them oldest first, and skips unreadable files and lines.
 #[must_use]
 pub fn read(state: &Path, nodes: &[String]) -> Vec<Move> {
     let listed = std::fs::read_dir(state.join("rebalance")).into_iter().flatten().flatten();

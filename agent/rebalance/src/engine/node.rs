@@ -72,7 +72,7 @@ pub struct ChannelAliases {
     pub ids: Vec<u64>,
     /// The funding output, `txid:index`.
     pub point: Option<String>,
-    /// An id that survives a splice, on a node that splices.
+    /// A channel id that does not change in a splice; `None` on lnd.
     pub permanent_id: Option<String>,
 }
 
@@ -110,7 +110,7 @@ pub enum ResultOf {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HopResult {
-    /// The hop.
+    /// The node pair or channel direction that the HTLC tried to cross.
     pub of: ResultOf,
     /// The amount of the HTLC.
     pub amount_msat: u64,

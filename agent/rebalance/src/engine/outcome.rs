@@ -19,12 +19,13 @@ pub enum Resolution {
     },
     /// The HTLC that returned did not match the payment, and was failed back.
     Mismatch(Refusal),
-    /// The HTLC was failed back, because other payments had filled its channel meanwhile.
+    /// The returning HTLC was failed back: with other payments, it would have raised the target
+    /// channel's local balance above [`super::pay::PayOptions::ceiling_sat`].
     Superseded,
     /// The result is not known yet, so the payment stays open in the caller's journal.
     Stuck {
-        /// Whether the HTLC had returned, and the node has not confirmed settling or cancelling
-        /// it. Otherwise the payment can only fail.
+        /// Whether the payment may have settled: its HTLC returned to us, but our node confirmed
+        /// neither settling nor cancelling it. If false, the payment can only fail.
         may_be_paid: bool,
     },
     /// Our own node has refused the payment, or could not be reached before it was sent.
@@ -49,7 +50,7 @@ pub enum Outcome {
     Refused(Refusal),
     /// The payment is stuck. Its invoice is cancelled, unless the preimage was revealed.
     Hangs,
-    /// Nothing was paid, for this reason, and the route is not at fault.
+    /// Nothing was paid, for a reason unrelated to the route, such as an interruption.
     NotSent(String),
 }
 

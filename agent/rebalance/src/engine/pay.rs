@@ -35,15 +35,15 @@ pub struct Order {
     pub height: u32,
 }
 
-/// The optional terms of a payment.
+/// The optional settings of a circular payment.
 #[derive(Clone, Debug, Default)]
 pub struct PayOptions {
     /// A signal that ends the payment within a few seconds, and leaves no HTLC held.
     pub stop: Stop,
     /// The payment's label in the node's records.
     pub label: Option<String>,
-    /// The HTLC is failed back if it would take its channel above this local balance, together
-    /// with the other incoming HTLCs.
+    /// The target channel's maximum local balance. The returning HTLC is failed back if it would
+    /// exceed this, together with the channel's other incoming HTLCs.
     pub ceiling_sat: Option<u64>,
 }
 
@@ -145,7 +145,7 @@ pub async fn pay(node: &dyn Payer, order: &Order, options: &PayOptions) -> Resol
 /// Makes the node hold the returning HTLC, and builds the payment with the node's payment secret.
 async fn hold(node: &dyn Payer, order: &Order, label: Option<&str>) -> Result<Payment> {
     node.ready().await?;
-    // A run can outlast many blocks, so each payment counts its expiries from the current one.
+    // Blocks may have been mined since planning, so base CLTV expiries on the current height.
     let height = node.info().await?.height.max(order.height);
 
     let last_hop = order.hops.last();
@@ -161,13 +161,15 @@ async fn hold(node: &dyn Payer, order: &Order, label: Option<&str>) -> Result<Pa
     Ok(Payment { hash: request.hash.0, secret, hops: order.hops.clone(), height })
 }
 
-/// Whether other payments have filled the channel since this one was planned.
+/// Whether settling the incoming HTLCs would raise the target channel's local balance above
+/// `ceiling_sat`.
 ///
 /// If two nodes rebalance one ring at once, the node whose HTLC returns later sees the other HTLC
 /// in its channel, pending or settled. So at most one of the two is settled.
 async fn overshoots(node: &dyn Payer, arrival: &Arrival, ceiling_sat: Option<u64>) -> bool {
     let Some(ceiling_sat) = ceiling_sat else { return false };
-    // Skip the check if the node is slow or fails: overfilling only costs a budgeted fee.
+    // If the node cannot list its channels in time, assume that the local balance stays within
+    // `ceiling_sat`: exceeding it only costs a fee that was already budgeted.
     let Ok(Ok(channels)) = timeout(GRACE, node.channels()).await else { return false };
     let Some(channel) = channels.iter().find(|channel| channel.id == arrival.channel) else {
         return false;
@@ -234,7 +236,8 @@ async fn end_unsettled(
     match result {
         Ok(SendResult::Failed { at, why }) => Resolution::Failed { position: at, reason: why },
         Err(error) if !error.may_have_changed() => Resolution::NotSent(error),
-        // These results do not prove a failure, so the payment stays open for recovery to query.
+        // After an unexpected success or a lost response, the payment stays open in the journal, so
+        // that the next run queries its status.
         Ok(SendResult::Paid) | Err(_) => Resolution::Stuck { may_be_paid: false },
     }
 }

@@ -10,8 +10,8 @@ use tokio::time::{sleep, timeout};
 const STATUS_QUERIES: u32 = 20;
 const DELETE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Cancels the journal's open payments, and records those that have ended. Returns their number.
-/// The failed ones are deleted from the node unless `keep_failed` is set.
+/// Cancels the journal's open payments, journals the results of those that have ended, and returns
+/// how many have. Failed payments are deleted from the node unless `keep_failed` is set.
 pub(crate) async fn recover(
     node: &dyn Payer,
     journal: &mut Journal,

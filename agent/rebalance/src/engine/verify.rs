@@ -21,7 +21,7 @@ pub struct Expected {
     pub hash: [u8; 32],
     /// The payment secret of our hold invoice.
     pub secret: [u8; 32],
-    /// The exact amount, in msat.
+    /// The exact amount that the incoming HTLC must carry, in msat.
     pub msat: u64,
     /// The short channel ids of the permitted incoming channels.
     pub channels: Vec<u64>,

@@ -21,11 +21,12 @@ use crate::search::options::Options;
 use crate::search::targets::Read;
 use std::time::Duration;
 
-/// The maximum number of probes in the binary search for the largest amount.
+/// The maximum number of probes in the search for the largest amount that the ring can carry.
 const MAX_PROBES: u32 = 6;
-/// The maximum number of attempts for one amount, when failures return updated policies.
+/// The maximum number of attempts at a probe or payment that keeps failing with channel updates.
 const MAX_POLICY_UPDATES: usize = 20;
-/// The binary search stops at a resolution of the requested amount divided by this.
+/// Probing for the largest amount that the ring can carry stops once that is known to within the
+/// requested amount divided by this.
 const RESOLUTION_DIVISOR: u64 = 64;
 
 /// The result of a probe or a payment around the ring.
@@ -110,8 +111,8 @@ fn classify_failure(
     Some(Found::Stopped(at, text))
 }
 
-/// The route and fee for sending `sat`, if the limits allow them. Members can change their policies
-/// between two attempts, so every HTLC is checked.
+/// Returns the route and fee for sending `sat`, or fails if they exceed the fee or CLTV limit.
+/// Called before every attempt, because members can change their policies.
 fn permitted(read: &Read, circle: &Circle, sat: u64, limits: Limits) -> Result<Price, Failure> {
     if let Some((_, text)) = timelock(read, circle, limits.cltv()) {
         return Err(Failure::failed("timelock", text));

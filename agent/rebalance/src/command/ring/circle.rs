@@ -38,7 +38,7 @@ pub struct Circle {
     pub added: bool,
 }
 
-/// Resolves the members' keys, ours first. The flag is set if ours had to be added.
+/// Resolves the members' node keys, ours first. Also returns whether ours was missing from `ring`.
 fn keys(read: &Read, ring: &RingFile) -> Result<(Vec<Key>, bool), Failure> {
     let nodes: BTreeSet<Key> =
         read.map.arcs().iter().map(|arc| read.map.key(arc.from)).chain([read.info.key]).collect();
@@ -120,7 +120,7 @@ impl Circle {
     /// channel does not lead to the first member.
     pub fn new(read: &Read, ring: &RingFile, fixed: bool) -> Result<Self, Failure> {
         let (keys, added) = keys(read, ring)?;
-        // lnd lists a zero-conf channel by its alias.
+        // The ring file may give a zero-conf channel's alias, as lnd lists it; use the graph's id.
         let channel = ring.channel.map(|id| {
             let own = read.names.channels(&id.to_string(), &read.channels);
             own.ok().and_then(|ids| ids.first().copied()).unwrap_or(id)
@@ -175,7 +175,8 @@ impl Circle {
         Some((own(self.links.first())?, own(self.links.last())?))
     }
 
-    /// Returns the route as channel directions, or `None` if a channel is missing.
+    /// Returns each hop's channel direction, as an index into the graph; `None` if two adjacent
+    /// members share no channel.
     #[must_use]
     pub fn ways(&self) -> Option<Vec<u32>> {
         self.links.iter().map(|link| link.arc).collect()
@@ -186,7 +187,7 @@ impl Circle {
     #[must_use]
     pub fn price(&self, read: &Read, sat: u64) -> Option<(Vec<Hop>, u64)> {
         let (ways, msat) = (self.ways()?, sat.checked_mul(1_000)?);
-        // A member with parallel channels may forward over a more expensive one.
+        // Allow for the fees of parallel channels, as a member may forward over a costlier one.
         let hops = read.map.price(&ways, msat, FINAL_CLTV_DELTA, true)?;
         let fee = hops.first()?.amount_msat.checked_sub(msat)?;
         Some((hops, fee))
@@ -201,7 +202,7 @@ impl Circle {
         debal_text::visible(&read.names.of(key)).trim().to_owned()
     }
 
-    /// The id of a link's channel.
+    /// The short channel id of one hop of the ring; `None` if its two nodes share no channel.
     #[must_use]
     pub fn id(read: &Read, link: &Link) -> Option<ChannelId> {
         read.map.arc(link.arc?).map(|arc| ChannelId(arc.id))

@@ -77,7 +77,8 @@ impl RingState {
         self.remark = show::wrapped(&format!("{}; {why}.", price.describe(sat)));
     }
 
-    /// The message if no amount was chosen and none is worth moving.
+    /// Returns the "Nothing to move" message if the amount that balances the ring is negligible,
+    /// and the operator has not chosen another.
     fn done(&self) -> Option<String> {
         let (out, back) = self.circle.ends(&self.read)?;
         let near = self.sat <= out.capacity_sat.min(back.capacity_sat) / 100 * TOLERANCE_PERCENT;
@@ -99,7 +100,7 @@ impl RingState {
         format!("{}\n{notes}{}", show::members(&self.members), self.remark)
     }
 
-    /// The result of `check` while members have something to do.
+    /// The output of `debal ring check` if members must act first; `None` if all are ready.
     fn not_ready(&self, ring: &Ring) -> Option<Shown> {
         let count = match self.unready_members() {
             0 => return None,
@@ -127,8 +128,8 @@ impl RingState {
         Limits { max_ppm: Some(u64::MAX), max_fee: None, ..self.limits }
     }
 
-    /// After a liquidity failure, probes for a smaller amount. Returns it in sat, or 0, with the
-    /// text of the next step.
+    /// If `found` is a liquidity failure, probes for a smaller amount that the ring can carry.
+    /// Returns that amount in sat (0 if none), and instructions for the operator.
     async fn smaller(
         &mut self,
         node: &dyn Payer,
@@ -219,7 +220,7 @@ pub(super) async fn balance(
 ) -> Result<Shown, Failure> {
     let info = node.info().await.map_err(|error| around::node_failed(&error))?;
     let place = moves::place(&paying.state.unwrap_or_else(usual_state), &info.key);
-    // Balances are read under the lock, so that two runs never move the same amount twice.
+    // Lock the journal before reading balances, so that two runs cannot correct the same imbalance.
     let journal = match paying.dry_run {
         true => None,
         false => Some(around::opened(node, &place, unix_s()).await?),
@@ -288,8 +289,8 @@ fn moved_text(seen: &RingState, fee_msat: u64) -> Shown {
     Shown { code: 0, text, json: json!({"moved_sat": sat, "fee_msat": fee_msat}) }
 }
 
-/// Fee limits `(ppm, sat)` that cover the current fees in both directions, for every amount that
-/// `balance` may choose.
+/// Fee limits `(ppm, sat)` for a recurring `debal ring balance`. They cover the current fees for
+/// any amount that it may choose, in each direction that costs at most [`UNUSUAL_PPM`].
 fn recurring_limits(read: &Read, circle: &Circle) -> Option<(u64, u64)> {
     let capacities = circle.links.iter().filter_map(|link| read.map.arc(link.arc?));
     let largest = capacities.map(|arc| arc.capacity_sat / 2).min()?;
@@ -298,13 +299,13 @@ fn recurring_limits(read: &Read, circle: &Circle) -> Option<(u64, u64)> {
     let each = [circle.clone(), circle.reversed()].into_iter().filter_map(|circle| {
         let large = price(read, &circle, largest).ok().filter(|it| it.ppm <= UNUSUAL_PPM)?;
         let small = price(read, &circle, smallest).map_or(0, |price| price.ppm);
-        // One extra ppm covers the rounding of fees at amounts in between.
+        // One extra ppm covers fee rounding at amounts between `smallest` and `largest`.
         Some((large.ppm.max(small) + 1, large.fee_msat.div_ceil(1_000)))
     });
     each.reduce(|a, b| (a.0.max(b.0), a.1.max(b.1)))
 }
 
-/// `ring balance` for cron, which has its own directory and `PATH`, and reads `%` as a newline.
+/// Formats `debal ring balance` for a crontab: with absolute paths, and with `%` escaped.
 fn cron_command(read: &Read, circle: &Circle, (ring, listed): (&Ring, &RingFile)) -> String {
     let program = std::env::current_exe().ok().filter(|path| path.ends_with("debal"));
     let program = program.map_or_else(|| "debal".to_owned(), |path| path.display().to_string());

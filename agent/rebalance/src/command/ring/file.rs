@@ -16,14 +16,14 @@ const MOST: usize = 20;
 pub struct Listed {
     /// The member's node key or alias.
     pub word: String,
-    /// The line, from 1.
+    /// The member's line number in the ring file, starting at 1.
     pub line: usize,
 }
 
-/// A file with a ring.
+/// A parsed ring file: the members, and any payment settings from `igniter.conf`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RingFile {
-    /// The members in the order of the circle.
+    /// The members, in ring order.
     pub members: Vec<Listed>,
     /// The amount to move: igniter's `AMOUNT`.
     pub amount_sat: Option<u64>,
@@ -69,10 +69,10 @@ fn setting(ring: &mut RingFile, line: usize, name: &str, text: &str) -> Result<(
     Ok(())
 }
 
-/// Reads a ring.
+/// Parses a ring from `igniter.conf` or a member list.
 ///
 /// # Errors
-/// A line that cannot be a member, a member twice, too few or too many.
+/// A line is invalid, a member is listed twice, or there are too few or too many members.
 pub fn read(text: &str) -> Result<RingFile, Failure> {
     Document::read(text)?.ring()
 }
@@ -117,8 +117,8 @@ impl Document {
     }
 }
 
-/// Reads `igniter.conf`. Outside of `pub_keys=(...)` there are settings and, in older versions, a
-/// whole script.
+/// Parses `igniter.conf`: returns the members in `pub_keys=(...)`, and stores the settings in
+/// `ring`. Other shell code is ignored.
 fn igniter(ring: &mut RingFile, text: &str) -> Result<PastedList, Failure> {
     let mut members = PastedList::default();
     let mut inside = false;

@@ -10,9 +10,10 @@ use crate::search::targets::Read;
 use serde::Serialize;
 use std::path::Path;
 
-/// The default genesis time is rounded up to this, the epoch length of `debal member`.
+/// A new DEBAL network starts on a whole hour by default: the epoch length of `debal member`.
 const HOUR_MS: u64 = 3_600_000;
-/// The default time until genesis, for members to send their `debal member` output.
+/// The default delay before a new DEBAL network starts, for members to send in their `debal member`
+/// output.
 const GENESIS_DELAY_MS: u64 = 24 * HOUR_MS;
 
 /// The proposed DEBAL network of a ring's members.
@@ -20,7 +21,7 @@ const GENESIS_DELAY_MS: u64 = 24 * HOUR_MS;
 pub struct Plan {
     /// The network's name.
     pub network: String,
-    /// The genesis time, in Unix milliseconds.
+    /// The proposed network's start time, in Unix milliseconds.
     pub genesis_unix_ms: u64,
     /// The founding members.
     pub members: Vec<Founder>,
@@ -69,7 +70,8 @@ fn default_network_name(read: &Read) -> String {
     if name.is_empty() { "ring".to_owned() } else { format!("ring-{name}") }
 }
 
-/// Plans the network, with defaults for a missing name or genesis time.
+/// Proposes a DEBAL network of the ring's members, with defaults for a missing name or start time.
+/// `lines` holds the node keys of those who have supplied their `debal member` output.
 #[must_use]
 pub fn plan(
     read: &Read,
@@ -122,13 +124,15 @@ pub(super) fn group_text(plan: &Plan, own: &str, file: &Path, cron: &str) -> Str
     )
 }
 
-/// Formats the setup instructions. `words` holds the file and node arguments for their commands.
+/// Formats the instructions for forming a DEBAL network from a ring. `words` is the ring file and
+/// node options to insert in the printed `debal ring` commands.
 #[must_use]
 pub fn text(plan: &Plan, words: &str) -> String {
     text_with(plan, words, &format!("debal ring balance {words}"))
 }
 
-/// Formats the setup instructions, with `cron` as the suggested crontab command.
+/// Formats the instructions for forming a DEBAL network from a ring, like [`text`], with `cron` as
+/// the suggested crontab command.
 pub(super) fn text_with(plan: &Plan, words: &str, cron: &str) -> String {
     let Plan { network, genesis_unix_ms, members } = plan;
     let founding = format!("--network {network} --genesis-unix-ms {genesis_unix_ms} --htlc");

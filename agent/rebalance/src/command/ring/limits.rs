@@ -53,7 +53,8 @@ impl Limits {
         self.max_cltv.unwrap_or(MAX_DELTA)
     }
 
-    /// The `--max-cltv` that would admit this many blocks, if any does.
+    /// The `--max-cltv` to suggest for a total CLTV delta of `blocks`; `None` if that exceeds the
+    /// option's maximum.
     pub(super) fn cltv_for(blocks: u32) -> Option<u32> {
         (blocks <= HIGHEST_CLTV).then_some(blocks)
     }

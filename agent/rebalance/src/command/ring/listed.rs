@@ -11,7 +11,7 @@ use crate::search::targets::Read;
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// A node key, with the address that the file has beside it.
+/// A ring member's node key, and its network address if the member list gives one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ListedMember {
@@ -34,15 +34,15 @@ impl fmt::Display for ListedMember {
 pub struct MemberList {
     /// The members, in the order in which they are listed.
     pub members: Vec<ListedMember>,
-    /// The skipped lines that the operator should check.
+    /// Warnings for the operator about lines of the member list that were skipped.
     pub notes: Vec<String>,
 }
 
 impl MemberList {
-    /// Reads any text that `debal ring` reads, with any number of members.
+    /// Parses `igniter.conf` or a member list, with any number of members.
     ///
     /// # Errors
-    /// A member has no key, or a line has more than one reading.
+    /// A member has no node key, or a line is invalid or ambiguous.
     pub fn read(text: &str) -> Result<Self, Failure> {
         let list = Self::of(Document::read(text)?.list, || None)?;
         if list.members.is_empty() && text.contains(char::is_alphanumeric) {
@@ -51,7 +51,8 @@ impl MemberList {
         Ok(list)
     }
 
-    /// Converts a parsed list, and rejects aliases. `graph` is called only to suggest their keys.
+    /// Validates a parsed member list, and rejects members given by alias. `graph` is called only
+    /// to suggest their node keys in the error.
     pub(super) fn of(
         list: PastedList,
         graph: impl FnOnce() -> Option<Read>,

@@ -35,7 +35,7 @@ pub struct Member {
 /// An action that a member must take before the ring can be balanced.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Step {
-    /// A stable, machine-readable name.
+    /// A stable, machine-readable name for the required action.
     pub code: &'static str,
     /// The instruction for the member.
     pub text: String,
@@ -168,8 +168,8 @@ pub(super) fn lower_fees(read: &Read, circle: &Circle, members: &mut [Member], t
     }
 }
 
-/// If the members' CLTV deltas add up to more than `limit`: the position of the member with the
-/// largest one, and what to change.
+/// If the members' CLTV deltas add up to more than `limit`, returns the ring position of the member
+/// with the largest delta, and advice for the operator.
 pub(super) fn timelock(read: &Read, circle: &Circle, limit: u32) -> Option<(usize, String)> {
     let deltas = circle.links.iter().enumerate().skip(1);
     let deltas = deltas.filter_map(|(at, link)| Some((read.map.arc(link.arc?)?.policy.delta, at)));

@@ -1,4 +1,4 @@
-//! Circular payments on the scripted lnd: out by one channel, back by a parallel one.
+//! Tests of circular payments on a mock lnd, over two parallel channels.
 
 use super::LndPayer;
 use crate::run::{Terms, rebalance, rebalance_with};

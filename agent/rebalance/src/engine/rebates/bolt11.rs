@@ -5,16 +5,16 @@
 use crate::engine::node::{Error, Result};
 
 const ALPHABET: &str = "qpzry9x8gf2tvdw0s3jn54khce6mua7l";
-/// The characters before an invoice's tagged fields: the timestamp. `TAIL` counts those after them:
-/// the signature and the checksum.
+/// The characters of a BOLT 11 invoice's timestamp, which precedes the tagged fields.
 const HEAD: usize = 7;
+/// The characters of a BOLT 11 invoice's signature and checksum, which follow the tagged fields.
 const TAIL: usize = 104 + 6;
 const PAYMENT_SECRET: u8 = 16;
 const MIN_FINAL_CLTV_DELTA: u8 = 24;
 /// BOLT 11's default for an invoice without `min_final_cltv_expiry_delta`.
 const DEFAULT_FINAL_CLTV_DELTA: u32 = 18;
 
-/// The payee's terms for the last hop.
+/// The payment secret and final CLTV delta that an invoice requires.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct FinalHop {
     pub(super) secret: [u8; 32],

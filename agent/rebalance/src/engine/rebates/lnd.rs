@@ -55,7 +55,7 @@ fn state(payment: &Payment) -> PaymentState {
 #[async_trait]
 impl RebateNode for LndRebates {
     async fn forwards(&self, since_s: u64) -> Result<Vec<Forward>> {
-        // The history names a zero-conf channel by its alias.
+        // lnd's forwarding history uses a zero-conf channel's alias, so map aliases to public ids.
         let mut public_ids = BTreeMap::new();
         for (open, aliases) in self.lnd.channels().await? {
             let ids = own_ids(&open, &aliases).into_iter();
@@ -168,7 +168,8 @@ impl RebateNode for LndRebates {
             Ok(Ok(state)) => Ok(state),
             Err(_) => Ok(PaymentState::Pending),
             Ok(Err(error)) => match self.payment_state(hash).await? {
-                // A recorded failure may be from an earlier attempt, so return this call's error.
+                // A failure in lnd's payment records may be from an earlier attempt, so return this
+                // attempt's error instead.
                 PaymentState::Unknown | PaymentState::Failed { .. } => Err(error),
                 state => Ok(state),
             },

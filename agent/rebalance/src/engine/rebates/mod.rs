@@ -56,14 +56,14 @@ pub struct DecodedInvoice {
     pub payee: Key,
     /// The payment hash.
     pub hash: [u8; 32],
-    /// The amount; 0 if it has none.
+    /// The invoice's amount; 0 if it specifies none.
     pub amount_msat: u64,
     /// Expiry time, in Unix seconds.
     pub expires_s: u64,
 }
 
 impl DecodedInvoice {
-    /// An invoice with these terms.
+    /// Creates a decoded invoice from its fields.
     #[must_use]
     pub const fn new(payee: Key, hash: [u8; 32], amount_msat: u64, expires_s: u64) -> Self {
         Self { payee, hash, amount_msat, expires_s }
@@ -99,7 +99,7 @@ pub enum PaymentState {
     },
     /// Nothing was paid, and no HTLC is pending.
     Failed {
-        /// The node's reason.
+        /// The reason that our node gave for the payment's failure.
         reason: String,
     },
 }
@@ -114,10 +114,11 @@ pub struct PrivateChannel {
     pub peer: Key,
     /// The channel's funding output, `txid:index`.
     pub outpoint: String,
-    /// The id by which our node forwards over it: our alias, if it has one. Both lnd and Core
-    /// Lightning refuse the real id of a channel that has negotiated aliases.
+    /// The id by which our node forwards over this channel: our alias, if there is one. lnd and
+    /// Core Lightning refuse the real id of a channel that has negotiated aliases.
     pub forward_id: u64,
-    /// A limit on forwards that our edge in the graph does not show.
+    /// Our `htlc_maximum_msat` for forwards over this channel; `u64::MAX` on lnd, where the
+    /// channel's graph edge already includes that limit.
     pub max_forward_msat: u64,
 }
 
@@ -204,7 +205,7 @@ pub trait RebateNode: Send + Sync {
     async fn decode_invoice(&self, invoice: &str) -> Result<DecodedInvoice>;
 
     /// Pays an invoice over routes of the node's choice, and waits about [`RETRY_S`] for the
-    /// result. Repeatable: if its hash is pending or paid, nothing is sent and that is returned.
+    /// result. If a payment with its hash is pending or settled, only returns that payment's state.
     async fn pay_invoice(&self, invoice: &str, max_fee_msat: u64) -> Result<PaymentState>;
 
     /// The state of one of our payments.

@@ -13,7 +13,7 @@ const MAX_HOPS: usize = 7;
 /// The value of moving a sat, in ppm: high enough that the amount takes priority over fees.
 const VALUE_PPM: f64 = 100_000.0;
 
-/// The maximum amount that can be moved, and its minimum cost.
+/// The maximum amount that a rebalance can move on a simulated network, and its minimum cost.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Best {
     /// The amount moved, in sat.
@@ -51,8 +51,8 @@ impl Listing<'_> {
     }
 }
 
-/// Computes the optimum for the sources `from` and targets `to`, each a channel direction with its
-/// limit in sat.
+/// Computes the largest possible rebalance and its lowest cost, knowing every balance. `from` and
+/// `to` list the source and target channel directions, each with its maximum amount in sat.
 #[must_use]
 pub fn best(network: &Network, from: &[(u32, u64)], to: &[(u32, u64)], max_ppm: u64) -> Best {
     let map = network.map();

@@ -10,7 +10,7 @@ use crate::search::graph::{Arc, Map};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// Success probabilities: of an untried hop, of a hop that succeeded, and the minimum for a route.
+/// The success probability that lnd assumes for an untried hop.
 const APRIORI_PROBABILITY: f64 = 0.6;
 const PREVIOUS_SUCCESS_PROBABILITY: f64 = 0.95;
 const MIN_ROUTE_PROBABILITY: f64 = 0.01;
@@ -20,7 +20,7 @@ const MIN_ROUTE_PROBABILITY: f64 = 0.01;
 pub struct Request<'a> {
     /// The channel directions permitted as the first hop.
     pub from: &'a [u32],
-    /// A channel direction from the peer that must be the last hop.
+    /// A channel direction into our node. The route must return through that channel's peer.
     pub to: u32,
     /// The amount, in sat.
     pub sat: u64,
@@ -41,7 +41,7 @@ pub enum Sent {
     Unfit,
 }
 
-/// Mission control's success and failure amounts for a node pair, in msat.
+/// The amounts, in msat, that lnd's mission control has seen succeed and fail between two nodes.
 #[derive(Clone, Copy, Debug)]
 struct Pair {
     to: u32,
@@ -95,7 +95,8 @@ impl<'a> Sender<'a> {
     fn chance(&self, arc: &Arc, msat: u64) -> f64 {
         let filled = msat as f64 / (arc.capacity_sat as f64 * 1e3);
         let tight = if filled < 0.5 { 0.0 } else { 0.5 / (1.0 + ((1.0 - filled) * 40.0).exp()) };
-        // Results on the node's other channels adjust the prior for this channel.
+        // Without a conclusive result for this hop, lnd averages the a priori success probability
+        // with the results of the same node's other hops.
         let (mut sum, mut count) = (APRIORI_PROBABILITY * (1.0 - tight), 1.0);
         for pair in self.tried.get(arc.from as usize).into_iter().flatten() {
             if msat <= pair.passed || msat >= pair.failed {
@@ -133,7 +134,8 @@ impl<'a> Sender<'a> {
         let (fee, delta, chance) = if arc.from == me {
             (0.0, 0, PREVIOUS_SUCCESS_PROBABILITY)
         } else {
-            // Adds 500 msat, so that rounding never hides a failure at the same amount.
+            // Add 500 msat, so that an amount at which this hop has failed still counts as failing
+            // despite rounding.
             (fee_of(arc), arc.policy.delta, self.chance(arc, sends as u64 + 500))
         };
         let chance = path.chance * chance;
@@ -187,7 +189,8 @@ impl<'a> Sender<'a> {
         None
     }
 
-    /// Sends one HTLC and learns from it. A probe, which does not `settle`, moves nothing.
+    /// Sends one HTLC over the route `ways`, and records each hop's result in mission control.
+    /// Without `settle` it is a probe, which moves nothing.
     pub fn send(&mut self, ways: &[u32], sat: u64, settle: bool) -> Sent {
         let inner = &self.network.0;
         let Some(hops) = inner.map.price(ways, sat.saturating_mul(1_000), 0, false) else {

@@ -16,7 +16,7 @@ fn trim_end(word: &str) -> &str {
     word.strip_suffix(']').filter(|_| is_unbalanced).unwrap_or(word)
 }
 
-/// The address of a URI, as it is written. `rest` is the text after the key.
+/// Returns the unvalidated address of a `KEY@ADDRESS` URI. `rest` is the text after the key.
 pub(super) fn after_key(rest: &str) -> Option<&str> {
     let after_sign = rest.trim_start_matches(debal_text::is_space).strip_prefix('@')?;
     let word = trim_end(after_sign.trim_start().split(is_delimiter).next()?);
@@ -39,7 +39,7 @@ pub(super) fn standalone(row: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// The address in the columns of a table or the fields of an object, which `field` looks up.
+/// Finds a node's network address in a table row or JSON object. `field` looks up a value by name.
 pub(super) fn from_fields(field: impl Fn(&str) -> Option<String>) -> Option<String> {
     let mut hosts = HOST_FIELDS.into_iter().filter_map(&field);
     let host = hosts.find(|host| host.contains(['.', ':']) && !host.contains(['@', '/']))?;
@@ -56,7 +56,7 @@ pub(super) fn normalize(text: &str) -> Option<String> {
     let text = text.to_ascii_lowercase();
     if let Some((host, port)) = text.rsplit_once(':')
         && port.parse::<u16>().is_ok()
-        // Without brackets, a short number is the last group of an IPv6 address.
+        // In an IPv6 address without brackets, a final number under four digits is not a port.
         && (is_host(host) || (is_ipv6(host) && port.len() >= 4))
     {
         return Some(text);

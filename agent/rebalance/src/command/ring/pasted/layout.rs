@@ -140,7 +140,7 @@ fn is_header(text: &str, next: &str) -> bool {
 /// The layout of a pasted list: its header, its columns and the lines with node keys.
 struct Frame<'a> {
     lines: &'a [Row],
-    /// The indices of the lines with a key.
+    /// The indices of the lines that contain a node key.
     keyed: Vec<usize>,
     header: Option<usize>,
     columns: Vec<String>,

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 pub(super) use row::Row;
 
-/// The way in which a member is written.
+/// The notation that identifies a member in a pasted list, such as a node key or an alias.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Form {
     Alias,
@@ -27,7 +27,7 @@ pub(super) enum Form {
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) line: usize,
-    /// A key in lower case, or an alias.
+    /// The member's node key in lower-case hex, or its alias.
     pub(super) word: String,
     pub(super) form: Form,
     /// The member's addresses, each as `HOST:PORT`.
@@ -37,11 +37,12 @@ pub(super) struct Entry {
 #[derive(Debug, Default)]
 pub(super) struct PastedList {
     pub(super) entries: Vec<Entry>,
-    /// The lines that were taken for a title or a footer.
+    /// The numbers of the lines that were skipped as the member list's title or footer.
     pub(super) prose_lines: Vec<usize>,
-    /// The lines whose comment has a key.
+    /// The numbers of the lines in which a node key was skipped because it is in a comment.
     pub(super) commented_lines: Vec<usize>,
-    /// Problems, such as an invalid address, that allow a payment but prevent saving the list.
+    /// Problems, such as an invalid address, that allow a payment around the ring but prevent using
+    /// the list as `group.members`.
     pub(super) doubts: Vec<Failure>,
 }
 
@@ -77,10 +78,10 @@ impl PastedList {
         Ok(list)
     }
 
-    /// Merges a key with its adjacent URI or link, and drops a final repeat of the first member.
-    /// Any other duplicate is an error, because another key may have been meant.
+    /// Merges adjacent entries for one node in different notations, and drops a final repeat of the
+    /// first member. Any other duplicate is an error, as another node may have been meant.
     pub(super) fn merge_repetitions(&mut self) -> Result<(), Failure> {
-        // A key may be followed by its URI or its link.
+        // A member may appear twice in a row: by node key, then by node URI or web link.
         self.entries.dedup_by(|next, kept| next.form != kept.form && kept.absorb(next));
 
         // The first member may be repeated at the end, to close the ring.

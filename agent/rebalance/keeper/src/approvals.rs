@@ -61,7 +61,8 @@ pub(crate) struct State {
 pub struct ApprovalQueue {
     terms: Terms,
     state: Mutex<State>,
-    /// Outside `state`, so that pausing works even if a pass blocks while holding that lock.
+    /// Whether rebalancing is paused. Kept outside `state`, so that pausing works even if a pass
+    /// blocks while holding that lock.
     paused: AtomicBool,
     wake: Notify,
     stop: Stop,

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 pub use crate::compat::{Left, Refill};
 
-/// Name of the file in the state directory.
+/// The name of the file of budgets and proposals in the state directory.
 pub const FILE_NAME: &str = "keeper.json";
 /// The lifetime of a proposal, in seconds.
 pub const OPEN_S: u64 = debal_liquidity::PROPOSAL_TTL_S;
@@ -26,7 +26,7 @@ pub enum BookError {
     /// The file could not be read or written.
     #[error("{}: {error}", path.display())]
     Io {
-        /// The file.
+        /// The path of the file that could not be read or written.
         path: PathBuf,
         /// The underlying I/O error.
         error: std::io::Error,
@@ -34,7 +34,7 @@ pub enum BookError {
     /// The file is corrupt. Ignoring it would reset the budgets, so no payment is made.
     #[error("{} is corrupt ({reason}); moving it aside resets the spending record", path.display())]
     Damaged {
-        /// The file.
+        /// The path of the corrupt file.
         path: PathBuf,
         /// The parser's error message.
         reason: String,
@@ -48,9 +48,9 @@ pub struct Pending {
     pub channel: u64,
     /// Whether the peer offered the HTLC to our node.
     pub incoming: bool,
-    /// The amount, in sat.
+    /// The HTLC's amount, in sat.
     pub sat: u64,
-    /// The block at which it expires.
+    /// The block height at which the HTLC expires.
     pub expiry: u32,
     /// When the HTLC was first seen, in Unix seconds.
     pub since_s: u64,
@@ -82,9 +82,9 @@ pub struct Book {
     history_ids: Option<ChannelIds>,
     /// The JSON last read or written, to skip writes that change nothing.
     written: String,
-    /// Whether the pending HTLCs may differ from those in the file.
+    /// Whether the pending HTLCs in memory may differ from those on disk.
     unsaved: bool,
-    /// The queue's circular payments, for the methods that return a borrowed [`Refill`].
+    /// A copy of the proposed circular payments, so that methods can return a borrowed [`Refill`].
     pub(crate) circular_proposals: Vec<Refill>,
 }
 
@@ -156,7 +156,7 @@ impl Book {
         Ok(result)
     }
 
-    /// Replaces the file as a whole, if its content has changed.
+    /// Atomically writes the book to disk, if it has changed.
     fn save(&mut self) -> Result<(), BookError> {
         let Some(path) = &self.path else { return Ok(()) };
         let text = serde_json::to_string(&self.stored).unwrap_or_default();

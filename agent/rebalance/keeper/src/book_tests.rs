@@ -134,7 +134,7 @@ fn a_corrupt_book_fails_to_open_instead_of_resetting_budgets() {
     assert!(matches!(Book::open(directory.path()), Err(BookError::Damaged { .. })));
 }
 
-/// The file was written by release 1dc3b08 beside lnd, after one payment and with one proposal.
+/// The fixture was written by release 1dc3b08 on lnd, after one payment and with one proposal.
 #[test]
 fn a_released_book_keeps_its_spending_cooldown_and_approvals() {
     const WRITTEN_S: u64 = 1_798_227_707;
@@ -143,7 +143,7 @@ fn a_released_book_keeps_its_spending_cooldown_and_approvals() {
     std::fs::write(directory.path().join(FILE_NAME), old).unwrap();
     let old: serde_json::Value = serde_json::from_str(old).unwrap();
     let waiting: Refill = serde_json::from_value(old["waiting"][0].clone()).unwrap();
-    // The second iteration reads the file in the new format.
+    // The first iteration rewrites the old file in the current format, which the second reads.
     for paid_msat in [182_350, 182_351] {
         let mut book = Book::open(directory.path()).unwrap();
         assert_eq!(book.spent_msat(WRITTEN_S), [paid_msat; 2]);

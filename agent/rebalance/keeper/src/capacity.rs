@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Liquidity reserved for own payments is rounded up to a multiple of the capacity divided by this
 /// number, because other members can infer the reserved amount from our offers.
 const RESERVE_STEPS: u64 = 10;
-/// The smallest amount for which liquidity is reserved.
+/// The smallest amount of the node's own payments for which liquidity is reserved.
 const DUST_SAT: u64 = 10_000;
 /// A channel that carries more than this share of the node's own payment volume counts as in use.
 const USED_SHARE: f64 = 0.05;
@@ -70,7 +70,7 @@ impl CapacityReport {
     pub fn is_outdated_by(&self, channels: &[Channel]) -> bool {
         let now_sending_sat = sending_sat(channels.iter().map(pending_sat));
         let remedy_sat = self.sending_sat.map_or(0, |sat| sat.abs_diff(now_sending_sat));
-        // Without a pass on reconnection, two short outages would appear as one long outage.
+        // A peer's reconnection must trigger a pass, or two short outages would appear as one.
         let returned =
             channels.iter().filter(|channel| channel.usable && self.offline.contains(&channel.id));
         let returned_sat = sum(returned.map(|channel| channel.capacity_sat));
@@ -109,7 +109,7 @@ impl CapacityReading {
         self.reading.loan_wait_s = terms.partners.epoch_s.saturating_mul(WAIT_EPOCHS);
     }
 
-    /// Updates the warnings in the book, and adds an event for each change.
+    /// Updates the warnings of low send or receive capacity in `book`, with an event per change.
     pub(crate) fn record(self, book: &mut Book, events: &mut Vec<Event>) -> CapacityReport {
         let mut distance_sat = u64::MAX;
         if self.is_complete {

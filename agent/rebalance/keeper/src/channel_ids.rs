@@ -28,7 +28,7 @@ impl ChannelIds {
         self.map == IdMap::EMPTY
     }
 
-    /// Updates the map from the node's list of open channels.
+    /// Records the current id and the aliases of each open channel.
     pub(crate) fn observe(&mut self, channels: &[ChannelAliases]) {
         let listed = channels.iter().map(|channel| ListedChannel {
             id: channel.id,
@@ -40,7 +40,8 @@ impl ChannelIds {
 }
 
 impl crate::ApprovalQueue {
-    /// Switches to the fee history's channel id map, into which the book's map has been merged.
+    /// Resolves earlier channel ids through `ids`, the fee history's map, from now on. The book's
+    /// own map must already be merged into it.
     #[doc(hidden)]
     pub fn use_channel_ids(&self, ids: &IdMap) -> Result<(), crate::BookError> {
         self.book(|book| book.use_channel_ids(ChannelIds { map: ids.clone() }))?;

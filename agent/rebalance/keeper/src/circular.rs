@@ -1,4 +1,5 @@
-//! Executes a circular payment: check again, reserve on disk, pay, record the cost.
+//! Executes a proposed circular payment: rechecks balances and settings, reserves the fee on disk,
+//! pays, and records the cost.
 
 use crate::book::BookError;
 use crate::config::{Mode, part};
@@ -178,7 +179,7 @@ impl Keeper<'_> {
         options.stop = Some(self.desk.stop_signal());
         options.arrival_ceiling_sat = arrival_ceiling_sat(&proposal.need, policy, channels);
         options.avoided_hops = self.last.memory.partner_hops.avoided(sat);
-        // A payment that is found to have settled after an outage must still be recorded.
+        // Save a payment in `engine::moves` if its success is found only after a crash or outage.
         options.records_moves = true;
         let mark = self.desk.update(|book| book.mark_purchase(held.id))?;
         options.label = mark.map(|mark| mark.to_string());
@@ -206,7 +207,7 @@ impl Keeper<'_> {
         let outcome = if moved {
             Outcome::Moved { cost_msat }
         } else if result.was_superseded && cost_msat == 0 {
-            // Other payments were filling the channel. The route works, so no cooldown applies.
+            // Other payments were filling the target channel. The route works, so no cooldown.
             Outcome::Released
         } else {
             Outcome::Failed { cost_msat }

@@ -54,7 +54,7 @@ impl Terms {
         margin_ppm: 200_000,
     };
 
-    /// The policy of the file that `debal init` writes, in `act` mode.
+    /// The rebalancing policy of the configuration that `debal init` writes, but in `act` mode.
     #[doc(hidden)]
     #[must_use]
     pub fn default_policy() -> Policy {

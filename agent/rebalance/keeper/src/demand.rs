@@ -21,7 +21,7 @@ fn msat(sat: f64) -> u64 {
 }
 
 fn is_established(demand: &ChannelDemand) -> bool {
-    // The epsilon absorbs floating-point error in the effective count.
+    // The epsilon absorbs floating-point error in the effective number of payments.
     demand.effective_payments + 1e-9 >= MIN_PAYMENTS
 }
 
@@ -30,7 +30,8 @@ fn standard_error_sat(payments: &Expectation) -> f64 {
     payments.uncertainty * payments.sat_per_day()
 }
 
-/// The mean inbound discount that each channel's customers get, at the policies in force.
+/// By outgoing channel: the mean inbound fee discount that its forwards get on their incoming
+/// channels, at the current fee policies.
 #[derive(Debug, Default)]
 pub(crate) struct Discounts {
     by_outgoing_channel: BTreeMap<u64, u64>,
@@ -83,7 +84,7 @@ impl Survey<'_> {
         })
     }
 
-    /// The net amount that customers are expected to take from a channel within the horizon.
+    /// The net amount that forwards are expected to take from a channel in the forecast period.
     pub(crate) fn expected_outflow_sat(&self, id: u64) -> u64 {
         let demand = self.expected_demand(id);
         let daily_msat = demand.out_msat_per_day.saturating_sub(demand.in_msat_per_day);

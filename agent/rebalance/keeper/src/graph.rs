@@ -22,7 +22,7 @@ const STALE_FACTOR: u64 = 3;
 /// The maximum number of queries of the members' channels per epoch, however many passes it has.
 const MEMBER_READS_PER_EPOCH: u64 = 10;
 
-/// The group whose plans are made and checked on the graph.
+/// The node's group, whose members' channels are kept current in the cached graph.
 #[derive(Clone, Debug)]
 pub struct PlanningGroup {
     /// The other members that are online.
@@ -31,7 +31,7 @@ pub struct PlanningGroup {
     pub epoch_s: u64,
 }
 
-/// A channel policy from an onion failure. It overrides the graph's until gossip updates that.
+/// A channel policy from an onion failure. It overrides the gossiped policy until that changes.
 #[derive(Debug)]
 struct Correction {
     outdated: Policy,
@@ -46,7 +46,7 @@ struct Cached {
     /// The ids of our channels when the graph was last read, including any that it lacks.
     own: BTreeSet<u64>,
     suspects: VecDeque<u64>,
-    /// Policy overrides, by channel id and direction (the index into the edge's policies).
+    /// Channel policies from onion failures, by channel id and index into the edge's policies.
     corrections: BTreeMap<(u64, usize), Correction>,
     retry_at_s: u64,
     retry_pause_s: u64,
@@ -65,7 +65,8 @@ struct State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct GraphVersion {
     changes: u64,
-    /// Advances every second epoch, as the planner renews its estimates only on receiving a graph.
+    /// A counter that advances every second epoch, so that even an unchanged graph is sent again:
+    /// the group's planner renews its liquidity estimates only on receiving a graph.
     period: Option<u64>,
 }
 
@@ -232,7 +233,8 @@ impl State {
         true
     }
 
-    /// The nodes whose channels to query: the peers of new channels, and the members when due.
+    /// The nodes whose channels to query: the peers of our new channels and, periodically, the
+    /// group's online members.
     fn nodes_to_read(&mut self, channels: &[Channel], now_s: u64) -> Vec<Key> {
         let Some(cached) = &mut self.cached else { return Vec::new() };
         let new = channels.iter().filter(|channel| !cached.own.contains(&channel.id));
@@ -274,8 +276,8 @@ impl State {
         Some(cached.graph.clone())
     }
 
-    /// The fallback if individual queries fail: the cached graph, unless we have a new channel or
-    /// the graph is too old to check plans against.
+    /// The graph to use if queries for single channels fail: the cached one, unless we have a new
+    /// channel or it is too old to check the group's plans against.
     fn without_single_reads(&self, channels: &[Channel], now_s: u64) -> Option<Graph> {
         let cached = self.cached.as_ref()?;
         let has_own = channels.iter().all(|channel| cached.own.contains(&channel.id));
@@ -294,7 +296,8 @@ impl Cached {
         let current = Policy {
             inbound_msat: outdated.inbound_msat,
             inbound_ppm: outdated.inbound_ppm,
-            // For our own channels, the cached maximum includes the in-flight limit.
+            // Never raise the cached maximum HTLC: for our own channels, it also reflects the
+            // in-flight limit.
             max_msat: update.max_msat.min(outdated.max_msat),
             ..update
         };

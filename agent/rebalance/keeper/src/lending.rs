@@ -38,7 +38,7 @@ pub struct Partners {
     pub epoch_s: u64,
 }
 
-/// The node's open requests, by peer.
+/// By peer: the progress of the group's cycles on the node's open request.
 pub type Corrections = BTreeMap<NodeKey, CorrectionState>;
 
 impl GroupOffers {
@@ -63,7 +63,8 @@ impl GroupOffers {
 }
 
 impl Survey<'_> {
-    /// The progress of cycles on the request of the channels with `peer`; the default if none.
+    /// The progress of group cycles on the open request for the channels with `peer`; the default
+    /// if there is no request.
     pub(crate) fn correction(&self, peer: Key) -> CorrectionState {
         self.corrections.get(&peer.into()).copied().unwrap_or_default()
     }
@@ -181,7 +182,8 @@ impl Survey<'_> {
         let left = self.times_to_depletion.get(&channel.id);
         let tau_sat =
             left.map_or(0, |left| self.policy.thresholds.tau_sat(channel.local_sat, *left));
-        // A 25 % margin, as the time to depletion is not exactly proportional to the balance.
+        // Stay 25 % above the balance at which tau is crossed, as the time to depletion is not
+        // exactly proportional to the balance.
         tau_sat.saturating_add(tau_sat / 4)
     }
 
@@ -253,7 +255,7 @@ impl Survey<'_> {
 /// The most that our own payments may move over the channels of trusted members.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PartnerHops {
-    /// The limit of each hop, by its sending and receiving node.
+    /// The most that our payments may move over each hop, by its sending and receiving node.
     limits_sat: BTreeMap<[Key; 2], u64>,
     /// The epoch of the newest loans.
     epoch: Option<u64>,
@@ -299,7 +301,7 @@ impl PartnerHops {
         *limit_sat = sat.min(*limit_sat);
     }
 
-    /// The hops that a rebalance of `amount_sat` must not use.
+    /// The hops of trusted members whose amount limit a rebalance of `amount_sat` would exceed.
     pub(crate) fn avoided(&self, amount_sat: u64) -> Vec<[Key; 2]> {
         let total_sat = amount_sat.saturating_add(self.paid_sat);
         self.limits_sat.iter().filter(|(_, sat)| **sat < total_sat).map(|(hop, _)| *hop).collect()

@@ -70,14 +70,15 @@ impl Survey<'_> {
             let traffic = self.traffic(channel);
             let request =
                 self.learned_request(model, channel.id, traffic, expected_sat(channel), most_sat);
-            // An error of an advisory model must not block the rule's decision.
+            // If the learned policy only advises, ignore its errors: the fixed demand rule decides.
             let request = if self.advisor.decides() { request? } else { request.unwrap_or(None) };
             let learned = request.and_then(|request| self.by_model(channel, request));
             let wish = |(wish, _): &(Wish, Worth)| *wish;
             let rule = chosen.as_ref().ok().map(wish);
             *advice = Some(Advice { rule, learned: learned.as_ref().map(wish) });
             if self.advisor.decides() {
-                // The fallback reason for not rebalancing, if only the learned policy declines.
+                // The reason to report if the fixed demand rule would rebalance, but the learned
+                // policy would not.
                 let waits = Reason::NotRequested { local_percent: channel.local_percent() };
                 chosen = learned.ok_or(chosen.err().unwrap_or(waits));
             }
@@ -105,7 +106,8 @@ impl Survey<'_> {
         self.demand().channel(channel).is_some_and(|demand| demand.sold_once_long_ago)
     }
 
-    /// The amount of a small rebalance that tests demand; an error if enough balance is left.
+    /// The amount of a small rebalance that tests demand; an error if the channel still has enough
+    /// local balance for that test.
     fn trial_sat(&self, channel: &ChannelState) -> Result<u64, Reason> {
         // Forwards can also use the balance that is reserved for the node's own payments.
         let can_send_sat = self.node.channel(channel.id).map_or(0, |listed| listed.can_send_sat);
@@ -167,7 +169,8 @@ impl Survey<'_> {
         seen.fee_ppm = [fee_after(0)?, fee_after(deficit_sat)?];
         let request = model.decide_monotone(&seen).map_err(|_| Reason::NotFinite)?;
         let Some(request) = request else { return Ok(None) };
-        // Forwards pay the rate after the rebalance, which the fee rules may lower.
+        // Cap the value at the channel's fee rate after the rebalance, which the fee rules may
+        // lower as the local balance rises.
         let ppm = request.value_ppm.min(fee_after(request.amount_sat)?);
         Ok(Some(LearnedRequest { sat: request.amount_sat, ppm }))
     }

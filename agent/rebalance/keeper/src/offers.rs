@@ -25,7 +25,8 @@ const BLOCKS_PER_DAY: u32 = 144;
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct GroupTerms {
-    /// The node's announced channels, and the private ones that it shares. No other is offered.
+    /// The only channels that may be offered: the announced ones, and private ones that the node
+    /// shares with its group.
     pub public: BTreeSet<u64>,
     /// Whether another member is online.
     pub has_partners: bool,
@@ -39,9 +40,9 @@ pub struct GroupTerms {
     pub trusted_band_ppm: u32,
     /// The minimum ask for local balance below the target.
     pub price_ppm: u32,
-    /// The most that is offered in each direction of one peer.
+    /// The most that the channels with one peer offer to send, and to receive.
     pub exposure_sat: u64,
-    /// The incoming peer, start in Unix seconds and cost in msat of recent cycles.
+    /// For each recent cycle: the incoming peer, its start in Unix seconds, and its cost in msat.
     pub costs: Vec<(NodeKey, u64, u64)>,
     /// The other members, classified by trust. Empty unless the goal is `balance`.
     #[doc(hidden)]
@@ -62,7 +63,8 @@ pub struct GroupOffers {
     pub peers: BTreeMap<NodeKey, Offer>,
     /// The channels whose needs wait for the group's plans.
     pub bidding: BTreeSet<u64>,
-    /// By channel: the cost of its spare balance to the node's own payments. Never published.
+    /// By channel: the value lost if the node's own rebalances spend its spare balance. Never
+    /// published.
     pub source_costs: BTreeMap<u64, Tiers>,
     /// The channels of [`Self::bidding`] that request outbound liquidity.
     pub urgent: BTreeSet<u64>,
@@ -171,7 +173,8 @@ impl GroupTerms {
 }
 
 impl Bidding {
-    /// Starts a pass: marks planned needs as unserved, and drops ended needs and expired quotes.
+    /// Starts a pass: marks needs that remain after the leader's plans as unserved, and forgets
+    /// expired quotes and channels that no longer have a need.
     pub(crate) fn begin(&mut self, terms: &GroupTerms, needy: &BTreeSet<u64>, now_s: u64) {
         self.unserved.extend(&terms.planned);
         self.unserved.retain(|id| needy.contains(id));
@@ -194,7 +197,8 @@ impl Bidding {
         self.quotes.insert(channel, (now_s, lone.iter().flatten().cloned().collect()));
     }
 
-    /// The bids for a need; `None` until the cost of rebalancing alone, which caps them, is known.
+    /// The bids for a need, capped by the cost of rebalancing without the group; `None` until that
+    /// cost is known.
     fn bids(&self, survey: &Survey<'_>, need: &Need) -> Option<[Tier; 2]> {
         let (_, quotes) = self.quotes.get(&need.channel)?;
         let lone = |quote: &Quote| {
@@ -208,8 +212,9 @@ impl Bidding {
         Some(survey.within_payback(bids, need))
     }
 
-    /// The quotes for a need: a cycle while the need is offered to the group, and otherwise `lone`,
-    /// those of the other methods. `None` if the operator has already approved a price for cycles.
+    /// The quotes to choose from for a need: a group cycle while the need is offered to the group,
+    /// otherwise the other methods' quotes in `lone`. `None` if the operator has already approved a
+    /// price for cycles.
     pub(crate) fn answers(
         &self,
         (survey, terms): (&Survey<'_>, &GroupTerms),
@@ -292,7 +297,8 @@ impl Bidding {
             let mut offer = Offer::default();
             offer.channels = shared.iter().map(|it| ChannelId(it.channel.id)).collect();
             offer.local_sat = shared.iter().map(|it| it.channel.local_sat).sum();
-            // Forwarding is non-strict, so an exclusion applies to all channels with the peer.
+            // Forwarding is non-strict, so excluding one channel from sending or receiving excludes
+            // all channels with its peer.
             let [mut receives, mut sends] =
                 [survey.policy.group_mode != Mode::Observe && !terms.lends_only; 2];
             for Offered { state, .. } in &all {
@@ -305,8 +311,8 @@ impl Bidding {
             if receives {
                 self.offer_to_receive(survey, terms, &usable, &mut offer, &mut offers.bidding);
             } else {
-                // These channels make no bid. Listing them lets the next plans mark their needs as
-                // unserved, after which the node may pay for them itself.
+                // Channels that may not receive make no bid. Adding them to `bidding` lets the next
+                // plans mark their needs as unserved, after which the node may pay for them itself.
                 let needy = usable.iter().filter(|it| it.need.is_some());
                 offers.bidding.extend(needy.map(|it| it.channel.id));
             }
@@ -319,7 +325,8 @@ impl Bidding {
         offers.urgent = offers.bidding.clone();
         offers.urgent.retain(|id| survey.requests_outbound(*id));
         let mut bidding = offers.bidding.iter().filter_map(|id| needs.get(id));
-        // Under `balance`, surplus is released through loans instead, and only to trusted members.
+        // Under the goal `balance`, surplus local balance is given away only as loans to trusted
+        // members.
         if !survey.policy.lends() && bidding.all(|need| need.origin == Origin::Target) {
             release_surplus_for_targets(&mut offers.peers, &unclaimed);
         }
@@ -377,7 +384,6 @@ impl Bidding {
     }
 }
 
-/// A channel with the inputs of its offer.
 struct Offered<'a> {
     channel: &'a Channel,
     state: ChannelState,
@@ -486,7 +492,8 @@ fn release_surplus_for_targets(
     }
 }
 
-/// Adds a parallel channel's offered amount to `all`; `safer` selects one of the two prices.
+/// Merges one channel's `tier` into `all`, the tier for its peer: the amounts are added, and
+/// `safer` selects one of the two prices.
 fn merge(all: &mut Option<Tier>, tier: Tier, safer: fn(u32, u32) -> u32) {
     if tier.amount_sat > 0 {
         let Tier { amount_sat, price_ppm, wanted, .. } =

@@ -22,7 +22,7 @@ struct Outage {
     last_seen_s: u64,
 }
 
-/// The last outage of each channel that has not been up since.
+/// The ongoing outage of each channel whose peer is offline or has not yet re-enabled it.
 #[derive(Debug, Default)]
 pub(crate) struct Outages {
     channels: BTreeMap<u64, Outage>,
@@ -53,9 +53,10 @@ impl Outages {
             }
         }
 
-        // If every peer has disabled us, our node has probably been down.
+        // If every channel is offline or disabled by its peer, our node has probably been down.
         let was_down = links.len() > 1 && links.values().all(|link| *link != Link::Up);
-        // A `channel_update` that disabled us during our outage can arrive after the first pass.
+        // A peer's `channel_update` that disabled a channel while our node was down can arrive
+        // after the first pass that follows the outage.
         let returned_s = self.returned_s.filter(|at_s| at_s.abs_diff(now_s) < ENABLED_WITHIN_S);
         let disabled_s = returned_s.or(was_down.then_some(now_s));
         for (id, link) in links {

@@ -18,7 +18,8 @@ impl Survey<'_> {
         self.policy.effects(peer).pools_parallel_channels
     }
 
-    /// The channels whose balance is worth moving into `target`.
+    /// The candidate source channels for `target`: all others, except parallel channels that are
+    /// managed as one with it.
     pub(crate) fn possible_sources(&self, target: u64) -> impl Iterator<Item = &Channel> {
         let excluded_peer = (self.node.channel(target))
             .filter(|own| self.pools(&own.peer) || !self.has_own_target(own.id, &own.peer))

@@ -105,7 +105,8 @@ pub(crate) fn reconcile(book: &mut Book, inputs: &Inputs<'_>, ids: &ChannelIds) 
     Some(Event { kind: "payback_restored", text })
 }
 
-/// Books the member's newly committed cycles, and reserves the cost of those in flight.
+/// Records the cost of the member's newly committed cycles in `book`, and reserves the cost of
+/// those in flight.
 pub fn mirror_cycles(book: &mut Book, member: &Member, policy: &Policy, now_s: u64) {
     let purchase = |attempt: &Attempt, committed_ms: Option<u64>| {
         let cost_msat = u64::try_from(attempt.cost_msat()).ok().filter(|msat| *msat > 0)?;
@@ -240,7 +241,8 @@ impl Survey<'_> {
     }
 }
 
-/// The events that are due after a pass. The book remembers them, so each is returned once.
+/// The operator's notifications about the payback limit that are due after a pass. `book` remembers
+/// them, so each is returned once.
 pub(crate) fn take_events(
     book: &mut Book,
     policy: &Policy,

@@ -10,7 +10,7 @@ use std::sync::Arc;
 /// The terms on which the node would take part in a group.
 #[derive(Clone, Debug)]
 pub struct ProspectiveGroup {
-    /// The channels and limits.
+    /// The channels that the node would offer, and the limits on its offers.
     pub terms: GroupTerms,
     /// The mode that would apply to group cycles.
     pub mode: Mode,
@@ -30,7 +30,7 @@ pub struct OfferPreview {
 }
 
 impl OfferPreview {
-    /// Sums up offers.
+    /// Summarises the amounts and asks of `offers` over all peers.
     #[must_use]
     pub fn of(offers: &GroupOffers) -> Self {
         let asks = || offers.peers.values().flat_map(|offer| offer.send.iter());

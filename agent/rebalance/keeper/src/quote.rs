@@ -73,7 +73,8 @@ fn loss_msat(quote: &Quote) -> u64 {
     quote.source.as_ref().map_or(0, |source| source.loss_msat)
 }
 
-/// The total profit of the quotes that cost less than `worth_ppm`, including their sources' loss.
+/// The total profit of the profitable quotes: the amount valued at `worth_ppm`, less the fee and
+/// the value that the source channel loses.
 fn surplus_msat(quotes: &[Result<Quote, Reason>], worth_ppm: u64) -> u64 {
     let surplus = |quote: &Quote| {
         let worth_msat = quote.amount_sat.saturating_mul(worth_ppm) / 1_000;
@@ -110,7 +111,8 @@ impl Survey<'_> {
         self.book.cooldown_left_s(Method::Circular, pair, self.policy.cooldown_s, self.node.now_s)
     }
 
-    /// One quote per source of the best plan, or why there is none.
+    /// Searches for circular payments that serve a need. Returns one quote per source channel used,
+    /// or the reason that there is none.
     pub(crate) async fn circular_quotes(
         &self,
         need: &Need,
@@ -196,7 +198,8 @@ impl Survey<'_> {
         Ok(Quote::new(Method::Circular, part.sat, part.fee_msat, max_msat).with_source(source))
     }
 
-    /// Finds the highest `rebalancing.floor` at which some channel would be a source.
+    /// The reason to report when no channel can be a source for `target`. It includes the highest
+    /// `rebalancing.floor` at which one could.
     fn no_source(&self, target: u64) -> Reason {
         let mut floorless = Policy::clone(&self.policy);
         floorless.floor_ppm = 0;

@@ -15,7 +15,7 @@ use std::time::Duration;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct AnsweredRequest {
-    /// The request.
+    /// The threshold that was crossed.
     pub request: Request,
     /// The forwarding fees that are expected to be lost in a week at the current balance.
     #[doc(hidden)]
@@ -29,7 +29,7 @@ pub struct AnsweredRequest {
 }
 
 impl AnsweredRequest {
-    /// The request and its answer in one sentence.
+    /// The request and the pass's decision on it, in one sentence.
     #[must_use]
     pub fn text(&self) -> String {
         format!("{}: {}", self.statement, self.answer)
@@ -67,7 +67,8 @@ impl UnfinishedRequests {
         }
     }
 
-    /// Takes a pass's requests, and returns the channels whose earlier request is still open.
+    /// Records a pass's outbound requests, and returns the channels whose requests stay open even
+    /// if their balance is back above theta.
     pub(crate) fn update(&mut self, survey: &Survey<'_>) -> BTreeSet<u64> {
         let requests = survey.requests.iter();
         let outbound = requests.filter(|request| matches!(request, Request::Outbound(_)));
@@ -86,7 +87,7 @@ impl UnfinishedRequests {
     }
 }
 
-/// The result of a pass, from which its requests are answered.
+/// A pass's decisions, used to tell the operator what is being done about each request.
 pub(crate) struct Decisions<'a> {
     pub(crate) channels: &'a [(Channel, Verdict)],
     pub(crate) proposals: &'a [Proposal],
@@ -119,7 +120,7 @@ fn outcome(verdict: &Verdict) -> String {
     };
     match (verdict.code, &verdict.next) {
         ("none", _) => format!("the agent will {}", action()),
-        // The proposal in the queue may be older than this pass, and for another amount.
+        // Name no amount: the proposal awaiting approval may be from an earlier pass, and differ.
         ("approval", _) => "a proposal awaits your approval".to_owned(),
         ("observe", _) => format!("outside observe mode the agent would {}", action()),
         ("no_source", _) => no_rebalance_helps(
@@ -202,8 +203,9 @@ impl Survey<'_> {
             && !self.is_covered(channel, |own| own.capacity_sat.saturating_sub(own.local_sat))
     }
 
-    /// Whether the balance above the target is offered to all members for no more than the expected
-    /// loss. Under `balance`, a full channel's surplus goes only to trusted members.
+    /// Whether local balance above the target is offered to all members for only its expected
+    /// earnings, with no minimum ask. Under the goal `balance`, a full channel's surplus goes only
+    /// to trusted members.
     pub(crate) fn gives_surplus_away(&self, channel: &ChannelState) -> bool {
         let keeps_surplus = self.policy.effects(&channel.peer).keeps_surplus;
         self.has_target(channel) || (self.sheds_surplus(channel.id) && !keeps_surplus)
@@ -224,7 +226,8 @@ impl Survey<'_> {
         channel: &ChannelState,
         mut deficit_sat: u64,
     ) -> Result<u64, Reason> {
-        // Loans balance a peer's channels together, and would undo a purchase for only one.
+        // Loans balance a peer's channels as a whole, so they would undo a rebalance that exceeds
+        // the channels' combined deficit.
         if self.pools(&channel.peer) {
             deficit_sat = deficit_sat.min(self.peer_deficit_sat(channel.peer));
             if deficit_sat < self.policy.min_payment_sat().max(1) {
@@ -259,7 +262,7 @@ impl Survey<'_> {
         answered
     }
 
-    /// The fees of the next week's demand that a channel's balance cannot serve.
+    /// The forwarding fees that a channel is expected to lose next week for lack of liquidity.
     fn stake_msat(&self, request: Request, channel: &Channel) -> u64 {
         let demand = self.expected_demand(channel.id);
         let unserved_sat = |asked_msat: u64, returned_msat: u64, balance_sat: u64| {

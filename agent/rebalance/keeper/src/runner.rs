@@ -48,8 +48,8 @@ pub trait StateSource {
     /// A human-readable message.
     async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String>;
 
-    /// The demand estimated from the node's history; with `None`, only the state's forwards are
-    /// used. Called after [`Self::state`].
+    /// The demand estimated from the node's history; `None` to estimate it from the forwards of
+    /// [`Self::state`], which is called first.
     #[doc(hidden)]
     fn demand(&mut self) -> Option<Arc<NodeDemand>> {
         None
@@ -60,14 +60,14 @@ pub trait StateSource {
         BTreeMap::new()
     }
 
-    /// Each channel's settled outgoing volume in the last [`SALES_DAYS`], if a longer history than
-    /// the state's is available. Called after [`Self::state`].
+    /// Each channel's settled outgoing volume in the last [`SALES_DAYS`], if more history is
+    /// available than [`Self::state`] returns. Called after that method.
     fn sales_sat(&mut self) -> BTreeMap<u64, u64> {
         BTreeMap::new()
     }
 
-    /// The node's fee income in the last [`debal_liquidity::payback::INCOME_DAYS`], if a longer
-    /// history than the state's is available. Called after [`Self::state`].
+    /// The node's fee income in the last [`debal_liquidity::payback::INCOME_DAYS`], if more history
+    /// is available than [`Self::state`] returns. Called after that method.
     #[doc(hidden)]
     fn income_msat(&mut self, _now_s: u64) -> Option<u64> {
         None
@@ -111,11 +111,12 @@ pub trait StateSource {
         None
     }
 
-    /// Takes the offers for the node's group, and the graph if it has changed.
+    /// Hands a pass's offers to the node's group, with the channel graph if it has changed.
     fn offer(&mut self, _offers: GroupOffers, _graph: Option<&Graph>) {}
 }
 
-/// The days of settled forwards that bound how far a channel's failed forwards count as demand.
+/// The days over which a channel's settled outgoing volume is summed. That volume limits how much
+/// of its failed forwards counts as demand.
 pub const SALES_DAYS: u32 = 90;
 
 /// The former name of [`StateSource`].
@@ -135,7 +136,7 @@ pub struct News {
 pub struct Done {
     /// The amount that arrived.
     pub moved_msat: u64,
-    /// The fee.
+    /// The routing fee paid.
     pub fee_msat: u64,
     /// The reason, if nothing moved.
     pub why: Option<String>,
@@ -143,7 +144,7 @@ pub struct Done {
 
 /// Runs the liquidity manager's passes on one node.
 pub struct Keeper<'a> {
-    /// The state shared with the operator.
+    /// The proposals, policy and last pass's result, shared with the operator.
     pub desk: Arc<ApprovalQueue>,
     /// The node; in `observe` it is only read.
     pub node: &'a dyn debal_rebalance::node::Node,
@@ -170,7 +171,7 @@ pub struct Last {
 }
 
 impl Last {
-    /// Notes that an earlier run has ended. The node may have been down too, as in a power cut.
+    /// Notes that the agent has restarted. The node may have been down too, as in a power cut.
     #[doc(hidden)]
     pub const fn note_restart(&mut self) {
         self.memory.outages.note_node_down();
@@ -191,7 +192,7 @@ impl Advisers for SourceAdvisers<'_> {
 }
 
 impl<'a> Keeper<'a> {
-    /// The `node` field, whose type is fixed by the released API, as a payer.
+    /// The `node` field as a [`PayerRef`]. The field keeps its type for API compatibility.
     #[doc(hidden)]
     #[must_use]
     pub fn payer(&self) -> PayerRef<'a> {
@@ -262,14 +263,14 @@ impl<'a> Keeper<'a> {
         Ok(proposals)
     }
 
-    /// Applies the settings to channels whose ids have changed, before anything is decided on them.
+    /// Detects channels whose ids have changed, and moves their settings to the new ids.
     async fn follow_channels(&mut self, open_ids: &BTreeSet<u64>) -> Result<(), KeeperError> {
         if self.last.identified == *open_ids {
             return Ok(());
         }
         let aliases = self.payer().channel_aliases().await;
         let mut aliases = aliases.map_err(|error| KeeperError::Node(error.to_string()))?;
-        // An id that has changed since the channels were listed belongs to the next pass.
+        // A channel whose id has changed since `open_ids` was read is left to the next pass.
         aliases.retain(|channel| open_ids.contains(&channel.id));
         self.desk.book(|book| book.observe_channels(&aliases))?;
         self.desk.move_settings();

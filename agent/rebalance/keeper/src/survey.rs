@@ -58,7 +58,7 @@ pub struct Verdict {
     pub wish: Option<Wish>,
     /// The expected daily forwarding volume in each direction.
     pub demand: Demand,
-    /// The fee rate that the rules set now and right after a rebalance, in ppm.
+    /// The channel's fee rate under the fee rules, now and right after a rebalance, in ppm.
     pub fee_ppm: [i64; 2],
 }
 
@@ -72,7 +72,7 @@ pub(crate) struct Assessment {
 /// The typed values that explain a pass's decision for one channel.
 #[derive(Default)]
 pub(crate) struct VerdictDetails {
-    /// The recommendations of the rule and the learned policy.
+    /// The rebalances that the fixed demand rule and the learned policy each recommend.
     pub(crate) advice: Option<Advice>,
     /// The channel's marginal value and ask; `None` if the fee rules cannot price the channel.
     pub(crate) prices: Option<Prices>,
@@ -80,7 +80,7 @@ pub(crate) struct VerdictDetails {
     pub(crate) blocked: bool,
     /// The exhausted budget that blocks the rebalance.
     pub(crate) exhausted: Option<Remaining>,
-    /// The payback account whose limit blocks the rebalance.
+    /// The state of the payback limit, if that limit blocks the rebalance.
     pub(crate) payback: Option<Account>,
     /// The setting that the operator could change to allow the rebalance.
     pub(crate) obstacle: Option<Obstacle>,
@@ -93,7 +93,8 @@ impl Assessment {
         self.verdict.next = next.map(str::to_owned);
     }
 
-    /// Records why no rebalance is made. The first reason sets the code and remedy; all add text.
+    /// Records in the verdict why no rebalance is made. The text lists all reasons; the first one
+    /// determines the reason code and the suggested remedy.
     pub(crate) fn reject(&mut self, reasons: &[Reason]) {
         let Some(first) = reasons.first() else { return };
         let mut texts: Vec<String> = reasons.iter().map(ToString::to_string).collect();
@@ -121,7 +122,7 @@ impl Assessment {
         }
     }
 
-    /// If the remedy is to raise a budget, adds a warning when the rebalance would lose money.
+    /// If the verdict advises raising a budget for a rebalance that loses money, appends a warning.
     fn warn_of_loss(&mut self, need: &Need, reason: Option<&Reason>, cost_ppm: u64) {
         let value_ppm = need.value_ppm();
         if let Some(next) = &mut self.verdict.next
@@ -204,7 +205,7 @@ pub(crate) struct Survey<'a> {
     /// The node's demand. Without a history, it is estimated from `state` on first use.
     demand: OnceCell<Arc<NodeDemand>>,
     pub(crate) discounts: Discounts,
-    /// Whether each channel stays disabled, computed on first use.
+    /// Whether each channel would be disabled even at its target balance; computed on first use.
     disabled: BTreeMap<u64, OnceCell<bool>>,
     pub(crate) book: Book,
     stuck: BTreeSet<u64>,

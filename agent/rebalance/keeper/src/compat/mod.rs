@@ -17,7 +17,7 @@ pub mod keeper {
     pub use crate::runner::*;
 }
 
-/// The basic configuration.
+/// The mode and limits of automatic rebalancing.
 pub mod terms {
     pub use crate::config::*;
 }
@@ -58,7 +58,7 @@ pub struct Refill {
     pub max_ppm: u64,
     /// The fee rate of the cheapest known route, in ppm.
     pub about_ppm: u64,
-    /// The additional fee income of both channels.
+    /// The expected additional fee income of the source and destination channels together.
     pub gain_msat: u64,
     /// The human-readable justification.
     pub why: String,
@@ -131,11 +131,11 @@ impl From<&Refill> for Proposal {
 /// The remaining amount of the tightest budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Left {
-    /// The remaining amount.
+    /// The unspent amount of the tightest fee budget.
     pub msat: u64,
-    /// `budget_hour`, `budget_day` or `budget_peer`.
+    /// Which fee budget is the tightest: `budget_hour`, `budget_day` or `budget_peer`.
     pub code: &'static str,
-    /// The size of that budget.
+    /// The full size of the tightest fee budget.
     pub of_msat: u64,
 }
 
@@ -313,7 +313,7 @@ impl Sight<'_> {
         self.survey().worth(chan_id, sat)
     }
 
-    /// Evaluates a channel without regard to the cost, which is quoted afterwards.
+    /// Decides whether a channel needs a rebalance, without regard to its cost.
     #[must_use]
     pub fn judge(&self, channel: &Channel) -> Verdict {
         let (mut assessment, need) = self.survey().assess(channel);
@@ -348,7 +348,7 @@ impl Sight<'_> {
     }
 }
 
-/// The reports as JSON.
+/// Reports on proposals, budgets and the last pass.
 impl crate::ApprovalQueue {
     /// The proposals that await approval, and those that only the mode `observe` holds back.
     #[must_use]

@@ -40,7 +40,8 @@ impl Chooser<'_, '_, '_> {
         let falls_back = |id: &u64| self.group.is_some_and(|group| group.planned.contains(id));
         misses.retain(|id, _| !(falls_back(id) && bidding.has_route(*id)));
         misses.retain(|id, _| needy.iter().any(|(need, _)| need.channel == *id));
-        // Channels whose last search failed go last, so that they cannot starve the others.
+        // Channels whose last route search failed go last, so that they cannot use up the pass's
+        // limited searches.
         needy.sort_by_key(|(need, _)| {
             (misses.get(&need.channel).copied(), Reverse(need.value_msat))
         });
@@ -53,7 +54,7 @@ impl Chooser<'_, '_, '_> {
         Ok(proposals)
     }
 
-    /// Frees the index of the graph, and returns the channels that cycles are expected to serve.
+    /// Frees the route search's memory, and returns the channels that cycles are expected to serve.
     pub(super) fn finish(self) -> BTreeSet<u64> {
         self.cycles_expected
     }

@@ -50,7 +50,7 @@ pub struct Inputs<'a> {
     pub(crate) is_graph_syncing: bool,
     /// The fee rules.
     pub rules: &'a Rules,
-    /// The policies, and the recent settled and failed forwards.
+    /// The channels' fee policies, and the recent settled and failed forwards.
     pub state: NodeState,
     /// The demand estimated from the node's history; `None` to estimate it from `state`.
     pub demand: Option<Arc<NodeDemand>>,
@@ -106,10 +106,10 @@ impl<'a> Inputs<'a> {
 /// New fee policies, by channel.
 pub type FeePolicies = BTreeMap<u64, debal_fees::state::Policy>;
 
-/// The fees after a pass.
+/// The forwarding fees that a pass has decided on.
 #[derive(Clone, Debug, Default)]
 pub struct Fees {
-    /// The policies that change.
+    /// The new fee policy of each channel whose policy changes.
     pub policies: FeePolicies,
     /// Each channel's learned fee rate as a function of its balance.
     pub curves: Curves,
@@ -118,8 +118,8 @@ pub struct Fees {
 /// The stateful providers of fee decisions and quotes for a pass. They change nothing on the node.
 #[async_trait(?Send)]
 pub trait Advisers {
-    /// The policies that will be set after this pass: those of the rules and the fee learner, as
-    /// far as gossip limits and approvals allow.
+    /// The fee policies that will be set after this pass: those of the fee rules and the fee
+    /// learner, as far as gossip rate limits and the operator's approvals allow.
     fn fees(&mut self, _rules: &Rules, _state: &NodeState, _costs: &RefillCosts) -> Fees {
         Fees::default()
     }
@@ -131,7 +131,8 @@ pub trait Advisers {
 /// The state that one pass leaves to the next.
 #[derive(Debug, Default)]
 pub struct Memory {
-    /// By channel: the Unix time of the last search that led to no rebalance by the node itself.
+    /// By channel: the Unix time of the last route search that led to no rebalance by the node
+    /// itself.
     misses: BTreeMap<u64, u64>,
     bidding: Bidding,
     /// Separate bidding state for the offer preview, which must not affect a later membership.
@@ -171,7 +172,7 @@ struct Explanation {
     details: BTreeMap<u64, VerdictDetails>,
     requests: Vec<AnsweredRequest>,
     capacity: CapacityReading,
-    /// The channels whose approved prices for cycles are still needed.
+    /// The channels that group cycles are expected to serve; their fee reservations are kept.
     cycles_expected: BTreeSet<u64>,
     preview: Option<OfferPreview>,
 }
@@ -309,7 +310,7 @@ async fn decide(
     Ok((decision, Explanation { verdicts, details, requests, capacity, cycles_expected, preview }))
 }
 
-/// Assesses every channel, and leaves one need for each peer.
+/// Computes each channel's need, and drops needs that duplicate a parallel channel's.
 fn assess_all<'a>(survey: &Survey<'a>) -> Vec<Assessed<'a>> {
     let assess = |channel| {
         let (assessment, need) = survey.assess(channel);
@@ -397,7 +398,8 @@ fn use_current_ids(inputs: &mut Inputs<'_>, curves: &mut Curves, ids: &ChannelId
     }
 }
 
-/// Withdraws approved prices for cycles that have expired or are no longer expected.
+/// Releases the fee reservations for group cycles that have expired, or whose channel is not in
+/// `expected`.
 fn release_cycles(book: &mut Book, expected: &BTreeSet<u64>, now_s: u64) {
     let cycles: Vec<_> = book.reservations().filter(|held| held.method == Method::Cycle).collect();
     for held in cycles {

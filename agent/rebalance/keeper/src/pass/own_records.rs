@@ -31,9 +31,10 @@ pub enum Deletion {
     /// No deletion: the node keeps all payments, or has one older than its settled invoices.
     #[default]
     Excluded,
-    /// No payment predates the settled invoices: they were deleted, or the node never made any.
+    /// Payments may have been deleted: none predates the settled invoices, but the node may also
+    /// have made none.
     Possible,
-    /// An invoice of DEBAL's own rebalances lacks its payment.
+    /// Payments were deleted: a settled invoice of a DEBAL rebalance has no outgoing payment.
     Certain,
 }
 
@@ -44,17 +45,19 @@ pub struct OwnRecords {
     pub is_pending: bool,
     /// The amount of own payments that would count as demand if the node's role were declared.
     pub uncounted_sent_sat: u64,
-    /// For sending and for receiving: whether the main payments occur less than once a day.
+    /// For sending and for receiving: whether own payments of the typical size occur less than once
+    /// a day, which suggests swaps if they are large.
     pub is_rare: ByDirection<bool>,
     /// Whether lnd's payments may have been deleted, which makes rebalances appear as receipts.
     pub deletion: Deletion,
     /// The payments in flight, and the failed swaps.
     pub transfers: Transfers,
-    /// The automatic rebalances within the period of the payback limit.
+    /// The payments labelled as automatic rebalances, within the period of the payback limit.
     pub marked: Vec<MarkedPayment>,
     /// The outgoing HTLCs that may have spent balance bought by a rebalance.
     pub sent: Vec<SentHtlc>,
-    /// An extended forwarding history, loaded if the node has rebalances that our records lack.
+    /// A longer forwarding history for the payback limit, loaded if the node has paid for
+    /// rebalances that the agent has no record of.
     pub forwards: Option<Vec<Forward>>,
     /// By channel: its peer, so that forwards over closed channels count for the payback limit.
     pub former_peers: BTreeMap<u64, Key>,
@@ -74,7 +77,7 @@ impl OwnRecords {
         height: u32,
         now_s: u64,
     ) -> Option<u64> {
-        // lnd cancels a hold invoice before its HTLC expires.
+        // A hold invoice's HTLC never counts as stuck: lnd cancels it before it expires.
         if self.held.get(&channel).is_some_and(|held| held.contains(htlc)) {
             return None;
         }

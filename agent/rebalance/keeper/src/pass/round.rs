@@ -1,4 +1,4 @@
-//! A round: passes, and the rebalances between them.
+//! Runs a round: alternates passes with the rebalances that they propose.
 
 use async_trait::async_trait;
 use debal_liquidity::{Method, Proposal};

@@ -14,7 +14,8 @@ pub(crate) struct Claims {
     pub(crate) outbound: Vec<Claim>,
     /// Expected earnings of inbound capacity; the amounts refer to the remote balance.
     pub(crate) inbound: Vec<Claim>,
-    /// Prices that were or would be paid for the local balance. Inbound value does not lower them.
+    /// Rebalancing rates that were or would be paid for the local balance. The value of inbound
+    /// capacity is not deducted from them.
     pub(crate) paid: Vec<Claim>,
 }
 

@@ -35,14 +35,15 @@ pub(crate) struct ChannelValue {
     curve: Curve,
     /// The curve for bids: `curve`, capped at the fee rates that forwards have actually paid.
     bid_curve: Curve,
-    /// The least that other members are charged, even where we would gain inbound capacity.
+    /// The minimum ask. It applies even where sending would gain us valuable inbound capacity.
     least_ask_ppm: u64,
     /// The local balance below which the policy may pay for a rebalance.
     pub(crate) bought_below_sat: u64,
     /// The local balance that expected forwards, a target or a recent rebalance account for. Any
     /// balance above it has only the minimum value.
     pub(crate) claimed_below_sat: u64,
-    /// The net amount that customers are expected to add to the local balance.
+    /// The net amount that forwards are expected to add to the local balance in the forecast
+    /// period.
     pub(crate) inflow_sat: u64,
 }
 
@@ -75,8 +76,8 @@ impl ChannelValue {
         )
     }
 
-    /// The balance up to which the channel receives without compensation for its inbound capacity.
-    /// Above the target, the marginal value must be strictly positive.
+    /// The local balance up to which the channel accepts cycles for free. Each sat received must
+    /// have a non-negative value up to `target_sat`, and a positive value above it.
     pub(crate) fn accepts_up_to_sat(&self, target_sat: u64) -> u64 {
         self.curve.worth_at_least(0).min(target_sat).max(self.curve.worth_at_least(1))
     }
@@ -256,7 +257,8 @@ impl Survey<'_> {
                 level.start_sat,
                 deficit.amount_sat,
             )? {
-                // Assume the same purchase at every balance in this interval, up to its upper end.
+                // Assume that the learned policy requests the same amount and rate at every balance
+                // in this interval, up to its upper end.
                 let end_sat = level.end_sat.saturating_add(request.sat);
                 let up_to_sat = end_sat.min(level.start_sat.saturating_add(deficit.amount_sat));
                 claims.push(Claim { up_to_sat, ppm: request.ppm });

@@ -146,7 +146,8 @@ impl TestNode {
                 json!({ "timestamp": NOW_S - 1 - number * 3_600, "chan_id_in": from,
                     "chan_id_out": to, "amt_in_sat": 100_050, "amt_out_sat": 100_000 })
             };
-            // A discount applies to the customers that arrive over one of the node's channels.
+            // An inbound discount needs a real incoming channel, so discounted forwards arrive over
+            // the node's last channel.
             let last = self.channels.len() - 1;
             let is_discounted = self.discount_ppm > 0 && index != last;
             let source = if is_discounted { self.id(last).to_string() } else { "1".to_owned() };

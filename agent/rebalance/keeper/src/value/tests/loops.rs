@@ -33,8 +33,8 @@ fn random_node(rng: &mut ChaCha8Rng) -> TestNode {
     node
 }
 
-/// A counterparty makes any move that a pass allows, always at the worst price for the node. The
-/// costs of earlier moves are not even remembered, which would only raise the asks.
+/// A counterparty makes random rebalances that a pass allows, at the worst price for the node. The
+/// node forgets their costs, which is the harder case: remembering would only raise its asks.
 #[test]
 fn no_sequence_of_moves_returns_to_the_same_balances_at_a_net_cost() {
     let mut loops = 0;

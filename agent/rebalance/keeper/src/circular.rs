@@ -26,8 +26,9 @@ pub(crate) fn search_options(policy: &Policy) -> Options {
     options
 }
 
-/// The local balance above which a payment has overshot the channel's target. Other nodes on the
-/// route may have the same target, and be paying to rebalance the same channel.
+/// The channel's target balance plus a margin. Our payment is failed back if it would exceed this
+/// on arrival, as when another node has rebalanced the channel meanwhile. `None` unless the need
+/// comes from the target balance.
 fn arrival_ceiling_sat(need: &Need, policy: &Policy, channels: &[Channel]) -> Option<u64> {
     let channel = channels.iter().find(|channel| channel.id == need.channel)?;
     let settings = policy.settings.channel(channel.id, &channel.peer);
@@ -214,7 +215,8 @@ impl Keeper<'_> {
         };
         let ended_s = now_s.saturating_add(report.took_ms.div_ceil(1_000));
         self.desk.update(|book| {
-            // A stuck payment's invoice is cancelled, so it fails back and has no cost to recover.
+            // The payback limit counts only fees paid: a stuck payment's invoice is cancelled, so
+            // it should fail back. The budget still counts its fee, as a precaution.
             let bought = Bought::new(report.moved_sat, report.fee_msat);
             book.finish_with(held.id, outcome, bought, ended_s);
             book.note_purchase(to, report.moved_sat, report.fee_msat, ended_s);

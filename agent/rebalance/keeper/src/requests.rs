@@ -334,7 +334,8 @@ impl Survey<'_> {
         Some(AnsweredRequest { request, stake_msat, needs_action, statement, answer })
     }
 
-    /// A full channel gains inbound capacity by being the source of another channel's rebalance.
+    /// Tells the operator what is being done about a channel that lacks inbound capacity, or why
+    /// nothing is.
     fn answer_full(&self, channel: &ChannelState, decisions: &Decisions<'_>) -> String {
         const REMEDIES: &str = "a swap out, a new inbound channel or a lower fee";
         if let Some(proposal) = decisions.drains(channel.id) {

@@ -231,7 +231,8 @@ impl ApprovalQueue {
     /// # Errors
     /// The book cannot be written.
     pub fn seen(&self, picture: Picture, found: Vec<Refill>) -> Result<(), BookError> {
-        // The caller supplies no typed details, so `blocked` is derived from the verdict's code.
+        // `picture` does not say whether a channel's rebalance is held up, so infer that from the
+        // channel's status code.
         let details = picture.channels.iter().map(|(channel, verdict)| {
             let idle = ["balanced", "no_demand", "members", "in_progress"].contains(&verdict.code);
             (channel.id, VerdictDetails { blocked: !idle, ..VerdictDetails::default() })

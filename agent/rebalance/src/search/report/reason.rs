@@ -44,7 +44,8 @@ pub(crate) struct RunOutcome {
     /// The channel directions that the operator excluded from routes.
     pub(crate) avoided: BTreeSet<u32>,
     pub(crate) fees: FeeLimits,
-    /// The minimum payment may drop to this amount to fit the maximum HTLC of one of our channels.
+    /// The floor to which the default minimum payment is lowered when one of our channels has a
+    /// smaller maximum HTLC. `None` if the operator set the minimum, which is never lowered.
     pub(crate) lowest_sat: Option<u64>,
 }
 

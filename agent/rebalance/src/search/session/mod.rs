@@ -99,7 +99,8 @@ pub struct Start {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rules {
     pub(crate) fees: FeeLimits,
-    /// The minimum payment may drop to this amount to fit the maximum HTLC of one of our channels.
+    /// The floor to which the default minimum payment is lowered when one of our channels has a
+    /// smaller maximum HTLC. `None` if the operator set the minimum, which is never lowered.
     pub(crate) lowest_sat: Option<u64>,
     pub(crate) stop: Option<Stop>,
     pub(crate) keep_failed: bool,

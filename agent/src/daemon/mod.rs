@@ -32,12 +32,13 @@ pub use status::{ChannelStatus, GroupStatus, MemberChannel, MemberStatus, Networ
 pub use todo::Earnings;
 
 use crate::api::{self, Admin, DaemonApi};
-use crate::config::{AgentConfig, ConfigError, GroupConfig, LiquidityConfig};
+use crate::config::{AgentConfig, ConfigError, LiquidityConfig};
 use crate::discovery;
 use crate::error::StartError;
 use crate::events::{EVENTS_KEPT, Feed};
-use crate::group::{self, GroupLink, Membership, cycles};
-use crate::liquidity::{Context, LiquidityManager, ManagerBuilder, ManagerConfig};
+use crate::group::rebalancing::{Rebalancing, starts_paused};
+use crate::group::{self, GroupLink, Membership};
+use crate::liquidity::Context;
 use crate::node::NodeClient;
 use crate::shutdown::{self, PATIENCE, Signals};
 use crate::store::{DataDir, Store};
@@ -74,39 +75,6 @@ pub(crate) fn configured_node(config: &AgentConfig) -> Result<NodeClient, Config
     let lightning =
         config.lightning.as_ref().ok_or_else(|| ConfigError::Invalid(text.to_owned()))?;
     Ok(NodeClient::new(lightning.node.clone()))
-}
-
-fn starts_paused(config: &AgentConfig, context: &Context) -> bool {
-    !config.rebalancing || context.store.directory.is_paused()
-}
-
-/// The liquidity manager and the cycle service, which share one budget.
-pub(crate) struct Rebalancing {
-    pub(crate) manager: Arc<LiquidityManager>,
-    pub(crate) cycles: Arc<cycles::Handle>,
-}
-
-impl Rebalancing {
-    pub(crate) fn start(
-        context: &Context,
-        config: &AgentConfig,
-        liquidity: LiquidityConfig,
-        link: GroupLink,
-        cycle_config: watch::Sender<GroupConfig>,
-    ) -> Result<Self, StartError> {
-        let keeping = liquidity.of_member(config, Duration::MAX);
-        let manager_config = ManagerConfig::new(config, liquidity, keeping);
-        let mut builder =
-            ManagerBuilder::new(context.clone(), manager_config, context.node.payer()?)?;
-        let approvals = Arc::clone(builder.approvals());
-        if starts_paused(config, context) {
-            approvals.pause(true);
-        }
-
-        let cycles = cycles::Handle::start(context, link, cycle_config, approvals)?;
-        builder.add_method(Arc::clone(&cycles) as _);
-        Ok(Self { manager: builder.start()?, cycles })
-    }
 }
 
 impl Daemon {

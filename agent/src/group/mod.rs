@@ -16,6 +16,7 @@ mod list;
 mod membership;
 mod node;
 mod node_dial;
+pub(crate) mod rebalancing;
 mod requests;
 mod session;
 mod settings;

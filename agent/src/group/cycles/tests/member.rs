@@ -2,11 +2,11 @@
 
 use crate::clock;
 use crate::config::{AgentConfig, LiquidityConfig, Sources};
-use crate::daemon::tests::LIMIT;
-use crate::daemon::{Rebalancing, configured_node};
 use crate::events::{EVENTS_KEPT, Feed};
 use crate::group::link::{GroupLink, GroupView, Inbound, LinkEnd, MemberView, Outbound};
+use crate::group::rebalancing::Rebalancing;
 use crate::liquidity::Context;
+use crate::node::NodeClient;
 use crate::store::{DataDir, Store};
 use crate::supervisor::Supervisor;
 use debal_cln_fake::{Fake, OpenChannel, chan_id, sample};
@@ -25,6 +25,7 @@ use debal_types::ChannelId;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+const LIMIT: Duration = Duration::from_secs(180);
 const CAPACITY_SAT: u64 = 10_000_000;
 /// It sets the spacing of refreshes. An epoch ends only when the test begins the next.
 const EPOCH_MS: u64 = 4_000;
@@ -203,7 +204,7 @@ impl Agent {
         let liquidity = LiquidityConfig::load(sources).unwrap();
         let feed = Feed::new(EVENTS_KEPT);
         let context = Context {
-            node: configured_node(&config).unwrap(),
+            node: NodeClient::new(config.lightning.clone().unwrap().node),
             store: Store::open(DataDir::new(&config.data_dir)),
             feed: feed.clone(),
             metrics: Arc::default(),

@@ -1,0 +1,42 @@
+//! Starts the liquidity manager with the group's cycles as one of its methods.
+
+use super::{GroupLink, cycles};
+use crate::config::{AgentConfig, GroupConfig, LiquidityConfig};
+use crate::error::StartError;
+use crate::liquidity::{Context, LiquidityManager, ManagerBuilder, ManagerConfig};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+pub(crate) fn starts_paused(config: &AgentConfig, context: &Context) -> bool {
+    !config.rebalancing || context.store.directory.is_paused()
+}
+
+/// The liquidity manager and the cycle service, which share one budget.
+pub(crate) struct Rebalancing {
+    pub(crate) manager: Arc<LiquidityManager>,
+    pub(crate) cycles: Arc<cycles::Handle>,
+}
+
+impl Rebalancing {
+    pub(crate) fn start(
+        context: &Context,
+        config: &AgentConfig,
+        liquidity: LiquidityConfig,
+        link: GroupLink,
+        cycle_config: watch::Sender<GroupConfig>,
+    ) -> Result<Self, StartError> {
+        let keeping = liquidity.of_member(config, Duration::MAX);
+        let manager_config = ManagerConfig::new(config, liquidity, keeping);
+        let mut builder =
+            ManagerBuilder::new(context.clone(), manager_config, context.node.payer()?)?;
+        let approvals = Arc::clone(builder.approvals());
+        if starts_paused(config, context) {
+            approvals.pause(true);
+        }
+
+        let cycles = cycles::Handle::start(context, link, cycle_config, approvals)?;
+        builder.add_method(Arc::clone(&cycles) as _);
+        Ok(Self { manager: builder.start()?, cycles })
+    }
+}

@@ -24,7 +24,12 @@ pub mod rounds;
 
 /// The released name of `gnn`.
 pub mod arcs {
-    pub use crate::gnn::*;
+    #[doc(inline)]
+    pub use crate::gnn::{
+        ARC_FEATURES, Bit, Channel, Curve, Features, Fee, Graph, HopResult, KNOTS, LAYERS_MAX,
+        NODE_FEATURES, Network, OUTPUTS, Pasts, Position, RAMPS, Report, Scorer, Seen, WIDTH,
+        Within, balances, math, ramps, shapes,
+    };
 }
 
 /// One whole in parts per million.

@@ -13,7 +13,7 @@ use debal_fees_manager::{FIRST_PAUSE, FeeNode, Listener, listen};
 use debal_keeper::Keeper;
 use debal_keeper::keeper::{Last, News};
 use debal_keeper::pass::OwnRecords;
-use debal_rebalance::compat::PayerRef;
+use debal_rebalance::PayerRef;
 use debal_rebalance::engine::Payer;
 use std::collections::BTreeSet;
 use std::sync::Arc;

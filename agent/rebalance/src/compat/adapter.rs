@@ -190,8 +190,8 @@ macro_rules! impl_released_node {
     };
     ($type:ty, |$node:ident| $payer:expr) => {
         const _: () = {
-            use $crate::compat::hold;
             use $crate::engine::payer::{Payer, PaymentHash, Preimage};
+            use $crate::hold;
             use $crate::node::{self, Due, Result};
 
             #[allow(clippy::needless_lifetimes, reason = "the type may have a lifetime too")]

@@ -8,7 +8,6 @@
 //! | [`moves`] | records the settled payments for accounting |
 //! | [`payer`], [`node`] | the interface to a Lightning node, and its data |
 //! | [`lnd`], [`cln`], [`simulated`] | implement that interface |
-//! | [`rebates`] | the separate interface that pays other members their rebates |
 
 pub(crate) mod chain_sync;
 pub mod cln;
@@ -19,7 +18,6 @@ pub mod node;
 mod outcome;
 pub mod pay;
 pub mod payer;
-pub mod rebates;
 pub mod recovery;
 pub mod simulated;
 pub(crate) mod stop;

@@ -5,7 +5,9 @@ use crate::{Access, definition};
 /// The fields that a command line sets, in any spelling.
 fn given<'a>(words: impl Iterator<Item = &'a str>) -> Vec<String> {
     let flags = words.filter_map(|word| word.split('=').next()?.strip_prefix("--"));
-    let (flags, definition) = (flags.collect::<Vec<_>>(), definition());
+    let flags: Vec<&str> = flags.collect();
+    let definition = definition();
+
     let is_given = |arg: &&clap::Arg| {
         let mut names = arg.get_all_aliases().into_iter().flatten().chain(arg.get_long());
         names.any(|name| flags.contains(&name))

@@ -3,7 +3,7 @@
 //! Exit codes: 0 done or ready, 1 failed, 2 wrong usage, 3 invalid input, 4 members have something
 //! to do first, 5 nothing moved.
 
-use super::commands::{balance, check, kept, look};
+use super::commands::{balance, check, kept, read_node};
 use super::limits::Limits;
 use super::listed::{ListedMember, MemberList};
 use super::{file, keep, show};
@@ -200,7 +200,7 @@ fn read_members(ring: &Ring, selection: Option<&Selection>) -> Result<MemberList
 
     let graph = async {
         let connection = connect(selection?, Purpose::Other, &mut std::io::sink()).await.ok()?;
-        look(connection.node.as_ref()).await.ok()
+        read_node(connection.node.as_ref()).await.ok()
     };
     MemberList::of(document.list, || runtime().ok()?.block_on(graph))
         .map_err(|failure| Failure::invalid(format!("nothing was written.\n{}", failure.message)))

@@ -27,7 +27,7 @@ use std::time::Duration;
 const TOLERANCE_PERCENT: u64 = 1;
 
 /// Reads the node's current channels and graph.
-pub(super) async fn look(node: &dyn Payer) -> Result<Read, Failure> {
+pub(super) async fn read_node(node: &dyn Payer) -> Result<Read, Failure> {
     let info = node.info().await.map_err(|error| around::node_failed(&error))?;
     Ok(run::read(RunNode::new(node), info, Default::default(), &Options::default(), unix_s())
         .await?)
@@ -48,10 +48,11 @@ struct RingState {
 
 impl RingState {
     async fn new(node: &dyn Payer, (ring, listed): (&Ring, &RingFile)) -> Result<Self, Failure> {
-        let read = look(node).await?;
+        let read = read_node(node).await?;
         let amount = ring.amount.or(listed.amount_sat.filter(|_| !ring.to_middle));
         let circle = Circle::new(&read, listed, amount.is_some())?;
-        let (sat, has_explicit_amount) = (amount.unwrap_or(circle.middle_sat), amount.is_some());
+        let sat = amount.unwrap_or(circle.middle_sat);
+        let has_explicit_amount = amount.is_some();
         let (limits, remark) = (ring.limits.or_file(listed), String::new());
         let mut members = members(&read, &circle, sat);
         let long = timelock(&read, &circle, limits.cltv());
@@ -333,7 +334,7 @@ pub(super) async fn kept(
     founding: (Option<String>, Option<u64>),
     lines: Option<&[String]>,
 ) -> Result<Shown, Failure> {
-    let read = look(node).await?;
+    let read = read_node(node).await?;
     let circle = Circle::new(&read, listed, true)?;
     let founds_network = founding.1.is_some();
     let plan = keep::plan(&read, &circle, founding, lines);

@@ -55,6 +55,9 @@ pub struct EpochView {
     /// The result of [`crate::Member::lender`], if the leader could plan with a refresh.
     #[doc(hidden)]
     pub lender: Option<Lender>,
+    /// Whether every member, online or not, has announced [`crate::Capability::Scarcity`] (L4).
+    #[doc(hidden)]
+    pub values_scarcity: bool,
 }
 
 /// An input of an [`Epoch`].
@@ -122,6 +125,9 @@ pub struct PlanRequest {
     /// The members that have failed their own hop as forwarders in earlier rounds.
     #[doc(hidden)]
     pub failed_forwarders: BTreeSet<NodeKey>,
+    /// See [`EpochView::values_scarcity`].
+    #[doc(hidden)]
+    pub values_scarcity: bool,
 }
 
 /// An action for the caller of an [`Epoch`].
@@ -491,6 +497,7 @@ impl Epoch {
             participation,
             refilled: leader.refilled(),
             failed_forwarders: leader.failed_forwarders(),
+            values_scarcity: view.values_scarcity,
         }));
     }
 

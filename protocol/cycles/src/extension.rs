@@ -43,6 +43,9 @@ pub enum Capability {
     /// Shares private channels with trusted members, and plans over those of others.
     #[doc(hidden)]
     PrivateChannels = 9,
+    /// As the leader, values a sat by its scarcity while every member does. It has no payload.
+    #[doc(hidden)]
+    Scarcity = 10,
 }
 
 impl Capability {
@@ -58,6 +61,7 @@ impl Capability {
         Self::Participation,
         Self::Refresh,
         Self::PrivateChannels,
+        Self::Scarcity,
     ];
 
     /// Its number on the wire.
@@ -80,6 +84,7 @@ impl Capability {
             Self::Participation => "participation",
             Self::Refresh => "refresh",
             Self::PrivateChannels => "private_channels",
+            Self::Scarcity => "scarcity",
         }
     }
 

@@ -60,6 +60,8 @@ pub struct LendingLimits {
     pub requests: BTreeMap<NodeKey, RequestTarget>,
     /// Whether those channels have a request as a whole.
     pub has_request: bool,
+    /// The most that open cycles may lock with one peer, in each direction.
+    pub exposure_sat: Option<u64>,
 }
 
 /// A member's offer to lend on all channels with one peer.

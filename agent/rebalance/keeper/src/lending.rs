@@ -80,8 +80,11 @@ impl Survey<'_> {
             return None;
         }
 
-        let mut limits =
-            LendingLimits { trusted: terms.partners.trusted.clone(), ..LendingLimits::default() };
+        let mut limits = LendingLimits {
+            trusted: terms.partners.trusted.clone(),
+            exposure_sat: Some(terms.exposure_sat),
+            ..LendingLimits::default()
+        };
         let mut balanced = Vec::new();
         for peer in
             offers.peers.keys().copied().filter(|peer| !terms.partners.revoked.contains(peer))
@@ -136,7 +139,6 @@ impl Survey<'_> {
         needs: &BTreeMap<u64, Need>,
     ) -> Option<Band> {
         let mut band = Band::default();
-        let mut local_sat = 0_u64;
         let mut half_sat = 0_u64;
         let mut sends = true;
         let mut receives = true;
@@ -152,12 +154,10 @@ impl Survey<'_> {
             let own = self.channel_band(terms, &channel, needs.contains_key(&channel.id));
             band.floor_sat = band.floor_sat.saturating_add(own.floor_sat);
             band.ceiling_sat = band.ceiling_sat.saturating_add(own.ceiling_sat);
-            local_sat = local_sat.saturating_add(channel.local_sat);
             half_sat = half_sat.saturating_add(channel.capacity_sat / 2);
         }
 
-        let mut floor_sat = band.floor_sat.max(local_sat.saturating_sub(terms.exposure_sat));
-        let mut ceiling_sat = band.ceiling_sat.min(local_sat.saturating_add(terms.exposure_sat));
+        let Band { mut floor_sat, mut ceiling_sat } = band;
         // A loan may move a channel with an untrusted member only towards half of its capacity.
         if terms.partners.untrusted.contains(&peer) {
             floor_sat = floor_sat.max(half_sat);

@@ -2,7 +2,7 @@
 
 use super::Member;
 use crate::key::NodeKey;
-use crate::lending::{Band, Lending, LendingLimits, Loan, REQUEST_EPOCHS};
+use crate::lending::{Lending, LendingLimits, Loan, REQUEST_EPOCHS};
 use crate::node::ChannelState;
 use crate::offers::Offer;
 use crate::plan::{Cycle, CycleId};
@@ -65,8 +65,8 @@ impl Member {
         let has_request =
             !self.corrections.is_empty() || age.is_some_and(|epochs| epochs < REQUEST_EPOCHS);
 
-        let by_peer: BTreeMap<NodeKey, Loan> = (limits.bands.iter())
-            .filter_map(|(peer, band)| Some((*peer, self.new_loan(epoch, *peer, *band)?)))
+        let by_peer: BTreeMap<NodeKey, Loan> = (limits.bands.keys())
+            .filter_map(|peer| Some((*peer, self.new_loan(epoch, *peer, &limits)?)))
             .collect();
 
         let lending = Lending::new(epoch, has_request, &limits.trusted, by_peer.values().copied());
@@ -145,7 +145,7 @@ impl Member {
         self.leader = leader;
     }
 
-    fn new_loan(&self, epoch: u64, peer: NodeKey, band: Band) -> Option<Loan> {
+    fn new_loan(&self, epoch: u64, peer: NodeKey, limits: &LendingLimits) -> Option<Loan> {
         // The balance may or may not show a cycle of the last epoch yet, so the leader could plan
         // the same correction again.
         let is_unsettled = |attempt: &Attempt| {
@@ -158,7 +158,8 @@ impl Member {
         let channel = self.offers.published_id(*self.available(peer).channels.first()?);
         let capacity_sat = self.sum_with(peer, |channel| channel.capacity_sat);
         let local_sat = self.sum_with(peer, |channel| channel.local_sat);
-        Some(self.unreserved(Loan::new(channel, capacity_sat, local_sat, band), peer))
+        let loan = Loan::new(channel, capacity_sat, local_sat, *limits.bands.get(&peer)?);
+        Some(self.unreserved(loan, peer, limits))
     }
 
     pub(super) fn sum_with(&self, peer: NodeKey, amount: fn(&ChannelState) -> u64) -> u64 {
@@ -166,11 +167,15 @@ impl Member {
         channels.map(amount).fold(0, u64::saturating_add)
     }
 
-    /// The part of a loan that neither an open cycle nor another method holds.
-    fn unreserved(&self, mut loan: Loan, peer: NodeKey) -> Loan {
+    /// The part of a loan that may still be locked, and that no other method holds.
+    fn unreserved(&self, mut loan: Loan, peer: NodeKey, limits: &LendingLimits) -> Loan {
+        let exposure_sat = limits.exposure_sat.unwrap_or(u64::MAX);
+        let free =
+            |sat: u64, open_msat: u64| sat.min(exposure_sat).saturating_sub(open_msat / 1_000);
+
         let open = Moved::by(self.in_flight(), peer);
-        loan.send_sat = loan.send_sat.saturating_sub(open.sent_msat / 1_000);
-        loan.receive_sat = loan.receive_sat.saturating_sub(open.received_msat / 1_000);
+        loan.send_sat = free(loan.send_sat, open.sent_msat);
+        loan.receive_sat = free(loan.receive_sat, open.received_msat);
         if self.conditions.busy.contains(&peer) {
             loan.receive_sat = 0;
         }
@@ -196,7 +201,7 @@ impl Member {
         let mut room = loan;
         room.send_sat = local_sat.saturating_sub(band.floor_sat);
         room.receive_sat = band.ceiling_sat.saturating_sub(local_sat);
-        let room = self.unreserved(room, peer);
+        let room = self.unreserved(room, peer, &loans.limits);
 
         loan.send_sat = loan.send_sat.min(room.send_sat);
         loan.receive_sat = loan.receive_sat.min(room.receive_sat);

@@ -37,7 +37,7 @@ impl Requester {
             trusted: [key(A)].into(),
             bands: [(key(X), band), (key(Y), band)].into(),
             requests: is_crossed.then_some((key(X), target)).into_iter().collect(),
-            has_request: false,
+            ..LendingLimits::default()
         };
 
         let _ = self.member.handle(Input::Node(self.node.clone()), self.now_ms());

@@ -87,6 +87,24 @@ fn an_old_open_cycle_reduces_a_loan_only_once() {
 }
 
 #[test]
+fn the_exposure_limits_open_cycles_and_not_those_that_have_settled() {
+    let limits = || LendingLimits { exposure_sat: Some(300_000), ..limits(true) };
+    let mut lender = lender(A);
+    assert_eq!(lender.lend(1, limits(), NOW).loans()[1].send_sat, 300_000);
+    assert_eq!(accepted(lender.clone(), 1, &[loan(A, 200_000, 0), loan(A, 100_001, 0)]), 1);
+
+    let mut stuck = lender.clone();
+    let _ = stuck.handle(Input::Plan(Plan::new(1, 0, [loan(A, 200_000, 0)]), BTreeMap::new()), NOW);
+    assert_eq!(stuck.lend(3, limits(), NOW).loans()[1].send_sat, 100_000);
+
+    let mut settled = Pair::new().node_b;
+    settled.channels[1].local_sat -= 300_000;
+    let _ = lender.handle(Input::Node(settled), NOW);
+    let refresh = lender.refresh(1, lender.offers().clone(), limits(), false, NOW);
+    assert_eq!(refresh.lending().loans()[1].send_sat, 300_000);
+}
+
+#[test]
 fn no_loan_goes_below_the_floor_after_customers_have_moved_the_balance() {
     let mut node = Pair::new().node_b;
     node.channels[1].local_sat = 1_000_000;

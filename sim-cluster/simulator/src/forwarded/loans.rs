@@ -141,6 +141,7 @@ impl Loans {
         let band = Band { floor_sat: LOCAL_SAT - width_sat, ceiling_sat: LOCAL_SAT + width_sat };
 
         LendingLimits {
+            exposure_sat: None,
             trusted: (0..MEMBERS).filter(trusts).map(key).collect(),
             bands: [Side::In, Side::Out].map(|side| (peer(channel(member, side)), band)).into(),
             has_request: happens(&mut self.rng, REQUESTS),

@@ -71,10 +71,36 @@ impl ListedNode {
     }
 }
 
+/// The operator's name for a ring. The default is that of `group.members`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct RingName(String);
+
+impl Default for RingName {
+    fn default() -> Self {
+        Self("default".to_owned())
+    }
+}
+
+impl std::fmt::Display for RingName {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str(&self.0)
+    }
+}
+
+/// A list of nodes that form a group by themselves.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Ring {
+    pub(crate) name: RingName,
+    /// In the order of their keys, and never empty.
+    pub(crate) members: Arc<[ListedNode]>,
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct GroupConfig {
     /// The nodes that form the group by themselves. Empty without a list.
     pub(crate) members: Arc<[ListedNode]>,
+    /// Every list of the node.
+    pub(crate) rings: Arc<[Ring]>,
     pub(crate) shares_private_channels: bool,
     /// `rebalancing.mode`, if the operator has set it.
     pub(crate) mode: Option<Mode>,
@@ -127,6 +153,10 @@ impl GroupConfig {
         let total_msat = if read.is_set(total) { read.sat(total).0 } else { u64::MAX };
         Self {
             mode: Mode::named(&read.text("rebalancing.mode")),
+            rings: (!members.is_empty())
+                .then(|| Ring { name: RingName::default(), members: Arc::clone(&members) })
+                .into_iter()
+                .collect(),
             members,
             shares_private_channels: read.switch("group.private_channels"),
             trusted_band_ppm: read.share("group.trusted_band"),

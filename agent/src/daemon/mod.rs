@@ -37,7 +37,7 @@ use crate::discovery;
 use crate::error::StartError;
 use crate::events::{EVENTS_KEPT, Feed};
 use crate::group::rebalancing::{Rebalancing, starts_paused};
-use crate::group::{self, GroupLink, Membership};
+use crate::group::{self, GroupLinks, Membership};
 use crate::liquidity::Context;
 use crate::node::NodeClient;
 use crate::shutdown::{self, PATIENCE, Signals};
@@ -100,14 +100,15 @@ impl Daemon {
         let supervisor = services.supervisor.clone();
         let context = Context { node, store, feed, metrics: Arc::default(), supervisor };
 
-        let (link, link_end) = GroupLink::new();
+        let links = GroupLinks::new();
+        let (link, link_end) = links.add(Some(Default::default()));
         let (cycle_config, limits) = watch::channel(liquidity.group(&config));
         let settings = group::Settings::of(&config, &liquidity, &context, limits)?;
-        let group = Membership::new(settings, link.clone(), link_end, context.feed.clone());
+        let group = Membership::new(settings, link, link_end, context.feed.clone());
         let mode = mode_for_log(&liquidity, &context.store.directory);
         let paused = starts_paused(&config, &context);
         let Rebalancing { manager, cycles } =
-            Rebalancing::start(&context, &config, liquidity, link, cycle_config)?;
+            Rebalancing::start(&context, &config, liquidity, links, cycle_config)?;
 
         let api = Arc::new(DaemonApi {
             admin: Some(Admin::new(&manager, &group, &cycles, &context)),

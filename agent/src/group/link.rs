@@ -1,11 +1,13 @@
 //! The group's interface to the rest of the agent: members, leader and messages.
 
 use super::direct::DirectLink;
+use crate::config::RingName;
 use debal_crypto::Digest;
 use debal_cycles::{Capabilities, NodeKey};
 use debal_liquidity::status::CycleStatus;
 pub(crate) use debal_net::Topic;
 use futures::future::BoxFuture;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 use tokio::sync::{mpsc, watch};
@@ -58,23 +60,110 @@ pub(super) enum Outbound {
     Send(NodeKey, Vec<u8>),
 }
 
-type CyclesStatus = Box<dyn Fn() -> Option<CycleStatus> + Send + Sync>;
-type Settlement = Box<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
+type CyclesStatus = Box<dyn Fn(GroupSlot) -> Option<CycleStatus> + Send + Sync>;
+type Settlement = Box<dyn Fn(GroupSlot) -> BoxFuture<'static, ()> + Send + Sync>;
 
+/// Identifies a link for the life of the process. The group behind it can change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct GroupSlot(u64);
+
+/// The memberships' calls to the cycle service.
 #[derive(Default)]
-struct Shared {
-    inbound: Mutex<Option<mpsc::Receiver<Inbound>>>,
+struct Callbacks {
     cycles_status: OnceLock<CyclesStatus>,
     settlement: OnceLock<Settlement>,
+}
+
+/// The links of all memberships of the node, oldest first.
+#[derive(Clone)]
+pub(crate) struct GroupLinks {
+    links: watch::Sender<Vec<GroupLink>>,
+    next_slot: Arc<AtomicU64>,
+    callbacks: Arc<Callbacks>,
+    pub(super) direct: Arc<DirectLink>,
+}
+
+impl GroupLinks {
+    pub(crate) fn new() -> Self {
+        Self {
+            links: watch::Sender::default(),
+            next_slot: Arc::default(),
+            callbacks: Arc::default(),
+            direct: DirectLink::new(),
+        }
+    }
+
+    /// Appends the link of a ring, or of the invited group.
+    pub(crate) fn add(&self, ring: Option<RingName>) -> (GroupLink, LinkEnd) {
+        let (view_sender, view) = watch::channel(None);
+        let (outbound, outbound_receiver) = mpsc::channel(QUEUE);
+        let (inbound, inbound_receiver) = mpsc::channel(QUEUE);
+        let shared = Shared {
+            ring,
+            inbound: Mutex::new(Some(inbound_receiver)),
+            is_forming: watch::Sender::default(),
+        };
+
+        let end = LinkEnd {
+            view: view_sender,
+            outbound: outbound_receiver,
+            inbound,
+            direct: Arc::clone(&self.direct),
+        };
+        let link = GroupLink {
+            slot: GroupSlot(self.next_slot.fetch_add(1, Ordering::Relaxed)),
+            view,
+            outbound,
+            shared: Arc::new(shared),
+            callbacks: Arc::clone(&self.callbacks),
+            direct: Arc::clone(&self.direct),
+        };
+        self.links.send_modify(|links| links.push(link.clone()));
+        (link, end)
+    }
+
+    pub(crate) fn all(&self) -> Vec<GroupLink> {
+        self.links.borrow().clone()
+    }
+
+    /// Changes with the set of links, their order, and their rings.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Vec<GroupLink>> {
+        self.links.subscribe()
+    }
+
+    /// Supplies the `cycles` object of each group's status. `debal group status` prints the
+    /// strings of its `lines` array.
+    pub(crate) fn provide_cycles_status(
+        &self,
+        status: impl Fn(GroupSlot) -> Option<CycleStatus> + Send + Sync + 'static,
+    ) {
+        // An agent has one cycle service.
+        let _ = self.callbacks.cycles_status.set(Box::new(status));
+    }
+
+    /// Supplies the callback that settles this member's debts before it leaves a group.
+    pub(crate) fn provide_settlement(
+        &self,
+        settle: impl Fn(GroupSlot) -> BoxFuture<'static, ()> + Send + Sync + 'static,
+    ) {
+        let _ = self.callbacks.settlement.set(Box::new(settle));
+    }
+}
+
+struct Shared {
+    ring: Option<RingName>,
+    inbound: Mutex<Option<mpsc::Receiver<Inbound>>>,
     is_forming: watch::Sender<bool>,
 }
 
-/// Exists in every lone agent, in a group or not.
+/// The link of one membership. It also exists while that has no group.
 #[derive(Clone)]
 pub(crate) struct GroupLink {
+    slot: GroupSlot,
     view: watch::Receiver<Option<GroupView>>,
     outbound: mpsc::Sender<Outbound>,
     shared: Arc<Shared>,
+    callbacks: Arc<Callbacks>,
     pub(super) direct: Arc<DirectLink>,
 }
 
@@ -87,20 +176,18 @@ pub(crate) struct LinkEnd {
 }
 
 impl GroupLink {
-    pub(crate) fn new() -> (Self, LinkEnd) {
-        let (view_sender, view) = watch::channel(None);
-        let (outbound, outbound_receiver) = mpsc::channel(QUEUE);
-        let (inbound, inbound_receiver) = mpsc::channel(QUEUE);
-        let shared =
-            Arc::new(Shared { inbound: Mutex::new(Some(inbound_receiver)), ..Shared::default() });
-        let direct = DirectLink::new();
-        let end = LinkEnd {
-            view: view_sender,
-            outbound: outbound_receiver,
-            inbound,
-            direct: Arc::clone(&direct),
-        };
-        (Self { view, outbound, shared, direct }, end)
+    pub(crate) const fn slot(&self) -> GroupSlot {
+        self.slot
+    }
+
+    /// The list that this membership follows; `None` for the invited group.
+    pub(crate) fn ring(&self) -> Option<RingName> {
+        self.shared.ring.clone()
+    }
+
+    /// Whether the node is in a group here, even if its session does not run yet.
+    pub(crate) fn is_member(&self) -> bool {
+        self.view.borrow().is_some()
     }
 
     /// `None` outside a group.
@@ -145,31 +232,13 @@ impl GroupLink {
         self.shared.inbound.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
-    /// Supplies the `cycles` object of the group's status. `debal group status` prints the
-    /// strings of its `lines` array.
-    pub(crate) fn provide_cycles_status(
-        &self,
-        status: impl Fn() -> Option<CycleStatus> + Send + Sync + 'static,
-    ) {
-        // An agent has one cycle service.
-        let _ = self.shared.cycles_status.set(Box::new(status));
-    }
-
-    /// Supplies the callback that settles this member's debts before it leaves.
-    pub(crate) fn provide_settlement(
-        &self,
-        settle: impl Fn() -> BoxFuture<'static, ()> + Send + Sync + 'static,
-    ) {
-        let _ = self.shared.settlement.set(Box::new(settle));
-    }
-
     pub(super) async fn settle(&self) {
-        if let Some(settle) = self.shared.settlement.get() {
-            settle().await;
+        if let Some(settle) = self.callbacks.settlement.get() {
+            settle(self.slot).await;
         }
     }
 
     pub(super) fn cycles_status(&self) -> Option<CycleStatus> {
-        self.shared.cycles_status.get().and_then(|status| status())
+        self.callbacks.cycles_status.get().and_then(|status| status(self.slot))
     }
 }

@@ -1,7 +1,7 @@
 //! Membership in a group, and its cycles.
 //!
 //! [`Membership`] answers the operator. While this node is in a group, a `Session` runs the
-//! protocol's state machine on libp2p, and the rest of the agent sees it through a [`GroupLink`].
+//! protocol's state machine on libp2p, and the rest of the agent sees it through a `GroupLink`.
 
 mod addresses;
 mod alerts;
@@ -24,7 +24,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use link::GroupLink;
+pub(crate) use link::GroupLinks;
 pub(crate) use membership::Membership;
 pub(crate) use node::verify_certificate;
 pub(crate) use requests::{DEFAULT_EPOCH_MS, DEFAULT_INVITATION_S, IN_NETWORK, Request};

@@ -1,6 +1,6 @@
 //! Starts the liquidity manager with the group's cycles as one of its methods.
 
-use super::{GroupLink, cycles};
+use super::{GroupLinks, cycles};
 use crate::config::{AgentConfig, GroupConfig, LiquidityConfig};
 use crate::error::StartError;
 use crate::liquidity::{Context, LiquidityManager, ManagerBuilder, ManagerConfig};
@@ -23,7 +23,7 @@ impl Rebalancing {
         context: &Context,
         config: &AgentConfig,
         liquidity: LiquidityConfig,
-        link: GroupLink,
+        links: GroupLinks,
         cycle_config: watch::Sender<GroupConfig>,
     ) -> Result<Self, StartError> {
         let keeping = liquidity.of_member(config, Duration::MAX);
@@ -35,7 +35,7 @@ impl Rebalancing {
             approvals.pause(true);
         }
 
-        let cycles = cycles::Handle::start(context, link, cycle_config, approvals)?;
+        let cycles = cycles::Handle::start(context, links, cycle_config, approvals)?;
         builder.add_method(Arc::clone(&cycles) as _);
         Ok(Self { manager: builder.start()?, cycles })
     }

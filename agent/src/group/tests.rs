@@ -145,7 +145,8 @@ impl Member {
         (group, invitation): (Group, Option<Invitation>),
         wires: Option<&Arc<Mutex<Wires>>>,
     ) -> Self {
-        let (directory, (link, end)) = (tempfile::tempdir().unwrap(), GroupLink::new());
+        let (directory, (link, end)) =
+            (tempfile::tempdir().unwrap(), super::GroupLinks::new().add(None));
         let listen = wires.is_none().then(|| "/ip4/127.0.0.1/tcp/0".parse().unwrap());
         let listen = listen.into_iter().collect();
         let parts = Parts {

@@ -33,7 +33,7 @@ pub use interceptor::intercept_messages;
 
 use crate::clock;
 use crate::config::{ConfigError, GroupConfig};
-use crate::group::link::{GroupLink, GroupView};
+use crate::group::link::{GroupLink, GroupLinks, GroupView};
 use crate::liquidity::Context;
 use crate::supervisor::{Supervisor, Task};
 use debal_cycles::lending::Lending;
@@ -184,7 +184,7 @@ impl Handle {
     /// Reads the journal and starts the thread, which idles outside a group.
     pub(crate) fn start(
         Context { node, store, feed, metrics, supervisor }: &Context,
-        link: GroupLink,
+        links: GroupLinks,
         config: watch::Sender<GroupConfig>,
         desk: Arc<ApprovalQueue>,
     ) -> Result<Arc<Self>, ConfigError> {
@@ -205,7 +205,7 @@ impl Handle {
             state,
             desk,
             trust,
-            link,
+            link: links.all().into_iter().next().ok_or_else(|| invalid("no link"))?,
             supervisor: supervisor.clone(),
             config,
             regrouped_at: watch::Sender::new(Instant::now()),
@@ -219,9 +219,9 @@ impl Handle {
         });
         handle.with_budget(|_| ());
         let status = Arc::downgrade(&handle);
-        handle.link.provide_cycles_status(move || status.upgrade()?.status());
+        links.provide_cycles_status(move |_| status.upgrade()?.status());
         let debtor = Arc::downgrade(&handle);
-        handle.link.provide_settlement(move || {
+        links.provide_settlement(move |_| {
             let debtor = debtor.upgrade();
             Box::pin(async move {
                 if let Some(debtor) = debtor {

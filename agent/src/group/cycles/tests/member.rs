@@ -3,7 +3,7 @@
 use crate::clock;
 use crate::config::{AgentConfig, LiquidityConfig, Sources};
 use crate::events::{EVENTS_KEPT, Feed};
-use crate::group::link::{GroupLink, GroupView, Inbound, LinkEnd, MemberView, Outbound};
+use crate::group::link::{GroupLinks, GroupView, Inbound, LinkEnd, MemberView, Outbound};
 use crate::group::rebalancing::Rebalancing;
 use crate::liquidity::Context;
 use crate::node::NodeClient;
@@ -211,11 +211,11 @@ impl Agent {
             supervisor: Supervisor::new(feed.clone()),
         };
 
-        let (own_link, link) = GroupLink::new();
+        let links = GroupLinks::new();
+        let (_, link) = links.add(Some(Default::default()));
         link.view.send_replace(Some(group.view()));
         let cycle_config = tokio::sync::watch::Sender::new(liquidity.group(&config));
-        let parts =
-            Rebalancing::start(&context, &config, liquidity, own_link, cycle_config).unwrap();
+        let parts = Rebalancing::start(&context, &config, liquidity, links, cycle_config).unwrap();
         let Context { supervisor, .. } = context;
         Self { parts, link, feed, supervisor, pending: Published::default(), published: Vec::new() }
     }

@@ -46,6 +46,9 @@ pub enum Capability {
     /// As the leader, values a sat by its scarcity while every member does. It has no payload.
     #[doc(hidden)]
     Scarcity = 10,
+    /// Votes as its list changes, and can be in several groups. It has no payload.
+    #[doc(hidden)]
+    Rings = 11,
 }
 
 impl Capability {
@@ -62,6 +65,7 @@ impl Capability {
         Self::Refresh,
         Self::PrivateChannels,
         Self::Scarcity,
+        Self::Rings,
     ];
 
     /// Its number on the wire.
@@ -85,6 +89,7 @@ impl Capability {
             Self::Refresh => "refresh",
             Self::PrivateChannels => "private_channels",
             Self::Scarcity => "scarcity",
+            Self::Rings => "rings",
         }
     }
 

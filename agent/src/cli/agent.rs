@@ -179,7 +179,7 @@ impl Launch {
         let role = match (DataDir::new(&config.data_dir).group_state().exists(), mode) {
             (true, None) => "group member; no mode is set, so only cycles run".to_owned(),
             (true, Some(_)) => format!("group member, {name} mode"),
-            (false, None) if !self.liquidity.listed.is_empty() => {
+            (false, None) if !self.liquidity.rings.is_empty() => {
                 "no mode is set, so cycles run once the listed group has formed".to_owned()
             }
             (false, _) => format!("standalone Lightning node, {name} mode"),

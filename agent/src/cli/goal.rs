@@ -17,10 +17,10 @@ const TRUST_NOTE: &str = "Changing the goal to balance lets your group's present
                           free of charge; `debal group trust` lists them. Later ones need your \
                           confirmation";
 
-const LIST_NOTE: &str = "The goal balance lets the nodes of group.members borrow free of charge";
+const LIST_NOTE: &str = "The goal balance lets the listed nodes of all rings borrow free of charge";
 
 pub(super) fn notes(config: &AgentConfig, liquidity: &LiquidityConfig) -> Vec<String> {
-    let trust_note = if liquidity.listed.is_empty() { TRUST_NOTE } else { LIST_NOTE };
+    let trust_note = if liquidity.rings.is_empty() { TRUST_NOTE } else { LIST_NOTE };
     let mut notes = vec![trust_note.to_owned()];
     let policy = liquidity.policy(&liquidity.of_member(config, Duration::MAX), Mode::Act);
     if policy.goal_scope == GoalScope::All {

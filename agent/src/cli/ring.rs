@@ -42,7 +42,7 @@ pub(super) fn run(words: &[String]) -> ExitCode {
     let refusal = agent.and_then(|agent| agent.replacement_by(selection.source));
 
     let is_json = args.json;
-    if !args.writes_setup() {
+    if args.setup().is_none() {
         return match refusal {
             Some(message) => Failure::failed(message).report(is_json),
             None => ring::run_on(args, &selection, &mut out, &mut err).into(),
@@ -56,7 +56,7 @@ pub(super) fn run(words: &[String]) -> ExitCode {
         Err(code) => return code.into(),
     };
     let data_dir = data_dir.or_else(super::args::data_dir_from_environment);
-    match write_setup(&members, data_dir, args.skips_confirmation()) {
+    match write_setup(&members, data_dir, args.setup().is_some_and(|options| options.yes)) {
         Ok(Shown { json, text, .. }) => {
             let text = if is_json { format!("{json}\n") } else { text };
             // A reader that went away (`| head`) is no failure.

@@ -2,7 +2,7 @@
 
 use super::{Failure, Shown, agent};
 use crate::config::{
-    AgentConfig, Changes, EditError, GOAL, LiquidityConfig, MEMBERS, SettingsFile, read_members,
+    AgentConfig, Changes, EditError, GOAL, LiquidityConfig, RingName, SettingsFile, read_members,
     table,
 };
 use crate::node::{MissingPermissions, NodeClient, Requirements};
@@ -127,7 +127,8 @@ fn changes(args: &Args) -> Result<Changes, Failure> {
             return Err(Failure::usage("a key has no value; write `debal set KEY VALUE`"));
         };
         let mut value = value.clone();
-        let is_list = table::find(key).is_some_and(|knob| knob.kind == table::Kind::List);
+        let is_list = RingName::of_key(key).is_some()
+            || table::find(key).is_some_and(|knob| knob.kind == table::Kind::List);
         if is_list && last_input == Some(index) && !std::io::stdin().is_terminal() {
             value = read_remaining_input()?;
         } else if value == "-" {
@@ -174,8 +175,8 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     };
     let restart: Vec<&String> = changes.keys().filter(needs_restart).collect();
     let mut notes = ineffective(&file)?;
-    if let Some(Some(pasted)) = changes.get(MEMBERS) {
-        notes.extend(read_members(pasted)?.notes);
+    for (key, pasted) in changes.iter().filter(|(key, _)| RingName::of_key(key).is_some()) {
+        notes.extend(read_members(key, pasted.as_deref().unwrap_or_default())?.notes);
     }
     if changes.contains_key(GOAL) && liquidity.goal == Goal::Balance {
         notes.extend(super::goal::notes(&config, &liquidity));

@@ -9,7 +9,7 @@ use super::lines::{self, Address};
 use super::raw::{self, ConfigError, Place, Value, Values};
 use super::reader::Reader;
 use super::{AgentConfig, Sources};
-use super::{LiquidityConfig, table, telling, value};
+use super::{LiquidityConfig, RingName, rings, table, telling, value};
 use debal_htlc::LightningKey;
 use debal_liquidity::Mode;
 use debal_liquidity::capacity::Role;
@@ -45,7 +45,7 @@ pub(crate) enum EditError {
     #[error("the agent was started without a configuration file; `debal init` writes one")]
     NoFile,
     #[error("{key} is set by {by}, which overrides the file")]
-    Overridden { key: &'static str, by: String },
+    Overridden { key: String, by: String },
     #[error("{key} must be {expected}, found {found}")]
     Value { key: String, expected: String, found: String },
     #[error("this setting is not written as a line of a [table]; edit {} by hand", .0.display())]
@@ -121,6 +121,10 @@ impl SettingsFile {
                 &channels::written(&self.sources).ok()?.get(&subject)?.get(key)?.0,
             ));
         }
+        if let Some(Ok(name)) = RingName::of_key(key) {
+            let list = rings::written(&self.sources).ok()?.remove(&name);
+            return Some(literal(&list.map_or(Value::List(Vec::new()), |(value, _)| value)));
+        }
         let read = Reader::of(&self.sources).ok()?;
         match read.value(key) {
             _ if key == "web.password" => None,
@@ -133,6 +137,7 @@ impl SettingsFile {
     /// The keys that the operator has set, except those of notifications.
     pub(crate) fn written_keys(&self) -> Result<Vec<String>, EditError> {
         let mut keys: Vec<String> = self.sources.written()?.into_keys().map(Into::into).collect();
+        keys.extend(rings::by_key(rings::written(&self.sources)?).map(|(key, _)| key));
         for (subject, values) in channels::written(&self.sources)? {
             keys.extend(values.keys().map(|key| format!("{subject}.{key}")));
         }
@@ -241,6 +246,15 @@ impl SettingsFile {
         if telling::KEYS.contains(&key) {
             return Ok((Address::of(key), None));
         }
+        if let Some(name) = RingName::of_key(key) {
+            let name = name.map_err(|error| EditError::Invalid(error.to_string()))?;
+            let overrides = rings::overrides(&self.sources)?;
+            return match overrides.get(&name).and_then(|list| fixed_by(&list.place)) {
+                Some(by) => Err(EditError::Overridden { key: key.to_owned(), by }),
+                None => Ok((Address::of(key), Some(&rings::KNOB))),
+            };
+        }
+
         let unknown = |error: ConfigError| {
             EditError::Invalid(error.to_string().replace(&format!("{}: ", Place::Flag), ""))
         };
@@ -270,7 +284,7 @@ impl SettingsFile {
             }
         };
         match overrides.get(knob.key).and_then(|(_, place)| fixed_by(place)) {
-            Some(by) => Err(EditError::Overridden { key: knob.key, by }),
+            Some(by) => Err(EditError::Overridden { key: knob.key.to_owned(), by }),
             None => Ok((address, Some(knob))),
         }
     }

@@ -3,7 +3,7 @@
 use super::raw::Value;
 use super::reader::Reader;
 use super::table::{self, KNOBS};
-use super::{AgentConfig, ConfigError, MEMBERS, Sources, channels, read_members};
+use super::{AgentConfig, ConfigError, Sources, channels, read_members, rings};
 use debal_liquidity::{Goal, GoalScope, thousands};
 
 pub(crate) const MODE: &str = "rebalancing.mode";
@@ -65,20 +65,19 @@ impl Sources {
                 found.push(Ineffective { key: format!("{subject}.{key}"), is_set: true, reason });
             }
         }
-        found.extend(self.skipped_member_lines());
+        found.extend(self.skipped_member_lines()?);
         Ok(found)
     }
 
     /// A list in a flag or variable is never saved, which is when the others show their notes.
-    fn skipped_member_lines(&self) -> impl Iterator<Item = Ineffective> {
-        let name = table::find(MEMBERS).map(table::Knob::variable);
-        let variable = self.environment.iter().find(|(other, _)| Some(other) == name.as_ref());
-        let flag =
-            self.flags.iter().rev().find_map(|flag| flag.strip_prefix(MEMBERS)?.strip_prefix('='));
-        let text = flag.or(variable.map(|(_, text)| text.as_str())).unwrap_or_default();
-
-        let notes = read_members(text).into_iter().flat_map(|list| list.notes);
-        notes.map(|reason| Ineffective { key: MEMBERS.to_owned(), is_set: true, reason })
+    fn skipped_member_lines(&self) -> Result<Vec<Ineffective>, ConfigError> {
+        let mut found = Vec::new();
+        for (name, list) in rings::overrides(self)? {
+            let notes =
+                read_members(&name.key(), list.text).into_iter().flat_map(|list| list.notes);
+            found.extend(notes.map(|reason| Ineffective { key: name.key(), is_set: true, reason }));
+        }
+        Ok(found)
     }
 }
 
@@ -146,7 +145,7 @@ mod tests {
 
     #[test]
     fn a_setting_without_effect_is_named_with_its_cause() {
-        let commented = format!("{MEMBERS}={}\n#{}", "02".repeat(33), "03".repeat(33));
+        let commented = format!("group.members={}\n#{}", "02".repeat(33), "03".repeat(33));
         for (flags, expected) in [
             (commented.as_str(), Some("line 2: a key in a comment")),
             ("rebalancing.budget_day_sat=900", None),

@@ -1,8 +1,8 @@
 //! A member's limits for the forwarded cycles of its group.
 
-use super::AgentConfig;
-use super::raw::{ConfigError, Value};
+use super::raw::ConfigError;
 use super::reader::Reader;
+use super::{AgentConfig, Ring};
 use debal_cycles::{CreditLimits, NodeKey};
 use debal_htlc::LightningKey;
 use debal_joint::Prior;
@@ -22,15 +22,15 @@ pub(crate) fn is_node_address(text: &str) -> bool {
         && text.rsplit_once(':').is_some_and(is_host)
 }
 
-/// Reads a pasted text as the value of `group.members`.
-pub(crate) fn read_members(text: &str) -> Result<MemberList, ConfigError> {
+/// Reads a pasted text as the list of members in `key`.
+pub(crate) fn read_members(key: &str, text: &str) -> Result<MemberList, ConfigError> {
     MemberList::read(text).map_err(|failure| {
         let cause = debal_lnd::redacted(&failure.message);
-        ConfigError::Invalid(format!("{MEMBERS} must list full node keys: {cause}"))
+        ConfigError::Invalid(format!("{key} must list full node keys: {cause}"))
     })
 }
 
-/// An entry of `group.members`.
+/// An entry of a ring's list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ListedNode {
     pub(crate) key: NodeKey,
@@ -46,16 +46,15 @@ impl ListedNode {
     }
 
     /// The entries in the order of their keys.
-    pub(super) fn read_all(read: &Reader) -> Result<Arc<[Self]>, ConfigError> {
-        let Some(Value::List(texts)) = read.value(MEMBERS) else { return Ok(Arc::default()) };
-        let invalid = |reason: String| ConfigError::Invalid(format!("{MEMBERS} {reason}"));
+    pub(super) fn read_all(key: &str, texts: &[String]) -> Result<Arc<[Self]>, ConfigError> {
+        let invalid = |reason: String| ConfigError::Invalid(format!("{key} {reason}"));
 
         // Each element is read alone first, so that none can pass as the title of the others.
         let mut entries = Vec::new();
         for text in texts {
-            entries.extend(read_members(text)?.entries());
+            entries.extend(read_members(key, text)?.entries());
         }
-        let list = read_members(&entries.join("\n"))?;
+        let list = read_members(key, &entries.join("\n"))?;
 
         let node = |member| {
             Self::new(member).ok_or_else(|| invalid(format!("has an invalid address: {member}")))
@@ -69,30 +68,6 @@ impl ListedNode {
         }
         Ok(nodes.into())
     }
-}
-
-/// The operator's name for a ring. The default is that of `group.members`.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct RingName(String);
-
-impl Default for RingName {
-    fn default() -> Self {
-        Self("default".to_owned())
-    }
-}
-
-impl std::fmt::Display for RingName {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str(&self.0)
-    }
-}
-
-/// A list of nodes that form a group by themselves.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Ring {
-    pub(crate) name: RingName,
-    /// In the order of their keys, and never empty.
-    pub(crate) members: Arc<[ListedNode]>,
 }
 
 #[derive(Clone, Debug)]
@@ -143,7 +118,7 @@ impl GroupConfig {
         read: &Reader,
         config: &AgentConfig,
         goal: Goal,
-        members: Arc<[ListedNode]>,
+        rings: Arc<[Ring]>,
     ) -> Self {
         let mut credit = CreditLimits::default();
         credit.per_member_msat = read.sat("group.credit_member_sat").0;
@@ -153,11 +128,9 @@ impl GroupConfig {
         let total_msat = if read.is_set(total) { read.sat(total).0 } else { u64::MAX };
         Self {
             mode: Mode::named(&read.text("rebalancing.mode")),
-            rings: (!members.is_empty())
-                .then(|| Ring { name: RingName::default(), members: Arc::clone(&members) })
-                .into_iter()
-                .collect(),
-            members,
+            members: (rings.iter().find(|ring| ring.name.is_default()))
+                .map_or_else(Arc::default, |ring| Arc::clone(&ring.members)),
+            rings,
             shares_private_channels: read.switch("group.private_channels"),
             trusted_band_ppm: read.share("group.trusted_band"),
             goal,
@@ -178,11 +151,9 @@ impl GroupConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Sources;
 
     fn members(list: &str) -> Result<Arc<[ListedNode]>, ConfigError> {
-        let flags = vec![format!("{MEMBERS}={list}")];
-        ListedNode::read_all(&Reader::of(&Sources { flags, ..Sources::default() })?)
+        ListedNode::read_all(MEMBERS, &[list.to_owned()])
     }
 
     #[test]

@@ -203,7 +203,7 @@ const AGENT: &[Knob] = &[
         SAT,
         "sat",
         "20000000",
-        "Maximum amount that cycles move with one peer between two passes, in each direction.",
+        "Maximum amount locked in open cycles with one peer, in each direction.",
     ),
     knob(
         "caps.cycles_per_plan",
@@ -311,8 +311,7 @@ const AGENT: &[Knob] = &[
         "",
         "observe (shows what it would do; nothing moves), suggest (free group cycles run, and paid \
          rebalances and fee changes await approval) or act (unattended, within the budget). Not \
-         set: observe, except that group members and lightning.settle run cycles, and \
-         swaps.enabled runs swaps.",
+         set: observe, except that a member of a group runs its cycles.",
     ),
     knob(
         "rebalancing.budget_day_sat",
@@ -336,7 +335,8 @@ const AGENT: &[Knob] = &[
         "",
         "\"all\"",
         "The channels that the goal `balance` buys for: `all`, or `members` to leave those with \
-         non-members to rebalancing.policy. Loans use all shared channels.",
+         nodes that are neither members nor listed to rebalancing.policy. \
+         Loans use all shared channels.",
     ),
     knob(
         "rebalancing.enforce_target",

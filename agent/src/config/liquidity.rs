@@ -3,7 +3,7 @@
 use super::keeping::{self, KeepingConfig};
 use super::raw::{ConfigError, Value};
 use super::reader::Reader;
-use super::{AgentConfig, FeeOptions, GOAL, ListedNode, Sources};
+use super::{AgentConfig, FeeOptions, GOAL, Ring, Sources, rings};
 use debal_htlc::LightningKey;
 use debal_liquidity::capacity::Role;
 use debal_liquidity::payback::{PaybackLimits, Scope};
@@ -32,8 +32,7 @@ pub(crate) struct LiquidityConfig {
     pub(crate) fee_options: FeeOptions,
     pub(crate) goal: Goal,
     goal_scope: GoalScope,
-    /// `group.members`.
-    pub(crate) listed: Arc<[ListedNode]>,
+    pub(crate) rings: Arc<[Ring]>,
     role: Option<Role>,
     pub(crate) swap_providers: Vec<[u8; 33]>,
     payback: Scope,
@@ -93,7 +92,7 @@ impl LiquidityConfig {
             learned: learned && (goal == Goal::Earnings || goal_scope == GoalScope::Members),
             goal,
             goal_scope,
-            listed: ListedNode::read_all(&read)?,
+            rings: Ring::read_all(sources)?,
             role: role(&read)?,
             swap_providers: swap_providers(&read)?,
             fee_options,
@@ -126,7 +125,10 @@ impl LiquidityConfig {
 
     /// The keys that `other` sets differently, without those of channels and peers.
     pub(crate) fn differences(&self, other: &Self) -> Vec<&'static str> {
-        self.read.differences(&other.read).collect()
+        let is_named = |ring: &&Ring| !ring.name.is_default();
+        let rings_differ =
+            self.rings.iter().filter(is_named).ne(other.rings.iter().filter(is_named));
+        self.read.differences(&other.read).chain(rings_differ.then_some(rings::TABLE)).collect()
     }
 
     /// The operator's own model of the learned policy.
@@ -157,7 +159,7 @@ impl LiquidityConfig {
 
     /// The limits of forwarded cycles.
     pub(crate) fn group(&self, config: &AgentConfig) -> super::GroupConfig {
-        super::GroupConfig::read(&self.read, config, self.goal, Arc::clone(&self.listed))
+        super::GroupConfig::read(&self.read, config, self.goal, Arc::clone(&self.rings))
     }
 
     /// The policy in force. Cycles and swaps follow `group_mode`.

@@ -196,6 +196,7 @@ impl<'a> Reader<'a> {
                 }
                 // Read where messages are sent: see `telling`.
                 (None, DeValue::Table(_)) if key == "tell" => {}
+                (None, _) if prefix == "group." && key == super::rings::TABLE => {}
                 (None, _) if super::channels::TABLES.contains(&key.as_str()) => {}
                 (None, DeValue::Table(inner)) if is_table(&key) => {
                     self.table(inner, &format!("{key}."), values)?;

@@ -4,6 +4,7 @@ use super::raw::{self, ConfigError, Place, Value, Values};
 use super::reader::defaults;
 use super::table::{KNOBS, Knob};
 use super::variables::{self, IgnoredVariable};
+use super::{MEMBERS, RingName, rings};
 use std::path::PathBuf;
 
 /// Where the values come from, strongest last in [`super::AgentConfig::load`].
@@ -36,7 +37,8 @@ impl Sources {
                 let flag = debal_lnd::redacted(flag);
                 ConfigError::Invalid(format!("flag --set {flag}: write it as KEY=VALUE"))
             })?;
-            if super::channels::split(key).is_some() {
+            let is_named_ring = key != MEMBERS && RingName::of_key(key).is_some();
+            if is_named_ring || super::channels::split(key).is_some() {
                 continue;
             }
             let (key, value) = raw::from_words(key, text, Place::Flag)?;
@@ -106,6 +108,7 @@ impl Sources {
         let written = written.into_iter().map(|(key, value)| (key.to_owned(), value));
         let ineffective = self.ineffective()?.into_iter().filter(|setting| setting.is_set);
         let notes = ineffective.map(|setting| debal_text::wrapped(&format!("Note: {setting}"), 2));
-        Ok(written.chain(per_channel).map(line).chain(notes).collect())
+        let lists = rings::by_key(rings::written(self)?);
+        Ok(written.chain(lists).chain(per_channel).map(line).chain(notes).collect())
     }
 }

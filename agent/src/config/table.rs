@@ -3,6 +3,7 @@
 
 pub use super::knobs::KNOBS;
 
+use super::{MEMBERS, rings};
 use std::fmt::Write as _;
 
 /// What a knob holds, with its range.
@@ -80,10 +81,17 @@ pub fn find(key: &str) -> Option<&'static Knob> {
     KNOBS.iter().find(|knob| knob.key == key)
 }
 
+/// All knobs, with the pattern of the named lists after `group.members`.
+fn with_rings() -> impl Iterator<Item = &'static Knob> {
+    KNOBS
+        .iter()
+        .flat_map(|knob| std::iter::once(knob).chain((knob.key == MEMBERS).then_some(&rings::KNOB)))
+}
+
 /// The name closest to `key`, if any is close enough to be a slip.
 #[must_use]
 pub fn nearest(key: &str) -> Option<&'static str> {
-    let scored = KNOBS.iter().map(|knob| (closeness(key, knob.key), knob.key));
+    let scored = with_rings().map(|knob| (closeness(key, knob.key), knob.key));
     let best = scored.max_by(|a, b| a.0.total_cmp(&b.0))?;
     (best.0 > 0.6).then_some(best.1)
 }
@@ -119,7 +127,7 @@ pub fn example_file() -> String {
             table = this;
         }
         let unit = if knob.unit.is_empty() { String::new() } else { format!(" {}", knob.unit) };
-        let _ = write!(text, "\n# {}\n# Range: {}{unit}.\n", knob.reason, knob.kind.range());
+        let _ = write!(text, "\n# {}\n# Range: {}{unit}.\n", knob.reason, documented_range(knob));
         let _ = match (knob.kind, knob.default) {
             (Kind::Peers, _) => {
                 writeln!(text, "# bootstrap = [{{ node = \"<64 hex>\", address = \"/ip4/...\" }}]")
@@ -221,6 +229,7 @@ const RELOADED_KEYS: &[&str] = &[
     "rebalancing.payback_node_sat",
     "rebalancing.cooldown_h",
     "group.members",
+    rings::TABLE,
     "group.trusted_band",
     "group.private_channels",
     "group.rebate_fees_sat",
@@ -255,6 +264,20 @@ pub(crate) fn needs_restart(key: &str, is_version_1: bool) -> bool {
     !RELOADED_KEYS.contains(&key) || (is_version_1 && is_in_core)
 }
 
+/// The released [`Kind`] has no variant for a choice among words.
+fn documented_range(knob: &Knob) -> String {
+    let choices = match knob.key {
+        "rebalancing.mode" => "observe, suggest or act",
+        "rebalancing.goal" => "earnings or balance",
+        "rebalancing.goal_scope" => "all or members",
+        "rebalancing.policy" => "rule, learned or thresholds",
+        "rebalancing.payback" => "all, demand or off",
+        "policy.role" => "router, receiver, payer or both",
+        _ => return knob.kind.range(),
+    };
+    choices.to_owned()
+}
+
 fn reference_table(knobs: impl Iterator<Item = &'static Knob>) -> String {
     let mut text = String::from(
         "| Key | Environment | Range | Unit | Default | Description |\n\
@@ -268,7 +291,7 @@ fn reference_table(knobs: impl Iterator<Item = &'static Knob>) -> String {
             "| `{}` | `{}` | {} | {unit} | `{default}` | {} |",
             knob.key,
             knob.variable(),
-            knob.kind.range(),
+            documented_range(knob),
             knob.reason
         );
     }
@@ -282,7 +305,8 @@ pub(super) fn version_1_document() -> String {
          These keys add to the [main reference](../configuration.md), and are generated from the\n\
          same table. `policy.kappa`, `policy.theta` and `policy.tau_s` also decide what a member\n\
          requests from the leader. Settings per channel apply to swaps too, but not to the\n\
-         embedded ledger.\n\n";
+         embedded ledger. If `rebalancing.mode` is not set, `lightning.settle` runs cycles and\n\
+         `swaps.enabled` runs swaps.\n\n";
     head.to_owned() + &reference_table(KNOBS.iter().filter(|knob| is_version_1(knob)))
 }
 
@@ -306,7 +330,7 @@ pub fn document() -> String {
          each setting that has no effect.\n\n\
          A running agent applies a saved file within seconds: the mode, the budgets and all else\n\
          in `[rebalancing]` except `interval_s`; `[caps]`; `[policy]`; `rules`, `margin`,\n\
-         `auto_rollback` and `circuitbreaker` in `[fees]`; `members`, `trusted_band`,\n\
+         `auto_rollback` and `circuitbreaker` in `[fees]`; `members`, `rings`, `trusted_band`,\n\
          `private_channels` and `rebate_fees_sat` in `[group]`; `[tell]`;\n\
          and the tables of channels and peers.\n\
          A rebalance that has begun ends within its reservation. For any other change,\n\
@@ -317,7 +341,7 @@ pub fn document() -> String {
          Version 1 networks have [more](v1/configuration.md).\n\n",
     );
     let is_other = |knob: &&Knob| !is_version_1(knob) && !STARTER_KEYS.contains(&knob.key);
-    text += &reference_table(KNOBS.iter().filter(is_other));
+    text += &reference_table(with_rings().filter(is_other));
     text.push_str(PER_CHANNEL);
     for knob in super::channels::KEYS {
         let unit = if knob.unit.is_empty() { "-" } else { knob.unit };

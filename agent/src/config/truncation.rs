@@ -4,8 +4,8 @@
 //! limits. It is therefore compared with the last file that was in force. The removal of the last
 //! lines of one table is taken for an edit, because nothing distinguishes the two.
 
-use super::channels;
 use super::raw::{self, ConfigError, Value};
+use super::{channels, rings};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -86,6 +86,8 @@ fn settings(text: &str) -> Option<BTreeMap<String, Value>> {
     for (subject, values) in channels::from_text(path, text).ok()? {
         all.extend(values.into_iter().map(|(key, (value, _))| (format!("{subject}.{key}"), value)));
     }
+    let lists = rings::by_key(rings::from_text(path, text).ok()?);
+    all.extend(lists.map(|(key, (value, _))| (key, value)));
     Some(all)
 }
 

@@ -3,7 +3,7 @@
 use super::raw::{self, ConfigError, Peer, Place, Value};
 use super::table::{self, Kind, Knob};
 use super::variables::WhenEmpty;
-use super::{MEMBERS, MODE};
+use super::{MEMBERS, MODE, rings};
 use debal_rebalance::ring::MemberList;
 use debal_text::{amount, is_space};
 use serde::Deserialize as _;
@@ -72,7 +72,7 @@ fn share(knob: &Knob, text: &str) -> Option<Value> {
 }
 
 pub(super) fn list(knob: &Knob, text: &str) -> Vec<String> {
-    if knob.key != MEMBERS {
+    if ![MEMBERS, rings::KNOB.key].contains(&knob.key) {
         return items(text);
     }
 

@@ -5,7 +5,7 @@
 
 use super::raw::{Value, Values};
 use super::table::{KNOBS, Kind, Knob, STARTER_KEYS};
-use super::value;
+use super::{RingName, value};
 use std::fmt;
 
 const PREFIX: &str = "DEBAL_";
@@ -133,6 +133,7 @@ impl IgnoredVariable {
         let rest = upper.strip_prefix(PREFIX)?;
         let is_known = OTHER_NAMES.contains(&rest)
             || rest.starts_with("TEST_")
+            || RingName::of_variable(name).is_some()
             || KNOBS.iter().any(|knob| knob.variable() == name);
         if is_known || is_service_link(rest, value) {
             return None;
@@ -200,7 +201,8 @@ fn nearest(name: &str) -> Option<&'static Knob> {
         by_words.max(by_letters) + preference / 100.0
     };
 
-    let best = KNOBS.iter().max_by(|left, right| similarity(left).total_cmp(&similarity(right)));
+    let knobs = KNOBS.iter().chain([&super::rings::KNOB]);
+    let best = knobs.max_by(|left, right| similarity(left).total_cmp(&similarity(right)));
     best.filter(|knob| similarity(knob) > MIN_SIMILARITY)
 }
 
@@ -288,6 +290,7 @@ mod tests {
             ("DEBAL_LIGHTNING_LND_DIR", "(lightning.lnddir)"),
             ("DEBAL_CAPS_MAX_FEE_PPM", "(caps.fee_max_ppm)"),
             ("DEBAL_WEB_PASWORD", "(web.password)"),
+            ("DEBAL_GROUP_RINGS", "(group.rings.NAME)"),
             ("DEBAL_WEB_PORT", "(web."),
             ("DEBAL_TELL_NTFY_URL", "configuration file"),
             ("DEBAL_ZZZ", "docs/configuration.md"),

@@ -152,6 +152,8 @@ impl Session {
             } else {
                 GroupState::Member
             },
+            ring: None,
+            label: String::new(),
             name: debal_text::visible(&group.charter().name).into_owned(),
             id: group.group_id().to_string(),
             roster: group.roster_digest().to_string(),

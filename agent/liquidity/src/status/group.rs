@@ -4,6 +4,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
+/// The label of the one group that follows no list.
+pub const INVITED_GROUP: &str = "invited";
+
 /// The stage of a membership.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -26,6 +29,10 @@ pub enum GroupState {
 pub struct GroupStatus {
     /// The stage of the membership.
     pub state: GroupState,
+    /// The operator's name for the list that it follows.
+    pub ring: Option<String>,
+    /// The word that selects it among the node's groups.
+    pub label: String,
     /// The group's name.
     pub name: String,
     /// Its id.
@@ -167,8 +174,10 @@ pub struct MemberTrust {
     pub trusted: bool,
     /// Whether the operator has ended that trust.
     pub revoked: bool,
-    /// Whether it is in `group.members`.
+    /// Whether it is on the group's list.
     pub listed: bool,
+    /// Whether the operator has deleted it from that list.
+    pub delisted: bool,
     /// Whether it lends under the goal `balance`; `None` while it has published nothing.
     pub has_goal: Option<bool>,
     /// Whether it lends to this node; `None` unless it has the goal.

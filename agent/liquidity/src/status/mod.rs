@@ -17,7 +17,7 @@ pub use election::{CertificateCheck, Claim, ElectionStatus};
 pub use explanation::{Explanation, FeeValue, Forecast, Obstacle, PolicyAdvice, PolicyRequest};
 pub use group::{
     BidSummary, CycleStatus, CycleSummary, CycleTotals, EstimatorScores, GroupMember, GroupState,
-    GroupStatus, MemberTrust, UnverifiedRebate,
+    GroupStatus, INVITED_GROUP, MemberTrust, UnverifiedRebate,
 };
 pub use network::{ImbalanceSample, NetworkChannel, NetworkNode, NetworkStatus};
 pub use proposals::{Change, FeePolicy, FeeProposal, Proposals, Proposed, RebalanceProposal};
@@ -109,8 +109,10 @@ pub struct Status {
     pub refusing_services: BTreeMap<String, u16>,
     /// The id that the refusing Telegram chat has now, if it has become a supergroup.
     pub new_telegram_chat: Option<i64>,
-    /// `None` outside a group.
+    /// The oldest group; `None` outside any.
     pub group: Option<GroupStatus>,
+    /// All groups, the oldest first. Read them with [`Status::all_groups`].
+    pub groups: Vec<GroupStatus>,
     /// `None` for an agent that was never a member.
     pub cycles: Option<CycleStatus>,
     /// The agent's process.
@@ -120,6 +122,12 @@ pub struct Status {
 }
 
 impl Status {
+    /// All groups, also of an older agent that reports only `group`.
+    #[must_use]
+    pub fn all_groups(&self) -> &[GroupStatus] {
+        if self.groups.is_empty() { self.group.as_slice() } else { &self.groups }
+    }
+
     /// Whether automatic rebalancing is paused.
     #[must_use]
     pub fn is_paused(&self) -> bool {

@@ -6,11 +6,11 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NetworkStatus {
-    /// All members.
+    /// All members, and the listed nodes without an agent.
     pub nodes: Vec<NetworkNode>,
-    /// The channels between two members. Parallel ones are added up.
+    /// The channels between two of them. Parallel ones are added up.
     pub channels: Vec<NetworkChannel>,
-    /// Of all lent channels, also with non-members: 0 at half, and a million if all are one-sided.
+    /// Of `channels`: 0 at half, and a million if all are one-sided.
     pub imbalance_ppm: u32,
     /// At least this much of it follows from the nodes' totals, which no cycle changes.
     pub irreducible_ppm: u32,

@@ -55,7 +55,7 @@ fn restricts(key: &str, old: Option<&str>, new: Option<&str>) -> bool {
 
 /// The entries that a pasted list would be saved as, for the confirmation.
 pub(super) fn preview_members(text: &str) -> Result {
-    let list = read_members(text).map_err(|error| ApiError::invalid(error.to_string()))?;
+    let list = read_members(MEMBERS, text).map_err(|error| ApiError::invalid(error.to_string()))?;
     Ok(json!({ "entries": list.entries(), "notes": list.notes }))
 }
 

@@ -133,8 +133,9 @@ pub(super) const KNOBS: &[Knob] = &[
         Kind::List,
         "",
         "[]",
-        "The keys of all nodes of the group, as KEY or KEY@HOST:PORT, equal on every host. Their \
-         agents form the group by themselves, and trust each other under the goal balance.",
+        "The keys of all nodes of a ring, as KEY or KEY@HOST:PORT, equal on every host. Their \
+         agents form a group by themselves, and trust each other under the goal balance. \
+         Deleting a key votes to remove its node.",
     ),
     knob(
         "group.trusted_band",

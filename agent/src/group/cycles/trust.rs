@@ -264,6 +264,7 @@ impl Handle {
                 trusted,
                 revoked,
                 listed: config.members.iter().any(|node| node.key == member.key),
+                delisted: false,
                 has_goal: (lending.is_some() || published_epoch.is_some())
                     .then(|| lending.is_some()),
                 trusts_us: lending.map(|lending| lending.trusts(view.me)),

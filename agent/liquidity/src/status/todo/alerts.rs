@@ -2,11 +2,20 @@
 
 use super::{MODE_KEY, Priority, Remedy, Rules, TodoItem, TodoKind, counted, sat};
 use crate::fee_text;
-use crate::status::{Htlc, Scid, UnverifiedRebate};
+use crate::status::{GroupStatus, Htlc, Scid, UnverifiedRebate};
 use std::collections::BTreeMap;
 
 fn alert(kind: TodoKind, id: &str, title: &str, detail: String) -> TodoItem {
     TodoItem { priority: Priority::Alert, detail, ..TodoItem::new(kind, id, title) }
+}
+
+fn group_problem(group: &GroupStatus, failure: Option<&String>) -> Option<TodoItem> {
+    let problems: Vec<&str> = group.problems.iter().chain(failure).map(String::as_str).collect();
+    Some(if problems.is_empty() {
+        alert(TodoKind::GroupProblem, "group", "The group has no leader", group.no_leader.clone()?)
+    } else {
+        alert(TodoKind::GroupProblem, "group", "The group needs attention", problems.join(". "))
+    })
 }
 
 fn refusal(service: &str, http_status: u16, new_telegram_chat: Option<i64>) -> TodoItem {
@@ -47,7 +56,7 @@ impl Rules<'_> {
         } else {
             alerts.extend(self.node_problems());
             // Without the node there are no messages, elections or cycles either.
-            alerts.extend(self.group_problem());
+            alerts.extend(self.group_problems());
         }
         // One new macaroon ends all of them.
         if let Some((first, others)) = status.missing_permissions.split_first() {
@@ -91,23 +100,17 @@ impl Rules<'_> {
         alerts
     }
 
-    fn group_problem(&self) -> Option<TodoItem> {
-        let group = self.status.group.as_ref();
-        let mut problems = group.map(|group| group.problems.clone()).unwrap_or_default();
-        if let Some(failure) = self.status.cycles.as_ref().and_then(|cycles| cycles.failure.clone())
-        {
-            problems.push(failure);
-        }
-        Some(if problems.is_empty() {
-            alert(
-                TodoKind::GroupProblem,
-                "group",
-                "The group has no leader",
-                group?.no_leader.clone()?,
-            )
-        } else {
-            alert(TodoKind::GroupProblem, "group", "The group needs attention", problems.join(". "))
-        })
+    fn group_problems(&self) -> Vec<TodoItem> {
+        // All groups share the cycles, so their failure is reported once.
+        let failure = self.status.cycles.as_ref().and_then(|cycles| cycles.failure.as_ref());
+        let Some(oldest) = self.status.all_groups().first() else {
+            return group_problem(&GroupStatus::default(), failure).into_iter().collect();
+        };
+
+        let item = |group: &GroupStatus| {
+            group_problem(group, failure.filter(|_| group.label == oldest.label))
+        };
+        self.for_each_group(item).collect()
     }
 
     fn stuck_htlcs(&self) -> Vec<TodoItem> {

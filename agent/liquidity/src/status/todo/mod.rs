@@ -88,6 +88,32 @@ struct Rules<'a> {
 }
 
 impl Rules<'_> {
+    /// Names the item's group in its title and command, if the node has several.
+    fn in_group(&self, group: Option<&GroupStatus>, item: TodoItem) -> TodoItem {
+        let Some(group) = group.filter(|_| self.status.all_groups().len() > 1) else { return item };
+
+        let label = &group.label;
+        TodoItem {
+            title: format!("{} ({label})", item.title),
+            command: item.command.map(|command| format!("{command} --group {label}")),
+            ..item
+        }
+    }
+
+    /// The item of each group that has one. Only that of the oldest keeps its plain id.
+    fn for_each_group(
+        &self,
+        item_of: impl Fn(&GroupStatus) -> Option<TodoItem>,
+    ) -> impl Iterator<Item = TodoItem> {
+        self.status.all_groups().iter().enumerate().filter_map(move |(index, group)| {
+            let mut item = self.in_group(Some(group), item_of(group)?);
+            if index > 0 {
+                item.id = format!("{}-{}", item.id, group.label);
+            }
+            Some(item)
+        })
+    }
+
     fn peer(&self, channel: Scid) -> Option<TodoPeer> {
         self.channels.get(&channel).copied().map(TodoPeer::of)
     }
@@ -109,7 +135,7 @@ impl Status {
         items.extend(rules.learning_start());
         items.extend(rules.overdue_rebates());
         items.extend(rules.unverified_rebates());
-        items.extend(self.group.as_ref().and_then(GroupStatus::third_voter_todo));
+        items.extend(rules.for_each_group(GroupStatus::third_voter_todo));
         items.extend(rules.untrusted_members());
         items.extend(rules.idle_capital());
         items.retain(|item| !(item.dismissible && findings.dismissed.contains(&item.id)));

@@ -238,3 +238,19 @@ fn the_doctors_errors_precede_proposals_and_another_tools_rebalances_follow_them
     findings.dismissed.insert("other-rebalances".to_owned());
     assert_eq!(ids(&list(json!({ "trouble": "down" }), &findings)), ["outage", "r1"]);
 }
+
+#[test]
+fn each_ring_has_its_items_and_nobody_is_asked_to_trust_a_deleted_key() {
+    let ring = |name: &str, is_delisted: bool| {
+        let trust = json!([{ "key": "ada", "delisted": is_delisted }, { "key": "bob" }]);
+        json!({ "label": name, "problems": ["split"], "cycles": { "trust": trust } })
+    };
+    let groups = json!({ "groups": [ring("north", false), ring("south", true)] });
+    let mut status: Status = serde_json::from_value(groups).unwrap();
+    status.build_todo(&Findings::default());
+
+    let ids: Vec<&str> = status.todo.iter().map(|item| item.id.as_str()).collect();
+    assert_eq!(ids, ["group", "group-south", "trust-bob"]);
+    assert_eq!(status.todo[1].title, "The group needs attention (south)");
+    assert_eq!(status.todo[2].command.as_deref(), Some("debal group trust bob --group north"));
+}

@@ -1,7 +1,8 @@
 //! The items for members that have joined since the operator chose the goal `balance`.
 
 use super::{Remedy, Rules, TodoItem, TodoKind};
-use crate::status::MemberTrust;
+use crate::status::{GroupStatus, MemberTrust};
+use std::collections::BTreeSet;
 
 fn item(MemberTrust { key, alias, .. }: &MemberTrust) -> TodoItem {
     let title = format!("Decide whether to lend to {alias}");
@@ -17,8 +18,25 @@ fn item(MemberTrust { key, alias, .. }: &MemberTrust) -> TodoItem {
 }
 
 impl Rules<'_> {
-    pub(super) fn untrusted_members(&self) -> impl Iterator<Item = TodoItem> {
-        let members = self.status.cycles.iter().flat_map(|cycles| &cycles.trust);
-        members.filter(|member| !member.trusted && !member.revoked).map(item)
+    /// One item for each node, however many groups it shares with this one.
+    pub(super) fn untrusted_members(&self) -> Vec<TodoItem> {
+        let groups = self.status.all_groups();
+        let of_groups =
+            groups.iter().filter_map(|group| Some((Some(group), group.cycles.as_ref()?)));
+        let all = of_groups.chain(self.status.cycles.iter().map(|cycles| (None, cycles)));
+        let members: Vec<(Option<&GroupStatus>, &MemberTrust)> = all
+            .flat_map(|(group, cycles)| cycles.trust.iter().map(move |member| (group, member)))
+            .collect();
+
+        let decided = members.iter().filter(|(_, member)| member.revoked || member.delisted);
+        let mut handled: BTreeSet<&str> = decided.map(|(_, member)| member.key.as_str()).collect();
+
+        let mut items = Vec::new();
+        for (group, member) in members {
+            if !member.trusted && handled.insert(&member.key) {
+                items.push(self.in_group(group, item(member)));
+            }
+        }
+        items
     }
 }

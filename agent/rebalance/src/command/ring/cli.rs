@@ -22,9 +22,12 @@ const MAX_BYTES: u64 = 1 << 20;
 
 /// Balance a ring of fire: members whose channels form a circle.
 ///
-/// FILE is igniter.conf, or a list with one key or alias per line, in ring order. Only you need
-/// DEBAL: one payment goes around all members and comes back to your node. Without a connection
-/// option, that is the node in ~/.lnd, or else your agent's; --data-dir DIR selects an agent.
+/// With `keep`, the members' agents keep it balanced together. For `check` and `balance`, only you
+/// need DEBAL: one payment goes around all members and comes back to your node.
+///
+/// FILE is igniter.conf, or a list with one key or alias per line, in ring order. Without a
+/// connection option, the node is that in ~/.lnd, or else your agent's; --data-dir DIR selects an
+/// agent.
 #[derive(Debug, Parser)]
 #[command(name = "debal ring", max_term_width = 80)]
 #[command(
@@ -41,16 +44,52 @@ pub struct Args {
 }
 
 impl Args {
-    /// Whether the command is `keep --write`.
+    /// The options of `keep --write`, if that is the command.
     #[must_use]
-    pub const fn writes_setup(&self) -> bool {
-        matches!(self.command, Command::Keep { write: true, .. })
+    pub const fn setup(&self) -> Option<&SetupOptions> {
+        match &self.command {
+            Command::Keep { write: true, setup, .. } => Some(setup),
+            _ => None,
+        }
     }
 
+    /// The options of `end`, if that is the command.
     #[must_use]
-    pub const fn skips_confirmation(&self) -> bool {
-        matches!(self.command, Command::Keep { yes: true, .. })
+    pub const fn ending(&self) -> Option<&EndOptions> {
+        match &self.command {
+            Command::End(options) => Some(options),
+            _ => None,
+        }
     }
+}
+
+/// The options of `debal ring keep --write`.
+#[derive(Debug, clap::Args)]
+#[doc(hidden)]
+pub struct SetupOptions {
+    /// The ring that --write adds or replaces [default: the one with these partners, or a new one
+    /// if none has any of them].
+    #[arg(long = "ring", value_name = "NAME", requires = "write")]
+    pub ring_name: Option<String>,
+    /// All listed nodes are yours: raise this node's limits on credit and exposure, so that large
+    /// channels are balanced at once. The limits also apply to your other rings.
+    #[arg(long, requires = "write")]
+    pub one_owner: bool,
+    /// Skip the confirmation prompt of --write, which is shown only on a terminal.
+    #[arg(long, short, requires = "write")]
+    pub yes: bool,
+}
+
+/// The options of `debal ring end`.
+#[derive(Debug, clap::Args)]
+#[doc(hidden)]
+pub struct EndOptions {
+    /// The ring's name, as in `debal group status`; needed if there are several.
+    #[arg(value_name = "NAME")]
+    pub ring_name: Option<String>,
+    /// Skip the confirmation prompt, which is shown only on a terminal.
+    #[arg(long, short)]
+    pub yes: bool,
 }
 
 #[derive(Debug, Subcommand)]
@@ -83,9 +122,8 @@ enum Command {
         /// KEY@HOST:PORT.
         #[arg(long, conflicts_with_all = ["name", "genesis_unix_ms"])]
         write: bool,
-        /// Skip the confirmation prompt of --write, which is shown only on a terminal.
-        #[arg(long, short, requires = "write")]
-        yes: bool,
+        #[command(flatten)]
+        setup: SetupOptions,
         /// The group's name.
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
@@ -97,6 +135,8 @@ enum Command {
         #[arg(long, value_name = "FILE", requires_all = ["name", "genesis_unix_ms"])]
         lines: Option<PathBuf>,
     },
+    /// Stop keeping a ring: leave its group and delete its list. It casts no vote.
+    End(EndOptions),
 }
 
 /// Which ring, how much, and from which node.
@@ -152,13 +192,20 @@ fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
     runtime.map_err(|error| Failure::failed("failed", error.to_string()))
 }
 
+fn needs_agent() -> Failure {
+    Failure::usage("only the program `debal` has `keep --write` and `end`")
+}
+
 fn work(mut args: Args, selection: &Selection, err: &mut dyn Write) -> Result<Shown, Failure> {
     let purpose = match args.command {
         Command::Balance { dry_run: false, .. } => Purpose::Pay,
         _ => Purpose::Other,
     };
     let (Command::Check { ring, .. } | Command::Balance { ring, .. } | Command::Keep { ring, .. }) =
-        &mut args.command;
+        &mut args.command
+    else {
+        return Err(needs_agent());
+    };
     let document = file::Document::read(&text_of(&ring.file)?)?;
     let listed = document.ring()?;
     print_notes(document.list.prose_notes(), err);
@@ -181,9 +228,7 @@ fn work(mut args: Args, selection: &Selection, err: &mut dyn Write) -> Result<Sh
                 let paying = Paying { handles_signals: true, dry_run, state: state_dir };
                 balance(node, (&ring, &listed), paying).await
             }
-            Command::Keep { write: true, .. } => {
-                Err(Failure::usage("--write is an option of the program `debal`"))
-            }
+            Command::Keep { write: true, .. } | Command::End(_) => Err(needs_agent()),
             Command::Keep { ring, name, genesis_unix_ms, lines, .. } => {
                 let lines = lines.map(|path| keep::lines(&text_of(&path)?)).transpose()?;
                 let founding = (name, genesis_unix_ms);
@@ -234,7 +279,10 @@ pub fn listed_members(
     err: &mut dyn Write,
 ) -> Result<Vec<ListedMember>, u8> {
     let (Command::Check { ring, .. } | Command::Balance { ring, .. } | Command::Keep { ring, .. }) =
-        &args.command;
+        &args.command
+    else {
+        return Err(report(&needs_agent(), args.json, out, err));
+    };
     if ring.limits.has_fee_limit() {
         let text = "--write would ignore --max-ppm and --max-fee, so nothing was written. Leave \
                     them out, and limit the agent with `debal set caps.fee_max_ppm PPM` and \

@@ -27,6 +27,6 @@ mod tests;
 
 pub use cli::run;
 #[doc(hidden)]
-pub use cli::{Args, listed_members, run_on};
+pub use cli::{Args, EndOptions, SetupOptions, listed_members, run_on};
 #[doc(hidden)]
 pub use listed::{ListedMember, MemberList};

@@ -178,6 +178,13 @@ impl Lending {
         self.change_loan(summary.first_parallel(out.channel), |loan| loan.sent(out.amount_msat));
     }
 
+    /// Adds the loans that the same member has published in another group, for other channels.
+    pub fn merge(&mut self, other: &Self) {
+        let known: BTreeSet<ChannelId> = self.loans.iter().map(|loan| loan.channel).collect();
+        let added = other.loans.iter().filter(|loan| !known.contains(&loan.channel));
+        self.loans = Bounded::first_of(self.loans.iter().chain(added).copied());
+    }
+
     pub(crate) fn change_loan(&mut self, channel: ChannelId, change: impl FnOnce(&mut Loan)) {
         let mut loans = std::mem::take(&mut self.loans).into_vec();
         if let Some(loan) = loans.iter_mut().find(|loan| loan.channel == channel) {

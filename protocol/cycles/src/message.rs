@@ -92,6 +92,17 @@ pub enum Message {
 }
 
 impl Message {
+    /// The one cycle that it is about, if any.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn cycle(&self) -> Option<CycleId> {
+        match self {
+            Self::Request(id) | Self::Report(id, _) | Self::Refuse(id, _) => Some(*id),
+            Self::Consent(consent) => Some(consent.cycle),
+            _ => None,
+        }
+    }
+
     /// One payload for up to [`BATCH`] messages.
     ///
     /// # Errors

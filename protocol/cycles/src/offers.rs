@@ -5,7 +5,7 @@ use crate::limits::PLAN_CYCLES;
 use crate::summary::{Tier, Tiers};
 use crate::tag::AmountTag;
 use debal_types::ChannelId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A quote for meeting a need with the node's own circular payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,6 +101,9 @@ pub struct Offers {
     /// The names of the private channels, by the node's own ids, which are never published (U1).
     #[doc(hidden)]
     pub private_names: BTreeMap<ChannelId, ChannelId>,
+    /// The only debtors that a summary may name (M5); `None` for all.
+    #[doc(hidden)]
+    pub roster: Option<BTreeSet<NodeKey>>,
 }
 
 impl Default for Offers {
@@ -115,6 +118,7 @@ impl Default for Offers {
             opens_only: false,
             tag: None,
             private_names: BTreeMap::new(),
+            roster: None,
         }
     }
 }

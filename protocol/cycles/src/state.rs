@@ -4,6 +4,7 @@ use crate::PaymentHash;
 use crate::account::{Account, Bill, Item, Payment};
 use crate::key::NodeKey;
 use crate::limits::{ACCOUNT_ITEMS, DUE_AFTER_MS};
+use crate::member::GroupId;
 use crate::plan::{Cycle, CycleId, Party};
 use debal_types::codec;
 use debal_types::{ChannelId, Reject};
@@ -126,6 +127,9 @@ pub(crate) struct State {
     pub(crate) written_off: BTreeMap<NodeKey, Vec<(CycleId, i64)>>,
     #[serde(skip)]
     pub(crate) additions: Additions,
+    /// The groups of the open cycles, and of those that have just ended, for their reports.
+    #[serde(skip)]
+    pub(crate) groups: BTreeMap<CycleId, GroupId>,
 }
 
 /// Variants are only ever added at the end: journals store their index.
@@ -146,6 +150,8 @@ pub(crate) enum Change {
     Forwarded { id: CycleId, at_ms: u64, settled_ms: u64 },
     Expired { member: NodeKey },
     ClockCorrected { now_ms: u64 },
+    OpenedIn { group: GroupId, attempt: Attempt },
+    GroupedSnapshot { state: State, additions: Additions, groups: BTreeMap<CycleId, GroupId> },
 }
 
 /// An entry of a member's journal.
@@ -188,7 +194,14 @@ impl State {
     pub(crate) fn snapshot(&self) -> Change {
         let mut state = self.clone();
         let additions = std::mem::take(&mut state.additions);
-        Change::FullSnapshot(state, additions)
+        let mut groups = std::mem::take(&mut state.groups);
+        groups.retain(|id, _| self.open.contains_key(id));
+
+        if groups.is_empty() {
+            Change::FullSnapshot(state, additions)
+        } else {
+            Change::GroupedSnapshot { state, additions, groups }
+        }
     }
 
     fn account(&mut self, member: NodeKey) -> &mut Account {
@@ -199,6 +212,14 @@ impl State {
         match change {
             Change::Snapshot(state) => *self = state,
             Change::FullSnapshot(state, additions) => *self = Self { additions, ..state },
+            Change::GroupedSnapshot { state, additions, groups } => {
+                *self = Self { additions, groups, ..state };
+            }
+            Change::OpenedIn { group, attempt } => {
+                self.groups.retain(|id, _| self.open.contains_key(id));
+                self.groups.insert(attempt.id, group);
+                self.open.insert(attempt.id, attempt);
+            }
             Change::Opened(attempt) => _ = self.open.insert(attempt.id, attempt),
             Change::Committed { id, at_ms } => self.commit(id, at_ms, None),
             Change::Forwarded { id, at_ms, settled_ms } => self.commit(id, at_ms, Some(settled_ms)),

@@ -5,6 +5,7 @@ mod corrections;
 mod dishonest;
 mod epoch;
 mod exposure;
+mod groups;
 mod lending;
 mod unverified;
 

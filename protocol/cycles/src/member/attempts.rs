@@ -30,7 +30,7 @@ impl Attempt {
     }
 
     /// The opener's clock started before ours, so it accepts no payment after this (F6).
-    const fn deadline_ms(&self) -> u64 {
+    pub(super) const fn deadline_ms(&self) -> u64 {
         self.started_ms.saturating_add(START_WITHIN_MS + ARRIVE_WITHIN_MS)
     }
 
@@ -110,7 +110,7 @@ impl Turn<'_> {
             return self.report(id, Outcome::Refused { node, reason });
         }
         let deadline_ms = attempt.deadline_ms();
-        self.record(Change::Opened(attempt));
+        self.open(attempt);
         self.step.effects.push(Effect::Pay(id, deadline_ms));
     }
 
@@ -200,7 +200,7 @@ impl Turn<'_> {
         if let Some(attempt) = reserved.filter(|it| it.opener() == Some(from)).cloned() {
             self.member.reserved.remove(&id);
             if !self.member.conditions.paused {
-                self.record(Change::Opened(Attempt { started_ms: self.now_ms, ..attempt }));
+                self.open(Attempt { started_ms: self.now_ms, ..attempt });
             }
         }
         let open = self.member.state.open.get(&id).filter(|it| it.opener() == Some(from));

@@ -46,7 +46,7 @@ impl Turn<'_> {
         member.latest_ms = now_ms;
         // As after a restart. An opener that kept a reservation could pay after the consents lapse.
         member.reserved.clear();
-        member.early.clear();
+        member.groups_mut().for_each(|group| group.early.clear());
         member.quiet_ms.clear();
         member.billing.clear();
         member.repayments.clear();

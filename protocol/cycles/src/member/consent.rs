@@ -37,12 +37,17 @@ impl Turn<'_> {
     /// Each gets its own slice of the tiers, so any subset of them stays within the offer (F4).
     pub(super) fn plan(&mut self, plan: &Plan, mut own: BTreeMap<CycleId, OwnCycle>) {
         let (me, epoch) = (self.member.me, plan.epoch);
-        self.member.planned.retain(|_, old| old.epoch.saturating_add(1) >= epoch);
+        let group = self.member.group.id;
+        let Member { planned, reserved, .. } = &mut *self.member;
+        planned.retain(|id, old| {
+            old.group != group || old.epoch.saturating_add(1) >= epoch || reserved.contains_key(id)
+        });
+
         let mut accepted = 0_usize;
-        self.member.cycle_limits.retain(|_, limit| limit.epoch.abs_diff(epoch) <= 1);
+        self.member.group.cycle_limits.retain(|_, limit| limit.epoch.abs_diff(epoch) <= 1);
         let mut room = self.member.cycle_limits(epoch);
-        let known = self.member.planned.values().filter(|known| known.epoch == epoch).count();
-        let is_our_round = plan.round < ROUNDS || self.member.refreshed_epoch == Some(epoch);
+        let known = self.member.planned_in(epoch).count();
+        let is_our_round = plan.round < ROUNDS || self.member.group.refreshed_epoch == Some(epoch);
         for (id, cycle) in plan.identified().take(PLANNED_MAX.saturating_sub(known)) {
             let seen =
                 self.member.knows(id) || self.member.committed_since(0).any(|it| it.id == id);
@@ -51,7 +56,7 @@ impl Turn<'_> {
             }
             let route = own.remove(&id);
             let verdict = cycle.party(me).map(|_| {
-                require(accepted < self.member.offers.max_cycles, Refusal::Unavailable)?;
+                require(accepted < self.member.group.offers.max_cycles, Refusal::Unavailable)?;
                 require(is_our_round, Refusal::Unavailable)?;
                 // The rounds after a refresh are for loans alone (L11).
                 require(
@@ -62,6 +67,7 @@ impl Turn<'_> {
             });
             let refusal = verdict.as_ref().and_then(|it| it.as_ref().err().copied());
             let planned = Planned {
+                group,
                 epoch,
                 round: plan.round,
                 cycle: cycle.clone(),
@@ -86,7 +92,7 @@ impl Turn<'_> {
             }
         }
         self.drive_reserved();
-        for (from, messages) in std::mem::take(&mut self.member.early) {
+        for (from, messages) in std::mem::take(&mut self.member.group.early) {
             messages.into_iter().for_each(|(_, message)| self.message(from, message));
         }
     }
@@ -103,6 +109,12 @@ impl Turn<'_> {
 }
 
 impl Member {
+    /// The cycles of this group's plans in `epoch`.
+    pub(super) fn planned_in(&self, epoch: u64) -> impl Iterator<Item = &Planned> {
+        let group = self.group.id;
+        self.planned.values().filter(move |known| known.group == group && known.epoch == epoch)
+    }
+
     /// Our part in a cycle, if we consent to it (F3, F4).
     fn check(
         &self,
@@ -120,9 +132,9 @@ impl Member {
         require(party.hop == 0 || !self.opens_only(), Refusal::Credit)?;
         // Before the route, so that a refusal does not distinguish a private channel from an
         // unknown one.
-        let own_id = |hop: &Hop| self.offers.own_id(hop.channel).ok_or(Refusal::Amount);
+        let own_id = |hop: &Hop| self.group.offers.own_id(hop.channel).ok_or(Refusal::Amount);
         let channels @ [incoming, outgoing] = [own_id(into)?, own_id(out)?];
-        let peer = |channel| self.offers.peer_of(channel).ok_or(Refusal::Amount);
+        let peer = |channel| self.group.offers.peer_of(channel).ok_or(Refusal::Amount);
         let peers @ [from, to] = [peer(incoming)?, peer(outgoing)?];
         let role = match party.hop {
             0 => Role::Opener { hash: route.ok_or(Refusal::Route)?.hash },
@@ -133,7 +145,7 @@ impl Member {
             }
         };
         require(from != to, Refusal::Malformed)?;
-        let sizes = self.offers.min_amount_sat..=self.offers.max_amount_sat;
+        let sizes = self.group.offers.min_amount_sat..=self.group.offers.max_amount_sat;
         let sized = |hop: &Hop| sizes.contains(&(hop.amount_msat / 1_000));
         require(sized(into) && sized(out), Refusal::Amount)?;
         let attempt = Attempt {
@@ -156,7 +168,7 @@ impl Member {
         require(self.conditions.payback.allows(from, attempt.budget_msat()), Refusal::Budget)?;
         self.check_credit(&attempt)?;
         if attempt.is_opener() {
-            require(self.offers.opens, Refusal::Credit)?;
+            require(self.group.offers.opens, Refusal::Credit)?;
         } else {
             require(self.is_unique(out.amount_msat), Refusal::DuplicateAmount)?;
             // Last and under a common reason, so that each wrong guess at a customer's payment uses
@@ -167,7 +179,7 @@ impl Member {
     }
 
     pub(super) const fn opens_only(&self) -> bool {
-        self.offers.opens_only || self.conditions.opens_only
+        self.group.offers.opens_only || self.conditions.opens_only
     }
 
     fn check_offers(&self, attempt: &Attempt) -> Result<(), Refusal> {
@@ -182,7 +194,8 @@ impl Member {
     }
 
     fn has_suspended_party(&self, cycle: &Cycle, ours: &Party, epoch: u64) -> bool {
-        let is_suspended = |party: &Party, role| self.conduct.is_suspended(party.node, role, epoch);
+        let is_suspended =
+            |party: &Party, role| self.group.conduct.is_suspended(party.node, role, epoch);
         if ours.hop == 0 {
             cycle.forwarders().any(|party| is_suspended(party, PartyRole::Forwarder))
         } else {
@@ -193,9 +206,9 @@ impl Member {
     /// Our peer can hold a customer's HTLC where our node does not see it yet, but cannot change
     /// the amount that we will send on (F9).
     fn is_tagged(&self, outgoing_msat: u64) -> bool {
-        let Some(tag) = self.offers.tag else { return true };
+        let Some(tag) = self.group.offers.tag else { return true };
         tag.matches(outgoing_msat)
-            || self.previous_tag.is_some_and(|previous| previous.matches(outgoing_msat))
+            || self.group.previous_tag.is_some_and(|previous| previous.matches(outgoing_msat))
             || planted(Mutant::CopiedAmounts)
     }
 

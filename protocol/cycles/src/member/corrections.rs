@@ -87,12 +87,12 @@ impl Member {
         requests: &BTreeMap<NodeKey, RequestTarget>,
         now_ms: u64,
     ) {
-        self.corrections.retain(|peer, correction| {
+        self.group.corrections.retain(|peer, correction| {
             let continues = |target| correction.age_epochs == 0 && correction.target == target;
             requests.get(peer).copied().is_none_or(continues)
         });
         for (peer, target) in requests {
-            self.corrections.entry(*peer).or_insert_with(|| Correction::new(*target, now_ms));
+            self.group.corrections.entry(*peer).or_insert_with(|| Correction::new(*target, now_ms));
         }
     }
 
@@ -103,7 +103,7 @@ impl Member {
         now_ms: u64,
     ) {
         self.open_corrections(requests, now_ms);
-        let mut corrections = std::mem::take(&mut self.corrections);
+        let mut corrections = std::mem::take(&mut self.group.corrections);
         if self.conditions.paused {
             return;
         }
@@ -122,12 +122,12 @@ impl Member {
         }
 
         corrections.retain(|_, correction| correction.is_open());
-        self.corrections = corrections;
+        self.group.corrections = corrections;
     }
 
     /// The peers with an open request, each with the local balance that would meet it.
     pub(super) fn correction_targets_sat(&self) -> impl Iterator<Item = (NodeKey, u64)> {
-        self.corrections.iter().map(|(peer, correction)| (*peer, correction.target.local_sat))
+        self.group.corrections.iter().map(|(peer, correction)| (*peer, correction.target.local_sat))
     }
 
     /// One point of the capacity with a peer: the least that counts as progress.
@@ -159,23 +159,23 @@ impl Member {
             };
             (*peer, state)
         };
-        self.corrections.iter().map(state).collect()
+        self.group.corrections.iter().map(state).collect()
     }
 
     /// Takes the bid that the cheapest cycle into each channel needs, and keeps it for the requests
     /// that this epoch's plans have left unserved.
     #[doc(hidden)]
     pub fn note_needed_prices(&mut self, needed_ppm: &BTreeMap<ChannelId, u32>) {
-        let mut corrections = std::mem::take(&mut self.corrections);
+        let mut corrections = std::mem::take(&mut self.group.corrections);
         for (peer, correction) in &mut corrections {
             let channels =
-                self.offers.peers.get(peer).into_iter().flat_map(|offer| &offer.channels);
+                self.group.offers.peers.get(peer).into_iter().flat_map(|offer| &offer.channels);
             if self.recently_moved_sat(*peer, correction) == 0 {
-                let ids = channels.map(|id| self.offers.published_id(*id));
+                let ids = channels.map(|id| self.group.offers.published_id(*id));
                 correction.needed_ppm = ids.filter_map(|id| needed_ppm.get(&id)).min().copied();
             }
         }
-        self.corrections = corrections;
+        self.group.corrections = corrections;
     }
 
     /// The extension to publish with the loans of [`Self::lend`], if it says anything.
@@ -184,7 +184,10 @@ impl Member {
     pub fn participation(&self, epoch: u64) -> Option<Participation> {
         let request = |(peer, correction): (&NodeKey, &Correction)| {
             let RequestTarget { local_sat: target_sat, is_operators } = correction.target;
-            let channel = self.offers.published_id(*self.offers.peers.get(peer)?.channels.first()?);
+            let channel = self
+                .group
+                .offers
+                .published_id(*self.group.offers.peers.get(peer)?.channels.first()?);
             let is_short = self.sum_with(*peer, |channel| channel.local_sat) < target_sat;
             is_short.then_some(OpenRequest {
                 channel,
@@ -194,7 +197,8 @@ impl Member {
         };
 
         // Without a trusted member, there is nothing free to wait for.
-        let requests = self.corrections.iter().filter(|_| self.has_partners()).filter_map(request);
+        let requests =
+            self.group.corrections.iter().filter(|_| self.has_partners()).filter_map(request);
         Participation::new(epoch, self.opens_only(), requests)
     }
 }

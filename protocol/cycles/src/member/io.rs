@@ -55,6 +55,9 @@ pub struct Conditions {
     /// after the next pass (L8).
     #[doc(hidden)]
     pub opens_only: bool,
+    /// Whether the journal must name the group of each cycle (M1).
+    #[doc(hidden)]
+    pub has_several_groups: bool,
 }
 
 /// The most that further cycles may cost before forwards have recovered earlier ones (F4).

@@ -59,11 +59,11 @@ impl Member {
 
     pub(super) fn make_loans(&mut self, epoch: u64, limits: LendingLimits, now_ms: u64) -> Lending {
         if limits.has_request {
-            self.request_epoch = Some(epoch);
+            self.group.request_epoch = Some(epoch);
         }
-        let age = self.request_epoch.and_then(|requested| epoch.checked_sub(requested));
+        let age = self.group.request_epoch.and_then(|requested| epoch.checked_sub(requested));
         let has_request =
-            !self.corrections.is_empty() || age.is_some_and(|epochs| epochs < REQUEST_EPOCHS);
+            !self.group.corrections.is_empty() || age.is_some_and(|epochs| epochs < REQUEST_EPOCHS);
 
         let by_peer: BTreeMap<NodeKey, Loan> = (limits.bands.keys())
             .filter_map(|peer| Some((*peer, self.new_loan(epoch, *peer, &limits)?)))
@@ -71,7 +71,7 @@ impl Member {
 
         let lending = Lending::new(epoch, has_request, &limits.trusted, by_peer.values().copied());
         let deducted = self.in_flight().map(|attempt| attempt.id).collect();
-        self.loans = Some(Loans { epoch, made_ms: now_ms, limits, by_peer, deducted });
+        self.group.loans = Some(Loans { epoch, made_ms: now_ms, limits, by_peer, deducted });
         lending
     }
 
@@ -79,12 +79,12 @@ impl Member {
     /// later has not waited.
     #[doc(hidden)]
     pub fn stop_lending(&mut self) {
-        self.corrections.clear();
+        self.group.corrections.clear();
     }
 
     /// Whether this epoch's loans are for any other member.
     pub(super) fn has_partners(&self) -> bool {
-        self.loans.as_ref().is_some_and(|loans| !loans.limits.trusted.is_empty())
+        self.group.loans.as_ref().is_some_and(|loans| !loans.limits.trusted.is_empty())
     }
 
     /// Whether the manager's newer `offers` and `limits` have a goal, trust or request that the
@@ -96,7 +96,7 @@ impl Member {
         made_ms: u64,
         limits: &LendingLimits,
     ) -> bool {
-        let Some(loans) = self.loans.as_ref().filter(|loans| loans.epoch == epoch) else {
+        let Some(loans) = self.group.loans.as_ref().filter(|loans| loans.epoch == epoch) else {
             return true;
         };
         // Payments can drain a channel again in the epoch in which cycles have refilled it.
@@ -121,7 +121,7 @@ impl Member {
 
     /// Whether cycles have used the loans for a correction, and have left it far from its target.
     pub(super) fn has_unfinished_correction(&self) -> bool {
-        let Some(loans) = &self.loans else { return false };
+        let Some(loans) = &self.group.loans else { return false };
         self.correction_targets_sat().any(|(peer, target_sat)| {
             let cycled = Moved::by(self.committed_since(loans.made_ms), peer);
             let cycled_sat = cycled.received_msat.abs_diff(cycled.sent_msat) / 1_000;
@@ -142,20 +142,25 @@ impl Member {
     /// Names the author of the plans that follow.
     #[doc(hidden)]
     pub const fn set_leader(&mut self, leader: Option<NodeKey>) {
-        self.leader = leader;
+        self.group.leader = leader;
     }
 
     fn new_loan(&self, epoch: u64, peer: NodeKey, limits: &LendingLimits) -> Option<Loan> {
         // The balance may or may not show a cycle of the last epoch yet, so the leader could plan
         // the same correction again.
         let is_unsettled = |attempt: &Attempt| {
-            attempt.peers.contains(&peer) && attempt.epoch.saturating_add(1) >= epoch
+            let is_recent = if self.is_of_other_group(attempt.id) {
+                self.latest_ms < attempt.deadline_ms()
+            } else {
+                attempt.epoch.saturating_add(1) >= epoch
+            };
+            is_recent && attempt.peers.contains(&peer)
         };
         if self.in_flight().any(is_unsettled) {
             return None;
         }
 
-        let channel = self.offers.published_id(*self.available(peer).channels.first()?);
+        let channel = self.group.offers.published_id(*self.available(peer).channels.first()?);
         let capacity_sat = self.sum_with(peer, |channel| channel.capacity_sat);
         let local_sat = self.sum_with(peer, |channel| channel.local_sat);
         let loan = Loan::new(channel, capacity_sat, local_sat, *limits.bands.get(&peer)?);
@@ -184,7 +189,7 @@ impl Member {
 
     /// The rest of a published loan, as far as the current balance allows.
     fn remaining_loan(&self, peer: NodeKey) -> Option<Loan> {
-        let loans = self.loans.as_ref()?;
+        let loans = self.group.loans.as_ref()?;
         let band = loans.limits.bands.get(&peer)?;
         let mut loan = *loans.by_peer.get(&peer)?;
         if self.available(peer).channels.is_empty() {
@@ -211,10 +216,10 @@ impl Member {
     /// Whether a cycle may use our loans. The leader counts, because it can put any node on the
     /// route without naming it as a party.
     pub(super) fn lends_to(&self, cycle: &Cycle, epoch: u64) -> bool {
-        let Some(loans) = &self.loans else { return false };
+        let Some(loans) = &self.group.loans else { return false };
         let is_trusted = |node: NodeKey| node == self.me || loans.limits.trusted.contains(&node);
         loans.epoch == epoch
-            && self.leader.is_some_and(is_trusted)
+            && self.group.leader.is_some_and(is_trusted)
             && cycle.parties.iter().all(|party| is_trusted(party.node))
     }
 

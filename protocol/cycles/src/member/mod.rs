@@ -6,6 +6,7 @@ mod clock;
 mod consent;
 mod corrections;
 mod customers;
+mod groups;
 mod io;
 mod loans;
 mod paying;
@@ -14,11 +15,11 @@ mod unverified;
 mod view;
 mod waste;
 
+pub use groups::GroupId;
 pub use io::{Conditions, CreditLimits, Effect, Event, Input, InvoiceTerms, OwnCycle, Step, Task};
 pub use io::{PaybackRoom, RebatePayment};
 
 use crate::PaymentHash;
-use crate::conduct::Conduct;
 use crate::cycle_limit::CycleLimit;
 use crate::key::NodeKey;
 use crate::limits::{BATCH, START_WITHIN_MS};
@@ -28,8 +29,8 @@ use crate::offers::Offers;
 use crate::plan::{Cycle, CycleId};
 use crate::report::{Outcome, Refusal};
 use crate::state::{Attempt, Change, Record, State};
-use crate::tag::AmountTag;
 use billing::Billing;
+use groups::GroupState;
 use paying::Repayment;
 use std::collections::{BTreeMap, BTreeSet};
 use unverified::UnverifiedDebt;
@@ -37,6 +38,7 @@ use unverified::UnverifiedDebt;
 /// A cycle of a recent plan.
 #[derive(Clone, Debug)]
 struct Planned {
+    group: Option<GroupId>,
     epoch: u64,
     round: u8,
     cycle: Cycle,
@@ -73,16 +75,13 @@ pub struct Member {
     /// The latest time of any input or record.
     latest_ms: u64,
     // A restart loses everything below.
-    offers: Offers,
-    /// The tag of the offers before these. A plan for them can still arrive.
-    previous_tag: Option<AmountTag>,
-    conduct: Conduct,
+    /// The group whose plans and messages are being handled.
+    group: GroupState,
+    other_groups: BTreeMap<Option<GroupId>, GroupState>,
     conditions: Conditions,
     node: NodeState,
     planned: BTreeMap<CycleId, Planned>,
     reserved: BTreeMap<CycleId, Reserved>,
-    /// Messages that overtook their plan, by sender, with their time of arrival.
-    early: BTreeMap<NodeKey, Vec<(u64, Message)>>,
     /// Since when the node has shown nothing of a consent that is past its deadline.
     quiet_ms: BTreeMap<CycleId, u64>,
     billing: BTreeMap<NodeKey, Billing>,
@@ -93,17 +92,6 @@ pub struct Member {
     last_paid: BTreeMap<NodeKey, PaymentHash>,
     /// By creditor.
     unverified: BTreeMap<NodeKey, UnverifiedDebt>,
-    /// Each member's newest.
-    cycle_limits: BTreeMap<NodeKey, CycleLimit>,
-    loans: Option<loans::Loans>,
-    /// By peer.
-    corrections: BTreeMap<NodeKey, corrections::Correction>,
-    /// The last epoch in which the node as a whole had a request.
-    request_epoch: Option<u64>,
-    /// The last epoch in which we have refreshed the loans.
-    refreshed_epoch: Option<u64>,
-    /// The author of the plan that is being handled.
-    leader: Option<NodeKey>,
 }
 
 /// A member during one input.
@@ -128,26 +116,18 @@ impl Member {
             limits,
             latest_ms: state.latest_ms(),
             state,
-            offers: Offers::default(),
-            previous_tag: None,
-            conduct: Conduct::default(),
+            group: GroupState::default(),
+            other_groups: BTreeMap::new(),
             conditions: Conditions::default(),
             node: NodeState::default(),
             planned: BTreeMap::new(),
             reserved: BTreeMap::new(),
-            early: BTreeMap::new(),
             quiet_ms: BTreeMap::new(),
             billing: BTreeMap::new(),
             repayments: BTreeMap::new(),
             warned: BTreeSet::new(),
             last_paid: BTreeMap::new(),
             unverified: BTreeMap::new(),
-            cycle_limits: BTreeMap::new(),
-            loans: None,
-            corrections: BTreeMap::new(),
-            request_epoch: None,
-            refreshed_epoch: None,
-            leader: None,
         }
     }
 
@@ -169,29 +149,35 @@ impl Member {
 
     /// Replaces the offers. Cycles that are reserved or open keep their terms.
     pub fn set_offers(&mut self, offers: Offers) {
-        self.previous_tag = std::mem::replace(&mut self.offers, offers).tag;
-        self.loans = None;
+        self.group.previous_tag = std::mem::replace(&mut self.group.offers, offers).tag;
+        self.group.loans = None;
     }
 
     /// The offers in force.
     #[doc(hidden)]
     #[must_use]
     pub const fn offers(&self) -> &Offers {
-        &self.offers
+        &self.group.offers
     }
 
     /// Takes the limit that a member has published, which may be our own.
     #[doc(hidden)]
     pub fn set_cycle_limit(&mut self, member: NodeKey, limit: CycleLimit) {
-        self.cycle_limits.insert(member, limit);
+        self.group.cycle_limits.insert(member, limit);
     }
 
     /// The most cycles in one plan of `epoch`, of the members that have published a limit.
     #[doc(hidden)]
     #[must_use]
     pub fn cycle_limits(&self, epoch: u64) -> BTreeMap<NodeKey, usize> {
-        let current = self.cycle_limits.iter().filter(|(_, limit)| limit.epoch == epoch);
+        let current = self.group.cycle_limits.iter().filter(|(_, limit)| limit.epoch == epoch);
         current.map(|(member, limit)| (*member, limit.max_cycles.into())).collect()
+    }
+
+    /// Replaces the credit limits. Debts above a lower one stay, and allow no further credit.
+    #[doc(hidden)]
+    pub const fn set_credit_limits(&mut self, limits: CreditLimits) {
+        self.limits = limits;
     }
 
     /// Replaces the conditions.
@@ -238,10 +224,12 @@ impl Turn<'_> {
 
     fn tick(&mut self) {
         let now_ms = self.now_ms;
-        self.member.early.retain(|_, messages| {
-            messages.retain(|(at_ms, _)| now_ms.saturating_sub(*at_ms) < START_WITHIN_MS);
-            !messages.is_empty()
-        });
+        for group in self.member.groups_mut() {
+            group.early.retain(|_, messages| {
+                messages.retain(|(at_ms, _)| now_ms.saturating_sub(*at_ms) < START_WITHIN_MS);
+                !messages.is_empty()
+            });
+        }
         self.drive_reserved();
         self.expire_accounts();
         self.request_decided_statements();
@@ -249,11 +237,15 @@ impl Turn<'_> {
     }
 
     fn message(&mut self, from: NodeKey, message: Message) {
+        if message.cycle().is_some_and(|id| self.member.is_of_other_group(id)) {
+            return;
+        }
+
         match message {
             Message::Request(id) | Message::Report(id, _) | Message::Refuse(id, _)
                 if !self.member.knows(id) =>
             {
-                let early = self.member.early.entry(from).or_default();
+                let early = self.member.group.early.entry(from).or_default();
                 if early.len() < BATCH {
                     early.push((self.now_ms, message));
                 }

@@ -40,7 +40,7 @@ impl Member {
     /// The budget for new cycles. Routing our debts comes first, or they would fall overdue. A debt
     /// holds nothing if it cannot fall due, is long past due, or its creditor is offline (D8).
     pub(super) fn cycle_budget_msat(&self) -> u64 {
-        let recent_ms = self.offers.made_ms.saturating_sub(2 * DUE_AFTER_MS);
+        let recent_ms = self.group.offers.made_ms.saturating_sub(2 * DUE_AFTER_MS);
         let unpaid = self.state.accounts.iter().filter(|(creditor, account)| {
             account.paying.is_none()
                 && self.conditions.online.contains(creditor)

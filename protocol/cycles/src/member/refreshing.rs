@@ -12,8 +12,8 @@ impl Member {
     /// Ends the offers and the loans. The tags stay, so that a refresh needs no new one.
     #[doc(hidden)]
     pub fn withdraw_offers(&mut self) {
-        self.offers = Offers { tag: self.offers.tag, ..Offers::default() };
-        self.loans = None;
+        self.group.offers = Offers { tag: self.group.offers.tag, ..Offers::default() };
+        self.group.loans = None;
     }
 
     /// Our state as a lender under the manager's newest `offers` and `limits`, which it made at
@@ -28,8 +28,11 @@ impl Member {
         limits: &LendingLimits,
         now_ms: u64,
     ) -> Option<Lender> {
-        let mut started_ms = self.in_flight().map(|attempt| attempt.started_ms);
-        let is_busy = started_ms.any(|ms| now_ms.saturating_sub(ms) < START_WITHIN_MS);
+        let is_busy = self.in_flight().any(|attempt| {
+            let moves_loan = attempt.peers.iter().any(|peer| limits.bands.contains_key(peer));
+            (moves_loan || !self.is_of_other_group(attempt.id))
+                && now_ms.saturating_sub(attempt.started_ms) < START_WITHIN_MS
+        });
         if is_busy || self.conditions.paused || limits.trusted.is_empty() {
             return None;
         }
@@ -56,19 +59,19 @@ impl Member {
         now_ms: u64,
     ) -> Refresh {
         for (peer, offer) in &mut offers.peers {
-            let in_force = self.offers.peers.remove(peer);
+            let in_force = self.group.offers.peers.remove(peer);
             let in_force = in_force.filter(|in_force| in_force.channels == offer.channels);
             let channels = std::mem::take(&mut offer.channels);
             *offer = in_force.unwrap_or(Offer { channels, ..Offer::default() });
         }
-        self.offers = Offers { tag: self.offers.tag, made_ms: self.offers.made_ms, ..offers };
+        self.group.offers =
+            Offers { tag: self.group.offers.tag, made_ms: self.group.offers.made_ms, ..offers };
 
         self.open_corrections(&limits.requests, now_ms);
         let lending = self.make_loans(epoch, limits, now_ms);
-        self.refreshed_epoch = Some(epoch);
+        self.group.refreshed_epoch = Some(epoch);
 
-        let of_epoch = self.planned.values().filter(|planned| planned.epoch == epoch);
-        let last_round = of_epoch.map(|planned| planned.round).max();
+        let last_round = self.planned_in(epoch).map(|planned| planned.round).max();
         let mut refresh = Refresh {
             summary: self.summary(epoch, now_ms / 1_000),
             lending,

@@ -70,7 +70,7 @@ impl Member {
 
     /// The members that are suspended in `epoch`.
     pub fn suspensions(&self, epoch: u64) -> impl Iterator<Item = Suspension> {
-        self.conduct.suspensions(epoch)
+        self.group.conduct.suspensions(epoch)
     }
 
     /// Whether a consent is open, so that the node must be read every few seconds.
@@ -88,7 +88,7 @@ impl Member {
 
     /// The remaining offer for `peer`.
     pub(super) fn available(&self, peer: NodeKey) -> Offer {
-        let Some(mut offer) = self.offers.peers.get(&peer).cloned() else {
+        let Some(mut offer) = self.group.offers.peers.get(&peer).cloned() else {
             return Offer::default();
         };
         let channels = offer.channels.iter().filter_map(|id| self.node.channel(*id));
@@ -112,7 +112,8 @@ impl Member {
             let part = |it: &Attempt| {
                 it.amounts_msat.get(side).copied().filter(|_| it.peers.get(side) == Some(&peer))
             };
-            let committed_msat = total(self.committed_since(self.offers.made_ms).filter_map(part));
+            let committed_msat =
+                total(self.committed_since(self.group.offers.made_ms).filter_map(part));
             committed_msat.max(drift_msat).saturating_add(total(self.in_flight().filter_map(part)))
         };
         let received_msat = used(0, drift(offer.local_sat, local_sat));
@@ -173,6 +174,9 @@ impl Member {
                 reduced.insert(suspension.member, 0);
             }
         }
+        if let Some(roster) = &self.group.offers.roster {
+            reduced.retain(|member, _| roster.contains(member));
+        }
         let mut reduced: Vec<_> = reduced.into_iter().collect();
         reduced.sort_by_key(|(_, sat)| *sat);
         let used_msat = total(at_risk.values().copied().map(used));
@@ -186,7 +190,7 @@ impl Member {
     /// The most that a plan can cost us without a refusal.
     fn plannable_msat(&self) -> u64 {
         let payback = &self.conditions.payback;
-        let mut bids = self.offers.peers.iter().filter(|(_, offer)| offer.has_bid());
+        let mut bids = self.group.offers.peers.iter().filter(|(_, offer)| offer.has_bid());
         let is_limited = !payback.by_peer_msat.is_empty()
             && bids.all(|(peer, _)| payback.by_peer_msat.contains_key(peer));
         self.cycle_budget_msat().min(if is_limited { payback.total_msat } else { u64::MAX })
@@ -196,11 +200,11 @@ impl Member {
     #[must_use]
     pub fn summary(&self, epoch: u64, sequence: u64) -> Summary {
         let mut peers = Vec::new();
-        for (peer, offer) in &self.offers.peers {
+        for (peer, offer) in &self.group.offers.peers {
             let (left, step_sat) = (self.available(*peer), self.step_sat(offer));
             let channels = offer.channels.iter().filter_map(|id| self.node.channel(*id));
             let summarise = |(index, channel): (usize, &crate::ChannelState)| {
-                let id = self.offers.published_id(channel.id);
+                let id = self.group.offers.published_id(channel.id);
                 let mut it = ChannelSummary::new(id, channel.local_sat, channel.capacity_sat);
                 it.parallel = index > 0;
                 if index == 0 {
@@ -221,12 +225,13 @@ impl Member {
         });
         Summary {
             epoch,
-            sequence: self.offers.tag.map_or(sequence, |tag| tag.append_to(sequence)),
+            sequence: self.group.offers.tag.map_or(sequence, |tag| tag.append_to(sequence)),
             channels: Bounded::first_of(peers.into_iter().flatten()),
             budget_sat: published_sat(self.plannable_msat()),
-            min_amount_sat: self.offers.min_amount_sat,
-            max_amount_sat: self.offers.max_amount_sat,
-            credit: (self.offers.opens && !self.conditions.paused).then(|| self.credit(epoch)),
+            min_amount_sat: self.group.offers.min_amount_sat,
+            max_amount_sat: self.group.offers.max_amount_sat,
+            credit: (self.group.offers.opens && !self.conditions.paused)
+                .then(|| self.credit(epoch)),
             observations: Bounded::new(),
         }
     }

@@ -43,13 +43,15 @@ impl Turn<'_> {
             round: planned.round,
             was_disconnected: opens && planned.lost_opener,
         };
-        if let Some(suspension) = self.member.conduct.wasted(member, role, incident) {
+        let conduct = self.member.conduct_for(id);
+        if let Some(suspension) = conduct.and_then(|conduct| conduct.wasted(member, role, incident))
+        {
             self.event(Event::Suspended(suspension));
         }
     }
 
     pub(super) fn note_success(&mut self, attempt: &Attempt) {
-        let conduct = &mut self.member.conduct;
+        let Some(conduct) = self.member.conduct_for(attempt.id) else { return };
         let amount_msat = attempt.cycle.amount_msat();
         if attempt.is_opener() {
             for party in attempt.cycle.forwarders() {

@@ -16,6 +16,7 @@
 //! | `terms` | each cycle's opener, amount, fees and cost shares |
 //! | `rebates` | the route of a rebate |
 //! | `private` | the members' private channels as edges, and their ids in an onion |
+//! | `shared` | one graph for the planners of several groups, and what they keep apart |
 //! | `amounts` | the last digits that its forwarders require |
 //! | `check` | the opener's check of a route |
 //! | `refusals` | the routes that failed an opener's check |
@@ -47,6 +48,7 @@ mod refusals;
 mod relax;
 mod round;
 mod search;
+mod shared;
 mod source;
 mod terms;
 #[cfg(test)]
@@ -64,6 +66,8 @@ pub use private::PrivateGraph;
 #[doc(hidden)]
 pub use rebates::rebate_route;
 #[doc(hidden)]
+pub use shared::IndexedGraph;
+#[doc(hidden)]
 pub use source::HopSource;
 
 use debal_cycles::{Cycle, NodeKey, Observation, PlanRequest, Summary, Urgency};
@@ -72,7 +76,7 @@ use debal_rebalance::journal::{self, JournalError};
 use debal_rebalance::moves;
 use debal_rebalance::node::Graph;
 use debal_types::ChannelId;
-use failures::{FailureHistory, Source};
+use failures::FailureHistory;
 use network::Network;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -145,16 +149,7 @@ impl Planner {
 
     /// Replaces the graph. Reports about channels that it lacks are dropped.
     pub fn set_graph(&mut self, graph: &Graph, now_s: u64) {
-        let mut network = Network::new(graph);
-        self.failures.forget(now_s);
-        self.refusals.forget(now_s);
-        // Gossip reaches us later than a failure message does.
-        self.failures
-            .corrections(Source::Own)
-            .for_each(|(side, policy)| network.correct(side, policy));
-        self.network = Arc::new(network);
-        self.beliefs.forget(now_s);
-        self.estimate(now_s);
+        self.set_indexed_graph(IndexedGraph::new(graph), now_s);
     }
 
     fn estimate(&mut self, now_s: u64) {

@@ -138,6 +138,14 @@ impl Beliefs {
         })
     }
 
+    /// Forgets what was learned about the selected channels since `earlier`.
+    #[doc(hidden)]
+    pub fn restore(&mut self, earlier: &Self, is_selected: &dyn Fn(u64) -> bool) {
+        self.entries.retain(|id, _| !is_selected(*id));
+        self.entries.extend(earlier.entries.iter().filter(|(id, _)| is_selected(**id)));
+        self.history.restore(&earlier.history, is_selected);
+    }
+
     /// The ids of the channels with recorded liquidity bounds.
     pub fn known_channels(&self) -> impl ExactSizeIterator<Item = u64> + '_ {
         self.entries.keys().copied()

@@ -110,6 +110,13 @@ impl History {
         }
     }
 
+    /// Returns the selected channels to their ranges in `earlier`.
+    pub(super) fn restore(&mut self, earlier: &Self, is_selected: &dyn Fn(u64) -> bool) {
+        let ranges = Arc::make_mut(&mut self.ranges);
+        ranges.retain(|id, _| !is_selected(*id));
+        ranges.extend(earlier.ranges.iter().filter(|(id, _)| is_selected(**id)));
+    }
+
     /// Drops expired liquidity ranges, and keeps at most the newest [`MAX_BOUNDS`].
     pub(super) fn forget(&mut self, now_s: u64) {
         let mut kept: Vec<(u64, Range)> =

@@ -7,7 +7,7 @@ use crate::offers::{GroupOffers, GroupTerms};
 use crate::survey::Survey;
 use debal_cycles::NodeKey;
 use debal_cycles::lending::{Band, CorrectionState, Lending, LendingLimits, Loan, RequestTarget};
-use debal_liquidity::{ChannelState, Mode, Need, Request};
+use debal_liquidity::{ChannelState, GoalScope, Mode, Need, Request};
 use debal_rebalance::search::graph::Key;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,6 +17,33 @@ const CLOSED: Band = Band { floor_sat: u64::MAX, ceiling_sat: 0 };
 /// The distance that loans with trusted members keep from the threshold theta, in ppm of capacity,
 /// so that a loan triggers no request at either end of the channel.
 const THETA_MARGIN_PPM: u32 = 20_000;
+
+/// The most that a peer's group can do for a need of its channels.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum GroupSupport {
+    /// Nothing, so the need waits for no plan.
+    None,
+    /// Cycles that a bid pays for.
+    Bids,
+    /// Also the loans of trusted members.
+    #[default]
+    Loans,
+}
+
+/// The support for each peer, on a node whose peers belong to different groups.
+#[derive(Clone, Debug, Default)]
+pub struct PeerSupport {
+    /// For the nodes on a list.
+    pub listed: BTreeMap<NodeKey, GroupSupport>,
+    /// For all others.
+    pub others: GroupSupport,
+}
+
+impl PeerSupport {
+    pub(crate) fn of(&self, peer: Key) -> GroupSupport {
+        self.listed.get(&peer.into()).copied().unwrap_or(self.others)
+    }
+}
 
 /// The other members, classified by trust. Empty unless the goal is `balance`.
 #[derive(Clone, Debug, Default)]
@@ -187,9 +214,17 @@ impl Survey<'_> {
         tau_sat.saturating_add(tau_sat / 4)
     }
 
-    /// The expected net outflow by forwards; zero if the goal `balance` covers the channel.
-    fn expected_sales_sat(&self, channel: &ChannelState) -> u64 {
-        if self.policy.balances(&channel.peer) { 0 } else { self.expected_outflow_sat(channel.id) }
+    /// The expected net outflow by forwards; zero if the goal `balance` covers the channel. A listed
+    /// node without an agent lends nothing back, so its channels keep that protection.
+    fn expected_sales_sat(&self, terms: &GroupTerms, channel: &ChannelState) -> u64 {
+        let is_only_listed = self.policy.goal_scope == GoalScope::Members
+            && !terms.partners.trusted.contains(&channel.peer.into());
+
+        if self.policy.balances(&channel.peer) && !is_only_listed {
+            0
+        } else {
+            self.expected_outflow_sat(channel.id)
+        }
     }
 
     fn channel_band(&self, terms: &GroupTerms, channel: &ChannelState, has_need: bool) -> Band {
@@ -214,7 +249,7 @@ impl Survey<'_> {
         Band {
             floor_sat: lowest_sat
                 .max(theta_sat)
-                .max(self.expected_sales_sat(channel))
+                .max(self.expected_sales_sat(terms, channel))
                 .max(set_floor_sat.unwrap_or(0))
                 .max(local_sat.saturating_sub(channel.can_send_sat)),
             ceiling_sat: (target_sat.saturating_add(width_sat))
@@ -257,18 +292,27 @@ impl Survey<'_> {
 pub(crate) struct PartnerHops {
     /// The most that our payments may move over each hop, by its sending and receiving node.
     limits_sat: BTreeMap<[Key; 2], u64>,
-    /// The epoch of the newest loans.
-    epoch: Option<u64>,
-    /// The amount paid since the newest loans were published. It reduces every hop's limit.
+    /// By member. Those of different groups renew their loans at different times.
+    usage: BTreeMap<NodeKey, LoanUsage>,
+}
+
+/// The amount that we have paid since a member published its loans for `epoch`. It reduces the
+/// limits of all that member's hops.
+#[derive(Clone, Copy, Debug)]
+struct LoanUsage {
+    epoch: u64,
     paid_sat: u64,
 }
 
 impl PartnerHops {
     pub(crate) fn update(&mut self, node: &NodeSnapshot, partners: &Partners) {
-        let epoch = partners.loans.values().map(Lending::epoch).max();
-        if std::mem::replace(&mut self.epoch, epoch) != epoch {
-            self.paid_sat = 0;
+        self.usage.retain(|member, usage| {
+            partners.loans.get(member).map(Lending::epoch) == Some(usage.epoch)
+        });
+        for (member, lending) in &partners.loans {
+            self.usage.entry(*member).or_insert(LoanUsage { epoch: lending.epoch(), paid_sat: 0 });
         }
+
         self.limits_sat.clear();
         if partners.loans.is_empty() {
             return;
@@ -287,13 +331,22 @@ impl PartnerHops {
         }
 
         for ([partner, peer], loan) in loans {
-            self.limit([partner, peer], loan.map_or(0, harmless_send_sat));
-            self.limit([peer, partner], loan.map_or(0, harmless_receive_sat));
+            let paid_sat = self.usage.get(&partner.into()).map_or(0, |usage| usage.paid_sat);
+            self.limit([partner, peer], loan.map_or(0, harmless_send_sat).saturating_sub(paid_sat));
+            self.limit(
+                [peer, partner],
+                loan.map_or(0, harmless_receive_sat).saturating_sub(paid_sat),
+            );
         }
     }
 
-    pub(crate) const fn note_payment(&mut self, sat: u64) {
-        self.paid_sat = self.paid_sat.saturating_add(sat);
+    pub(crate) fn note_payment(&mut self, sat: u64) {
+        for usage in self.usage.values_mut() {
+            usage.paid_sat = usage.paid_sat.saturating_add(sat);
+        }
+        for limit_sat in self.limits_sat.values_mut() {
+            *limit_sat = limit_sat.saturating_sub(sat);
+        }
     }
 
     fn limit(&mut self, hop: [Key; 2], sat: u64) {
@@ -303,8 +356,7 @@ impl PartnerHops {
 
     /// The hops of trusted members whose amount limit a rebalance of `amount_sat` would exceed.
     pub(crate) fn avoided(&self, amount_sat: u64) -> Vec<[Key; 2]> {
-        let total_sat = amount_sat.saturating_add(self.paid_sat);
-        self.limits_sat.iter().filter(|(_, sat)| **sat < total_sat).map(|(hop, _)| *hop).collect()
+        self.limits_sat.iter().filter(|(_, sat)| **sat < amount_sat).map(|(hop, _)| *hop).collect()
     }
 }
 

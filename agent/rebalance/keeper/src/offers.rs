@@ -4,7 +4,7 @@
 //! A member never bids more for a need than it expects to pay alone, so the group goes first. A
 //! need that one epoch's plans leave unserved goes to the node's own circular payments.
 
-use crate::lending::Partners;
+use crate::lending::{GroupSupport, Partners, PeerSupport};
 use crate::survey::Survey;
 use debal_cycles::lending::LendingLimits;
 use debal_cycles::{LoneQuote, Member, NodeKey, Offer, Tier, Tiers};
@@ -47,6 +47,9 @@ pub struct GroupTerms {
     /// The other members, classified by trust. Empty unless the goal is `balance`.
     #[doc(hidden)]
     pub partners: Partners,
+    /// Limits `has_partners` and `partners` to the peers whose own group has them.
+    #[doc(hidden)]
+    pub support: PeerSupport,
     /// Whether the node takes part in cycles only as their opener.
     #[doc(hidden)]
     pub opens_only: bool,
@@ -155,6 +158,7 @@ impl GroupTerms {
     /// Whether loans can serve a need of this channel, even one that makes no bid.
     pub(crate) fn lends_for(&self, survey: &Survey<'_>, channel: &Channel) -> bool {
         self.has_partners
+            && self.support.of(channel.peer) == GroupSupport::Loans
             && !self.partners.trusted.is_empty()
             && !self.partners.revoked.contains(&channel.peer.into())
             && survey.policy.group_mode != Mode::Observe
@@ -222,7 +226,9 @@ impl Bidding {
         mut lone: Vec<Result<Quote, Reason>>,
     ) -> Option<Vec<Result<Quote, Reason>>> {
         let (policy, id) = (&survey.policy, need.channel);
-        let bids = self.bids(survey, need).filter(|_| terms.has_partners);
+        let has_partners =
+            terms.has_partners && terms.support.of(channel.peer) != GroupSupport::None;
+        let bids = self.bids(survey, need).filter(|_| has_partners);
         let Some(bids) = bids.filter(|_| policy.group_mode != Mode::Observe) else {
             return Some(lone);
         };

@@ -68,6 +68,19 @@ fn the_band_lies_around_the_target_and_is_wider_only_with_a_trusted_peer() {
 }
 
 #[test]
+fn a_listed_node_without_an_agent_keeps_its_expected_sales() {
+    let mut node = lender(&[4_500_000; 2]);
+    node.channels.iter_mut().for_each(|channel| channel.outgoing = 400);
+    node.policy.goal_scope = debal_liquidity::GoalScope::Members;
+    let terms = trusting_first_peer(&node);
+    let unlisted = band_percents(&node, &terms)[1];
+    assert!(unlisted[0] > 50, "{unlisted:?}");
+
+    node.policy.members = [FIRST_PEER, SECOND_PEER].into();
+    assert_eq!(band_percents(&node, &terms), [[30, 70], unlisted]);
+}
+
+#[test]
 fn a_lender_without_a_request_neither_bids_nor_pays_whatever_it_sells() {
     let mut node = lender(&[1_000_000, 3_900_000]);
     node.channels[0].outgoing = 40;

@@ -27,6 +27,8 @@ const CREDITED_WITHIN: Duration = Duration::from_secs(2);
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// The longest random delay before a payment for a target.
 const STAGGER: Duration = Duration::from_secs(3);
+/// The same in a ring, where one payment over all its channels meets every agent's need.
+const RING_STAGGER: Duration = Duration::from_secs(15);
 /// mimalloc keeps freed memory for at least a second.
 const PURGE_AFTER: Duration = Duration::from_millis(1_500);
 /// A block of this size has an allocator page of its own.
@@ -208,11 +210,23 @@ impl<'a> Rounds<'a> {
         }
 
         let share = f64::from(getrandom::u32().unwrap_or(0)) / f64::from(u32::MAX);
-        let delay = STAGGER.min(self.shared.config.keeping.every / 2).mul_f64(share);
+        let longest =
+            if self.is_with_listed_node(proposal.need.channel) { RING_STAGGER } else { STAGGER };
+        let delay = longest.min(self.shared.config.keeping.every / 2).mul_f64(share);
         tokio::select! {
             () = tokio::time::sleep(delay) => {}
             _ = self.stopping.wait_for(|stop| *stop) => {}
         }
+    }
+
+    fn is_with_listed_node(&self, channel: u64) -> bool {
+        let Some(config) = self.shared.methods.group_config() else { return false };
+        let peer = self.keeper.desk.picture(|pass| {
+            pass.channels.iter().find(|(own, _)| own.id == channel).map(|(own, _)| own.peer.into())
+        });
+
+        let mut listed = config.rings.iter().flat_map(|ring| ring.members.iter());
+        listed.any(|node| Some(node.key) == peer.flatten())
     }
 
     async fn start(&mut self, proposal: &Proposal) -> Result<(), KeeperError> {

@@ -84,9 +84,7 @@ impl Extensions {
                 cycles()?.rebates(settle, clear.as_deref()).await
             }
             Extension::SettleRebates {} => cycles()?.rebates(true, None).await,
-            Extension::GroupTrust { member, revoke } => {
-                cycles()?.set_trust(self.group.as_ref().ok_or_else(no_group)?, member, revoke).await
-            }
+            Extension::GroupTrust { member, revoke } => cycles()?.set_trust(None, member, revoke),
             Extension::Group(request) => match (request, &self.group, &self.admin) {
                 (group::Request::Check { invitation }, _, Some(admin)) => {
                     admin.check_group(invitation.as_deref()).await

@@ -122,7 +122,7 @@ impl Daemon {
 
     async fn set_trust(&self, member: &str, revoke: bool) -> Result<(), Error> {
         let cycles = self.api.cycles.as_ref().ok_or_else(crate::error::no_node)?;
-        cycles.set_trust(&self.group, Some(member.to_owned()), revoke).await?;
+        cycles.set_trust(None, Some(member.to_owned()), revoke)?;
         Ok(())
     }
 

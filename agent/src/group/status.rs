@@ -8,7 +8,7 @@ use debal_cycles::NodeKey;
 use debal_group::{Capabilities, Capability, Group, MemberStatus, Standing};
 use debal_liquidity::status::{GroupMember, GroupState, GroupStatus};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// Names in one sentence; the rest is counted.
@@ -61,17 +61,25 @@ pub(super) enum LookupError {
 /// Finds a member by alias or key prefix. Members choose their aliases, so one that imitates
 /// another's alias or key makes the name ambiguous, and is never selected in its place.
 pub(super) fn find(members: &[MemberStatus], name: &str) -> Result<NodeKey, LookupError> {
+    find_named(members.iter().map(|member| (member.node, name_of(member))), name)
+}
+
+/// As [`find`], among any nodes with their names.
+pub(super) fn find_named(
+    nodes: impl Iterator<Item = (NodeKey, String)>,
+    name: &str,
+) -> Result<NodeKey, LookupError> {
     let lower = name.trim().to_lowercase();
-    let is_match = |member: &&MemberStatus| {
-        name_of(member).to_lowercase() == lower
-            || (lower.len() >= KEY_PREFIX && member.node.to_string().starts_with(&lower))
+    let is_match = |(key, alias): &(NodeKey, String)| {
+        alias.to_lowercase() == lower
+            || (lower.len() >= KEY_PREFIX && key.to_string().starts_with(&lower))
     };
-    let found: Vec<_> = members.iter().filter(is_match).collect();
-    match found.as_slice() {
-        [member] => Ok(member.node),
+    let found: BTreeSet<NodeKey> = nodes.filter(is_match).map(|(key, _)| key).collect();
+    match Vec::from_iter(found).as_slice() {
+        [key] => Ok(*key),
         [] => Err(LookupError::NotFound(name.to_owned())),
         several => {
-            let keys = list(several.iter().map(|member| member.node.to_string()));
+            let keys = list(several.iter().map(ToString::to_string));
             Err(LookupError::Ambiguous { name: name.to_owned(), keys })
         }
     }

@@ -11,7 +11,7 @@ mod writer;
 
 pub(crate) use group_state::StateFile;
 pub(crate) use held_fees::HeldFees;
-pub(crate) use trusted::{StoredKey, Trusted};
+pub(crate) use trusted::{GroupTrust, StoredKey, Trusted};
 pub(crate) use writer::HistoryWriter;
 
 use debal_crypto::SeedFile;

@@ -29,22 +29,41 @@ impl From<StoredKey> for String {
     }
 }
 
+/// The members that the operator has confirmed in one group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Trusted {
-    /// The goal that was last in force; `None` if there is no record of it.
-    pub(crate) goal: Option<Goal>,
-    /// The id of the group that the members were trusted in, once it is known.
+pub(crate) struct GroupTrust {
+    /// The group's id. Earlier releases stored it only once the group was running.
     pub(crate) group: Option<String>,
     pub(crate) members: BTreeSet<StoredKey>,
     /// The ids of their profiles and of ours. A node that leaves and returns has another.
     #[serde(default)]
     pub(crate) profiles: BTreeMap<StoredKey, String>,
-    /// The members whose trust the operator has ended. Only `debal group trust` renews it.
-    #[serde(default)]
-    pub(crate) revoked: BTreeSet<StoredKey>,
-    /// The keys of `group.members` as it was last in force.
+    /// The keys of the group's list as it was last in force.
     #[serde(default)]
     pub(crate) listed: BTreeSet<StoredKey>,
+    /// The members whose keys the operator has deleted from that list.
+    #[serde(default)]
+    pub(crate) delisted: BTreeSet<StoredKey>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Trusted {
+    /// The goal that was last in force; `None` if there is no record of it.
+    pub(crate) goal: Option<Goal>,
+    /// It stands where releases with a single group read it.
+    #[serde(flatten)]
+    pub(crate) first_group: GroupTrust,
+    #[serde(default)]
+    pub(crate) other_groups: Vec<GroupTrust>,
+    /// The nodes whose trust the operator has ended. Only `debal group trust` renews it.
+    #[serde(default)]
+    pub(crate) revoked: BTreeSet<StoredKey>,
+    /// The trusted nodes as the operator was last told of them; `None` in a file of 0.1.5.
+    #[serde(default)]
+    pub(crate) reported: Option<BTreeSet<StoredKey>>,
+    /// The keys of all lists. They come from the configuration alone.
+    #[serde(skip)]
+    pub(crate) all_listed: BTreeSet<StoredKey>,
     /// Whether the goal has been `balance` and was then left.
     #[serde(default)]
     pub(crate) has_left_goal: bool,

@@ -142,7 +142,7 @@ impl Admin {
                 voted.inspect(|_| self.log(&text))
             }
             AdminAction::GroupTrust { member, revoke } => {
-                let changed = self.cycles.set_trust(&self.group, Some(member), revoke).await;
+                let changed = self.cycles.set_trust(None, Some(member), revoke);
                 changed.inspect(|_| self.log("the trusted members were changed"))
             }
             AdminAction::LeaveGroup {} => {

@@ -1,6 +1,6 @@
 //! What became of this node's bids in an epoch.
 
-use debal_cycles::{Member, NodeKey, Offer};
+use debal_cycles::{GroupId, Member, NodeKey, Offer};
 use debal_liquidity::thousands;
 use debal_types::ChannelId;
 use serde_json::{Value, json};
@@ -21,8 +21,14 @@ pub(super) struct BidResult {
 
 impl BidResult {
     /// The results of the bids among `offers`, without the needed prices.
-    pub(super) fn all(epoch: u64, offers: &BTreeMap<NodeKey, Offer>, member: &Member) -> Vec<Self> {
+    pub(super) fn all(
+        group: GroupId,
+        epoch: u64,
+        offers: &BTreeMap<NodeKey, Offer>,
+        member: &Member,
+    ) -> Vec<Self> {
         let attempts = member.committed_since(0).chain(member.in_flight());
+        let attempts = attempts.filter(|attempt| member.group_of(attempt.id) == Some(group));
         let mut served_msat: BTreeMap<NodeKey, u64> = BTreeMap::new();
         for attempt in attempts.filter(|attempt| attempt.epoch == epoch) {
             let sum = served_msat.entry(attempt.peers[0]).or_default();

@@ -75,6 +75,9 @@ pub(super) enum Role {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Entry {
     pub(super) id: String,
+    /// The id of the group that planned it. Earlier releases stored none.
+    #[serde(default)]
+    pub(super) group: Option<String>,
     pub(super) epoch: u64,
     /// The round of its plan, from 0; unknown for a cycle of an earlier process.
     #[serde(default)]
@@ -124,6 +127,7 @@ impl Entry {
         let hops = party.and_then(|party| cycle.hops_of(party));
         Self {
             id: id.to_string(),
+            group: None,
             epoch,
             round: None,
             unix_ms: clock::unix_ms(),
@@ -151,6 +155,11 @@ impl Entry {
             awaits_report: false,
         }
         .with_true_scorer()
+    }
+
+    /// An entry that names no group is shown in every one.
+    pub(super) fn is_in(&self, group: &str) -> bool {
+        self.group.as_deref().is_none_or(|own| own == group)
     }
 
     /// Earlier releases name the GNN for every cycle, as leaders and in their history.

@@ -1,218 +1,140 @@
-//! Runs the effects of the member's [`Epoch`] on the planner, the node and the liquidity manager.
+//! Runs the effects of a group's epochs on the planner, the node and the liquidity manager.
 
 use super::bids::BidResult;
+use super::group_service::{GroupDone, GroupService, Reader};
+use super::interceptor;
 use super::plan::LeaderEstimates;
 use super::planning::{Planned, Route};
-use super::service::{Done, Reader, Result, Service};
-use super::{Handle, Pass, interceptor};
 use crate::clock;
-use crate::events::report_with;
 use crate::group::link::Topic;
-use debal_cycles::lending::Lending;
 use debal_cycles::limits::ROUNDS;
-use debal_cycles::participation::Participation;
 use debal_cycles::{
-    AmountTag, Cycle, CycleId, CycleLimit, Epoch, EpochEffect, EpochInput, EpochView,
-    Extension as _, Input, Message, NodeKey, NodeState, Observation, Offers, OwnCycle, Party,
-    PartyRole, Plan, PlanRequest, Tiers, Urgency,
+    Capability, CycleId, EpochEffect, EpochInput, EpochView, Input, Message, NodeKey, NodeState,
+    Offers, OwnCycle, PartyRole, Plan, PlanRequest,
 };
-use debal_liquidity::Policy;
 use debal_rebalance::engine::Preimage;
 use debal_rebalance::engine::pay::Order;
-use debal_types::{Bounded, ChannelId};
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use debal_types::ChannelId;
+use std::collections::BTreeMap;
 use std::time::Instant;
 
-pub(super) struct Epochs {
-    machine: Epoch,
-    clock: clock::Clock,
-    /// The pass that the member's offers come from.
-    offered: Option<Arc<Pass>>,
-    /// The policy that the offers and the loans follow. A refresh renews it.
-    pub(super) policy: Option<Arc<Policy>>,
-    /// The last change of the trusted members or the private channels.
-    pub(super) changed_at: Option<Instant>,
-    /// The channels that have bids in our summary.
-    bidding: BTreeSet<u64>,
-}
-
-impl Epochs {
-    pub(super) fn new(me: NodeKey) -> Self {
-        Self {
-            machine: Epoch::new(me),
-            clock: clock::Clock::start(),
-            offered: None,
-            policy: None,
-            changed_at: None,
-            bidding: BTreeSet::new(),
-        }
-    }
-
-    /// Whether the operator has changed a setting since the offers were made.
-    pub(super) fn has_outdated_offers(&self, handle: &Handle) -> bool {
-        self.policy.as_ref().is_some_and(|policy| !Arc::ptr_eq(policy, &handle.desk.policy()))
-    }
-}
-
-impl Service<'_> {
+impl GroupService<'_> {
     /// Does what is due in this epoch.
     pub(super) fn tick_epoch(&mut self) {
-        let Some(group) = &self.view else { return };
+        let group = &self.group.view;
         let remaining = group.epoch_ends.saturating_duration_since(Instant::now());
         let online = group.members.iter().filter(|member| member.online);
         let pass = self.handle.current_pass();
+
         let mut view = EpochView::default();
-        view.lender = pass.as_ref().and_then(|pass| self.lender(group, pass));
-        let state = self.handle.state();
+        view.lender = pass.as_ref().and_then(|pass| self.lender(pass));
         view.epoch = group.epoch;
         view.length_ms = group.epoch_ms;
         view.remaining_ms = u64::try_from(remaining.as_millis()).unwrap_or(u64::MAX);
         view.leader = group.leader;
-        view.members = group.members.iter().map(|member| member.key).collect();
+        view.members = self.group.roster();
         view.online = online.map(|member| member.key).collect();
+        view.values_scarcity = self.values_scarcity();
         view.offers_age_ms = pass.map(|pass| clock::unix_ms().saturating_sub(pass.started_ms));
-        let suspensions = state.member.suspensions(group.epoch);
-        let openers = suspensions.filter(|suspension| suspension.role == PartyRole::Opener);
-        view.suspended_openers = openers.map(|suspension| suspension.member).collect();
-        view.cycle_limits = state.member.cycle_limits(group.epoch);
-        drop(state);
+        self.with_member(|member| {
+            let suspensions = member.suspensions(group.epoch);
+            let openers = suspensions.filter(|suspension| suspension.role == PartyRole::Opener);
+            view.suspended_openers = openers.map(|suspension| suspension.member).collect();
+            view.cycle_limits = member.cycle_limits(group.epoch);
+        });
+
         self.drive_epoch(EpochInput::Tick(view));
     }
 
+    /// Offline members count too: one that returns as the leader would undo our cycles (L4).
+    fn values_scarcity(&self) -> bool {
+        self.group.other_members().all(|member| member.capabilities.contains(Capability::Scarcity))
+    }
+
     pub(super) fn drive_epoch(&mut self, input: EpochInput) {
-        let Some(epochs) = &mut self.epochs else { return };
-        for effect in epochs.machine.handle(input, epochs.clock.now().tick_ms) {
+        for effect in self.epoch.handle(input, self.clock.now().tick_ms) {
             self.run_effect(effect);
         }
     }
 
-    fn leader_of(&self, epoch: u64) -> Option<NodeKey> {
-        self.epochs.as_ref()?.machine.leader_of(epoch)
-    }
-
-    /// Takes a member's loans, which may be our own.
-    pub(super) fn receive_lending(&mut self, from: NodeKey, lending: Lending) {
-        let Some(view) = &self.view else { return };
-        let mut state = self.handle.state();
-        state.network.note_loans(from, &lending, clock::unix_ms());
-        if state.lending.insert(from, lending.clone()).is_none() {
-            state.lending.retain(|key, _| view.members.iter().any(|member| member.key == *key));
-        }
-        drop(state);
-        self.drive_epoch(EpochInput::Lending(from, lending));
-    }
-
-    /// Takes a member's participation, which may be our own.
-    pub(super) fn receive_participation(&mut self, from: NodeKey, participation: Participation) {
-        let Some(view) = &self.view else { return };
-        let mut state = self.handle.state();
-        state.participation.retain(|_, known| known.epoch().abs_diff(view.epoch) <= 1);
-        state.participation.insert(from, participation.clone());
-        drop(state);
-        self.drive_epoch(EpochInput::Participation(from, participation));
-    }
-
-    /// Our own payments follow the epoch's cycles, and must see the partners' balances after them.
-    pub(super) fn use_up_loans(&self, cycle: &Cycle) {
-        let me = self.view.as_ref().map(|view| view.me);
-        let state = &mut *self.handle.state();
-        state.network.note_cycle(cycle);
-        let lends =
-            |party: &Party| party.price_msat == 0 && state.lending.contains_key(&party.node);
-        if cycle.parties.iter().all(lends) {
-            for party in &cycle.parties {
-                let Some((_, out)) = cycle.hops_of(party) else { continue };
-                let sat = state.borrowed_sat.entry((party.node, out.channel)).or_default();
-                *sat = sat.saturating_add(out.amount_msat / 1_000);
-            }
-        }
-        for member in cycle.parties.iter().map(|party| party.node).filter(|node| Some(*node) != me)
-        {
-            if let Some(lending) = state.lending.get_mut(&member)
-                && let Some(summary) = state.summaries.get(&member)
-            {
-                lending.use_up(cycle, member, summary);
-            }
-        }
-    }
-
     fn run_effect(&mut self, effect: EpochEffect) {
-        let handle = self.handle;
-        let (Some(epochs), Some(planning), Some(view)) =
-            (&mut self.epochs, &self.planning, &self.view)
-        else {
-            return;
-        };
         match effect {
-            EpochEffect::PrepareOffers => handle.desk.wake(),
+            EpochEffect::PrepareOffers => self.handle.desk.wake(),
             EpochEffect::Summarize => {
-                let observations = planning.observations();
+                let observations =
+                    self.planner.observations(self.handle.foreign_nodes(&self.group));
                 self.spawn(async {
-                    Done::Ready(Reader::Summary(observations.await.unwrap_or_default()))
+                    GroupDone::Ready(Reader::Summary(observations.await.unwrap_or_default()))
                 });
             }
             EpochEffect::WithdrawOffers => {
-                epochs.offered = None;
-                epochs.policy = None;
-                handle.state().member.set_offers(Offers::default());
+                self.offered = None;
+                self.basis = None;
+                self.with_member(|member| member.set_offers(Offers::default()));
             }
             EpochEffect::Publish(message) => self.publish(message),
             EpochEffect::Learn(member, summary) => {
-                handle.state().network.note_summary(member, &summary);
-                let summaries = &mut handle.state().summaries;
-                summaries.retain(|_, known| known.epoch.saturating_add(1) >= view.epoch);
-                summaries.insert(member, summary.clone());
-                planning.learn_summary(member, summary);
+                self.note_summary(member, &summary);
+                self.planner.learn_summary(member, summary);
             }
-            EpochEffect::Plan(request) => {
-                let PlanRequest { epoch, round, .. } = request;
-                let planned = planning.plan(request);
-                self.spawn(async move {
-                    let Planned { cycles, estimates } = planned.await.unwrap_or_default();
-                    if round == 0 {
-                        handle.state().estimates = Some(LeaderEstimates::new(epoch, estimates));
-                    }
-                    Done::Planned(Plan::new(epoch, round, cycles))
-                });
-            }
-            EpochEffect::Accept(plan) => {
-                if handle.state().plan_epoch.replace(plan.epoch) != Some(plan.epoch) {
-                    handle.state().borrowed_sat.clear();
-                }
-                let follows_refresh = std::mem::take(&mut handle.state().awaits_plan);
-                if plan.round == 0 || follows_refresh {
-                    handle.state().plan_was_empty = plan.cycles.is_empty();
-                    self.explain(&plan);
-                }
-                if plan.cycles.is_empty() {
-                    // Without a pass, the status would still show the request.
-                    if plan.round >= ROUNDS && !handle.state().borrowed_sat.is_empty() {
-                        handle.desk.wake();
-                    }
-                    return self.drive_epoch(EpochInput::Accepted(plan));
-                }
-                let routes = planning.routes(plan.clone(), view.me);
-                self.spawn(async {
-                    Done::Ready(Reader::Plan(plan, routes.await.unwrap_or_default()))
-                });
-            }
+            EpochEffect::Plan(request) => self.plan(request),
+            EpochEffect::Accept(plan) => self.accept(plan),
             EpochEffect::EndTurn => self.end_turn(),
             EpochEffect::Refresh { asks_circle } => {
-                self.readers.push(Reader::Refresh { asks_circle })
+                self.after_reading(Reader::Refresh { asks_circle })
             }
             EpochEffect::LearnRefresh(member, refresh) => self.learn_refresh(member, &refresh),
             _ => {}
         }
     }
 
+    fn plan(&mut self, request: PlanRequest) {
+        let PlanRequest { epoch, round, .. } = request;
+        let planned = self.planner.plan(request);
+        let state = self.state.clone();
+
+        self.spawn(async move {
+            let Planned { cycles, estimates } = planned.await.unwrap_or_default();
+            if round == 0 {
+                state.lock().estimates = Some(LeaderEstimates::new(epoch, estimates));
+            }
+            GroupDone::Planned(Plan::new(epoch, round, cycles))
+        });
+    }
+
+    fn accept(&mut self, plan: Plan) {
+        let mut state = self.state.lock();
+        if state.plan_epoch.replace(plan.epoch) != Some(plan.epoch) {
+            state.borrowed_sat.clear();
+        }
+        let has_borrowed = !state.borrowed_sat.is_empty();
+        let follows_refresh = std::mem::take(&mut state.awaits_plan);
+        drop(state);
+
+        if plan.round == 0 || follows_refresh {
+            self.explain(&plan);
+        }
+        if plan.cycles.is_empty() {
+            // Without a pass, the status would still show the request.
+            if plan.round >= ROUNDS && has_borrowed {
+                self.handle.desk.wake();
+            }
+            return self.drive_epoch(EpochInput::Accepted(plan));
+        }
+
+        let routes = self.planner.routes(plan.clone());
+        self.spawn(async {
+            GroupDone::Ready(Reader::Plan(plan, routes.await.unwrap_or_default()))
+        });
+    }
+
     /// The inputs of an epoch's first plan, as far as we have them.
     fn known_request(&self, epoch: u64) -> PlanRequest {
-        let roster = self.view.iter().flat_map(|view| &view.members);
-        let state = self.handle.state();
+        let state = self.state.lock();
 
         let mut request = PlanRequest::default();
-        request.members = roster.map(|member| member.key).collect();
+        request.members = self.group.roster();
+        request.values_scarcity = self.values_scarcity();
         request.offers = state.summaries.clone();
         request.offers.retain(|_, summary| summary.epoch >= epoch);
         request.lending = state.lending.clone();
@@ -223,34 +145,36 @@ impl Service<'_> {
     }
 
     /// A plan carries no reason, but every member has the offers from which it was made.
-    fn explain(&self, plan: &Plan) {
-        let handle = self.handle;
-        handle.state().empty_reason = None;
-        handle.state().slowing_limits.clear();
+    fn explain(&mut self, plan: &Plan) {
+        let mut state = self.state.lock();
+        state.plan_was_empty = plan.cycles.is_empty();
+        state.empty_reason = None;
+        state.slowing_limits.clear();
+        drop(state);
+
         let epoch = plan.epoch;
-        let Some((planning, leader)) = self.planning.as_ref().zip(self.leader_of(epoch)) else {
-            return;
-        };
+        let Some(leader) = self.epoch.leader_of(epoch) else { return };
+        let state = self.state.clone();
 
         if plan.cycles.is_empty() {
-            let reason = planning.explain_empty_plan(self.known_request(epoch), leader);
+            let reason = self.planner.explain_empty_plan(self.known_request(epoch), leader);
             self.spawn(async move {
                 let reason = reason.await.ok();
-                let mut state = handle.state();
+                let mut state = state.lock();
                 if state.plan_epoch == Some(epoch) {
                     state.empty_reason = reason;
                 }
-                Done::Nothing
+                GroupDone::Nothing
             });
-        } else if !handle.state().member.corrections().is_empty() {
-            let limits = planning.slowing_limits(self.known_request(epoch), leader);
+        } else if !self.with_member(|member| member.corrections()).is_empty() {
+            let limits = self.planner.slowing_limits(self.known_request(epoch), leader);
             self.spawn(async move {
                 let limits = limits.await.unwrap_or_default();
-                let mut state = handle.state();
+                let mut state = state.lock();
                 if state.plan_epoch == Some(epoch) {
                     state.slowing_limits = limits;
                 }
-                Done::Nothing
+                GroupDone::Nothing
             });
         }
     }
@@ -258,126 +182,59 @@ impl Service<'_> {
     /// Leaves the needs that the plans have not served to the node's own payments (F8, L6).
     fn end_turn(&mut self) {
         let handle = self.handle;
-        let epoch = handle.state().published.as_ref().map_or(0, |summary| summary.epoch);
-        let request = self.known_request(epoch);
-        let leader = self.leader_of(epoch).or(self.view.as_ref().map(|view| view.me));
-        let Some((epochs, planning)) = self.epochs.as_mut().zip(self.planning.as_ref()) else {
-            return;
-        };
+        let id = self.id();
+        let epoch = self.state.lock().published.as_ref().map_or(0, |summary| summary.epoch);
 
-        let mut state = handle.state();
-        let corrections = state.member.corrections();
-        let mut unserved = std::mem::take(&mut epochs.bidding);
+        let corrections = self.with_member(|member| member.corrections());
+        let mut unserved = std::mem::take(&mut self.bidding);
         let mut bids = Vec::new();
-        if let Some(pass) = &epochs.offered {
-            bids = BidResult::all(epoch, &pass.offers.peers, &state.member);
-            unserved = &unserved - &pass.offers.awaiting_cycles(&corrections);
+        if let Some(pass) = &self.offered {
+            let assignment = handle.assignment();
+            let mut offers = pass.offers.peers.clone();
+            offers.retain(|peer, _| assignment.home(*peer) == Some(self.group.link.slot()));
+
+            bids = BidResult::all(id, epoch, &offers, &handle.state().member);
+            // A surplus of another ring's channel waits for that ring's loans.
+            unserved = &unserved - &pass.offers.awaiting_cycles(&handle.corrections());
         }
         for channel in bids.iter().filter(|bid| bid.is_served()).flat_map(|bid| &bid.channels) {
             unserved.remove(&channel.0);
         }
-        state.planned.extend(unserved);
-        drop(state);
+        handle.state().planned.extend(unserved);
 
-        let synced = planning.sync();
+        let synced = self.planner.sync(handle.foreign_nodes(&self.group));
+        let leader = self.epoch.leader_of(epoch).unwrap_or(self.group.view.me);
         let is_open = !corrections.is_empty() || !bids.iter().all(BidResult::is_served);
-        let needed = leader.filter(|_| is_open).map(|leader| planning.needed_bids(request, leader));
+        let needed = is_open.then(|| self.planner.needed_bids(self.known_request(epoch), leader));
+        let state = self.state.clone();
         self.spawn(async move {
             handle.state().calibration = synced.await.ok();
-            // Only now does the lone path know what this epoch's cycles have shown.
+            // Only now do the node's own payments know what this epoch's cycles have shown.
             handle.desk.wake();
+
             if let Some(needed) = needed {
-                let Ok(needed_ppm) = needed.await else { return Done::Nothing };
-                let member = &mut handle.state().member;
-                member.note_needed_prices(&needed_ppm);
-                let by_own_id =
-                    |(id, ppm): (ChannelId, u32)| Some((member.offers().own_id(id)?, ppm));
-                let needed_ppm = needed_ppm.into_iter().filter_map(by_own_id).collect();
+                let Ok(needed_ppm) = needed.await else { return GroupDone::Nothing };
+                let needed_ppm = handle.state().member.in_group(id, |member| {
+                    member.note_needed_prices(&needed_ppm);
+                    let by_own_id =
+                        |(id, ppm): (ChannelId, u32)| Some((member.offers().own_id(id)?, ppm));
+                    needed_ppm.into_iter().filter_map(by_own_id).collect()
+                });
                 bids.iter_mut().for_each(|bid| bid.set_needed(&needed_ppm));
             }
-            handle.state().bids = bids;
-            Done::Nothing
+            state.lock().bids = bids;
+            GroupDone::Nothing
         });
     }
 
     fn publish(&self, message: Message) {
         let payload = Message::encode(std::slice::from_ref(&message)).unwrap_or_default();
         if let Message::Summary(summary) = message {
-            self.handle.state().published = Some(summary);
-            self.handle.link.publish(Topic::Summaries, payload);
+            self.state.lock().published = Some(summary);
+            self.group.link.publish(Topic::Summaries, payload);
         } else {
-            self.handle.link.publish(Topic::Plans, payload);
+            self.group.link.publish(Topic::Plans, payload);
         }
-    }
-
-    /// The offers stay as they are published until the next summary, so that the plans fit them.
-    pub(super) fn publish_summary(&mut self, observations: Vec<Observation>) {
-        self.update_private_channels();
-        let Some((view, epochs)) = self.view.as_ref().zip(self.epochs.as_mut()) else { return };
-        let config = self.handle.config();
-        let Some(pass) = self.handle.state().pass.clone() else { return };
-        let Ok(entropy) = getrandom::u64() else {
-            return tracing::error!("no summary is published: the system has no random numbers");
-        };
-        let mut offers = self.handle.offers_of(&pass);
-        offers.tag = Some(AmountTag::draw(entropy));
-        let is_forming = self.handle.link.is_forming();
-        for offer in offers.peers.values_mut().filter(|_| is_forming) {
-            offer.receive = Tiers::default();
-        }
-        let urgent = pass.offers.urgent.iter().copied().map(ChannelId);
-        let is_offered =
-            |id: &ChannelId| offers.peers.values().any(|offer| offer.channels.contains(id));
-        let urgent = urgent.filter(is_offered).map(|id| offers.published_id(id));
-        let urgency = Urgency::new(view.epoch, urgent);
-
-        let mut unreported = Vec::new();
-        let mut lending = None;
-        let mut participation = None;
-        let limits = self.handle.lending_limits(&pass);
-        let mut summary = self.handle.with_budget(|state| {
-            unreported = state.log.expire(view.epoch, &state.member);
-            state.member.set_offers(offers);
-            match limits {
-                Some(limits) => {
-                    lending = Some(state.member.lend(view.epoch, limits, clock::unix_ms()));
-                    participation = state.member.participation(view.epoch);
-                }
-                None => state.member.stop_lending(),
-            }
-            state.member.summary(view.epoch, clock::unix_ms() / 1_000)
-        });
-        for entry in &unreported {
-            self.books.write_entry(entry);
-            let (kind, text) = entry.failure_news();
-            report_with(&self.feed, kind, text, entry.detail());
-        }
-        summary.observations = Bounded::first_of(observations);
-        // The summary of a paused member has no bids, so the group has yet to see its needs.
-        let has_no_bids = self.handle.desk.is_paused() || is_forming;
-        epochs.bidding = if has_no_bids { BTreeSet::new() } else { pass.offers.bidding.clone() };
-        let me = view.me;
-        epochs.policy = Some(Arc::clone(&pass.offers.policy));
-        epochs.offered = Some(pass);
-        // The leader may plan as soon as it has the summary.
-        if let Some(limit) = CycleLimit::new(view.epoch, config.cycles_per_plan) {
-            self.handle.link.publish(Topic::Summaries, limit.to_payload());
-            self.handle.state().member.set_cycle_limit(view.me, limit);
-        }
-        if let Some(urgency) = &urgency {
-            self.handle.link.publish(Topic::Summaries, urgency.to_payload());
-            self.drive_epoch(EpochInput::Urgency(me, urgency.clone()));
-        }
-        if let Some(participation) = participation {
-            self.handle.link.publish(Topic::Summaries, participation.to_payload());
-            self.receive_participation(me, participation);
-        }
-        if let Some(lending) = lending {
-            self.handle.link.publish(Topic::Summaries, lending.to_payload());
-            self.receive_lending(me, lending);
-        }
-        self.handle.state().urgency = urgency;
-        self.drive_epoch(EpochInput::Summarized(summary));
     }
 
     pub(super) fn publish_plan(&mut self, mut plan: Plan) {
@@ -385,7 +242,7 @@ impl Service<'_> {
         self.update_private_channels();
         plan.cycles.retain(|cycle| self.may_publish(cycle));
 
-        let me = self.view.as_ref().map(|view| view.me);
+        let me = Some(self.group.view.me);
         if let Some(Message::Plan(plan)) =
             interceptor::outgoing(me, None, Message::Plan(plan)).pop()
         {
@@ -394,38 +251,40 @@ impl Service<'_> {
         }
     }
 
-    /// Gives the member a plan, with the payments of the cycles that we would open.
-    pub(super) fn consider(
+    /// A plan as the member's input. The payments of the cycles that we would open go to `orders`.
+    pub(super) fn prepare_plan(
         &mut self,
-        plan: Plan,
+        plan: &Plan,
         mut routes: BTreeMap<CycleId, Route>,
         node: &NodeState,
-    ) -> Result {
-        let Some(view) = &self.view else { return Ok(()) };
-        let me = view.me;
+        orders: &mut BTreeMap<CycleId, Order>,
+    ) -> Input {
+        self.name_refused_channels(&routes);
+        self.withdraw_outdated_offers();
+        self.with_member(|member| member.set_leader(self.epoch.leader_of(plan.epoch)));
+
         // The graph has no alias for a member without a public channel.
         let senders = routes.values_mut().flat_map(|route| &mut route.senders);
         for (key, alias) in senders.filter(|(_, alias)| alias.is_empty()) {
-            alias.extend(
-                view.members.iter().find(|member| member.key == *key).map(|member| &*member.alias),
-            );
+            alias.extend(self.group.member(*key).map(|member| &*member.alias));
         }
-        self.handle.state().log.planned(&plan, &routes, me, node.height);
+        self.handle.state().log.planned(self.id(), plan, &routes, self.group.view.me, node.height);
+
         let mut own = BTreeMap::new();
         for (id, route) in routes {
-            let Some((hops, preimage)) =
-                route.hops.and_then(|it| Some(it).zip(Preimage::draw().ok()))
-            else {
-                continue;
-            };
+            let Some(hops) = route.hops else { continue };
+            let Ok(preimage) = Preimage::draw() else { continue };
+
             let nodes: Vec<NodeKey> = hops.iter().map(|hop| hop.to.into()).collect();
             // The last peer may return the payment over any of its channels.
-            let last = node.channels.iter().filter(|it| nodes.iter().nth_back(1) == Some(&it.peer));
+            let last_peer = nodes.iter().nth_back(1);
+            let last = node.channels.iter().filter(|channel| Some(&channel.peer) == last_peer);
             let channels = last.map(|channel| channel.id.0).collect();
             own.insert(id, OwnCycle::new(nodes, preimage.hash()));
+
             let msat = hops.last().map_or(0, |hop| hop.amount_msat);
             // The member ignores a cycle that it knows, and keeps the first hash.
-            self.orders.entry(id).or_insert(Order {
+            orders.entry(id).or_insert(Order {
                 preimage,
                 hops,
                 msat,
@@ -433,9 +292,6 @@ impl Service<'_> {
                 height: node.height,
             });
         }
-        self.handle.state().member.set_leader(self.leader_of(plan.epoch));
-        self.apply(Input::Plan(plan.clone(), own))?;
-        self.drive_epoch(EpochInput::Accepted(plan));
-        Ok(())
+        Input::Plan(plan.clone(), own)
     }
 }

@@ -5,12 +5,15 @@ use super::news::{member_name, name, rebate_news, sat, suspended};
 use super::planning::Route;
 use crate::clock;
 use crate::group::link::GroupView;
-use debal_cycles::{Attempt, CycleId, Event, Member, NodeKey, Outcome, Plan};
+use debal_cycles::{Attempt, CycleId, Event, GroupId, Member, NodeKey, Outcome, Plan};
 use debal_liquidity::status::CycleTotals;
 use debal_liquidity::thousands;
 use std::collections::{BTreeMap, VecDeque};
 
 const ENTRIES: usize = 2_000;
+
+/// Finds a group that has a node, and so its alias.
+type ViewOf<'a, 'view> = &'a dyn Fn(NodeKey) -> Option<&'view GroupView>;
 
 #[derive(Debug, Default)]
 pub(super) struct Log {
@@ -80,6 +83,7 @@ impl Log {
 
     pub(super) fn planned(
         &mut self,
+        group: GroupId,
         plan: &Plan,
         routes: &BTreeMap<CycleId, Route>,
         me: NodeKey,
@@ -88,6 +92,7 @@ impl Log {
         for (id, cycle) in plan.identified().filter(|(_, cycle)| cycle.check().is_ok()) {
             if self.find(id).is_none() {
                 let mut entry = Entry::new(id, plan.epoch, cycle, me);
+                entry.group = Some(group.to_string());
                 entry.round = Some(plan.round);
                 self.push(entry.with_route(cycle, routes.get(&id), height));
             }
@@ -109,6 +114,7 @@ impl Log {
         for attempt in member.in_flight() {
             if let Some(entry) = self.of(attempt) {
                 entry.unix_ms = attempt.started_ms;
+                entry.group = member.group_of(attempt.id).map(|group| group.to_string());
                 entry.is_resumed = true;
             }
         }
@@ -120,11 +126,10 @@ impl Log {
         self.entries.iter().filter(move |entry| open.contains(&entry.id))
     }
 
-    /// This node's newest cycle whose payment failed.
-    pub(super) fn last_failure(&self) -> Option<&Entry> {
-        self.entries
-            .iter()
-            .rfind(|entry| entry.outcome == Stage::RolledBack && entry.role.is_some())
+    /// This node's cycles whose payments failed, newest first.
+    pub(super) fn failures(&self) -> impl Iterator<Item = &Entry> {
+        let newest_first = self.entries.iter().rev();
+        newest_first.filter(|entry| entry.outcome == Stage::RolledBack && entry.role.is_some())
     }
 
     /// A cycle of an earlier process has no entry yet.
@@ -139,9 +144,14 @@ impl Log {
 
     /// A cycle of an earlier epoch that has no report and holds nothing of ours was never sent.
     /// Returns the rolled-back cycles whose report has not come, to be stored without it.
-    pub(super) fn expire(&mut self, epoch: u64, member: &Member) -> Vec<Entry> {
+    pub(super) fn expire(&mut self, view: &GroupView, member: &Member) -> Vec<Entry> {
+        let group = view.id.to_string();
         let open: Vec<String> = member.in_flight().map(|it| it.id.to_string()).collect();
-        let old = |it: &Entry| it.epoch.saturating_add(1) < epoch && !open.contains(&it.id);
+        let old = |entry: &Entry| {
+            entry.is_in(&group)
+                && entry.epoch.saturating_add(1) < view.epoch
+                && !open.contains(&entry.id)
+        };
         for entry in self.entries.iter_mut().filter(|it| it.outcome == Stage::Pending && old(it)) {
             entry.outcome = Stage::Refused;
             entry.reason = Some("no report from the member that sends the cycle".to_owned());
@@ -162,7 +172,7 @@ impl Log {
         id: CycleId,
         outcome: Outcome,
         is_open: bool,
-        view: Option<&GroupView>,
+        view_of: ViewOf<'_, '_>,
     ) -> Noted {
         // An outcome observed on our own node takes precedence.
         let Some(entry) = self.find(id).filter(|entry| entry.cost_msat.is_none()) else {
@@ -175,7 +185,7 @@ impl Log {
                 (Stage::RolledBack, Some(entry.failure(hop, failure)))
             }
             Outcome::Refused { node, reason } => {
-                (Stage::Refused, Some(format!("{}: {reason}", member_name(view, node))))
+                (Stage::Refused, Some(format!("{}: {reason}", member_name(view_of(node), node))))
             }
             _ => (Stage::Stuck, None),
         };
@@ -230,7 +240,7 @@ impl Log {
         &mut self,
         event: &Event,
         member: &Member,
-        view: Option<&GroupView>,
+        view_of: ViewOf<'_, '_>,
     ) -> Noted {
         match event {
             Event::Reported(id, _, outcome) => {
@@ -238,14 +248,18 @@ impl Log {
                 if let Some((entry, attempt)) = self.find(*id).zip(open) {
                     entry.own_channels = Some(attempt.channels);
                 }
-                self.reported(*id, *outcome, open.is_some(), view)
+                self.reported(*id, *outcome, open.is_some(), view_of)
             }
             Event::Suspended(suspension) => {
-                Noted { ended: None, news: Some(("group_problem", suspended(suspension, view))) }
+                let text = suspended(suspension, view_of(suspension.member));
+                Noted { ended: None, news: Some(("group_problem", text)) }
             }
             Event::Committed(attempt) => self.committed(attempt),
             Event::Released(attempt) => self.released(attempt),
-            _ => Noted { ended: None, news: rebate_news(event, |node| self.name_of(view, *node)) },
+            _ => Noted {
+                ended: None,
+                news: rebate_news(event, |node| self.name_of(view_of(*node), *node)),
+            },
         }
     }
 }
@@ -264,7 +278,7 @@ mod tests {
         let cycle = Cycle::new(hops, vec![Party::new(ME.into(), 0, 0, 0)], 900_000, Scorer::Model);
         let plan = Plan::new(7, 0, [cycle.unwrap()]);
         let mut log = Log::default();
-        log.planned(&plan, &BTreeMap::new(), ME.into(), 800_000);
+        log.planned(debal_crypto::Digest([1; 32]), &plan, &BTreeMap::new(), ME.into(), 800_000);
         (log, plan.identified().next().unwrap().0)
     }
 
@@ -274,7 +288,7 @@ mod tests {
         let failed = Outcome::RolledBack { hop: 1, failure: HopFailure::Offline };
         for outcome in [refused, failed, Outcome::Stuck] {
             let (mut log, id) = log_of_one_cycle();
-            assert!(log.reported(id, outcome, false, None).ended.is_none());
+            assert!(log.reported(id, outcome, false, &|_| None).ended.is_none());
             assert_eq!((log.totals.unconsented, log.totals.rolled_back), (1, 0));
         }
     }
@@ -284,10 +298,13 @@ mod tests {
         let (mut log, id) = log_of_one_cycle();
         let cycle = format!("Cycle {} of 1,000 sat", &id.to_string()[..SHORT_ID]);
         let stuck = format!("{cycle} is stuck; it expires at about block 800080");
-        assert_eq!(log.reported(id, Outcome::Stuck, true, None).news, Some(("cycle_stuck", stuck)));
+        assert_eq!(
+            log.reported(id, Outcome::Stuck, true, &|_| None).news,
+            Some(("cycle_stuck", stuck))
+        );
         let failed = Outcome::RolledBack { hop: 1, failure: HopFailure::Other };
         let text = format!("{cycle} failed: the payment failed");
-        assert_eq!(log.reported(id, failed, true, None).news, Some(("cycle_failed", text)));
+        assert_eq!(log.reported(id, failed, true, &|_| None).news, Some(("cycle_failed", text)));
         assert_eq!((log.entries[0].round, log.entries[0].failed_hop), (Some(0), Some(1)));
     }
 
@@ -351,7 +368,7 @@ mod tests {
         for (outcome, stage, rolled_back) in
             [(Outcome::Stuck, Stage::Stuck, 0), (failed, Stage::RolledBack, 1)]
         {
-            let stored = running.reported(id, outcome, true, None).ended;
+            let stored = running.reported(id, outcome, true, &|_| None).ended;
             restarted.restore(serde_json::from_value(serde_json::json!(stored)).unwrap());
             let stages: Vec<Stage> = restarted.entries.iter().map(|it| it.outcome).collect();
             assert_eq!((stages, restarted.totals.rolled_back), (vec![stage], rolled_back));

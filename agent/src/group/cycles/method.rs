@@ -1,57 +1,165 @@
 //! The group's cycles as a method of the liquidity manager.
 
 use super::customers::CustomerForwards;
+use super::groups::{JoinedGroup, listed_keys};
+use super::offers::OfferLimits;
 use super::trust::Occasion;
 use super::{Command, Handle, Pass};
 use crate::config::{AgentConfig, GroupConfig, LiquidityConfig};
 use crate::liquidity::{Method, MethodError, MethodKind, group_terms, reserve_for_cycles};
 use async_trait::async_trait;
-use debal_cycles::Attempt;
+use debal_cycles::{Attempt, Capability, NodeKey};
 use debal_fees_manager::FeeNode;
 use debal_keeper::graph::PlanningGroup;
+use debal_keeper::lending::{Corrections, GroupSupport, Partners, PeerSupport};
 use debal_keeper::{GroupOffers, GroupTerms, note_cycle_purchases};
-use debal_liquidity::{GoalScope, Mode, Proposal, Reason, Spent};
+use debal_liquidity::{Goal, GoalScope, Mode, Proposal, Reason, Spent};
 use debal_rebalance::node::Graph;
 use debal_types::ChannelId;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The time that members get to agree on a private channel, and for a pass to offer it (G33).
 const AGREEMENT_TIME: Duration = Duration::from_secs(60);
+/// The pass after a reload can come before the ring of a changed list has begun to form.
+const LIST_START_TIME: Duration = Duration::from_secs(5);
+/// A member's last loans guide our own payments for this many epochs, as while its agent restarts.
+const LOANS_KEPT_EPOCHS: u64 = 12;
+
+/// The nodes on the lists that a reload has added or edited.
+pub(super) struct ListChange {
+    nodes: BTreeSet<NodeKey>,
+    at: Instant,
+}
 
 impl Handle {
     /// Whether an own payment into a channel would buy what is about to be free.
     fn awaits_members(&self, channel: u64) -> bool {
-        if self.link.is_forming() {
-            return true;
-        }
-
         let peer = self.desk.picture(|pass| {
             pass.channels.iter().find(|(own, _)| own.id == channel).map(|(own, _)| own.peer)
         });
+        let Some(peer) = peer.flatten().map(NodeKey::from) else {
+            return self.links.all().iter().any(|link| link.is_forming());
+        };
+
+        let is_newly_listed = (self.state().list_change.as_ref()).is_some_and(|change| {
+            change.at.elapsed() < LIST_START_TIME && change.nodes.contains(&peer)
+        });
+        if is_newly_listed || self.is_home_forming(peer) {
+            return true;
+        }
+
+        let Some(slot) = self.assignment().home(peer) else { return false };
+        let Some(home) = self.group(slot) else {
+            // Its session has yet to start.
+            return self.started_at.elapsed() < AGREEMENT_TIME
+                && self.trust.is_trusted_anywhere(peer);
+        };
         let is_private = !self.state().public.contains(&channel);
+        let regrouped_at = self.group_state(home.view.id).lock().regrouped_at;
         // A proposal can be from a pass before the last member joined.
         let may_join_loans =
-            !self.config().members.is_empty() || (is_private && self.shares_private_channels());
+            home.link.ring().is_some() || (is_private && self.shares_private_channels());
         may_join_loans
-            && self.regrouped_at.borrow().elapsed() < AGREEMENT_TIME
-            && peer.flatten().is_some_and(|peer| self.trust.contains(peer.into()))
+            && regrouped_at.is_none_or(|at| at.elapsed() < AGREEMENT_TIME)
+            && self.trust.trusted_members(&home).contains(&peer)
     }
 
-    /// Tells the policy which peers are trusted members, if the scope of the goal depends on that.
+    /// Tells the policy which peers are trusted, if the scope of the goal depends on that.
     fn update_goal_scope(&self) {
         let policy = self.desk.policy();
-        let view = self.view().filter(|_| policy.goal_scope == GoalScope::Members);
-        let roster = view.iter().flat_map(|view| &view.members);
-        let trusted = roster.filter(|member| self.trust.contains(member.key));
-        let members: BTreeSet<[u8; 33]> = trusted.map(|member| member.key.into()).collect();
+        let mut members = BTreeSet::new();
+        if policy.goal_scope == GoalScope::Members {
+            let mut nodes = self.members_where(|_| true);
+            nodes.extend(listed_keys(&self.rings()));
+            nodes.retain(|node| self.trust.is_trusted_anywhere(*node));
+            members = nodes.into_iter().map(Into::into).collect();
+        }
 
-        // A new policy outdates the published offers.
         if policy.members != members {
             self.desk.update_policy(|policy| policy.members = members);
         }
     }
+
+    /// The progress of each open request, in its peer's home alone (M3).
+    pub(super) fn corrections(&self) -> Corrections {
+        let assignment = self.assignment();
+        let mut all = Corrections::new();
+        for JoinedGroup { link, view, .. } in self.groups() {
+            let mut own = self.state().member.in_group(view.id, |member| member.corrections());
+            own.retain(|peer, _| assignment.home(*peer) == Some(link.slot()));
+            all.extend(own);
+        }
+        all
+    }
+
+    /// The members of all groups. Each group later keeps its own part of the pass.
+    fn partners(&self, groups: &[JoinedGroup]) -> Partners {
+        let mut partners = Partners::default();
+        if self.config().goal != Goal::Balance {
+            return partners;
+        }
+
+        for group in groups {
+            let trusted = self.trust.trusted_members(group);
+            for (member, lending) in &self.group_state(group.view.id).lock().lending {
+                let is_recent = lending.epoch().abs_diff(group.view.epoch) <= LOANS_KEPT_EPOCHS;
+                if is_recent && trusted.contains(member) {
+                    let known = partners.loans.entry(*member);
+                    known
+                        .and_modify(|known| known.merge(lending))
+                        .or_insert_with(|| lending.clone());
+                }
+            }
+
+            partners.trusted.extend(trusted);
+            partners.untrusted.extend(group.other_members().map(|member| member.key));
+            partners
+                .revoked
+                .extend(group.nodes().into_iter().filter(|node| self.trust.is_revoked(*node)));
+            partners.has_old_member |= group.other_members().any(|member| {
+                member.online && !member.capabilities.contains(Capability::Participation)
+            });
+        }
+
+        partners.untrusted = &partners.untrusted - &partners.trusted;
+        partners.corrections = self.corrections();
+        partners.epoch_s = shortest_epoch_s(groups).unwrap_or(0);
+        partners
+    }
+
+    fn group_support(&self, group: &JoinedGroup) -> GroupSupport {
+        // After a restart, trusted members must have the time to come online.
+        if !self.trust.trusted_members(group).is_empty() {
+            GroupSupport::Loans
+        } else if group.other_members().any(|member| member.online) {
+            GroupSupport::Bids
+        } else {
+            GroupSupport::None
+        }
+    }
+
+    fn peer_support(&self, groups: &[JoinedGroup]) -> PeerSupport {
+        let by_slot: BTreeMap<_, _> = groups
+            .iter()
+            .map(|group| (Some(group.link.slot()), self.group_support(group)))
+            .collect();
+        let support = |home| by_slot.get(&home).copied().unwrap_or(GroupSupport::None);
+
+        let assignment = self.assignment();
+        let rings = self.rings();
+        PeerSupport {
+            listed: listed_keys(&rings)
+                .map(|node| (node, support(assignment.home(node))))
+                .collect(),
+            others: support(assignment.oldest()),
+        }
+    }
+}
+
+fn shortest_epoch_s(groups: &[JoinedGroup]) -> Option<u64> {
+    groups.iter().map(|group| group.view.epoch_ms / 1_000).min()
 }
 
 #[async_trait]
@@ -65,19 +173,27 @@ impl Method for Handle {
     }
 
     fn reconfigure(&self, config: &AgentConfig, liquidity: &LiquidityConfig) -> Option<Mode> {
-        // The member has taken its credit limits at the start.
-        let fresh = GroupConfig { credit: self.config().credit, ..liquidity.group(config) };
-        let mode = fresh.cycle_mode();
+        let fresh = liquidity.group(config);
         self.trust.configure(&fresh, Occasion::Reload);
-        // The pass that follows this reload may come before the list's first step.
         let shared_before = self.shares_private_channels();
-        if self.config.send_replace(fresh.clone()).members != fresh.members {
-            self.link.set_forming(!fresh.members.is_empty());
+        let before = self.config.send_replace(fresh.clone());
+        let groups = self.groups();
+        self.follow_rosters(&groups);
+
+        let has_new_sharing = self.shares_private_channels() != shared_before;
+        let mut changed = fresh.rings.to_vec();
+        changed.retain(|ring| !before.rings.contains(ring));
+
+        let mut state = self.state();
+        state.member.set_credit_limits(fresh.credit);
+        if !changed.is_empty() {
+            state.list_change =
+                Some(ListChange { nodes: listed_keys(&changed).collect(), at: Instant::now() });
         }
-        if self.shares_private_channels() != shared_before {
-            self.regrouped_at.send_replace(Instant::now());
+        for group in state.groups.values().filter(|_| has_new_sharing) {
+            group.lock().regrouped_at = Some(Instant::now());
         }
-        self.view().map(|_| mode)
+        (!groups.is_empty()).then(|| fresh.cycle_mode())
     }
 
     /// Tells the budget what cycles have paid for, so that it is not sold for less.
@@ -88,20 +204,30 @@ impl Method for Handle {
     }
 
     async fn terms(&self) -> Option<GroupTerms> {
-        let view = self.view()?;
-        let mut terms = group_terms(&self.config());
+        let groups = self.groups();
+        if groups.is_empty() {
+            return None;
+        }
+
+        let config = self.config();
+        let mut terms = group_terms(&config);
         // If the node does not say which channels are public, none is offered.
         if let Ok(public) = self.rebates.public_channels().await {
             let mut state = self.state();
-            terms.public = state.private_names.keys().map(|own| own.0).collect();
+            for group in state.groups.values() {
+                terms.public.extend(group.lock().private_names.keys().map(|own| own.0));
+            }
             terms.public.extend(&public);
             state.public = public;
         }
-        terms.has_partners = view.members.iter().any(|it| it.online && it.key != view.me);
-        terms.partners = self.partners(&view);
-        // After a restart, trusted members must have the time to come online.
-        terms.has_partners |= !terms.partners.trusted.is_empty();
-        let state = self.state();
+
+        terms.partners = self.partners(&groups);
+        terms.support = self.peer_support(&groups);
+        terms.has_partners =
+            groups.iter().any(|group| self.group_support(group) != GroupSupport::None);
+
+        let mut state = self.state();
+        state.pass_limits = Some(OfferLimits::of(&config));
         // No turn ends once the service has stopped, so needs must not wait for one.
         terms.has_partners &= state.failure.is_none();
         let recent = state.member.committed_since(0).chain(state.member.in_flight());
@@ -121,7 +247,8 @@ impl Method for Handle {
     }
 
     fn offer(&self, offers: &GroupOffers, graph: Option<&Graph>, started_ms: u64) {
-        let pass = Pass { offers: offers.clone(), started_ms };
+        let Some(limits) = self.state().pass_limits else { return };
+        let pass = Pass { offers: offers.clone(), limits, started_ms };
         self.state().pass = Some(Arc::new(pass));
         // The service drains this queue at once unless it has ended.
         let _ = self.commands.try_send(Command::Pass(graph.cloned()));
@@ -159,10 +286,12 @@ impl Method for Handle {
     }
 
     fn planning_group(&self) -> Option<PlanningGroup> {
-        let view = self.view()?;
-        let others = view.members.iter().filter(|member| member.online && member.key != view.me);
-        let members = others.map(|member| member.key.into()).collect();
-        Some(PlanningGroup { members, epoch_s: view.epoch_ms / 1_000 })
+        let groups = self.groups();
+        let me = groups.first()?.view.me;
+        let online = self.members_where(|member| member.online && member.key != me);
+
+        let members = online.into_iter().map(Into::into).collect();
+        Some(PlanningGroup { members, epoch_s: shortest_epoch_s(&groups)? })
     }
 
     fn take_rebate_hashes(&self) -> BTreeSet<[u8; 32]> {

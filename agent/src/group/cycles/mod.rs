@@ -1,23 +1,31 @@
-//! Forwarded cycles of a group: [`debal_cycles`] connected to the node, the journal, the planner
-//! and the other members.
+//! Forwarded cycles of the node's groups: [`debal_cycles`] connected to the node, the journal, the
+//! planner and the other members.
 //!
 //! The service has a thread of its own, because consent cannot wait for a route search. The
 //! liquidity manager gives it offers through the [`Handle`], and both spend from one book.
+//! All that concerns money exists once; a `GroupService` runs the epochs of each group.
 
 mod bids;
 mod books;
 mod customers;
 mod entry;
 mod epochs;
+mod group_service;
+mod group_state;
+mod groups;
 mod interceptor;
 mod journal;
+mod link_events;
 mod log;
 mod method;
 mod network;
 mod news;
 mod node;
+mod offers;
+mod outbox;
 mod plan;
 mod planning;
+mod privacy;
 mod private;
 mod rebate_channels;
 mod rebates;
@@ -25,26 +33,27 @@ mod refreshes;
 mod refusals;
 mod service;
 mod show;
+mod situation;
 #[cfg(test)]
 mod tests;
 mod trust;
 
+pub(crate) use groups::JoinedGroup;
 pub use interceptor::intercept_messages;
 
 use crate::clock;
 use crate::config::{ConfigError, GroupConfig};
-use crate::group::link::{GroupLink, GroupLinks, GroupView};
+use crate::group::link::GroupLinks;
 use crate::liquidity::Context;
 use crate::supervisor::{Supervisor, Task};
-use debal_cycles::lending::Lending;
-use debal_cycles::participation::Participation;
-use debal_cycles::private::{Disclosure, Obstacle};
-use debal_cycles::{Conditions, Input, Member, NodeKey, Summary, Urgency};
+use debal_cycles::{Conditions, GroupId, Input, Member, NodeKey};
+use debal_keeper::graph::GraphCache;
 use debal_keeper::{ApprovalQueue, GroupOffers, payback};
 use debal_liquidity::{Book, Method, Policy, Spent};
 use debal_rebalance::node::Graph;
 use debal_rebalance::rebates::RebateNode;
 use debal_types::ChannelId;
+use group_state::SharedGroupState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
@@ -56,56 +65,29 @@ const DAY_MS: u64 = 24 * HOUR_MS;
 /// The result of a pass of the liquidity manager.
 struct Pass {
     offers: GroupOffers,
+    limits: offers::OfferLimits,
     /// When it read the balances.
     started_ms: u64,
 }
 
 /// State shared between the service's thread and the others. Only that thread gives `member` an
 /// input, so the journal has its records in order. The approval queue's lock is always taken before
-/// this one.
+/// this one, and a group's state after it.
 struct State {
     member: Member,
     /// The channel that another method is about to rebalance, and its peer.
     held: BTreeMap<u64, NodeKey>,
     pass: Option<Arc<Pass>>,
+    /// The limits that the pass under way has read.
+    pass_limits: Option<offers::OfferLimits>,
+    list_change: Option<method::ListChange>,
     /// Channels whose bids an epoch's plans have seen, until the manager takes note.
     planned: BTreeSet<u64>,
-    /// The summary that was last published.
-    published: Option<Summary>,
-    /// The urgency that was published with it.
-    urgency: Option<Urgency>,
-    /// Whether the last plan had a cycle for anybody.
-    plan_was_empty: bool,
-    /// Whether a member has refreshed its loans since.
-    awaits_plan: bool,
-    /// Why it had none, by our own graph.
-    empty_reason: Option<debal_joint::EmptyPlan>,
-    /// The limits that kept it from doing a correction within the epoch.
-    slowing_limits: Vec<debal_joint::Limit>,
-    /// The epoch of the last plan.
-    plan_epoch: Option<u64>,
-    estimates: Option<plan::LeaderEstimates>,
-    /// Each member's newest summary, for explanations.
-    summaries: BTreeMap<NodeKey, Summary>,
-    /// Each member's newest loans, including our own.
-    lending: BTreeMap<NodeKey, Lending>,
-    /// The same for the extension that precedes the loans.
-    participation: BTreeMap<NodeKey, Participation>,
-    /// The amounts that this epoch's cycles have borrowed, by lender and channel.
-    borrowed_sat: BTreeMap<(NodeKey, ChannelId), u64>,
-    network: network::NetworkMap,
+    groups: BTreeMap<GroupId, SharedGroupState>,
     /// The node's announced channels, as of the last pass.
     public: BTreeSet<u64>,
-    /// The names of the private channels that we share, by the node's ids.
-    private_names: BTreeMap<ChannelId, ChannelId>,
-    /// What keeps the others with members from being shared.
-    private_obstacles: BTreeSet<Obstacle>,
-    /// Our private channels that either end describes to the group.
-    disclosures: Vec<Disclosure>,
     /// The name of each of our private channels that has been read, shared or not.
     known_names: BTreeMap<ChannelId, ChannelId>,
-    /// What became of our bids in the group's last turn.
-    bids: Vec<bids::BidResult>,
     failed: customers::FailedCycles,
     /// The creditors that our node has failed to pay since the operator last settled.
     unroutable: BTreeSet<NodeKey>,
@@ -124,25 +106,11 @@ impl State {
             held: BTreeMap::new(),
             pass: None,
             planned: BTreeSet::new(),
-            published: None,
-            urgency: None,
-            plan_was_empty: false,
-            awaits_plan: false,
-            empty_reason: None,
-            slowing_limits: Vec::new(),
-            plan_epoch: None,
-            estimates: None,
-            summaries: BTreeMap::new(),
-            lending: BTreeMap::new(),
-            participation: BTreeMap::new(),
-            borrowed_sat: BTreeMap::new(),
-            network: network::NetworkMap::default(),
+            groups: BTreeMap::new(),
+            pass_limits: None,
+            list_change: None,
             public: BTreeSet::new(),
-            private_names: BTreeMap::new(),
-            private_obstacles: BTreeSet::new(),
-            disclosures: Vec::new(),
             known_names: BTreeMap::new(),
-            bids: Vec::new(),
             failed: customers::FailedCycles::default(),
             unroutable: BTreeSet::new(),
             rebate_hashes: BTreeSet::new(),
@@ -164,11 +132,11 @@ pub(crate) struct Handle {
     state: Mutex<State>,
     desk: Arc<ApprovalQueue>,
     trust: trust::TrustStore,
-    link: GroupLink,
+    links: GroupLinks,
+    graph: GraphCache,
+    started_at: Instant,
     supervisor: Supervisor,
     config: watch::Sender<GroupConfig>,
-    /// The agent's start, or the last change of the trusted members or of their terms.
-    regrouped_at: watch::Sender<Instant>,
     rebates: Arc<dyn RebateNode>,
     rebate_channels: rebate_channels::RebateChannels,
     commands: mpsc::Sender<Command>,
@@ -205,10 +173,11 @@ impl Handle {
             state,
             desk,
             trust,
-            link: links.all().into_iter().next().ok_or_else(|| invalid("no link"))?,
+            links: links.clone(),
+            graph: node.graph.clone(),
+            started_at: Instant::now(),
             supervisor: supervisor.clone(),
             config,
-            regrouped_at: watch::Sender::new(Instant::now()),
             rebates,
             rebate_channels: rebate_channels::RebateChannels::open(
                 store.directory.rebate_channels(),
@@ -219,7 +188,7 @@ impl Handle {
         });
         handle.with_budget(|_| ());
         let status = Arc::downgrade(&handle);
-        links.provide_cycles_status(move |_| status.upgrade()?.status());
+        links.provide_cycles_status(move |slot| status.upgrade()?.status_of(slot));
         let debtor = Arc::downgrade(&handle);
         links.provide_settlement(move |_| {
             let debtor = debtor.upgrade();
@@ -256,8 +225,9 @@ impl Handle {
         self.config.borrow().clone()
     }
 
-    pub(crate) fn view(&self) -> Option<GroupView> {
-        self.link.view().borrow().clone()
+    /// Empty for a group that the service has not begun to run.
+    fn group_state(&self, id: GroupId) -> SharedGroupState {
+        self.state().groups.get(&id).cloned().unwrap_or_default()
     }
 
     /// Runs `act` with the member's conditions up to date, and books what it reserves. The approval
@@ -268,9 +238,9 @@ impl Handle {
         conditions.paused = self.desk.is_paused() || *self.stop.borrow();
         conditions.read_only = self.is_read_only();
         conditions.online = self.online();
-        let members = self.view().into_iter().flat_map(|view| view.members);
         conditions.disconnected =
-            members.filter(|member| !member.connected).map(|member| member.key).collect();
+            &self.members_where(|_| true) - &self.members_where(|member| member.connected);
+        conditions.has_several_groups = self.membership_count() > 1;
         conditions.has_lost_records = self.has_lost_records();
         self.desk.book(|book| {
             let mut state = self.state();
@@ -280,7 +250,7 @@ impl Handle {
                 book.update(|book| {
                     book.mirror_cycle_fees(spent);
                     payback::mirror_cycles(book, &state.member, &policy, now_ms / 1_000);
-                    let is_trusted = |creditor| self.trust.contains(creditor);
+                    let is_trusted = |creditor| self.trust.is_trusted_anywhere(creditor);
                     payback::mirror_rebate_fees(book, &state.member, is_trusted, now_ms / 1_000);
                     allowance(book, &policy, now_ms / 1_000)
                 })
@@ -297,7 +267,7 @@ impl Handle {
             }
             // `act` may replace the published offers with those of the last pass.
             let next = state.pass.iter().flat_map(|pass| &pass.offers.peers);
-            let offers = state.member.offers().peers.iter().chain(next);
+            let offers = state.member.all_offers().flat_map(|offers| &offers.peers).chain(next);
             conditions.payback = payback::cycle_room(book.read(), &policy, offers, now_ms / 1_000);
             conditions.opens_only = book.read().exceeds_rebate_fees(&policy, now_ms / 1_000);
             state.member.set_conditions(conditions);

@@ -1,18 +1,20 @@
-//! The balances of the members' channels, from their loans and the cycles since.
+//! The balances of the channels among a group's members and listed nodes, from the members' loans
+//! and the cycles since.
 
-use super::news::member_name;
-use crate::group::link::GroupView;
-use debal_cycles::lending::{Lending, Loan};
+use super::groups::JoinedGroup;
+use debal_cycles::lending::{Band, Lending, Loan};
 use debal_cycles::{Cycle, NodeKey, Summary};
 use debal_liquidity::status::{ImbalanceSample, NetworkChannel, NetworkNode, NetworkStatus};
 use debal_types::ChannelId;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Instant;
 
 /// Two days of epochs at the default length.
 const SAMPLES: usize = 288;
 /// The changes within this time make one sample.
 const SAMPLE_MS: u64 = 10_000;
+/// A node can show a cycle this much later than its opener reports it.
+const SETTLING_MS: u64 = 2_000;
 /// A node is named as a cause of the imbalance from this share of its capacity on, in percent.
 const CAUSE_PERCENT: u64 = 5;
 
@@ -21,6 +23,8 @@ const CAUSE_PERCENT: u64 = 5;
 struct Figure {
     loan: Loan,
     at_ms: u64,
+    /// The later of that and its last cycle.
+    updated_ms: u64,
 }
 
 impl Figure {
@@ -30,6 +34,16 @@ impl Figure {
     }
 }
 
+/// All our channels with one node of the group, as the last pass has read them.
+#[derive(Clone, Copy)]
+pub(super) struct OwnBalance {
+    pub(super) peer: NodeKey,
+    pub(super) channel: ChannelId,
+    pub(super) capacity_sat: u64,
+    pub(super) local_sat: u64,
+    pub(super) read_ms: u64,
+}
+
 /// A member's channels as it last published them.
 #[derive(Default)]
 struct Published {
@@ -37,12 +51,15 @@ struct Published {
     first_parallel: BTreeMap<ChannelId, ChannelId>,
     /// By that first channel.
     figures: BTreeMap<ChannelId, Figure>,
+    /// The other end of each channel, by our graph.
+    peers: BTreeMap<ChannelId, NodeKey>,
 }
 
 /// The channels between a member and one peer.
+#[derive(Clone, Copy)]
 struct Link {
     member: NodeKey,
-    /// `None` for a peer that does not list them.
+    /// `None` for a peer that is neither a member nor listed.
     peer: Option<NodeKey>,
     figure: Figure,
 }
@@ -82,31 +99,41 @@ impl NetworkMap {
         let published = self.members.entry(member).or_default();
         // Loans precede their summary, and a member that sends only loans must not grow the map.
         published.figures.retain(|id, _| published.first_parallel.contains_key(id));
-        let figure = |loan: &Loan| (loan.channel, Figure { loan: *loan, at_ms: now_ms });
+        let figure =
+            |loan: &Loan| (loan.channel, Figure { loan: *loan, at_ms: now_ms, updated_ms: now_ms });
         published.figures.extend(lending.loans().iter().map(figure));
         self.has_changed = true;
     }
 
-    pub(super) fn note_cycle(&mut self, cycle: &Cycle) {
-        for party in &cycle.parties {
-            let Some((into, out)) = cycle.hops_of(party) else { continue };
-            if let Some(figure) = self.figure_mut(party.node, into.channel) {
-                figure.loan.received(into.amount_msat);
-            }
-            if let Some(figure) = self.figure_mut(party.node, out.channel) {
-                figure.loan.sent(out.amount_msat);
+    pub(super) fn note_peers(&mut self, member: NodeKey, peers: BTreeMap<ChannelId, NodeKey>) {
+        if let Some(published) = self.members.get_mut(&member) {
+            self.has_changed |= published.peers != peers;
+            published.peers = peers;
+        }
+    }
+
+    /// A cycle also moves the balances of a member that it passes as a paid hop.
+    pub(super) fn note_cycle(&mut self, cycle: &Cycle, now_ms: u64) {
+        for (into, out) in cycle.hops.iter().zip(cycle.hops.iter().cycle().skip(1)) {
+            for Published { first_parallel, figures, .. } in self.members.values_mut() {
+                let Some(incoming) = first_parallel.get(&into.channel) else { continue };
+                let Some(outgoing) = first_parallel.get(&out.channel) else { continue };
+
+                if let Some(figure) = figures.get_mut(incoming) {
+                    figure.loan.received(into.amount_msat);
+                    figure.updated_ms = now_ms;
+                }
+                if let Some(figure) = figures.get_mut(outgoing) {
+                    figure.loan.sent(out.amount_msat);
+                    figure.updated_ms = now_ms;
+                }
             }
         }
         self.has_changed = true;
     }
 
-    fn figure_mut(&mut self, member: NodeKey, channel: ChannelId) -> Option<&mut Figure> {
-        let published = self.members.get_mut(&member)?;
-        published.figures.get_mut(published.first_parallel.get(&channel)?)
-    }
-
-    /// Each pair of nodes once, with the newer figure of its two ends.
-    fn links(&self) -> Vec<Link> {
+    /// Every member's own figures, so a channel can occur twice.
+    fn published_links(&self, nodes: &BTreeSet<NodeKey>) -> Vec<Link> {
         let mut listed_by = BTreeMap::<ChannelId, Vec<NodeKey>>::new();
         for (member, published) in &self.members {
             for channel in published.first_parallel.keys() {
@@ -114,39 +141,31 @@ impl NetworkMap {
             }
         }
 
-        let mut between = BTreeMap::<[NodeKey; 2], Link>::new();
-        let mut outside = Vec::new();
+        let mut links = Vec::new();
         for (member, published) in &self.members {
             for (channel, figure) in &published.figures {
-                let mut ends = listed_by.get(channel).into_iter().flatten().copied();
-                let peer = ends.find(|end| end != member);
-                let link = Link { member: *member, peer, figure: *figure };
-                let Some(peer) = peer else {
-                    outside.push(link);
-                    continue;
-                };
-
-                let pair = [peer.min(*member), peer.max(*member)];
-                if between.get(&pair).is_none_or(|known| known.figure.at_ms < figure.at_ms) {
-                    between.insert(pair, link);
-                }
+                let mut ends = listed_by.get(channel).into_iter().flatten();
+                let peer = published.peers.get(channel).or_else(|| ends.find(|end| *end != member));
+                let peer = peer.copied().filter(|peer| nodes.contains(peer));
+                links.push(Link { member: *member, peer, figure: *figure });
             }
         }
-        between.into_values().chain(outside).collect()
+        links
     }
 
     /// Adds a sample to the history if anything has changed.
-    pub(super) fn sample(&mut self, view: &GroupView, now_ms: u64) {
+    pub(super) fn sample(&mut self, group: &JoinedGroup, now_ms: u64) {
         if !std::mem::take(&mut self.has_changed) {
             return;
         }
-        self.members.retain(|key, _| view.members.iter().any(|member| member.key == *key));
-        let links = self.links();
-        if links.is_empty() {
+        self.members.retain(|key, _| group.member(*key).is_some());
+        let published = self.published_links(&group.nodes());
+        let pairs = newest_by_pair(&published);
+        if pairs.is_empty() {
             return;
         }
 
-        let mut sample = imbalance(&links, now_ms);
+        let mut sample = imbalance(&pairs, &published, now_ms);
         let is_recent = |last: &ImbalanceSample| last.unix_ms.abs_diff(now_ms) < SAMPLE_MS;
         // A fall by cycles must not replace the figure that it fell from.
         if let Some(last) = self.history.back().copied().filter(is_recent)
@@ -161,10 +180,38 @@ impl NetworkMap {
         }
     }
 
-    /// `None` until a member has published a loan.
-    pub(super) fn status(&self, view: &GroupView, now_ms: u64) -> Option<NetworkStatus> {
-        let links = self.links();
-        if links.is_empty() {
+    /// `None` until a member has published its channels, or without a channel among the group's nodes.
+    ///
+    /// Our `own` balances show what no loan does yet: a drain within the epoch, or a channel that
+    /// is not shared.
+    pub(super) fn status(
+        &self,
+        group: &JoinedGroup,
+        aliases: &BTreeMap<NodeKey, String>,
+        own: &[OwnBalance],
+        now_ms: u64,
+    ) -> Option<NetworkStatus> {
+        let view = &group.view;
+        let nodes = group.nodes();
+        let published = self.published_links(&nodes);
+        let mut pairs = newest_by_pair(&published);
+        for balance in own {
+            let loan = Loan::new(
+                balance.channel,
+                balance.capacity_sat,
+                balance.local_sat,
+                Band::default(),
+            );
+            let figure = Figure { loan, at_ms: balance.read_ms, updated_ms: balance.read_ms };
+            let pair = pair(view.me, balance.peer);
+            if pairs
+                .get(&pair)
+                .is_none_or(|known| known.figure.updated_ms + SETTLING_MS < balance.read_ms)
+            {
+                pairs.insert(pair, Link { member: view.me, peer: Some(balance.peer), figure });
+            }
+        }
+        if pairs.is_empty() || self.members.is_empty() {
             return None;
         }
 
@@ -177,10 +224,18 @@ impl NetworkMap {
                 age_s: now_ms.saturating_sub(link.figure.at_ms) / 1_000,
             })
         };
-        let ImbalanceSample { imbalance_ppm, irreducible_ppm, .. } = imbalance(&links, now_ms);
+        let ImbalanceSample { imbalance_ppm, irreducible_ppm, .. } =
+            imbalance(&pairs, &published, now_ms);
+        let absent = &nodes - &group.roster();
+        let keys = view.members.iter().map(|member| member.key).chain(absent);
         Some(NetworkStatus {
-            nodes: view.members.iter().map(|member| node(member.key, &links, view)).collect(),
-            channels: links.iter().filter_map(channel).collect(),
+            nodes: keys
+                .map(|key| NetworkNode {
+                    alias: aliases.get(&key).cloned().unwrap_or_default(),
+                    ..node(key, &pairs, &published, group)
+                })
+                .collect(),
+            channels: pairs.values().filter_map(channel).collect(),
             imbalance_ppm,
             irreducible_ppm,
             history: self.history.iter().copied().collect(),
@@ -189,16 +244,35 @@ impl NetworkMap {
     }
 }
 
-fn node(key: NodeKey, links: &[Link], view: &GroupView) -> NetworkNode {
+type Pairs = BTreeMap<[NodeKey; 2], Link>;
+
+fn pair(one: NodeKey, other: NodeKey) -> [NodeKey; 2] {
+    [one.min(other), one.max(other)]
+}
+
+/// Each pair of the group's nodes once, with the newer figure of its two ends.
+fn newest_by_pair(published: &[Link]) -> Pairs {
+    let mut pairs = Pairs::new();
+    for link in published {
+        let Some(peer) = link.peer else { continue };
+        let known = pairs.entry(pair(link.member, peer)).or_insert(*link);
+        if known.figure.at_ms < link.figure.at_ms {
+            *known = *link;
+        }
+    }
+    pairs
+}
+
+fn node(key: NodeKey, pairs: &Pairs, published: &[Link], group: &JoinedGroup) -> NetworkNode {
     let mut node = NetworkNode {
         key: key.to_string(),
-        alias: member_name(Some(view), key),
-        me: key == view.me,
-        online: view.members.iter().any(|member| member.key == key && member.online),
+        me: key == group.view.me,
+        online: group.member(key).is_some_and(|member| member.online),
         ..NetworkNode::default()
     };
 
-    for link in links.iter().filter(|link| link.member == key || link.peer == Some(key)) {
+    let links = pairs.values().chain(published.iter().filter(|link| link.peer.is_none()));
+    for link in links.filter(|link| link.member == key || link.peer == Some(key)) {
         let capacity_sat = link.figure.loan.capacity_sat;
         let members_sat = link.figure.local_sat();
         let local_sat = if link.member == key { members_sat } else { capacity_sat - members_sat };
@@ -206,37 +280,44 @@ fn node(key: NodeKey, links: &[Link], view: &GroupView) -> NetworkNode {
         node.local_sat = node.local_sat.saturating_add(local_sat);
         node.outside_channels += usize::from(link.peer.is_none());
     }
-    let distance_sat = node.local_sat.abs_diff(node.capacity_sat / 2);
-    node.causes_imbalance = distance_sat > node.capacity_sat / 100 * CAUSE_PERCENT;
+    node.causes_imbalance =
+        fixed_surplus_sat(key, published).abs() > (node.capacity_sat / 100 * CAUSE_PERCENT).into();
     node
 }
 
-/// No cycle changes a node's total, so each sat of a node's surplus stays in some channel. The
-/// non-members count as one node, which makes the irreducible part a lower bound.
-fn imbalance(links: &[Link], unix_ms: u64) -> ImbalanceSample {
-    let mut surplus_sat = BTreeMap::<Option<NodeKey>, i128>::new();
-    for link in links {
-        *surplus_sat.entry(Some(link.member)).or_default() += link.surplus_sat();
-        *surplus_sat.entry(link.peer).or_default() -= link.surplus_sat();
-    }
+/// The part of a member's surplus in the group that follows from its total, which no cycle changes.
+///
+/// It takes only the member's own figures: those of its peers are from other moments, and a cycle
+/// between two of them would look like a change of the total.
+fn fixed_surplus_sat(member: NodeKey, published: &[Link]) -> i128 {
+    let own = || published.iter().filter(|link| link.member == member);
+    let total_sat: i128 = own().map(Link::surplus_sat).sum();
+    let inside_sat: i128 = own().filter(|link| link.peer.is_some()).map(Link::surplus_sat).sum();
+    inside_sat.clamp(total_sat.min(0), total_sat.max(0))
+}
 
+fn imbalance(pairs: &Pairs, published: &[Link], unix_ms: u64) -> ImbalanceSample {
+    let by_member = published.chunk_by(|one, other| one.member == other.member);
+    let fixed = by_member.filter_map(|own| Some(fixed_surplus_sat(own.first()?.member, own)));
+    let surplus_sat: i128 = fixed.clone().filter(|sat| *sat > 0).sum();
+    let deficit_sat: i128 = fixed.filter(|sat| *sat < 0).sum();
+
+    let imbalance_sat: i128 = pairs.values().map(|link| link.surplus_sat().abs()).sum();
     let most_sat: i128 =
-        links.iter().map(|link| i128::from(link.figure.loan.capacity_sat / 2)).sum();
+        pairs.values().map(|link| i128::from(link.figure.loan.capacity_sat / 2)).sum();
     let ppm = |sat: i128| u32::try_from(sat * 1_000_000 / most_sat.max(1)).unwrap_or(u32::MAX);
     ImbalanceSample {
         unix_ms,
-        imbalance_ppm: ppm(links.iter().map(|link| link.surplus_sat().abs()).sum()),
-        irreducible_ppm: ppm(surplus_sat.values().map(|sat| sat.abs()).sum::<i128>() / 2),
+        imbalance_ppm: ppm(imbalance_sat),
+        irreducible_ppm: ppm(surplus_sat.max(-deficit_sat).min(imbalance_sat)),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_cycles::lending::Band;
     use debal_cycles::{ChannelSummary, Hop, Party, Scorer};
     use debal_types::Bounded;
-    use std::collections::BTreeSet;
 
     fn key(member: u64) -> NodeKey {
         [member as u8; 33].into()
@@ -262,22 +343,35 @@ mod tests {
     }
 
     fn percent(map: &NetworkMap) -> [u32; 2] {
-        let sample = imbalance(&map.links(), 0);
+        let published = map.published_links(&(0..3).map(key).collect());
+        let sample = imbalance(&newest_by_pair(&published), &published, 0);
         [sample.imbalance_ppm, sample.irreducible_ppm].map(|ppm| ppm / 10_000)
     }
 
     #[test]
     fn a_cycle_removes_the_imbalance_that_no_total_causes() {
         let mut map = triangle([89, 89, 89]);
-        assert_eq!(map.links().len(), 3);
         assert_eq!(percent(&map), [79, 0]);
 
         let hops = (0..3).map(|id| Hop::new(ChannelId(id), 395_000_000, 40)).collect();
-        let parties = (0..3).map(|hop| Party::new(key(hop.into()), hop, 0, 0)).collect();
-        map.note_cycle(&Cycle::new(hops, parties, 0, Scorer::Bounds).unwrap());
+        // Member 2 is only a paid hop.
+        let parties = (0..2).map(|hop| Party::new(key(hop.into()), hop, 0, 0)).collect();
+        map.note_cycle(&Cycle::new(hops, parties, 0, Scorer::Bounds).unwrap(), 1);
         assert_eq!(percent(&map), [0, 0]);
 
         // Member 0 holds 89 % of both of its channels.
         assert_eq!(percent(&triangle([89, 49, 10])), [53, 52]);
+    }
+
+    #[test]
+    fn the_figure_counts_channels_with_listed_nodes_and_no_others() {
+        let mut map = triangle([99, 99, 49]);
+        map.members.retain(|member, _| *member == key(0));
+
+        map.note_peers(key(0), [(ChannelId(0), key(1)), (ChannelId(2), key(2))].into());
+        assert_eq!(percent(&map)[0], 50);
+
+        map.note_peers(key(0), [(ChannelId(0), key(9)), (ChannelId(2), key(2))].into());
+        assert_eq!(percent(&map)[0], 1);
     }
 }

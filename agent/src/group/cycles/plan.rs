@@ -2,9 +2,10 @@
 
 use super::Handle;
 use super::bids::BidResult;
-use super::news::{empty_plan, member_name, slow_correction};
+use super::entry::Entry;
+use super::news::{member_name, slow_correction};
 use crate::error::ApiError;
-use crate::group::link::{GroupView, MemberView};
+use crate::group::link::{GroupSlot, MemberView};
 use debal_cycles::{NodeKey, Summary, Tier};
 use debal_joint::EmptyPlan;
 use debal_liquidity::status::{BidSummary, Scid};
@@ -47,27 +48,43 @@ fn offers(summary: &Summary) -> Value {
 }
 
 /// Only this node knows of the channels that it has left out of its summary.
-fn explanation(reason: &EmptyPlan, view: &GroupView, unshared: usize) -> String {
+fn explanation(reason: &EmptyPlan, text: String, unshared: usize) -> String {
     let is_at_rest = matches!(reason, EmptyPlan::NoRequest | EmptyPlan::Balanced);
-    let reason = empty_plan(reason, view);
     if unshared == 0 || is_at_rest {
-        return reason;
+        return text;
     }
     format!(
-        "{reason}. No cycle can use this node's private or unshared channels ({unshared}); `debal \
+        "{text}. No cycle can use this node's private or unshared channels ({unshared}); `debal \
          rebalance` can"
     )
 }
 
+fn no_group() -> ApiError {
+    ApiError::new("unsupported", "this agent is not in a group")
+}
+
 impl Handle {
-    /// The members' offers and the leader's cycles in this epoch.
+    /// That of the oldest group.
     pub(crate) fn plan(&self) -> Result<Value, ApiError> {
-        let no_group = || ApiError::new("unsupported", "this agent is not in a group");
-        let view = self.view().ok_or_else(no_group)?;
+        self.plan_of(self.oldest_slot().ok_or_else(no_group)?)
+    }
+
+    /// The members' offers and the leader's cycles in this epoch.
+    pub(crate) fn plan_of(&self, slot: GroupSlot) -> Result<Value, ApiError> {
+        let group = self.group(slot).ok_or_else(no_group)?;
+        let reason = self.empty_reason(&group, self.network_of(slot).as_ref());
+        let view = group.view;
         let open_channels = self.desk.picture(|pass| pass.channels.len()).unwrap_or(0);
         let lends =
             self.config().goal == Goal::Balance && self.desk.policy().group_mode != Mode::Observe;
-        let state = self.state();
+
+        let id = view.id.to_string();
+        let is_current = |entry: &&Entry| entry.epoch == view.epoch && entry.is_in(&id);
+        let cycles: Vec<Entry> =
+            self.state().log.entries.iter().filter(is_current).cloned().collect();
+
+        let state = self.group_state(view.id);
+        let state = state.lock();
         let member = |member: &MemberView| {
             let summary = state.summaries.get(&member.key);
             json!({
@@ -76,10 +93,10 @@ impl Handle {
                 "offers": summary.filter(|summary| summary.epoch == view.epoch).map(offers),
             })
         };
-        let cycles = state.log.entries.iter().filter(|entry| entry.epoch == view.epoch);
         let planned = state.plan_epoch == Some(view.epoch);
         let shared = state.published.as_ref().map_or(open_channels, |own| own.channels.len());
-        let explained = |reason| explanation(reason, &view, open_channels.saturating_sub(shared));
+        let explained =
+            |(reason, text)| explanation(reason, text, open_channels.saturating_sub(shared));
         // A plan from before the operator chose the goal says nothing about it.
         let is_current = planned && (!lends || state.own_lending(&view).is_some());
         let loan = |((lender, channel), sat): (&(NodeKey, ChannelId), &u64)| {
@@ -95,11 +112,11 @@ impl Handle {
             "remaining_s": view.epoch_ends.saturating_duration_since(Instant::now()).as_secs(),
             "leader_alias": view.leader.map(|leader| member_name(Some(&view), leader)),
             "planned": planned,
-            "empty_reason": state.empty_reason.as_ref().filter(|_| is_current).map(explained),
+            "empty_reason": state.empty_reason.as_ref().zip(reason).filter(|_| is_current).map(explained),
             "slowed_by": slow_correction(&state.slowing_limits, &view).filter(|_| planned),
             "estimates": state.estimates,
             "members": view.members.iter().map(member).collect::<Vec<_>>(),
-            "cycles": cycles.collect::<Vec<_>>(),
+            "cycles": cycles,
             "loans": state.borrowed_sat.iter().filter(|_| planned).map(loan).collect::<Vec<_>>(),
             "bids": state.bids.iter().map(BidResult::to_json).collect::<Vec<_>>(),
         }))
@@ -107,8 +124,10 @@ impl Handle {
 
     /// The result of the channel's bid in the last turn of the group; `null` if it had none.
     pub(crate) fn bid_result(&self, channel: ChannelId) -> Option<BidSummary> {
-        let state = self.state();
-        let result = state.bids.iter().find(|result| result.channels.contains(&channel));
-        serde_json::from_value(result?.to_json()).ok()
+        self.state().groups.values().find_map(|group| {
+            let state = group.lock();
+            let result = state.bids.iter().find(|result| result.channels.contains(&channel));
+            serde_json::from_value(result?.to_json()).ok()
+        })
     }
 }

@@ -1,30 +1,63 @@
-//! The thread of the planner and the estimator. A plan can take seconds.
+//! The thread of the planners and the estimators. A plan can take seconds.
+//!
+//! Each group has its own planner, so that no plan shows what another group has published (M5).
+//! They share one indexed graph, which is rebuilt for a group that has other private channels.
 
 use crate::clock;
 use crate::supervisor::{Supervisor, Task};
 use debal_cycles::{
     Cycle, CycleId, NodeKey, Observation, Outcome, Plan, PlanRequest, RefusedChannels, Summary,
 };
-use debal_joint::{Calibration, EmptyPlan, HopSource, Limit, Planner, PrivateGraph};
+use debal_joint::{Calibration, EmptyPlan, HopSource, IndexedGraph, Limit, Planner, PrivateGraph};
 use debal_rebalance::belief::BalanceEstimate;
 use debal_rebalance::map::{Edge, Hop};
 use debal_rebalance::node::Graph;
 use debal_types::ChannelId;
+use futures::stream::{self, StreamExt};
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use tokio::sync::{mpsc, oneshot};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::{mpsc, oneshot, watch};
 
-/// Jobs that wait. The summaries and reports of a full group's round fit.
+/// One group's jobs that wait. The summaries and reports of a full group's round fit.
 const QUEUE: usize = 2_048;
+/// A group's turn ends with the first job that finishes after this time.
+const TURN: Duration = Duration::from_millis(200);
 
+/// The graph as the liquidity manager last read it.
+#[derive(Clone, Default)]
+struct NodeGraph {
+    version: u64,
+    /// They include the node's own private channels.
+    edges: Arc<Vec<Edge>>,
+    aliases: Arc<BTreeMap<NodeKey, String>>,
+    /// The node's announced channels.
+    public: Arc<BTreeSet<u64>>,
+}
+
+/// Identifies the graph that a group plans on.
+#[derive(Clone, PartialEq, Eq)]
+struct GraphKey {
+    version: u64,
+    private: Arc<PrivateGraph>,
+}
+
+/// The graph that was indexed last.
+struct Indexed {
+    key: GraphKey,
+    graph: IndexedGraph,
+}
+
+/// One group's planner on the thread.
 struct Worker {
     me: NodeKey,
     planner: Planner,
-    /// The node's graph, which also has its own private channels.
-    edges: Vec<Edge>,
-    /// The node's announced channels.
-    public: BTreeSet<u64>,
-    private: PrivateGraph,
-    aliases: BTreeMap<NodeKey, String>,
+    jobs: mpsc::Receiver<Job>,
+    graph: watch::Receiver<NodeGraph>,
+    private: watch::Receiver<Arc<PrivateGraph>>,
+    /// The graph that the planner's estimates are for.
+    estimated: Option<GraphKey>,
 }
 
 type Job = Box<dyn FnOnce(&mut Worker, u64) + Send>;
@@ -49,31 +82,73 @@ pub(super) struct Planned {
     pub(super) estimates: BTreeMap<ChannelId, BalanceEstimate>,
 }
 
-pub(super) struct Planning(mpsc::Sender<Job>);
+pub(super) struct Planning {
+    /// One for each group that the node enters.
+    workers: mpsc::UnboundedSender<Worker>,
+    graph: watch::Sender<NodeGraph>,
+}
 
 impl Planning {
-    /// The thread ends when this is dropped.
-    pub(super) fn start(me: NodeKey, planner: Planner, supervisor: &Supervisor) -> Option<Self> {
-        let (jobs, mut queue) = mpsc::channel::<Job>(QUEUE);
+    /// The thread ends when this and all its planners are dropped.
+    pub(super) fn start(supervisor: &Supervisor) -> Self {
+        let (workers, mut added) = mpsc::unbounded_channel::<Worker>();
         let started = supervisor.spawn_thread(Task::Planner, async move || {
-            let mut worker = Worker {
-                me,
-                planner,
-                edges: Vec::new(),
-                public: BTreeSet::new(),
-                private: PrivateGraph::default(),
-                aliases: BTreeMap::new(),
-            };
-            while let Some(job) = queue.recv().await {
-                job(&mut worker, clock::unix_ms() / 1_000);
-            }
+            let indexed = RefCell::new(None);
+            let workers = stream::poll_fn(|context| added.poll_recv(context));
+            workers.for_each_concurrent(None, |worker| worker.run(&indexed)).await;
         });
-        started.map_err(|error| supervisor.fail(Task::Planner, error)).ok()?;
-        Some(Self(jobs))
+        if let Err(error) = started {
+            supervisor.fail(Task::Planner, error);
+        }
+
+        Self { workers, graph: watch::Sender::default() }
     }
 
+    pub(super) fn add(&self, me: NodeKey, planner: Planner) -> GroupPlanner {
+        let (jobs, queue) = mpsc::channel(QUEUE);
+        let private = watch::Sender::default();
+        let worker = Worker {
+            me,
+            planner,
+            jobs: queue,
+            graph: self.graph.subscribe(),
+            private: private.subscribe(),
+            estimated: None,
+        };
+
+        // The supervisor reports a thread that has ended.
+        let _ = self.workers.send(worker);
+        GroupPlanner { jobs, private }
+    }
+
+    /// Takes the node's announced channels, and its graph if that was read anew.
+    pub(super) fn set_graph(&self, graph: Option<Graph>, public: BTreeSet<u64>) {
+        self.graph.send_if_modified(|known| {
+            if graph.is_none() && *known.public == public {
+                return false;
+            }
+
+            known.version += 1;
+            known.public = Arc::new(public);
+            if let Some(Graph { edges, names }) = graph {
+                let aliases = names.into_iter().map(|(key, name)| (key.into(), name));
+                known.aliases = Arc::new(aliases.collect());
+                known.edges = Arc::new(edges);
+            }
+            true
+        });
+    }
+}
+
+/// The queue of one group's planner.
+pub(super) struct GroupPlanner {
+    jobs: mpsc::Sender<Job>,
+    private: watch::Sender<Arc<PrivateGraph>>,
+}
+
+impl GroupPlanner {
     fn submit(&self, job: impl FnOnce(&mut Worker, u64) + Send + 'static) {
-        if self.0.try_send(Box::new(job)).is_err() {
+        if self.jobs.try_send(Box::new(job)).is_err() {
             tracing::debug!("the planner is overloaded; skipping a job");
         }
     }
@@ -87,26 +162,22 @@ impl Planning {
         answered
     }
 
-    /// Takes the node's announced channels, and its graph if that was read anew.
-    pub(super) fn set_graph(&self, graph: Option<Graph>, public: BTreeSet<u64>) {
-        self.submit(move |worker, now_s| {
-            if graph.is_none() && worker.public == public {
-                return;
-            }
-            worker.public = public;
-            if let Some(Graph { edges, names }) = graph {
-                worker.edges = edges;
-                worker.aliases = names.into_iter().map(|(key, name)| (key.into(), name)).collect();
-            }
-            worker.update_graph(now_s);
-        });
+    pub(super) fn set_private_graph(&self, private: PrivateGraph) {
+        self.private.send_replace(Arc::new(private));
     }
 
-    pub(super) fn set_private_graph(&self, private: PrivateGraph) {
-        self.submit(move |worker, now_s| {
-            worker.private = private;
-            worker.update_graph(now_s);
-        });
+    /// The other ends of a member's channels.
+    pub(super) fn peers(
+        &self,
+        member: NodeKey,
+        summary: &Summary,
+    ) -> oneshot::Receiver<BTreeMap<ChannelId, NodeKey>> {
+        let channels: Vec<ChannelId> =
+            summary.channels.iter().map(|shared| shared.channel).collect();
+        self.query(move |worker, _| {
+            let with_peer = |channel| Some((channel, worker.planner.peer(member, channel)?));
+            channels.into_iter().filter_map(with_peer).collect()
+        })
     }
 
     pub(super) fn learn_balances(&self, member: NodeKey, summary: Summary) {
@@ -130,15 +201,20 @@ impl Planning {
     }
 
     /// Exchanges knowledge with the node's own circular payments.
-    pub(super) fn sync(&self) -> oneshot::Receiver<Calibration> {
-        self.query(Worker::sync)
+    pub(super) fn sync(&self, foreign: BTreeSet<NodeKey>) -> oneshot::Receiver<Calibration> {
+        self.query(move |worker, now_s| worker.sync(&foreign, now_s))
     }
 
-    /// Observations from our own HTLCs since the last call.
-    pub(super) fn observations(&self) -> oneshot::Receiver<Vec<Observation>> {
-        self.query(|worker, now_s| {
-            worker.sync(now_s);
-            worker.planner.observations(now_s)
+    /// Observations from our own HTLCs since the last call, except on channels of `foreign` nodes.
+    pub(super) fn observations(
+        &self,
+        foreign: BTreeSet<NodeKey>,
+    ) -> oneshot::Receiver<Vec<Observation>> {
+        self.query(move |worker, now_s| {
+            worker.sync(&foreign, now_s);
+            let mut observations = worker.planner.observations(now_s);
+            observations.retain(|observed| !worker.planner.may_touch(observed.channel, &foreign));
+            observations
         })
     }
 
@@ -177,45 +253,87 @@ impl Planning {
         self.query(move |worker, now_s| worker.planner.explain_request(&request, leader, now_s))
     }
 
-    pub(super) fn routes(
-        &self,
-        plan: Plan,
-        me: NodeKey,
-    ) -> oneshot::Receiver<BTreeMap<CycleId, Route>> {
+    pub(super) fn routes(&self, plan: Plan) -> oneshot::Receiver<BTreeMap<CycleId, Route>> {
         self.query(move |worker, now_s| {
-            plan.identified().map(|(id, it)| (id, worker.route(it, me, now_s))).collect()
+            plan.identified().map(|(id, cycle)| (id, worker.route(cycle, now_s))).collect()
         })
     }
 }
 
 impl Worker {
-    /// A plan goes to all members, so the planner must not know a private channel by its own id.
-    fn update_graph(&mut self, now_s: u64) {
-        let me = self.me.into();
-        let is_public = |edge: &&Edge| !edge.ends.contains(&me) || self.public.contains(&edge.id);
-        let public = self.edges.iter().filter(is_public).cloned();
-        let graph =
-            Graph { edges: public.chain(self.private.edges()).collect(), ..Graph::default() };
-        self.planner.set_graph(&graph, now_s);
+    async fn run(mut self, indexed: &RefCell<Option<Indexed>>) {
+        while let Some(first) = self.jobs.recv().await {
+            self.take_turn(first, &mut indexed.borrow_mut());
+            tokio::task::yield_now().await;
+        }
     }
 
-    fn sync(&mut self, now_s: u64) -> Calibration {
-        if let Err(error) = self.planner.sync(now_s) {
+    fn take_turn(&mut self, first: Job, indexed: &mut Option<Indexed>) {
+        self.attach_graph(indexed);
+        let started = Instant::now();
+        first(self, clock::unix_ms() / 1_000);
+
+        while started.elapsed() < TURN
+            && let Ok(job) = self.jobs.try_recv()
+        {
+            if self.estimated != Some(self.graph_key()) {
+                self.attach_graph(indexed);
+            }
+            job(self, clock::unix_ms() / 1_000);
+        }
+        self.planner.detach_graph();
+    }
+
+    fn graph_key(&self) -> GraphKey {
+        GraphKey { version: self.graph.borrow().version, private: self.private.borrow().clone() }
+    }
+
+    fn attach_graph(&mut self, indexed: &mut Option<Indexed>) {
+        let key = self.graph_key();
+        // The last graph is freed before the next is built.
+        indexed.take_if(|last| last.key != key);
+        let index = || Indexed { graph: self.index(&key.private), key: key.clone() };
+        let graph = indexed.get_or_insert_with(index).graph.clone();
+
+        if self.estimated.as_ref() == Some(&key) {
+            self.planner.attach_graph(graph);
+        } else {
+            self.planner.set_indexed_graph(graph, clock::unix_ms() / 1_000);
+            self.estimated = Some(key);
+        }
+    }
+
+    /// A plan goes to all members, so the planner must not know a private channel by its own id.
+    fn index(&self, private: &PrivateGraph) -> IndexedGraph {
+        let NodeGraph { edges, public, .. } = self.graph.borrow().clone();
+        let me = self.me.into();
+        let is_public = |edge: &&Edge| !edge.ends.contains(&me) || public.contains(&edge.id);
+
+        let edges = edges.iter().filter(is_public).cloned().chain(private.edges()).collect();
+        IndexedGraph::new(&Graph { edges, ..Graph::default() })
+    }
+
+    fn sync(&mut self, foreign: &BTreeSet<NodeKey>, now_s: u64) -> Calibration {
+        if let Err(error) = self.planner.sync_except(foreign, now_s) {
             tracing::debug!(%error, "the estimator's state was not saved");
         }
         self.planner.calibration()
     }
 
-    fn route(&self, cycle: &Cycle, me: NodeKey, now_s: u64) -> Route {
-        let named = |key| (key, self.aliases.get(&key).cloned().unwrap_or_default());
+    fn route(&self, cycle: &Cycle, now_s: u64) -> Route {
+        let aliases = Arc::clone(&self.graph.borrow().aliases);
+        let named = |key| (key, aliases.get(&key).cloned().unwrap_or_default());
         let senders = self.planner.nodes(cycle).into_iter().flatten().map(named).collect();
-        let opened = cycle.opener().filter(|opener| opener.node == me);
+        let opened = cycle.opener().filter(|opener| opener.node == self.me);
         let probabilities_ppm = self.planner.hop_probabilities_ppm(cycle, now_s);
         let sources = self.planner.hop_sources(cycle, now_s);
         let mut route =
             Route { senders, probabilities_ppm, sources, hops: None, refused_channel: None };
         match opened.map(|_| self.planner.route(cycle)) {
-            Some(Ok(hops)) => self.private.resolve(route.hops.insert(hops)),
+            Some(Ok(hops)) => {
+                let hops = route.hops.insert(hops);
+                self.estimated.iter().for_each(|graph| graph.private.resolve(hops));
+            }
             Some(Err(error)) => {
                 tracing::info!(%error, "a planned route does not match our graph");
                 route.refused_channel = error.channel();

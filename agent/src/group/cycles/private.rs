@@ -1,6 +1,8 @@
 //! The sharing of private channels: ours as the node has them, and the members' as they agree.
 
 use super::Handle;
+use super::group_service::GroupService;
+use super::groups::{Access, JoinedGroup};
 use super::news::member_name;
 use super::service::{Done, Service};
 use crate::clock;
@@ -18,6 +20,7 @@ use debal_rebalance::map::{Edge, Policy};
 use debal_rebalance::rebates::PrivateChannel;
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
 
 /// No channel has this id, so its settings are those of the peer.
 const FUTURE_CHANNEL: ChannelId = ChannelId(0);
@@ -76,11 +79,18 @@ pub(super) struct Sharing {
     pub(super) own: Vec<OwnChannel>,
     /// The channels that count now.
     pub(super) graph: PrivateGraph,
+    /// Whether they have changed since they were stored for rebates.
+    pub(super) is_unsaved: bool,
 }
 
 impl Sharing {
     pub(super) fn new(me: NodeKey) -> Self {
-        Self { book: PrivateChannelBook::new(me), own: Vec::new(), graph: PrivateGraph::default() }
+        Self {
+            book: PrivateChannelBook::new(me),
+            own: Vec::new(),
+            graph: PrivateGraph::default(),
+            is_unsaved: false,
+        }
     }
 }
 
@@ -92,15 +102,12 @@ impl Handle {
             && config.cycle_mode() != Mode::Observe
     }
 
-    fn private_view(&self, group: &GroupView, own: &[OwnChannel]) -> PrivateView {
+    fn private_view(&self, group: &JoinedGroup, own: &[OwnChannel]) -> PrivateView {
         let mut view = PrivateView {
-            epoch: group.epoch,
-            members: group.members.iter().map(|member| member.key).collect(),
-            trusted: self.trusted_members(group),
-            is_isolated: !group
-                .members
-                .iter()
-                .any(|member| member.connected && member.key != group.me),
+            epoch: group.view.epoch,
+            members: group.roster(),
+            trusted: self.trust.trusted_members(group),
+            is_isolated: !group.other_members().any(|member| member.connected),
             ..PrivateView::default()
         };
         if !self.shares_private_channels() {
@@ -113,7 +120,14 @@ impl Handle {
         // Such a peer would describe a new channel before our next pass has found it.
         let peers = view.members.iter().filter(|peer| is_withheld(&policy, FUTURE_CHANNEL, **peer));
         view.withheld.extend(peers);
-        view.own = own.iter().filter_map(|channel| channel.description).collect();
+
+        let assignment = self.assignment();
+        let is_for_group = |channel: &&OwnChannel| {
+            view.members.contains(&channel.peer)
+                && assignment.access(group.link.slot(), channel.peer) != Access::None
+        };
+        view.own =
+            own.iter().filter(is_for_group).filter_map(|channel| channel.description).collect();
 
         // A peer's loan sums its parallel channels, so it would show a withheld public one too.
         self.desk.picture(|pass| {
@@ -133,23 +147,37 @@ impl Handle {
 impl Service<'_> {
     /// Reads our private channels, if the operator has agreed to share them.
     pub(super) fn read_private_channels(&self) {
-        let Some(view) = self.view.as_ref().filter(|_| self.handle.shares_private_channels())
-        else {
+        if self.groups.is_empty() || !self.handle.shares_private_channels() {
             return;
-        };
-        let members = view.members.iter().map(|member| member.key).collect();
-        let read = self.node.private_channels(members);
+        }
+
+        let read = self.node.private_channels(self.handle.members_where(|_| true));
         self.spawn(async move {
             let warn = |error| tracing::debug!(%error, "cannot read the private channels");
             read.await.map_err(warn).map_or(Done::Nothing, Done::PrivateChannels)
         });
     }
 
+    /// Stores the channels that count in any group, and lets the others expire.
+    pub(super) fn store_private_channels(&mut self) {
+        let mut graph = PrivateGraph::default();
+        for GroupService { sharing, .. } in self.groups.values_mut() {
+            graph.channels.extend(&sharing.graph.channels);
+            graph.own_ids.extend(&sharing.graph.own_ids);
+            sharing.is_unsaved = false;
+        }
+        self.handle.rebate_channels.remember(&graph, clock::unix_ms());
+    }
+}
+
+impl GroupService<'_> {
     /// Publishes our descriptions when they are due, and follows the channels that count. It must
     /// precede everything that could name one, and so takes the newest roster itself (U4).
     pub(super) fn update_private_channels(&mut self) {
         let handle = self.handle;
-        let Some((sharing, group)) = self.sharing.as_mut().zip(handle.view()) else { return };
+        let newest = handle.group(self.group.link.slot());
+        let Some(group) = newest.filter(|group| group.view.id == self.id()) else { return };
+        let sharing = &mut self.sharing;
         if !handle.shares_private_channels() {
             // The list is not read meanwhile, and would lack a new channel that is withheld.
             sharing.own.clear();
@@ -157,62 +185,50 @@ impl Service<'_> {
 
         let view = handle.private_view(&group, &sharing.own);
         if let Some(message) = sharing.book.poll(&view, clock::unix_ms()) {
-            handle.link.publish(Topic::Summaries, message.to_payload());
+            group.link.publish(Topic::Summaries, message.to_payload());
         }
 
         let channels = sharing.book.agreed(&view);
         let is_shared = |own: &&OwnChannel| {
             let agreed = channels.get(&own.name);
             own.description.is_some_and(|description| view.own.contains(&description))
-                && agreed.is_some_and(|agreed| agreed.ends.contains(&group.me))
+                && agreed.is_some_and(|agreed| agreed.ends.contains(&group.view.me))
         };
         let shared = sharing.own.iter().filter(is_shared);
         let own_ids = shared.map(|own| (own.name, own.id)).collect();
         let graph = PrivateGraph { channels, own_ids };
-        handle.state().private_obstacles = sharing.book.obstacles(&view);
-        handle.state().disclosures = sharing.book.disclosures();
+        self.state.lock().private_obstacles = sharing.book.obstacles(&view);
+        self.state.lock().disclosures = sharing.book.disclosures();
         if graph == sharing.graph {
             return;
         }
 
         if graph.own_ids != sharing.graph.own_ids {
             let names = graph.own_ids.iter().map(|(name, own)| (*own, *name));
-            handle.state().private_names = names.collect::<BTreeMap<_, _>>();
+            self.state.lock().private_names = names.collect::<BTreeMap<_, _>>();
             // A new policy outdates the published offers, and a refresh follows.
             handle.desk.update_policy(|_| ());
             handle.desk.wake();
         }
-        handle.rebate_channels.remember(&graph, clock::unix_ms());
-        self.planning.iter().for_each(|planning| planning.set_private_graph(graph.clone()));
+        self.planner.set_private_graph(graph.clone());
         sharing.graph = graph;
-        self.note_change();
-    }
-}
-
-impl Service<'_> {
-    /// Stored channels expire while nothing changes too, and outside a group.
-    pub(super) fn expire_private_channels(&self) {
-        let outside = PrivateGraph::default();
-        let graph = self.sharing.as_ref().map_or(&outside, |sharing| &sharing.graph);
-        self.handle.rebate_channels.remember(graph, clock::unix_ms());
+        sharing.is_unsaved = true;
+        self.changed_at = Instant::now();
     }
 
     /// Whether a cycle's private channels count now, and for the parties that depend on them (U4).
     pub(super) fn may_publish(&self, cycle: &Cycle) -> bool {
-        let Some((sharing, view)) = self.sharing.as_ref().zip(self.view.as_ref()) else {
-            return false;
-        };
         let is_private = |hop: &Hop| is_private_name(hop.channel);
         let channels = cycle.hops.iter().filter(|hop| is_private(hop));
-        let channels = channels.map(|hop| sharing.graph.channels.get(&hop.channel));
+        let channels = channels.map(|hop| self.sharing.graph.channels.get(&hop.channel));
         let Some(channels) = channels.collect::<Option<Vec<_>>>() else { return false };
         if channels.is_empty() {
             return true;
         }
 
-        let state = self.handle.state();
+        let state = self.state.lock();
         let knows_them = |node: NodeKey| {
-            let member = view.members.iter().find(|member| member.key == node);
+            let member = self.group.member(node);
             // A newcomer's capabilities may not have arrived yet.
             let is_able = member.map(|member| member.capabilities).is_some_and(|theirs| {
                 theirs == Capabilities::NONE || theirs.contains(Capability::PrivateChannels)
@@ -235,9 +251,14 @@ impl Service<'_> {
 pub(super) fn status_lines(
     shared: usize,
     obstacles: &BTreeSet<Obstacle>,
+    delisted: &BTreeSet<NodeKey>,
     view: &GroupView,
 ) -> impl Iterator<Item = String> {
     let obstacle = move |obstacle: &Obstacle| match *obstacle {
+        Obstacle::Untrusted(member) if delisted.contains(&member) => format!(
+            "Private channels are not shared until the voters have removed {}, whose key you deleted",
+            member_name(Some(view), member)
+        ),
         Obstacle::Untrusted(member) => format!(
             "Private channels are not shared while you do not trust {}; see `debal group trust`",
             member_name(Some(view), member)

@@ -1,6 +1,7 @@
 //! The rebate accounts as the operator sees and settles them, in a group or after leaving it.
 
 use super::Handle;
+use super::news::name;
 use crate::clock;
 use crate::error::ApiError;
 use debal_cycles::{Balance, Input, NodeKey};
@@ -65,14 +66,13 @@ impl Handle {
     }
 
     fn online_members(&self) -> BTreeSet<NodeKey> {
-        let members = self.view().into_iter().flat_map(|view| view.members);
-        members.filter(|member| member.online).map(|member| member.key).collect()
+        self.members_where(|member| member.online)
     }
 
     /// The nodes that a statement can reach, in the group or directly.
     pub(super) fn online(&self) -> BTreeSet<NodeKey> {
         let mut online = self.online_members();
-        online.extend(self.link.direct.online());
+        online.extend(self.links.direct.online());
         online
     }
 
@@ -83,18 +83,19 @@ impl Handle {
             (balance.member, is_payable(balance) && !online.contains(&balance.member))
         };
         let balances = if self.is_read_only() { Vec::new() } else { self.balances() };
-        self.link.direct.set_contacts(&balances.iter().map(contact).collect());
+        self.links.direct.set_contacts(&balances.iter().map(contact).collect());
     }
 
     /// Bills and pays all open rebates, and waits for that for up to three minutes.
     pub(crate) async fn settle(&self) {
         self.state().unroutable.clear();
         self.update_contacts();
-        self.link.direct.reset();
+        self.links.direct.reset();
         self.await_replies().await;
         let requested_ms = clock::unix_ms();
         self.order(Input::SettleAll).await;
-        let epoch = self.view().map_or(Duration::MAX, |view| Duration::from_millis(view.epoch_ms));
+        let epoch_ms = self.groups().iter().map(|group| group.view.epoch_ms).max();
+        let epoch = epoch_ms.map_or(Duration::MAX, Duration::from_millis);
         let deadline =
             Instant::now() + epoch.clamp(*PAYMENT_DEADLINE.start(), *PAYMENT_DEADLINE.end());
         // A later cycle may have opened the account again.
@@ -111,7 +112,7 @@ impl Handle {
     }
 
     async fn await_replies(&self) {
-        let direct = &self.link.direct;
+        let direct = &self.links.direct;
         let started = Instant::now();
         let mut connected = started;
         while direct.ping_silent() > 0 && connected.elapsed() < REPLY_DEADLINE {
@@ -124,8 +125,9 @@ impl Handle {
     }
 
     pub(super) fn has_lost_records(&self) -> bool {
+        let links = self.links.all();
         let replaced_at_ms =
-            self.link.view().borrow().as_ref().and_then(|view| view.replaced_at_ms);
+            links.iter().filter_map(|link| link.view().borrow().as_ref()?.replaced_at_ms).max();
         replaced_at_ms.is_some_and(|at_ms| clock::unix_ms().saturating_sub(at_ms) < LOST_RECORDS_MS)
     }
 
@@ -159,7 +161,7 @@ impl Handle {
         Some(if self.is_read_only() {
             Unsettled::Observe
         } else if !self.online().contains(&member) {
-            let error = self.link.direct.error(member);
+            let error = self.links.direct.error(member);
             error.map_or(Unsettled::Offline, |error| Unsettled::Unreachable { error })
         } else if is_unroutable {
             Unsettled::NoRoute
@@ -170,9 +172,15 @@ impl Handle {
         })
     }
 
-    fn alias(&self, member: NodeKey) -> String {
-        let view = self.view();
-        self.state().log.name_of(view.as_ref(), member)
+    /// The name of a present or former member, or of any node in the graph.
+    pub(super) fn alias(&self, node: NodeKey) -> String {
+        let group = self.groups().into_iter().find(|group| group.member(node).is_some());
+        if group.is_none()
+            && let Some(announced) = self.graph.alias_of(&node.into())
+        {
+            return name(&announced, &node.to_string());
+        }
+        self.state().log.name_of(group.as_ref().map(|group| &group.view), node)
     }
 
     /// The accounts, after settling them or clearing one.

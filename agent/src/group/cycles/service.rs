@@ -1,33 +1,31 @@
 //! The service's loop: it feeds the member, journals what that decides, and then acts on it.
 
 use super::books::Books;
-use super::epochs::Epochs;
+use super::group_service::{GroupDone, GroupService, Reader};
+use super::groups::JoinedGroup;
 use super::journal::{self, Journal};
+use super::link_events::{LinkEvent, LinkEvents};
 use super::node::{CheckedStatement, Lightning};
-use super::planning::{Planning, Route};
-use super::private::{OwnChannel, Sharing};
+use super::outbox::{Outbox, is_billing};
+use super::planning::Planning;
+use super::private::OwnChannel;
 use super::refusals::Refusals;
-use super::{Command, Handle, interceptor};
+use super::{Command, Handle};
 use crate::clock;
 use crate::events::Feed;
 use crate::events::{report, report_with};
-use crate::group::link::{GroupView, Inbound, Topic};
+use crate::group::link::{GroupSlot, Inbound};
 use crate::metrics::Metrics;
 use crate::node::NodeClient;
 use crate::supervisor;
-use debal_cycles::lending::Lending;
-use debal_cycles::participation::Participation;
-use debal_cycles::private::{PrivateChannels, is_private_name};
-use debal_cycles::refresh::Refresh;
 use debal_cycles::{
-    CycleId, CycleLimit, Effect, EpochInput, Event, Extension as _, Input, Message, NodeKey,
-    NodeState, Observation, Outcome, PaymentHash, Plan, RefusedChannels, Task, Urgency,
+    CycleId, Effect, EpochInput, Event, GroupId, Input, Member, Message, NodeKey, NodeState,
+    Outcome, PaymentHash, Task,
 };
-use debal_joint::{Planner, PrivateGraph};
+use debal_joint::Planner;
 use debal_rebalance::engine::Payer;
 use debal_rebalance::engine::pay::Order;
 use debal_rebalance::engine::{self, recovery};
-use debal_rebalance::node::Graph;
 use futures::future::LocalBoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,8 +43,6 @@ const READ_EVERY: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(1
 const FRESH_MS: u64 = 180_000;
 /// The pause before a task runs again doubles from the first value up to the second.
 const RETRY: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(60)];
-/// Reports or consents in one payload, which the network limits to 4 KiB.
-const PER_PAYLOAD: usize = 24;
 
 pub(super) struct Parts {
     pub(super) handle: Arc<Handle>,
@@ -59,19 +55,16 @@ pub(super) struct Parts {
     pub(super) metrics: Arc<Metrics>,
 }
 
-/// Work that waits for the next poll of the node.
-pub(super) enum Reader {
-    Summary(Vec<Observation>),
-    Plan(Plan, BTreeMap<CycleId, Route>),
-    Forwards,
-    Refresh { asks_circle: bool },
+/// A group's work that waits for the next poll of the node.
+pub(super) struct WaitingReader {
+    group: GroupId,
+    reader: Reader,
 }
 
 /// The result of an asynchronous task.
 pub(super) enum Done {
-    Read(Option<NodeState>, Vec<Reader>),
-    Ready(Reader),
-    Planned(Plan),
+    Read(Option<NodeState>, Vec<WaitingReader>),
+    Group(GroupId, GroupDone),
     Paid(CycleId, Input),
     Checked(NodeKey, Option<CheckedStatement>),
     Task(Task, Option<Input>),
@@ -91,19 +84,16 @@ pub(super) struct Service<'a> {
     pub(super) node: Lightning<'a>,
     directory: PathBuf,
     journal: Journal,
-    pub(super) books: Books,
-    pub(super) feed: Feed,
+    books: Books,
+    feed: Feed,
     metrics: Arc<Metrics>,
-    pub(super) view: Option<GroupView>,
-    pub(super) planning: Option<Planning>,
-    /// `None` outside a group.
-    pub(super) epochs: Option<Epochs>,
-    /// `None` outside a group.
-    pub(super) sharing: Option<Sharing>,
+    pub(super) groups: BTreeMap<GroupId, GroupService<'a>>,
+    /// Its thread starts with the first group.
+    planning: Option<Planning>,
     /// The payments of the cycles that we may open.
-    pub(super) orders: BTreeMap<CycleId, Order>,
-    pub(super) pending: FuturesUnordered<LocalBoxFuture<'a, Done>>,
-    pub(super) readers: Vec<Reader>,
+    orders: BTreeMap<CycleId, Order>,
+    pending: FuturesUnordered<LocalBoxFuture<'a, Done>>,
+    readers: Vec<WaitingReader>,
     /// When the last reading ended; `None` during one.
     read_at: Option<Instant>,
     paying: BTreeMap<CycleId, PaymentHash>,
@@ -118,13 +108,12 @@ pub(super) async fn run(parts: Parts, mut commands: mpsc::Receiver<Command>) {
     // Tasks that the journal holds may have been begun by an earlier process.
     let resumed = |task| (task, Runs { next: Some(Instant::now()), pause: RETRY[0] });
     let tasks = handle.state().member.tasks().into_iter().map(resumed).collect();
-    let graph = node.graph.clone();
     let refusals = Refusals::new(feed.clone(), node);
     let mut service = Service {
         handle: &handle,
         node: Lightning {
             payer: &*payer,
-            graph: &graph,
+            graph: &handle.graph,
             rebates: &*handle.rebates,
             rebate_channels: &handle.rebate_channels,
             refusals: &refusals,
@@ -134,10 +123,8 @@ pub(super) async fn run(parts: Parts, mut commands: mpsc::Receiver<Command>) {
         books,
         feed,
         metrics,
-        view: None,
+        groups: BTreeMap::new(),
         planning: None,
-        epochs: None,
-        sharing: None,
         orders: BTreeMap::new(),
         pending: FuturesUnordered::new(),
         readers: Vec::new(),
@@ -163,47 +150,52 @@ pub(super) async fn run(parts: Parts, mut commands: mpsc::Receiver<Command>) {
 
 pub(super) type Result<T = ()> = std::result::Result<T, journal::Error>;
 
-const fn is_billing(message: &Message) -> bool {
-    matches!(message, Message::Statement(_) | Message::Unpaid(..) | Message::RequestStatement)
+/// The cycle that an event is about, if any.
+const fn cycle_of(event: &Event) -> Option<CycleId> {
+    match event {
+        Event::Reported(id, ..) | Event::Declined(id, _) => Some(*id),
+        Event::Committed(attempt) | Event::Released(attempt) => Some(attempt.id),
+        _ => None,
+    }
 }
 
 impl<'a> Service<'a> {
     async fn serve(&mut self, commands: &mut mpsc::Receiver<Command>) -> Result {
-        let (mut views, mut stop) = (self.handle.link.view(), self.handle.stop.subscribe());
-        let mut inbound = self.handle.link.take_inbound().unwrap_or_else(|| mpsc::channel(1).1);
-        let mut direct =
-            self.handle.link.direct.take_inbound().unwrap_or_else(|| mpsc::channel(1).1);
+        let links = &self.handle.links;
+        let mut link_events = LinkEvents::new(links);
+        let mut direct = links.direct.take_inbound().unwrap_or_else(|| mpsc::channel(1).1);
+        let mut config = self.handle.config.subscribe();
+        let mut stop = self.handle.stop.subscribe();
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut idle_ticks = interval(IDLE_TICK);
         idle_ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut forming = self.handle.link.forming();
-        views.mark_changed();
+
         while !(*stop.borrow_and_update() && self.paying.is_empty()) {
-            let idle = self.view.is_none()
+            let idle = self.groups.is_empty()
                 && self.tasks.is_empty()
                 && !self.handle.is_busy()
+                && !self.handle.trust.has_unreported_change()
                 && self.handle.online().is_empty();
             tokio::select! {
-                Ok(()) = views.changed() => {
-                    let view = views.borrow_and_update().clone();
-                    self.on_view(view);
-                    self.handle.update_contacts();
-                }
-                // Own payments may have waited.
-                Ok(()) = forming.changed() => self.handle.desk.wake(),
-                Some(message) = inbound.recv() => self.receive(message)?,
+                Some(event) = link_events.next() => match event {
+                    LinkEvent::Changed => self.follow_groups(),
+                    // Own payments may have waited.
+                    LinkEvent::Forming => self.handle.desk.wake(),
+                    LinkEvent::Message { slot, message } => self.receive(slot, message)?,
+                },
+                Ok(()) = config.changed() => self.follow_groups(),
                 Some(message) = direct.recv() => self.receive_direct(message)?,
                 Some(done) = self.pending.next() => self.finish(done)?,
                 Some(command) = commands.recv() => self.on_command(command)?,
                 _ = ticks.tick(), if !idle => self.tick()?,
                 _ = idle_ticks.tick() => {
-                    self.expire_private_channels();
+                    self.store_private_channels();
                     self.tick()?;
                 }
                 _ = stop.changed() => {}
             }
-            self.tick_epoch();
+            self.drive_groups();
             self.drive_node();
         }
         Ok(())
@@ -211,64 +203,81 @@ impl<'a> Service<'a> {
 
     fn tick(&mut self) -> Result {
         self.handle.update_contacts();
-        self.update_private_channels();
-        if let Some(view) = &self.view {
-            self.handle.state().network.sample(view, clock::unix_ms());
-        }
+        self.handle.report_trust_once_named();
+        self.groups.values_mut().for_each(GroupService::tick);
         self.apply(Input::Tick)
     }
 
-    fn on_view(&mut self, view: Option<GroupView>) {
-        let identity = |view: &Option<GroupView>| view.as_ref().map(|it| (it.id, it.me));
-        if identity(&view) != identity(&self.view) {
-            self.epochs = view.as_ref().map(|view| Epochs::new(view.me));
-            self.sharing = view.as_ref().map(|view| Sharing::new(view.me));
-            self.planning = view.as_ref().and_then(|view| {
-                self.handle.state().member.restart_as(view.me);
-                let planner = Planner::new(view.me, Some(&self.directory));
-                let planner = planner.with_prior(self.handle.config().prior);
-                let planner = planner.with_inbound_fees(self.node.payer.sees_inbound_fees());
-                Planning::start(view.me, planner, &self.handle.supervisor)
-            });
-            self.handle.desk.update_policy(|policy| {
-                let of_member = self.handle.config().cycle_mode();
-                policy.group_mode = if view.is_some() { of_member } else { policy.mode };
-            });
-            let mut state = self.handle.state();
-            state.published = None;
-            state.plan_epoch = None;
-            state.summaries.clear();
-            state.lending.clear();
-            state.participation.clear();
-            state.bids.clear();
-            state.network = Default::default();
-            state.private_names.clear();
-            state.private_obstacles.clear();
-            state.disclosures.clear();
-            drop(state);
-            self.handle.rebate_channels.remember(&PrivateGraph::default(), clock::unix_ms());
-            self.handle.desk.wake();
-        }
-        if let Some(view) = &view {
-            self.handle.trust.follow_roster(view);
+    /// Does what is due in each group, and runs the tasks that follow from it.
+    fn drive_groups(&mut self) {
+        for (&id, group) in &mut self.groups {
+            group.tick_epoch();
+            for task in group.spawned.drain(..) {
+                self.pending.push(Box::pin(async move { Done::Group(id, task.await) }));
+            }
         }
 
-        let trusted =
-            |view: &Option<GroupView>| view.as_ref().map(|view| self.handle.trusted_members(view));
-        if trusted(&view) != trusted(&self.view) {
-            // A listed node has joined, and the loans must name it.
-            self.handle.desk.wake();
-            self.handle.regrouped_at.send_replace(Instant::now().into_std());
-            self.note_change();
+        if self.groups.values().any(|group| group.sharing.is_unsaved) {
+            self.store_private_channels();
         }
-        self.view = view;
-        self.update_private_channels();
+    }
+
+    /// Starts, updates and stops the groups' services.
+    fn follow_groups(&mut self) {
+        let handle = self.handle;
+        let joined = handle.groups();
+        handle.follow_rosters(&joined);
+
+        let mut ended = std::mem::take(&mut self.groups);
+        let mut has_new_group = false;
+        for group in joined {
+            let id = group.view.id;
+            // A listed node could invite us into a group that we are in already.
+            if self.groups.contains_key(&id) {
+                continue;
+            }
+
+            has_new_group |= !ended.contains_key(&id);
+            let mut service = ended.remove(&id).unwrap_or_else(|| self.start_group(group.clone()));
+            service.follow(group);
+            self.groups.insert(id, service);
+        }
+
+        if has_new_group || !ended.is_empty() {
+            ended.into_values().for_each(GroupService::stop);
+            self.store_private_channels();
+            handle.desk.update_policy(|policy| {
+                let of_member = handle.config().cycle_mode();
+                policy.group_mode = if self.groups.is_empty() { policy.mode } else { of_member };
+            });
+            handle.desk.wake();
+        }
+        handle.update_contacts();
+    }
+
+    fn start_group(&mut self, group: JoinedGroup) -> GroupService<'a> {
+        let me = group.view.me;
+        let planner = Planner::new(me, Some(&self.directory))
+            .with_prior(self.handle.config().prior)
+            .with_inbound_fees(self.node.payer.sees_inbound_fees());
+
+        let planner = self.planning().add(me, planner);
+        GroupService::start(self.handle, group, planner)
+    }
+
+    fn planning(&mut self) -> &Planning {
+        self.planning.get_or_insert_with(|| Planning::start(&self.handle.supervisor))
+    }
+
+    fn group_at(&self, slot: GroupSlot) -> Option<GroupId> {
+        self.groups.values().find(|service| service.group.link.slot() == slot).map(GroupService::id)
     }
 
     fn on_command(&mut self, command: Command) -> Result {
         match command {
             Command::Pass(graph) => {
-                self.set_graph(graph);
+                let public = self.handle.state().public.clone();
+                self.planning().set_graph(graph, public);
                 self.read_private_channels();
             }
             Command::Operator(input, done) => {
@@ -280,92 +289,63 @@ impl<'a> Service<'a> {
         Ok(())
     }
 
-    fn set_graph(&self, graph: Option<Graph>) {
-        if let Some(planning) = &self.planning {
-            planning.set_graph(graph, self.handle.state().public.clone());
-        }
+    fn receive(&mut self, slot: GroupSlot, inbound: Inbound) -> Result {
+        let Some(id) = self.group_at(slot) else { return Ok(()) };
+        let from = inbound.from;
+        let messages = self.groups.get_mut(&id).map(|group| group.receive(inbound));
+        messages
+            .into_iter()
+            .flatten()
+            .try_for_each(|message| self.on_message(Some(id), from, message))
     }
 
-    fn receive(&mut self, Inbound { from, payload }: Inbound) -> Result {
-        // Shows an operator all that the group tells this node.
-        let in_hex = || payload.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-        tracing::trace!(target: "group_payloads", ?from, payload = in_hex(), "received a payload");
-
-        if let Some(refused) = RefusedChannels::from_payload(&payload) {
-            self.learn_refused(from, refused);
-            return Ok(());
-        }
-        if let Some(urgency) = Urgency::from_payload(&payload) {
-            self.drive_epoch(EpochInput::Urgency(from, urgency));
-            return Ok(());
-        }
-        if let Some(lending) = Lending::from_payload(&payload) {
-            self.receive_lending(from, lending);
-            return Ok(());
-        }
-        if let Some(participation) = Participation::from_payload(&payload) {
-            self.receive_participation(from, participation);
-            return Ok(());
-        }
-        if let Some(refresh) = Refresh::from_payload(&payload) {
-            self.drive_epoch(EpochInput::Refresh(from, refresh));
-            return Ok(());
-        }
-        if let Some((message, sharing)) =
-            PrivateChannels::from_payload(&payload).zip(self.sharing.as_mut())
-        {
-            sharing.book.receive(from, message, clock::unix_ms());
-            return Ok(());
-        }
-        if let Some(limit) = CycleLimit::from_payload(&payload) {
-            self.handle.state().member.set_cycle_limit(from, limit);
-            return Ok(());
-        }
-        let Ok(messages) = Message::decode(&payload) else {
-            tracing::debug!(?from, "a member sent a malformed message");
-            return Ok(());
-        };
-        messages.into_iter().try_for_each(|message| self.on_message(from, message))
-    }
-
-    /// A node outside the group can only settle its account.
+    /// A node outside the groups can only settle its account.
     fn receive_direct(&mut self, Inbound { from, payload }: Inbound) -> Result {
         let messages = Message::decode(&payload).unwrap_or_default().into_iter();
-        messages.filter(is_billing).try_for_each(|message| self.on_message(from, message))
+        messages.filter(is_billing).try_for_each(|message| self.on_message(None, from, message))
     }
 
-    fn on_message(&mut self, from: NodeKey, message: Message) -> Result {
+    fn on_message(&mut self, group: Option<GroupId>, from: NodeKey, message: Message) -> Result {
         match message {
-            Message::Summary(summary) => self.drive_epoch(EpochInput::Summary(from, summary)),
-            Message::Plan(plan) => self.drive_epoch(EpochInput::Plan(from, plan)),
             Message::Statement(statement) if self.checking.insert(from) => {
                 let checked = self.node.check(from, statement);
                 self.spawn(async move {
                     let warn = |error| tracing::info!(%error, "cannot verify a rebate statement");
                     Done::Checked(from, checked.await.map_err(warn).ok())
                 });
+                Ok(())
             }
-            message => self.apply(Input::Message(from, message))?,
+            message => self.apply_in(group, Input::Message(from, message)),
+        }
+    }
+
+    fn run_reader(&mut self, waiting: WaitingReader, node: &NodeState) -> Result {
+        let Some(service) = self.groups.get_mut(&waiting.group) else { return Ok(()) };
+        match waiting.reader {
+            Reader::Summary(observations) => {
+                service.publish_summary(observations);
+
+                let unreported = {
+                    let state = &mut *self.handle.state();
+                    state.log.expire(&service.group.view, &state.member)
+                };
+                for entry in &unreported {
+                    self.books.write_entry(entry);
+                    let (kind, text) = entry.failure_news();
+                    report_with(&self.feed, kind, text, entry.detail());
+                }
+            }
+            Reader::Plan(plan, routes) => {
+                let input = service.prepare_plan(&plan, routes, node, &mut self.orders);
+                self.apply_in(Some(waiting.group), input)?;
+                if let Some(service) = self.groups.get_mut(&waiting.group) {
+                    service.drive_epoch(EpochInput::Accepted(plan));
+                }
+            }
+            Reader::Refresh { asks_circle } => service.publish_refresh(asks_circle),
+            Reader::Forwards => {}
         }
         Ok(())
-    }
-
-    fn learn_refused(&self, opener: NodeKey, refused: RefusedChannels) {
-        // Either graph may be the outdated one.
-        refused.channels().iter().for_each(|channel| self.node.graph.suspect(channel.0));
-        if let Some(planning) = &self.planning {
-            planning.learn_refused(opener, refused);
-        }
-    }
-
-    /// Tells the group at which channels our graph differs from the routes that we were to open.
-    fn name_refused_channels(&self, routes: &BTreeMap<CycleId, Route>) {
-        let channels = routes.values().filter_map(|route| route.refused_channel);
-        let channels = channels.filter(|channel| !is_private_name(*channel));
-        if let Some((refused, view)) = RefusedChannels::new(channels).zip(self.view.as_ref()) {
-            self.handle.link.publish(Topic::Receipts, refused.to_payload());
-            self.learn_refused(view.me, refused);
-        }
     }
 
     fn finish(&mut self, done: Done) -> Result {
@@ -374,20 +354,16 @@ impl<'a> Service<'a> {
                 self.read_at = Some(Instant::now());
                 let Some(node) = node else { return Ok(()) };
                 self.apply(Input::Node(node.clone()))?;
-                for reader in readers {
-                    match reader {
-                        Reader::Summary(observations) => self.publish_summary(observations),
-                        Reader::Plan(plan, routes) => {
-                            self.name_refused_channels(&routes);
-                            self.consider(plan, routes, &node)?;
-                        }
-                        Reader::Refresh { asks_circle } => self.publish_refresh(asks_circle),
-                        Reader::Forwards => {}
-                    }
+                readers.into_iter().try_for_each(|reader| self.run_reader(reader, &node))?;
+            }
+            Done::Group(group, GroupDone::Ready(reader)) => {
+                self.readers.push(WaitingReader { group, reader })
+            }
+            Done::Group(id, GroupDone::Planned(plan)) => {
+                if let Some(group) = self.groups.get_mut(&id) {
+                    group.publish_plan(plan);
                 }
             }
-            Done::Ready(reader) => self.readers.push(reader),
-            Done::Planned(plan) => self.publish_plan(plan),
             Done::Paid(id, input) => match self.paying.remove(&id) {
                 Some(hash) => self.end_payment(hash, input)?,
                 None => self.apply(input)?,
@@ -416,11 +392,11 @@ impl<'a> Service<'a> {
             Done::PrivateChannels(own) => {
                 self.handle.state().known_names =
                     own.iter().map(|channel| (channel.id, channel.name)).collect();
-                if let Some(sharing) = &mut self.sharing {
-                    sharing.own = own;
+                for group in self.groups.values_mut() {
+                    group.sharing.own.clone_from(&own);
                 }
             }
-            Done::Nothing => {}
+            Done::Group(_, GroupDone::Nothing) | Done::Nothing => {}
         }
         Ok(())
     }
@@ -446,24 +422,29 @@ impl<'a> Service<'a> {
         self.pending.push(Box::pin(work));
     }
 
+    /// Gives the member an input that concerns the whole node.
+    fn apply(&mut self, input: Input) -> Result {
+        self.apply_in(None, input)
+    }
+
     /// Gives the member an input. Nothing follows from it before its records are on disk.
-    pub(super) fn apply(&mut self, input: Input) -> Result {
-        let stale =
-            self.epochs.as_ref().is_some_and(|epochs| epochs.has_outdated_offers(self.handle));
+    fn apply_in(&mut self, source: Option<GroupId>, input: Input) -> Result {
         let is_failed_rebate = matches!(input, Input::RebateFailed(_));
         let step = self.handle.with_budget(|state| {
-            if stale {
-                state.member.withdraw_offers();
-            }
             if let Input::InvoicePaid(hash) | Input::RebatePaid(hash, _) = input {
                 state.rebate_hashes.insert(hash);
             }
-            let step = state.member.handle(input, clock::unix_ms());
+            let handle = |member: &mut Member| member.handle(input, clock::unix_ms());
+            let step = match source {
+                Some(group) => state.member.in_group(group, handle),
+                None => handle(&mut state.member),
+            };
             state.failed.remember(&step.effects);
             step
         });
         self.journal.write(&step.records, || self.handle.state().member.snapshot())?;
-        let mut outbox: BTreeMap<Option<NodeKey>, Vec<Message>> = BTreeMap::new();
+
+        let mut outbox = Outbox::default();
         for effect in step.effects {
             match effect {
                 Effect::Send(to, message) if is_billing(&message) => {
@@ -472,44 +453,34 @@ impl<'a> Service<'a> {
                     }
                     self.send_billing(to, message);
                 }
-                Effect::Send(to, message) => outbox.entry(Some(to)).or_default().push(message),
-                Effect::Publish(message) => outbox.entry(None).or_default().push(message),
+                Effect::Send(to, message) => {
+                    outbox.push(self.group_of(message.cycle(), source), Some(to), message)
+                }
+                Effect::Publish(message) => {
+                    outbox.push(self.group_of(message.cycle(), source), None, message)
+                }
                 Effect::Pay(id, deadline_ms) => self.pay(id, deadline_ms),
-                Effect::Event(event) => self.note(&event),
+                Effect::Event(event) => self.note(&event, source),
                 _ => {}
             }
         }
-        let me = self.view.as_ref().map(|view| view.me);
-        for (to, messages) in outbox {
-            let messages: Vec<_> =
-                messages.into_iter().flat_map(|it| interceptor::outgoing(me, to, it)).collect();
-            for payload in messages.chunks(PER_PAYLOAD).filter_map(|it| Message::encode(it).ok()) {
-                match to {
-                    Some(member) => self.handle.link.send(member, payload),
-                    None => self.handle.link.publish(Topic::Receipts, payload),
-                }
-            }
-        }
+        self.send(outbox);
         Ok(())
     }
 
-    /// The group may still list a node as online that has left it.
-    fn send_billing(&self, to: NodeKey, message: Message) {
-        let link = &self.handle.link;
-        let me = self.view.as_ref().map(|view| view.me);
-        let Ok(payload) = Message::encode(&interceptor::outgoing(me, Some(to), message)) else {
-            return;
-        };
-        if link.direct.online().contains(&to) {
-            link.direct.send(to, &payload);
-        } else if self.view.is_some() {
-            link.send(to, payload);
-        }
+    /// The group that may hear of a cycle: its own, or else the one that has asked, or the oldest.
+    fn group_of(&self, cycle: Option<CycleId>, source: Option<GroupId>) -> Option<GroupId> {
+        let own = cycle.and_then(|cycle| self.handle.state().member.group_of(cycle));
+        own.or(source).or_else(|| self.group_at(self.handle.oldest_slot()?))
+    }
+
+    pub(super) fn me(&self) -> Option<NodeKey> {
+        self.groups.values().next().map(|service| service.group.view.me)
     }
 
     /// Without its order, the cycle is resolved like one of an earlier process.
     fn pay(&mut self, id: CycleId, deadline_ms: u64) {
-        let Some((order, view)) = self.orders.remove(&id).zip(self.view.as_ref()) else { return };
+        let Some((order, me)) = self.orders.remove(&id).zip(self.me()) else { return };
         self.paying.insert(id, order.preimage.hash());
         let mut stop = self.handle.stop.subscribe();
         let shutdown = async move { _ = stop.wait_for(|stop| *stop).await.is_ok() };
@@ -517,28 +488,25 @@ impl<'a> Service<'a> {
         let label = (self.handle.state().member.in_flight())
             .find(|attempt| attempt.id == id)
             .map(|attempt| debal_keeper::payback::cycle_mark(attempt, &policy).to_string());
-        let paid = self.node.pay((id, view.me), order, label, deadline_ms, shutdown);
+        let paid = self.node.pay((id, me), order, label, deadline_ms, shutdown);
         self.spawn(async move { Done::Paid(id, paid.await) });
     }
 
-    fn note(&mut self, event: &Event) {
-        if let Event::Reported(id, cycle, outcome) = event {
-            self.drive_epoch(EpochInput::Reported(*id, *outcome));
-            self.planning.iter().for_each(|it| it.learn_outcome(cycle.clone(), *outcome));
-            if *outcome == Outcome::Committed {
-                self.use_up_loans(cycle);
-            }
-            if *outcome == Outcome::Committed && self.handle.state().member.awaits_forward() {
-                self.readers.push(Reader::Forwards);
-            }
+    fn note(&mut self, event: &Event, source: Option<GroupId>) {
+        if let Some(id) = self.group_of(cycle_of(event), source)
+            && let Some(group) = self.groups.get_mut(&id)
+        {
+            group.note(event);
         }
-        if let Event::Declined(id, forwarder) = event {
-            self.drive_epoch(EpochInput::Declined(*id, *forwarder));
-        }
+
         self.metrics.cycle_event(event);
+        let view_of = |node| {
+            let mut groups = self.groups.values().map(|service| &service.group);
+            groups.find(|group| group.member(node).is_some()).map(|group| &group.view)
+        };
         let entry = {
             let state = &mut *self.handle.state();
-            state.log.note(event, &state.member, self.view.as_ref())
+            state.log.note(event, &state.member, &view_of)
         };
         entry.ended.iter().for_each(|ended| self.books.write_entry(ended));
         self.books.write(event);

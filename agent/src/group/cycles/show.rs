@@ -1,75 +1,19 @@
 //! The service's answers on the control socket.
 
 use super::entry::Entry;
-use super::news::{empty_plan, member_name, sat, slow_correction, suspended};
-use super::{Handle, State, private};
+use super::groups::{JoinedGroup, List};
+use super::news::{member_name, sat, suspended};
+use super::situation::NO_NEED;
+use super::{Handle, private};
 use crate::clock;
-use crate::group::link::GroupView;
-use debal_cycles::lending::{Lending, Loan};
-use debal_cycles::limits::BUCKETS;
-use debal_cycles::participation::{OpenRequest, Participation};
-use debal_cycles::{Balance, ChannelSummary, Tiers};
+use crate::group::link::GroupSlot;
+use debal_cycles::{Balance, Suspension};
+use debal_liquidity::Goal;
 use debal_liquidity::status::{CycleStatus, EstimatorScores, MemberTrust, NetworkStatus};
-use debal_liquidity::{Goal, Mode};
 use serde_json::{Value, json};
 
-const NO_NEED: &str = "no public channel needs a rebalance";
-
-fn sum(balances: &[Balance], of: fn(&Balance) -> u64) -> u64 {
+fn sum(balances: &[Balance], of: impl Fn(&Balance) -> u64) -> u64 {
     balances.iter().map(of).fold(0, u64::saturating_add)
-}
-
-/// The state of cycles, or the reason why there are none.
-fn situation(
-    state: &State,
-    view: Option<&GroupView>,
-    mode: Mode,
-    paused: bool,
-    lends: bool,
-) -> String {
-    let open = state.member.in_flight().count();
-    let offers = |of: fn(&ChannelSummary) -> &Tiers| {
-        let channels = state.published.iter().flat_map(|summary| summary.channels.iter());
-        channels.flat_map(|channel| of(channel).iter()).copied().collect::<Vec<_>>()
-    };
-    let (bids, asks) = (offers(|it| &it.receive), offers(|it| &it.send));
-    let text = match (view, &state.failure) {
-        (_, Some(failure)) => return failure.clone(),
-        _ if open > 0 => return format!("{open} in progress"),
-        (None, _) => "not in a group",
-        _ if paused => "rebalancing is paused",
-        _ if mode == Mode::Observe => "nothing is offered in observe mode",
-        (Some(view), _) if view.members.len() < 2 => {
-            "no other member yet; see `debal group invite`"
-        }
-        (Some(view), _) if view.members.iter().all(|it| !it.online || it.key == view.me) => {
-            "all other members are offline"
-        }
-        _ if state.published.is_none() => "waiting for the first poll of the node",
-        (Some(view), _) if lends && (state.awaits_plan || state.own_lending(view).is_none()) => {
-            "waiting for a plan with the members' new loans"
-        }
-        (Some(view), _) if state.own_lending(view).is_some() => match &state.empty_reason {
-            _ if view.leader.is_none() => "waiting for a leader",
-            Some(reason) => return empty_plan(reason, view),
-            None => match slow_correction(&state.slowing_limits, view) {
-                Some(text) => return text,
-                None => "waiting for the next epoch",
-            },
-        },
-        _ if asks.is_empty() => "no public channel has surplus local balance",
-        _ if !bids.iter().any(|tier| tier.wanted) => NO_NEED,
-        (Some(view), _) if view.leader.is_none() => "waiting for a leader",
-        _ if bids.iter().any(|tier| tier.price_ppm > 0) && state.plan_was_empty => {
-            "the leader found no cycle within the members' prices"
-        }
-        _ if state.plan_was_empty && mode == Mode::Suggest => {
-            "paid cycles need approval; see `debal approvals`"
-        }
-        _ if state.plan_was_empty => "no demand or target justifies a paid cycle; see `debal why`",
-        _ => "waiting for the next epoch",
-    };
-    text.to_owned()
 }
 
 fn trust_line(members: &[MemberTrust]) -> Option<String> {
@@ -89,175 +33,147 @@ const fn scores(calibration: debal_joint::Calibration) -> EstimatorScores {
     }
 }
 
-fn loan_rows(lending: &Lending) -> Vec<Value> {
-    let row = |loan: &Loan| {
-        let mut row = json!(loan);
-        row["channel"] = json!(loan.channel.to_string());
-        row
-    };
-    lending.loans().iter().map(row).collect()
-}
-
-fn participation_rows(participation: Participation) -> Value {
-    let row = |request: &OpenRequest| {
-        let mut row = json!(request);
-        row["channel"] = json!(request.channel.to_string());
-        row
-    };
-    let requests: Vec<Value> = participation.requests().iter().map(row).collect();
-    json!({ "opens_only": participation.opens_only(), "requests": requests })
-}
-
-impl State {
-    /// The loans that were published with the last summary.
-    pub(super) fn own_lending(&self, view: &GroupView) -> Option<&Lending> {
-        let epoch = self.published.as_ref()?.epoch;
-        self.lending.get(&view.me).filter(|lending| lending.epoch() == epoch)
-    }
-}
-
 impl Handle {
-    /// `None` for an agent that has never had a cycle and is in no group.
+    /// That of the oldest group.
     pub(crate) fn status(&self) -> Option<CycleStatus> {
-        let (view, mode, paused) =
-            (self.view(), self.desk.policy().group_mode, self.desk.is_paused());
-        let awaits_approval = self.desk.book(|book| book.read().waiting().next().is_some());
-        let trust = self.member_trust();
-        let unverified = self.unverified_rebates();
-        let network = self.network();
-        let lends = self.config().goal == Goal::Balance;
-        let state = self.state();
-        let (balances, totals) = (state.member.balances(clock::unix_ms()), state.log.totals);
-        if view.is_none() && balances.is_empty() && state.log.entries.is_empty() {
+        self.status_of(self.oldest_slot()?)
+    }
+
+    /// `None` outside a group, unless there is anything to tell. The totals and the rebates are
+    /// those of the whole node.
+    pub(crate) fn status_of(&self, slot: GroupSlot) -> Option<CycleStatus> {
+        let group = self.group(slot);
+        let payback = self.payback_line(&List::of(&self.link(slot)?, &self.rings()));
+        let is_oldest = self.oldest_slot() == Some(slot);
+        let has_accounts = is_oldest && !self.balances().is_empty();
+        let has_history = is_oldest && !self.state().log.entries.is_empty();
+        if group.is_none() && payback.is_none() && !has_accounts && !has_history {
             return None;
         }
-        let to_us = sum(&balances, |it| it.net_msat.max(0).unsigned_abs());
-        let by_us = sum(&balances, |it| it.net_msat.min(0).unsigned_abs());
-        let disputed = sum(&balances, |it| it.disputed_msat);
-        let situation = situation(&state, view.as_ref(), mode, paused, lends);
-        let mut lines = vec![format!("Cycles: {situation}")];
-        lines.extend(trust_line(&trust));
-        if let Some(view) = &view {
-            let shared = state.private_names.len();
-            lines.extend(private::status_lines(shared, &state.private_obstacles, view));
+
+        let mut status = self.node_status(group.as_ref());
+        status.network = self.network_of(slot);
+        let situation = self.situation(group.as_ref(), &status);
+        status.lines.push(format!("Cycles: {situation}"));
+        status.lines.extend(payback);
+        if let Some(group) = &group {
+            self.add_members(&mut status, group);
         }
-        if !balances.is_empty() {
-            let (to_us, by_us, disputed) = (sat(to_us), sat(by_us), sat(disputed));
-            lines.push(format!(
-                "Open rebates: {to_us} sat owed to you, {by_us} sat by you, {disputed} sat disputed"
+        if has_accounts {
+            status.lines.push(format!(
+                "Open rebates: {} sat owed to you, {} sat by you, {} sat disputed",
+                sat(status.owed_to_us_msat),
+                sat(status.owed_by_us_msat),
+                sat(status.disputed_msat)
             ));
         }
-        let epoch = view.as_ref().map_or(u64::MAX, |view| view.epoch);
-        let mut suspensions = Vec::new();
-        for suspension in state.member.suspensions(epoch) {
-            lines.push(suspended(&suspension, view.as_ref()));
-            suspensions.push(json!({
+
+        // The dashboard has a place for everything that the advice names a command for. And this
+        // node bids only for what is approved, which would contradict a waiting proposal.
+        let awaits_approval = self.desk.book(|book| book.read().waiting().next().is_some());
+        let summary = situation.split("; see `debal ").next().map(str::to_owned);
+        status.summary = summary.filter(|text| !(awaits_approval && text == NO_NEED));
+        status.state = Some(situation);
+        Some(status)
+    }
+
+    /// The node's accounts and its cycles, except those that another running group shows.
+    fn node_status(&self, group: Option<&JoinedGroup>) -> CycleStatus {
+        let unverified = self.unverified_rebates();
+        let balances = self.balances();
+        let claim_msat = |balance: &Balance| balance.net_msat.max(0).unsigned_abs();
+
+        let state = self.state();
+        let others = state.groups.keys().filter(|id| group.is_none_or(|own| own.view.id != **id));
+        let others: Vec<Option<String>> = others.map(|id| Some(id.to_string())).collect();
+        let is_shown = |entry: &&Entry| !others.contains(&entry.group);
+        let elsewhere = state.log.open(&state.member).filter(|entry| !is_shown(entry)).count();
+        let summarize = |entry: &Entry| serde_json::from_value(entry.with_age()).ok();
+
+        CycleStatus {
+            totals: state.log.totals,
+            open: state.member.in_flight().count().saturating_sub(elsewhere),
+            open_cycles: state
+                .log
+                .open(&state.member)
+                .filter(is_shown)
+                .filter_map(summarize)
+                .collect(),
+            last_failure: state.log.failures().find(is_shown).and_then(summarize),
+            owed_to_us_msat: sum(&balances, claim_msat),
+            owed_by_us_msat: sum(&balances, |balance| balance.net_msat.min(0).unsigned_abs()),
+            disputed_msat: sum(&balances, |balance| balance.disputed_msat),
+            overdue_msat: sum(
+                &balances,
+                |balance| if balance.overdue { claim_msat(balance) } else { 0 },
+            ),
+            unverified,
+            failure: state.failure.clone(),
+            estimator: state.calibration.map(scores),
+            ..CycleStatus::default()
+        }
+    }
+
+    /// Adds the members' trust, private channels and suspensions.
+    fn add_members(&self, status: &mut CycleStatus, group: &JoinedGroup) {
+        let view = &group.view;
+        status.trust = self.member_trust(group);
+        status.lines.extend(trust_line(&status.trust));
+
+        let suspensions: Vec<Suspension> = self
+            .state()
+            .member
+            .in_group(view.id, |member| member.suspensions(view.epoch).collect());
+        let delisted = self.trust.delisted(group);
+        let state = self.group_state(view.id);
+        let state = state.lock();
+        let shared = state.private_names.len();
+        status.lines.extend(private::status_lines(
+            shared,
+            &state.private_obstacles,
+            &delisted,
+            view,
+        ));
+
+        for suspension in suspensions {
+            status.lines.push(suspended(&suspension, Some(view)));
+            status.suspended.push(json!({
                 "member": suspension.member.to_string(),
-                "alias": member_name(view.as_ref(), suspension.member),
+                "alias": member_name(Some(view), suspension.member),
                 "role": suspension.role,
                 "until_epoch": suspension.until_epoch,
             }));
         }
-        // The dashboard has a place for everything that the advice names a command for. And this
-        // node bids only for what is approved, which would contradict a waiting proposal.
-        let summary = situation.split("; see `debal ").next().map(str::to_owned);
-        let overdue = |it: &Balance| if it.overdue { it.net_msat.max(0).unsigned_abs() } else { 0 };
-        let summarize = |entry: &Entry| serde_json::from_value(entry.with_age()).ok();
-        Some(CycleStatus {
-            summary: summary.filter(|text| !(awaits_approval && text == NO_NEED)),
-            state: Some(situation),
-            lines,
-            totals,
-            open: state.member.in_flight().count(),
-            open_cycles: state.log.open(&state.member).filter_map(summarize).collect(),
-            last_failure: state.log.last_failure().and_then(summarize),
-            suspended: suspensions,
-            owed_to_us_msat: to_us,
-            owed_by_us_msat: by_us,
-            disputed_msat: disputed,
-            overdue_msat: sum(&balances, overdue),
-            unverified,
-            trust,
-            network,
-            failure: state.failure.clone(),
-            estimator: state.calibration.map(scores),
-        })
     }
 
-    /// The members' channels, under the goal `balance`.
+    /// That of the oldest group.
     pub(crate) fn network(&self) -> Option<NetworkStatus> {
-        let view = self.view().filter(|_| self.config().goal == Goal::Balance)?;
-        self.state().network.status(&view, clock::unix_ms())
+        self.network_of(self.oldest_slot()?)
     }
 
-    /// The newest cycles of the group, oldest first.
+    /// The channels among a group's members and listed nodes, under the goal `balance`.
+    pub(crate) fn network_of(&self, slot: GroupSlot) -> Option<NetworkStatus> {
+        let group = self.group(slot).filter(|_| self.config().goal == Goal::Balance)?;
+        let nodes = group.nodes();
+        let own = self.own_balances(|peer| nodes.contains(&peer));
+
+        let alias = |node| match group.member(node) {
+            Some(_) => member_name(Some(&group.view), node),
+            None => self.alias(node),
+        };
+        let aliases = nodes.iter().map(|node| (*node, alias(*node))).collect();
+        self.group_state(group.view.id).lock().network.status(
+            &group,
+            &aliases,
+            &own,
+            clock::unix_ms(),
+        )
+    }
+
+    /// The newest cycles of all groups, oldest first.
     pub(crate) fn cycles(&self, last: usize) -> Value {
         let state = self.state();
         let entries = &state.log.entries;
         json!({ "cycles": entries.iter().skip(entries.len().saturating_sub(last)).collect::<Vec<_>>() })
-    }
-
-    /// The last summary, its extensions and the described private channels; `None` outside a group.
-    pub(crate) fn privacy(&self) -> Option<Value> {
-        let view = self.view()?;
-        let channels = self.desk.picture(|it| it.channels.iter().map(|it| it.0.clone()).collect());
-        let channels: Vec<debal_rebalance::node::Channel> = channels.unwrap_or_default();
-        let summary = self.state().published.clone().unwrap_or_default();
-        let urgency = self.state().urgency.clone();
-        let urgent = urgency.as_ref().map_or(&[][..], |urgency| urgency.channels());
-        let participation = self.state().participation.get(&view.me).cloned();
-        let participation = participation.filter(|own| own.epoch() == summary.epoch);
-        // The summary can still name a channel whose sharing has ended.
-        let private_names = self.state().known_names.clone();
-        let disclosures = self.state().disclosures.clone();
-        let published_id = |own: &debal_rebalance::node::Channel| {
-            private_names.get(&debal_types::ChannelId(own.id)).map_or(own.id, |name| name.0)
-        };
-        let step = 100 / u64::from(BUCKETS);
-        let shared = |it: &ChannelSummary| {
-            let alias =
-                channels.iter().find(|own| published_id(own) == it.channel.0).map(|own| &own.name);
-            let percent = [0, 1].map(|end| (u64::from(it.bucket) + end) * step);
-            json!({ "channel": it.channel.to_string(), "alias": alias, "local_percent": percent,
-                "receive": it.receive, "send": it.send })
-        };
-        let kept = channels.iter().filter(|own| {
-            summary.channels.iter().all(|offer| offer.channel.0 != published_id(own))
-                && !disclosures
-                    .iter()
-                    .any(|described| described.is_ours && described.name.0 == published_id(own))
-        });
-        let kept = kept.map(|own| json!({ "channel": debal_types::ChannelId(own.id).to_string(), "alias": own.name }));
-        let described = disclosures.iter().map(|disclosure| {
-            json!({
-                "channel": disclosure.name.to_string(),
-                "alias": member_name(Some(&view), disclosure.peer),
-                "by": if disclosure.is_ours { "you" } else { "peer" },
-            })
-        });
-        let observed = |it: &debal_cycles::Observation| {
-            let mut shown = json!(it);
-            shown["channel"] = json!(it.channel.to_string());
-            shown
-        };
-        let credit = summary.credit.as_ref().map(|credit| {
-            let reduced = credit.reduced.iter().map(|(key, sat)| json!({ "alias": member_name(Some(&view), *key), "sat": sat }));
-            json!({ "total_sat": credit.total_sat, "per_member_sat": credit.per_member_sat, "reduced": reduced.collect::<Vec<_>>() })
-        });
-        Some(json!({
-            "group": view.name,
-            "epoch": summary.epoch,
-            "shared": summary.channels.iter().map(shared).collect::<Vec<_>>(),
-            "not_shared": kept.collect::<Vec<_>>(),
-            "private_channels": described.collect::<Vec<_>>(),
-            "observations": summary.observations.iter().map(observed).collect::<Vec<_>>(),
-            "tag": summary.tag().map(|tag| tag.to_string()),
-            "urgent": urgent.iter().map(ToString::to_string).collect::<Vec<_>>(),
-            "loans": self.state().own_lending(&view).map(loan_rows),
-            "participation": participation.map(participation_rows),
-            "budget_sat": summary.budget_sat,
-            "cycle_sat": [summary.min_amount_sat, summary.max_amount_sat],
-            "credit": credit,
-        }))
     }
 }

@@ -29,6 +29,7 @@ const LIMIT: Duration = Duration::from_secs(180);
 const CAPACITY_SAT: u64 = 10_000_000;
 /// It sets the spacing of refreshes. An epoch ends only when the test begins the next.
 const EPOCH_MS: u64 = 4_000;
+pub(super) const ID: Digest = Digest([2; 32]);
 const ME: [u8; 33] = [3; 33];
 
 /// The node has one channel with each.
@@ -132,7 +133,7 @@ impl Group {
         self.books.iter().map(|book| book.disclosures().len()).sum()
     }
 
-    fn view(&self) -> GroupView {
+    pub(super) fn view(&self) -> GroupView {
         let member = |key| MemberView {
             key,
             alias: String::new(),
@@ -143,7 +144,7 @@ impl Group {
             replaced_profile: None,
         };
         GroupView {
-            id: Digest([2; 32]),
+            id: ID,
             name: "ring".to_owned(),
             epoch: self.epoch,
             epoch_ms: EPOCH_MS,
@@ -226,14 +227,24 @@ impl Agent {
     }
 
     pub(super) fn has_reloaded(&self) -> bool {
-        let events = self.feed.read(0, EVENTS_KEPT).entries;
-        events.iter().any(|(_, entry)| crate::events::kind(&entry.what) == "settings_reloaded")
+        !self.events("settings_reloaded").is_empty()
+    }
+
+    /// The texts of the events of one kind.
+    pub(super) fn events(&self, kind: &str) -> Vec<String> {
+        let events = self.feed.read(0, EVENTS_KEPT).entries.into_iter();
+        let of_kind = events.filter(|(_, entry)| crate::events::kind(&entry.what) == kind);
+        of_kind.map(|(_, entry)| format!("{:?}", entry.what)).collect()
     }
 
     /// Whether a plan could still use the offers of the last summary.
     pub(super) fn has_offers(&self) -> bool {
         let state = self.parts.cycles.state();
-        state.member.offers().peers.values().any(|offer| offer.send.total_sat() > 0)
+        state
+            .member
+            .all_offers()
+            .flat_map(|offers| offers.peers.values())
+            .any(|offer| offer.send.total_sat() > 0)
     }
 
     /// Books routing fees of rebates to a trusted member.
@@ -285,8 +296,6 @@ impl Agent {
             assert!(Instant::now() < deadline, "timed out: {what}");
             tokio::time::sleep(Duration::from_millis(50)).await;
 
-            // The scripted group has formed.
-            self.parts.cycles.link.set_forming(false);
             while let Ok(Outbound::Publish(_, payload)) = self.link.outbound.try_recv() {
                 self.receive(group, &payload);
             }
@@ -304,7 +313,7 @@ impl Agent {
     ) -> Vec<Published> {
         let is_settled = |agent: &Self, group: &Group| {
             let cycles = &agent.parts.cycles;
-            let shared = cycles.state().private_names.len();
+            let shared = cycles.group_state(ID).lock().private_names.len();
             group.descriptions() == 2 * private
                 && shared == private
                 && cycles.current_pass().is_some()

@@ -2,6 +2,7 @@
 
 mod limits;
 mod member;
+mod rings;
 mod trust;
 
 use crate::config::{SettingsFile, Sources, channels, table};

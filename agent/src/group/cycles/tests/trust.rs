@@ -16,7 +16,9 @@ async fn a_revoked_members_channel_is_not_lent_until_the_stored_trust_is_lost() 
     for is_revoked in [true, false] {
         let mut agent = Agent::start(&operator.sources, &operator.group);
         let me = agent.parts.cycles.view().unwrap().me;
-        let lending = |agent: &Agent| agent.parts.cycles.state().lending.get(&me).cloned();
+        let lending = |agent: &Agent| {
+            agent.parts.cycles.group_state(member::ID).lock().lending.get(&me).cloned()
+        };
         agent.run_until(&mut operator.group, "loans", |agent, _| lending(agent).is_some()).await;
         let lending = lending(&agent).unwrap();
         agent.stop().await;
@@ -44,4 +46,34 @@ async fn the_agent_draws_a_new_tag_for_each_summary() {
     agent.stop().await;
 
     assert!(tags.len() > 1, "{tags:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_list_reports_each_change_of_trust_once_and_an_absent_node_can_be_revoked() {
+    let mut operator = Operator::new();
+    let short = |peer: Peer| format!("{:.8}", peer.key().to_string());
+    let reports = |agent: &Agent| agent.events("trust_changed");
+    let mut agent = operator.start().await;
+    agent.run_until(&mut operator.group, "a report", |agent, _| !reports(agent).is_empty()).await;
+    assert!(Peer::MEMBERS.iter().all(|peer| reports(&agent)[0].contains(&short(*peer))));
+    agent.stop().await;
+
+    operator.set("rebalancing.goal_scope", "members");
+    operator.set("group.members", &member_list(&[Peer::Bob, Peer::Carol, Peer::Sink]));
+    let mut agent = Agent::start(&operator.sources, &operator.group);
+    agent.run_until(&mut operator.group, "a report", |agent, _| !reports(agent).is_empty()).await;
+    let expected =
+        format!("free of charge: {}. No longer trusted: {}.", short(Peer::Sink), short(Peer::Dave));
+    assert!(reports(&agent)[0].contains(&expected), "{:?}", reports(&agent));
+
+    // The sink is listed, and runs no agent.
+    let has_goal =
+        |agent: &Agent| agent.parts.cycles.desk.policy().balances(&Peer::Sink.key().into());
+    assert!(has_goal(&agent));
+
+    agent.parts.cycles.set_trust(None, Some(short(Peer::Sink)), true).unwrap();
+    agent.run_until(&mut operator.group, "the revocation", |agent, _| !has_goal(agent)).await;
+    assert!(reports(&agent)[1].contains(&format!("No longer trusted: {}.", short(Peer::Sink))));
+    assert_eq!(reports(&agent).len(), 2);
+    agent.stop().await;
 }

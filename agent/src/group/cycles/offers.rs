@@ -1,0 +1,253 @@
+//! One group's part of the manager's offers and loans, their publication, and their end (M3).
+
+use super::group_service::GroupService;
+use super::groups::Access;
+use super::private::is_withheld;
+use super::trust::Standing;
+use super::{Handle, Pass};
+use crate::clock;
+use crate::config::GroupConfig;
+use crate::group::link::Topic;
+use debal_cycles::lending::LendingLimits;
+use debal_cycles::{
+    AmountTag, CreditLimits, CycleLimit, EpochInput, Extension as _, Member, NodeKey, Observation,
+    Offers, Tiers, Urgency,
+};
+use debal_liquidity::{Mode, Policy};
+use debal_types::{Bounded, ChannelId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The settings that limit offers and loans, besides the [`Policy`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct OfferLimits {
+    credit: CreditLimits,
+    lend_band_ppm: u32,
+    trusted_band_ppm: u32,
+    price_ppm: u32,
+    exposure_sat: u64,
+    min_cycle_sat: u64,
+    max_cycle_sat: u64,
+    cycles_per_plan: usize,
+}
+
+impl OfferLimits {
+    pub(super) const fn of(config: &GroupConfig) -> Self {
+        Self {
+            credit: config.credit,
+            lend_band_ppm: config.lend_band_ppm,
+            trusted_band_ppm: config.trusted_band_ppm,
+            price_ppm: config.price_ppm,
+            exposure_sat: config.exposure_sat,
+            min_cycle_sat: config.min_cycle_sat,
+            max_cycle_sat: config.max_cycle_sat,
+            cycles_per_plan: config.cycles_per_plan,
+        }
+    }
+}
+
+/// All that a group's offers depend on. It is compared by value, so that a change which concerns
+/// only another ring leaves them in force.
+pub(super) struct OfferBasis {
+    policy: Arc<Policy>,
+    limits: OfferLimits,
+    standings: BTreeMap<NodeKey, Standing>,
+    private_names: BTreeMap<ChannelId, ChannelId>,
+    access: BTreeMap<NodeKey, Access>,
+}
+
+/// `Policy::members` has the nodes of all groups, and the standings cover this group's.
+fn without_members(policy: &Policy) -> Policy {
+    let mut policy = policy.clone();
+    policy.members.clear();
+    policy
+}
+
+impl Handle {
+    /// The last pass, unless a setting has changed since.
+    pub(super) fn current_pass(&self) -> Option<Arc<Pass>> {
+        let policy = self.desk.policy();
+        let pass = self.state().pass.clone();
+        pass.filter(|pass| Arc::ptr_eq(&pass.offers.policy, &policy))
+    }
+}
+
+impl GroupService<'_> {
+    /// The peers of a pass that this group may know of.
+    fn shared_peers(&self, pass: &Pass) -> BTreeMap<NodeKey, Access> {
+        let assignment = self.handle.assignment();
+        let slot = self.group.link.slot();
+        let peers = pass.offers.peers.keys().map(|peer| (*peer, assignment.access(slot, *peer)));
+        peers.filter(|(_, access)| *access != Access::None).collect()
+    }
+
+    /// The channels whose needs wait for this group's plans.
+    fn home_channels(&self, pass: &Pass) -> BTreeSet<u64> {
+        let shared = self.shared_peers(pass);
+        let offers =
+            pass.offers.peers.iter().filter(|(peer, _)| shared.get(peer) == Some(&Access::Home));
+        offers.flat_map(|(_, offer)| &offer.channels).map(|channel| channel.0).collect()
+    }
+
+    /// This group's offers from a pass, without a tag. They are in force until their basis changes.
+    pub(super) fn make_offers(&mut self, pass: &Pass) -> Offers {
+        let config = self.handle.config();
+        let mut offers = Offers::default();
+        offers.made_ms = pass.started_ms;
+        offers.min_amount_sat = config.min_cycle_sat.max(pass.offers.policy.min_payment_sat());
+        offers.max_amount_sat = config.max_cycle_sat;
+        offers.max_cycles = config.cycles_per_plan;
+        offers.opens = pass.offers.policy.group_mode != Mode::Observe;
+        offers.opens_only = pass.offers.opens_only;
+        offers.roster = Some(self.group.roster());
+        offers.private_names = self.state.lock().private_names.clone();
+
+        let access = self.shared_peers(pass);
+        let policy = self.handle.desk.policy();
+        let public = self.handle.state().public.clone();
+        for (peer, offer) in pass.offers.peers.iter().filter(|(peer, _)| access.contains_key(peer))
+        {
+            // During the pass, the operator may have set `share = false`, and a private channel may
+            // have ceased to count (U4).
+            let is_shared = |id: &ChannelId| {
+                !is_withheld(&policy, *id, *peer)
+                    && (public.contains(&id.0) || offers.private_names.contains_key(id))
+            };
+            if !offer.channels.iter().all(is_shared) {
+                continue;
+            }
+
+            let mut offer = offer.clone();
+            // An earlier leader reads a peer's offer from its first channel.
+            offer.channels.sort_by_key(|id| !public.contains(&id.0));
+            if access.get(peer) == Some(&Access::Loans) {
+                offer.receive = Tiers::default();
+                offer.send = Tiers::default();
+            }
+            offers.peers.insert(*peer, offer);
+        }
+
+        self.basis = Some(OfferBasis {
+            policy: Arc::clone(&pass.offers.policy),
+            limits: pass.limits,
+            standings: self.handle.trust.standings(&self.group),
+            private_names: offers.private_names.clone(),
+            access,
+        });
+        offers
+    }
+
+    /// `None` if the node does not lend.
+    pub(super) fn lending_limits(&self, pass: &Pass) -> Option<LendingLimits> {
+        let mut limits = pass.offers.lending.clone()?;
+        let trust = &self.handle.trust;
+        limits.trusted = &limits.trusted & &trust.trusted_members(&self.group);
+        limits.has_request &= self.handle.oldest_slot() == Some(self.group.link.slot());
+
+        // The operator may have revoked a node's trust during the pass.
+        let mut lent = self.shared_peers(pass);
+        for node in self.group.nodes().into_iter().filter(|node| trust.is_revoked(*node)) {
+            lent.remove(&node);
+        }
+        limits.bands.retain(|peer, _| lent.contains_key(peer));
+        limits.requests.retain(|peer, _| lent.contains_key(peer));
+        Some(limits)
+    }
+
+    /// Ends the offers that the operator's settings no longer allow. It precedes every plan.
+    pub(super) fn withdraw_outdated_offers(&mut self) {
+        let Some(mut basis) = self.basis.take() else { return };
+        let policy = self.handle.desk.policy();
+        let slot = self.group.link.slot();
+
+        // Every change by the operator renews the policy.
+        let is_outdated = !Arc::ptr_eq(&basis.policy, &policy) && {
+            let standings =
+                self.handle.group(slot).map(|group| self.handle.trust.standings(&group));
+            without_members(&basis.policy) != without_members(&policy)
+                || standings.as_ref() != Some(&basis.standings)
+                || basis.private_names != self.state.lock().private_names
+        };
+        if is_outdated || basis.limits != OfferLimits::of(&self.handle.config()) {
+            return self.with_member(Member::withdraw_offers);
+        }
+
+        let assignment = self.handle.assignment();
+        basis.access.retain(|peer, access| {
+            let has_moved = assignment.access(slot, *peer) < *access;
+            if has_moved {
+                self.with_member(|member| member.withdraw_offer(*peer));
+            }
+            !has_moved
+        });
+        self.basis = Some(OfferBasis { policy, ..basis });
+    }
+
+    /// The offers stay as they are published until the next summary, so that the plans fit them.
+    pub(super) fn publish_summary(&mut self, observations: Vec<Observation>) {
+        self.update_private_channels();
+        let Some(pass) = self.handle.state().pass.clone() else { return };
+        let Ok(entropy) = getrandom::u64() else {
+            return tracing::error!("no summary is published: the system has no random numbers");
+        };
+        let epoch = self.group.view.epoch;
+        let me = self.group.view.me;
+        let link = self.group.link.clone();
+
+        let mut offers = self.make_offers(&pass);
+        offers.tag = Some(AmountTag::draw(entropy));
+        let is_forming = link.is_forming();
+        for offer in offers.peers.values_mut().filter(|_| is_forming) {
+            offer.receive = Tiers::default();
+        }
+
+        let home = self.home_channels(&pass);
+        let urgent = pass.offers.urgent.intersection(&home).copied().map(ChannelId);
+        let is_offered =
+            |id: &ChannelId| offers.peers.values().any(|offer| offer.channels.contains(id));
+        let urgency =
+            Urgency::new(epoch, urgent.filter(is_offered).map(|id| offers.published_id(id)));
+        let cycle_limit = CycleLimit::new(epoch, offers.max_cycles);
+
+        let mut lending = None;
+        let mut participation = None;
+        let limits = self.lending_limits(&pass);
+        let mut summary = self.with_budget(|member| {
+            member.set_offers(offers);
+            match limits {
+                Some(limits) => {
+                    lending = Some(member.lend(epoch, limits, clock::unix_ms()));
+                    participation = member.participation(epoch);
+                }
+                None => member.stop_lending(),
+            }
+            member.summary(epoch, clock::unix_ms() / 1_000)
+        });
+        summary.observations = Bounded::first_of(observations);
+
+        // The summary of a paused member has no bids, so the group has yet to see its needs.
+        let has_no_bids = self.handle.desk.is_paused() || is_forming;
+        self.bidding = if has_no_bids { BTreeSet::new() } else { &pass.offers.bidding & &home };
+        self.offered = Some(pass);
+
+        // The leader may plan as soon as it has the summary.
+        if let Some(limit) = cycle_limit {
+            link.publish(Topic::Summaries, limit.to_payload());
+            self.with_member(|member| member.set_cycle_limit(me, limit));
+        }
+        if let Some(urgency) = &urgency {
+            link.publish(Topic::Summaries, urgency.to_payload());
+            self.drive_epoch(EpochInput::Urgency(me, urgency.clone()));
+        }
+        if let Some(participation) = participation {
+            link.publish(Topic::Summaries, participation.to_payload());
+            self.receive_participation(me, participation);
+        }
+        if let Some(lending) = lending {
+            link.publish(Topic::Summaries, lending.to_payload());
+            self.receive_lending(me, lending);
+        }
+        self.state.lock().urgency = urgency;
+        self.drive_epoch(EpochInput::Summarized(summary));
+    }
+}

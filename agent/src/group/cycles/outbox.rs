@@ -1,0 +1,77 @@
+//! Sends the member's messages, each only to the group that it belongs to (M1).
+
+use super::interceptor;
+use super::service::Service;
+use crate::group::link::Topic;
+use debal_cycles::{GroupId, Message, NodeKey};
+use std::collections::BTreeMap;
+
+/// Reports or consents in one payload, which the network limits to 4 KiB.
+const PER_PAYLOAD: usize = 24;
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Destination {
+    group: GroupId,
+    /// `None` for all members.
+    member: Option<NodeKey>,
+}
+
+/// The messages about cycles that one input has caused.
+#[derive(Default)]
+pub(super) struct Outbox(BTreeMap<Destination, Vec<Message>>);
+
+impl Outbox {
+    /// Without a group, the message is dropped.
+    pub(super) fn push(
+        &mut self,
+        group: Option<GroupId>,
+        member: Option<NodeKey>,
+        message: Message,
+    ) {
+        if let Some(group) = group {
+            self.0.entry(Destination { group, member }).or_default().push(message);
+        }
+    }
+}
+
+pub(super) const fn is_billing(message: &Message) -> bool {
+    matches!(message, Message::Statement(_) | Message::Unpaid(..) | Message::RequestStatement)
+}
+
+impl Service<'_> {
+    pub(super) fn send(&self, outbox: Outbox) {
+        for (Destination { group, member }, messages) in outbox.0 {
+            let Some(service) = self.groups.get(&group) else { continue };
+            let intercept = |message| interceptor::outgoing(self.me(), member, message);
+            let messages: Vec<Message> = messages.into_iter().flat_map(intercept).collect();
+
+            for payload in messages.chunks(PER_PAYLOAD).flat_map(Message::encode) {
+                match member {
+                    Some(member) => service.group.link.send(member, payload),
+                    None => service.group.link.publish(Topic::Receipts, payload),
+                }
+            }
+        }
+    }
+
+    /// An account belongs to no group, so its messages take the best way to the node.
+    pub(super) fn send_billing(&self, to: NodeKey, message: Message) {
+        let Ok(payload) = Message::encode(&interceptor::outgoing(self.me(), Some(to), message))
+        else {
+            return;
+        };
+
+        // A group may still list a node as online that has left it.
+        let direct = &self.handle.links.direct;
+        if direct.online().contains(&to) {
+            return direct.send(to, &payload);
+        }
+
+        let groups = self.groups.values().map(|service| &service.group);
+        let shared = groups.filter_map(|group| Some((group, group.member(to)?)));
+        if let Some((group, _)) = shared.max_by_key(|(_, member)| (member.connected, member.online))
+        {
+            group.link.send(to, payload);
+        }
+    }
+}

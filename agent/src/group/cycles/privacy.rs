@@ -1,0 +1,101 @@
+//! All that this node publishes to a group, for `debal privacy`.
+
+use super::Handle;
+use super::news::member_name;
+use crate::group::link::GroupSlot;
+use debal_cycles::ChannelSummary;
+use debal_cycles::lending::{Lending, Loan};
+use debal_cycles::limits::BUCKETS;
+use debal_cycles::participation::{OpenRequest, Participation};
+use serde_json::{Value, json};
+
+fn loan_rows(lending: &Lending) -> Vec<Value> {
+    let row = |loan: &Loan| {
+        let mut row = json!(loan);
+        row["channel"] = json!(loan.channel.to_string());
+        row
+    };
+    lending.loans().iter().map(row).collect()
+}
+
+fn participation_rows(participation: Participation) -> Value {
+    let row = |request: &OpenRequest| {
+        let mut row = json!(request);
+        row["channel"] = json!(request.channel.to_string());
+        row
+    };
+    let requests: Vec<Value> = participation.requests().iter().map(row).collect();
+    json!({ "opens_only": participation.opens_only(), "requests": requests })
+}
+
+impl Handle {
+    /// That of the oldest group.
+    pub(crate) fn privacy(&self) -> Option<Value> {
+        self.privacy_of(self.oldest_slot()?)
+    }
+
+    /// The last summary, its extensions and the described private channels; `None` outside a group.
+    pub(crate) fn privacy_of(&self, slot: GroupSlot) -> Option<Value> {
+        let view = self.group(slot)?.view;
+        let state = self.group_state(view.id);
+        let channels = self.desk.picture(|it| it.channels.iter().map(|it| it.0.clone()).collect());
+        let channels: Vec<debal_rebalance::node::Channel> = channels.unwrap_or_default();
+        let summary = state.lock().published.clone().unwrap_or_default();
+        let urgency = state.lock().urgency.clone();
+        let urgent = urgency.as_ref().map_or(&[][..], |urgency| urgency.channels());
+        let participation = state.lock().participation.get(&view.me).cloned();
+        let participation = participation.filter(|own| own.epoch() == summary.epoch);
+        // The summary can still name a channel whose sharing has ended.
+        let private_names = self.state().known_names.clone();
+        let disclosures = state.lock().disclosures.clone();
+        let published_id = |own: &debal_rebalance::node::Channel| {
+            private_names.get(&debal_types::ChannelId(own.id)).map_or(own.id, |name| name.0)
+        };
+        let step = 100 / u64::from(BUCKETS);
+        let shared = |it: &ChannelSummary| {
+            let alias =
+                channels.iter().find(|own| published_id(own) == it.channel.0).map(|own| &own.name);
+            let percent = [0, 1].map(|end| (u64::from(it.bucket) + end) * step);
+            json!({ "channel": it.channel.to_string(), "alias": alias, "local_percent": percent,
+                "receive": it.receive, "send": it.send })
+        };
+        let kept = channels.iter().filter(|own| {
+            summary.channels.iter().all(|offer| offer.channel.0 != published_id(own))
+                && !disclosures
+                    .iter()
+                    .any(|described| described.is_ours && described.name.0 == published_id(own))
+        });
+        let kept = kept.map(|own| json!({ "channel": debal_types::ChannelId(own.id).to_string(), "alias": own.name }));
+        let described = disclosures.iter().map(|disclosure| {
+            json!({
+                "channel": disclosure.name.to_string(),
+                "alias": member_name(Some(&view), disclosure.peer),
+                "by": if disclosure.is_ours { "you" } else { "peer" },
+            })
+        });
+        let observed = |it: &debal_cycles::Observation| {
+            let mut shown = json!(it);
+            shown["channel"] = json!(it.channel.to_string());
+            shown
+        };
+        let credit = summary.credit.as_ref().map(|credit| {
+            let reduced = credit.reduced.iter().map(|(key, sat)| json!({ "alias": member_name(Some(&view), *key), "sat": sat }));
+            json!({ "total_sat": credit.total_sat, "per_member_sat": credit.per_member_sat, "reduced": reduced.collect::<Vec<_>>() })
+        });
+        Some(json!({
+            "group": view.name,
+            "epoch": summary.epoch,
+            "shared": summary.channels.iter().map(shared).collect::<Vec<_>>(),
+            "not_shared": kept.collect::<Vec<_>>(),
+            "private_channels": described.collect::<Vec<_>>(),
+            "observations": summary.observations.iter().map(observed).collect::<Vec<_>>(),
+            "tag": summary.tag().map(|tag| tag.to_string()),
+            "urgent": urgent.iter().map(ToString::to_string).collect::<Vec<_>>(),
+            "loans": state.lock().own_lending(&view).map(loan_rows),
+            "participation": participation.map(participation_rows),
+            "budget_sat": summary.budget_sat,
+            "cycle_sat": [summary.min_amount_sat, summary.max_amount_sat],
+            "credit": credit,
+        }))
+    }
+}

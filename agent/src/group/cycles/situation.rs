@@ -1,0 +1,208 @@
+//! Says what a group's cycles are doing, or why there are none, and what the operator can do.
+
+use super::Handle;
+use super::group_state::GroupState;
+use super::groups::{JoinedGroup, List};
+use super::network::OwnBalance;
+use super::news::{empty_plan, sat, slow_correction};
+use debal_cycles::{ChannelSummary, NodeKey, Tier, Tiers};
+use debal_joint::EmptyPlan;
+use debal_liquidity::payback::{Level, Scope};
+use debal_liquidity::status::{CycleStatus, NetworkChannel, NetworkStatus};
+use debal_liquidity::{Goal, Mode};
+use debal_types::ChannelId;
+use std::collections::BTreeMap;
+
+pub(super) const NO_NEED: &str = "no public channel needs a rebalance";
+const NO_LEADER: &str = "waiting for a leader";
+const NEXT_EPOCH: &str = "waiting for the next epoch";
+const RING_BALANCE: &str = "`debal ring balance FILE` balances the ring from this node alone";
+
+/// A channel with a listed node lacks local balance below this share of its capacity, in percent.
+const SHORT_PERCENT: u64 = 40;
+/// The payback limit counts as used up with less than this share of it left, in percent.
+const USED_UP_PERCENT: u64 = 10;
+
+/// The situation of a member that only buys and sells.
+fn trading(state: &GroupState, has_leader: bool, mode: Mode) -> &'static str {
+    let tiers = |of: fn(&ChannelSummary) -> &Tiers| -> Vec<Tier> {
+        let channels = state.published.iter().flat_map(|summary| summary.channels.iter());
+        channels.flat_map(|channel| of(channel).iter()).copied().collect()
+    };
+    let bids = tiers(|channel| &channel.receive);
+
+    if tiers(|channel| &channel.send).is_empty() {
+        "no public channel has surplus local balance"
+    } else if !bids.iter().any(|tier| tier.wanted) {
+        NO_NEED
+    } else if !has_leader {
+        NO_LEADER
+    } else if !state.plan_was_empty {
+        NEXT_EPOCH
+    } else if bids.iter().any(|tier| tier.price_ppm > 0) {
+        "the leader found no cycle within the members' prices"
+    } else if mode == Mode::Suggest {
+        "paid cycles need approval; see `debal approvals`"
+    } else {
+        "no demand or target justifies a paid cycle; see `debal why`"
+    }
+}
+
+impl Handle {
+    /// `status` has the open cycles and the network.
+    pub(super) fn situation(&self, group: Option<&JoinedGroup>, status: &CycleStatus) -> String {
+        if let Some(failure) = &status.failure {
+            return failure.clone();
+        }
+        if status.open > 0 {
+            return format!("{} in progress", status.open);
+        }
+        let Some(group) = group else { return "not in a group".to_owned() };
+        if let Some(obstacle) = self.obstacle(group) {
+            return obstacle.to_owned();
+        }
+
+        let view = &group.view;
+        let mode = self.desk.policy().group_mode;
+        let lends = self.config().goal == Goal::Balance;
+        let reason = self.empty_reason(group, status.network.as_ref());
+        let corrections = self.state().member.in_group(view.id, |member| member.corrections());
+        let state = self.group_state(view.id);
+        let state = state.lock();
+
+        let text = if state.published.is_none() {
+            "waiting for the first poll of the node"
+        } else if lends && (state.awaits_plan || state.own_lending(view).is_none()) {
+            "waiting for a plan with the members' new loans"
+        } else if state.own_lending(view).is_none() {
+            trading(&state, view.leader.is_some(), mode)
+        } else if view.leader.is_none() {
+            NO_LEADER
+        } else if let Some(text) = reason.or_else(|| slow_correction(&state.slowing_limits, view)) {
+            return text;
+        } else if corrections.is_empty() {
+            NEXT_EPOCH
+        } else {
+            "waiting for the next plan"
+        };
+        text.to_owned()
+    }
+
+    /// What keeps the node from taking part in any cycle of a group.
+    fn obstacle(&self, group: &JoinedGroup) -> Option<&'static str> {
+        let is_ring = group.list.keys().next().is_some();
+        let is_alone = group.other_members().next().is_none();
+
+        if self.desk.is_paused() {
+            Some("rebalancing is paused")
+        } else if self.desk.policy().group_mode == Mode::Observe {
+            Some("nothing is offered in observe mode")
+        } else if is_alone && is_ring {
+            Some("no other listed node has joined, so this node rebalances by its own payments")
+        } else if is_alone {
+            Some("no other member yet; see `debal group invite`")
+        } else if group.other_members().all(|member| !member.online) {
+            Some("all other members are offline")
+        } else if !is_ring && self.oldest_slot() != Some(group.link.slot()) {
+            Some(
+                "nothing is offered here, as the peers that no ring lists belong to the oldest group",
+            )
+        } else {
+            None
+        }
+    }
+
+    /// Why the last plan had no cycle. The planner sees only the loans from before that plan, and
+    /// knows no list, so its reason is checked against the `network` as it is now.
+    pub(super) fn empty_reason(
+        &self,
+        group: &JoinedGroup,
+        network: Option<&NetworkStatus>,
+    ) -> Option<String> {
+        let reason = self.group_state(group.view.id).lock().empty_reason.clone()?;
+        let is_at_rest = matches!(reason, EmptyPlan::NoRequest | EmptyPlan::Balanced);
+        let lacks_agents = group.list.keys().any(|node| group.member(node).is_none());
+        let drained = network.and_then(|network| self.drained_channel(network));
+
+        Some(match drained {
+            None if is_at_rest => empty_plan(&reason, &group.view),
+            _ if lacks_agents && (is_at_rest || reason == EmptyPlan::NoImprovement) => format!(
+                "no free cycle passes the listed nodes without an agent. The agents pay them within \
+                 their limits; {RING_BALANCE}"
+            ),
+            Some(channel) if is_at_rest => format!(
+                "{channel}, and the last plan had no request for it; if that lasts, `debal why` at \
+                 either end has the cause"
+            ),
+            _ => empty_plan(&reason, &group.view),
+        })
+    }
+
+    /// Describes a channel of the network that has a side below theta.
+    fn drained_channel(&self, network: &NetworkStatus) -> Option<String> {
+        let thresholds = self.desk.policy().thresholds;
+        let channel = network.channels.iter().find(|channel| {
+            let remote_sat = channel.capacity_sat.saturating_sub(channel.local_sat);
+            channel.local_sat.min(remote_sat) < thresholds.theta_sat(channel.capacity_sat)
+        })?;
+
+        let NetworkChannel { from, to, capacity_sat, local_sat, .. } = channel;
+        let alias = |key: &String| Some(&network.nodes.iter().find(|node| node.key == *key)?.alias);
+        let percent = local_sat.saturating_mul(100).checked_div(*capacity_sat)?;
+        Some(format!("{} holds {percent} % of its channel with {}", alias(from)?, alias(to)?))
+    }
+
+    /// Our balance with each of the selected peers.
+    pub(super) fn own_balances(&self, is_selected: impl Fn(NodeKey) -> bool) -> Vec<OwnBalance> {
+        let mut by_peer = BTreeMap::new();
+        self.desk.picture(|pass| {
+            let channels = pass.channels.iter().map(|(channel, _)| channel);
+            for channel in channels.filter(|channel| is_selected(channel.peer.into())) {
+                let sum = by_peer.entry(channel.peer).or_insert(OwnBalance {
+                    peer: channel.peer.into(),
+                    channel: ChannelId(channel.id),
+                    capacity_sat: 0,
+                    local_sat: 0,
+                    read_ms: pass.at_s.saturating_mul(1_000),
+                });
+                sum.capacity_sat = sum.capacity_sat.saturating_add(channel.capacity_sat);
+                sum.local_sat = sum.local_sat.saturating_add(channel.local_sat);
+            }
+        });
+        by_peer.into_values().collect()
+    }
+
+    /// Names the payback limit where it leaves a channel with a listed node short.
+    pub(super) fn payback_line(&self, list: &List) -> Option<String> {
+        let policy = self.desk.policy();
+        if !policy.lends() || policy.payback.scope == Scope::Off {
+            return None;
+        }
+
+        let now_s = crate::clock::unix_ms() / 1_000;
+        let mut short = self.own_balances(|peer| list.contains(peer));
+        short.retain(|own| own.local_sat < own.capacity_sat / 100 * SHORT_PERCENT);
+
+        short.iter().find_map(|own| {
+            let accounts = self.desk.book(|book| {
+                let book = book.read();
+                [
+                    book.peer_payback(&own.peer.to_string(), &policy.payback, now_s),
+                    book.node_payback(&policy.payback, now_s),
+                ]
+            });
+            let binding = accounts.into_iter().find(|account| {
+                let left_msat = account.limit_msat.saturating_sub(account.unrecovered_msat);
+                left_msat <= account.limit_msat / 100 * USED_UP_PERCENT
+            })?;
+
+            let level = if binding.level == Level::Peer { "peer" } else { "node" };
+            Some(format!(
+                "The payback limit of {} sat (rebalancing.payback_{level}_sat) stops purchases for \
+                 your channel with {} until forwards earn them back. {RING_BALANCE}",
+                sat(binding.limit_msat),
+                self.alias(own.peer)
+            ))
+        })
+    }
+}

@@ -1,0 +1,144 @@
+//! A second ring, of Bob and the shop, beside that of Bob, Carol and Dave.
+
+use super::member::ID;
+use super::*;
+use crate::group::link::{Inbound, LinkEnd};
+use debal_crypto::Digest;
+use debal_cycles::lending::Lending;
+use debal_cycles::{Extension as _, RefusedChannels, Summary};
+use debal_joint::EmptyPlan;
+use debal_types::ChannelId;
+
+const SECOND: Digest = Digest([3; 32]);
+
+/// Returns once the second ring has a summary. Carol is a guest there.
+async fn add_ring(operator: &mut Operator, agent: &mut Agent) -> LinkEnd {
+    operator.set("group.rings.second", &member_list(&[Peer::Bob, Peer::Shop]));
+    agent.run_until(&mut operator.group, "the reload", |agent, _| agent.has_reloaded()).await;
+
+    let mut view = operator.group.view();
+    view.id = SECOND;
+    view.epoch = 900;
+    view.members[2].key = Peer::Shop.key();
+    let (_, link) = agent.parts.cycles.links.add(Some("second".parse().unwrap()));
+    link.view.send_replace(Some(view));
+
+    agent.run_until(&mut operator.group, "its summary", |agent, _| summary(agent).is_some()).await;
+    link
+}
+
+fn summary(agent: &Agent) -> Option<Summary> {
+    agent.parts.cycles.group_state(SECOND).lock().published.clone()
+}
+
+fn peers_where(test: impl Fn(Peer) -> bool) -> Vec<Peer> {
+    Peer::ALL.into_iter().filter(|peer| test(*peer)).collect()
+}
+
+fn published_peers(summary: &Summary) -> Vec<Peer> {
+    peers_where(|peer| summary.channels.iter().any(|shared| shared.channel == peer.published_id()))
+}
+
+fn lent_peers(lending: &Lending) -> Vec<Peer> {
+    peers_where(|peer| lending.loans().iter().any(|loan| loan.channel == peer.published_id()))
+}
+
+/// The peers whose priced offers a plan could use now.
+fn priced_peers(agent: &Agent, group: Digest) -> Vec<Peer> {
+    let offers =
+        agent.parts.cycles.state().member.in_group(group, |member| member.offers().clone());
+    peers_where(|peer| {
+        offers
+            .peers
+            .get(&peer.key())
+            .is_some_and(|offer| offer.send.total_sat() + offer.receive.total_sat() > 0)
+    })
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_ring_takes_only_its_own_peers_and_leaves_the_other_offers_in_force() {
+    let mut operator = Operator::new();
+    let mut agent = operator.start().await;
+    let mut priced = priced_peers(&agent, ID);
+    assert!(priced.starts_with(&[Peer::Bob, Peer::Shop]), "{priced:?}");
+
+    let _link = add_ring(&mut operator, &mut agent).await;
+    let has_moved = |agent: &Agent, _: &Group| !priced_peers(agent, ID).contains(&Peer::Shop);
+    agent.run_until(&mut operator.group, "the shop's move", has_moved).await;
+    priced.retain(|peer| *peer != Peer::Shop);
+    assert_eq!(priced_peers(&agent, ID), priced);
+
+    let me = operator.group.view().me;
+    let lending = agent.parts.cycles.group_state(SECOND).lock().lending[&me].clone();
+    assert_eq!(published_peers(&summary(&agent).unwrap()), [Peer::Bob, Peer::Shop]);
+    assert_eq!(priced_peers(&agent, SECOND), [Peer::Shop]);
+    assert_eq!(lent_peers(&lending), [Peer::Bob, Peer::Shop]);
+    assert_eq!(peers_where(|peer| lending.trusts(peer.key())), [Peer::Bob, Peer::Shop]);
+
+    for published in agent.observe(&mut operator.group, 2, "the first ring").await {
+        let lending = published.lending.unwrap();
+        assert_eq!(published_peers(&published.summary), peers_where(|peer| peer != Peer::Shop));
+        assert_eq!(lent_peers(&lending), peers_where(|peer| peer != Peer::Shop));
+        assert_eq!(peers_where(|peer| lending.trusts(peer.key())), Peer::MEMBERS);
+    }
+    agent.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_revocation_in_one_ring_holds_in_all() {
+    let mut operator = Operator::new();
+    let mut agent = operator.start().await;
+    let _link = add_ring(&mut operator, &mut agent).await;
+
+    let cycles = &agent.parts.cycles;
+    let groups = cycles.groups();
+    cycles.set_trust(Some(groups[1].link.slot()), Some(Peer::Bob.key().to_string()), true).unwrap();
+
+    let trusted =
+        |group| peers_where(|peer| cycles.trust.trusted_members(group).contains(&peer.key()));
+    assert_eq!(trusted(&groups[0]), [Peer::Carol, Peer::Dave]);
+    assert_eq!(trusted(&groups[1]), [Peer::Shop]);
+    agent.run_until(&mut operator.group, "the offers' end", |agent, _| !agent.has_offers()).await;
+    agent.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_ring_that_forms_or_floods_holds_up_no_other() {
+    let mut operator = Operator::new();
+    let mut agent = operator.start().await;
+    let link = add_ring(&mut operator, &mut agent).await;
+
+    agent.parts.cycles.groups()[1].link.set_forming(true);
+    assert_eq!(peers_where(|peer| agent.parts.cycles.is_home_forming(peer.key())), [Peer::Shop]);
+
+    // It keeps its queue full, and each message is also a job for the planner.
+    let payload = RefusedChannels::new([ChannelId(1)]).unwrap().to_payload();
+    let message = Inbound { from: Peer::Shop.key(), payload };
+    let inbound = link.inbound.clone();
+    let flood = tokio::spawn(async move { while inbound.send(message.clone()).await.is_ok() {} });
+
+    let published = agent.observe(&mut operator.group, 2, "the flood").await;
+    assert!(published.iter().any(|sent| sent.is_refresh));
+    assert!(!flood.is_finished());
+    flood.abort();
+    agent.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_drained_channel_that_is_not_shared_is_never_called_balanced() {
+    let mut operator = Operator::new();
+    operator.set("group.private_channels", "false");
+    let mut agent = Agent::start(&operator.sources, &operator.group);
+    agent.observe(&mut operator.group, 0, "the start").await;
+
+    let cycles = &agent.parts.cycles;
+    let group = &cycles.groups()[0];
+    let network = cycles.network_of(group.link.slot()).unwrap();
+    // 90, 90 and 50 %; the channels with the two non-members do not count.
+    assert_eq!([network.channels.len(), network.imbalance_ppm as usize / 10_000], [3, 54]);
+
+    cycles.group_state(ID).lock().empty_reason = Some(EmptyPlan::Balanced);
+    let reason = cycles.empty_reason(group, Some(&network)).unwrap_or_default();
+    assert!(reason.contains("holds 90 % of its channel"), "{reason}");
+    agent.stop().await;
+}

@@ -1,0 +1,175 @@
+//! The nodes that may borrow free of charge under the goal `balance`.
+//!
+//! Only the operator adds to them: by a list, by choosing the goal without any list, which confirms
+//! the present members, or by naming one. Nothing that a group sends does.
+
+mod operator;
+mod rules;
+
+pub(super) use rules::Occasion;
+
+use super::Handle;
+use super::groups::{JoinedGroup, listed_keys};
+use crate::config::GroupConfig;
+use crate::events::{Feed, report};
+use crate::group::status::stored_group;
+use crate::store::{DataDir, StoredKey, Trusted};
+use debal_cycles::NodeKey;
+use debal_liquidity::Goal;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// The operator's decision on a node, in one group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Standing {
+    Trusted,
+    Revoked,
+}
+
+/// The stored keys. Its lock is held only within its own methods.
+pub(super) struct TrustStore {
+    directory: DataDir,
+    feed: Feed,
+    trusted: Mutex<Trusted>,
+}
+
+impl TrustStore {
+    pub(super) fn open(directory: DataDir, feed: Feed, config: &GroupConfig) -> Self {
+        let listed = || listed_keys(&config.rings).map(StoredKey).collect();
+        let mut trusted = directory.trusted().unwrap_or_else(|error| {
+            let path = directory.trusted_file();
+            let text = format!("No member is trusted: cannot read {}: {error}", path.display());
+            report(&feed, "group_problem", text);
+            // The file may have had revocations.
+            Trusted { revoked: listed(), ..Trusted::default() }
+        });
+
+        if trusted.reported.is_none() {
+            // An upgrade changes no trust.
+            trusted.all_listed = trusted.first_group.listed.clone();
+            trusted.reported = Some(trusted.nodes());
+        }
+
+        let store = Self { directory, feed, trusted: Mutex::new(trusted) };
+        store.configure(config, Occasion::Start);
+        store
+    }
+
+    fn trusted(&self) -> MutexGuard<'_, Trusted> {
+        self.trusted.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn is_trusted_anywhere(&self, node: NodeKey) -> bool {
+        self.trusted().contains(StoredKey(node))
+    }
+
+    pub(super) fn is_revoked(&self, node: NodeKey) -> bool {
+        self.trusted().revoked.contains(&StoredKey(node))
+    }
+
+    /// The other members and listed nodes of a group on which the operator has decided.
+    pub(super) fn standings(&self, group: &JoinedGroup) -> BTreeMap<NodeKey, Standing> {
+        let trusted = self.trusted();
+        let stored = trusted.group(group.view.id);
+        let standing = |node: NodeKey| {
+            let key = StoredKey(node);
+            let is_confirmed = stored.is_some_and(|stored| stored.members.contains(&key));
+            if is_confirmed || (group.list.contains(node) && trusted.follows_list(key)) {
+                Some((node, Standing::Trusted))
+            } else {
+                trusted.revoked.contains(&key).then_some((node, Standing::Revoked))
+            }
+        };
+
+        group
+            .nodes()
+            .into_iter()
+            .filter(|node| *node != group.view.me)
+            .filter_map(standing)
+            .collect()
+    }
+
+    pub(super) fn trusted_members(&self, group: &JoinedGroup) -> BTreeSet<NodeKey> {
+        let standings = self.standings(group);
+        let mut members = group.roster();
+        members.retain(|member| standings.get(member) == Some(&Standing::Trusted));
+        members
+    }
+
+    /// The members whose keys the operator has deleted from the group's list.
+    pub(super) fn delisted(&self, group: &JoinedGroup) -> BTreeSet<NodeKey> {
+        let trusted = self.trusted();
+        let keys = trusted.group(group.view.id).into_iter().flat_map(|stored| &stored.delisted);
+        keys.map(|key| key.0).collect()
+    }
+
+    pub(super) fn has_unreported_change(&self) -> bool {
+        let trusted = self.trusted();
+        trusted.reported != Some(trusted.nodes())
+    }
+
+    pub(super) fn configure(&self, config: &GroupConfig, occasion: Occasion) {
+        self.change_or_report(|trusted| {
+            trusted.all_listed = listed_keys(&config.rings).map(StoredKey).collect();
+            if trusted.goal != Some(config.goal) {
+                self.set_goal(trusted, config.goal, occasion);
+            }
+        });
+    }
+
+    fn set_goal(&self, trusted: &mut Trusted, goal: Goal, occasion: Occasion) {
+        let confirms = trusted.is_confirmed_by(goal, occasion);
+        trusted.change_goal(goal);
+
+        // The stored roster is known even before the node responds.
+        if confirms && let Some(group) = stored_group(self.directory.path()) {
+            let mut roster = group.members();
+            roster.retain(|member| !trusted.revoked.contains(&StoredKey(member.node)));
+
+            let stored = trusted.group_mut(group.group_id());
+            stored.set_list(BTreeSet::new());
+            for member in roster {
+                stored.confirm(group.profile().node, member.node, member.profile);
+            }
+        }
+    }
+
+    /// The change is in force even if it cannot be stored.
+    fn change(&self, change: impl FnOnce(&mut Trusted)) -> io::Result<()> {
+        let mut trusted = self.trusted();
+        let before = trusted.clone();
+        change(&mut trusted);
+        if *trusted == before { Ok(()) } else { self.directory.store_trusted(&trusted) }
+    }
+
+    fn change_or_report(&self, change: impl FnOnce(&mut Trusted)) {
+        if let Err(error) = self.change(change) {
+            report(&self.feed, "group_problem", self.failure_text(&error));
+        }
+    }
+
+    fn failure_text(&self, error: &io::Error) -> String {
+        let path = self.directory.trusted_file();
+        format!("A change of trust lasts only until a restart: {}: {error}", path.display())
+    }
+}
+
+impl Handle {
+    /// Applies the running groups' lists and rosters to the confirmed trust.
+    pub(super) fn follow_rosters(&self, groups: &[JoinedGroup]) {
+        // A group whose session has yet to start must keep its record.
+        let is_complete = groups.len() == self.membership_count();
+
+        self.trust.change_or_report(|trusted| {
+            for JoinedGroup { view, list, .. } in groups {
+                let stored = trusted.group_mut(view.id);
+                stored.set_list(list.keys().map(StoredKey).collect());
+                stored.follow_roster(view.me, &view.members);
+            }
+            if is_complete {
+                trusted.keep_groups(groups.iter().map(|group| group.view.id));
+            }
+        });
+    }
+}

@@ -1,0 +1,249 @@
+//! The changes of the stored trust (M4).
+
+use crate::group::link::MemberView;
+use crate::store::{GroupTrust, StoredKey, Trusted};
+use debal_crypto::Digest;
+use debal_cycles::{GroupId, NodeKey};
+use debal_liquidity::Goal;
+use std::collections::BTreeSet;
+
+/// The occasion on which the agent finds a goal.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Occasion {
+    /// A missing variable or another file can change the goal without the operator's intent.
+    Start,
+    Reload,
+}
+
+impl GroupTrust {
+    /// Trusts a member for as long as it keeps this profile, and we keep ours.
+    pub(super) fn confirm(&mut self, me: NodeKey, node: NodeKey, profile: Digest) {
+        self.profiles.insert(StoredKey(node), profile.to_string());
+        if node != me {
+            self.members.insert(StoredKey(node));
+        }
+    }
+
+    /// A key that leaves the list loses its trust, even if the operator has also confirmed it. So
+    /// does one that a first list leaves out.
+    pub(super) fn set_list(&mut self, listed: BTreeSet<StoredKey>) {
+        let is_first = self.listed.is_empty() && !listed.is_empty();
+        self.members.retain(|key| listed.contains(key) || !(is_first || self.listed.contains(key)));
+
+        // A list that is missing deletes no key.
+        if !listed.is_empty() {
+            self.delisted = &(&self.delisted | &self.listed) - &listed;
+        }
+        self.listed = listed;
+    }
+
+    /// Ends the trust in members that have left, and all trust if we have, even if the agent did
+    /// not run meanwhile. A node that has only replaced a lost identity has stayed.
+    pub(super) fn follow_roster(&mut self, me: NodeKey, roster: &[MemberView]) {
+        let has_stayed = |member: &&MemberView| {
+            self.profiles.get(&StoredKey(member.key)).is_none_or(|stored| {
+                let mut known =
+                    [Some(member.profile), member.replaced_profile].into_iter().flatten();
+                known.any(|profile| profile.to_string() == *stored)
+            })
+        };
+        let stayed: BTreeSet<NodeKey> =
+            roster.iter().filter(has_stayed).map(|one| one.key).collect();
+
+        self.members
+            .retain(|StoredKey(key)| stayed.contains(&me) && *key != me && stayed.contains(key));
+        self.delisted.retain(|StoredKey(key)| roster.iter().any(|member| member.key == *key));
+        self.profiles = (roster.iter())
+            .filter(|member| member.key == me || self.members.contains(&StoredKey(member.key)))
+            .map(|member| (StoredKey(member.key), member.profile.to_string()))
+            .collect();
+    }
+}
+
+impl Trusted {
+    fn groups(&self) -> impl Iterator<Item = &GroupTrust> {
+        [&self.first_group].into_iter().chain(&self.other_groups)
+    }
+
+    fn groups_mut(&mut self) -> impl Iterator<Item = &mut GroupTrust> {
+        [&mut self.first_group].into_iter().chain(&mut self.other_groups)
+    }
+
+    pub(super) fn group(&self, id: GroupId) -> Option<&GroupTrust> {
+        let id = Some(id.to_string());
+        self.groups().find(|stored| stored.group == id)
+    }
+
+    /// The record of a group, which is added if there is none.
+    pub(super) fn group_mut(&mut self, id: GroupId) -> &mut GroupTrust {
+        let group = Some(id.to_string());
+        if self.first_group.group.is_none() || self.first_group.group == group {
+            self.first_group.group = group;
+            return &mut self.first_group;
+        }
+
+        let others = &mut self.other_groups;
+        let index = others.iter().position(|stored| stored.group == group).unwrap_or_else(|| {
+            others.push(GroupTrust { group, ..GroupTrust::default() });
+            others.len() - 1
+        });
+        &mut others[index]
+    }
+
+    /// Forgets all other groups.
+    pub(super) fn keep_groups(&mut self, ids: impl Iterator<Item = GroupId>) {
+        let kept: Vec<GroupTrust> = ids.filter_map(|id| self.group(id).cloned()).collect();
+        let mut kept = kept.into_iter();
+        self.first_group = kept.next().unwrap_or_default();
+        self.other_groups = kept.collect();
+    }
+
+    /// Whether a list that has `key` makes it trusted. A revocation outranks the list.
+    pub(super) fn follows_list(&self, key: StoredKey) -> bool {
+        self.goal == Some(Goal::Balance) && !self.revoked.contains(&key)
+    }
+
+    pub(super) fn contains(&self, key: StoredKey) -> bool {
+        (self.all_listed.contains(&key) && self.follows_list(key))
+            || self.groups().any(|group| group.members.contains(&key))
+    }
+
+    /// The nodes that are trusted in any group.
+    pub(super) fn nodes(&self) -> BTreeSet<StoredKey> {
+        let listed = self.all_listed.iter().filter(|key| self.follows_list(**key));
+        listed.chain(self.groups().flat_map(|group| &group.members)).copied().collect()
+    }
+
+    pub(super) fn revoke(&mut self, key: StoredKey) {
+        self.groups_mut().for_each(|group| _ = group.members.remove(&key));
+        self.revoked.insert(key);
+    }
+
+    /// Whether a change to `goal` confirms the present members. A lost file is no change, and
+    /// neither is a start that only brings back an earlier choice.
+    pub(super) fn is_confirmed_by(&self, goal: Goal, occasion: Occasion) -> bool {
+        goal == Goal::Balance
+            && self.all_listed.is_empty()
+            && self.goal == Some(Goal::Earnings)
+            && (occasion == Occasion::Reload || !self.has_left_goal)
+    }
+
+    /// Ends all confirmed trust, and keeps the revocations.
+    pub(super) fn change_goal(&mut self, goal: Goal) {
+        self.has_left_goal |= self.goal == Some(Goal::Balance);
+        self.goal = Some(goal);
+        for group in self.groups_mut() {
+            group.members.clear();
+            group.profiles.clear();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    const RING: GroupId = Digest([7; 32]);
+    const ME: u8 = 1;
+    const BOB: u8 = 2;
+
+    fn key(number: u8) -> StoredKey {
+        StoredKey([number; 33].into())
+    }
+
+    fn member(number: u8, profile: u8, replaced: Option<u8>) -> MemberView {
+        MemberView {
+            key: key(number).0,
+            alias: String::new(),
+            online: true,
+            connected: true,
+            capabilities: debal_cycles::Capabilities::NONE,
+            profile: Digest([profile; 32]),
+            replaced_profile: replaced.map(|profile| Digest([profile; 32])),
+        }
+    }
+
+    /// A file of 0.1.4, after the agent has seen the roster.
+    fn trusting_bob() -> Trusted {
+        let file = json!({ "goal": "balance", "group": RING.to_string(), "members": [key(BOB)] });
+        let mut trusted: Trusted = serde_json::from_value(file).unwrap();
+        trusted
+            .group_mut(RING)
+            .follow_roster(key(ME).0, &[member(ME, 1, None), member(BOB, 2, None)]);
+        serde_json::from_value(json!(trusted)).unwrap()
+    }
+
+    #[test]
+    fn trust_ends_when_either_side_has_left_and_survives_a_new_identity() {
+        let trusts_after = |roster: &[MemberView]| {
+            let mut trusted = trusting_bob();
+            trusted.group_mut(RING).follow_roster(key(ME).0, roster);
+            trusted.contains(key(BOB))
+        };
+        assert!(trusts_after(&[member(ME, 1, None), member(BOB, 2, None)]));
+        assert!(trusts_after(&[member(ME, 1, None), member(BOB, 3, Some(2))]));
+
+        assert!(!trusts_after(&[member(ME, 1, None)]));
+        assert!(!trusts_after(&[member(ME, 1, None), member(BOB, 3, None)]));
+        assert!(!trusts_after(&[member(ME, 1, None), member(BOB, 4, Some(3))]));
+        assert!(!trusts_after(&[member(ME, 3, None), member(BOB, 2, None)]));
+    }
+
+    #[test]
+    fn the_list_grants_trust_until_the_key_leaves_it_or_is_revoked() {
+        let listed = || BTreeSet::from([key(ME), key(BOB)]);
+        let mut trusted = Trusted::default();
+        trusted.change_goal(Goal::Earnings);
+        trusted.all_listed = listed();
+        assert!(!trusted.contains(key(BOB)));
+        assert!(!trusted.is_confirmed_by(Goal::Balance, Occasion::Reload), "a guest is not listed");
+
+        trusted.change_goal(Goal::Balance);
+        assert!(trusted.contains(key(BOB)));
+        trusted.revoke(key(BOB));
+        assert!(!trusted.contains(key(BOB)));
+
+        let mut confirmed = trusting_bob();
+        confirmed.group_mut(RING).set_list(listed());
+        confirmed.group_mut(RING).set_list([key(ME), key(3)].into());
+        assert!(!confirmed.contains(key(BOB)));
+        assert_eq!(confirmed.first_group.delisted, [key(BOB)].into());
+
+        let mut left_out = trusting_bob();
+        left_out.group_mut(RING).set_list([key(ME), key(3)].into());
+        assert!(!left_out.contains(key(BOB)));
+    }
+
+    #[test]
+    fn only_the_first_start_with_the_goal_confirms_and_a_revocation_outlives_the_goal() {
+        let mut trusted = Trusted::default();
+        assert!(!trusted.is_confirmed_by(Goal::Balance, Occasion::Start));
+        trusted.change_goal(Goal::Earnings);
+        assert!(trusted.is_confirmed_by(Goal::Balance, Occasion::Start));
+
+        let mut trusted = trusting_bob();
+        trusted.revoke(key(BOB));
+        trusted.change_goal(Goal::Earnings);
+        assert!(!trusted.is_confirmed_by(Goal::Balance, Occasion::Start));
+        assert!(trusted.is_confirmed_by(Goal::Balance, Occasion::Reload));
+        assert_eq!(trusted.revoked, [key(BOB)].into());
+    }
+
+    #[test]
+    fn another_ring_neither_ends_nor_inherits_a_confirmation() {
+        let other = Digest([8; 32]);
+        let mut trusted = trusting_bob();
+        trusted.group_mut(other).set_list([key(ME), key(3)].into());
+        trusted
+            .group_mut(other)
+            .follow_roster(key(ME).0, &[member(ME, 4, None), member(BOB, 5, None)]);
+
+        let mut trusted: Trusted = serde_json::from_value(json!(trusted)).unwrap();
+        assert_eq!(trusted.group(RING).unwrap().members, [key(BOB)].into());
+        assert_eq!(trusted.group(other).unwrap().members, [].into());
+
+        trusted.keep_groups([other].into_iter());
+        assert!(!trusted.contains(key(BOB)));
+    }
+}

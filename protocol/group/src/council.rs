@@ -296,8 +296,12 @@ impl Council {
     /// G7: whether a voter approves this guest's promotion without an operator's vote. A sole voter
     /// is a majority already, and the second seat can only end that.
     pub(crate) fn promotes_by_default(&self, guest: &Admission) -> bool {
-        let had_seat = |it: &Admission| it.profile.overlaps(&guest.profile);
-        let is_returning = || self.decisions.iter().filter_map(Decision::admission).any(had_seat);
-        self.seats.len() == 1 || (self.bloc_has_room(&guest.inviter) && !is_returning())
+        self.seats.len() == 1 || (self.bloc_has_room(&guest.inviter) && !self.is_returning(guest))
+    }
+
+    /// Whether the guest's node or identity has had a seat.
+    pub(crate) fn is_returning(&self, guest: &Admission) -> bool {
+        let mut seated = self.decisions.iter().filter_map(Decision::admission);
+        seated.any(|admission| admission.profile.overlaps(&guest.profile))
     }
 }

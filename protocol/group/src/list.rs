@@ -3,6 +3,9 @@
 //! [`Formation`] decides only when to found, invite and join. The membership itself is that of
 //! [`crate::Group`], as if an operator had run the commands.
 
+mod founding;
+mod joining;
+
 use crate::crypto::checksum;
 use crate::invitation::Invitation;
 use crate::limits::MESSAGE_BYTES;
@@ -23,10 +26,11 @@ const REPEAT_MS: u64 = 10_000;
 const ROUND_MS: u64 = 30_000;
 /// A node that has sent nothing for this long is silent.
 const SILENT_MS: u64 = 100_000;
+/// Once the group has formed, a silent node is asked once in so many rounds. Most run no agent, and
+/// an agent that starts asks by itself.
+const ROUNDS_PER_PROBE: u64 = 10;
 /// A newcomer asks the next voter after this time, and a voter invites a node no more often.
 const INVITE_EVERY_MS: u64 = 15_000;
-/// The pause after a failed join doubles up to this.
-const LONGEST_PAUSE_MS: u64 = 600_000;
 
 /// The keys of the nodes that belong in the group.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,9 +75,24 @@ pub enum Position {
     Member {
         /// The group's id.
         group: Digest,
-        /// Whether it can invite.
-        is_voter: bool,
+        /// Whether it is a voter, in a group that suits its list.
+        can_invite: bool,
     },
+}
+
+impl Position {
+    /// The id of a member's group.
+    #[must_use]
+    pub const fn group(self) -> Option<Digest> {
+        match self {
+            Self::Member { group, .. } => Some(group),
+            _ => None,
+        }
+    }
+
+    const fn can_invite(self) -> bool {
+        matches!(self, Self::Member { can_invite: true, .. })
+    }
 }
 
 /// This node's membership at one moment.
@@ -83,8 +102,28 @@ pub struct Situation {
     pub position: Position,
     /// The nodes on its roster.
     pub members: BTreeSet<NodeKey>,
-    /// The nodes that the voters have removed.
+    /// The members whose keys were deleted from the list.
+    pub deleted: BTreeSet<NodeKey>,
+    /// The former members that the list must not invite.
     pub removed: BTreeSet<NodeKey>,
+    /// Those of them that this node's operator has voted against.
+    pub opposed: BTreeSet<NodeKey>,
+    /// Whether at least half of the online voters are unlisted.
+    pub has_strangers: bool,
+    /// Whether it has admitted nobody to its own group, and awaits nobody.
+    pub is_lone_founder: bool,
+    /// Whether it was a guest, and its admission no longer applies.
+    pub is_off_roster: bool,
+}
+
+/// A member's invitations that have not expired.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OpenInvitations {
+    /// The nodes that the list has invited, and that have not come yet.
+    pub nodes: BTreeSet<NodeKey>,
+    /// Whether the operator has issued one. A used one counts, so that a second user is told why it
+    /// is refused.
+    pub is_for_anybody: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -100,12 +139,20 @@ enum Body {
     Invitation(Box<Invitation>),
     /// The voters have removed the receiver, so it gets no invitation.
     Removed,
+    /// The sender's operator has voted against the receiver. Release 0.1.5 drops this.
+    Opposed,
 }
 
 #[derive(Serialize, Deserialize)]
 struct Message {
     list: Digest,
     body: Body,
+}
+
+/// The digest of the list that a payload is about.
+#[must_use]
+pub fn list_of(payload: &[u8]) -> Option<Digest> {
+    codec::decode::<Message>(payload, MESSAGE_BYTES).ok().map(|message| message.list)
 }
 
 /// An action for the caller of a [`Formation`].
@@ -124,6 +171,19 @@ pub enum ListEffect {
     Invite(NodeKey),
     /// Join, as for [`Self::Found`]. Report a failure to [`Formation::join_failed`].
     Join(Box<Invitation>),
+    /// Leave the present group without becoming withdrawn, before any further effect.
+    Abandon,
+}
+
+/// The reason that a join has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JoinFailure {
+    /// Another attempt may succeed.
+    Transient,
+    /// The group with this id does not suit the list; see [`crate::Group::suits_newcomer`].
+    Strangers(Digest),
+    /// No further attempt can succeed.
+    Final,
 }
 
 /// The reason that a listed node is not in this node's group.
@@ -139,8 +199,12 @@ pub enum Absence {
     Withdrawn,
     /// It is a voter, and says that this node was removed.
     HasRemovedUs,
-    /// It is a guest, and no voter of its group has reported.
+    /// No member of its group that can invite has reported.
     CannotInvite,
+    /// It is in one of several groups, and this node is in none.
+    Split(Digest),
+    /// This node has joined its group, and found mostly unlisted voters.
+    AmongStrangers,
 }
 
 /// A listed node's newest report.
@@ -160,6 +224,7 @@ struct Peer {
     /// Whether we have asked it for an invitation since our last join.
     is_asked: bool,
     has_removed_us: bool,
+    opposed_ms: Option<u64>,
 }
 
 impl Peer {
@@ -170,6 +235,19 @@ impl Peer {
     /// Its position, if that counts (G29).
     fn position(&self, now_ms: u64) -> Option<Position> {
         self.recent(now_ms).filter(|report| report.has_equal_list).map(|report| report.position)
+    }
+
+    fn group(&self, now_ms: u64) -> Option<Digest> {
+        self.position(now_ms)?.group()
+    }
+
+    fn opposes_us(&self, now_ms: u64) -> bool {
+        let is_recent = |opposed_ms| now_ms.saturating_sub(opposed_ms) < SILENT_MS;
+        self.opposed_ms.is_some_and(is_recent) && self.group(now_ms).is_some()
+    }
+
+    fn refuses_us(&self, now_ms: u64) -> bool {
+        self.opposes_us(now_ms) || (self.has_removed_us && self.group(now_ms).is_some())
     }
 }
 
@@ -182,11 +260,19 @@ pub struct Formation {
     began_ms: u64,
     /// The position that we last reported.
     position: Option<Position>,
+    moved_ms: u64,
     round: u64,
     round_began_ms: u64,
     asked_ms: u64,
     /// Whether every node was outside in the round before this one.
     is_confirming: bool,
+    /// Consecutive rounds in which most of the list was outside, and nobody in a group.
+    majority_rounds: u64,
+    /// Since when this founder, being alone, has known of another group.
+    other_group_ms: Option<u64>,
+    off_roster_ms: Option<u64>,
+    /// The groups of strangers, each with the time until which it is passed over.
+    avoided: BTreeMap<Digest, u64>,
     /// `None` after a refusal that no further attempt can change.
     next_request_ms: Option<u64>,
     requests: usize,
@@ -207,10 +293,15 @@ impl Formation {
             peers,
             began_ms: now_ms,
             position: None,
+            moved_ms: now_ms,
             round: entropy,
             round_began_ms: now_ms,
             asked_ms: now_ms,
             is_confirming: false,
+            majority_rounds: 0,
+            other_group_ms: None,
+            off_roster_ms: None,
+            avoided: BTreeMap::new(),
             next_request_ms: Some(now_ms),
             requests: 0,
             pause_ms: INVITE_EVERY_MS,
@@ -227,9 +318,15 @@ impl Formation {
     /// Does what is due. Call it about once a second.
     #[must_use]
     pub fn tick(&mut self, situation: &Situation, now_ms: u64) -> Vec<ListEffect> {
-        let has_moved = self.position.replace(situation.position) != Some(situation.position);
+        self.avoided.retain(|_, until_ms| *until_ms > now_ms);
+        let position = self.own_position(situation, now_ms);
+        let has_moved = self.position.replace(position) != Some(position);
+        if has_moved {
+            self.moved_ms = now_ms;
+        }
+
         if has_moved || now_ms.saturating_sub(self.round_began_ms) >= ROUND_MS {
-            self.is_confirming = false;
+            self.end_round(has_moved, now_ms);
             self.begin_round(situation, has_moved, now_ms);
         } else if now_ms.saturating_sub(self.asked_ms) >= REPEAT_MS {
             self.ask(situation, false, now_ms);
@@ -237,9 +334,18 @@ impl Formation {
 
         if situation.position == Position::Outside {
             self.found_if_agreed(situation, now_ms);
-            self.request_invitation(now_ms);
         }
+        self.abandon_if_off_roster(situation, now_ms);
+        self.request_invitation(situation, now_ms);
         std::mem::take(&mut self.effects)
+    }
+
+    /// The position to report. A removed node's new group must not hold up the ring's newcomers.
+    fn own_position(&self, situation: &Situation, now_ms: u64) -> Position {
+        if situation.is_lone_founder && self.peers.values().any(|peer| peer.refuses_us(now_ms)) {
+            return Position::Withdrawn;
+        }
+        situation.position
     }
 
     /// Takes a payload from a node that its connection has authenticated.
@@ -265,43 +371,39 @@ impl Formation {
         body: Body,
         now_ms: u64,
     ) {
+        let own_position = self.own_position(situation, now_ms);
         let Some(peer) = self.peers.get_mut(&from) else { return };
         match body {
             Body::Report { position, question, answer } => {
+                // A refusal holds for the group that its sender was in.
+                if position != Position::Busy && position.group().is_none() {
+                    peer.has_removed_us = false;
+                    peer.opposed_ms = None;
+                }
                 peer.report = Some(Report { has_equal_list, position, heard_ms: now_ms });
                 if answer == Some(self.round) {
                     peer.answered = answer;
                 }
+
+                if has_equal_list && situation.opposed.contains(&from) {
+                    self.send(from, Body::Opposed);
+                }
                 if question.is_some() {
-                    self.report(from, situation.position, question);
+                    self.report(from, own_position, question);
                 }
             }
             _ if !has_equal_list => {}
             Body::RequestInvitation => {
-                let is_voter =
-                    matches!(situation.position, Position::Member { is_voter: true, .. });
                 let is_recent = |invited_ms| now_ms.saturating_sub(invited_ms) < INVITE_EVERY_MS;
                 if situation.removed.contains(&from) {
                     self.send(from, Body::Removed);
-                } else if is_voter && !peer.invited_ms.is_some_and(is_recent) {
+                } else if own_position.can_invite() && !peer.invited_ms.is_some_and(is_recent) {
                     peer.invited_ms = Some(now_ms);
                     self.effects.push(ListEffect::Invite(from));
                 }
             }
-            Body::Invitation(mut invitation) => {
-                let is_expected = peer.is_asked && situation.position == Position::Outside;
-                if is_expected && invitation.inviter_node == from && invitation.is_usable() {
-                    for peer in self.peers.values_mut() {
-                        peer.is_asked = false;
-                        peer.has_removed_us = false;
-                    }
-                    self.next_request_ms = Some(now_ms.saturating_add(INVITE_EVERY_MS));
-                    // They would be dialled as if the operator had chosen them, even local ones.
-                    // The nodes are connected, and the roster has the inviter's addresses.
-                    invitation.addresses = Default::default();
-                    self.effects.push(ListEffect::Join(invitation));
-                }
-            }
+            Body::Invitation(invitation) => self.accept(situation, from, invitation, now_ms),
+            Body::Opposed => peer.opposed_ms = Some(now_ms),
             Body::Removed => peer.has_removed_us = peer.is_asked,
         }
     }
@@ -313,12 +415,6 @@ impl Formation {
         std::mem::take(&mut self.effects)
     }
 
-    /// Notes a failed join. After a final refusal the node asks for no further invitation (G32).
-    pub fn join_failed(&mut self, is_final: bool, now_ms: u64) {
-        self.next_request_ms = (!is_final).then(|| now_ms.saturating_add(self.pause_ms));
-        self.pause_ms = self.pause_ms.saturating_mul(2).min(LONGEST_PAUSE_MS);
-    }
-
     fn begin_round(&mut self, situation: &Situation, tells_all: bool, now_ms: u64) {
         self.round = self.round.wrapping_add(1);
         self.round_began_ms = now_ms;
@@ -328,14 +424,20 @@ impl Formation {
     /// The members of a complete group, whose lists agree, send each other nothing.
     fn ask(&mut self, situation: &Situation, tells_all: bool, now_ms: u64) {
         self.asked_ms = now_ms;
+        let position = self.own_position(situation, now_ms);
+        let is_probing =
+            self.round.is_multiple_of(ROUNDS_PER_PROBE) && now_ms == self.round_began_ms;
+        let asks_silent = is_probing || position.group().is_none() || self.is_waiting(now_ms);
+
         let is_asked = |(key, peer): &(&NodeKey, &Peer)| {
             let differs = peer.recent(now_ms).is_some_and(|report| !report.has_equal_list);
-            let is_absent = !situation.members.contains(key);
+            let is_absent =
+                !situation.members.contains(key) && (asks_silent || peer.recent(now_ms).is_some());
             peer.answered != Some(self.round) && (tells_all || is_absent || differs)
         };
         let asked: Vec<NodeKey> = self.peers.iter().filter(is_asked).map(|(key, _)| *key).collect();
         for key in asked {
-            self.report(key, situation.position, None);
+            self.report(key, position, None);
         }
     }
 
@@ -352,43 +454,8 @@ impl Formation {
         self.effects.push(ListEffect::Send { to, payload });
     }
 
-    /// G30. In one round, a node could be admitted after its answer by a voter that loses its data
-    /// before its own. The second round shows that node.
-    fn found_if_agreed(&mut self, situation: &Situation, now_ms: u64) {
-        let is_outside = |peer: &Peer| {
-            peer.answered == Some(self.round) && peer.position(now_ms) == Some(Position::Outside)
-        };
-        if self.list.keys.first() != Some(&self.me) || !self.peers.values().all(is_outside) {
-            return;
-        }
-
-        self.is_confirming = !self.is_confirming;
-        if self.is_confirming {
-            self.begin_round(situation, true, now_ms);
-        } else {
-            // If founding fails, it is tried again after new rounds.
-            self.round = self.round.wrapping_add(1);
-            self.effects.push(ListEffect::Found);
-        }
-    }
-
-    /// G31. The newcomer chooses one voter at a time, so it gets one invitation.
-    fn request_invitation(&mut self, now_ms: u64) {
-        if self.next_request_ms.is_none_or(|at_ms| at_ms > now_ms) {
-            return;
-        }
-        let can_invite = |(_, peer): &(&NodeKey, &Peer)| {
-            matches!(peer.position(now_ms), Some(Position::Member { is_voter: true, .. }))
-        };
-        let voters: Vec<NodeKey> =
-            self.peers.iter().filter(can_invite).map(|(key, _)| *key).collect();
-        let place = self.requests.checked_rem(voters.len());
-        let Some(voter) = place.and_then(|place| voters.get(place)).copied() else { return };
-
-        self.peers.entry(voter).and_modify(|peer| peer.is_asked = true);
-        self.requests = self.requests.wrapping_add(1);
-        self.next_request_ms = Some(now_ms.saturating_add(INVITE_EVERY_MS));
-        self.send(voter, Body::RequestInvitation);
+    const fn is_waiting(&self, now_ms: u64) -> bool {
+        now_ms.saturating_sub(self.began_ms) < FORMING_MS
     }
 
     /// Whether bids and own payments should wait, because the group or a member is about to come.
@@ -399,24 +466,23 @@ impl Formation {
                 matches!(peer.position(now_ms), Some(Position::Outside | Position::Busy));
             is_willing && !situation.members.contains(key) && !situation.removed.contains(key)
         };
-        now_ms.saturating_sub(self.began_ms) < FORMING_MS
+        self.is_waiting(now_ms)
             && match situation.position {
                 Position::Outside | Position::Busy => self.next_request_ms.is_some(),
                 Position::Withdrawn => false,
-                Position::Member { .. } => self.peers.iter().any(is_coming),
+                Position::Member { .. } => {
+                    !situation.has_strangers && self.peers.iter().any(is_coming)
+                }
             }
     }
 
     /// The listed nodes that keep the group from being complete.
     #[must_use]
     pub fn absences(&self, situation: &Situation, now_ms: u64) -> BTreeMap<NodeKey, Absence> {
-        let own_group = match situation.position {
-            Position::Member { group, .. } => Some(group),
-            _ => None,
-        };
-        let has_voter = self.peers.values().any(|peer| {
-            matches!(peer.position(now_ms), Some(Position::Member { is_voter: true, .. }))
-        });
+        let own_group = situation.position.group();
+        let is_split = self.other_groups(situation, now_ms).len() > 1;
+        let has_inviter =
+            self.peers.values().any(|peer| peer.position(now_ms).is_some_and(Position::can_invite));
 
         let absence = |key: &NodeKey, peer: &Peer| match peer.recent(now_ms) {
             Some(Report { has_equal_list: false, .. }) => Some(Absence::OtherList),
@@ -425,9 +491,13 @@ impl Formation {
             None => Some(Absence::Silent),
             Some(Report { position: Position::Withdrawn, .. }) => Some(Absence::Withdrawn),
             Some(Report { position: Position::Member { group, .. }, .. }) => match own_group {
-                Some(own) => (own != group).then_some(Absence::OtherGroup),
-                None if peer.has_removed_us => Some(Absence::HasRemovedUs),
-                None => (!has_voter).then_some(Absence::CannotInvite),
+                Some(own) if own == group => None,
+                _ if self.avoided.contains_key(&group) => Some(Absence::AmongStrangers),
+                Some(_) if !situation.is_lone_founder => Some(Absence::OtherGroup),
+                _ if peer.refuses_us(now_ms) => Some(Absence::HasRemovedUs),
+                Some(_) => Some(Absence::OtherGroup),
+                None if is_split => Some(Absence::Split(group)),
+                None => (!has_inviter).then_some(Absence::CannotInvite),
             },
             Some(_) => None,
         };

@@ -4,6 +4,7 @@
 mod capabilities;
 mod dishonest;
 mod forks;
+mod formation;
 mod list;
 mod promotions;
 mod released;

@@ -1,53 +1,105 @@
-//! A member's part in completing the group of its list (G31, G32).
+//! A member's part in completing the group of its list (G30, G31, G34).
 
 use super::{Group, Standing};
+use crate::council::is_majority;
 use crate::crypto::checksum;
 use crate::error::GroupError;
 use crate::invitation::Invitation;
-use crate::list::{INVITATION_MS, MemberList, Position, Situation};
-use crate::records::{Admission, Change};
+use crate::list::{INVITATION_MS, MemberList, OpenInvitations, Position, Situation};
 use crate::roster::Member;
 use debal_crypto::Digest;
 use debal_cycles::NodeKey;
 use debal_types::Now;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+
+/// A newcomer has heard the online voters this long after its admission.
+const ROSTER_WAIT_MS: u64 = 10_000;
+
+fn are_mostly_listed<'a>(voters: impl Iterator<Item = &'a Member>, list: &MemberList) -> bool {
+    let voters: BTreeSet<NodeKey> = voters.map(Member::node).collect();
+    is_majority(voters.intersection(list.keys()).count(), voters.len())
+}
 
 impl Group {
     /// This membership as an input of [`crate::list::Formation`].
     #[doc(hidden)]
     #[must_use]
-    pub fn situation(&self) -> Situation {
+    pub fn situation(&self, list: &MemberList, now: Now) -> Situation {
         if self.standing() != Standing::Member {
-            return Situation::default();
+            let is_off_roster = self.standing() == Standing::Unlisted;
+            return Situation { is_off_roster, ..Situation::default() };
         }
+
+        let members: BTreeSet<NodeKey> = self.roster.members().iter().map(Member::node).collect();
+        let has_strangers = self.present_voters().any(|voter| !list.keys().contains(&voter.node()))
+            && !are_mostly_listed(self.counted_voters(list), list);
+        let can_invite = self.is_voter() && !has_strangers;
         Situation {
-            position: Position::Member { group: self.group_id(), is_voter: self.is_voter() },
-            members: self.roster.members().iter().map(Member::node).collect(),
+            position: Position::Member { group: self.group_id(), can_invite },
+            deleted: members.iter().copied().filter(|node| self.list.is_deleted(*node)).collect(),
+            members,
             removed: self.removed_nodes(),
+            opposed: self.opposed_nodes(),
+            has_strangers,
+            is_lone_founder: self.has_admitted_nobody() && self.invitations(now).0 == 0,
+            is_off_roster: false,
         }
     }
 
-    /// The former members that the voters have removed, or that our operator had voted to remove
-    /// when they left.
-    fn removed_nodes(&self) -> BTreeSet<NodeKey> {
-        let mut newest = BTreeMap::<NodeKey, &Admission>::new();
-        for admission in self.roster.known_admissions() {
-            if self.roster.member_of_node(admission.profile.node).is_none() {
-                let known = newest.entry(admission.profile.node).or_insert(admission);
-                *known = std::cmp::max_by_key(*known, admission, |one| one.admitted_ms);
-            }
-        }
-
-        newest.retain(|_, admission| {
-            let id = admission.profile.id();
-            let has_ended = self.roster.council.ended.contains_key(&id);
-            (has_ended && self.roster.departure(&id).is_none()) || self.has_voted_against(admission)
-        });
-        newest.into_keys().collect()
+    /// The keys of the list that this group last followed, if any.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn listed_keys(&self) -> &BTreeSet<NodeKey> {
+        &self.list.keys
     }
 
-    fn has_voted_against(&self, admission: &Admission) -> bool {
-        self.wishes.contains(&Change::Remove(admission.profile.id()))
+    fn has_admitted_nobody(&self) -> bool {
+        self.roster.known_admissions().all(|admission| admission.profile.node == self.profile.node)
+    }
+
+    fn present_voters(&self) -> impl Iterator<Item = &Member> {
+        let members = self.roster.members().iter();
+        members.filter(|member| member.voter && !self.election.has_lapsed(&member.identity()))
+    }
+
+    /// The online voters. Unlisted ones count until they lapse, or a restart would hide them.
+    fn counted_voters(&self, list: &MemberList) -> impl Iterator<Item = &Member> {
+        self.present_voters().filter(|voter| {
+            !list.keys().contains(&voter.node()) || self.is_online(&voter.identity())
+        })
+    }
+
+    /// Whether a node that was admitted `member_for_ms` ago stays. `None` while that depends on
+    /// voters that it may still hear.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn suits_newcomer(&self, list: &MemberList, member_for_ms: u64) -> Option<bool> {
+        let others = || self.counted_voters(list).filter(|voter| voter.node() != self.profile.node);
+        if are_mostly_listed(others(), list) {
+            return Some(true);
+        }
+
+        let heard = others().filter(|voter| self.is_online(&voter.identity()));
+        (member_for_ms >= ROSTER_WAIT_MS).then(|| are_mostly_listed(heard, list))
+    }
+
+    /// Whether a ring without a group takes this one. It needs only the stored state.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn can_be_adopted_by(&self, list: &MemberList) -> bool {
+        let is_listed = |member: &Member| list.keys().contains(&member.node());
+        // Another ring's list would vote against this group's members.
+        let is_free = self.list.keys.is_empty()
+            || self.list.keys == *list.keys()
+            || self.has_admitted_nobody();
+        // During an outage of our own node, all other voters lapse.
+        let has_partner = self
+            .present_voters()
+            .any(|voter| voter.node() != self.profile.node && is_listed(voter));
+
+        is_free
+            && are_mostly_listed(self.present_voters(), list)
+            && (has_partner || self.roster.members().iter().all(is_listed))
     }
 
     /// Issues an invitation that admits only `node`, and only until that is removed.
@@ -64,37 +116,29 @@ impl Group {
     ) -> Result<Invitation, GroupError> {
         let invitation = self.invite(secret, INVITATION_MS, addresses, now)?;
         let issued = &self.invitations;
-        self.invited_nodes.retain(|known, _| issued.iter().any(|one| one.secret == *known));
-        self.invited_nodes.insert(checksum(&secret), node);
+        self.list.invited.retain(|known, _| issued.iter().any(|one| one.secret == *known));
+        self.list.invited.insert(checksum(&secret), node);
         Ok(invitation)
     }
 
     /// Whether the invitation with this digest of its secret is for `node`, or for anybody.
     pub(super) fn admits(&self, secret: &Digest, node: NodeKey) -> bool {
-        let invited = self.invited_nodes.get(secret);
+        let invited = self.list.invited.get(secret);
         invited.is_none_or(|invited| *invited == node && !self.removed_nodes().contains(&node))
     }
 
-    /// Votes to promote the listed guests that are online, unless the operator has voted on them.
+    /// The nodes that may ask this member for admission now.
     #[doc(hidden)]
-    pub fn promote_listed(&mut self, list: &MemberList, now: Now) {
-        let is_due = |member: &&Member| {
-            // Or a member could end the votes on its removal by leaving and returning.
-            let is_opposed = |admission: &Admission| {
-                admission.profile.node == member.node() && self.has_voted_against(admission)
-            };
-            !member.voter
-                && list.keys().contains(&member.node())
-                && self.is_online(&member.identity())
-                && !self.wishes.contains(&member.admitted.promotion())
-                && !self.roster.known_admissions().any(is_opposed)
-        };
-        let guests: Vec<NodeKey> =
-            self.roster.members().iter().filter(is_due).map(Member::node).collect();
-
-        for guest in guests {
-            // A guest has no vote.
-            let _ = self.promote(guest, now);
+    #[must_use]
+    pub fn open_invitations(&self, now: Now) -> OpenInvitations {
+        let mut open = OpenInvitations::default();
+        let time_ms = self.clock.time_ms(now);
+        for issued in self.invitations.iter().filter(|issued| issued.expires_ms > time_ms) {
+            match self.list.invited.get(&issued.secret) {
+                Some(node) => open.nodes.extend((!issued.used).then_some(*node)),
+                None => open.is_for_anybody = true,
+            }
         }
+        open
     }
 }

@@ -24,8 +24,8 @@ use std::sync::Arc;
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Issued {
     pub(super) secret: Digest,
-    expires_ms: u64,
-    used: bool,
+    pub(super) expires_ms: u64,
+    pub(super) used: bool,
 }
 
 /// The addresses by which this node has reached its inviter. The inviter may announce none.
@@ -245,6 +245,7 @@ impl Group {
             .map_err(AdmissionError::Replacement)?;
         let (last_used_ms, slot) = self.free_slot()?;
         self.invitations.iter_mut().filter(|it| is_it(it)).for_each(|it| it.used = true);
+        self.end_votes_by_invitation(&secret, profile.node);
         let admitted_ms = time_ms.max(last_used_ms.saturating_add(1));
         let admission = Admission::new(&self.crypto, &self.group_id(), profile, slot, admitted_ms);
         self.announce(Record::Admission(admission), now);
@@ -310,7 +311,9 @@ impl Group {
     /// # Errors
     /// This node has no vote, or `node` is no member.
     pub fn remove(&mut self, node: NodeKey, now: Now) -> Result<(), GroupError> {
-        self.wish(Change::Remove(self.subject(node)?.admitted.id), now);
+        let profile = self.subject(node)?.admitted.id;
+        self.list.oppose(node, profile);
+        self.wish(Change::Remove(profile), now);
         Ok(())
     }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod ballots;
 mod capabilities;
+mod list_votes;
 mod listed;
 mod membership;
 mod receive;
@@ -26,6 +27,7 @@ use crate::roster::{Member, Roster};
 use debal_crypto::{Digest, NodeId};
 use debal_cycles::{Capabilities, Capability, NodeKey};
 use debal_types::Now;
+use list_votes::ListState;
 use membership::{Issued, OwnInvitation};
 use replacing::Rejoining;
 use std::collections::{BTreeMap, BTreeSet};
@@ -134,8 +136,7 @@ pub struct Group {
     /// The operator's votes. They are kept after a decision, in case it is rolled back.
     wishes: Vec<Change>,
     invitations: Vec<Issued>,
-    /// By the digest of its secret: the one node that an invitation of the list admits.
-    invited_nodes: BTreeMap<Digest, NodeKey>,
+    list: ListState,
     /// The inviter and the secret, until this node is admitted.
     joining: Option<(NodeId, [u8; 16])>,
     refusal: Option<JoinRefusal>,
@@ -177,7 +178,7 @@ impl Group {
             clock: Clock::default(),
             wishes: Vec::new(),
             invitations: Vec::new(),
-            invited_nodes: BTreeMap::new(),
+            list: ListState::default(),
             joining: None,
             refusal: None,
             rejoining: None,

@@ -1,6 +1,6 @@
 //! A member's persistent state (G18): a version byte, the content and its digest.
 
-use super::{Group, Issued, OwnInvitation};
+use super::{Group, Issued, ListState, OwnInvitation};
 use crate::announcements::Known;
 use crate::crypto::{Crypto, checksum};
 use crate::error::GroupError;
@@ -34,6 +34,7 @@ struct Snapshot {
 struct Appendix {
     known: Known,
     own_invitation: Option<OwnInvitation>,
+    list: ListState,
 }
 
 fn write_section(bytes: &mut Vec<u8>, section: &impl Serialize) {
@@ -53,13 +54,19 @@ fn read_section<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
 
 impl Appendix {
     fn write(&self) -> Vec<NodeId> {
-        if self.known == Known::default() && self.own_invitation.is_none() {
+        let has_list = self.list != ListState::default();
+        if self.known == Known::default() && self.own_invitation.is_none() && !has_list {
             return Vec::new();
         }
         let mut bytes = Vec::new();
         write_section(&mut bytes, &self.known);
         if let Some(invitation) = &self.own_invitation {
             write_section(&mut bytes, invitation);
+        } else if has_list {
+            write_section(&mut bytes, &());
+        }
+        if has_list {
+            write_section(&mut bytes, &self.list);
         }
         bytes.resize(bytes.len().next_multiple_of(APPENDIX.0.len()), 0);
         let entries = bytes.as_chunks().0.iter().copied().map(NodeId);
@@ -77,7 +84,11 @@ impl Appendix {
             [] => None,
             section => Some(codec::decode_record(section).ok()?),
         };
-        Some(Self { known, own_invitation })
+        let list = match read_section(&mut rest)? {
+            [] => ListState::default(),
+            section => codec::decode_record(section).ok()?,
+        };
+        Some(Self { known, own_invitation, list })
     }
 }
 
@@ -95,6 +106,7 @@ impl Group {
         let appendix = Appendix {
             known: self.announcements.known.clone(),
             own_invitation: self.own_invitation.clone(),
+            list: self.list.clone(),
         };
         let snapshot = Snapshot {
             version: VERSION,
@@ -132,6 +144,7 @@ impl Group {
         let appendix = appendix.ok_or(GroupError::Damaged)?;
         group.announcements.known = appendix.known;
         group.own_invitation = appendix.own_invitation;
+        group.list = appendix.list;
         Ok(group)
     }
 }

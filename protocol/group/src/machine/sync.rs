@@ -235,6 +235,7 @@ impl Group {
         self.motions.prune(&self.roster);
         self.promotion_timer.follow(self.roster.council.head());
         self.pass_on_removal_votes();
+        self.pass_on_votes_against_nodes();
         (self.inventory, self.former) = (None, None);
         (self.unsaved, self.motions_changed) = (true, true);
         self.greet_after_changes(now);

@@ -103,7 +103,8 @@ impl Group {
         let is_open_removal = |wish: &Change| matches!(wish, Change::Remove(id) if is_member(id));
         let default = self.default_change();
 
-        let removals = self.wishes.iter().copied().filter(is_open_removal);
+        let removals =
+            self.wishes.iter().copied().chain(self.list.removals()).filter(is_open_removal);
         let urgent = removals
             .chain(default.filter(|change| !change.is_promotion()))
             .chain(self.approved_replacements(now))
@@ -119,7 +120,9 @@ impl Group {
 
         let mut queue = self.guests_by_seniority();
         queue.retain(|guest| {
-            approved.contains(&guest.promotion()) && !self.has_signed(guest.promotion())
+            approved.contains(&guest.promotion())
+                && !self.list.is_deleted(guest.admission.profile.node)
+                && !self.has_signed(guest.promotion())
         });
         queue.sort_by_key(|guest| Reverse(tally.votes(guest.promotion())));
         let change = queue.into_iter().find(|guest| council.may_promote(guest))?.promotion();
@@ -149,7 +152,7 @@ impl Group {
             council.promotes_by_default(&guest.admission)
                 && council.may_promote(guest)
                 && self.is_online(&guest.identity())
-                && !self.wishes.contains(&Change::Remove(guest.id))
+                && !self.votes_against(guest.id)
         };
         if let Some(guest) = self.guests_by_seniority().into_iter().find(deserves_seat) {
             return Some(guest.promotion());

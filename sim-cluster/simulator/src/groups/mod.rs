@@ -5,6 +5,8 @@
 //! In every other seed, about half of the members are old agents without capabilities, except where
 //! identities are replaced.
 
+mod list_agents;
+mod list_life;
 mod listed;
 mod reinstall;
 mod world;
@@ -30,7 +32,7 @@ type Scenario = fn(&mut World) -> Result<u64, String>;
 /// Builds a group from a seed.
 type Setup = fn(u64) -> Option<World>;
 
-const SCENARIOS: [(&str, Setup, Scenario); 9] = [
+const SCENARIOS: [(&str, Setup, Scenario); 11] = [
     ("absence", all_voters, absence),
     ("absence in a new group", newly_founded, absence),
     ("partition", all_voters, partition),
@@ -39,7 +41,9 @@ const SCENARIOS: [(&str, Setup, Scenario); 9] = [
     ("promotion of all guests", newly_founded, promotion),
     ("upgrade", founded_with_old_agents, upgrade),
     ("reinstall", upgraded, reinstall::scenario),
-    ("formation from a list", |seed| World::without_group(seed, BTreeSet::new()), listed::scenario),
+    ("formation from a list", without_group, listed::scenario),
+    ("the life of a list", without_group, list_life::edits_and_faults),
+    ("a listed node seeks a majority", without_group, list_life::seat_hunt),
 ];
 
 /// The planted bugs, by name.
@@ -88,6 +92,10 @@ const KEYS: usize = 64;
 fn old_agents(seed: u64) -> BTreeSet<usize> {
     let mut rng = stream(seed, "old agents");
     (0..KEYS).filter(|_| seed % 2 == 1 && rng.random()).collect()
+}
+
+fn without_group(seed: u64) -> Option<World> {
+    World::without_group(seed, BTreeSet::new())
 }
 
 fn all_voters(seed: u64) -> Option<World> {

@@ -159,7 +159,7 @@ impl World {
         host
     }
 
-    fn now(&self, host: usize) -> Now {
+    pub(super) fn now(&self, host: usize) -> Now {
         let wall_ms = CREATED_MS + self.now_ms;
         Now {
             tick_ms: self.now_ms,

@@ -1,0 +1,316 @@
+//! Agents that follow lists in a [`World`], as the daemon runs them.
+
+use super::nodes_of;
+use super::world::{EPOCH_MS, World, node};
+use debal_group::list::{Formation, JoinFailure, ListEffect, MemberList, Position, Situation};
+use debal_group::{Group, NodeKey, Standing};
+use debal_types::Now;
+use rand::Rng;
+use std::collections::BTreeSet;
+
+const STEP_MS: u64 = 1_000;
+/// An agent gives up a join after this time.
+const JOIN_MS: u64 = 90_000;
+/// The time after the last fault within which every node must be a voter.
+const COMPLETE_MS: u64 = 4 * EPOCH_MS;
+
+/// A node and its agent.
+pub(super) struct Agent {
+    pub(super) node: NodeKey,
+    /// `None` until it is started.
+    pub(super) formation: Option<Formation>,
+    /// The host of its membership, or of the join that is under way.
+    pub(super) host: Option<usize>,
+    join: Option<Join>,
+    pub(super) has_failed_join: bool,
+    pub(super) is_withdrawn: bool,
+    /// Models release 0.1.5, which neither founds late, nor moves, nor checks a roster, nor votes for
+    /// deleted keys, and which promotes every listed guest. It chooses its inviter as new agents do.
+    pub(super) is_old: bool,
+    side: u8,
+}
+
+struct Join {
+    began_ms: u64,
+    admitted_ms: Option<u64>,
+}
+
+/// A message between two agents' nodes.
+struct Frame {
+    from: usize,
+    to: usize,
+    payload: Vec<u8>,
+    arrives_ms: u64,
+}
+
+pub(super) struct Agents<'a> {
+    pub(super) world: &'a mut World,
+    pub(super) agents: Vec<Agent>,
+    frames: Vec<Frame>,
+    pub(super) now_ms: u64,
+    /// Whether there have ever been two groups at once.
+    pub(super) has_split: bool,
+}
+
+/// The promotions of release 0.1.5.
+fn promote_all_listed(group: &mut Group, list: &MemberList, now: Now) {
+    for member in group.members() {
+        if !member.voter && member.online && list.keys().contains(&member.node) {
+            // A guest has no vote.
+            let _ = group.promote(member.node, now);
+        }
+    }
+}
+
+impl<'a> Agents<'a> {
+    pub(super) fn new(world: &'a mut World, size: usize) -> Self {
+        world.delay_ms = world.rng.random_range(20..=1_500);
+        world.loss = 0.01;
+        let agent = |number| Agent {
+            node: node(number),
+            formation: None,
+            host: None,
+            join: None,
+            has_failed_join: false,
+            is_withdrawn: false,
+            is_old: false,
+            side: 0,
+        };
+        let agents = (0..size).map(agent).collect();
+        Self { world, agents, frames: Vec::new(), now_ms: 0, has_split: false }
+    }
+
+    pub(super) fn situation(&self, agent: usize) -> Situation {
+        let agent = &self.agents[agent];
+        let Some((host, formation)) = agent.host.zip(agent.formation.as_ref()) else {
+            let position = if agent.is_withdrawn { Position::Withdrawn } else { Position::Outside };
+            return Situation { position, ..Situation::default() };
+        };
+        if agent.join.is_some() {
+            return Situation::default();
+        }
+
+        let group = &self.world.hosts[host].group;
+        if agent.is_old {
+            let everybody = MemberList::new(nodes_of(group, false));
+            let situation = group.situation(&everybody, self.world.now(host));
+            return Situation { is_lone_founder: false, is_off_roster: false, ..situation };
+        }
+        group.situation(formation.list(), self.world.now(host))
+    }
+
+    /// As `debal group create`.
+    pub(super) fn create(&mut self, agent: usize) {
+        let agent = &mut self.agents[agent];
+        if agent.host.is_none() && agent.formation.is_some() {
+            agent.host = self.world.found(agent.node, agent.side);
+        }
+    }
+
+    /// As `debal group leave` and `debal group rejoin`. The world stops the host.
+    pub(super) fn leave(&mut self, agent: usize) {
+        let agent = &mut self.agents[agent];
+        agent.join = None;
+        agent.is_withdrawn = false;
+        if let Some(host) = agent.host.take() {
+            self.world.act(host, Group::leave);
+        }
+    }
+
+    pub(super) fn start(&mut self, agent: usize, keys: BTreeSet<NodeKey>) {
+        let Agent { node, host, .. } = self.agents[agent];
+        let entropy = self.world.rng.random();
+        self.agents[agent].formation =
+            Formation::new(node, MemberList::new(keys), entropy, self.now_ms);
+
+        match host {
+            Some(host) if self.agents[agent].join.is_none() => {
+                self.world.restart(host);
+            }
+            _ => self.forget_membership(agent),
+        }
+    }
+
+    fn forget_membership(&mut self, agent: usize) {
+        self.agents[agent].join = None;
+        if let Some(host) = self.agents[agent].host.take() {
+            self.world.stop(host);
+        }
+    }
+
+    /// One agent loses its data, unless that would take its group's majority, or the only record of
+    /// a guest, with it. The status sends the operator of such a group to `debal group leave`.
+    pub(super) fn reinstall(&mut self) {
+        let agent = self.world.rng.random_range(0..self.agents.len());
+        let Some(list) = self.agents[agent].formation.as_ref().map(|own| own.list().clone()) else {
+            return;
+        };
+        let groups = || self.agents.iter().filter_map(|other| Some(&self.world.hosts[other.host?]));
+        let is_settled = groups().all(|host| {
+            let voters = nodes_of(&host.group, true);
+            host.group.standing() == Standing::Member
+                && voters.len() == groups().count()
+                && voters == nodes_of(&host.group, false)
+        });
+
+        if is_settled || self.agents[agent].host.is_none() {
+            self.forget_membership(agent);
+            self.start(agent, list.keys().clone());
+        }
+    }
+
+    pub(super) fn partition(&mut self, sides: u8) {
+        for agent in &mut self.agents {
+            agent.side = self.world.rng.random_range(0..sides);
+            if let Some(host) = agent.host {
+                self.world.hosts[host].side = agent.side;
+            }
+        }
+        self.world.partition();
+    }
+
+    pub(super) fn run(&mut self, span_ms: u64) {
+        for _ in 0..span_ms.div_ceil(STEP_MS) {
+            self.world.run(STEP_MS);
+            self.now_ms += STEP_MS;
+            let (due, later) = std::mem::take(&mut self.frames)
+                .into_iter()
+                .partition::<Vec<_>, _>(|frame| frame.arrives_ms <= self.now_ms);
+            self.frames = later;
+
+            for Frame { from, to, payload, .. } in due {
+                let sender = self.agents[from].node;
+                self.call(to, |formation, situation, now_ms| {
+                    formation.receive(situation, sender, &payload, now_ms)
+                });
+            }
+            for agent in 0..self.agents.len() {
+                self.follow_membership(agent);
+                self.call(agent, Formation::tick);
+            }
+            self.has_split |= self.groups() > 1;
+        }
+    }
+
+    /// Casts the list's votes, and concludes a join or a removal.
+    fn follow_membership(&mut self, agent: usize) {
+        let Agent { formation: Some(formation), host: Some(host), join: None, is_old, .. } =
+            &self.agents[agent]
+        else {
+            return self.follow_join(agent);
+        };
+
+        let follow = if *is_old { promote_all_listed } else { Group::follow_list };
+        self.world.act(*host, |group, now| follow(group, formation.list(), now));
+        if self.world.hosts[*host].group.standing() == Standing::Ended {
+            self.forget_membership(agent);
+            self.agents[agent].is_withdrawn = true;
+        }
+    }
+
+    fn follow_join(&mut self, number: usize) {
+        let agent = &mut self.agents[number];
+        let Agent {
+            formation: Some(formation), host: Some(host), join: Some(join), is_old, ..
+        } = agent
+        else {
+            return;
+        };
+
+        let group = &self.world.hosts[*host].group;
+        if group.standing() == Standing::Member {
+            let member_for_ms = self.now_ms - *join.admitted_ms.get_or_insert(self.now_ms);
+            let suits = group.suits_newcomer(formation.list(), member_for_ms);
+            if *is_old || suits == Some(true) {
+                agent.join = None;
+                agent.has_failed_join = false;
+            } else if suits == Some(false) {
+                formation.join_failed(JoinFailure::Strangers(group.group_id()), self.now_ms);
+                self.leave(number);
+            }
+        } else if self.now_ms - join.began_ms >= JOIN_MS {
+            formation.join_failed(JoinFailure::Transient, self.now_ms);
+            agent.has_failed_join = true;
+            self.forget_membership(number);
+        }
+    }
+
+    fn call(
+        &mut self,
+        agent: usize,
+        call: impl FnOnce(&mut Formation, &Situation, u64) -> Vec<ListEffect>,
+    ) {
+        let situation = self.situation(agent);
+        let Some(formation) = &mut self.agents[agent].formation else { return };
+        for effect in call(formation, &situation, self.now_ms) {
+            self.run_effect(agent, effect);
+        }
+    }
+
+    fn run_effect(&mut self, agent: usize, effect: ListEffect) {
+        let Agent { node, host, side, .. } = self.agents[agent];
+        match effect {
+            ListEffect::Send { to, payload } => {
+                let receiver = self.agents.iter().position(|other| other.node == to);
+                let receiver = receiver.filter(|other| self.agents[*other].side == side);
+                if let Some(to) = receiver.filter(|_| !self.world.rng.random_bool(self.world.loss))
+                {
+                    let arrives_ms = self.now_ms + self.world.delay_ms;
+                    self.frames.push(Frame { from: agent, to, payload, arrives_ms });
+                }
+            }
+            ListEffect::Found => {
+                let Agent { formation, is_old, .. } = &self.agents[agent];
+                let is_late =
+                    |own: &Formation| own.outsiders(self.now_ms).len() < own.list().keys().len();
+                if !(*is_old && formation.as_ref().is_some_and(is_late)) {
+                    self.create(agent);
+                }
+            }
+            ListEffect::Abandon => self.leave(agent),
+            ListEffect::Invite(newcomer) => {
+                let secret = self.world.rng.random();
+                let issued = host.map(|host| {
+                    self.world
+                        .act(host, |group, now| group.invite_listed(newcomer, secret, &[], now))
+                });
+                if let Some(Ok(invitation)) = issued {
+                    self.call(agent, |own, _, _| own.send_invitation(newcomer, invitation));
+                }
+            }
+            ListEffect::Join(invitation) => {
+                self.agents[agent].host = self.world.begin_join(&invitation, node, side);
+                self.agents[agent].join = Some(Join { began_ms: self.now_ms, admitted_ms: None });
+            }
+        }
+    }
+
+    fn groups(&self) -> usize {
+        let hosts = self.agents.iter().filter_map(|agent| Some(&self.world.hosts[agent.host?]));
+        let members = hosts.filter(|host| host.group.standing() == Standing::Member);
+        let groups: BTreeSet<_> = members.map(|host| host.group.group_id()).collect();
+        groups.len()
+    }
+
+    /// Runs until every node is a voter, and returns their hosts.
+    pub(super) fn await_voters(&mut self) -> Result<Vec<usize>, String> {
+        for _ in 0..COMPLETE_MS / 10_000 {
+            self.run(10_000);
+            if let Some(hosts) = self.complete_hosts() {
+                return Ok(hosts);
+            }
+        }
+        let situations: Vec<_> =
+            (0..self.agents.len()).map(|agent| self.situation(agent)).collect();
+        Err(format!("the group is not complete: {situations:?}"))
+    }
+
+    /// The hosts of all agents, once every one has every node as a voter.
+    fn complete_hosts(&self) -> Option<Vec<usize>> {
+        let is_complete = |host: &usize| {
+            let group = &self.world.hosts[*host].group;
+            group.standing() == Standing::Member && nodes_of(group, true).len() == self.agents.len()
+        };
+        self.agents.iter().map(|agent| agent.host.filter(is_complete)).collect()
+    }
+}

@@ -1,0 +1,212 @@
+//! A ring through edits of its list, with silent nodes, agents of release 0.1.5, partitions and
+//! reinstalls; and a listed node that seeks a majority of the seats (G30 to G32).
+
+use super::list_agents::Agents;
+use super::world::{EPOCH_MS, World, node};
+use super::{nodes_of, recover};
+use debal_group::Standing;
+use debal_group::list::{Absence, FORMING_MS, Position};
+use rand::Rng;
+use rand::seq::{IndexedRandom, SliceRandom};
+use std::collections::BTreeSet;
+
+const STEPS: usize = 8;
+const PAUSES_MS: [u64; 6] = [0, 2_000, 6_000, 40_000, 120_000, FORMING_MS + 60_000];
+/// The time after the last fault in which the agents must settle. It covers a late founding.
+const SETTLE_MS: u64 = FORMING_MS + 2 * EPOCH_MS;
+
+struct Ring<'a> {
+    agents: Agents<'a>,
+    /// The nodes that run an agent.
+    running: Vec<usize>,
+    listed: BTreeSet<usize>,
+}
+
+impl Ring<'_> {
+    /// The listed nodes that run an agent.
+    fn participants(&self) -> Vec<usize> {
+        self.running.iter().copied().filter(|agent| self.listed.contains(agent)).collect()
+    }
+
+    /// One host after another gets the list. A deleted node keeps its old one.
+    fn roll_out(&mut self) {
+        let mut hosts = self.participants();
+        hosts.shuffle(&mut self.agents.world.rng);
+        for agent in hosts {
+            self.agents.start(agent, self.listed.iter().copied().map(node).collect());
+            let pause_ms = self.agents.world.rng.random_range(0..10_000);
+            self.agents.run(pause_ms);
+        }
+    }
+
+    fn step(&mut self) {
+        let subject = self.agents.world.rng.random_range(0..self.agents.agents.len());
+        match self.agents.world.rng.random_range(0..7) {
+            0 | 1 => {
+                if !self.listed.insert(subject) && self.participants().len() > 2 {
+                    self.listed.remove(&subject);
+                }
+                self.roll_out();
+            }
+            2 => self.agents.partition(2),
+            3 => self.agents.partition(1),
+            4 => self.agents.reinstall(),
+            5 => self.agents.create(subject),
+            _ => self.agents.leave(subject),
+        }
+        let pause_ms = PAUSES_MS.choose(&mut self.agents.world.rng).copied().unwrap_or_default();
+        self.agents.run(pause_ms);
+    }
+
+    /// Does what the status advises to a node that is withdrawn or off its roster, and where the
+    /// agents cannot found their group.
+    fn follow_advice(&mut self) {
+        let participants = self.participants();
+        for &number in &participants {
+            let agent = &mut self.agents.agents[number];
+            agent.is_withdrawn = false;
+            let standing = agent.host.map(|host| self.agents.world.hosts[host].group.standing());
+            if agent.is_old && standing == Some(Standing::Unlisted) {
+                self.agents.leave(number);
+            }
+        }
+
+        let agents = || participants.iter().map(|agent| &self.agents.agents[*agent]);
+        let is_helpless =
+            participants.len() <= self.listed.len() / 2 || agents().all(|agent| agent.is_old);
+        if is_helpless && agents().all(|agent| agent.host.is_none()) {
+            self.agents.create(participants[0]);
+        }
+    }
+
+    /// Whether all participants have each other on the roster of one group.
+    fn is_united(&self) -> bool {
+        let participants = self.participants();
+        let group = self.agents.situation(participants[0]).position.group();
+        participants.iter().map(|agent| self.agents.situation(*agent)).all(|situation| {
+            situation.position.group() == group
+                && participants.iter().all(|other| situation.members.contains(&node(*other)))
+        })
+    }
+
+    /// Whether this agent's status names every participant in another group, or the reason why it
+    /// is in none.
+    fn reports_split(&self, number: usize) -> bool {
+        let agent = &self.agents.agents[number];
+        let Some(formation) = &agent.formation else { return false };
+        let situation = self.agents.situation(number);
+        let absences = formation.absences(&situation, self.agents.now_ms);
+
+        let Position::Member { group, .. } = situation.position else {
+            return agent.has_failed_join
+                || absences.values().any(|absence| *absence != Absence::Silent);
+        };
+        self.participants().into_iter().all(|other| {
+            let is_named = absences.contains_key(&node(other));
+            match self.agents.situation(other).position.group() {
+                Some(theirs) if theirs == group => {
+                    situation.members.contains(&node(other)) || is_named
+                }
+                Some(_) => is_named,
+                None => true,
+            }
+        })
+    }
+
+    /// A deleted node must be gone if the voters that have deleted it are a majority.
+    fn check_removals(&self, hosts: &[usize]) -> Result<(), String> {
+        let group = &self.agents.world.hosts[hosts[0]].group;
+        let voters = nodes_of(group, true);
+        for member in nodes_of(group, false) {
+            let votes = self.participants().into_iter().filter(|agent| {
+                voters.contains(&node(*agent))
+                    && self.agents.situation(*agent).deleted.contains(&member)
+            });
+            if votes.count() >= group.majority() {
+                return Err(format!("a majority has deleted {member}, which is still a member"));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns 0 epochs for a split that every agent reports.
+pub(super) fn edits_and_faults(world: &mut World) -> Result<u64, String> {
+    let size = world.rng.random_range(4..=7);
+    let mut running: Vec<usize> = (0..size).collect();
+    running.shuffle(&mut world.rng);
+    running.truncate(world.rng.random_range(2..=size + 2));
+    let old_share = if world.rng.random() { 0.3 } else { 0.0 };
+
+    let mut agents = Agents::new(world, size);
+    for agent in &mut agents.agents {
+        agent.is_old = agents.world.rng.random_bool(old_share);
+    }
+    let mut ring = Ring { agents, running, listed: (0..size).collect() };
+    ring.roll_out();
+    (0..STEPS).for_each(|_| ring.step());
+
+    ring.agents.partition(1);
+    let mut united_ms = 0;
+    for _ in 0..SETTLE_MS / 60_000 {
+        ring.follow_advice();
+        ring.agents.run(60_000);
+        // The votes of the other side of a partition can take half an epoch to arrive.
+        united_ms = if ring.is_united() { united_ms + 60_000 } else { 0 };
+        if united_ms >= EPOCH_MS {
+            break;
+        }
+    }
+
+    let participants = ring.participants();
+    if ring.is_united() {
+        let hosts: Vec<usize> =
+            participants.iter().filter_map(|agent| ring.agents.agents[*agent].host).collect();
+        let epochs = recover(ring.agents.world, &hosts)?;
+        return ring.check_removals(&hosts).map(|()| epochs);
+    }
+    match participants.iter().find(|agent| !ring.reports_split(**agent)) {
+        Some(agent) => {
+            let situations: Vec<_> =
+                participants.iter().map(|other| (other, ring.agents.situation(*other))).collect();
+            Err(format!("agent {agent} does not report the split: {situations:?}"))
+        }
+        None => Ok(0),
+    }
+}
+
+/// One listed node leaves and returns under new identities, invites its own unlisted nodes, and
+/// casts every vote for them.
+pub(super) fn seat_hunt(world: &mut World) -> Result<u64, String> {
+    let size = world.rng.random_range(3..=6);
+    let hunter = world.rng.random_range(0..size);
+    let mut agents = Agents::new(world, size);
+    for agent in 0..size {
+        agents.start(agent, (0..size).map(node).collect());
+    }
+    let mut honest = agents.await_voters()?;
+    honest.remove(hunter);
+
+    let mut own_hosts = Vec::new();
+    for _ in 0..2 * STEPS {
+        let returns = agents.world.rng.random();
+        match agents.agents[hunter].host {
+            Some(_) if returns => agents.leave(hunter),
+            Some(host) => own_hosts.extend(agents.world.admit(host)),
+            None => {}
+        }
+        agents.run(30_000);
+
+        for host in own_hosts.iter().copied().chain(agents.agents[hunter].host) {
+            for guest in nodes_of(&agents.world.hosts[host].group, false) {
+                // It is refused unless a voter votes for a guest.
+                let _ = agents.world.act(host, |group, now| group.promote(guest, now));
+            }
+        }
+        let seats = nodes_of(&agents.world.hosts[honest[0]].group, true).len();
+        if seats > 2 * honest.len() {
+            return Err(format!("the other operators have {} of {seats} seats", honest.len()));
+        }
+    }
+    recover(agents.world, &honest)
+}

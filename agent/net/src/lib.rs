@@ -43,6 +43,8 @@ use libp2p::{
 use tokio::sync::{Semaphore, mpsc, watch};
 pub use zeroize::Zeroizing;
 
+#[doc(hidden)]
+pub use crate::lightning::Opening;
 use crate::{
     behaviour::NetBehaviour,
     counters::Counters,

@@ -3,7 +3,7 @@
 use super::common::{self, Common};
 use super::{Admin, Answers, ApiError, Extensions, Op, serve_with};
 use crate::events::{self, Feed};
-use crate::group::{Membership, cycles};
+use crate::group::{Memberships, cycles};
 use crate::liquidity::{LiquidityManager, now_s};
 use crate::store::DataDir;
 use async_trait::async_trait;
@@ -25,7 +25,7 @@ pub(crate) struct DaemonApi {
     pub(crate) manager: Arc<LiquidityManager>,
     /// Absent, like `group`, only behind the released [`super::Lone`].
     pub(crate) cycles: Option<Arc<cycles::Handle>>,
-    pub(crate) group: Option<Arc<Membership>>,
+    pub(crate) group: Option<Arc<Memberships>>,
     pub(crate) admin: Option<Arc<Admin>>,
     pub(crate) feed: Feed,
     /// The last events before the start.
@@ -169,8 +169,8 @@ impl Answers for DaemonApi {
             (Op::Status, _) => Ok(json!(self.status().await)),
             (Op::Approve { which }, _) => self.decide(&which, true),
             (Op::Decline { which }, _) => self.decide(&which, false),
-            (Op::Roster, Some(group)) => group.roster().await,
-            (Op::Certificate { epoch }, Some(group)) => group.certificate(epoch).await,
+            (Op::Roster, Some(group)) => group.oldest().roster().await,
+            (Op::Certificate { epoch }, Some(group)) => group.oldest().certificate(epoch).await,
             (Op::Why { channel }, _) => Ok(json!(self.why(&channel).await?)),
             (Op::Events { after }, _) => {
                 let page = events::poll(&self.feed, after).await;

@@ -1,7 +1,7 @@
 //! Requests of the control socket beyond [`super::Op`], which is released and cannot gain variants.
 
 use crate::error::{ApiError, no_node};
-use crate::group::{self, Membership};
+use crate::group::{self, Memberships};
 use crate::liquidity::manual::Manual;
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -66,7 +66,7 @@ pub(crate) struct Extensions {
     /// Absent in a network of protocol version 1.
     pub(crate) cycles: Option<Arc<crate::group::cycles::Handle>>,
     /// Absent in a version 1 network.
-    pub(crate) group: Option<Arc<Membership>>,
+    pub(crate) group: Option<Arc<Memberships>>,
     /// Absent like `group`.
     pub(crate) admin: Option<Arc<super::Admin>>,
 }

@@ -176,7 +176,7 @@ impl Launch {
         let mode = self.liquidity.mode();
         let name = mode.unwrap_or_default().name();
         let json = json!({ "network": null, "mode": name, "data_dir": config.data_dir, "rebalancing": !is_paused, "warnings": warnings });
-        let role = match (DataDir::new(&config.data_dir).group_state().exists(), mode) {
+        let role = match (DataDir::new(&config.data_dir).has_group(), mode) {
             (true, None) => "group member; no mode is set, so only cycles run".to_owned(),
             (true, Some(_)) => format!("group member, {name} mode"),
             (false, None) if !self.liquidity.rings.is_empty() => {

@@ -251,7 +251,7 @@ fn may_forward_cycles(directory: &DataDir) -> Result<bool, Failure> {
     let any = Selection { time_ms: 0..u64::MAX, limit: 1, ..Selection::default() };
     let reader = HistoryReader::open(directory.path())?;
     let cycles = reader.rebalances(&any, |row| row.kind == MoveKind::Cycle)?;
-    Ok(directory.group_state().exists() || !cycles.is_empty())
+    Ok(directory.has_group() || !cycles.is_empty())
 }
 
 fn nothing_read(error: &dyn std::fmt::Display) -> Updated {

@@ -172,7 +172,7 @@ impl AgentConfig {
     pub(crate) fn is_version_1(&self) -> bool {
         let directory = DataDir::new(&self.data_dir);
         let has_node = self.lightning.is_some();
-        if has_node && (directory.has_left_network() || directory.group_state().exists()) {
+        if has_node && (directory.has_left_network() || directory.has_group()) {
             return false;
         }
         // A member whose genesis file is merely missing may have legs to claim.

@@ -37,7 +37,7 @@ use crate::discovery;
 use crate::error::StartError;
 use crate::events::{EVENTS_KEPT, Feed};
 use crate::group::rebalancing::{Rebalancing, starts_paused};
-use crate::group::{self, GroupLinks, Membership};
+use crate::group::{self, GroupLinks, Memberships};
 use crate::liquidity::Context;
 use crate::node::NodeClient;
 use crate::shutdown::{self, PATIENCE, Signals};
@@ -60,7 +60,7 @@ use tokio::task::JoinHandle;
 #[doc(alias("DRL", "election", "GNN", "engine", "scheduler"))]
 pub struct Daemon {
     api: Arc<DaemonApi>,
-    group: Arc<Membership>,
+    group: Arc<Memberships>,
     /// The epoch length of a group that this daemon creates.
     epoch_length: Duration,
     services: Services,
@@ -101,10 +101,9 @@ impl Daemon {
         let context = Context { node, store, feed, metrics: Arc::default(), supervisor };
 
         let links = GroupLinks::new();
-        let (link, link_end) = links.add(Some(Default::default()));
         let (cycle_config, limits) = watch::channel(liquidity.group(&config));
         let settings = group::Settings::of(&config, &liquidity, &context, limits)?;
-        let group = Membership::new(settings, link, link_end, context.feed.clone());
+        let group = Memberships::new(settings, links.clone(), context.feed.clone());
         let mode = mode_for_log(&liquidity, &context.store.directory);
         let paused = starts_paused(&config, &context);
         let Rebalancing { manager, cycles } =
@@ -125,7 +124,7 @@ impl Daemon {
         let failure_handled = services.start_watchdog(&api, &context.metrics);
         services.spawn(Task::ControlSocket, Arc::clone(&api).serve(listener));
         services.start_books(&context, Arc::clone(&api.manager));
-        services.tasks.extend([group.resume(), group.serve_direct_link(), group.follow_list()]);
+        services.tasks.push(group.start());
         services.tasks.extend(discovery::start(&config, None, &api.feed, &context.supervisor));
         if let Some(listener) = metrics_listener {
             let serving = serve_metrics(listener, Arc::clone(&api), context.metrics);
@@ -193,7 +192,7 @@ impl Drop for Daemon {
 fn mode_for_log(liquidity: &LiquidityConfig, directory: &DataDir) -> &'static str {
     match liquidity.mode() {
         Some(mode) => mode.name(),
-        None if directory.group_state().exists() => "not set: cycles run",
+        None if directory.has_group() => "not set: cycles run",
         None => "not set: observing",
     }
 }

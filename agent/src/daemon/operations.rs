@@ -51,7 +51,8 @@ impl Daemon {
     /// [`Error::Refused`] if the node is in a group already, or its macaroon lacks a permission.
     pub async fn create_group(&self, name: &str) -> Result<(), Error> {
         let epoch_ms = u64::try_from(self.epoch_length.as_millis()).unwrap_or(u64::MAX);
-        Ok(self.group.create(name, epoch_ms).await?)
+        self.group.create(None, name, epoch_ms).await?;
+        Ok(())
     }
 
     /// Issues an invitation that admits one node. Anyone with it can join, so send
@@ -60,7 +61,12 @@ impl Daemon {
     /// # Errors
     /// [`Error::Refused`] if this node is not a voter of a group.
     pub async fn invite(&self, valid_for: Duration) -> Result<Invitation, Error> {
-        Ok(self.group.invite(valid_for.as_secs(), Vec::new()).await?)
+        Ok(self
+            .group
+            .select(None)
+            .map_err(ApiError::from)?
+            .invite(valid_for.as_secs(), Vec::new())
+            .await?)
     }
 
     /// Joins a group, and returns when this node is on its roster. Unless a mode is set, cycles
@@ -69,7 +75,8 @@ impl Daemon {
     /// # Errors
     /// [`Error::Unavailable`] if the inviter does not respond; [`Error::Refused`] if it declines.
     pub async fn join(&self, invitation: Invitation) -> Result<(), Error> {
-        Ok(self.group.join(invitation).await.map_err(crate::error::ApiError::from)?)
+        self.group.join(None, invitation).await?;
+        Ok(())
     }
 
     /// Votes to make a guest a voter, which can lead and invite. `member` is its node key or alias.
@@ -131,7 +138,7 @@ impl Daemon {
     /// # Errors
     /// [`Error::Refused`] outside a group.
     pub async fn leave_group(&self) -> Result<(), Error> {
-        self.group.leave().await?;
+        self.group.answer(Request::Leave {}).await?;
         Ok(())
     }
 

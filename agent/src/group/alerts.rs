@@ -1,5 +1,6 @@
 //! Turns changes of the group's state into events, each reported once.
 
+use super::link::Role;
 use super::status::{list, name_of};
 use crate::events::detail::Detail;
 use crate::events::report;
@@ -10,6 +11,7 @@ use debal_cycles::NodeKey;
 use debal_group::{Group, MemberStatus};
 use debal_types::Now;
 use std::collections::BTreeMap;
+use tokio::sync::watch;
 
 /// The kind of the warning that elections fail.
 const NO_LEADER: &str = "group_no_leader";
@@ -30,6 +32,7 @@ struct KnownMember {
 
 pub(super) struct Alerts {
     feed: Feed,
+    role: watch::Receiver<Role>,
     own_node: Option<NodeClient>,
     /// The epoch last seen, and whether it had a leader.
     epoch: Option<(u64, bool)>,
@@ -41,15 +44,32 @@ pub(super) struct Alerts {
 }
 
 impl Alerts {
-    pub(super) const fn new(feed: Feed, own_node: Option<NodeClient>) -> Self {
+    pub(super) const fn new(
+        feed: Feed,
+        role: watch::Receiver<Role>,
+        own_node: Option<NodeClient>,
+    ) -> Self {
         Self {
             feed,
+            role,
             own_node,
             epoch: None,
             leaderless: 0,
             members: None,
             isolated: false,
             clock_is_off: false,
+        }
+    }
+
+    pub(super) fn report(&self, kind: &'static str, text: String) {
+        let text = self.role.borrow().labelled(text);
+        report(&self.feed, kind, text);
+    }
+
+    /// These events and their metrics have no field for a group, so they describe the oldest.
+    fn report_election(&self, event: FeedEvent, detail: Option<Detail>) {
+        if !self.role.borrow().has_older_group {
+            self.feed.push_with(Entry::now(event), detail);
         }
     }
 
@@ -65,11 +85,11 @@ impl Alerts {
         let isolated = lapsed > 0 && lapsed + 1 == members.len();
         if isolated && !self.isolated && !self.is_own_node_offline() {
             let text = "No other member of the group can be reached; see `debal group status`";
-            report(&self.feed, PROBLEM, text.to_owned());
+            self.report(PROBLEM, text.to_owned());
         }
         let clock = clock_warning(group);
         if let Some(text) = clock.clone().filter(|_| !self.clock_is_off) {
-            report(&self.feed, crate::events::CLOCK_SKEW, text);
+            self.report(crate::events::CLOCK_SKEW, text);
         }
         (self.isolated, self.clock_is_off) = (isolated, clock.is_some());
     }
@@ -78,7 +98,7 @@ impl Alerts {
         let (epoch, leader) = (group.epoch(), group.leader());
         let before = self.epoch.replace((epoch, leader.is_some()));
         if let Some((ended, false)) = before.filter(|(before, _)| *before != epoch) {
-            self.feed.push(Entry::now(FeedEvent::epoch_skipped(ended)));
+            self.report_election(FeedEvent::epoch_skipped(ended), None);
             let counts = !self.is_own_node_offline();
             self.leaderless = self.leaderless.saturating_add(counts.into());
             if counts && self.leaderless == LEADERLESS_EPOCHS {
@@ -87,7 +107,7 @@ impl Alerts {
                     "The group has had no leader for {LEADERLESS_EPOCHS} epochs, so no cycles are \
                      planned. Voters offline: {offline}"
                 );
-                report(&self.feed, NO_LEADER, text);
+                self.report(NO_LEADER, text);
             }
         }
         let leader = members.iter().find(|member| Some(member.node) == leader);
@@ -95,9 +115,9 @@ impl Alerts {
             let elapsed_ms = group.charter().epoch_ms.saturating_sub(group.epoch_remaining_ms(now));
             let round = group.leader_round().unwrap_or(0);
             let event = FeedEvent::epoch_certified(epoch, leader.identity, round, elapsed_ms);
-            self.feed.push_with(Entry::now(event), Some(Detail::Leader(leader.node)));
+            self.report_election(event, Some(Detail::Leader(leader.node)));
             if std::mem::take(&mut self.leaderless) >= LEADERLESS_EPOCHS {
-                report(&self.feed, NEWS, "The group has a leader again".to_owned());
+                self.report(NEWS, "The group has a leader again".to_owned());
             }
         }
     }
@@ -114,18 +134,18 @@ impl Alerts {
                     "{name} has returned with a new identity, signed by its node. If its operator \
                      has not reinstalled the agent, vote to remove it"
                 );
-                report(&self.feed, REPLACED, text);
+                self.report(REPLACED, text);
             }
             let was_reported = first_look || known.is_some_and(|known| known.name.is_some());
             // The alias arrives just after the admission.
             let name = (was_reported || member.has_contact).then(|| name_of(member));
             if let Some(name) = name.as_ref().filter(|_| !was_reported) {
-                report(&self.feed, NEWS, format!("{name} has joined the group"));
+                self.report(NEWS, format!("{name} has joined the group"));
             }
             current.insert(member.node, KnownMember { identity: member.identity, name });
         }
         for name in before.into_values().filter_map(|known| known.name) {
-            report(&self.feed, NEWS, format!("{name} is no longer a member of the group"));
+            self.report(NEWS, format!("{name} is no longer a member of the group"));
         }
         self.members = Some(current);
     }

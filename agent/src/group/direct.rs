@@ -1,15 +1,17 @@
 //! Custom messages with nodes that the group does not reach. The Lightning connection
 //! authenticates them.
 //!
-//! They carry the rebates of former members and of members that seem offline, and the messages by
-//! which listed nodes form their group. Only a node with an open account, or on the list, is heard.
+//! They carry the rebates of former members and of members that seem offline. Only a node with an
+//! open account is heard. The node's one subscription is here too, and also serves the lists and
+//! the groups' transports.
 
 use super::addresses::AddressPolicy;
+use super::frames::FrameRouter;
 use super::link::Inbound;
+use super::list_link::ListRouter;
 use super::node::Node;
 use super::node_dial::{KnownAddresses, NodeDialer};
 use super::settings::Settings;
-use crate::config::ListedNode;
 use crate::discovery::transport::RETRY_AFTER;
 use debal_cycles::NodeKey;
 use debal_htlc::LightningKey;
@@ -21,28 +23,25 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, watch};
 
-/// The first byte of a frame. The group's transport, which shares the message type, uses others.
+/// The first byte of a frame. The lists and the groups' transports use others.
 const PING: u8 = 0x40;
 const PONG: u8 = 0x41;
 const PAYLOAD: u8 = 0x42;
-const LIST: u8 = 0x43;
 
 /// A member that is only reconnecting to the group is back by then.
 const FIRST_PING_AFTER: Duration = Duration::from_secs(15);
 const PING_EVERY: Duration = Duration::from_secs(60);
 const ONLINE_FOR: Duration = Duration::from_secs(150);
 const DIAL_EVERY: Duration = Duration::from_secs(600);
-/// The hosts of a list are started within minutes of each other.
-const DIAL_LISTED_EVERY: Duration = Duration::from_secs(25);
 /// Frames that wait in each direction. More are dropped, and their senders repeat them.
-const QUEUE: usize = 256;
+pub(super) const QUEUE: usize = 256;
 /// A contact's frames beyond this number in [`PING_EVERY`] are dropped. Settling takes a few.
 const FRAMES_PER_PERIOD: u32 = 30;
 const CONCURRENT_SENDS: usize = 16;
 
 /// A node with an open account, or on the list.
 #[derive(Default)]
-struct Contact {
+pub(super) struct Contact {
     /// From the operator.
     address: Option<String>,
     /// `None` while there is no reason to look for it.
@@ -50,8 +49,21 @@ struct Contact {
     heard_at: Option<Instant>,
     dialled_at: Option<Instant>,
     /// Why our node could not send it the last frame.
-    error: Option<String>,
+    pub(super) error: Option<String>,
     allowance: Allowance,
+}
+
+impl Contact {
+    pub(super) fn at(address: Option<String>) -> Self {
+        Self { address, ..Self::default() }
+    }
+
+    /// Notes a frame, and returns whether it is within the allowance.
+    pub(super) fn admit(&mut self) -> bool {
+        self.heard_at = Some(Instant::now());
+        self.error = None;
+        self.allowance.admit(Instant::now())
+    }
 }
 
 /// The frames that a contact has sent in the current period.
@@ -71,52 +83,52 @@ impl Allowance {
     }
 }
 
-struct Outbound {
-    to: NodeKey,
-    frame: Vec<u8>,
-    may_dial: bool,
+pub(super) struct Outbound {
+    pub(super) to: NodeKey,
+    pub(super) frame: Vec<u8>,
+    /// The least time between two dials of the node; `None` if it must not be dialled.
+    pub(super) dial_every: Option<Duration>,
 }
 
-type Contacts = Mutex<BTreeMap<NodeKey, Contact>>;
+pub(super) type Contacts = Mutex<BTreeMap<NodeKey, Contact>>;
 
-fn lock(contacts: &Contacts) -> MutexGuard<'_, BTreeMap<NodeKey, Contact>> {
+pub(super) fn lock(contacts: &Contacts) -> MutexGuard<'_, BTreeMap<NodeKey, Contact>> {
     contacts.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 pub(crate) struct DirectLink {
     contacts: Contacts,
-    listed: Contacts,
-    list_inbound: mpsc::Sender<Inbound>,
-    list_receiver: Mutex<Option<mpsc::Receiver<Inbound>>>,
+    pub(super) lists: ListRouter,
+    pub(super) groups: FrameRouter,
     inbound: mpsc::Sender<Inbound>,
     inbound_receiver: Mutex<Option<mpsc::Receiver<Inbound>>>,
     outbound: mpsc::Sender<Outbound>,
     outbound_receiver: tokio::sync::Mutex<mpsc::Receiver<Outbound>>,
     listeners: watch::Sender<Listeners>,
-    /// Shared with the group's session, which may dial the same nodes.
+    receive_error: watch::Sender<Option<String>>,
+    /// Shared with the groups' sessions, which may dial the same nodes.
     pub(super) node_dialer: Arc<NodeDialer>,
 }
 
-/// Core Lightning's plugin gives each frame to one subscriber, so there must never be two.
+/// The users of the subscription.
 #[derive(Clone, Copy, Default)]
 struct Listeners {
     has_contacts: bool,
-    has_list: bool,
-    sessions: usize,
+    others: usize,
 }
 
 impl Listeners {
-    const fn needs_own(&self) -> bool {
-        (self.has_contacts || self.has_list) && self.sessions == 0
+    const fn exist(&self) -> bool {
+        self.has_contacts || self.others > 0
     }
 }
 
-/// While it exists, a session receives the frames and passes them to [`DirectLink::receive`].
-pub(super) struct SessionListens(Arc<DirectLink>);
+/// While it exists, the agent is subscribed to the node's custom messages.
+pub(super) struct Subscription(watch::Sender<Listeners>);
 
-impl Drop for SessionListens {
+impl Drop for Subscription {
     fn drop(&mut self) {
-        self.0.listeners.send_modify(|listeners| listeners.sessions -= 1);
+        self.0.send_modify(|listeners| listeners.others -= 1);
     }
 }
 
@@ -124,12 +136,11 @@ impl DirectLink {
     pub(super) fn new() -> Arc<Self> {
         let (inbound, inbound_receiver) = mpsc::channel(QUEUE);
         let (outbound, outbound_receiver) = mpsc::channel(QUEUE);
-        let (list_inbound, list_receiver) = mpsc::channel(QUEUE);
         Arc::new(Self {
             contacts: Mutex::default(),
-            listed: Mutex::default(),
-            list_inbound,
-            list_receiver: Mutex::new(Some(list_receiver)),
+            lists: ListRouter::default(),
+            groups: FrameRouter::default(),
+            receive_error: watch::Sender::default(),
             node_dialer: Arc::default(),
             inbound,
             inbound_receiver: Mutex::new(Some(inbound_receiver)),
@@ -141,31 +152,6 @@ impl DirectLink {
 
     fn contacts(&self) -> MutexGuard<'_, BTreeMap<NodeKey, Contact>> {
         lock(&self.contacts)
-    }
-
-    /// The listed nodes' payloads. `None` after the first call.
-    pub(super) fn take_list_inbound(&self) -> Option<mpsc::Receiver<Inbound>> {
-        self.list_receiver.lock().unwrap_or_else(PoisonError::into_inner).take()
-    }
-
-    pub(super) fn set_listed(&self, nodes: &[ListedNode]) {
-        let contact = |node: &ListedNode| {
-            (node.key, Contact { address: node.address.clone(), ..Contact::default() })
-        };
-        *lock(&self.listed) = nodes.iter().map(contact).collect();
-        self.listeners.send_modify(|listeners| listeners.has_list = !nodes.is_empty());
-    }
-
-    /// Sends a payload of the list's formation, best effort.
-    pub(super) fn send_to_listed(&self, to: NodeKey, payload: &[u8], may_dial: bool) {
-        // The formation repeats what is dropped.
-        let _ =
-            self.outbound.try_send(Outbound { to, frame: [&[LIST], payload].concat(), may_dial });
-    }
-
-    /// Why our node cannot reach a listed node, if it cannot.
-    pub(super) fn list_error(&self, node: NodeKey) -> Option<String> {
-        lock(&self.listed).get(&node)?.error.clone()
     }
 
     /// The contacts' payloads, with an empty one for each ping or reply. `None` after the first
@@ -231,26 +217,17 @@ impl DirectLink {
     }
 
     fn enqueue(&self, to: NodeKey, frame: Vec<u8>) {
-        if self.outbound.try_send(Outbound { to, frame, may_dial: true }).is_err() {
+        if self.outbound.try_send(Outbound { to, frame, dial_every: Some(DIAL_EVERY) }).is_err() {
             tracing::debug!("a message about rebates was dropped: the queue is full");
         }
     }
 
-    /// Takes a custom message. Returns `false` if it is for the group's transport.
+    /// Takes a custom message. Returns `false` if it is not about rebates.
     pub(super) fn receive(&self, from: NodeKey, frame: &[u8]) -> bool {
-        if let Some((&LIST, payload)) = frame.split_first() {
-            self.receive_listed(from, payload);
-            return true;
-        }
         let Some((kind @ (&PING | &PONG | &PAYLOAD), payload)) = frame.split_first() else {
             return false;
         };
-        if let Some(contact) = self.contacts().get_mut(&from) {
-            contact.heard_at = Some(Instant::now());
-            contact.error = None;
-            if !contact.allowance.admit(Instant::now()) {
-                return true;
-            }
+        if self.contacts().get_mut(&from).is_some_and(Contact::admit) {
             if *kind == PING {
                 self.enqueue(from, vec![PONG]);
             }
@@ -259,37 +236,37 @@ impl DirectLink {
         true
     }
 
-    fn receive_listed(&self, from: NodeKey, payload: &[u8]) {
-        if let Some(contact) = lock(&self.listed).get_mut(&from) {
-            contact.error = None;
-            if contact.allowance.admit(Instant::now()) {
-                let _ = self.list_inbound.try_send(Inbound { from, payload: payload.to_vec() });
-            }
-        }
+    pub(super) fn subscribe(&self) -> Subscription {
+        self.listeners.send_modify(|listeners| listeners.others += 1);
+        Subscription(self.listeners.clone())
     }
 
-    pub(super) fn session_listens(self: &Arc<Self>) -> SessionListens {
-        self.listeners.send_modify(|listeners| listeners.sessions += 1);
-        SessionListens(Arc::clone(self))
+    /// The error that prevents receiving messages, if any.
+    pub(super) fn receive_error(&self) -> Option<String> {
+        self.receive_error.borrow().clone()
     }
 
-    /// Runs until the task is dropped. It does nothing for a node without custom messages.
+    /// Sends until the task is dropped. It does nothing for a node without custom messages.
     pub(super) async fn run(&self, settings: &Settings) {
         let Ok(peers) = settings.node.peers() else { return };
-        tokio::join!(
-            self.send_queued(settings, &*peers),
-            self.listen(&*peers),
-            self.ping_regularly()
-        );
+        let mut queue = self.outbound_receiver.lock().await;
+        let sending = self.send_queued(settings, &*peers, &self.contacts, &mut queue);
+        tokio::join!(sending, self.ping_regularly());
     }
 
-    async fn send_queued(&self, settings: &Settings, peers: &dyn PeerLink) {
-        let mut queue = self.outbound_receiver.lock().await;
+    /// Sends the frames of one queue, until that is closed.
+    pub(super) async fn send_queued(
+        &self,
+        settings: &Settings,
+        peers: &dyn PeerLink,
+        contacts: &Contacts,
+        queue: &mut mpsc::Receiver<Outbound>,
+    ) {
         let mut sending = FuturesUnordered::new();
         loop {
             tokio::select! {
                 Some(outbound) = queue.recv(), if sending.len() < CONCURRENT_SENDS => {
-                    sending.push(self.deliver(settings, peers, outbound).boxed());
+                    sending.push(self.deliver(settings, peers, contacts, outbound).boxed());
                 }
                 Some(()) = sending.next() => {}
                 else => return,
@@ -310,27 +287,56 @@ impl DirectLink {
         }
     }
 
-    async fn listen(&self, peers: &dyn PeerLink) {
+    /// Receives until the task is dropped. Core Lightning's plugin gives each frame to one
+    /// subscriber, so there must never be two.
+    pub(super) async fn listen(&self, connect: impl Fn() -> Option<Arc<dyn PeerLink>>) {
         let mut listeners = self.listeners.subscribe();
-        let received = |from: LightningKey, frame: &[u8]| _ = self.receive(from.0.into(), frame);
-        while listeners.wait_for(Listeners::needs_own).await.is_ok() {
-            let superseded = async { listeners.wait_for(|now| !now.needs_own()).await.is_ok() };
+        while listeners.wait_for(Listeners::exist).await.is_ok() {
+            let Some(peers) = connect() else {
+                tokio::time::sleep(RETRY_AFTER).await;
+                continue;
+            };
+            let unused = async { listeners.wait_for(|now| !now.exist()).await.is_ok() };
             tokio::select! {
-                _ = peers.receive_frames(&received) => tokio::time::sleep(RETRY_AFTER).await,
-                _ = superseded => {}
+                () = self.listen_once(&*peers) => {}
+                _ = unused => drop(self.receive_error.send_replace(None)),
             }
         }
     }
 
-    async fn deliver(&self, settings: &Settings, peers: &dyn PeerLink, outbound: Outbound) {
-        let Outbound { to, frame, may_dial } = outbound;
-        let is_listed = frame.first() == Some(&LIST);
-        let contacts = if is_listed { &self.listed } else { &self.contacts };
-        let pause = if is_listed { DIAL_LISTED_EVERY } else { DIAL_EVERY };
+    async fn listen_once(&self, peers: &dyn PeerLink) {
+        let received = |from: LightningKey, frame: &[u8]| {
+            let node = NodeKey::from(from.0);
+            if !self.receive(node, frame) && !self.lists.receive(node, frame) {
+                self.groups.receive(node, frame);
+            }
+        };
 
+        let mut receiving = peers.receive_frames(&received);
+        // A subscription that fails does so at once.
+        let ended = match tokio::time::timeout(RETRY_AFTER, &mut receiving).await {
+            Ok(ended) => ended,
+            Err(_) => {
+                self.receive_error.send_replace(None);
+                receiving.await
+            }
+        };
+
+        self.groups.reset();
+        self.receive_error.send_replace(ended.err().map(|error| error.to_string()));
+        tokio::time::sleep(RETRY_AFTER).await;
+    }
+
+    async fn deliver(
+        &self,
+        settings: &Settings,
+        peers: &dyn PeerLink,
+        contacts: &Contacts,
+        Outbound { to, frame, dial_every }: Outbound,
+    ) {
         let mut sent = send_frame(peers, to, &frame).await;
         if sent.is_err() {
-            let Some(known) = may_dial.then(|| take_dial(contacts, to, pause)).flatten() else {
+            let Some(known) = dial_every.and_then(|pause| take_dial(contacts, to, pause)) else {
                 return;
             };
             sent = match dial(&self.node_dialer, settings, peers, to, known).await {
@@ -393,19 +399,6 @@ mod tests {
         assert_eq!((reply.to, reply.frame), (creditor, vec![0x41]));
         assert!(outbound.is_empty());
         assert_eq!(link.online(), [creditor]);
-    }
-
-    #[test]
-    fn only_a_listed_node_is_heard_about_the_list() {
-        let link = DirectLink::new();
-        let mut inbound = link.take_list_inbound().unwrap();
-        let [listed, creditor] = [1, 2].map(|byte| NodeKey::from([byte; 33]));
-        link.set_contacts(&[(creditor, false)].into());
-        link.set_listed(&[ListedNode { key: listed, address: None }]);
-
-        assert!(link.receive(creditor, &[0x43, 7]) && link.receive(listed, &[0x43, 8]));
-        let received: Vec<Inbound> = std::iter::from_fn(|| inbound.try_recv().ok()).collect();
-        assert_eq!(received, [Inbound { from: listed, payload: vec![8] }]);
     }
 
     #[test]

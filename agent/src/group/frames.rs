@@ -1,14 +1,16 @@
-//! Passes the node's custom messages to the transport, from the nodes that may send them.
+//! Passes the node's custom messages to the transport of the right group, from the nodes that may
+//! send them (G35).
 //!
 //! Other nodes get no response, so they neither learn that this one runs DEBAL nor cost it memory.
 
-use super::direct::DirectLink;
-use crate::discovery::transport::RETRY_AFTER;
+use debal_crypto::Digest;
 use debal_cycles::NodeKey;
 use debal_htlc::LightningKey;
-use debal_net::{LightningLink, LightningPeer};
+use debal_net::{LightningLink, LightningPeer, LightningTransport, Opening};
 use debal_settle::peers::PeerLink;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -19,42 +21,40 @@ pub(super) const UNKNOWN_NODE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The bytes that it may send in that time; a handshake and a request take about 3 kB.
 const UNKNOWN_NODE_BYTES: usize = 64 << 10;
 
+/// A node's relation to a group. The greatest gets a stream that names no group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Presence {
+    /// It is offline, a former member, or may hold an invitation.
+    Absent,
+    Online {
+        has_only_one_group: bool,
+    },
+    /// It is about to join, or to admit this node.
+    Expected,
+}
+
+/// The nodes whose frames one group accepts.
 #[derive(Default)]
 struct Senders {
-    known: BTreeSet<NodeKey>,
+    known: BTreeMap<NodeKey, Presence>,
     invitation_open: bool,
     /// The time of first contact and the bytes received.
     unknown: BTreeMap<NodeKey, (Instant, usize)>,
-    problem: Option<String>,
 }
 
-/// The senders whose frames are accepted. Clones share their state.
-#[derive(Clone, Default)]
-pub(super) struct FrameFilter(Arc<Mutex<Senders>>);
-
-impl FrameFilter {
-    fn senders(&self) -> MutexGuard<'_, Senders> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+impl Senders {
+    fn presence(&self, node: NodeKey) -> Option<Presence> {
+        self.known.get(&node).copied().or(self.invitation_open.then_some(Presence::Absent))
     }
 
-    pub(super) fn set(&self, known: BTreeSet<NodeKey>, invitation_open: bool) {
-        let mut senders = self.senders();
-        (senders.known, senders.invitation_open) = (known, invitation_open);
-    }
-
-    /// The error that prevents receiving messages, if any.
-    pub(super) fn problem(&self) -> Option<String> {
-        self.senders().problem.clone()
-    }
-
-    fn admits(&self, node: NodeKey, bytes: usize, now: Instant) -> bool {
-        let mut senders = self.senders();
-        if senders.known.contains(&node) {
+    fn admits(&mut self, node: NodeKey, bytes: usize, now: Instant) -> bool {
+        let Self { known, invitation_open, unknown } = self;
+        if known.contains_key(&node) {
             return true;
         }
-        let Senders { known, invitation_open, unknown, .. } = &mut *senders;
+
         unknown.retain(|node, (since, _)| {
-            now - *since < UNKNOWN_NODE_TIMEOUT && !known.contains(node)
+            now - *since < UNKNOWN_NODE_TIMEOUT && !known.contains_key(node)
         });
         if !*invitation_open || (unknown.len() >= MAX_UNKNOWN_NODES && !unknown.contains_key(&node))
         {
@@ -64,55 +64,160 @@ impl FrameFilter {
         *sent = sent.saturating_add(bytes);
         *sent <= UNKNOWN_NODE_BYTES
     }
+}
 
-    /// Runs until the task is dropped.
-    pub(super) async fn forward(
-        self,
+struct Route {
+    link: LightningLink,
+    senders: Senders,
+}
+
+/// The transports of the running sessions, by the id of their group. Clones share their state.
+#[derive(Clone, Default)]
+pub(super) struct FrameRouter(Arc<Mutex<BTreeMap<Digest, Route>>>);
+
+impl FrameRouter {
+    fn routes(&self) -> MutexGuard<'_, BTreeMap<Digest, Route>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The transport of a group. `None` if another session has that group.
+    pub(super) fn attach(
+        &self,
+        group: Digest,
         peers: Arc<dyn PeerLink>,
-        link: LightningLink,
-        direct: Arc<DirectLink>,
-    ) {
-        let _listening = direct.session_listens();
-        let received = |from: LightningKey, frame: &[u8]| {
-            let node = NodeKey::from(from.0);
-            if !direct.receive(node, frame) && self.admits(node, frame.len(), Instant::now()) {
-                link.receive(LightningPeer::new(from.0), frame);
-            }
-        };
-        loop {
-            let mut receiving = peers.receive_frames(&received);
-            // A subscription that fails does so at once.
-            let ended = match tokio::time::timeout(RETRY_AFTER, &mut receiving).await {
-                Ok(ended) => ended,
-                Err(_) => {
-                    self.senders().problem = None;
-                    receiving.await
-                }
-            };
-            link.reset();
-            self.senders().problem = ended.err().map(|error| error.to_string());
-            tokio::time::sleep(RETRY_AFTER).await;
+    ) -> Option<(FrameFilter, LightningTransport)> {
+        let router = self.clone();
+        let (link, transport) = LightningLink::new(move |to, frame| {
+            let router = router.clone();
+            let peers = Arc::clone(&peers);
+            Box::pin(async move {
+                let frame = router.outgoing(group, to.key().into(), frame)?;
+                peers.send_frame(LightningKey(to.key()), &frame).await.map_err(io::Error::other)
+            })
+        });
+
+        let mut routes = self.routes();
+        let Entry::Vacant(entry) = routes.entry(group) else { return None };
+        entry.insert(Route { link, senders: Senders::default() });
+        Some((FrameFilter { router: self.clone(), group }, transport))
+    }
+
+    /// Names the group in a frame that opens a stream.
+    fn outgoing(&self, group: Digest, to: NodeKey, frame: Vec<u8>) -> io::Result<Vec<u8>> {
+        let Some(opening) = Opening::decode(&frame) else { return Ok(frame) };
+        let routes = self.routes();
+        let presence = |route: &Route| route.senders.presence(to);
+
+        // Its agent would end the stream of the group that it is really in.
+        let exclusive = Some(Presence::Online { has_only_one_group: true });
+        if routes.get(&group).and_then(presence) <= Some(Presence::Absent)
+            && routes.values().any(|route| presence(route) == exclusive)
+        {
+            return Err(io::Error::other("the node is in another group"));
         }
+        Ok(Opening { label: &group.0, ..opening }.encode())
+    }
+
+    fn group_of(&self, from: NodeKey, frame: &[u8]) -> Option<Digest> {
+        let opening = Opening::decode(frame);
+        if let Some(Opening { label: label @ [_, ..], .. }) = opening {
+            return label.try_into().ok().map(Digest);
+        }
+
+        let routes = self.routes();
+        let peer = LightningPeer::new(from.into());
+        if let Some((group, _)) =
+            routes.iter().find(|(_, route)| route.link.has_stream_of(peer, frame))
+        {
+            return Some(*group);
+        }
+
+        // Any group can reset an unknown stream. The ids of new ones are random, so repeated dials
+        // reach each group that could be meant.
+        let best = routes.values().filter_map(|route| route.senders.presence(from)).max()?;
+        let mut candidates =
+            routes.iter().filter(|(_, route)| route.senders.presence(from) == Some(best));
+        let draw = opening.map_or(0, |opening| opening.stream as usize);
+        let place = draw.checked_rem(candidates.clone().count())?;
+        candidates.nth(place).map(|(group, _)| *group)
+    }
+
+    /// It never waits, so a group that is slow or flooded delays no other.
+    pub(super) fn receive(&self, from: NodeKey, frame: &[u8]) {
+        if let Some(group) = self.group_of(from, frame)
+            && let Some(route) = self.routes().get_mut(&group)
+            && route.senders.admits(from, frame.len(), Instant::now())
+        {
+            route.link.receive(LightningPeer::new(from.into()), frame);
+        }
+    }
+
+    /// Ends all streams, because frames may have been missed.
+    pub(super) fn reset(&self) {
+        self.routes().values().for_each(|route| route.link.reset());
+    }
+}
+
+/// One group's place in the [`FrameRouter`], until it is dropped.
+pub(super) struct FrameFilter {
+    router: FrameRouter,
+    group: Digest,
+}
+
+impl FrameFilter {
+    pub(super) fn set(&self, known: BTreeMap<NodeKey, Presence>, invitation_open: bool) {
+        if let Some(Route { senders, .. }) = self.router.routes().get_mut(&self.group) {
+            senders.known = known;
+            senders.invitation_open = invitation_open;
+        }
+    }
+}
+
+impl Drop for FrameFilter {
+    fn drop(&mut self) {
+        self.router.routes().remove(&self.group);
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::tests::{node, unconnected_node};
     use super::*;
+
+    const GROUPS: [Digest; 2] = [Digest([1; 32]), Digest([2; 32])];
 
     #[test]
     fn strangers_are_heard_only_during_an_invitation_and_within_limits() {
-        let (filter, now) = (FrameFilter::default(), Instant::now());
-        let node = |number: u8| NodeKey::from([number; 33]);
-        filter.set([node(0)].into(), false);
-        assert!(filter.admits(node(0), 1 << 20, now) && !filter.admits(node(1), 1, now));
-        filter.set([node(0)].into(), true);
-        assert_eq!(
-            (1..=255).filter(|it| filter.admits(node(*it), 1, now)).count(),
-            MAX_UNKNOWN_NODES
-        );
-        assert_eq!((0..100).filter(|_| filter.admits(node(1), 1_024, now)).count(), 63);
-        assert!(filter.admits(node(0), 1, now));
-        assert!(filter.admits(node(255), 1, now + UNKNOWN_NODE_TIMEOUT));
+        let now = Instant::now();
+        let known = [(node(0), Presence::Absent)].into();
+        let mut senders = Senders { known, ..Senders::default() };
+        assert!(senders.admits(node(0), 1 << 20, now) && !senders.admits(node(1), 1, now));
+
+        senders.invitation_open = true;
+        let admitted = (1..=255).filter(|number| senders.admits(node(*number), 1, now));
+        assert_eq!(admitted.count(), MAX_UNKNOWN_NODES);
+        assert_eq!((0..100).filter(|_| senders.admits(node(1), 1_024, now)).count(), 63);
+        assert!(senders.admits(node(0), 1, now));
+        assert!(senders.admits(node(255), 1, now + UNKNOWN_NODE_TIMEOUT));
+    }
+
+    #[test]
+    fn an_earlier_agent_has_streams_only_with_the_group_in_which_it_is_online() {
+        let router = FrameRouter::default();
+        let filters = GROUPS.map(|group| router.attach(group, unconnected_node()).unwrap().0);
+        assert!(router.attach(GROUPS[0], unconnected_node()).is_none());
+        let plain = |stream| Opening { stream, label: &[] }.encode();
+        let reached = || [0, 1].map(|stream| router.group_of(node(7), &plain(stream)));
+        assert_eq!(reached(), [None; 2]);
+
+        filters[0].set([(node(7), Presence::Absent)].into(), false);
+        filters[1].set([].into(), true);
+        assert_eq!(reached(), GROUPS.map(Some));
+
+        filters[1].set([(node(7), Presence::Online { has_only_one_group: true })].into(), false);
+        assert_eq!(reached(), [Some(GROUPS[1]); 2]);
+        assert!(router.outgoing(GROUPS[0], node(7), plain(0)).is_err());
+        let sent = router.outgoing(GROUPS[1], node(7), plain(0)).unwrap();
+        assert_eq!(sent, [plain(0), vec![2; 32]].concat());
     }
 }

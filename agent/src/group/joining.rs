@@ -5,7 +5,8 @@ use super::node::{Keys, Node, NodeError};
 use super::session::{Session, SessionHandle};
 use crate::error::ApiError;
 use debal_crypto::Digest;
-use debal_group::{Invitation, JoinRefusal, ReplacementRefusal, Standing};
+use debal_group::list::MemberList;
+use debal_group::{Group, Invitation, JoinRefusal, ReplacementRefusal, Standing};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -23,6 +24,8 @@ pub(crate) enum JoinError {
     SeatUsedUp(ApiError),
     /// Too few voters have confirmed the node's new identity.
     NoMajority(ApiError),
+    /// Most online voters of the group with this id are not on the list, so the node has left.
+    Strangers(Digest),
     Other(ApiError),
 }
 
@@ -43,7 +46,42 @@ impl From<JoinError> for ApiError {
         match error {
             JoinError::SeatUsedUp(error) | JoinError::NoMajority(error) => error,
             JoinError::Other(error) => error,
+            JoinError::Strangers(_) => Self::new(
+                "refused",
+                "half of that group's online voters or more are not on the ring's list",
+            ),
         }
+    }
+}
+
+/// Keeps a node that joins for a ring out of a group of strangers (G31). Until it has passed, the
+/// membership is neither stored nor shown to the rest of the agent.
+pub(super) enum RosterCheck {
+    Pending { list: MemberList, admitted_at: Option<Instant> },
+    Passed,
+    Failed,
+}
+
+impl RosterCheck {
+    pub(super) const fn against(list: MemberList) -> Self {
+        Self::Pending { list, admitted_at: None }
+    }
+
+    /// Checks the roster of a node that has been admitted.
+    pub(super) fn passes(&mut self, group: &Group) -> bool {
+        if let Self::Pending { list, admitted_at } = self {
+            let waited = admitted_at.get_or_insert_with(Instant::now).elapsed();
+            match group.suits_newcomer(list, waited.as_millis().try_into().unwrap_or(u64::MAX)) {
+                Some(true) => *self = Self::Passed,
+                Some(false) => *self = Self::Failed,
+                None => {}
+            }
+        }
+        self.has_passed()
+    }
+
+    pub(super) const fn has_passed(&self) -> bool {
+        matches!(self, Self::Passed)
     }
 }
 
@@ -72,6 +110,8 @@ impl Stage {
 /// A session's state while it joins.
 struct Progress {
     standing: Standing,
+    has_joined: bool,
+    has_strangers: bool,
     stage: Stage,
     is_dialling: bool,
     dial_error: Option<String>,
@@ -99,11 +139,13 @@ impl Session {
         let inviter = self.invitation.as_ref().map(|invitation| invitation.inviter_node);
         Progress {
             standing: self.group.standing(),
+            has_joined: self.invitation.is_none(),
+            has_strangers: matches!(self.roster_check, RosterCheck::Failed),
             stage: self.join_stage().unwrap_or(Stage::Admission),
             is_dialling: inviter.is_some_and(|node| self.is_dialling(node)),
             dial_error: self.last_dial.borrow().error(),
             // With a port of its own, the agent does not depend on custom messages.
-            receive_error: self.filter.problem().filter(|_| !self.listens()),
+            receive_error: self.receive_error().filter(|_| !self.listens()),
             replacement_to_sign: self.group.replacement_to_sign(),
             replacement_refusal: self.group.replacement_refusal().cloned(),
         }
@@ -132,7 +174,11 @@ pub(super) async fn await_admission(
             return Err(refused_replacement(refusal));
         }
         match progress.standing {
-            Standing::Member => return Ok(()),
+            Standing::Member if progress.has_joined => return Ok(()),
+            Standing::Member if progress.has_strangers => {
+                session.call(|session| session.group.leave(session.clock.now())).await;
+                return Err(JoinError::Strangers(invitation.charter.id()));
+            }
             Standing::Refused(JoinRefusal::AlreadyMember) => {
                 let since = *refused.get_or_insert_with(Instant::now);
                 if since.elapsed() >= REPLACEMENT_WAIT {

@@ -1,13 +1,14 @@
 //! The group's interface to the rest of the agent: members, leader and messages.
 
 use super::direct::DirectLink;
-use crate::config::RingName;
+use crate::config::{ListedNode, RingName};
+use crate::events::{Feed, report};
 use debal_crypto::Digest;
 use debal_cycles::{Capabilities, NodeKey};
 use debal_liquidity::status::CycleStatus;
 pub(crate) use debal_net::Topic;
 use futures::future::BoxFuture;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 use tokio::sync::{mpsc, watch};
@@ -67,6 +68,34 @@ type Settlement = Box<dyn Fn(GroupSlot) -> BoxFuture<'static, ()> + Send + Sync>
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct GroupSlot(u64);
 
+/// A membership's place among those of its node. It changes with the configuration.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Role {
+    pub(super) ring: Option<RingName>,
+    /// The ring's list, or empty.
+    pub(super) listed: Arc<[ListedNode]>,
+    /// The name by which the operator selects it.
+    pub(super) label: String,
+    pub(super) is_one_of_several: bool,
+    pub(super) has_older_group: bool,
+}
+
+impl Role {
+    /// The text of an event, which names the group if there are several.
+    pub(super) fn labelled(&self, text: String) -> String {
+        if self.is_one_of_several { format!("Group {}: {text}", self.label) } else { text }
+    }
+
+    /// The command `debal group WORDS` for this group on this host, quoted.
+    pub(super) fn command(&self, words: &str) -> String {
+        if self.is_one_of_several {
+            format!("`debal group {words} --group {}`", self.label)
+        } else {
+            format!("`debal group {words}`")
+        }
+    }
+}
+
 /// The memberships' calls to the cycle service.
 #[derive(Default)]
 struct Callbacks {
@@ -99,7 +128,8 @@ impl GroupLinks {
         let (outbound, outbound_receiver) = mpsc::channel(QUEUE);
         let (inbound, inbound_receiver) = mpsc::channel(QUEUE);
         let shared = Shared {
-            ring,
+            role: watch::Sender::new(Role { ring, ..Role::default() }),
+            has_state: AtomicBool::new(false),
             inbound: Mutex::new(Some(inbound_receiver)),
             is_forming: watch::Sender::default(),
         };
@@ -120,6 +150,20 @@ impl GroupLinks {
         };
         self.links.send_modify(|links| links.push(link.clone()));
         (link, end)
+    }
+
+    /// Gives all links their order and their roles in one change.
+    pub(super) fn arrange(&self, roles: Vec<(GroupLink, Role)>) {
+        self.links.send_if_modified(|links| {
+            let mut has_changed =
+                links.iter().map(GroupLink::slot).ne(roles.iter().map(|(link, _)| link.slot));
+            links.clear();
+            for (link, role) in roles {
+                has_changed |= link.set_role(role);
+                links.push(link);
+            }
+            has_changed
+        });
     }
 
     pub(crate) fn all(&self) -> Vec<GroupLink> {
@@ -151,7 +195,8 @@ impl GroupLinks {
 }
 
 struct Shared {
-    ring: Option<RingName>,
+    role: watch::Sender<Role>,
+    has_state: AtomicBool,
     inbound: Mutex<Option<mpsc::Receiver<Inbound>>>,
     is_forming: watch::Sender<bool>,
 }
@@ -182,12 +227,37 @@ impl GroupLink {
 
     /// The list that this membership follows; `None` for the invited group.
     pub(crate) fn ring(&self) -> Option<RingName> {
-        self.shared.ring.clone()
+        self.shared.role.borrow().ring.clone()
+    }
+
+    pub(super) fn role(&self) -> watch::Receiver<Role> {
+        self.shared.role.subscribe()
+    }
+
+    /// Returns whether it has changed.
+    fn set_role(&self, role: Role) -> bool {
+        self.shared.role.send_if_modified(|present| {
+            // The manager's next pass may come before the list's first step.
+            if present.listed != role.listed {
+                self.set_forming(!role.listed.is_empty());
+            }
+            std::mem::replace(present, role) != *present
+        })
+    }
+
+    /// Reports an event of this group, with its label if the node has several.
+    pub(crate) fn report(&self, feed: &Feed, kind: &'static str, text: String) {
+        let text = self.shared.role.borrow().labelled(text);
+        report(feed, kind, text);
     }
 
     /// Whether the node is in a group here, even if its session does not run yet.
     pub(crate) fn is_member(&self) -> bool {
-        self.view.borrow().is_some()
+        self.shared.has_state.load(Ordering::Relaxed) || self.view.borrow().is_some()
+    }
+
+    pub(super) fn set_has_state(&self, has_state: bool) {
+        self.shared.has_state.store(has_state, Ordering::Relaxed);
     }
 
     /// `None` outside a group.
@@ -195,7 +265,7 @@ impl GroupLink {
         self.view.clone()
     }
 
-    /// Whether the group of `group.members` is forming, so that nothing is bought yet (G33).
+    /// Whether the ring's group is forming, so that nothing is bought yet (G33).
     pub(crate) fn is_forming(&self) -> bool {
         *self.shared.is_forming.borrow()
     }

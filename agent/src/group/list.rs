@@ -1,104 +1,132 @@
-//! Runs the [`Formation`] of `group.members` on the node's connections and the membership.
+//! Runs the [`Formation`] of a ring's list on the node's connections and its membership.
 
-use super::joining::JoinError;
-use super::link::Inbound;
+use super::alerts::{NEWS, PROBLEM};
+use super::joining::{JoinError, RosterCheck};
+use super::link::{Inbound, Role};
+use super::list_link::{ListLink, member_list};
+use super::list_status::{ListStatus, join_failure, setting, short_key};
 use super::membership::Membership;
 use super::node::{self, Node};
 use super::requests::DEFAULT_EPOCH_MS;
-use super::status::list;
 use crate::clock::Clock;
-use crate::config::ListedNode;
 use crate::error::ApiError;
-use crate::events::report;
-use crate::store::DataDir;
 use crate::supervisor::Task;
 use debal_cycles::NodeKey;
+use debal_group::MemberStatus;
 use debal_group::list::{
-    Absence, FORMING_MS, Formation, ListEffect, MemberList, Position, Situation,
+    Absence, FORMING_MS, Formation, JoinFailure, ListEffect, Position, Situation,
 };
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::task::JoinSet;
 
 const TICK: Duration = Duration::from_secs(1);
 /// The pause while the node is offline, or does not allow a membership.
 const RETRY: Duration = Duration::from_secs(3);
-/// The digits by which the status names a listed node. Nobody can find another key that has them.
-const KEY_DIGITS: usize = 20;
-/// A member gives the others this long to answer, before it calls them silent.
-const ANSWER_MS: u64 = 20_000;
-
-const REJOIN: &str = "`debal group rejoin`";
 
 /// The work on the list that is in force.
 struct Follower {
     membership: Arc<Membership>,
-    directory: DataDir,
     clock: Clock,
-    listed: Arc<[ListedNode]>,
+    role: Role,
     listed_ms: u64,
     /// `None` without a list, and while the node cannot follow it.
-    formation: Option<Formation>,
+    active: Option<ActiveList>,
     /// The founding or join that is under way. A change of the list does not cut it short.
     work: JoinSet<Result<(), JoinError>>,
     /// Why the last one has failed.
     failure: Option<String>,
 }
 
+struct ActiveList {
+    formation: Formation,
+    link: ListLink,
+    _sending: JoinSet<()>,
+}
+
+/// The membership at one step.
+#[derive(Default)]
+struct Observation {
+    situation: Situation,
+    roster: Vec<MemberStatus>,
+    majority: usize,
+}
+
 impl Membership {
-    /// Forms and completes the group of `group.members`, whenever that is set.
-    pub(crate) fn follow_list(self: &Arc<Self>) -> JoinHandle<()> {
+    /// Forms and completes the group of its ring, whenever it has one.
+    pub(super) async fn follow_list(self: Arc<Self>) {
         let follower = Follower {
-            membership: Arc::clone(self),
-            directory: DataDir::new(&self.settings.directory),
+            membership: self,
             clock: Clock::start(),
-            listed: Arc::default(),
+            role: Role::default(),
             listed_ms: 0,
-            formation: None,
+            active: None,
             work: JoinSet::new(),
             failure: None,
         };
-        self.settings.supervisor.spawn(Task::MemberList, follower.run())
+        follower.run().await;
     }
 
     /// Lets the list apply again after this node has left, or was removed.
     pub(super) fn rejoin(&self) -> Result<(), ApiError> {
-        if self.settings.limits.borrow().members.is_empty() {
+        if self.ring().is_none() {
             return Err(ApiError::invalid(
                 "group.members is not set; see `debal ring keep --help`",
             ));
         }
         if self.has_membership() {
-            let text = "this node is in a group; run `debal group leave` first";
+            let leave = self.link.role().borrow().command("leave");
+            let text = format!("this node is in a group; run {leave} first");
             return Err(ApiError::new("refused", text));
         }
-        DataDir::new(&self.settings.directory).store_list_followed(false).map_err(ApiError::failed)
+        self.files.store_list_followed(false).map_err(ApiError::failed)
+    }
+
+    /// Leaves the group, and stays open to the list's next one (G30, G31).
+    async fn abandon(self: &Arc<Self>) -> Result<(), ApiError> {
+        let _reservation = self.reserve();
+        self.files.store_list_followed(false).map_err(ApiError::failed)?;
+        self.depart().await?;
+
+        let text = "This node has left its group, to be invited by the other listed nodes";
+        self.report(NEWS, text.to_owned());
+        Ok(())
     }
 }
 
 impl Follower {
     async fn run(mut self) {
-        let direct = Arc::clone(&self.membership.link.direct);
-        let mut inbound = direct.take_list_inbound().unwrap_or_else(|| mpsc::channel(1).1);
-        let mut limits = self.membership.settings.limits.clone();
-        limits.mark_changed();
+        let mut roles = self.membership.link.role();
+        roles.mark_changed();
 
         loop {
             let mut received = None;
-            let pause = if self.formation.is_some() { TICK } else { RETRY };
+            let pause = if self.active.is_some() { TICK } else { RETRY };
+            let inbound = async { self.active.as_mut()?.link.inbound.recv().await };
             tokio::select! {
-                Ok(()) = limits.changed() => {
-                    let listed = Arc::clone(&limits.borrow_and_update().members);
-                    self.set_list(listed);
+                // No step may apply a list that the membership no longer has.
+                biased;
+                Ok(()) = roles.changed() => {
+                    let role = roles.borrow_and_update().clone();
+                    self.set_role(role);
                 }
-                Some(message) = inbound.recv() => received = Some(message),
                 Some(Ok(result)) = self.work.join_next() => self.finish(result),
-                () = tokio::time::sleep(pause), if !self.listed.is_empty() => {}
-                else => return std::future::pending().await,
+                Some(message) = inbound => received = Some(message),
+                () = tokio::time::sleep(pause), if self.role.ring.is_some() => {}
+                else => return,
             }
-            let problems = self.step(received).await.unwrap_or_else(|problem| vec![problem]);
+
+            let problems = match &self.active {
+                Some(_) => self.step(received).await,
+                None if self.role.ring.is_none() => Vec::new(),
+                None => match self.begin().await {
+                    Ok(()) => {
+                        roles.mark_changed();
+                        continue;
+                    }
+                    Err(problem) => vec![problem],
+                },
+            };
             self.membership.set_list_problems(problems);
         }
     }
@@ -107,32 +135,60 @@ impl Follower {
         self.clock.now().tick_ms
     }
 
-    fn set_list(&mut self, listed: Arc<[ListedNode]>) {
-        if listed != self.listed {
-            self.membership.link.direct.set_listed(&[]);
-            self.membership.link.set_forming(!listed.is_empty());
-            self.listed = listed;
+    fn set_role(&mut self, role: Role) {
+        if role.listed != self.role.listed {
+            self.membership.link.set_forming(role.ring.is_some());
             self.listed_ms = self.now_ms();
-            self.formation = None;
+            self.active = None;
             self.failure = None;
         }
+        self.role = role;
     }
 
-    /// Returns the lines for the status. An error is the reason why the list is not followed.
-    async fn step(&mut self, received: Option<Inbound>) -> Result<Vec<String>, String> {
-        if self.listed.is_empty() {
-            return Ok(Vec::new());
-        }
-        if self.formation.is_none() {
-            if self.now_ms().saturating_sub(self.listed_ms) >= FORMING_MS {
-                self.membership.link.set_forming(false);
-            }
-            self.formation = Some(self.begin().await?);
+    /// An error is the line for the status that says why the list is not followed.
+    async fn begin(&mut self) -> Result<(), String> {
+        if self.now_ms().saturating_sub(self.listed_ms) >= FORMING_MS {
+            self.membership.link.set_forming(false);
         }
 
-        let situation = self.situation().await;
+        let settings = self.membership.settings.clone();
+        let unusable = |reason: &dyn std::fmt::Display| {
+            format!("The group of {} cannot be formed: {reason}", setting(&self.role))
+        };
+        settings.node.wait_for_baking().await;
+        node::check_permissions(&settings).map_err(|error| unusable(&error))?;
+        let node = Node::connect(&settings.node).await.map_err(|error| unusable(&error))?;
+        let peers = node.peers.ok_or_else(|| unusable(&"this node has no custom messages"))?;
+
+        let me = NodeKey::from(node.info.key.0);
+        let list = member_list(&self.role.listed);
+        let entropy = getrandom::u64().map_err(|error| unusable(&error))?;
+        let formation = Formation::new(me, list, entropy, self.now_ms()).ok_or_else(|| {
+            self.membership.link.set_forming(false);
+            unusable(&format!("it lacks this node's own key, {me}"))
+        })?;
+
+        let direct = Arc::clone(&self.membership.link.direct);
+        let (link, mut queue) = ListLink::open(&direct, &self.role.listed);
+        let contacts = Arc::clone(&link.contacts);
+        let mut sending = JoinSet::new();
+        sending.spawn(self.membership.settings.supervisor.supervised(
+            Task::MemberList,
+            async move {
+                direct.send_queued(&settings, &*peers, &contacts, &mut queue).await;
+            },
+        ));
+        self.active = Some(ActiveList { formation, link, _sending: sending });
+        Ok(())
+    }
+
+    /// Returns the lines for the status.
+    async fn step(&mut self, received: Option<Inbound>) -> Vec<String> {
+        let Observation { situation, roster, majority } = self.observe().await;
         let now_ms = self.now_ms();
-        let Some(formation) = &mut self.formation else { return Ok(Vec::new()) };
+        let Some(ActiveList { formation, link, .. }) = &mut self.active else {
+            return Vec::new();
+        };
         let effects = match received {
             Some(Inbound { from, payload }) => {
                 formation.receive(&situation, from, &payload, now_ms)
@@ -140,99 +196,101 @@ impl Follower {
             None => formation.tick(&situation, now_ms),
         };
         let is_forming = formation.is_forming(&situation, now_ms);
-        let absences = formation.absences(&situation, now_ms);
-
         self.membership.link.set_forming(is_forming);
+
+        let absences = formation.absences(&situation, now_ms);
+        let mut silent = absences.iter().filter(|(_, absence)| **absence == Absence::Silent);
+        let can_found = !formation.is_group_reported(now_ms);
+        let mut lines = ListStatus {
+            role: &self.role,
+            situation: &situation,
+            roster: &roster,
+            majority,
+            dial_error: silent.find_map(|(node, _)| link.error(*node)),
+            absences: &absences,
+            founders: if can_found { formation.outsiders(now_ms).len() } else { 0 },
+            is_forming,
+            waited_ms: now_ms.saturating_sub(self.listed_ms),
+        }
+        .lines();
+
+        let is_complete = formation.list().keys().is_subset(&situation.members);
+        if is_complete || situation.position == Position::Withdrawn {
+            self.failure = None;
+        }
         for effect in effects {
             self.run_effect(effect, &situation).await;
         }
-        Ok(self.problems(&situation, &absences, is_forming))
+        lines.extend(self.failure.clone());
+        lines
     }
 
-    async fn begin(&self) -> Result<Formation, String> {
-        let settings = &self.membership.settings;
-        let unusable = |reason: &dyn std::fmt::Display| {
-            format!("The group of group.members cannot be formed: {reason}")
-        };
-        settings.node.wait_for_baking().await;
-        node::check_permissions(settings).map_err(|error| unusable(&error))?;
-        let node = Node::connect(&settings.node).await.map_err(|error| unusable(&error))?;
-        if node.peers.is_none() {
-            return Err(unusable(&"this node has no custom messages"));
+    /// Also casts the list's votes.
+    async fn observe(&self) -> Observation {
+        let files = &self.membership.files;
+        let mut observation = Observation::default();
+        if !self.membership.is_occupied() {
+            observation.situation.position =
+                if files.has_followed_list() { Position::Withdrawn } else { Position::Outside };
+            return observation;
         }
 
-        let me = NodeKey::from(node.info.key.0);
-        let keys = MemberList::new(self.listed.iter().map(|listed| listed.key).collect());
-        let entropy = getrandom::u64().map_err(|error| unusable(&error))?;
-        let formation = Formation::new(me, keys, entropy, self.now_ms()).ok_or_else(|| {
-            self.membership.link.set_forming(false);
-            unusable(&format!("it lacks this node's own key, {me}"))
-        })?;
-        self.membership.link.direct.set_listed(&self.listed);
-        Ok(formation)
-    }
-
-    /// Also casts this node's votes for the listed guests.
-    async fn situation(&self) -> Situation {
-        let position = |position| Situation { position, ..Situation::default() };
-        let Some(list) = self.formation.as_ref().map(|formation| formation.list().clone()) else {
-            return position(Position::Busy);
-        };
-        if !self.membership.has_membership() {
-            return position(if !self.work.is_empty() {
-                Position::Busy
-            } else if self.directory.has_followed_list() {
-                Position::Withdrawn
-            } else {
-                Position::Outside
-            });
-        }
-
-        let situation = self.membership.call(move |session| {
-            session.group.promote_listed(&list, session.clock.now());
-            Ok(session.group.situation())
+        let list = member_list(&self.role.listed);
+        let observed = self.membership.call(move |session| {
+            if session.invitation.is_none() {
+                let now = session.clock.now();
+                session.group.follow_list(&list, now);
+                observation.situation = session.group.situation(&list, now);
+                observation.roster = session.group.members();
+                observation.majority = session.group.majority();
+            }
+            Ok(observation)
         });
-        let situation = situation.await.unwrap_or_default();
+        let observation = observed.await.unwrap_or_default();
+
         // Once this is stored, the end of the membership outranks the list (G32).
-        if matches!(situation.position, Position::Member { .. })
-            && !self.directory.has_followed_list()
-            && let Err(error) = self.directory.store_list_followed(true)
+        if observation.situation.position.group().is_some()
+            && !files.has_followed_list()
+            && let Err(error) = files.store_list_followed(true)
         {
             tracing::debug!(%error, "cannot store that the list's group was joined");
         }
-        situation
+        observation
     }
 
     async fn run_effect(&mut self, effect: ListEffect, situation: &Situation) {
-        let membership = Arc::clone(&self.membership);
-        let Some(formation) = &mut self.formation else { return };
-        let sends = match effect {
-            ListEffect::Send { .. } => vec![effect],
-            ListEffect::Invite(node) => match membership.invite_listed(node).await {
-                Ok(invitation) => formation.send_invitation(node, invitation),
+        let Some(ActiveList { formation, link, .. }) = &mut self.active else { return };
+        let mut sends = Vec::new();
+        match effect {
+            ListEffect::Send { .. } => sends.push(effect),
+            ListEffect::Invite(node) => match self.membership.invite_listed(node).await {
+                Ok(invitation) => sends = formation.send_invitation(node, invitation),
                 Err(error) => {
                     let name = short_key(node);
                     self.failure = Some(format!("{name} cannot be invited: {}", error.message));
-                    return;
                 }
             },
             ListEffect::Found => {
+                // The operator's name for the ring stays on this host.
                 let name = format!("list-{:.8}", formation.list().digest().to_string());
-                self.work
-                    .spawn(async move { Ok(membership.create(&name, DEFAULT_EPOCH_MS).await?) });
-                return;
+                let reserved = self.membership.reserve();
+                self.work.spawn(async move { Ok(reserved.create(&name, DEFAULT_EPOCH_MS).await?) });
             }
             ListEffect::Join(invitation) => {
-                self.work.spawn(async move { membership.join(*invitation).await });
-                return;
+                let check = RosterCheck::against(formation.list().clone());
+                let reserved = self.membership.reserve();
+                self.work.spawn(async move { reserved.join(*invitation, check).await });
             }
-        };
+            ListEffect::Abandon => {
+                let error = self.membership.abandon().await.err();
+                self.failure = error.map(|error| join_failure(&self.role, error.into()));
+            }
+        }
 
         for effect in sends {
             if let ListEffect::Send { to, payload } = effect {
                 // The group makes its own connections to members.
-                let may_dial = !situation.members.contains(&to);
-                membership.link.direct.send_to_listed(to, &payload, may_dial);
+                link.send(to, &payload, !situation.members.contains(&to));
             }
         }
     }
@@ -240,121 +298,20 @@ impl Follower {
     fn finish(&mut self, result: Result<(), JoinError>) {
         let now_ms = self.now_ms();
         let failure = result.err().map(|error| {
-            let is_final = matches!(error, JoinError::SeatUsedUp(_));
-            if let Some(formation) = &mut self.formation {
-                formation.join_failed(is_final, now_ms);
+            let failure = match error {
+                JoinError::SeatUsedUp(_) => JoinFailure::Final,
+                JoinError::Strangers(group) => JoinFailure::Strangers(group),
+                JoinError::NoMajority(_) | JoinError::Other(_) => JoinFailure::Transient,
+            };
+            if let Some(active) = &mut self.active {
+                active.formation.join_failed(failure, now_ms);
             }
-            join_failure(error)
+            join_failure(&self.role, error)
         });
 
         if let Some(text) = failure.as_ref().filter(|text| self.failure.as_ref() != Some(*text)) {
-            report(&self.membership.feed, super::alerts::PROBLEM, text.clone());
+            self.membership.report(PROBLEM, text.clone());
         }
         self.failure = failure;
-    }
-
-    fn problems(
-        &mut self,
-        situation: &Situation,
-        absences: &BTreeMap<NodeKey, Absence>,
-        is_forming: bool,
-    ) -> Vec<String> {
-        let is_member = matches!(situation.position, Position::Member { .. });
-        if situation.position == Position::Withdrawn {
-            return vec![format!(
-                "This node has left the group of group.members, or was removed. {REJOIN} lets the \
-                 list apply again"
-            )];
-        }
-        if is_member && self.listed.iter().all(|listed| situation.members.contains(&listed.key)) {
-            self.failure = None;
-        }
-
-        let mut problems = Vec::new();
-        let waited_ms = self.now_ms().saturating_sub(self.listed_ms);
-        if is_forming && !is_member {
-            let minutes = FORMING_MS.saturating_sub(waited_ms).div_ceil(60_000);
-            problems.push(format!(
-                "The group of group.members is forming. Rebalancing waits for it, {minutes} more \
-                 minutes at most"
-            ));
-        }
-
-        let mut by_absence = BTreeMap::<Absence, Vec<NodeKey>>::new();
-        for (node, absence) in absences {
-            if *absence != Absence::Silent || !is_member || waited_ms >= ANSWER_MS {
-                by_absence.entry(*absence).or_default().push(*node);
-            }
-        }
-        for (absence, nodes) in by_absence {
-            problems.push(absence_text(
-                absence,
-                &list(nodes.iter().copied().map(short_key)),
-                is_member,
-            ));
-            let direct = &self.membership.link.direct;
-            let error = nodes.iter().find_map(|node| direct.list_error(*node));
-            problems.extend(error.filter(|_| absence == Absence::Silent).map(|error| {
-                format!(
-                    "Your {error}. Write its address as KEY@HOST:PORT, or connect the two nodes"
-                )
-            }));
-        }
-        problems.extend(self.failure.clone());
-        problems
-    }
-}
-
-fn short_key(node: NodeKey) -> String {
-    node.to_string().chars().take(KEY_DIGITS).collect()
-}
-
-fn join_failure(error: JoinError) -> String {
-    let remedy = match error {
-        JoinError::SeatUsedUp(_) => {
-            ". This agent has stopped trying. After `debal group remove`, a voter must run `debal \
-             group invite` for it. Keep its data directory on a volume"
-                .to_owned()
-        }
-        JoinError::NoMajority(_) => format!(
-            ". If half of the hosts or more have lost their data, run `debal group leave` and \
-             {REJOIN} on the others, and a new group forms"
-        ),
-        JoinError::Other(_) => ". It is tried again".to_owned(),
-    };
-    let reason = ApiError::from(error).message;
-    format!("This node has not entered the group of group.members: {reason}{remedy}")
-}
-
-fn absence_text(absence: Absence, nodes: &str, is_member: bool) -> String {
-    match absence {
-        Absence::Silent if is_member => format!(
-            "No report from the listed {nodes}. Start an agent with this list there, or delete the \
-             key from group.members on every host"
-        ),
-        Absence::Silent => format!(
-            "No report from the listed {nodes}. Start an agent with this list there, or delete the \
-             key from group.members on every host, or run `debal group create NAME` on one host; \
-             the list does the rest"
-        ),
-        Absence::OtherList => {
-            format!("group.members has other keys at {nodes}. It must be equal on every host")
-        }
-        Absence::OtherGroup => format!(
-            "Another group has the listed {nodes}. Nothing merges groups: run `debal group leave` \
-             and {REJOIN} on the hosts of one of them"
-        ),
-        Absence::Withdrawn => format!(
-            "The listed {nodes} left the group, or was removed. To undo that, run {REJOIN} there, or \
-             after a removal `debal group invite` here. Otherwise delete the key from group.members"
-        ),
-        Absence::HasRemovedUs => format!(
-            "The voters have removed this node, says {nodes}. One of them must run `debal group \
-             invite`"
-        ),
-        Absence::CannotInvite => format!(
-            "No voter of the group of {nodes} has reported, and a guest cannot invite. If its voters \
-             have lost their data, run `debal group leave` and {REJOIN} there"
-        ),
     }
 }

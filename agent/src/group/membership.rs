@@ -1,25 +1,27 @@
 //! The life of a membership: created or joined, resumed after a restart, and left.
 
-use super::alerts::{NEWS, PROBLEM};
-use super::joining::{JoinError, await_admission};
-use super::link::{GroupLink, LinkEnd};
+use super::alerts::{Alerts, NEWS, PROBLEM};
+use super::joining::{JoinError, RosterCheck, await_admission};
+use super::link::{GroupLink, GroupLinks, LinkEnd};
 use super::node::{self, Keys, Node, NodeError};
 use super::session::{Parts, Session, SessionHandle};
 use super::settings::Settings;
+use super::status::read_group;
 use crate::clock::{self, Clock};
+use crate::config::RingName;
 use crate::error::ApiError;
-use crate::events::Feed;
-use crate::events::report;
+use crate::events::{Feed, report};
 use crate::node::Marker;
-use crate::store::{DataDir, StateFile};
+use crate::store::GroupFiles;
 use crate::supervisor::Task;
 use debal_group::{Charter, Group, GroupError, Invitation};
 use debal_liquidity::status::{GroupState, GroupStatus};
 use debal_net::{NetCounters, NetHandle};
 use serde_json::{Value, json};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
@@ -40,15 +42,46 @@ struct State {
     problem: Option<String>,
 }
 
+/// The resources of all memberships of the node.
+pub(super) struct Shared {
+    pub(super) feed: Feed,
+    /// Held by the session that listens on the agent's port.
+    pub(super) port: Arc<tokio::sync::Mutex<()>>,
+    /// Held while the identity may be created.
+    pub(super) identity: Mutex<()>,
+    /// Notified when a group may have been entered or left.
+    pub(super) changed: Notify,
+}
+
+/// Keeps a membership from being put to another use while it enters a group.
+pub(super) struct Reservation(Arc<Membership>);
+
+impl std::ops::Deref for Reservation {
+    type Target = Arc<Membership>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.0.reservations.fetch_sub(1, Ordering::SeqCst);
+        self.0.shared.changed.notify_one();
+    }
+}
+
 /// This agent's place in a group, or outside one.
 pub(crate) struct Membership {
     pub(super) settings: Settings,
     pub(super) link: GroupLink,
     link_end: Arc<tokio::sync::Mutex<LinkEnd>>,
-    pub(super) feed: Feed,
-    file: StateFile,
+    shared: Arc<Shared>,
+    pub(super) files: GroupFiles,
+    /// The number of [`Reservation`]s.
+    reservations: AtomicUsize,
     state: Mutex<State>,
-    /// What keeps the group of `group.members` from being complete.
+    /// What keeps the ring's group from being complete.
     list_problems: watch::Sender<Vec<String>>,
     /// Held while a session is being started or ended.
     changing: tokio::sync::Mutex<()>,
@@ -71,13 +104,62 @@ pub(super) fn group_error(error: GroupError) -> ApiError {
 }
 
 impl Membership {
-    pub(crate) fn new(settings: Settings, link: GroupLink, end: LinkEnd, feed: Feed) -> Arc<Self> {
-        let (file, link_end) =
-            (DataDir::new(&settings.directory).group_state(), Arc::new(end.into()));
-        let (state, list_problems, changing) = Default::default();
-        // The manager's first pass may come before the list's first step.
-        link.set_forming(!settings.limits.borrow().members.is_empty());
-        Arc::new(Self { settings, link, link_end, feed, file, state, list_problems, changing })
+    pub(super) fn new(
+        settings: Settings,
+        shared: Arc<Shared>,
+        files: GroupFiles,
+        links: &GroupLinks,
+    ) -> Arc<Self> {
+        let (link, end) = links.add(None);
+        Arc::new(Self {
+            settings,
+            link,
+            link_end: Arc::new(end.into()),
+            shared,
+            files,
+            reservations: AtomicUsize::new(0),
+            state: Mutex::default(),
+            list_problems: watch::Sender::default(),
+            changing: tokio::sync::Mutex::default(),
+        })
+    }
+
+    pub(crate) const fn link(&self) -> &GroupLink {
+        &self.link
+    }
+
+    /// The list that it follows now.
+    pub(crate) fn ring(&self) -> Option<RingName> {
+        self.link.ring()
+    }
+
+    /// Unique among the node's memberships.
+    pub(crate) fn label(&self) -> String {
+        self.link.role().borrow().label.clone()
+    }
+
+    pub(super) fn report(&self, kind: &'static str, text: String) {
+        self.link.report(&self.shared.feed, kind, text);
+    }
+
+    pub(super) fn reserve(self: &Arc<Self>) -> Reservation {
+        self.reservations.fetch_add(1, Ordering::SeqCst);
+        Reservation(Arc::clone(self))
+    }
+
+    /// Whether it has a group, or is entering one.
+    pub(super) fn is_occupied(&self) -> bool {
+        self.reservations.load(Ordering::SeqCst) > 0 || self.has_membership()
+    }
+
+    pub(super) fn stored_group(&self) -> Option<Group> {
+        read_group(&self.settings.directory, &self.files.state)
+    }
+
+    /// Two rings may enter their first groups at once.
+    fn keys(&self) -> Result<Keys, NodeError> {
+        let _creating = self.shared.identity.lock().unwrap_or_else(PoisonError::into_inner);
+        Keys::open_or_create(&self.settings.directory)
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -90,7 +172,7 @@ impl Membership {
 
     /// Whether the node is a member, or is joining.
     pub(super) fn has_membership(&self) -> bool {
-        self.file.exists() || self.session().is_some()
+        self.files.state.exists() || self.session().is_some()
     }
 
     pub(super) fn set_list_problems(&self, problems: Vec<String>) {
@@ -111,7 +193,7 @@ impl Membership {
     }
 
     fn no_session(&self) -> ApiError {
-        if self.file.exists() {
+        if self.files.state.exists() {
             return ApiError::new("unavailable", self.problem());
         }
         let text = "this agent is not in a group; see `debal group create` and `debal group join`";
@@ -134,8 +216,8 @@ impl Membership {
         let list_problems = self.list_problems.borrow().clone();
         let mut status = match running {
             Some(status) => status,
-            None if !self.file.exists() && list_problems.is_empty() => return None,
-            None if !self.file.exists() => {
+            None if !self.files.state.exists() && self.ring().is_none() => return None,
+            None if !self.files.state.exists() => {
                 GroupStatus { state: GroupState::Waiting, ..GroupStatus::default() }
             }
             None => GroupStatus {
@@ -145,54 +227,45 @@ impl Membership {
             },
         };
         status.problems.extend(list_problems);
+        status.ring = self.ring().map(|ring| ring.to_string());
+        status.label = self.label();
         status.cycles = self.link.cycles_status();
         Some(status)
     }
 
-    /// Carries the messages about rebates that the group cannot, also outside a group.
-    pub(crate) fn serve_direct_link(self: &Arc<Self>) -> JoinHandle<()> {
-        let this = Arc::clone(self);
-        let serve = async move { this.link.direct.run(&this.settings).await };
-        self.settings.supervisor.spawn(Task::DirectLink, serve)
-    }
-
-    /// Keeps a session running whenever the data directory belongs to a member.
-    pub(crate) fn resume(self: &Arc<Self>) -> JoinHandle<()> {
-        let this = Arc::clone(self);
-        self.settings.supervisor.spawn(Task::Membership, async move {
-            loop {
-                let pause = match this.resume_once().await {
-                    Ok(()) => RETRY_OFFLINE,
-                    Err(ApiError { kind, message }) => {
-                        let text = format!("This node cannot participate in its group: {message}");
-                        let is_new =
-                            this.state().problem.replace(text.clone()) != Some(text.clone());
-                        // The liquidity manager reports a node that is offline.
-                        let is_offline = kind == "unavailable";
-                        if is_new && !is_offline {
-                            report(&this.feed, PROBLEM, text);
-                        }
-                        if is_offline { RETRY_OFFLINE } else { RETRY_FAILED }
+    /// Keeps a session running whenever the state of a member is stored.
+    pub(super) async fn resume(self: Arc<Self>) {
+        loop {
+            let pause = match self.resume_once().await {
+                Ok(()) => RETRY_OFFLINE,
+                Err(ApiError { kind, message }) => {
+                    let text = format!("This node cannot participate in its group: {message}");
+                    let is_new = self.state().problem.replace(text.clone()) != Some(text.clone());
+                    // The liquidity manager reports a node that is offline.
+                    let is_offline = kind == "unavailable";
+                    if is_new && !is_offline {
+                        self.report(PROBLEM, text);
                     }
-                };
-                sleep(pause).await;
-            }
-        })
+                    if is_offline { RETRY_OFFLINE } else { RETRY_FAILED }
+                }
+            };
+            sleep(pause).await;
+        }
     }
 
     async fn resume_once(&self) -> Result<(), ApiError> {
         let _changing = self.changing.lock().await;
-        if self.session().is_some() || !self.file.exists() {
+        if self.session().is_some() || !self.files.state.exists() {
             return Ok(());
         }
         let keys = Keys::open(&self.settings.directory)?;
         let in_file = |error: &dyn std::fmt::Display| {
-            let path = self.file.path().display();
+            let path = self.files.state.path().display();
             ApiError::failed(format!(
                 "{path}: {error}; restore it, or run `debal group leave` and join again"
             ))
         };
-        let snapshot = self.file.load().map_err(|error| in_file(&error))?;
+        let snapshot = self.files.state.load().map_err(|error| in_file(&error))?;
         let group = Group::restore(keys.crypto(), &snapshot).map_err(|error| in_file(&error))?;
         let node = Node::connect(&self.settings.node).await?;
         let (member, key) = (group.profile().node, node.info.key);
@@ -201,7 +274,7 @@ impl Membership {
                 "the membership belongs to node {member}, but the agent is connected to {key}"
             )));
         }
-        self.start(node, keys, group, None).await.map(drop)
+        self.start(node, keys, group, None, RosterCheck::Passed).await.map(drop)
     }
 
     async fn start(
@@ -210,6 +283,7 @@ impl Membership {
         keys: Keys,
         group: Group,
         invitation: Option<Invitation>,
+        roster_check: RosterCheck,
     ) -> Result<SessionHandle, ApiError> {
         self.stop().await;
         let marker = node::mark(&self.settings).await?;
@@ -217,20 +291,25 @@ impl Membership {
             Some(peers) => peers.addresses_of(node.info.key).await.unwrap_or_default(),
             None => Vec::new(),
         };
+
+        let is_oldest = !self.link.role().borrow().has_older_group;
+        let port = is_oldest.then(|| Arc::clone(&self.shared.port).try_lock_owned().ok()).flatten();
+        let transport = &self.settings.transport;
+        let own_node = Some(self.settings.node.clone());
         let started = Session::start(Parts {
             group,
             keys,
             invitation,
+            roster_check,
             peers: node.peers,
             alias: node.info.alias,
             node_addresses,
-            transport: self.settings.transport.clone(),
-            file: self.file.clone(),
-            feed: self.feed.clone(),
+            transport: if port.is_some() { transport.clone() } else { transport.without_port() },
+            file: self.files.state.clone(),
+            alerts: Alerts::new(self.shared.feed.clone(), self.link.role(), own_node),
             link: Arc::clone(&self.link_end).lock_owned().await,
             clock: Clock::start(),
             supervisor: self.settings.supervisor.clone(),
-            own_node: Some(self.settings.node.clone()),
         });
         let session = match started.await {
             Ok(session) => session,
@@ -239,7 +318,9 @@ impl Membership {
                 return Err(ApiError::failed(error));
             }
         };
+
         let watched = session.clone();
+        let shared = Arc::clone(&self.shared);
         let occupation = self.settings.supervisor.spawn(Task::GroupMarker, async move {
             if let Some(marker) = &marker {
                 tokio::select! {
@@ -247,6 +328,9 @@ impl Membership {
                     () = marker.replaced() => watched.stop().await,
                 }
             }
+            watched.ended().await;
+            drop(port);
+            shared.changed.notify_one();
             release(marker).await;
         });
         *self.state() =
@@ -266,14 +350,23 @@ impl Membership {
         }
     }
 
+    /// Ends a session that has not been admitted, and waits for the outcome of the attempt.
+    pub(super) async fn cancel_join(&self) {
+        if !self.files.state.exists() {
+            self.stop().await;
+        }
+        drop(self.changing.lock().await);
+    }
+
     /// Checks the preconditions for creating or joining a group.
     pub(super) async fn check(&self) -> Result<Node, ApiError> {
         if self.has_membership() {
             let name = self.link.view().borrow().as_ref().map(|view| format!(" ({})", view.name));
             let text = format!(
-                "this node is already in a group{}. It can be in only one, because both would plan \
-                 with the same liquidity; run `debal group leave` first",
-                name.unwrap_or_default()
+                "this node is already in a group{}. It can be in only one, apart from its rings; \
+                 run {} first",
+                name.unwrap_or_default(),
+                self.link.role().borrow().command("leave")
             );
             return Err(ApiError::new("refused", text));
         }
@@ -281,20 +374,19 @@ impl Membership {
         Ok(Node::connect(&self.settings.node).await?)
     }
 
-    pub(crate) async fn create(&self, name: &str, epoch_ms: u64) -> Result<(), ApiError> {
+    pub(super) async fn create(&self, name: &str, epoch_ms: u64) -> Result<(), ApiError> {
         self.check().await?;
         let _changing = self.changing.lock().await;
-        let (node, keys) = (self.check().await?, Keys::open_or_create(&self.settings.directory)?);
+        let node = self.check().await?;
+        let keys = self.keys()?;
         let charter = Charter::new(name, epoch_ms, clock::unix_ms(), keys.identity());
         let charter = charter.map_err(group_error)?;
         let profile = node.profile(&keys, &charter.id()).await?;
         let group = Group::found(keys.crypto(), charter, profile).map_err(group_error)?;
-        self.start(node, keys, group, None).await?;
+        self.start(node, keys, group, None, RosterCheck::Passed).await?;
         let saved = self.call(|_| Ok(())).await;
         match &saved {
-            Ok(()) => {
-                report(&self.feed, NEWS, format!("Created group {}", debal_text::visible(name)))
-            }
+            Ok(()) => self.report(NEWS, format!("Created group {}", debal_text::visible(name))),
             Err(_) => self.stop().await,
         }
         saved
@@ -310,35 +402,51 @@ impl Membership {
         Ok(())
     }
 
-    pub(crate) async fn join(&self, invitation: Invitation) -> Result<(), JoinError> {
+    pub(super) async fn join(
+        &self,
+        invitation: Invitation,
+        check: RosterCheck,
+    ) -> Result<(), JoinError> {
         self.check().await?;
         let _changing = self.changing.lock().await;
-        let (node, keys) = (self.check().await?, Keys::open_or_create(&self.settings.directory)?);
+        let node = self.check().await?;
+        let keys = self.keys()?;
         Self::check_invitation(&invitation, &node)?;
         let profile = node.profile(&keys, &invitation.charter.id()).await?;
         let group = Group::join(keys.crypto(), &invitation, profile).map_err(group_error)?;
         let session =
-            self.start(node.clone(), keys.clone(), group, Some(invitation.clone())).await?;
+            self.start(node.clone(), keys.clone(), group, Some(invitation.clone()), check).await?;
         if let Err(error) = await_admission(&session, &invitation, &node, &keys).await {
             self.stop().await;
             return Err(error);
         }
         let name = debal_text::visible(&invitation.charter.name);
-        report(&self.feed, NEWS, format!("Joined group {name}"));
+        self.report(NEWS, format!("Joined group {name}"));
         Ok(self.call(|_| Ok(())).await?)
     }
 
     /// Returns how many members have acknowledged the departure, and the rebates that stay open.
     pub(crate) async fn leave(&self) -> Result<Value, ApiError> {
-        if !self.file.exists() {
+        if !self.files.state.exists() {
             return Err(self.no_session());
         }
-        let _changing = self.changing.lock().await;
-        let is_listed = !self.settings.limits.borrow().members.is_empty();
+        let is_listed = self.ring().is_some();
         if is_listed {
-            let directory = DataDir::new(&self.settings.directory);
-            directory.store_list_followed(true).map_err(ApiError::failed)?;
+            self.files.store_list_followed(true).map_err(ApiError::failed)?;
         }
+
+        // Its label ends with the membership.
+        let news = self.link.role().borrow().labelled("This node has left its group".to_owned());
+        let told = self.depart().await?;
+        report(&self.shared.feed, NEWS, news);
+        Ok(
+            json!({ "members_told": told, "listed": is_listed, "cycles": self.link.cycles_status() }),
+        )
+    }
+
+    /// Ends the membership. Returns how many members have acknowledged that.
+    pub(super) async fn depart(&self) -> Result<u64, ApiError> {
+        let _changing = self.changing.lock().await;
         let mut told = 0;
         if let Some(session) = self.session() {
             // Debts that stay open stay in the books.
@@ -347,11 +455,9 @@ impl Membership {
             self.stop().await;
             told = departure.map_or(0, |departure| departure.acknowledgements());
         }
-        self.file.remove().map_err(ApiError::failed)?;
-        report(&self.feed, NEWS, "This node has left its group".to_owned());
-        Ok(
-            json!({ "members_told": told, "listed": is_listed, "cycles": self.link.cycles_status() }),
-        )
+        self.files.state.remove().map_err(ApiError::failed)?;
+        self.shared.changed.notify_one();
+        Ok(told)
     }
 }
 

@@ -1,7 +1,8 @@
-//! Membership in a group, and its cycles.
+//! Membership in groups, and their cycles.
 //!
-//! [`Membership`] answers the operator. While this node is in a group, a `Session` runs the
-//! protocol's state machine on libp2p, and the rest of the agent sees it through a `GroupLink`.
+//! [`Memberships`] answers the operator, and has a [`Membership`] for each ring and for the invited
+//! group. While that is in a group, a `Session` runs the protocol's state machine on libp2p, and the
+//! rest of the agent sees it through a [`GroupLink`].
 
 mod addresses;
 mod alerts;
@@ -13,7 +14,10 @@ mod frames;
 mod joining;
 pub(crate) mod link;
 mod list;
+mod list_link;
+mod list_status;
 mod membership;
+mod memberships;
 mod node;
 mod node_dial;
 pub(crate) mod rebalancing;
@@ -26,6 +30,7 @@ mod tests;
 
 pub(crate) use link::GroupLinks;
 pub(crate) use membership::Membership;
+pub(crate) use memberships::{Memberships, WHICH_GROUP};
 pub(crate) use node::verify_certificate;
 pub(crate) use requests::{DEFAULT_EPOCH_MS, DEFAULT_INVITATION_S, IN_NETWORK, Request};
 pub(crate) use settings::Settings;

@@ -1,6 +1,7 @@
 //! The control socket's requests about groups.
 
 use super::membership::{Membership, group_error};
+use super::memberships::Memberships;
 use super::settings::check_addresses;
 use super::status::{find, list, name_of};
 use crate::error::ApiError;
@@ -52,26 +53,34 @@ fn parse(invitation: &str) -> Result<Invitation, ApiError> {
     invitation.parse().map_err(|error| ApiError::invalid(format!("{error}")))
 }
 
-impl Membership {
+impl Memberships {
     pub(crate) async fn answer(&self, request: Request) -> Result<Value, ApiError> {
-        match request {
+        self.answer_in(None, request).await
+    }
+
+    /// `group` is the operator's choice among several, as for [`Self::select`].
+    pub(crate) async fn answer_in(
+        &self,
+        group: Option<&str>,
+        request: Request,
+    ) -> Result<Value, ApiError> {
+        let membership = match request {
             Request::Create { name, epoch_ms } => {
-                self.create(&name, epoch_ms.unwrap_or(DEFAULT_EPOCH_MS)).await?;
+                self.create(group, &name, epoch_ms.unwrap_or(DEFAULT_EPOCH_MS)).await?
             }
-            Request::Join { invitation } => self.join(parse(&invitation)?).await?,
-            Request::Status {} => {}
-            Request::Rejoin {} => self.rejoin()?,
+            Request::Join { invitation } => self.join(group, parse(&invitation)?).await?,
+            Request::Status {} if group.is_none() => self.oldest(),
+            Request::Status {} => self.select(group)?,
+            Request::Rejoin {} => self.rejoin(group)?,
             Request::Check { invitation } => {
-                let invitation = invitation.as_deref().map(parse).transpose()?;
-                let node = self.check().await?;
-                invitation.iter().try_for_each(|it| Self::check_invitation(it, &node))?;
+                self.check(group, invitation.as_deref().map(parse).transpose()?.as_ref()).await?;
                 let limits = self.settings.limits.borrow().clone();
                 let mode = limits.mode.map(|mode| mode.name());
                 return Ok(json!({ "mode": mode, "budget_day_msat": limits.budget_day_msat }));
             }
             Request::Invite { expires_in_s, addresses } => {
                 let valid_s = expires_in_s.unwrap_or(DEFAULT_INVITATION_S);
-                let invitation = self.invite(valid_s, addresses).await?;
+                let invitation = self.select(group)?.invite(valid_s, addresses).await?;
                 return Ok(json!({
                     "invitation": invitation.encode(),
                     "expires_in_s": valid_s,
@@ -79,14 +88,20 @@ impl Membership {
                     "addresses": invitation.addresses(),
                 }));
             }
-            Request::Promote { member } => return self.vote(member, Group::promote).await,
-            Request::Remove { member } => return self.vote(member, Group::remove).await,
-            Request::Leave {} => return self.leave().await,
-        }
-        let status = self.status().await;
+            Request::Promote { member } => {
+                return self.select(group)?.vote(member, Group::promote).await;
+            }
+            Request::Remove { member } => {
+                return self.select(group)?.vote(member, Group::remove).await;
+            }
+            Request::Leave {} => return self.select(group)?.leave().await,
+        };
+        let status = membership.status().await;
         Ok(status.map_or_else(|| json!({ "state": "none" }), |status| json!(status)))
     }
+}
 
+impl Membership {
     pub(crate) async fn invite(
         &self,
         valid_s: u64,
@@ -104,7 +119,7 @@ impl Membership {
         .await
     }
 
-    /// An invitation for one node of `group.members`.
+    /// An invitation for one node of the ring's list.
     pub(super) async fn invite_listed(&self, node: NodeKey) -> Result<Invitation, ApiError> {
         self.issue(Vec::new(), move |group, secret, addresses, now| {
             group.invite_listed(node, secret, addresses, now)
@@ -121,7 +136,7 @@ impl Membership {
         getrandom::fill(&mut secret).map_err(|it| ApiError::new("failed", it.to_string()))?;
         self.call(move |session| {
             if let Some(why) =
-                session.filter.problem().filter(|_| session.net.addresses().is_empty())
+                session.receive_error().filter(|_| session.net.addresses().is_empty())
             {
                 let text = format!(
                     "no node could join, because custom messages cannot be received: {why}"

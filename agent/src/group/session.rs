@@ -3,23 +3,21 @@
 use super::addresses::AddressPolicy;
 use super::alerts::{Alerts, PROBLEM};
 use super::connections::{Dialer, LastDial, Peer};
+use super::direct::Subscription;
 use super::election::ElectionReporter;
-use super::frames::{FrameFilter, UNKNOWN_NODE_TIMEOUT};
+use super::frames::{FrameFilter, Presence, UNKNOWN_NODE_TIMEOUT};
+use super::joining::RosterCheck;
 use super::link::{GroupView, Inbound, LinkEnd, MemberView, Outbound};
 use super::node::Keys;
 use super::node_dial::KnownAddresses;
 use super::settings::TransportSettings;
 use super::status::name_of;
 use crate::clock::Clock;
-use crate::discovery::transport;
-use crate::events::Feed;
-use crate::events::report;
-use crate::node::NodeClient;
 use crate::store::StateFile;
 use crate::supervisor::{Supervisor, Task};
 use debal_crypto::NodeId;
 use debal_cycles::NodeKey;
-use debal_group::{Effect, Group, Invitation, MemberStatus, Standing, Verdict};
+use debal_group::{Capability, Effect, Group, Invitation, MemberStatus, Standing, Verdict};
 use debal_net::{
     NetConfig, NetError, NetEvent, NetHandle, NetLimits, NetOptions, PeerKey, Topic, TopicLimits,
 };
@@ -50,18 +48,25 @@ pub(super) struct Parts {
     pub(super) keys: Keys,
     /// The invitation that is being used.
     pub(super) invitation: Option<Invitation>,
+    pub(super) roster_check: RosterCheck,
     pub(super) peers: Option<Arc<dyn PeerLink>>,
     pub(super) alias: String,
     /// The addresses that the node announces.
     pub(super) node_addresses: Vec<String>,
     pub(super) transport: TransportSettings,
     pub(super) file: StateFile,
-    pub(super) feed: Feed,
+    pub(super) alerts: Alerts,
     pub(super) link: OwnedMutexGuard<LinkEnd>,
     pub(super) clock: Clock,
     pub(super) supervisor: Supervisor,
-    /// For telling its outage from that of the other members.
-    pub(super) own_node: Option<NodeClient>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum StartError {
+    #[error("this node is in that group already")]
+    Duplicate,
+    #[error(transparent)]
+    Net(#[from] NetError),
 }
 
 /// Reaches a running session.
@@ -132,17 +137,19 @@ pub(super) struct Session {
     pub(super) net: NetHandle,
     pub(super) clock: Clock,
     pub(super) election: ElectionReporter,
-    pub(super) filter: FrameFilter,
+    /// `None` for a node without custom messages.
+    filter: Option<FrameFilter>,
+    _subscription: Subscription,
     pub(super) alerts: Alerts,
     /// Peers, members or not, and since when.
     pub(super) connected: BTreeMap<NodeId, Instant>,
-    /// The invitation, until it has admitted this node.
+    /// The invitation, until it has admitted this node and the roster has passed the check.
     pub(super) invitation: Option<Invitation>,
+    pub(super) roster_check: RosterCheck,
     alias: String,
     node_addresses: Vec<String>,
     transport: TransportSettings,
     file: StateFile,
-    feed: Feed,
     link: OwnedMutexGuard<LinkEnd>,
     /// The peers that take part in gossip.
     members: BTreeMap<NodeKey, NodeId>,
@@ -174,10 +181,13 @@ fn net_limits() -> NetLimits {
 
 impl Session {
     /// Starts the network and the session's task.
-    pub(super) async fn start(parts: Parts) -> Result<SessionHandle, NetError> {
-        let Parts { group, keys, invitation, peers: node, transport, feed, link, .. } = parts;
-        let (mut options, tcp) = (NetOptions::default(), !transport.listen.is_empty());
-        let (frames, lightning) = node.clone().map(transport::over).unzip();
+    pub(super) async fn start(parts: Parts) -> Result<SessionHandle, StartError> {
+        let Parts { group, keys, invitation, peers: node, transport, link, .. } = parts;
+        let attach =
+            |peers| link.direct.groups.attach(group.group_id(), peers).ok_or(StartError::Duplicate);
+        let (filter, lightning) = node.clone().map(attach).transpose()?.unzip();
+        let tcp = transport.dials_tcp;
+        let mut options = NetOptions::default();
         (options.lightning, options.dial_ip, options.closed) = (lightning, tcp, true);
         let config = NetConfig {
             secret: keys.suite.identity().transport_seed(),
@@ -189,11 +199,7 @@ impl Session {
             explicit_peers: Vec::new(),
         };
         let (net, events) = debal_net::start_with(config, options).await?;
-        let (filter, mut tasks) = (FrameFilter::default(), JoinSet::new());
-        if let Some((node, frames)) = node.clone().zip(frames) {
-            let forward = filter.clone().forward(node, frames, Arc::clone(&link.direct));
-            tasks.spawn(parts.supervisor.supervised(Task::GroupMessages, forward));
-        }
+        let mut tasks = JoinSet::new();
         let (peers, peers_receiver) = watch::channel(Vec::new());
         let (recipients, recipients_receiver) = mpsc::channel(debal_group::limits::MEMBERS);
         let epoch = Duration::from_millis(group.charter().epoch_ms);
@@ -216,14 +222,15 @@ impl Session {
             clock: parts.clock,
             election: ElectionReporter::default(),
             filter,
-            alerts: Alerts::new(feed.clone(), parts.own_node),
+            _subscription: link.direct.subscribe(),
+            alerts: parts.alerts,
             connected: BTreeMap::new(),
             invitation,
+            roster_check: parts.roster_check,
             alias: parts.alias,
             node_addresses: parts.node_addresses,
             transport,
             file: parts.file,
-            feed,
             link,
             members: BTreeMap::new(),
             peers,
@@ -289,7 +296,7 @@ impl Session {
                 } else {
                     format!("The voters of group {name} have removed this node")
                 };
-                report(&self.feed, PROBLEM, text);
+                self.alerts.report(PROBLEM, text);
             }
             if let Err(error) = self.file.remove() {
                 tracing::warn!(%error, "failed to delete the previous group's state");
@@ -371,6 +378,8 @@ impl Session {
     fn send(&mut self, message: Outbound) {
         let now = self.clock.now();
         let sent = match message {
+            // It was queued for the group that this link had before.
+            _ if self.invitation.is_some() => return,
             Outbound::Publish(topic, payload) => {
                 self.net.publish(topic, self.group.wrap(payload, now))
             }
@@ -403,11 +412,14 @@ impl Session {
 
     /// Saves, updates everything that follows from the state, and sends.
     fn flush(&mut self, must_save: bool) {
-        let (now, addresses) = (self.clock.now(), self.addresses());
-        self.group.set_contact(&self.alias, &addresses, now);
+        let now = self.clock.now();
+        let is_member =
+            self.group.standing() == Standing::Member && self.roster_check.passes(&self.group);
+        if is_member {
+            self.group.set_contact(&self.alias, &self.addresses(), now);
+        }
         self.unsaved |= self.group.take_unsaved();
-        let has_joined =
-            self.group.standing() == Standing::Member && self.invitation.take().is_some();
+        let has_joined = is_member && self.invitation.take().is_some();
         let observed = Observed::of(&self.group);
         // Nobody accepts a second version of a sole voter's decision (G6), so a crash must not lose
         // the first. It leaves two seats.
@@ -416,7 +428,6 @@ impl Session {
             self.save();
         }
         self.update_network(&observed.members);
-        let is_member = self.group.standing() == Standing::Member;
         if is_member {
             self.alerts.observe(&self.group, &observed.members, now);
         }
@@ -433,7 +444,7 @@ impl Session {
         let path = self.file.path().display();
         let error = self.file.save(&self.group.snapshot()).err().map(|it| format!("{path}: {it}"));
         if let Some(error) = error.as_ref().filter(|_| self.save_error.is_none()) {
-            report(&self.feed, PROBLEM, format!("The group's state cannot be saved: {error}"));
+            self.alerts.report(PROBLEM, format!("The group's state cannot be saved: {error}"));
         }
         (self.unsaved, self.save_error, self.saved_at) = (error.is_some(), error, Instant::now());
     }
@@ -443,7 +454,7 @@ impl Session {
             let sent = match effect {
                 Effect::Publish(bytes) => self.net.publish(Topic::Election, bytes),
                 Effect::Send(peer, bytes) => self.net.send(PeerKey(peer.0), bytes),
-                Effect::Deliver(from, payload) => {
+                Effect::Deliver(from, payload) if self.roster_check.has_passed() => {
                     // Dropped if the reader is slow, as the network would drop it.
                     let _ = self.link.inbound.try_send(Inbound { from, payload });
                     continue;
@@ -481,13 +492,36 @@ impl Session {
             Some(it) => vec![peer(it.inviter, it.inviter_node, &[], true)],
             None => others.map(|it| peer(it.identity, it.node, &it.addresses, it.online)).collect(),
         };
-        let known = peers.iter().map(|peer| peer.node).chain(self.group.former_nodes());
-        // A used invitation counts too, so that a second user is told why it is refused.
-        self.filter.set(known.collect(), self.group.invitations(self.clock.now()).1 > 0);
+        self.update_filter(members);
         self.peers.send_if_modified(|known| std::mem::replace(known, peers) != *known);
     }
 
-    /// Whether the agent has a port of its own.
+    fn update_filter(&mut self, members: &[MemberStatus]) {
+        let Some(filter) = &self.filter else { return };
+        let presence = |member: &MemberStatus| {
+            let has_only_one_group =
+                member.capabilities.is_some_and(|theirs| !theirs.contains(Capability::Rings));
+            if member.online { Presence::Online { has_only_one_group } } else { Presence::Absent }
+        };
+        let invitations = self.group.open_invitations(self.clock.now());
+        let inviter = self.invitation.as_ref().map(|invitation| invitation.inviter_node);
+        let expected = invitations.nodes.into_iter().chain(inviter);
+
+        let mut known = BTreeMap::new();
+        known.extend(self.group.former_nodes().into_iter().map(|node| (node, Presence::Absent)));
+        if inviter.is_none() {
+            known.extend(members.iter().map(|member| (member.node, presence(member))));
+        }
+        known.extend(expected.map(|node| (node, Presence::Expected)));
+        filter.set(known, invitations.is_for_anybody);
+    }
+
+    /// The error that prevents receiving custom messages, if any.
+    pub(super) fn receive_error(&self) -> Option<String> {
+        self.link.direct.receive_error()
+    }
+
+    /// Whether this group has the agent's own port.
     pub(super) fn listens(&self) -> bool {
         !self.transport.listen.is_empty()
     }

@@ -27,14 +27,23 @@ pub(crate) struct Settings {
 
 #[derive(Clone, Default)]
 pub(super) struct TransportSettings {
-    /// Empty unless TCP is configured. No peer is then dialled over TCP either: that would show the
-    /// address of a node behind Tor.
+    /// Empty unless TCP is configured.
     pub(super) listen: Vec<Multiaddr>,
+    /// Only if TCP is configured, because a dial would show the address of a node behind Tor.
+    pub(super) dials_tcp: bool,
     pub(super) loopback: bool,
     /// `loopback`, unless it only follows from the default of `listen`.
     pub(super) is_local_group: bool,
     /// Advertised to members in place of the addresses that the agent and the node know of.
     pub(super) announce: Vec<String>,
+}
+
+impl TransportSettings {
+    /// The settings of a group while another has the agent's port.
+    pub(super) fn without_port(&self) -> Self {
+        let of_node = self.announce.iter().filter(|address| is_node_address(address));
+        Self { listen: Vec::new(), announce: of_node.cloned().collect(), ..*self }
+    }
 }
 
 impl Settings {
@@ -68,7 +77,13 @@ impl Settings {
             directory: config.data_dir.clone(),
             node: node.clone(),
             supervisor: supervisor.clone(),
-            transport: TransportSettings { listen, loopback, is_local_group, announce },
+            transport: TransportSettings {
+                dials_tcp: !listen.is_empty(),
+                listen,
+                loopback,
+                is_local_group,
+                announce,
+            },
             limits,
             requirements: Requirements::of(config, liquidity),
         })

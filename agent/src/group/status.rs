@@ -3,7 +3,7 @@
 use super::alerts::clock_warning;
 use super::node::Keys;
 use super::session::Session;
-use crate::store::DataDir;
+use crate::store::{DataDir, StateFile};
 use debal_cycles::NodeKey;
 use debal_group::{Capabilities, Capability, Group, MemberStatus, Standing};
 use debal_liquidity::status::{GroupMember, GroupState, GroupStatus};
@@ -27,16 +27,27 @@ pub(super) fn name_of(member: &MemberStatus) -> String {
 /// The members' keys and aliases as in the status, whether or not the agent is running. Empty
 /// outside a group, or if its state cannot be read.
 pub(crate) fn stored_members(directory: &Path) -> Vec<Value> {
-    let group = stored_group(directory);
     let row = |it: &MemberStatus| {
         let (key, identity) = (it.node.to_string(), it.identity.to_string());
         json!({ "key": key, "identity": identity, "alias": name_of(it) })
     };
-    group.iter().flat_map(Group::members).map(|member| row(&member)).collect()
+    stored_groups(directory).flat_map(|group| group.members()).map(|member| row(&member)).collect()
 }
 
+/// The oldest group.
 pub(super) fn stored_group(directory: &Path) -> Option<Group> {
-    let snapshot = DataDir::new(directory).group_state().load().ok()?;
+    stored_groups(directory).next()
+}
+
+/// Oldest first.
+pub(super) fn stored_groups(path: &Path) -> impl Iterator<Item = Group> {
+    let directory = DataDir::new(path);
+    let groups = directory.groups().into_iter();
+    groups.filter_map(move |group| read_group(path, &directory.group_files(group.number).state))
+}
+
+pub(super) fn read_group(directory: &Path, file: &StateFile) -> Option<Group> {
+    let snapshot = file.load().ok()?;
     Group::restore(Keys::open(directory).ok()?.crypto(), &snapshot).ok()
 }
 
@@ -121,7 +132,7 @@ impl Session {
                 .to_owned()
         });
         let receive_error =
-            self.filter.problem().map(|why| format!("Custom messages cannot be received: {why}"));
+            self.receive_error().map(|why| format!("Custom messages cannot be received: {why}"));
         let clock = clock_warning(&self.group);
         [unlisted, receive_error, clock].into_iter().flatten().collect()
     }
@@ -155,7 +166,7 @@ impl Session {
         };
         let counters = self.net.counters();
         GroupStatus {
-            state: if group.standing() == Standing::Joining {
+            state: if group.standing() == Standing::Joining || !self.roster_check.has_passed() {
                 GroupState::Joining
             } else {
                 GroupState::Member

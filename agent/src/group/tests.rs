@@ -1,10 +1,15 @@
 //! Sessions on real libp2p in one process, over TCP or over a model of the nodes' connections.
 
-use super::link::{GroupLink, GroupView, Inbound, MemberView, Topic};
+mod rings;
+
+use super::alerts::Alerts;
+use super::joining::RosterCheck;
+use super::link::{GroupLink, GroupLinks, GroupView, Inbound, MemberView, Topic};
 use super::node::Keys;
 use super::session::{Parts, Session, SessionHandle};
 use super::settings::TransportSettings;
 use crate::clock::{self, Clock};
+use crate::config::ListedNode;
 use crate::events::Feed;
 use crate::store::DataDir;
 use async_trait::async_trait;
@@ -38,6 +43,7 @@ struct Wires {
     /// The time that a node takes to connect, as over Tor.
     setup: Duration,
     dials: usize,
+    subscriptions: usize,
     subscribers: BTreeMap<u8, mpsc::UnboundedSender<Frame>>,
     bytes_to: BTreeMap<u8, usize>,
 }
@@ -77,6 +83,7 @@ impl PeerLink for WiredNode {
 
     async fn receive_frames(&self, received: OnGreeting<'_>) -> Result<()> {
         let (sender, mut frames) = mpsc::unbounded_channel();
+        self.1.lock().unwrap().subscriptions += 1;
         self.1.lock().unwrap().subscribers.insert(self.0, sender);
         while let Some((due, from, frame)) = frames.recv().await {
             sleep_until(due).await;
@@ -116,14 +123,34 @@ struct Member {
     session: SessionHandle,
     link: GroupLink,
     inbound: mpsc::Receiver<Inbound>,
-    _directory: tempfile::TempDir,
+    directory: tempfile::TempDir,
 }
 
-fn node(number: u8) -> NodeKey {
+pub(super) fn node(number: u8) -> NodeKey {
     [number; 33].into()
 }
 
-fn keys(number: u8) -> Keys {
+pub(super) fn listed(numbers: &[u8]) -> Arc<[ListedNode]> {
+    numbers.iter().map(|number| ListedNode { key: node(*number), address: None }).collect()
+}
+
+pub(super) fn unconnected_node() -> Arc<dyn PeerLink> {
+    Arc::new(WiredNode(0, Arc::default()))
+}
+
+/// A group of these voters, as each of them holds it.
+pub(super) fn founders(name: &str, numbers: &[u8]) -> Vec<Group> {
+    founders_with(name, numbers, keys)
+}
+
+pub(super) fn founders_with(name: &str, numbers: &[u8], keys: impl Fn(u8) -> Keys) -> Vec<Group> {
+    let founder = keys(numbers[0]).identity();
+    let charter = Charter::new(name, 600_000, clock::unix_ms(), founder).unwrap();
+    let members = numbers.iter().map(|number| candidate_with(keys(*number), *number, &charter));
+    Group::found_together(&charter, members.collect()).unwrap()
+}
+
+pub(super) fn keys(number: u8) -> Keys {
     Keys::of(Identity::from_seed(&[number; 32]).unwrap())
 }
 
@@ -132,45 +159,77 @@ fn charter(epoch_ms: u64) -> Charter {
 }
 
 fn candidate(number: u8, charter: &Charter) -> (Crypto, Profile) {
-    let crypto = Crypto::new(keys(number).suite, |_, _| true);
+    candidate_with(keys(number), number, charter)
+}
+
+fn candidate_with(keys: Keys, number: u8, charter: &Charter) -> (Crypto, Profile) {
+    let crypto = Crypto::new(keys.suite, |_, _| true);
     let signatures = (String::new(), Signature::from_bytes(&[0; 64]));
     let profile = Profile::new(&crypto, &charter.id(), node(number), signatures, 0);
     (crypto, profile)
 }
 
-impl Member {
+/// The part of an agent that its sessions share.
+struct Host {
+    number: u8,
+    links: GroupLinks,
+    peers: Option<Arc<dyn PeerLink>>,
+}
+
+impl Host {
     /// Over TCP if there are no `wires`.
+    fn new(number: u8, wires: Option<&Arc<Mutex<Wires>>>) -> Self {
+        let peers = wires.map(|wires| Arc::new(WiredNode(number, Arc::clone(wires))) as _);
+        let host = Self { number, links: GroupLinks::new(), peers: peers.clone() };
+        let direct = Arc::clone(&host.links.direct);
+        tokio::spawn(async move { direct.listen(|| peers.clone()).await });
+        host
+    }
+
     async fn start(
-        number: u8,
-        (group, invitation): (Group, Option<Invitation>),
-        wires: Option<&Arc<Mutex<Wires>>>,
-    ) -> Self {
-        let (directory, (link, end)) =
-            (tempfile::tempdir().unwrap(), super::GroupLinks::new().add(None));
-        let listen = wires.is_none().then(|| "/ip4/127.0.0.1/tcp/0".parse().unwrap());
+        &self,
+        group: Group,
+        invitation: Option<Invitation>,
+        roster_check: RosterCheck,
+    ) -> Member {
+        let number = self.number;
+        let directory = tempfile::tempdir().unwrap();
+        let (link, end) = self.links.add(None);
+        let listen = self.peers.is_none().then(|| "/ip4/127.0.0.1/tcp/0".parse().unwrap());
         let listen = listen.into_iter().collect();
         let parts = Parts {
             group,
             keys: keys(number),
             invitation,
-            peers: wires.map(|wires| Arc::new(WiredNode(number, Arc::clone(wires))) as _),
+            roster_check,
+            peers: self.peers.clone(),
             alias: format!("node {number}"),
             node_addresses: Vec::new(),
             transport: TransportSettings {
                 listen,
+                dials_tcp: self.peers.is_none(),
                 loopback: true,
                 is_local_group: true,
                 announce: Vec::new(),
             },
-            file: DataDir::new(directory.path()).group_state(),
-            feed: Feed::new(64),
+            file: DataDir::new(directory.path()).group_files(0).state,
+            alerts: Alerts::new(Feed::new(64), link.role(), None),
             link: Arc::new(tokio::sync::Mutex::new(end)).lock_owned().await,
             clock: Clock::start(),
-            own_node: None,
             supervisor: crate::supervisor::Supervisor::new(Feed::new(64)),
         };
         let session = Session::start(parts).await.unwrap();
-        Self { session, inbound: link.take_inbound().unwrap(), link, _directory: directory }
+        Member { session, inbound: link.take_inbound().unwrap(), link, directory }
+    }
+}
+
+impl Member {
+    async fn start(
+        number: u8,
+        (group, invitation): (Group, Option<Invitation>),
+        wires: Option<&Arc<Mutex<Wires>>>,
+    ) -> Self {
+        Host::new(number, wires).start(group, invitation, RosterCheck::Passed).await
     }
 
     async fn founders(count: u8, epoch_ms: u64, wires: &Arc<Mutex<Wires>>) -> Vec<Self> {

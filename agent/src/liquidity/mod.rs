@@ -248,7 +248,7 @@ impl Shared {
     }
 
     fn requirements(&self) -> Requirements {
-        let in_group = self.context.store.directory.group_state().exists();
+        let in_group = self.context.store.directory.has_group();
         let mode = self.reloaded.borrow().mode;
         Requirements {
             mode,

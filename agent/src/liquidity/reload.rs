@@ -105,7 +105,7 @@ impl Reloader<'_> {
     }
 
     fn is_member(&self) -> bool {
-        self.shared.context.store.directory.group_state().exists()
+        self.shared.context.store.directory.has_group()
     }
 
     fn read_complete(&self) -> Result<ConfigText, ConfigError> {

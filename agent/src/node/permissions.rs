@@ -29,8 +29,7 @@ impl Requirements {
         Self {
             mode: liquidity.mode(),
             has_rules: config.fees.is_some(),
-            in_group: DataDir::new(&config.data_dir).group_state().exists()
-                || !liquidity.rings.is_empty(),
+            in_group: DataDir::new(&config.data_dir).has_group() || !liquidity.rings.is_empty(),
             legs: lightning.is_some_and(|node| node.settle) && config.is_version_1(),
             finds_peers: lightning.is_some_and(|node| node.find_peers),
             swaps: liquidity.has_swaps(),

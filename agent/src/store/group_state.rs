@@ -1,9 +1,92 @@
-//! The file that holds the state of a group member.
+//! The files of the node's groups: the state of each, and their order and rings (G34).
 
+use super::{DataDir, StoredKey};
+use crate::config::RingName;
 use debal_text::replace;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
+
+/// Sixteen rings, as many groups whose lists have vanished, and the invited group.
+pub(crate) const MAX_GROUPS: u8 = 33;
+
+/// An entry of `groups.json`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredGroup {
+    /// Names its [`GroupFiles`].
+    pub(crate) number: u8,
+    /// The list that it last followed, which may no longer be configured.
+    pub(crate) ring: Option<StoredRing>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredRing {
+    pub(crate) name: RingName,
+    /// Empty for the list of release 0.1.5, which stored none.
+    pub(crate) keys: BTreeSet<StoredKey>,
+}
+
+/// The files of one membership.
+#[derive(Clone)]
+pub(crate) struct GroupFiles {
+    /// Exists exactly while the node is in the group.
+    pub(crate) state: StateFile,
+    list_marker: StateFile,
+}
+
+impl GroupFiles {
+    /// Whether the node has been a member under its list. Without a state, it has then left or was
+    /// removed.
+    pub(crate) fn has_followed_list(&self) -> bool {
+        self.list_marker.0.try_exists().unwrap_or(true)
+    }
+
+    pub(crate) fn store_list_followed(&self, has_followed: bool) -> io::Result<()> {
+        if has_followed { self.list_marker.save(&[]) } else { self.list_marker.remove() }
+    }
+}
+
+impl DataDir {
+    /// Number 0 has the names that releases with only one group use.
+    pub(crate) fn group_files(&self, number: u8) -> GroupFiles {
+        let stem = if number == 0 { "group".to_owned() } else { format!("group-{number}") };
+        let file = |extension| StateFile(self.0.join(&stem).with_extension(extension));
+        GroupFiles { state: file("state"), list_marker: file("listed") }
+    }
+
+    /// Whether this node is in any group.
+    pub(crate) fn has_group(&self) -> bool {
+        (0..MAX_GROUPS).any(|number| self.group_files(number).state.exists())
+    }
+
+    fn groups_file(&self) -> PathBuf {
+        self.0.join("groups.json")
+    }
+
+    /// Oldest first, and always with number 0. A group that the file lacks is found by its state,
+    /// so a damaged file ends no membership.
+    pub(crate) fn groups(&self) -> Vec<StoredGroup> {
+        let bytes = std::fs::read(self.groups_file()).unwrap_or_default();
+        let mut groups: Vec<StoredGroup> = serde_json::from_slice(&bytes).unwrap_or_default();
+        let mut unlisted: BTreeSet<u8> = (0..MAX_GROUPS).collect();
+        groups.retain(|group| unlisted.remove(&group.number));
+
+        for number in unlisted {
+            let files = self.group_files(number);
+            if number == 0 || files.state.exists() {
+                let ring = files.has_followed_list().then(StoredRing::default);
+                groups.push(StoredGroup { number, ring });
+            }
+        }
+        groups
+    }
+
+    pub(crate) fn store_groups(&self, groups: &[StoredGroup]) -> io::Result<()> {
+        replace(&self.groups_file(), &serde_json::to_vec(groups)?)
+    }
+}
 
 fn sync_directory(file: &Path) -> io::Result<()> {
     let directory = file.parent().filter(|parent| !parent.as_os_str().is_empty());
@@ -12,7 +95,7 @@ fn sync_directory(file: &Path) -> io::Result<()> {
 
 /// The member's snapshot.
 #[derive(Clone)]
-pub(crate) struct StateFile(pub(super) PathBuf);
+pub(crate) struct StateFile(PathBuf);
 
 impl StateFile {
     pub(crate) fn path(&self) -> &Path {

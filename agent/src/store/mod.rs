@@ -9,7 +9,7 @@ pub(crate) mod reader;
 mod trusted;
 mod writer;
 
-pub(crate) use group_state::StateFile;
+pub(crate) use group_state::{GroupFiles, MAX_GROUPS, StateFile, StoredGroup, StoredRing};
 pub(crate) use held_fees::HeldFees;
 pub(crate) use trusted::{GroupTrust, StoredKey, Trusted};
 pub(crate) use writer::HistoryWriter;
@@ -115,30 +115,6 @@ impl DataDir {
     /// The lasting conditions that notifications have reported.
     pub(crate) fn sent_warnings(&self) -> PathBuf {
         self.0.join("notified.json")
-    }
-
-    /// Exists exactly while this node is in a group.
-    pub(crate) fn group_state(&self) -> StateFile {
-        StateFile(self.0.join("group.state"))
-    }
-
-    fn list_marker(&self) -> PathBuf {
-        self.0.join("group.listed")
-    }
-
-    /// Whether the node has been a member under `group.members`. Without a group's state, it has
-    /// then left or was removed.
-    pub(crate) fn has_followed_list(&self) -> bool {
-        self.list_marker().try_exists().unwrap_or(true)
-    }
-
-    pub(crate) fn store_list_followed(&self, has_followed: bool) -> io::Result<()> {
-        if has_followed {
-            return debal_text::replace(&self.list_marker(), &[]);
-        }
-        std::fs::remove_file(self.list_marker()).or_else(|error| {
-            if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) }
-        })
     }
 
     /// The members' private channels, for routing rebates.

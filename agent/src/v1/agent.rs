@@ -255,7 +255,7 @@ pub(super) fn refuse_group_member(config: &AgentConfig) -> Result<(), ConfigErro
     let directory = DataDir::new(&config.data_dir);
     // Rebates outlive a membership. A genesis file shows that the operator has chosen a network.
     let has_rebates = directory.cycle_journal().exists() && !config.genesis.exists();
-    if directory.group_state().exists() || has_rebates {
+    if directory.has_group() || has_rebates {
         return Err(ConfigError::Invalid(format!(
             "{} belongs to a member of a group; start it with `debal agent` or `debal::Daemon`",
             config.data_dir.display()

@@ -381,7 +381,7 @@ mod directory_tests {
 
     #[test]
     fn a_group_members_directory_is_refused_and_left_unchanged() {
-        let member = |directory: &DataDir| directory.group_state().save(b"state").unwrap();
+        let member = |directory: &DataDir| directory.group_files(0).state.save(b"state").unwrap();
         let former_member =
             |directory: &DataDir| std::fs::create_dir(directory.cycle_journal()).unwrap();
         for prepare in [member, former_member] {

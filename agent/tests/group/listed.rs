@@ -93,7 +93,12 @@ fn one_command_on_each_agent_balances_a_ring_and_only_the_operator_ends_a_member
     wait_for_problem(&harness, 2, "debal group rejoin");
     wait_for_problem(&harness, 0, "left the group");
     harness.text(2, &["group", "rejoin"]);
-    assert_eq!(wait_for_voters(&harness, 2, 3)["id"], group["id"]);
+    let returned = harness.until("the return as a guest", || {
+        let status = harness.group_status(2);
+        let is_guest = status["state"] == "member" && status["members"][2]["role"] == "guest";
+        if is_guest { Ok(status) } else { Err(status.to_string()) }
+    });
+    assert_eq!(returned["id"], group["id"]);
 }
 
 #[needs(lnd)]

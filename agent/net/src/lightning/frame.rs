@@ -2,6 +2,7 @@
 //!
 //! A frame is a kind byte, a stream id, the offset of its payload in the stream and the number of
 //! bytes that its sender has consumed (each 4 bytes, big-endian, wrapping), then the payload.
+//! That of the frame which opens a stream is a label for the receiver, and no part of the stream.
 
 use crate::limits::LIGHTNING_FRAME_BYTES;
 
@@ -54,6 +55,33 @@ impl<'a> Frame<'a> {
             consumed: u32::from_be_bytes(*consumed),
             payload,
         })
+    }
+}
+
+/// The frame with which a dialler opens a stream. Links that share a node are told apart by it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Opening<'a> {
+    /// The stream's id, which an honest dialler draws at random.
+    pub stream: u32,
+    /// Empty as a link sends it, and ignored by the link that receives it.
+    pub label: &'a [u8],
+}
+
+impl<'a> Opening<'a> {
+    /// `None` for any other message.
+    #[must_use]
+    pub fn decode(message: &'a [u8]) -> Option<Self> {
+        let frame = Frame::decode(message)?;
+        (frame.kind == Kind::Open && frame.from_dialer)
+            .then_some(Self { stream: frame.stream, label: frame.payload })
+    }
+
+    /// The message.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        let Self { stream, label: payload } = *self;
+        Frame { kind: Kind::Open, from_dialer: true, stream, offset: 0, consumed: 0, payload }
+            .encode()
     }
 }
 

@@ -31,6 +31,7 @@ use crate::{
     limits::{LIGHTNING_LOSS_DEADLINE, LIGHTNING_OPENS, LIGHTNING_STREAMS},
     rate::{Rate, RateTable},
 };
+pub use frame::Opening;
 use frame::{Frame, Kind};
 use stream::{Shared, Stream};
 
@@ -141,6 +142,15 @@ impl LightningLink {
                 Frame { kind: Kind::Reset, from_dialer: !frame.from_dialer, payload: &[], ..frame };
             tokio::spawn(timeout(LIGHTNING_LOSS_DEADLINE, (self.0.send)(peer, reset.encode())));
         }
+    }
+
+    /// Whether a peer's message belongs to one of this link's streams.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_stream_of(&self, peer: LightningPeer, message: &[u8]) -> bool {
+        let Some(frame) = Frame::decode(message) else { return false };
+        let streams = self.streams();
+        streams.open.get(&(peer, !frame.from_dialer)).is_some_and(|open| open.id == frame.stream)
     }
 
     /// Ends all streams, because messages may have been missed.

@@ -16,7 +16,7 @@ use super::{channel_id, find_invitation};
 use crate::config::Changes;
 use crate::error::ApiError;
 use crate::events::{Feed, report};
-use crate::group::{self, Membership, cycles};
+use crate::group::{self, Memberships, cycles};
 use crate::liquidity::manual::Order;
 use crate::liquidity::{Context, LiquidityManager};
 use crate::store::Store;
@@ -26,7 +26,7 @@ use std::sync::Arc;
 /// The parts of the daemon that an administrator can change.
 pub(crate) struct Admin {
     pub(super) manager: Arc<LiquidityManager>,
-    group: Arc<Membership>,
+    group: Arc<Memberships>,
     cycles: Arc<cycles::Handle>,
     store: Store,
     feed: Feed,
@@ -35,7 +35,7 @@ pub(crate) struct Admin {
 impl Admin {
     pub(crate) fn new(
         manager: &Arc<LiquidityManager>,
-        group: &Arc<Membership>,
+        group: &Arc<Memberships>,
         cycles: &Arc<cycles::Handle>,
         context: &Context,
     ) -> Arc<Self> {
@@ -66,7 +66,7 @@ impl Admin {
     /// Below a target, the fee limit is also the price at which members buy the node's balance.
     fn changes_ask(&self, changes: &Changes) -> bool {
         const FEE_LIMITS: [&str; 3] = ["caps.fee_max_ppm", "fee_max_ppm", "fee_ratio"];
-        self.store.directory.group_state().exists()
+        self.store.directory.has_group()
             && changes.keys().any(|key| FEE_LIMITS.contains(&key.as_str()))
     }
 

@@ -1,0 +1,199 @@
+//! The custom messages by which listed nodes form their groups. Each list has its own queues and
+//! allowances, and hears only its own nodes (G36).
+
+use super::direct::{Contact, Contacts, DirectLink, Outbound, QUEUE, Subscription, lock};
+use super::link::Inbound;
+use crate::config::ListedNode;
+use debal_crypto::Digest;
+use debal_cycles::NodeKey;
+use debal_group::list::{MemberList, list_of};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::mpsc;
+
+/// The first byte of the frames of one list for each node. Release 0.1.5 keeps one report of each
+/// node, so a second list's would replace it.
+const FIRST_LIST: u8 = 0x43;
+/// That of the other lists. Release 0.1.5 drops such frames.
+const FURTHER_LIST: u8 = 0x44;
+/// The hosts of a list are started within minutes of each other.
+const DIAL_EVERY: Duration = Duration::from_secs(25);
+
+pub(super) fn member_list(nodes: &[ListedNode]) -> MemberList {
+    MemberList::new(nodes.iter().map(|node| node.key).collect())
+}
+
+struct Route {
+    digest: Digest,
+    contacts: Arc<Contacts>,
+    /// The nodes whose own first list this is.
+    named_by: BTreeSet<NodeKey>,
+    inbound: mpsc::Sender<Inbound>,
+}
+
+impl Route {
+    fn lists(&self, node: NodeKey) -> bool {
+        lock(&self.contacts).contains_key(&node)
+    }
+}
+
+/// The list whose frames to `node` begin with [`FIRST_LIST`].
+fn first_list(routes: &[Route], node: NodeKey) -> Option<&Route> {
+    let named = routes.iter().find(|route| route.named_by.contains(&node));
+    named.or_else(|| routes.iter().find(|route| route.lists(node)))
+}
+
+/// The lists that are in force.
+#[derive(Default)]
+pub(super) struct ListRouter(Mutex<Vec<Route>>);
+
+impl ListRouter {
+    fn routes(&self) -> MutexGuard<'_, Vec<Route>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes a custom message. Returns `false` if it is not about a list.
+    pub(super) fn receive(&self, from: NodeKey, frame: &[u8]) -> bool {
+        let Some((kind @ (&FIRST_LIST | &FURTHER_LIST), payload)) = frame.split_first() else {
+            return false;
+        };
+        let mut routes = self.routes();
+        let Some(digest) = first_list(&routes, from).and_then(|_| list_of(payload)) else {
+            return true;
+        };
+
+        let is_equal = |route: &Route| route.digest == digest && route.lists(from);
+        if *kind == FIRST_LIST && routes.iter().any(is_equal) {
+            for route in routes.iter_mut() {
+                if is_equal(route) {
+                    route.named_by.insert(from);
+                } else {
+                    route.named_by.remove(&from);
+                }
+            }
+        }
+
+        let route = match *kind {
+            FIRST_LIST => first_list(&routes, from),
+            _ => routes.iter().find(|route| is_equal(route)),
+        };
+        if let Some(route) = route
+            && lock(&route.contacts).get_mut(&from).is_some_and(Contact::admit)
+        {
+            // The sender repeats what is dropped.
+            let _ = route.inbound.try_send(Inbound { from, payload: payload.to_vec() });
+        }
+        true
+    }
+}
+
+/// One list's place in the [`ListRouter`], until it is dropped.
+pub(super) struct ListLink {
+    direct: Arc<DirectLink>,
+    digest: Digest,
+    pub(super) contacts: Arc<Contacts>,
+    pub(super) inbound: mpsc::Receiver<Inbound>,
+    outbound: mpsc::Sender<Outbound>,
+    _subscription: Subscription,
+}
+
+impl ListLink {
+    /// Also returns the queue for [`DirectLink::send_queued`].
+    pub(super) fn open(
+        direct: &Arc<DirectLink>,
+        nodes: &[ListedNode],
+    ) -> (Self, mpsc::Receiver<Outbound>) {
+        let contact = |node: &ListedNode| (node.key, Contact::at(node.address.clone()));
+        let contacts = Arc::new(Contacts::new(nodes.iter().map(contact).collect()));
+        let digest = member_list(nodes).digest();
+        let (inbound_sender, inbound) = mpsc::channel(QUEUE);
+        let (outbound, queue) = mpsc::channel(QUEUE);
+
+        direct.lists.routes().push(Route {
+            digest,
+            contacts: Arc::clone(&contacts),
+            named_by: BTreeSet::new(),
+            inbound: inbound_sender,
+        });
+        let link = Self {
+            direct: Arc::clone(direct),
+            digest,
+            contacts,
+            inbound,
+            outbound,
+            _subscription: direct.subscribe(),
+        };
+        (link, queue)
+    }
+
+    /// Sends a payload of the list's formation, which repeats what is lost.
+    pub(super) fn send(&self, to: NodeKey, payload: &[u8], may_dial: bool) {
+        let first = first_list(&self.direct.lists.routes(), to).map(|route| route.digest);
+        let kind = if first == Some(self.digest) { FIRST_LIST } else { FURTHER_LIST };
+        let frame = [&[kind], payload].concat();
+        let dial_every = may_dial.then_some(DIAL_EVERY);
+        let _ = self.outbound.try_send(Outbound { to, frame, dial_every });
+    }
+
+    /// Why our node cannot reach a listed node, if it cannot.
+    pub(super) fn error(&self, node: NodeKey) -> Option<String> {
+        lock(&self.contacts).get(&node)?.error.clone()
+    }
+}
+
+impl Drop for ListLink {
+    fn drop(&mut self) {
+        self.direct.lists.routes().retain(|route| !Arc::ptr_eq(&route.contacts, &self.contacts));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{listed, node};
+    use super::*;
+    use debal_group::list::{Formation, ListEffect, Situation};
+
+    const LISTS: [&[u8]; 2] = [&[0, 1, 2], &[0, 1, 3]];
+
+    fn report(kind: u8, keys: &[u8]) -> Vec<u8> {
+        let mut formation = Formation::new(node(1), member_list(&listed(keys)), 0, 0).unwrap();
+        let effects = formation.tick(&Situation::default(), 0);
+        let ListEffect::Send { payload, .. } = &effects[0] else { panic!("{effects:?}") };
+        [&[kind], payload.as_slice()].concat()
+    }
+
+    #[test]
+    fn a_message_reaches_one_list_that_has_its_sender_whatever_floods_another() {
+        let direct = DirectLink::new();
+        let links = LISTS.map(|keys| ListLink::open(&direct, &listed(keys)).0);
+        let received = |from, kind, keys| {
+            assert!(direct.lists.receive(node(from), &report(kind, keys)));
+            links.each_ref().map(|link| link.inbound.len())
+        };
+
+        assert_eq!(received(9, 0x43, LISTS[0]), [0, 0]);
+        assert_eq!(received(2, 0x44, LISTS[1]), [0, 0]);
+        assert_eq!(received(2, 0x43, LISTS[1]), [1, 0]);
+        for _ in 0..300 {
+            received(1, 0x43, LISTS[0]);
+        }
+        assert_eq!(received(1, 0x44, LISTS[1]), [31, 1]);
+    }
+
+    #[test]
+    fn an_earlier_agent_can_read_only_the_list_that_it_has_named() {
+        let direct = DirectLink::new();
+        let mut links = LISTS.map(|keys| ListLink::open(&direct, &listed(keys)));
+        let mut first_bytes = || {
+            links.each_mut().map(|(link, queue)| {
+                link.send(node(1), &[], false);
+                queue.try_recv().unwrap().frame[0]
+            })
+        };
+
+        assert_eq!(first_bytes(), [0x43, 0x44]);
+        direct.lists.receive(node(1), &report(0x43, LISTS[1]));
+        assert_eq!(first_bytes(), [0x44, 0x43]);
+    }
+}

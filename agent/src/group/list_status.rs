@@ -1,0 +1,314 @@
+//! The status lines that say why a ring's group differs from its list, each with a remedy.
+
+use super::joining::JoinError;
+use super::link::Role;
+use super::status::{list, name_of};
+use crate::error::ApiError;
+use debal_cycles::NodeKey;
+use debal_group::list::{Absence, FORMING_MS, Position, Situation};
+use debal_group::{Capability, MemberStatus};
+use std::collections::BTreeMap;
+
+/// The digits by which the status names a listed node. Nobody can find another key that has them.
+const KEY_DIGITS: usize = 20;
+/// A member gives the others this long to answer, before it calls them silent.
+const ANSWER_MS: u64 = 20_000;
+
+/// For other hosts, whose names for the ring are unknown here.
+const LEAVE_AND_REJOIN: &str = "`debal group leave` and `debal group rejoin`";
+
+pub(super) fn short_key(node: NodeKey) -> String {
+    node.to_string().chars().take(KEY_DIGITS).collect()
+}
+
+/// The configuration key of the list.
+pub(super) fn setting(role: &Role) -> String {
+    role.ring.clone().unwrap_or_default().key()
+}
+
+pub(super) struct ListStatus<'a> {
+    pub(super) role: &'a Role,
+    pub(super) situation: &'a Situation,
+    pub(super) roster: &'a [MemberStatus],
+    /// The votes that a removal needs.
+    pub(super) majority: usize,
+    pub(super) absences: &'a BTreeMap<NodeKey, Absence>,
+    /// Why our node cannot reach one of the silent nodes.
+    pub(super) dial_error: Option<String>,
+    /// The agents that could found the group; none if one is reported.
+    pub(super) founders: usize,
+    pub(super) is_forming: bool,
+    /// Since the list last changed.
+    pub(super) waited_ms: u64,
+}
+
+impl ListStatus<'_> {
+    pub(super) fn lines(&self) -> Vec<String> {
+        let setting = setting(self.role);
+        if self.situation.position == Position::Withdrawn {
+            return vec![format!(
+                "This node has left the group of {setting}, or was removed. {} lets the list apply \
+                 again",
+                self.role.command("rejoin")
+            )];
+        }
+
+        let mut lines = Vec::new();
+        let is_member = self.situation.position.group().is_some();
+        if self.is_forming && !is_member {
+            let minutes = FORMING_MS.saturating_sub(self.waited_ms).div_ceil(60_000);
+            lines.push(format!(
+                "The group of {setting} is forming. Rebalancing waits for it, {minutes} more \
+                 minutes at most"
+            ));
+        }
+
+        let mut by_absence = BTreeMap::<Absence, Vec<NodeKey>>::new();
+        for (node, absence) in self.absences {
+            if *absence != Absence::Silent || !is_member || self.waited_ms >= ANSWER_MS {
+                by_absence.entry(*absence).or_default().push(*node);
+            }
+        }
+        for (absence, nodes) in &by_absence {
+            lines.push(self.absence(*absence, &self.names(nodes.iter().copied())));
+            if *absence == Absence::Silent {
+                lines.extend(self.without_agents(nodes.len()));
+            }
+        }
+
+        if by_absence.keys().any(|absence| matches!(absence, Absence::Split(_))) {
+            lines.push(format!(
+                "This node waits while several groups are reported. Run {LEAVE_AND_REJOIN} on the \
+                 hosts of the wrong one. Or run `debal group invite` in the right one, and {} here",
+                self.role.command("join")
+            ));
+        }
+        lines.extend(self.removals().or_else(|| self.strangers()));
+        lines
+    }
+
+    /// A member chooses its alias, so the beginning of its key follows.
+    fn names(&self, nodes: impl Iterator<Item = NodeKey>) -> String {
+        list(nodes.map(|node| match self.roster.iter().find(|member| member.node == node) {
+            Some(member) if !member.alias.trim().is_empty() => {
+                format!("{} ({:.8})", name_of(member), node.to_string())
+            }
+            _ => short_key(node),
+        }))
+    }
+
+    fn absence(&self, absence: Absence, nodes: &str) -> String {
+        let setting = setting(self.role);
+        match absence {
+            Absence::Silent => format!(
+                "No report from the listed {nodes}. A node needs no agent to be in the ring; with \
+                 one and this list, it takes part in the group"
+            ),
+            Absence::OtherList => {
+                format!("{setting} has other keys at {nodes}. It must be equal on every host")
+            }
+            Absence::OtherGroup => format!(
+                "Another group has the listed {nodes}. Nothing merges groups: run `debal group \
+                 leave` on all hosts of one of them, and then `debal group rejoin`"
+            ),
+            Absence::Split(group) => {
+                format!("Group {:.8} has the listed {nodes}", group.to_string())
+            }
+            Absence::Withdrawn => format!(
+                "The listed {nodes} left the group, or was removed. To undo that, run `debal group \
+                 rejoin` there, or after `debal group remove` run {} here. Otherwise delete the key \
+                 from {setting}",
+                self.role.command("invite")
+            ),
+            Absence::HasRemovedUs => format!(
+                "This node was removed, or an operator has voted for that, reports {nodes}. A voter \
+                 must run `debal group invite`"
+            ),
+            Absence::CannotInvite => format!(
+                "The group of {nodes} invites nobody: no voter has reported, or too few are listed. \
+                 Unless its voters are only offline, run {LEAVE_AND_REJOIN} there"
+            ),
+            Absence::AmongStrangers => format!(
+                "The listed {nodes} is in a group of mostly unlisted voters. Run {LEAVE_AND_REJOIN} \
+                 there, or form a group without it by {} on one other host",
+                self.role.command("create ring")
+            ),
+        }
+    }
+
+    /// The advice for a ring in which `silent` nodes may have no agent.
+    fn without_agents(&self, silent: usize) -> Vec<String> {
+        let mut lines = Vec::from_iter(self.dial_error.iter().map(|error| {
+            format!(
+                "Your {error}. If it has an agent, write its address as KEY@HOST:PORT, or connect \
+                 the two nodes"
+            )
+        }));
+
+        let listed = self.role.listed.len();
+        if self.situation.position == Position::Outside {
+            let agents = self.founders;
+            let create = self.role.command("create ring");
+            let outlook = match agents {
+                0 => None,
+                _ if agents > listed / 2 => Some("so it forms when the wait ends"),
+                _ => Some("too few for it to form by itself"),
+            };
+            lines.extend(outlook.map(|outlook| {
+                format!(
+                    "Agents ready for the group: {agents} of {listed}, {outlook}. To form it now, \
+                     run {create} on one host; the others join"
+                )
+            }));
+        }
+        if silent >= listed.div_ceil(2) {
+            lines.push(
+                "With so few agents, rebalancing pays the other nodes' fees, within your limits. \
+                 `debal ring balance FILE` balances the ring once, from this node alone"
+                    .to_owned(),
+            );
+        }
+        lines
+    }
+
+    fn start_afresh(&self) -> String {
+        format!(
+            "To start the ring afresh, run {} on every listed host, and when all have, {}",
+            self.role.command("leave"),
+            self.role.command("rejoin")
+        )
+    }
+
+    /// The line about members whose keys were deleted, and who are not yet removed.
+    fn removals(&self) -> Option<String> {
+        let deleted = &self.situation.deleted;
+        let subjects = self.roster.iter().filter(|member| deleted.contains(&member.node));
+        let votes = subjects.map(|member| member.removal_votes).min()?;
+        let mut line = format!(
+            "Deleted from {}, but still in the group: {}. The removal has {votes} of {} votes",
+            setting(self.role),
+            self.names(deleted.iter().copied()),
+            self.majority
+        );
+
+        let voters = self
+            .roster
+            .iter()
+            .filter(|member| member.voter && !member.lapsed && !deleted.contains(&member.node));
+        if voters.clone().count() < self.majority {
+            return Some(format!("{line}, and too few voters remain. {}", self.start_afresh()));
+        }
+
+        let commands =
+            list(deleted.iter().map(|node| format!("`debal group remove {}`", short_key(*node))));
+        line += &format!(". Each other voter must delete the key, or run {commands}");
+        let is_earlier = |voter: &&MemberStatus| {
+            voter.capabilities.is_some_and(|theirs| !theirs.contains(Capability::Rings))
+        };
+        let mut earlier = voters.filter(is_earlier).map(|voter| voter.node).peekable();
+        if earlier.peek().is_some() {
+            line += &format!(". On release 0.1.5 only the command votes: {}", self.names(earlier));
+        }
+        Some(line)
+    }
+
+    /// The line about unlisted voters that keep the list from inviting, or that are gone.
+    fn strangers(&self) -> Option<String> {
+        let is_listed = |node| self.role.listed.iter().any(|listed| listed.key == node);
+        let is_obstacle = |member: &&MemberStatus| {
+            let blocks = member.voter && self.situation.has_strangers;
+            !is_listed(member.node) && (member.lapsed || blocks)
+        };
+        let nodes: Vec<NodeKey> =
+            self.roster.iter().filter(is_obstacle).map(|member| member.node).collect();
+        let remove = self.role.command(&format!("remove {}", short_key(*nodes.first()?)));
+
+        let others = self.roster.iter().filter(|member| !nodes.contains(&member.node));
+        let remedy =
+            if others.filter(|member| member.voter && !member.lapsed).count() < self.majority {
+                self.start_afresh()
+            } else {
+                format!("To remove one, {} voters run a command such as {remove}", self.majority)
+            };
+        let setting = setting(self.role);
+        let names = self.names(nodes.into_iter());
+        Some(if self.situation.has_strangers {
+            format!("The list invites nobody, because {setting} lacks the voters {names}. {remedy}")
+        } else {
+            format!("Offline, and not in {setting}: {names}. {remedy}")
+        })
+    }
+}
+
+pub(super) fn join_failure(role: &Role, error: JoinError) -> String {
+    let remedy = match error {
+        JoinError::SeatUsedUp(_) => {
+            "This agent has stopped trying. After `debal group remove`, a voter must run `debal \
+             group invite` for it. Keep its data directory on a volume"
+                .to_owned()
+        }
+        JoinError::NoMajority(_) => format!(
+            "If half of the hosts or more have lost their data, run {LEAVE_AND_REJOIN} on the \
+             others, and a new group forms"
+        ),
+        JoinError::Strangers(_) => "It has left again, and has published no balance".to_owned(),
+        JoinError::Other(_) => "It is tried again".to_owned(),
+    };
+    let reason = ApiError::from(error).message;
+    format!("This node has not entered the group of {}: {reason}. {remedy}", setting(role))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{founders, listed, node};
+    use super::*;
+    use debal_group::Capabilities;
+
+    fn text(situation: &Situation, roster: &[MemberStatus], silent: &[u8]) -> String {
+        let role = Role {
+            listed: listed(&[0, 1, 2]),
+            label: "east".to_owned(),
+            is_one_of_several: true,
+            ..Role::default()
+        };
+        let status = ListStatus {
+            role: &role,
+            situation,
+            roster,
+            majority: 3,
+            absences: &silent.iter().map(|number| (node(*number), Absence::Silent)).collect(),
+            dial_error: None,
+            founders: 3 - silent.len(),
+            is_forming: false,
+            waited_ms: 0,
+        };
+        status.lines().join("\n")
+    }
+
+    #[test]
+    fn few_agents_are_told_how_to_form_their_group_and_how_to_balance_alone() {
+        let outside = Situation { position: Position::Outside, ..Situation::default() };
+        let few = text(&outside, &[], &[1, 2]);
+        for words in ["1 of 3, too few", "`debal group create ring --group east`", "ring balance"] {
+            assert!(few.contains(words), "{few}");
+        }
+
+        let most = text(&outside, &[], &[2]);
+        assert!(most.contains("2 of 3, so it forms") && !most.contains("ring balance"), "{most}");
+    }
+
+    #[test]
+    fn a_pending_removal_names_the_earlier_voters_or_the_commands_for_a_new_start() {
+        let situation = Situation { deleted: [node(3)].into(), ..Situation::default() };
+        let mut roster = founders("ring", &[0, 1, 2, 3])[0].members();
+        roster[1].alias = "bob".to_owned();
+        roster[1].capabilities = Some(Capabilities::NONE);
+        let pending = text(&situation, &roster, &[]);
+        assert!(pending.contains("`debal group remove 03030303030303030303`"), "{pending}");
+        assert!(pending.ends_with("only the command votes: bob (01010101)"), "{pending}");
+
+        roster[2].lapsed = true;
+        let stuck = text(&situation, &roster, &[]);
+        assert!(stuck.contains("afresh, run `debal group leave --group east`"), "{stuck}");
+    }
+}

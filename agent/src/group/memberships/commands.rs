@@ -1,0 +1,244 @@
+//! Chooses the membership that an operator's command is for.
+
+use super::Memberships;
+use super::table::{Table, TableError};
+use crate::config::RingName;
+use crate::error::ApiError;
+use crate::group::joining::RosterCheck;
+use crate::group::list_link::member_list;
+use crate::group::membership::{Membership, Reservation};
+use debal_group::Invitation;
+use debal_group::list::MemberList;
+use debal_liquidity::status::INVITED_GROUP;
+use serde_json::Value;
+use std::sync::Arc;
+
+/// The kind of the error for a command that must name one of several groups.
+pub(crate) const WHICH_GROUP: &str = "which_group";
+/// Shortest beginning of an id that names a group.
+const ID_PREFIX: usize = 6;
+
+/// The `choices` are labels.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum SelectError {
+    #[error("this node has several groups; choose one with --group NAME: {}", choices.join(", "))]
+    Ambiguous { choices: Vec<String> },
+    #[error("no group is named {name:?}; this node has {}", some_or_none(choices))]
+    NotFound { name: String, choices: Vec<String> },
+}
+
+fn some_or_none(choices: &[String]) -> String {
+    if choices.is_empty() { "none".to_owned() } else { choices.join(", ") }
+}
+
+impl From<SelectError> for ApiError {
+    fn from(error: SelectError) -> Self {
+        let kind = match error {
+            SelectError::Ambiguous { .. } => WHICH_GROUP,
+            SelectError::NotFound { .. } => "not_found",
+        };
+        Self::new(kind, error.to_string())
+    }
+}
+
+impl From<TableError> for ApiError {
+    fn from(error: TableError) -> Self {
+        Self::failed(error)
+    }
+}
+
+fn labels(memberships: &[Arc<Membership>]) -> Vec<String> {
+    memberships.iter().map(|membership| membership.label()).collect()
+}
+
+fn at_most_one(mut found: Vec<Arc<Membership>>) -> Result<Option<Arc<Membership>>, SelectError> {
+    if found.len() > 1 {
+        return Err(SelectError::Ambiguous { choices: labels(&found) });
+    }
+    Ok(found.pop())
+}
+
+fn list_of(membership: &Membership) -> MemberList {
+    member_list(&membership.link.role().borrow().listed)
+}
+
+/// The place of a group that the operator joins.
+enum Placement {
+    /// The operator has chosen it, or it follows no list.
+    Chosen,
+    /// A ring that lists the inviter. If the group does not suit it, it is the invited one.
+    RingOrInvited,
+    /// The same, while the node has an invited group already.
+    RingOnly,
+}
+
+impl Table {
+    fn select(&self, group: Option<&str>) -> Result<Arc<Membership>, SelectError> {
+        let all = self.in_use();
+        let Some(name) = group else {
+            return Ok(at_most_one(all)?.unwrap_or_else(|| self.oldest()));
+        };
+        // A founder chooses its group's name, so that never outranks a label.
+        if let Some(labelled) = all.iter().find(|membership| membership.label() == name) {
+            return Ok(Arc::clone(labelled));
+        }
+
+        let is_named = |membership: &&Arc<Membership>| {
+            membership.link().view().borrow().as_ref().is_some_and(|view| {
+                view.name == name
+                    || (name.len() >= ID_PREFIX && view.id.to_string().starts_with(name))
+            })
+        };
+        at_most_one(all.iter().filter(is_named).cloned().collect())?
+            .ok_or_else(|| SelectError::NotFound { name: name.to_owned(), choices: labels(&all) })
+    }
+
+    fn rings_without_group(&self) -> Vec<Arc<Membership>> {
+        let mut rings = self.in_use();
+        rings.retain(|membership| membership.ring().is_some() && !membership.has_membership());
+        rings
+    }
+
+    /// A membership that has a group refuses the command itself.
+    fn place_of_new_group(&mut self, group: Option<&str>) -> Result<Arc<Membership>, ApiError> {
+        Ok(match group {
+            Some(INVITED_GROUP) => self.invited()?,
+            Some(_) => self.select(group)?,
+            None if self.in_use().is_empty() => self.invited()?,
+            None => at_most_one(self.rings_without_group())?.unwrap_or_else(|| self.oldest()),
+        })
+    }
+
+    fn place_of_invitation(
+        &mut self,
+        group: Option<&str>,
+        invitation: &Invitation,
+    ) -> Result<(Arc<Membership>, Placement), ApiError> {
+        let all = self.in_use();
+        let is_in_it = |membership: &&Arc<Membership>| {
+            membership.stored_group().is_some_and(|own| own.group_id() == invitation.charter.id())
+        };
+        if let Some(member) = all.iter().find(is_in_it) {
+            return Ok((Arc::clone(member), Placement::Chosen));
+        }
+        if group.is_some() {
+            return Ok((self.place_of_new_group(group)?, Placement::Chosen));
+        }
+
+        let mut rings = self.rings_without_group();
+        rings.retain(|ring| list_of(ring).keys().contains(&invitation.inviter_node));
+        let has_invited = all.iter().any(|membership| membership.ring().is_none());
+        Ok(match at_most_one(rings)? {
+            Some(ring) if has_invited => (ring, Placement::RingOnly),
+            Some(ring) => (ring, Placement::RingOrInvited),
+            None => (self.invited()?, Placement::Chosen),
+        })
+    }
+}
+
+/// An operator's command that enters a group. It is concluded even if its caller stops waiting.
+struct Entering<'a> {
+    memberships: &'a Memberships,
+    reserved: Reservation,
+}
+
+impl Drop for Entering<'_> {
+    fn drop(&mut self) {
+        let mut table = self.memberships.table();
+        if let Err(error) = table.end_trial(&self.reserved) {
+            tracing::warn!(%error, "cannot keep the ring apart from the invited group");
+        }
+        table.review();
+    }
+}
+
+impl Memberships {
+    /// Finds a membership by its label, its group's name, or the beginning of its group's id.
+    /// Without `group`, there must not be several.
+    pub(crate) fn select(&self, group: Option<&str>) -> Result<Arc<Membership>, SelectError> {
+        self.table().select(group)
+    }
+
+    /// Checks that the invitation could be used, or without one that a group could be created.
+    pub(in crate::group) async fn check(
+        &self,
+        group: Option<&str>,
+        invitation: Option<&Invitation>,
+    ) -> Result<(), ApiError> {
+        let membership = match invitation {
+            Some(invitation) => self.table().place_of_invitation(group, invitation)?.0,
+            None => self.table().place_of_new_group(group)?,
+        };
+        let node = membership.check().await?;
+        invitation.map_or(Ok(()), |invitation| Membership::check_invitation(invitation, &node))
+    }
+
+    /// Without `group`, the new group is that of the one ring that lacks one.
+    pub(crate) async fn create(
+        &self,
+        group: Option<&str>,
+        name: &str,
+        epoch_ms: u64,
+    ) -> Result<Arc<Membership>, ApiError> {
+        let reserved = self.table().place_of_new_group(group)?.reserve();
+        let entering = Entering { memberships: self, reserved };
+        self.table().review();
+
+        entering.reserved.create(name, epoch_ms).await?;
+        Ok(Arc::clone(&entering.reserved))
+    }
+
+    pub(crate) async fn join(
+        &self,
+        group: Option<&str>,
+        invitation: Invitation,
+    ) -> Result<Arc<Membership>, ApiError> {
+        let mut check = RosterCheck::Passed;
+        let reserved = {
+            let mut table = self.table();
+            let (membership, placement) = table.place_of_invitation(group, &invitation)?;
+            match placement {
+                Placement::Chosen => {}
+                Placement::RingOrInvited => table.begin_trial(&membership),
+                Placement::RingOnly => check = RosterCheck::against(list_of(&membership)),
+            }
+            membership.reserve()
+        };
+        let entering = Entering { memberships: self, reserved };
+        self.table().review();
+
+        entering.reserved.join(invitation, check).await?;
+        Ok(Arc::clone(&entering.reserved))
+    }
+
+    /// Lets a list apply again. Without `group`, it is that of the one ring that has no group.
+    pub(in crate::group) fn rejoin(
+        &self,
+        group: Option<&str>,
+    ) -> Result<Arc<Membership>, ApiError> {
+        let table = self.table();
+        let membership = match group {
+            Some(_) => table.select(group)?,
+            None => at_most_one(table.rings_without_group())?.unwrap_or_else(|| table.oldest()),
+        };
+        membership.rejoin()?;
+        Ok(membership)
+    }
+
+    /// Leaves the group of a ring that is no longer configured, and forgets the ring. Returns the
+    /// answer of [`Membership::leave`], or null if it had no group.
+    pub(crate) async fn end_ring(&self, name: &RingName) -> Result<Value, ApiError> {
+        if self.settings.limits.borrow().rings.iter().any(|ring| ring.name == *name) {
+            return Err(ApiError::new("refused", format!("{} is still set", name.key())));
+        }
+        let Some(membership) = self.table().former_ring(name) else { return Ok(Value::Null) };
+
+        // A join that is under way would leave the node in the group.
+        membership.cancel_join().await;
+        let is_member = membership.has_membership();
+        let answer = if is_member { membership.leave().await? } else { Value::Null };
+        membership.files.store_list_followed(false).map_err(ApiError::failed)?;
+        self.table().review();
+        Ok(answer)
+    }
+}

@@ -1,0 +1,124 @@
+//! All memberships of the node: one for each ring, and one for the invited group (G34).
+
+mod commands;
+mod matching;
+mod table;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use commands::WHICH_GROUP;
+
+use super::link::GroupLinks;
+use super::membership::{Membership, Shared};
+use super::settings::Settings;
+use crate::events::Feed;
+use crate::supervisor::Task;
+use debal_liquidity::status::GroupStatus;
+use futures::future::join_all;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use table::Table;
+use tokio::sync::Notify;
+use tokio::task::{JoinHandle, JoinSet};
+
+/// A change of its roster can make a group a ring's, and a failed write is repeated.
+const REVIEW_EVERY: Duration = Duration::from_secs(10);
+
+pub(crate) struct Memberships {
+    pub(super) settings: Settings,
+    shared: Arc<Shared>,
+    table: Mutex<Table>,
+}
+
+impl Memberships {
+    /// Every stored group and configured ring has its link when this returns.
+    pub(crate) fn new(settings: Settings, links: GroupLinks, feed: Feed) -> Arc<Self> {
+        let shared = Arc::new(Shared {
+            feed,
+            port: Arc::default(),
+            identity: Mutex::default(),
+            changed: Notify::new(),
+        });
+        let table = Table::open(settings.clone(), Arc::clone(&shared), links);
+        Arc::new(Self { settings, shared, table: Mutex::new(table) })
+    }
+
+    /// A request that follows a reload finds the new rings here.
+    fn table(&self) -> MutexGuard<'_, Table> {
+        let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
+        table.follow_config();
+        table
+    }
+
+    /// Every ring and group, oldest first. Rings that have no group come last.
+    pub(crate) fn all(&self) -> Vec<Arc<Membership>> {
+        self.table().in_use()
+    }
+
+    /// Outside any ring or group, it is a membership that is not in use.
+    pub(crate) fn oldest(&self) -> Arc<Membership> {
+        self.table().oldest()
+    }
+
+    pub(crate) async fn status(&self) -> Option<GroupStatus> {
+        self.oldest().status().await
+    }
+
+    /// In the order of [`Self::all`].
+    pub(crate) async fn statuses(&self) -> Vec<GroupStatus> {
+        let all = self.all();
+        let statuses = join_all(all.iter().map(|membership| membership.status())).await;
+        statuses.into_iter().flatten().collect()
+    }
+
+    /// Resumes the stored groups, follows the lists, and carries the node's custom messages.
+    pub(crate) fn start(self: &Arc<Self>) -> JoinHandle<()> {
+        self.settings.supervisor.spawn(Task::Membership, Arc::clone(self).run())
+    }
+
+    async fn run(self: Arc<Self>) {
+        let supervisor = &self.settings.supervisor;
+        let mut tasks = self.serve_custom_messages();
+        let mut started = BTreeSet::new();
+        let mut limits = self.settings.limits.clone();
+
+        loop {
+            self.table().review();
+            let memberships = self.table().memberships();
+            for membership in memberships {
+                if started.insert(membership.link.slot()) {
+                    let resume = Arc::clone(&membership).resume();
+                    tasks.spawn(supervisor.supervised(Task::Membership, resume));
+                    tasks.spawn(supervisor.supervised(Task::MemberList, membership.follow_list()));
+                }
+            }
+            tokio::select! {
+                Ok(()) = limits.changed() => {}
+                () = self.shared.changed.notified() => {}
+                () = tokio::time::sleep(REVIEW_EVERY) => {}
+            }
+        }
+    }
+
+    fn serve_custom_messages(&self) -> JoinSet<()> {
+        let direct = Arc::clone(&self.oldest().link.direct);
+        let receiver = Arc::clone(&direct);
+        let node = self.settings.node.clone();
+        let settings = self.settings.clone();
+        let receive = async move { receiver.listen(|| node.peers().ok()).await };
+        let send = async move { direct.run(&settings).await };
+
+        let supervisor = &self.settings.supervisor;
+        JoinSet::from_iter([
+            supervisor.supervised(Task::GroupMessages, receive),
+            supervisor.supervised(Task::DirectLink, send),
+        ])
+    }
+
+    /// Ends all sessions; the memberships stay.
+    pub(crate) async fn stop(&self) {
+        let memberships = self.table().memberships();
+        join_all(memberships.iter().map(|membership| membership.stop())).await;
+    }
+}

@@ -1,0 +1,177 @@
+//! The assignment of rings to stored groups. No session runs.
+
+use super::commands::SelectError;
+use super::*;
+use crate::config::{AgentConfig, GroupConfig, LiquidityConfig, Ring, Sources};
+use crate::group::list_link::member_list;
+use crate::group::node::Keys;
+use crate::group::tests::{founders_with, keys, listed};
+use crate::liquidity::Context;
+use crate::store::{CONFIG_NAME, DataDir, GroupFiles, Store};
+use crate::supervisor::Supervisor;
+use tokio::sync::watch;
+
+const EAST: &[u8] = &[0, 1, 2];
+const WEST: &[u8] = &[0, 3, 4];
+
+/// The data directory and the configuration of node 0.
+struct Host {
+    directory: DataDir,
+    settings: Settings,
+    config: watch::Sender<GroupConfig>,
+    _root: tempfile::TempDir,
+}
+
+impl Host {
+    fn new() -> Self {
+        let root = tempfile::tempdir().unwrap();
+        let directory = DataDir::new(root.path());
+        let file = root.path().join(CONFIG_NAME);
+        std::fs::write(&file, "data_dir = '.'\nlightning.cln_rpc = 'no.sock'").unwrap();
+        let sources = Sources { file: Some(file), ..Sources::default() };
+        let agent = AgentConfig::load(sources.clone()).unwrap();
+        let agent = AgentConfig { data_dir: root.path().to_owned(), ..agent };
+        let liquidity = LiquidityConfig::load(&sources).unwrap();
+
+        let context = Context {
+            node: crate::node::NodeClient::new(agent.lightning.clone().unwrap().node),
+            store: Store::open(directory.clone()),
+            feed: Feed::new(8),
+            metrics: Arc::default(),
+            supervisor: Supervisor::new(Feed::new(8)),
+        };
+        let (config, limits) = watch::channel(liquidity.group(&agent));
+        let settings = Settings::of(&agent, &liquidity, &context, limits).unwrap();
+        Self { directory, settings, config, _root: root }
+    }
+
+    fn configure(&self, rings: &[(&str, &[u8])]) {
+        let ring = |(name, keys): &(&str, &[u8])| Ring {
+            name: name.parse().unwrap(),
+            members: listed(keys),
+        };
+        self.config.send_modify(|config| config.rings = rings.iter().map(ring).collect());
+    }
+
+    fn start(&self) -> Arc<Memberships> {
+        Memberships::new(self.settings.clone(), GroupLinks::new(), Feed::new(8))
+    }
+
+    /// Stores a group of `voters` that has followed `list`.
+    fn store(&self, files: &GroupFiles, name: &str, voters: &[u8], list: &[u8]) {
+        let own = Keys::open_or_create(self.directory.path()).unwrap();
+        let keys = |number| if number == 0 { own.clone() } else { keys(number) };
+        let mut group = founders_with(name, voters, keys).remove(0);
+        group.follow_list(&member_list(&listed(list)), crate::clock::Clock::start().now());
+        files.state.save(&group.snapshot()).unwrap();
+        files.store_list_followed(!list.is_empty()).unwrap();
+    }
+
+    /// A member of `west`, and later of `east`.
+    fn with_two_rings(&self) -> Arc<Memberships> {
+        self.configure(&[("west", WEST)]);
+        let memberships = self.start();
+        self.configure(&[("east", EAST), ("west", WEST)]);
+        for (label, name, keys) in [("west", "W", WEST), ("east", "E", EAST)] {
+            self.store(&memberships.select(Some(label)).unwrap().files, name, keys, keys);
+        }
+        memberships
+    }
+}
+
+/// Each membership's label, in brackets if it has no list, and the name of its group.
+fn shown(memberships: &Memberships) -> String {
+    let show = |membership: &Arc<Membership>| {
+        let group = membership.stored_group();
+        let name = group.as_ref().map_or("-", |group| &group.charter().name);
+        match membership.ring() {
+            Some(_) => format!("{}:{name}", membership.label()),
+            None => format!("({}):{name}", membership.label()),
+        }
+    };
+    memberships.all().iter().map(show).collect::<Vec<_>>().join(" ")
+}
+
+#[tokio::test]
+async fn rings_keep_their_groups_and_their_order_through_renames_edits_and_missing_lists() {
+    let host = Host::new();
+    let memberships = host.with_two_rings();
+    let choices = vec!["west".to_owned(), "east".to_owned()];
+    assert_eq!(memberships.select(None).err(), Some(SelectError::Ambiguous { choices }));
+
+    let expect = |rings: &[(&str, &[u8])], expected: &str| {
+        host.configure(rings);
+        assert_eq!(shown(&memberships), expected);
+        assert_eq!(shown(&host.start()), expected, "after a restart");
+    };
+    expect(&[], "(west):W (east):E");
+    expect(&[("east", WEST), ("west", EAST)], "east:W west:E");
+    expect(&[("a", EAST), ("b", EAST), ("c", &[0, 3, 4, 5])], "c:W a:E");
+    expect(&[("a", &[0, 1, 9]), ("c", &[0, 7, 8])], "(c.0):W a:E c:-");
+}
+
+#[tokio::test]
+async fn a_damaged_index_loses_no_group_and_gives_none_to_another_list() {
+    let host = Host::new();
+    host.with_two_rings();
+    std::fs::write(host.directory.path().join("groups.json"), "[{").unwrap();
+    host.configure(&[("default", EAST), ("west", WEST)]);
+    assert_eq!(shown(&host.start()), "west:W default:E");
+}
+
+#[tokio::test]
+async fn a_list_adopts_a_group_of_its_nodes_and_forms_its_own_beside_one_of_strangers() {
+    let host = Host::new();
+    host.store(&host.directory.group_files(0), "W", WEST, &[]);
+    let memberships = host.start();
+    assert!(memberships.oldest().link().is_member());
+
+    host.configure(&[("default", EAST)]);
+    assert_eq!(shown(&memberships), "(invited):W default:-");
+    assert!(memberships.all()[1].link().is_forming());
+    host.configure(&[("default", EAST), ("west", WEST)]);
+    assert_eq!(shown(&memberships), "west:W default:-");
+}
+
+#[tokio::test]
+async fn the_group_that_followed_the_list_of_release_0_1_5_stays_with_it() {
+    let host = Host::new();
+    host.store(&host.directory.group_files(0), "W", WEST, &[]);
+    std::fs::write(host.directory.path().join("group.listed"), "").unwrap();
+    host.configure(&[("default", EAST)]);
+    assert_eq!(shown(&host.start()), "default:W");
+}
+
+#[tokio::test]
+async fn a_group_that_the_operator_joins_through_a_listed_node_is_the_rings_if_it_suits() {
+    for (voters, expected) in [(EAST, "east:G"), (&[0, 1, 8, 9], "(invited):G east:-")] {
+        let host = Host::new();
+        host.configure(&[("east", EAST)]);
+        let memberships = host.start();
+        let ring = memberships.oldest();
+
+        memberships.table().begin_trial(&ring);
+        host.store(&ring.files, "G", voters, &[]);
+        memberships.table().review();
+        assert_eq!(ring.ring(), None);
+
+        memberships.table().end_trial(&ring).unwrap();
+        memberships.table().review();
+        assert_eq!(shown(&memberships), expected);
+    }
+}
+
+#[tokio::test]
+async fn a_withdrawal_outlasts_a_missing_list_but_not_the_end_of_the_ring() {
+    let host = Host::new();
+    let memberships = host.with_two_rings();
+    let is_withdrawn = |label| memberships.select(Some(label)).unwrap().files.has_followed_list();
+    memberships.select(Some("east")).unwrap().leave().await.unwrap();
+
+    host.configure(&[("north", &[0, 7, 8])]);
+    memberships.end_ring(&"west".parse().unwrap()).await.unwrap();
+    assert_eq!(shown(&memberships), "north:-");
+
+    host.configure(&[("east", EAST), ("west", WEST)]);
+    assert_eq!(["east", "west"].map(is_withdrawn), [true, false]);
+}

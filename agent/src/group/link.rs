@@ -8,6 +8,7 @@ use debal_cycles::{Capabilities, NodeKey};
 use debal_liquidity::status::CycleStatus;
 pub(crate) use debal_net::Topic;
 use futures::future::BoxFuture;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Instant;
@@ -74,6 +75,8 @@ pub(super) struct Role {
     pub(super) ring: Option<RingName>,
     /// The ring's list, or empty.
     pub(super) listed: Arc<[ListedNode]>,
+    /// The keys of that list, or of the last one if it has vanished.
+    pub(super) last_keys: BTreeSet<NodeKey>,
     /// The name by which the operator selects it.
     pub(super) label: String,
     pub(super) is_one_of_several: bool,
@@ -228,6 +231,11 @@ impl GroupLink {
     /// The list that this membership follows; `None` for the invited group.
     pub(crate) fn ring(&self) -> Option<RingName> {
         self.shared.role.borrow().ring.clone()
+    }
+
+    /// The keys of its ring. They outlast a missing list, until the node leaves the group.
+    pub(crate) fn last_listed_keys(&self) -> BTreeSet<NodeKey> {
+        self.shared.role.borrow().last_keys.clone()
     }
 
     pub(super) fn role(&self) -> watch::Receiver<Role> {

@@ -21,10 +21,8 @@ fn likeness(stored: &StoredRing, list: &StoredRing) -> Option<Likeness> {
     // The node's own key is on every usable list.
     let partners = stored.keys.len().saturating_sub(1);
     let common_partners = stored.keys.intersection(&list.keys).count().saturating_sub(1);
-    // With other partners under an old name, the old group would get votes against all its members.
-    let is_edit = common_partners > 0
-        || list.keys.is_subset(&stored.keys)
-        || stored.keys.is_subset(&list.keys);
+    // If fewer remain, they cannot remove the others, who would see the new partners' balances.
+    let is_edit = common_partners >= partners.div_ceil(2) || list.keys.is_subset(&stored.keys);
 
     if stored.keys == list.keys {
         Some(Likeness::SameKeys)

@@ -197,6 +197,8 @@ impl Table {
             return false;
         };
         entry.set_ring(Some(ring.clone()));
+        let text = format!("The present group now follows {}", ring.name.key());
+        entry.membership.report(NEWS, text);
         true
     }
 
@@ -288,9 +290,11 @@ impl Table {
             }
 
             let ring = entry.ring.as_ref().filter(|_| !entry.is_on_trial);
+            let last_ring = last_ring.iter().filter(|_| !entry.is_on_trial);
             let role = Role {
                 ring: ring.map(|ring| ring.name.clone()),
                 listed: ring.map(|ring| Arc::clone(&ring.members)).unwrap_or_default(),
+                last_keys: last_ring.flat_map(|ring| &ring.keys).map(|key| key.0).collect(),
                 label,
                 is_one_of_several,
                 has_older_group,

@@ -107,7 +107,7 @@ async fn rings_keep_their_groups_and_their_order_through_renames_edits_and_missi
     expect(&[], "(west):W (east):E");
     expect(&[("east", WEST), ("west", EAST)], "east:W west:E");
     expect(&[("a", EAST), ("b", EAST), ("c", &[0, 3, 4, 5])], "c:W a:E");
-    expect(&[("a", &[0, 1, 9]), ("c", &[0, 7, 8])], "(c.0):W a:E c:-");
+    expect(&[("a", &[0, 1, 9]), ("c", &[0, 3, 7, 8])], "(c.0):W a:E c:-");
 }
 
 #[tokio::test]

@@ -12,8 +12,10 @@ use debal_cycles::NodeKey;
 use debal_types::Now;
 use std::collections::BTreeSet;
 
-/// A newcomer has heard the online voters this long after its admission.
-const ROSTER_WAIT_MS: u64 = 10_000;
+/// A newcomer leaves a group of strangers this long after its admission.
+const LEAVE_AFTER_MS: u64 = 10_000;
+/// It takes an unlisted voter for offline only after this time, which covers a slow link.
+const OFFLINE_AFTER_MS: u64 = 30_000;
 
 fn are_mostly_listed<'a>(voters: impl Iterator<Item = &'a Member>, list: &MemberList) -> bool {
     let voters: BTreeSet<NodeKey> = voters.map(Member::node).collect();
@@ -80,7 +82,9 @@ impl Group {
         }
 
         let heard = others().filter(|voter| self.is_online(&voter.identity()));
-        (member_for_ms >= ROSTER_WAIT_MS).then(|| are_mostly_listed(heard, list))
+        let suits = are_mostly_listed(heard, list);
+        let wait_ms = if suits { OFFLINE_AFTER_MS } else { LEAVE_AFTER_MS };
+        (member_for_ms >= wait_ms).then_some(suits)
     }
 
     /// Whether a ring without a group takes this one. It needs only the stored state.

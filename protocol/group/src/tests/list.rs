@@ -166,7 +166,7 @@ fn a_list_invites_only_while_most_online_voters_are_listed() {
 #[test]
 fn a_newcomer_stays_only_if_most_of_the_other_online_voters_are_listed() {
     let verdicts = |world: &World, keys| {
-        [0, 10_000].map(|waited_ms| world.groups[&2].suits_newcomer(&list(keys), waited_ms))
+        [0, 30_000].map(|waited_ms| world.groups[&2].suits_newcomer(&list(keys), waited_ms))
     };
     let world = World::of(3);
     assert_eq!(verdicts(&world, THREE), [Some(true); 2]);

@@ -47,6 +47,11 @@ pub(crate) trait Manager {
         PaybackRoom::default()
     }
 
+    /// Whether rebates have used up their fee limit. It follows [`Self::cycle_budget_msat`].
+    fn exceeds_rebate_fees(&self, _now_s: u64) -> bool {
+        false
+    }
+
     /// `None` if the member does not lend.
     fn lending_pass(&self) -> Option<LendingPass<'_>> {
         None
@@ -333,6 +338,7 @@ impl<'a, M: Manager> Run<'a, M> {
         let mut conditions = Conditions::default();
         conditions.budget_msat = agent.budget_msat(self.now_s);
         conditions.payback = agent.lone.payback_room(&agent.member, self.now_s);
+        conditions.opens_only = agent.lone.exceeds_rebate_fees(self.now_s);
         conditions.online = self.places.keys().copied().collect();
         agent.member.set_conditions(conditions);
         let channels = world.network.leaving[agent.node].iter().map(|number| {

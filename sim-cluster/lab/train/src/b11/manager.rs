@@ -471,6 +471,11 @@ impl Manager for LiquidityManager {
         self.mirror_cycles(member, now_s).map_or(0, |()| self.remaining(now_s).msat)
     }
 
+    fn exceeds_rebate_fees(&self, now_s: u64) -> bool {
+        let policy = self.queue.policy();
+        self.queue.book(|book| book.read().exceeds_rebate_fees(&policy, now_s))
+    }
+
     fn payback_room(&self, member: &Member, now_s: u64) -> PaybackRoom {
         let policy = self.queue.policy();
         let offers = member.offers().peers.iter().chain(&self.offers.peers);

@@ -23,7 +23,9 @@ fn the_benchmarks_are_b1_to_b12() {
 
 #[test]
 fn b12_balances_twelve_nodes_beside_its_rivals() {
-    let output = bench(&["b12", "--nodes", "12", "--seeds", "1", "--arms", "default", "--json"]);
+    let command =
+        "b12 --nodes 12 --seeds 1 --arms default --demands none,triples --routes 1 --json";
+    let output = bench(&command.split(' ').collect::<Vec<_>>());
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     let methods = report["pieces"][0]["methods"].as_array().unwrap();
     let removed = |name: &str| {
@@ -35,6 +37,15 @@ fn b12_balances_twelve_nodes_beside_its_rivals() {
     assert!(removed("DEBAL") >= 0.85 * removed("our objective, exact"), "{report:#}");
     for name in ["DEBAL", "Revive, ideal", "Revive, model", "Pickhardt-Nowostawski"] {
         assert!(removed(name) > 0.0 && removed(name) <= 1.001, "{name}: {report:#}");
+    }
+
+    let methods = report["traffic"][0]["methods"].as_array().unwrap();
+    let failed = |name: &str| {
+        let method = methods.iter().find(|method| method["name"] == name).unwrap();
+        method["failed"]["mean"].as_f64().unwrap()
+    };
+    for name in ["DEBAL", "Revive, model"] {
+        assert!(failed(name) < failed("no rebalancing") / 2.0, "{name}: {report:#}");
     }
 
     let too_large = bench(&["b12", "--nodes", "201"]);

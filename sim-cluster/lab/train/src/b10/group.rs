@@ -332,7 +332,7 @@ impl<'a, M: Manager> Run<'a, M> {
     }
 
     /// Gives a member its node's state and its remaining budget.
-    fn read_node(&mut self, place: usize) {
+    pub(crate) fn read_node(&mut self, place: usize) {
         let agent = &mut self.agents[place];
         let world = agent.cheating.view(&self.world);
         let mut conditions = Conditions::default();

@@ -1,7 +1,7 @@
 //! A node's own router, which pays the rebates: short and cheap routes, without seeing balances.
 
 use super::arm::Tally;
-use super::world::{Arc, World};
+use super::world::World;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
@@ -15,10 +15,6 @@ pub(super) struct Router {
     failures: BTreeMap<(usize, usize), u64>,
 }
 
-fn fee_msat(arc: &Arc, msat: u64) -> u64 {
-    arc.policy.base_msat + msat * arc.policy.ppm / 1_000_000
-}
-
 impl Router {
     /// Pays an amount under a fee cap. Returns the fee.
     pub(super) fn pay(
@@ -29,11 +25,9 @@ impl Router {
         tally: &mut Tally,
     ) -> Option<u64> {
         for _ in 0..ATTEMPTS {
-            let (mut hops, mut sent_msat) = (Vec::new(), msat);
-            for arc in self.route(world, ends, (msat, max_fee_msat))? {
-                hops.insert(0, (arc, sent_msat));
-                sent_msat += fee_msat(&world.network.arcs[arc], sent_msat);
-            }
+            let mut arcs = self.route(world, ends, (msat, max_fee_msat))?;
+            arcs.reverse();
+            let hops = world.network.hops(&arcs, msat);
             let paid_msat = hops[0].1 - msat;
             if paid_msat > max_fee_msat {
                 return None;
@@ -67,7 +61,7 @@ impl Router {
             let fits =
                 !arc.policy.disabled && (arc.policy.min_msat..=arc.policy.max_msat).contains(&msat);
             let failed = || self.failures.get(&(payer, number)).is_some_and(|it| *it <= msat);
-            Some(fee_msat(arc, msat)).filter(|fee| fits && *fee <= max_fee_msat && !failed())
+            Some(arc.fee_msat(msat)).filter(|fee| fits && *fee <= max_fee_msat && !failed())
         };
         // By node: the cost and the fee up to it, and the arc that reaches it.
         let mut reached = vec![(u64::MAX, 0, usize::MAX); network.leaving.len()];

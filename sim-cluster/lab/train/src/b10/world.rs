@@ -32,6 +32,12 @@ pub(crate) struct Arc {
     pub(crate) policy: Policy,
 }
 
+impl Arc {
+    pub(super) const fn fee_msat(&self, msat: u64) -> u64 {
+        self.policy.base_msat + msat * self.policy.ppm / 1_000_000
+    }
+}
+
 /// Of each pair of nodes, the largest channel that is enabled both ways.
 #[derive(Clone)]
 pub(crate) struct Network {
@@ -124,6 +130,17 @@ impl Network {
         }
         let name = format!("{nodes} nodes, {} usable channels", edges.len());
         Self { name, arcs, leaving, graph: Graph { edges, names: Vec::new() } }
+    }
+
+    /// The arcs of a route with their amounts, if `msat` arrive.
+    pub(crate) fn hops(&self, arcs: &[usize], mut msat: u64) -> Vec<(usize, u64)> {
+        let mut hops = Vec::new();
+        for arc in arcs.iter().rev() {
+            hops.push((*arc, msat));
+            msat += self.arcs[*arc].fee_msat(msat);
+        }
+        hops.reverse();
+        hops
     }
 
     pub(crate) fn routers(&self) -> Vec<usize> {

@@ -29,13 +29,13 @@ const MAX_FACTOR: f64 = 10.0;
 const MAX_CAPACITY_SAT: f64 = 50_000_000.0;
 const AMOUNTS_SAT: RangeInclusive<u64> = 50_000..=2_000_000;
 
-pub(super) struct Payment {
+pub(crate) struct Payment {
     pub(super) at_s: u64,
     /// The number of its relation.
     pub(super) relation: usize,
-    pub(super) sender: usize,
-    pub(super) recipient: usize,
-    pub(super) amount_sat: u64,
+    pub(crate) sender: usize,
+    pub(crate) recipient: usize,
+    pub(crate) amount_sat: u64,
     pub(super) max_fee_msat: u64,
 }
 
@@ -247,4 +247,10 @@ impl Demand {
             })
         })
     }
+}
+
+/// The first payments of the basic world. At least three nodes have a channel.
+pub(crate) fn basic_payments(network: &Network, count: usize, seed: u64) -> Vec<Payment> {
+    let demand = Demand::new(network, WorldKind::Basic, &[], 0..DAY_S, seed);
+    demand.payments(0, 0..u64::MAX).take(count).collect()
 }

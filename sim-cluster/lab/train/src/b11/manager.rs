@@ -128,6 +128,7 @@ pub(crate) struct LiquidityManager {
     /// The results of the last pass, and its time.
     needs: BTreeMap<u64, Need>,
     offers: GroupOffers,
+    awaiting_cycles: BTreeSet<u64>,
     passed_s: u64,
 }
 
@@ -166,6 +167,7 @@ impl LiquidityManager {
             state,
             needs: BTreeMap::new(),
             offers: GroupOffers::default(),
+            awaiting_cycles: BTreeSet::new(),
             passed_s: START_S,
         })
     }
@@ -280,6 +282,8 @@ impl LiquidityManager {
         let decision = decision.map_err(failure)?;
         self.needs = advisers.needs;
         self.offers = decision.offers.unwrap_or_default();
+        let corrections = member.map(Member::corrections).unwrap_or_default();
+        self.awaiting_cycles = self.offers.awaiting_cycles(&corrections);
         self.passed_s = now_s;
         Ok(decision.fees)
     }
@@ -297,6 +301,11 @@ impl LiquidityManager {
 
     pub(super) fn has_needs(&self) -> bool {
         !self.needs.is_empty()
+    }
+
+    /// Whether it bids for a need that does not wait for the group's cycles (L6).
+    pub(super) fn would_pay_alone(&self) -> bool {
+        self.has_needs() && self.lone_offers().has_bids()
     }
 
     fn remaining(&self, now_s: u64) -> Remaining {
@@ -317,7 +326,8 @@ impl LiquidityManager {
             for (channel, _) in &snapshot.channels {
                 let id = ChannelId(channel.id);
                 let mut summary = ChannelSummary::new(id, channel.local_sat, channel.capacity_sat);
-                if let Some(offer) = self.offers.peers.get(&channel.peer.into()) {
+                let offer = self.offers.peers.get(&channel.peer.into());
+                if let Some(offer) = offer.filter(|_| !self.awaiting_cycles.contains(&channel.id)) {
                     let paid = offer.receive.iter().filter(|tier| tier.price_ppm > 0);
                     summary.receive = paid.copied().collect();
                 }

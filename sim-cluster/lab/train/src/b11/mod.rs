@@ -7,7 +7,7 @@ mod arms;
 pub(crate) mod balancing;
 mod cheapest;
 mod competitors;
-mod demand;
+pub(crate) mod demand;
 mod gossip;
 mod history;
 mod manager;

@@ -1,10 +1,9 @@
 //! What B12 reads from the balances and from a group's books.
 
+use super::routes::Routes;
 use crate::b10::arm::Tally;
 use crate::b10::world::World;
 use crate::b11::balancing::Lenders;
-use std::cmp::Reverse;
-use std::collections::BinaryHeap;
 
 /// The default threshold: an end with less of the capacity is depleted.
 const THETA: f64 = 0.2;
@@ -102,47 +101,12 @@ pub(super) fn removed_sat(start: &World<'_>, end: &World<'_>) -> f64 {
     imbalance_sat(start) - imbalance_sat(end)
 }
 
-/// A route from the sender, in the order of preference. No balance affects that order.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Route {
-    hops: u32,
-    ppm: u64,
-    to: usize,
-    last_arc: usize,
-    has_liquidity: bool,
-}
-
 /// For each node that a payment of `sender` can reach: whether its route has the liquidity.
 fn payments_from(world: &World<'_>, sender: usize) -> Vec<bool> {
     let msat = PAYMENT_SAT * 1_000;
-    let network = &world.network;
-    let mut is_reached = vec![false; network.leaving.len()];
-    let mut results = Vec::new();
-
-    let empty = Route { hops: 0, ppm: 0, to: sender, last_arc: 0, has_liquidity: true };
-    let mut routes = BinaryHeap::from([Reverse(empty)]);
-    while let Some(Reverse(route)) = routes.pop() {
-        if std::mem::replace(&mut is_reached[route.to], true) {
-            continue;
-        }
-        if route.to != sender {
-            results.push(route.has_liquidity);
-        }
-
-        for number in network.leaving[route.to].iter().copied() {
-            let arc = network.arcs[number];
-            if !is_reached[arc.to] && (arc.policy.min_msat..=arc.policy.max_msat).contains(&msat) {
-                routes.push(Reverse(Route {
-                    hops: route.hops + 1,
-                    ppm: route.ppm + if route.to == sender { 0 } else { arc.policy.ppm },
-                    to: arc.to,
-                    last_arc: number,
-                    has_liquidity: route.has_liquidity && world.spendable_msat(number) >= msat,
-                }));
-            }
-        }
-    }
-    results
+    let routes = Routes::new(&world.network, sender, msat, &[]);
+    let found = (0..world.network.leaving.len()).filter_map(|recipient| routes.to(recipient));
+    found.map(|arcs| arcs.iter().all(|arc| world.spendable_msat(*arc) >= msat)).collect()
 }
 
 /// Each payment is tried on the same balances, and moves nothing.

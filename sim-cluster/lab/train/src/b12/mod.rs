@@ -3,8 +3,11 @@
 //! DEBAL runs its own managers, members, epochs and planner, and routes its rebates. The other
 //! methods know every balance, move at once, and have neither fees nor HTLC limits.
 
+mod customers;
 mod measures;
 mod report;
+mod routes;
+mod traffic;
 mod world;
 
 pub use report::Report;
@@ -17,14 +20,18 @@ use crate::b11::failure;
 use crate::world::State;
 use crate::{Error, Progress, Watch, pool};
 use clap::{Args, ValueEnum, value_parser};
+use customers::{Customers, Demand, Workload};
 use debal_joint::Prior;
 use measures::{Effort, GroupRun, Sample};
 use std::path::PathBuf;
+use traffic::Trial;
 
 /// A raised limit is this many times its default.
 const RAISED: u64 = 25;
 /// `group.trusted_band`, as `debal ring keep --write` sets it.
 const WIDE_BAND_PPM: u32 = 500_000;
+/// Larger pieces take long under traffic, so they have customers only on request.
+const TRAFFIC_NODES: usize = 50;
 
 const NOTHING: &str = "no rebalancing";
 const OPTIMUM: &str = "optimum";
@@ -85,6 +92,19 @@ impl Arm {
         }
         settings
     }
+
+    fn lenders<'a>(
+        self,
+        network: &'a Network,
+        options: &Options,
+        seed: u64,
+    ) -> Result<Lenders<'a>, Error> {
+        let mut start = world::start(network, seed);
+        if self.has_non_members() {
+            world::keep_third_of_members(&mut start, seed);
+        }
+        Lenders::new(start, &Settings { pays_alone: options.own_payments, ..self.settings() })
+    }
 }
 
 /// The selection of a piece's nodes.
@@ -113,6 +133,16 @@ pub struct Options {
     #[arg(long, value_enum, value_delimiter = ',')]
     #[arg(default_value = "default,credit,gnn,rule,fixed")]
     arms: Vec<Arm>,
+    /// The customers' payments [default: all kinds up to 50 nodes, and none above]
+    #[arg(long, value_enum, value_delimiter = ',')]
+    demands: Vec<Demand>,
+    /// The most routes that a customer's payment tries (separated by commas)
+    #[arg(long, value_name = "N", value_delimiter = ',', default_value = "1,3")]
+    #[arg(value_parser = value_parser!(u8).range(1..=10))]
+    routes: Vec<u8>,
+    /// Let the members send their own circular payments for the needs that cycles leave
+    #[arg(long)]
+    own_payments: bool,
     /// Epochs of ten minutes
     #[arg(long, value_name = "N", default_value_t = 6)]
     #[arg(value_parser = value_parser!(u16).range(1..=288))]
@@ -130,6 +160,23 @@ pub struct Options {
     /// Print JSON instead of the tables
     #[arg(long)]
     pub json: bool,
+}
+
+impl Options {
+    fn has_demand(&self, demand: Demand, network: &Network) -> bool {
+        if self.demands.is_empty() {
+            demand == Demand::None || network.leaving.len() <= TRAFFIC_NODES
+        } else {
+            self.demands.contains(&demand)
+        }
+    }
+
+    fn workloads(&self, network: &Network) -> Vec<Workload> {
+        let demands = [Demand::Triples, Demand::Drifting].into_iter();
+        let with_routes =
+            |demand| self.routes.iter().map(move |&routes| Workload { demand, routes });
+        demands.filter(|demand| self.has_demand(*demand, network)).flat_map(with_routes).collect()
+    }
 }
 
 /// A model of another method. The crate that has the models depends on this one.
@@ -174,17 +221,13 @@ fn references(network: &Network, rivals: &[Rival], seed: u64) -> Result<Vec<Samp
     Ok(samples)
 }
 
-fn run_arm(network: &Network, arm: Arm, epochs: u16, seed: u64) -> Result<Sample, Error> {
-    let mut start = world::start(network, seed);
-    if arm.has_non_members() {
-        world::keep_third_of_members(&mut start, seed);
-    }
-
-    let mut lenders = Lenders::new(start.clone(), &arm.settings())?;
-    lenders.mute_idle_planners(epochs.into());
+fn run_arm(network: &Network, arm: Arm, options: &Options, seed: u64) -> Result<Sample, Error> {
+    let mut lenders = arm.lenders(network, options, seed)?;
+    lenders.mute_idle_planners(options.epochs.into());
+    let start = lenders.run.world.clone();
 
     let mut removed_sat = Vec::new();
-    for _ in 0..epochs {
+    for _ in 0..options.epochs {
         lenders.step()?;
         removed_sat.push(measures::removed_sat(&start, &lenders.run.world));
     }
@@ -195,6 +238,36 @@ fn run_arm(network: &Network, arm: Arm, epochs: u16, seed: u64) -> Result<Sample
         group: Some(GroupRun::new(&start, &lenders, removed_sat)),
         ..Sample::new(arm.name(), &start, &lenders.run.world)
     })
+}
+
+/// Runs the arms in parallel, and reports the progress.
+struct Runner<'a, 'w> {
+    arms: Vec<Arm>,
+    threads: usize,
+    watch: &'a mut Watch<'w>,
+    done: usize,
+    total: usize,
+}
+
+impl Runner<'_, '_> {
+    fn run_arms<T: Send>(
+        &mut self,
+        network: &Network,
+        seed: u64,
+        run: impl Fn(Arm) -> Result<T, Error> + Sync,
+    ) -> Result<Vec<T>, Error> {
+        let mut samples = Vec::new();
+        for batch in self.arms.chunks(self.threads) {
+            let note = format!("{}, seed {seed}, {}", network.name, word(&batch[0]));
+            (self.watch)(&Progress { stage: "runs", done: self.done, total: self.total, note });
+
+            for result in pool::map(batch.len(), self.threads, |index| run(batch[index])) {
+                samples.push(result?);
+            }
+            self.done += batch.len();
+        }
+        Ok(samples)
+    }
 }
 
 /// Runs the pieces and arms that `options` name.
@@ -214,28 +287,38 @@ pub fn run(options: &Options, rivals: &[Rival], watch: &mut Watch<'_>) -> Result
     let seeds: Vec<u64> = (options.first_seed.into()..).take(options.seeds as usize).collect();
     let arms = Arm::value_variants().iter().filter(|arm| options.arms.contains(arm));
     let arms: Vec<Arm> = arms.copied().collect();
-    let total = pieces.len() * seeds.len() * arms.len();
+    let tables = |network: &Network| {
+        usize::from(options.has_demand(Demand::None, network)) + options.workloads(network).len()
+    };
+    let total = pieces.iter().map(tables).sum::<usize>() * seeds.len() * arms.len();
+    let mut runner = Runner { arms, threads, watch, done: 0, total };
     let mut report = Report::new(options);
-    let mut done = 0;
 
-    for network in &pieces {
+    for network in pieces.iter().filter(|network| options.has_demand(Demand::None, network)) {
         let mut by_seed = Vec::new();
         for seed in seeds.iter().copied() {
             let mut samples = references(network, rivals, seed)?;
-
-            for batch in arms.chunks(threads) {
-                let note = format!("{}, seed {seed}, {}", network.name, word(&batch[0]));
-                watch(&Progress { stage: "runs", done, total, note });
-
-                let sample = |index: usize| run_arm(network, batch[index], options.epochs, seed);
-                for result in pool::map(batch.len(), threads, sample) {
-                    samples.push(result?);
-                }
-                done += batch.len();
-            }
+            samples.extend(
+                runner.run_arms(network, seed, |arm| run_arm(network, arm, options, seed))?,
+            );
             by_seed.push(samples);
         }
         report.add(network, &by_seed);
+    }
+
+    for network in &pieces {
+        for workload in options.workloads(network) {
+            let mut by_seed = Vec::new();
+            for seed in seeds.iter().copied() {
+                let customers = Customers::new(network, workload, options.epochs, seed)?;
+                let trial = Trial { network, options, customers, seed };
+
+                let mut samples = trial.references(rivals)?;
+                samples.extend(runner.run_arms(network, seed, |arm| trial.run_arm(arm))?);
+                by_seed.push(samples);
+            }
+            report.add_traffic(network, workload, &by_seed);
+        }
     }
     Ok(report)
 }

@@ -1,6 +1,10 @@
 //! The figures of B12, as JSON and as tables.
 
+mod traffic;
+
+use super::customers::Workload;
 use super::measures::{GroupRun, PAYMENT_SAT, Sample};
+use super::traffic::TrafficSample;
 use super::{Arm, IDEAL_REVIVE, OBJECTIVE, OPTIMUM, Options};
 use crate::b10::report::{number, ratio, table};
 use crate::b10::world::Network;
@@ -8,6 +12,7 @@ use crate::stats::interval;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt;
+use traffic::Traffic;
 
 /// The table by epoch has at most this many columns of epochs. JSON has all.
 const SHOWN_EPOCHS: usize = 6;
@@ -19,7 +24,9 @@ pub struct Report {
     seeds: u32,
     first_seed: u32,
     epochs: u16,
+    /// At rest.
     pieces: Vec<Piece>,
+    traffic: Vec<Traffic>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -56,6 +63,27 @@ struct Method {
     /// Empty for a method that moves at once.
     removed_of_optimum_by_epoch: Vec<Figure>,
     costs: Option<Costs>,
+    /// For paired comparisons between any two methods or builds.
+    by_seed: Vec<SeedRow>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+struct SeedRow {
+    removed_of_optimum: f64,
+    below_theta: f64,
+    delivered: f64,
+    htlcs: Option<u64>,
+}
+
+impl SeedRow {
+    fn new(sample: &Sample, optimum_sat: f64) -> Self {
+        Self {
+            removed_of_optimum: sample.removed_sat / optimum_sat,
+            below_theta: sample.below_theta,
+            delivered: sample.delivered,
+            htlcs: sample.effort.map(|effort| effort.htlcs),
+        }
+    }
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -203,6 +231,9 @@ impl Method {
                 .then(|| Figure::mean(efforts().map(|effort| effort.htlcs as f64)).mean),
             removed_of_optimum_by_epoch: (0..epochs).map(after_epoch).collect(),
             costs: own.costs(),
+            by_seed: (own.0.iter().zip(optimum.removed_sat()))
+                .map(|(sample, optimum_sat)| SeedRow::new(sample, optimum_sat))
+                .collect(),
         }
     }
 }
@@ -230,7 +261,23 @@ impl PriorRow {
 impl Report {
     pub(super) const fn new(options: &Options) -> Self {
         let Options { seeds, first_seed, epochs, .. } = *options;
-        Self { experiment: "b12", seeds, first_seed, epochs, pieces: Vec::new() }
+        Self {
+            experiment: "b12",
+            seeds,
+            first_seed,
+            epochs,
+            pieces: Vec::new(),
+            traffic: Vec::new(),
+        }
+    }
+
+    pub(super) fn add_traffic(
+        &mut self,
+        network: &Network,
+        workload: Workload,
+        by_seed: &[Vec<TrafficSample>],
+    ) {
+        self.traffic.push(Traffic::new(network.leaving.len(), workload, by_seed));
     }
 
     /// Every seed has the same methods.
@@ -375,6 +422,6 @@ impl fmt::Display for Report {
             piece.write_costs(f)?;
             piece.write_priors(f)?;
         }
-        Ok(())
+        self.traffic.iter().try_for_each(|traffic| write!(f, "{traffic}"))
     }
 }

@@ -8,7 +8,7 @@ use debal_planner::simplex::{Arc, Problem, solve};
 /// The linear pieces of a channel's capacity.
 const PIECES: u64 = 100;
 /// The default band, in percent of the capacity.
-const FLOOR_PERCENT: u64 = 30;
+pub(super) const FLOOR_PERCENT: u64 = 30;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Objective {

@@ -1,19 +1,20 @@
 //! A group with the goal `balance`, on the members' own managers, consent and planner. B12 measures
 //! it, and the tests check its properties.
 //!
-//! Only cycles move liquidity here. The members' own circular payments are left out.
+//! The members' own circular payments are left out, unless [`Settings::pays_alone`] is set.
 
 #[cfg(test)]
 mod bounds;
 pub(crate) mod exact;
 #[cfg(test)]
 mod networks;
+mod own_payments;
 #[cfg(test)]
 mod reasons;
 #[cfg(test)]
 mod tests;
 
-use super::history::History;
+use super::history::Histories;
 use super::manager::{LiquidityManager, Quotes};
 use crate::Error;
 use crate::b10::arm::{EPOCH_S, START_S};
@@ -37,6 +38,8 @@ pub(crate) struct Settings {
     pub(crate) exposure_sat: u64,
     /// Whether the world's other nodes are members whose agents are offline, or non-members.
     pub(crate) are_others_offline: bool,
+    /// Whether the members send their own circular payments for the needs that cycles leave.
+    pub(crate) pays_alone: bool,
 }
 
 impl Default for Settings {
@@ -51,8 +54,16 @@ impl Default for Settings {
             trusted_band_ppm: 0,
             exposure_sat: GroupTerms::with_default_limits().exposure_sat,
             are_others_offline: true,
+            pays_alone: false,
         }
     }
+}
+
+/// One route that a payment has tried.
+pub(crate) struct PaymentAttempt {
+    /// The arcs, with their amounts.
+    pub(crate) hops: Vec<(usize, u64)>,
+    pub(crate) failed_hop: Option<usize>,
 }
 
 /// Members that all trust each other.
@@ -61,6 +72,10 @@ pub(crate) struct Lenders<'a> {
     epoch: u64,
     /// The balances that the last passes have read.
     passed_msat: Vec<u64>,
+    histories: Histories,
+    pays_alone: bool,
+    /// The fees of the members' own circular payments.
+    own_fees_msat: u64,
 }
 
 impl<'a> Lenders<'a> {
@@ -91,13 +106,31 @@ impl<'a> Lenders<'a> {
             agent.member = Member::new(key(agent.lone.node), settings.credit, []);
         }
 
-        let mut lenders = Self { run, epoch: 0, passed_msat: Vec::new() };
+        let mut histories = Histories::new(&run.world.network);
+        histories.begin(&run.world, run.now_s);
+
+        let mut lenders = Self {
+            run,
+            epoch: 0,
+            passed_msat: Vec::new(),
+            histories,
+            pays_alone: settings.pays_alone,
+            own_fees_msat: 0,
+        };
         lenders.pass()?;
         Ok(lenders)
     }
 
     /// Runs the next epoch, and returns whether a cycle has committed.
     pub(crate) fn step(&mut self) -> Result<bool, Error> {
+        self.step_with(|_, _| Vec::new())
+    }
+
+    /// The same while `customers` send the payments that are due at each time.
+    pub(crate) fn step_with(
+        &mut self,
+        mut customers: impl FnMut(&mut World<'a>, u64) -> Vec<PaymentAttempt>,
+    ) -> Result<bool, Error> {
         self.epoch += 1;
         let moved_sat = self.run.tally.moved_sat;
 
@@ -108,12 +141,43 @@ impl<'a> Lenders<'a> {
             }
 
             let has_new_balances = self.passed_msat != self.run.world.local_msat;
-            if wakeup.needs_offers || (wakeup.is_turn_over && has_new_balances) {
+            let pays_alone = wakeup.is_turn_over && self.pays_alone;
+            if wakeup.needs_offers || pays_alone || (wakeup.is_turn_over && has_new_balances) {
                 self.pass()?;
             }
+            if pays_alone {
+                self.send_own_payments()?;
+            }
             self.run.advance();
+
+            let attempts = customers(&mut self.run.world, self.run.now_s);
+            self.record(&attempts);
         }
         Ok(self.run.tally.moved_sat > moved_sat)
+    }
+
+    /// Shows payments to the members that they have passed.
+    fn record(&mut self, attempts: &[PaymentAttempt]) {
+        let network = &self.run.world.network;
+        let mut passed = BTreeSet::new();
+        for PaymentAttempt { hops, failed_hop } in attempts {
+            self.histories.record(network, hops, *failed_hop, self.run.now_s);
+            let arcs = hops.iter().map(|(arc, _)| network.arcs[*arc]);
+            passed.extend(arcs.flat_map(|arc| [arc.from, arc.to]));
+        }
+
+        for place in 0..self.run.agents.len() {
+            if passed.contains(&self.run.world.members[place]) {
+                self.run.read_node(place);
+            }
+        }
+    }
+
+    /// The members' costs of cycles, of routing rebates, and of their own circular payments.
+    pub(crate) fn fees_msat(&self) -> u64 {
+        let cycles = self.run.agents.iter().flat_map(|agent| agent.member.committed_since(0));
+        let cycles_msat: u64 = cycles.map(|cycle| cycle.cost_msat().max(0).unsigned_abs()).sum();
+        cycles_msat + self.run.tally.rebate_fees_msat + self.own_fees_msat
     }
 
     /// The members that have used up `group.rebate_fees_sat`, and so forward no cycle (L8).
@@ -123,7 +187,7 @@ impl<'a> Lenders<'a> {
 
     /// Saves the time of the planners that a run of `epochs` will not use.
     pub(crate) fn mute_idle_planners(&mut self, epochs: u64) {
-        if !self.has_use_for_bids() {
+        if !self.has_use_for_bids() && !self.pays_alone {
             let leaders: BTreeSet<usize> =
                 (1..=epochs).map(|epoch| self.run.leader(epoch)).collect();
             for (place, agent) in self.run.agents.iter_mut().enumerate() {
@@ -139,10 +203,12 @@ impl<'a> Lenders<'a> {
 
     fn pass(&mut self) -> Result<(), Error> {
         let run = &mut self.run;
+        self.histories.sample(&run.world, run.now_s);
         for agent in &mut run.agents {
+            let history = &self.histories.nodes[agent.lone.node];
             let member = Some(&agent.member);
             let world = agent.cheating.view(&run.world);
-            agent.lone.pass(&world, &History::default(), member, Quotes::new(), run.now_s)?;
+            agent.lone.pass(&world, history, member, Quotes::new(), run.now_s)?;
         }
         self.passed_msat.clone_from(&run.world.local_msat);
         Ok(())

@@ -1,0 +1,61 @@
+//! A customer's choice of a route: the fewest hops, then the lowest fee rates. It sees no balance.
+
+use crate::b10::world::Network;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+/// A route from the sender, in the order of preference.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Candidate {
+    hops: u32,
+    ppm: u64,
+    to: usize,
+    last_arc: Option<usize>,
+}
+
+/// The best routes from one sender for one amount.
+pub(super) struct Routes<'a> {
+    network: &'a Network,
+    /// By node.
+    last_arcs: Vec<Option<usize>>,
+}
+
+impl<'a> Routes<'a> {
+    pub(super) fn new(network: &'a Network, sender: usize, msat: u64, avoided: &[usize]) -> Self {
+        let mut is_reached = vec![false; network.leaving.len()];
+        let mut last_arcs = vec![None; network.leaving.len()];
+
+        let empty = Candidate { hops: 0, ppm: 0, to: sender, last_arc: None };
+        let mut candidates = BinaryHeap::from([Reverse(empty)]);
+        while let Some(Reverse(route)) = candidates.pop() {
+            if std::mem::replace(&mut is_reached[route.to], true) {
+                continue;
+            }
+            last_arcs[route.to] = route.last_arc;
+
+            for number in &network.leaving[route.to] {
+                let arc = &network.arcs[*number];
+                let fits = (arc.policy.min_msat..=arc.policy.max_msat).contains(&msat);
+                if fits && !is_reached[arc.to] && !avoided.contains(number) {
+                    candidates.push(Reverse(Candidate {
+                        hops: route.hops + 1,
+                        ppm: route.ppm + if route.to == sender { 0 } else { arc.policy.ppm },
+                        to: arc.to,
+                        last_arc: Some(*number),
+                    }));
+                }
+            }
+        }
+        Self { network, last_arcs }
+    }
+
+    /// The arcs from the sender on; `None` for the sender, and for a node without a route.
+    pub(super) fn to(&self, recipient: usize) -> Option<Vec<usize>> {
+        let last = self.last_arcs[recipient]?;
+        let previous = |arc: &usize| self.last_arcs[self.network.arcs[*arc].from];
+
+        let mut arcs: Vec<usize> = std::iter::successors(Some(last), previous).collect();
+        arcs.reverse();
+        Some(arcs)
+    }
+}

@@ -3,14 +3,18 @@
 //! A bid is a negative cost; asks, non-members' fees and the risk of failure are positive ones.
 //! Members' public fees are no cost, because they are rebated.
 
+mod loans;
+mod ranking;
+
+pub(crate) use loans::plan_loans;
+
 use crate::market::{Market, Offer};
 use crate::network::fee_ppm;
 use crate::relax::IdealCycle;
 use crate::search::steps;
 use crate::terms::{self, SkipReason};
-use crate::worth::{self, Ends, MIN_GAIN};
+use crate::worth;
 use debal_cycles::Tiers;
-use debal_cycles::lending::LOAN_STEPS;
 use debal_cycles::limits::{BUCKETS, HOPS, PLAN_CYCLES};
 use debal_planner::simplex::{self, Problem};
 use std::collections::{BTreeMap, VecDeque};
@@ -30,10 +34,6 @@ const PULL_STEPS: u64 = 8;
 const COSTLY_PPM: f64 = 2_000.0;
 /// Cycles of one circulation that are priced.
 const PRICED: usize = 4 * PLAN_CYCLES;
-/// The most steps of all loans together. Many channels are valued more coarsely.
-const LOAN_STEPS_TOTAL: u64 = 20_000;
-/// The cost of one hop of a loan, in units of worth, so that no detour is taken for a tiny gain.
-const LOAN_HOP_COST: f64 = MIN_GAIN / HOPS as f64;
 
 /// Rising amounts, each with the cost in ppm of the sats up to it.
 type Costs = Vec<(u64, f64)>;
@@ -137,40 +137,7 @@ fn offered_costs(market: &Market<'_>, number: u32, caution_ppm: f64) -> Costs {
     ends.into_iter().filter(|_| room_sat >= market.least_sat).filter_map(sum).collect()
 }
 
-/// The costs of an arc between two members of a circle, in units of worth. Every amount is a
-/// multiple of `unit_sat`.
-fn loan_costs(market: &Market<'_>, number: u32, steps: u64, unit_sat: u64) -> Costs {
-    let room_sat = market.room_sat(number) / unit_sat * unit_sat;
-    let Some(ends) = Ends::of(market, number).filter(|_| room_sat >= market.least_sat) else {
-        return Costs::new();
-    };
-
-    // A member can claim any capacity.
-    let step_sat = ends.capacity_sat.max(room_sat).div_ceil(steps).next_multiple_of(unit_sat);
-    let step = |index: u64| {
-        let start_sat = index * step_sat;
-        let end_sat = room_sat.min(start_sat + step_sat);
-        (end_sat, LOAN_HOP_COST - ends.gain(start_sat, end_sat))
-    };
-    (0..room_sat.div_ceil(step_sat)).map(step).collect()
-}
-
 impl Circulation {
-    /// The circulation between the members of a circle that adds the most worth.
-    pub(crate) fn of_loans(market: &Market<'_>) -> Self {
-        Self::of_loans_in_units(market, 1)
-    }
-
-    /// The best one in which every arc carries a multiple of `unit_sat`, and so does every cycle.
-    pub(crate) fn of_loans_in_units(market: &Market<'_>, unit_sat: u64) -> Self {
-        let arcs = market.offered.iter().copied().filter(|arc| market.is_between_members(*arc));
-        let count = arcs.clone().count().max(1) as u64;
-        let steps = (LOAN_STEPS_TOTAL / count).clamp(PULL_STEPS, LOAN_STEPS);
-
-        let all: Vec<_> = arcs.map(|arc| (arc, loan_costs(market, arc, steps, unit_sat))).collect();
-        Self::cheapest(market, &all)
-    }
-
     /// `subgraph` has the arcs between non-members.
     pub(crate) fn solve(market: &Market<'_>, subgraph: &[u32], caution_ppm: f64) -> Self {
         let network = market.network;
@@ -221,22 +188,28 @@ impl Circulation {
         Self { edges, leaving }
     }
 
-    /// A unit that keeps its widest flow in one piece, and leaves the smallest cycle room for fees.
-    pub(crate) fn unsplit_unit_sat(&self, least_sat: u64) -> u64 {
-        let widest_sat = self.edges.iter().map(|edge| edge.sat).max().unwrap_or(0);
-        widest_sat.clamp(least_sat + least_sat / 50, 2 * least_sat)
-    }
-
     /// The cycle through an edge with the fewest hops, over edges that carry at least `sat`.
     fn shortest(&self, first: usize, sat: u64, max_hops: usize) -> Option<Vec<usize>> {
+        self.shortest_over(first, max_hops, |edge| self.edges[edge].sat >= sat)
+    }
+
+    fn shortest_over(
+        &self,
+        first: usize,
+        max_hops: usize,
+        is_usable: impl Fn(usize) -> bool,
+    ) -> Option<Vec<usize>> {
         let [home, start] = self.edges[first].ends;
         let mut reached_by = vec![usize::MAX; self.leaving.len()];
         reached_by[start] = first;
         let mut queue = VecDeque::from([(start, 1)]);
         while let Some((node, hops)) = queue.pop_front().filter(|(_, hops)| *hops < max_hops) {
             for index in &self.leaving[node] {
-                let Edge { ends: [_, next], sat: flow_sat, .. } = self.edges[*index];
-                if flow_sat < sat || reached_by[next] != usize::MAX || (next == home && hops == 1) {
+                let [_, next] = self.edges[*index].ends;
+                if reached_by[next] != usize::MAX
+                    || !is_usable(*index)
+                    || (next == home && hops == 1)
+                {
                     continue;
                 }
                 reached_by[next] = *index;

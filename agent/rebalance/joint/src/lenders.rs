@@ -2,6 +2,7 @@
 
 use crate::circle::Circle;
 use crate::market::Market;
+use crate::worth::Worth;
 use debal_cycles::lending::Loan;
 use debal_cycles::participation::OpenRequest;
 use debal_cycles::{NodeKey, PlanRequest, Tier};
@@ -11,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Nodes are named by their numbers in the graph.
 #[derive(Default)]
 pub(crate) struct Lenders {
+    pub(crate) worth: Worth,
     /// By member and peer, if this is the market of one circle.
     pub(crate) loans: BTreeMap<(u32, u32), Loan>,
     /// By member and peer.
@@ -28,6 +30,8 @@ impl Market<'_> {
     pub(crate) fn follow_lenders(&mut self, request: &PlanRequest) {
         let network = self.network;
         let node_of = |member: &NodeKey| network.node(*member);
+
+        self.lenders.worth = if request.values_scarcity { Worth::Scarcity } else { Worth::Share };
 
         let roster = request.members.iter().filter_map(node_of);
         self.lenders.bystanders = roster.filter(|node| !self.is_member[*node as usize]).collect();

@@ -12,7 +12,7 @@
 //! | `market` | the offers, less the amounts used by earlier cycles of the plan |
 //! | `lenders` | the loans and open requests in a market, and the members that only stand by |
 //! | `search` | the part of the graph that cheap and likely routes between offers pass |
-//! | `flow` | a minimum-cost circulation on that part, cut into cycles |
+//! | `flow` | a minimum-cost circulation on that part, cut into cycles; loans by their gain |
 //! | `terms` | each cycle's opener, amount, fees and cost shares |
 //! | `rebates` | the route of a rebate |
 //! | `private` | the members' private channels as edges, and their ids in an onion |
@@ -69,6 +69,8 @@ pub use rebates::rebate_route;
 pub use shared::IndexedGraph;
 #[doc(hidden)]
 pub use source::HopSource;
+#[doc(hidden)]
+pub use worth::Worth;
 
 use debal_cycles::{Cycle, NodeKey, Observation, PlanRequest, Summary, Urgency};
 use debal_rebalance::belief::{Beliefs, Way};

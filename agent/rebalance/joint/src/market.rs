@@ -36,15 +36,19 @@ impl Member<'_> {
     pub(crate) fn credit_msat(&self, debtor: Option<&Self>) -> u64 {
         let Some(credit) = &self.summary.credit else { return 0 };
         let (limit_sat, owed_msat) = match debtor {
-            Some(Self { key, summary, .. }) => {
-                // A member owes one opener no more than it would lend itself, or the default.
-                let own_sat = summary.credit.as_ref().map_or(0, |own| own.per_member_sat);
-                let limit_sat = credit.for_member_sat(*key).min(own_sat.max(DEBT_MSAT / 1_000));
-                (limit_sat, self.owed_msat.get(key).copied().unwrap_or(0))
+            Some(debtor) => {
+                let limit_sat = credit.for_member_sat(debtor.key).min(debtor.debt_limit_sat());
+                (limit_sat, self.owed_msat.get(&debtor.key).copied().unwrap_or(0))
             }
             None => (credit.total_sat, self.owed_msat.values().sum()),
         };
         limit_sat.saturating_mul(1_000).saturating_sub(owed_msat)
+    }
+
+    /// The most that it owes one opener: as much as it would lend itself, or the default.
+    pub(crate) fn debt_limit_sat(&self) -> u64 {
+        let own_sat = self.summary.credit.as_ref().map_or(0, |own| own.per_member_sat);
+        own_sat.max(DEBT_MSAT / 1_000)
     }
 
     /// The debt that `debtor` has with it already, rounded up, with that of this plan.
@@ -249,6 +253,13 @@ impl<'a> Market<'a> {
         let arc = self.network.arc(number);
         [(arc.from, arc.to), (arc.to, arc.from)]
             .map(|ends| self.is_member[ends.0 as usize].then(|| self.offers.get(&ends)).flatten())
+    }
+
+    /// The graph's capacity of an arc and of the parallel channels that either end has listed.
+    pub(crate) fn parallel_capacity_sat(&self, number: u32) -> u64 {
+        let listed = self.offers(number).into_iter().flatten().flat_map(|offer| &offer.arcs);
+        let channels: BTreeSet<u32> = listed.chain([&number]).map(|arc| arc & !1).collect();
+        channels.iter().map(|arc| self.network.arc(*arc).capacity_sat).fold(0, u64::saturating_add)
     }
 
     /// The value of a member's bid in a route search.

@@ -3,7 +3,7 @@
 use crate::Planner;
 use crate::circle::Circle;
 use crate::failures::Source;
-use crate::flow::Circulation;
+use crate::flow::{Circulation, plan_loans};
 use crate::market::Market;
 use crate::network::Network;
 use crate::search::{Risks, Search};
@@ -15,10 +15,6 @@ use std::sync::Arc;
 /// The fee, in ppm, that a search pays to make a route e times as likely to succeed. A failure
 /// costs only an HTLC, so bolder searches follow where the cautious one finds little.
 pub(crate) const CAUTION_PPM: [f64; 3] = [100.0, 25.0, 0.002];
-/// Circulations of loans in one round. Each takes up what the one before could not cut into cycles.
-const LOAN_CIRCULATIONS: usize = 3;
-/// The same while limits have blocked every cycle, because an empty plan ends the epoch.
-const BLOCKED_CIRCULATIONS: usize = 12;
 
 /// The inputs of all markets of one round.
 struct Round<'a> {
@@ -139,28 +135,6 @@ impl Round<'_> {
 
         for (member, channel) in refilled {
             market.withdraw_bid(member, channel);
-        }
-    }
-}
-
-/// Adds the free cycles between the members of a circle.
-fn plan_loans(market: &mut Market<'_>) {
-    let progress = |market: &Market<'_>| market.cycles.len() + market.banned.len();
-    let earlier = market.cycles.len();
-    for count in 1..=BLOCKED_CIRCULATIONS {
-        let before = progress(market);
-        let circulation = Circulation::of_loans(market);
-        let unit_sat = circulation.unsplit_unit_sat(market.least_sat);
-        circulation.plan(market);
-
-        // The optimum may spread a flow over routes that each get less than the smallest cycle.
-        if progress(market) == before && market.cycles.len() == earlier {
-            Circulation::of_loans_in_units(market, unit_sat).plan(market);
-        }
-
-        let has_enough = count >= LOAN_CIRCULATIONS && market.cycles.len() > earlier;
-        if has_enough || progress(market) == before {
-            break;
         }
     }
 }

@@ -1,8 +1,7 @@
 //! The worth of balance to members that lend to each other (L4). It is never a price.
 //!
-//! A sat is worth one minus the share that its end holds. The sum over both ends is highest at
-//! half, and is concave. So every part of the best circulation improves it, whichever of the other
-//! cycles fail.
+//! A sat is worth less the more its end holds. The sum over both ends is highest at half, and is
+//! concave. So every part of the best circulation improves it, whichever of the other cycles fail.
 
 use crate::market::Market;
 use debal_cycles::lending::Loan;
@@ -11,46 +10,117 @@ use debal_cycles::limits::HOPS;
 /// A cycle must raise the sum by this share of its amount.
 pub(crate) const MIN_GAIN: f64 = 0.05;
 
-/// The added worth below an operator's target. It outweighs all other hops of a cycle.
-const TARGET_WORTH: f64 = HOPS as f64;
+// Leaders that differ in these would undo each other's cycles, so a change needs a new capability.
+/// The spendable balance at which scarcity counts about as much as the share of the capacity.
+const SCARCE_SAT: f64 = 2_000_000.0;
+/// A typical payment. Scarcity levels off below it.
+const PAYMENT_SAT: f64 = 300_000.0;
+/// The usual channel reserve, which carries no payment.
+const RESERVE_SHARE: f64 = 0.01;
+/// An end with less of the capacity is at or near the default threshold for a request.
+const DEPLETED_SHARE: f64 = 0.22;
+/// The added worth of a sat at such an end of a tiny channel.
+const DEPLETED_WORTH: f64 = 2.0;
+/// The capacity at which that is halved, since ending a larger channel's request takes more sats.
+const TYPICAL_CAPACITY_SAT: f64 = 10_000_000.0;
+
+/// The rule by which a leader values a sat at one end of a channel.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Worth {
+    /// One minus the share of the capacity that the end holds. Release 0.1.5 knows no other.
+    #[default]
+    Share,
+    /// The same, and more where the end can pay little or is depleted.
+    Scarcity,
+}
+
+impl Worth {
+    /// The worth of both ends' balances, if one of them holds `held_sat`.
+    #[must_use]
+    pub fn of_channel(self, held_sat: f64, capacity_sat: f64) -> f64 {
+        self.of_end(held_sat, capacity_sat) + self.of_end(capacity_sat - held_sat, capacity_sat)
+    }
+
+    /// The integral of a sat's worth, from an empty end to `held_sat`.
+    fn of_end(self, held_sat: f64, capacity_sat: f64) -> f64 {
+        let by_share = held_sat - held_sat * held_sat / (2.0 * capacity_sat);
+        if self == Self::Share {
+            return by_share;
+        }
+
+        let reserve_sat = held_sat.min(RESERVE_SHARE * capacity_sat);
+        let spendable_sat = held_sat - reserve_sat;
+        let scarcity = reserve_sat / PAYMENT_SAT + (spendable_sat / PAYMENT_SAT).ln_1p();
+
+        let depleted_sat = held_sat.min(DEPLETED_SHARE * capacity_sat);
+        let depleted_worth = DEPLETED_WORTH / (1.0 + capacity_sat / TYPICAL_CAPACITY_SAT);
+        by_share + SCARCE_SAT * scarcity + depleted_worth * depleted_sat
+    }
+
+    /// The worth of a sat at an empty end, and so the most that one hop can gain or lose.
+    pub(crate) fn highest(self) -> f64 {
+        match self {
+            Self::Share => 1.0,
+            Self::Scarcity => 1.0 + SCARCE_SAT / PAYMENT_SAT + DEPLETED_WORTH,
+        }
+    }
+
+    /// The added worth below an operator's target. It outweighs all other hops of a cycle.
+    fn below_target(self) -> f64 {
+        HOPS as f64 * self.highest()
+    }
+}
 
 /// The two ends of an arc, with the rounding of their balances taken against the move.
+#[derive(Clone, Copy)]
 pub(crate) struct Ends {
-    /// The sender's share of the capacity, less the receiver's.
-    lead: f64,
+    worth: Worth,
+    /// The most that the receiver holds, by either end's loan.
+    held_sat: f64,
     /// The amount by which the receiver is below its operator's target.
     shortfall_sat: u64,
-    pub(crate) capacity_sat: u64,
+    capacity_sat: f64,
 }
 
 impl Ends {
     /// `None` if neither end lends on this arc.
     pub(crate) fn of(market: &Market<'_>, arc: u32) -> Option<Self> {
+        // A loan's capacity is its member's claim, so a loan gives only the share.
         let [sender, receiver] = market.loans(arc);
         let share = |sat: u64, loan: &Loan| (sat as f64 / loan.capacity_sat.max(1) as f64).min(1.0);
-        let sender_share = sender.map(|loan| share(loan.local_sat, loan));
-        let receiver_share = receiver.map(|loan| share(loan.highest_local_sat(), loan));
+        let by_sender = sender.map(|loan| 1.0 - share(loan.local_sat, loan));
+        let by_receiver = receiver.map(|loan| share(loan.highest_local_sat(), loan));
+        let held_share = by_sender.into_iter().chain(by_receiver).reduce(f64::max)?;
+        let capacity_sat = market.parallel_capacity_sat(arc).max(1) as f64;
 
-        let lead = match (sender_share, receiver_share) {
-            (Some(sender), Some(receiver)) => sender - receiver,
-            (Some(sender), None) => 2.0 * sender - 1.0,
-            (None, Some(receiver)) => 1.0 - 2.0 * receiver,
-            (None, None) => return None,
-        };
         let target_sat = market.request(arc).and_then(|request| request.target_sat).unwrap_or(0);
         let shortfall_sat =
             receiver.map_or(0, |loan| target_sat.saturating_sub(loan.highest_local_sat()));
 
-        Some(Self { lead, shortfall_sat, capacity_sat: sender.or(receiver)?.capacity_sat.max(1) })
+        let worth = market.lenders.worth;
+        Some(Self { worth, held_sat: held_share * capacity_sat, shortfall_sat, capacity_sat })
     }
 
     /// The mean gain of each sat that is moved after the first `start_sat`, up to `end_sat`.
     pub(crate) fn gain(&self, start_sat: u64, end_sat: u64) -> f64 {
-        let restored_sat = end_sat.min(self.shortfall_sat).saturating_sub(start_sat);
-        let restoring = restored_sat as f64 / end_sat.saturating_sub(start_sat).max(1) as f64;
+        let after = |sat: u64| {
+            self.worth.of_channel(self.held_sat + sat as f64, self.capacity_sat)
+                + self.worth.below_target() * sat.min(self.shortfall_sat) as f64
+        };
+        (after(end_sat) - after(start_sat)) / end_sat.saturating_sub(start_sat).max(1) as f64
+    }
 
-        self.lead - (start_sat as f64 + end_sat as f64) / self.capacity_sat as f64
-            + TARGET_WORTH * restoring
+    /// The amounts between which the gain is nearly constant, in no order.
+    ///
+    /// They lead to fixed balances, so that the next plan does not correct this one's rounding.
+    pub(crate) fn breakpoints_sat(&self, steps: u64) -> impl Iterator<Item = u64> {
+        let even = (1..steps).map(move |step| step as f64 / steps as f64);
+        // Scarcity bends most near an empty end.
+        let bends = [0.02, 0.03, 0.05, 0.08, DEPLETED_SHARE, 1.0 - DEPLETED_SHARE];
+
+        let amount_sat = |share: f64| (share * self.capacity_sat - self.held_sat).round() as u64;
+        even.chain(bends).map(amount_sat).chain([self.shortfall_sat])
     }
 }
 

@@ -1,5 +1,7 @@
 //! Plans for members with the goal `balance`.
 
+mod scarcity;
+
 use super::*;
 use debal_cycles::lending::{Band, Lending, Loan};
 use debal_cycles::participation::{OpenRequest, Participation};
@@ -35,6 +37,7 @@ impl World {
     /// All members lend and have a request. Nobody trusts the `guests`.
     fn request(&self, guests: &[u8]) -> PlanRequest {
         let mut request = PlanRequest::default();
+        request.values_scarcity = true;
         request.offers = self.offers(1);
         request.members = request.offers.keys().copied().collect();
 
@@ -65,9 +68,8 @@ impl World {
         cycles
     }
 
-    /// With equal capacities, the sum of worth rises exactly as this falls.
-    fn squared_distance(&self) -> u64 {
-        self.local_sat.iter().map(|sat| sat.abs_diff(CAPACITY_SAT / 2).pow(2)).sum()
+    fn total_worth(&self, worth: Worth) -> f64 {
+        self.local_sat.iter().map(|sat| worth.of_channel(*sat as f64, CAPACITY_SAT as f64)).sum()
     }
 
     fn percents(&self) -> Vec<u64> {
@@ -382,9 +384,9 @@ fn random_world(rng: &mut SmallRng) -> World {
     world
 }
 
-fn check_cycle(before: &World, after: &World, cycle: &Cycle) {
+fn check_cycle(before: &World, after: &World, cycle: &Cycle, worth: Worth) {
     assert!(is_free(cycle));
-    assert!(after.squared_distance() < before.squared_distance());
+    assert!(after.total_worth(worth) > before.total_worth(worth));
 
     for (old_sat, new_sat) in before.local_sat.iter().zip(&after.local_sat) {
         assert!((BAND.floor_sat.min(*old_sat)..=BAND.ceiling_sat.max(*old_sat)).contains(new_sat));
@@ -399,12 +401,14 @@ fn check_cycle(before: &World, after: &World, cycle: &Cycle) {
 fn every_cycle_adds_worth_keeps_the_totals_and_stays_within_the_bands() {
     let mut rng = SmallRng::seed_from_u64(debal_test_support::seed());
     let mut checked = 0;
-    for _ in 0..40 {
+    for worth in [Worth::Share, Worth::Scarcity].repeat(20) {
         let mut world = random_world(&mut rng);
         let mut planner = world.planner(1, None);
         for round in 0.. {
             assert!(round < 20, "not at rest: {:?}", world.local_sat);
-            let cycles = planner.plan_request(&world.request(&[]), round, NOW_S);
+            let mut request = world.request(&[]);
+            request.values_scarcity = worth == Worth::Scarcity;
+            let cycles = planner.plan_request(&request, round, NOW_S);
             if cycles.is_empty() {
                 break;
             }
@@ -412,7 +416,7 @@ fn every_cycle_adds_worth_keeps_the_totals_and_stays_within_the_bands() {
             for cycle in &cycles {
                 let before = world.clone();
                 assert_eq!(world.pay(&mut planner, cycle), Outcome::Committed);
-                check_cycle(&before, &world, cycle);
+                check_cycle(&before, &world, cycle, worth);
                 checked += 1;
             }
         }

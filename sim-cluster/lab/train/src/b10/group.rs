@@ -130,6 +130,8 @@ pub(crate) struct Run<'a, M> {
     places: BTreeMap<NodeKey, usize>,
     /// The members whose agents do not run. Their nodes still forward.
     pub(crate) offline: BTreeSet<NodeKey>,
+    /// The members that lack the capability `scarcity`, as those of release 0.1.5 do.
+    pub(crate) outdated: BTreeSet<NodeKey>,
     /// The inputs of the last epoch's first plan.
     pub(crate) first_request: PlanRequest,
     planned: BTreeMap<CycleId, Cycle>,
@@ -182,6 +184,7 @@ impl<'a, M: Manager> Run<'a, M> {
             agents: world.members.iter().zip(managers).map(agent).collect(),
             places: world.members.iter().map(|node| key(*node)).zip(0..).collect(),
             offline: BTreeSet::new(),
+            outdated: BTreeSet::new(),
             first_request: PlanRequest::default(),
             planned: BTreeMap::new(),
             invoices: BTreeMap::new(),
@@ -230,6 +233,7 @@ impl<'a, M: Manager> Run<'a, M> {
         view.leader = Some(key(self.agents[0].node));
         view.members = &members | &self.offline;
         view.online = members;
+        view.values_scarcity = self.outdated.is_empty();
         view.offers_age_ms = Some(0);
         view
     }

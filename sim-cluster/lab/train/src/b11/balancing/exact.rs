@@ -3,6 +3,7 @@
 use crate::Error;
 use crate::b10::world::World;
 use crate::b11::failure;
+use debal_joint::Worth;
 use debal_planner::simplex::{Arc, Problem, solve};
 
 /// The linear pieces of a channel's capacity.
@@ -36,10 +37,13 @@ fn pieces_of_worth(world: &World<'_>, number: usize) -> Vec<Piece> {
     let room_sat = local_sat.saturating_sub(arc.capacity_sat * floor_percent / 100);
     let piece_sat = arc.capacity_sat.div_ceil(PIECES);
 
+    let worth = |sent_sat: u64| {
+        Worth::Scarcity.of_channel((local_sat - sent_sat) as f64, arc.capacity_sat as f64)
+    };
     let piece = |start_sat: u64| {
         let sat = piece_sat.min(room_sat - start_sat);
-        let share = (local_sat - start_sat - sat / 2) as f64 / arc.capacity_sat as f64;
-        Piece { sat, cost: ((1.0 - 2.0 * share) * 1e4).ceil() as i64 }
+        let loss = (worth(start_sat) - worth(start_sat + sat)) / sat as f64;
+        Piece { sat, cost: (loss * 1e4).ceil() as i64 }
     };
     (0..room_sat).step_by(piece_sat as usize).map(piece).collect()
 }

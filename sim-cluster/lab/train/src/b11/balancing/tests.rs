@@ -3,8 +3,9 @@
 use super::exact::{self, Objective};
 use super::{Lenders, Settings, networks, reasons};
 use crate::b10::arm::EPOCH_S;
-use crate::b10::world::World;
+use crate::b10::world::{World, key};
 use debal_cycles::lending::{REQUEST_EPOCHS, WAIT_EPOCHS};
+use debal_joint::Worth;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -22,13 +23,12 @@ fn run_to_rest(lenders: &mut Lenders<'_>) -> bool {
     quiet_epochs == QUIET_EPOCHS
 }
 
-/// The worth that the channels lack, in sat. A cycle lowers it by the worth that it adds.
-fn lacking_worth(world: &World<'_>) -> f64 {
-    let lacking = |arc: usize| {
-        let capacity_sat = world.network.arcs[arc].capacity_sat as f64;
-        (world.local_share(arc) - 0.5).powi(2) * capacity_sat
+/// The worth of all balances, in sat.
+fn total_worth(world: &World<'_>, worth: Worth) -> f64 {
+    let of_channel = |arc: usize| {
+        worth.of_channel(world.local_sat(arc) as f64, world.network.arcs[arc].capacity_sat as f64)
     };
-    (0..world.local_msat.len()).step_by(2).map(lacking).sum()
+    (0..world.local_msat.len()).step_by(2).map(of_channel).sum()
 }
 
 /// The most that the exact solution would move in one channel.
@@ -61,7 +61,9 @@ fn run_networks(seeds: Range<u64>) -> Endings {
         let mut lenders = Lenders::new(start.clone(), &settings).unwrap();
         assert!(run_to_rest(&mut lenders), "network {seed} does not come to rest");
 
-        let gain = |end: &World<'_>| lacking_worth(&start) - lacking_worth(end);
+        let gain = |end: &World<'_>| {
+            total_worth(end, Worth::Scarcity) - total_worth(&start, Worth::Scarcity)
+        };
         let best = exact::best(&start, Objective::Worth).unwrap();
         if gain(&lenders.run.world) >= 0.9 * gain(&best) {
             endings.reached += 1;
@@ -89,7 +91,31 @@ fn a_network_comes_to_rest_near_the_exact_solution_or_names_its_limits() {
     assert!(endings.reached >= 11 && endings.unexplained == 0);
 }
 
-/// It takes two minutes. The bounds are for any seed; 2000 gives 449 and 0.
+/// The two worths rest at different balances, so leaders that differed would never stop.
+#[test]
+fn every_leader_uses_the_old_worth_once_a_member_lacks_the_new_one() {
+    let channels = networks::mainnet_channels();
+    let mut moved_again = 0;
+
+    for seed in 0..6 {
+        let start = networks::draw(&channels, seed);
+        let mut lenders = Lenders::new(start, &Settings::default()).unwrap();
+        assert!(run_to_rest(&mut lenders));
+
+        lenders.run.outdated.insert(key(1));
+        for _ in 0..QUIET_EPOCHS {
+            let before = total_worth(&lenders.run.world, Worth::Share);
+            if lenders.step().unwrap() {
+                assert!(total_worth(&lenders.run.world, Worth::Share) > before, "network {seed}");
+                moved_again += 1;
+            }
+        }
+        assert!(run_to_rest(&mut lenders), "network {seed} does not come to rest");
+    }
+    assert!(moved_again > 0);
+}
+
+/// It takes two minutes. The bounds are for any seed; 2000 gives 446 and 0.
 #[debal_test_support::needs(DEBAL_ALL_NETWORKS)]
 #[test]
 fn five_hundred_networks_come_to_rest() {

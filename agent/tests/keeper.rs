@@ -24,6 +24,8 @@ mod node_matrix;
 mod precedence;
 #[path = "keeper/real.rs"]
 mod real;
+#[path = "keeper/rings.rs"]
+mod rings;
 #[path = "keeper/soak/mod.rs"]
 mod soak;
 #[path = "keeper/todo.rs"]

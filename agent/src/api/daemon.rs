@@ -1,6 +1,7 @@
 //! The daemon's answers on the control socket.
 
 use super::common::{self, Common};
+use super::groups::Groups;
 use super::{Admin, Answers, ApiError, Extensions, Op, serve_with};
 use crate::events::{self, Feed};
 use crate::group::{Memberships, cycles};
@@ -75,12 +76,16 @@ impl DaemonApi {
         Ok(())
     }
 
+    fn groups(&self) -> Option<Groups<'_>> {
+        Some(Groups { memberships: self.group.as_ref()?, cycles: self.cycles.as_ref()? })
+    }
+
     async fn why(&self, channel: &str) -> Result<Explanation, ApiError> {
         let id = common::channel_named(Some(&self.manager), channel).await?;
         let mut explained =
             self.manager.explain(id).ok_or_else(|| ApiError::unknown_channel(id))?;
         if let Some(cycles) = &self.cycles {
-            explained.in_group = cycles.view().is_some();
+            explained.in_group = !cycles.groups().is_empty();
             explained.bid = cycles.bid_result(id);
         }
         if self.manager.approvals().is_paused() {
@@ -109,24 +114,28 @@ impl DaemonApi {
         status
     }
 
-    /// The whole status, given that of the membership.
-    pub(crate) fn status_in(&self, group: Option<GroupStatus>) -> Status {
-        let mut status = Status { group, ..self.node_status() };
+    /// The whole status, given those of the groups, the oldest first.
+    pub(crate) fn status_in(&self, groups: Vec<GroupStatus>) -> Status {
+        let mut status = Status { group: groups.first().cloned(), groups, ..self.node_status() };
         status.build_todo(&self.manager.findings());
         status
     }
 
     pub(crate) async fn status(&self) -> Status {
         match &self.group {
-            Some(group) => self.status_in(group.status().await),
-            None => self.status_in(None),
+            Some(group) => self.status_in(group.statuses().await),
+            None => self.status_in(Vec::new()),
         }
     }
 
     /// Approves or declines a proposal. Declining advice dismisses it.
     pub(crate) fn decide(&self, id: &str, approve: bool) -> Result<Value, ApiError> {
-        // The roster cannot be read without waiting, so its one dismissible item is always known.
-        let mut items = self.status_in(None).todo.into_iter().chain([third_voter_item()]);
+        // A roster cannot be read without waiting, so its one dismissible item is always known.
+        let groups = self.groups().map(|groups| groups.without_rosters()).unwrap_or_default();
+        let mut of_rosters = vec![third_voter_item()];
+        of_rosters.extend(groups.iter().map(|group| third_voter_item().with_id_in(group)));
+
+        let mut items = self.status_in(groups).todo.into_iter().chain(of_rosters);
         let item = items.find(|item| item.id == id);
         let which = id.to_owned();
         let mut answer = match &item {
@@ -208,7 +217,7 @@ impl Answers for DaemonApi {
                 Ok(json!({ "open_transfers": open }))
             }
             (Op::Privacy, _) => {
-                let privacy = self.cycles.as_ref().and_then(|cycles| cycles.privacy());
+                let privacy = self.groups().and_then(|groups| groups.privacy());
                 let text = "this agent is not in a group, and publishes nothing but fee rates; a \
                             learned rate shows roughly when its channel drains or fills";
                 privacy.ok_or_else(|| ApiError::new("unsupported", text))

@@ -1,5 +1,7 @@
 //! Requests of the control socket beyond [`super::Op`], which is released and cannot gain variants.
 
+use super::groups::Groups;
+use crate::config::RingName;
 use crate::error::{ApiError, no_node};
 use crate::group::{self, Memberships};
 use crate::liquidity::manual::Manual;
@@ -36,17 +38,38 @@ pub(crate) enum Extension {
         #[serde(default)]
         revoke: bool,
     },
+    /// [`super::Op::Certificate`] for one of several groups.
+    GroupCertificate { epoch: Option<u64> },
+    /// Delete a ring's list, and leave its group.
+    EndRing { ring: RingName },
     /// `debal group`.
     #[serde(untagged)]
     Group(group::Request),
 }
 
+/// A request, and the group that its field `group` selects.
+pub(super) struct Addressed {
+    request: Extension,
+    group: Option<String>,
+}
+
 impl Extension {
-    /// The request in a line, with its number, if it is one of these.
-    pub(super) fn parse(line: &[u8]) -> Option<(u64, Self)> {
+    /// The request in a line, if it is one of these.
+    pub(super) fn parse(line: &[u8]) -> Option<Addressed> {
         let mut object: Map<String, Value> = serde_json::from_slice(line).ok()?;
-        let id = object.remove("id")?.as_u64()?;
-        Some((id, serde_json::from_value(Value::Object(object)).ok()?))
+        object.remove("id")?.as_u64()?;
+        let group: Option<String> =
+            serde_json::from_value(object.remove("group").unwrap_or_default()).ok()?;
+        let request = serde_json::from_value(Value::Object(object)).ok()?;
+
+        let takes_group = matches!(
+            request,
+            Self::Group(_)
+                | Self::GroupPlan {}
+                | Self::GroupTrust { .. }
+                | Self::GroupCertificate { .. }
+        );
+        (takes_group || group.is_none()).then_some(Addressed { request, group })
     }
 }
 
@@ -72,24 +95,34 @@ pub(crate) struct Extensions {
 }
 
 impl Extensions {
-    pub(super) async fn answer(&self, request: Extension) -> Result<Value, ApiError> {
+    pub(super) async fn answer(&self, addressed: Addressed) -> Result<Value, ApiError> {
+        let name = addressed.group.as_deref();
         let manual = || self.manual.as_ref().ok_or_else(no_node);
         let no_group =
             || ApiError::new("unsupported", "this request requires membership in a group");
         let cycles = || self.cycles.as_ref().ok_or_else(no_group);
-        match request {
+        let groups = || -> Result<Groups<'_>, ApiError> {
+            Ok(Groups { memberships: self.group.as_ref().ok_or_else(no_group)?, cycles: cycles()? })
+        };
+
+        match addressed.request {
             Extension::GroupCycles { last } => Ok(cycles()?.cycles(last.unwrap_or(usize::MAX))),
-            Extension::GroupPlan {} => cycles()?.plan(),
+            Extension::GroupPlan {} => groups()?.plan(name),
+            Extension::GroupCertificate { epoch } => groups()?.certificate(name, epoch).await,
+            Extension::EndRing { ring } => {
+                self.admin.as_ref().ok_or_else(no_group)?.end_ring(&ring).await
+            }
             Extension::Rebates { settle, clear } => {
                 cycles()?.rebates(settle, clear.as_deref()).await
             }
             Extension::SettleRebates {} => cycles()?.rebates(true, None).await,
-            Extension::GroupTrust { member, revoke } => cycles()?.set_trust(None, member, revoke),
+            Extension::GroupTrust { member, revoke } => groups()?.set_trust(name, member, revoke),
             Extension::Group(request) => match (request, &self.group, &self.admin) {
                 (group::Request::Check { invitation }, _, Some(admin)) => {
-                    admin.check_group(invitation.as_deref()).await
+                    admin.check_group(name, invitation.as_deref()).await
                 }
-                (request, Some(group), _) => group.answer(request).await,
+                (group::Request::Status {}, Some(_), _) => groups()?.status(name).await,
+                (request, Some(group), _) => group.answer_in(name, request).await,
                 (_, None, _) => Err(ApiError::new(
                     group::IN_NETWORK,
                     "this agent is in a version 1 network; `debal group create` or `debal group \

@@ -8,6 +8,7 @@ pub(crate) mod common;
 mod daemon;
 mod dashboard;
 mod extension;
+mod groups;
 mod history;
 mod invitation;
 mod op;

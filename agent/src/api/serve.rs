@@ -160,7 +160,7 @@ async fn dispatch(
         Ok(op) => return service.answer(op).await,
         Err(error) => error,
     };
-    if let Some((_, request)) = Extension::parse(line) {
+    if let Some(request) = Extension::parse(line) {
         return more.answer(request).await;
     }
     match DashboardRequest::parse(line).zip(service.directory()) {

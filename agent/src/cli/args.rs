@@ -79,7 +79,7 @@ pub enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<String>,
     },
-    /// Check and balance a ring of fire.
+    /// Keep rings of fire balanced, or check and balance one once.
     #[command(disable_help_flag = true)]
     Ring {
         /// See `debal ring --help`.
@@ -101,7 +101,7 @@ pub enum Command {
     Agent(super::agent::Args),
     /// Check the node's version, sync state, permissions and settings.
     Doctor(super::doctor::Args),
-    /// Create, join or show a group that rebalances together.
+    /// Show, create or join the groups that rebalance together.
     Group(super::group::Args),
     /// Show, settle or clear the rebates between members.
     Rebates(super::cycles::RebatesArgs),
@@ -178,6 +178,8 @@ pub enum Command {
         /// The epoch [default: the latest certified one].
         #[arg(long)]
         epoch: Option<u64>,
+        #[command(flatten)]
+        selection: super::group::selection::Selection,
         #[command(flatten)]
         target: Target,
     },

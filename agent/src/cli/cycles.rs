@@ -87,7 +87,8 @@ pub(super) fn privacy(privacy: &Value) -> String {
             tiers(list(channel, "send")),
         ]);
     }
-    let (group, epoch) = (words::plain(text(privacy, "group")), number(privacy, "epoch"));
+    let group = words::plain(privacy["label"].as_str().unwrap_or(text(privacy, "group")));
+    let epoch = number(privacy, "epoch");
     let mut out = format!("Published to the members of {group} in epoch {epoch}:\n{shared}\n");
     out += "Each further line of a bid or ask is an additional amount at its own price.\n";
     out += "Liquidity that your own payments need is withheld in tenths of a channel, so\n\

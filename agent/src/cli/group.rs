@@ -1,5 +1,7 @@
 //! `debal group`: each command is a request to the running agent.
 
+pub(super) mod overview;
+pub(super) mod selection;
 mod trust;
 
 use super::args::Target;
@@ -8,6 +10,7 @@ use super::{Failure, Shown, client, group_statement, group_status, show};
 use crate::api::{Extension, Op, Term, find_invitation};
 use crate::group::{DEFAULT_EPOCH_MS, DEFAULT_INVITATION_S, IN_NETWORK, Request};
 use debal_text::wrapped;
+use selection::Selection;
 use serde_json::Value;
 use std::io::{IsTerminal as _, Write as _};
 use std::time::{Duration, Instant};
@@ -21,6 +24,8 @@ const RESTART_POLL: Duration = Duration::from_millis(200);
 pub struct Args {
     #[command(subcommand)]
     action: Action,
+    #[command(flatten)]
+    selection: Selection,
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -88,7 +93,7 @@ enum Action {
         #[command(flatten)]
         target: Target,
     },
-    /// Let `group.members` apply again, after this node has left or was removed.
+    /// Let a ring's list apply again, after this node has left or was removed.
     Rejoin {
         #[command(flatten)]
         target: Target,
@@ -112,12 +117,13 @@ struct Subject {
     target: Target,
 }
 
-pub(super) fn run(args: Args) -> Result<Shown, Failure> {
-    match args.action {
+pub(super) fn run(Args { action, mut selection }: Args) -> Result<Shown, Failure> {
+    let group = &mut selection;
+    match action {
         Action::Create { name, epoch_ms, entry } => {
-            let terms = check(&entry, None)?;
+            let terms = check(&entry, group, None)?;
             let request = Request::Create { name, epoch_ms: Some(epoch_ms) };
-            let status = client::ask(&entry.target, &request)?;
+            let status = group.ask(&entry.target, &request)?;
             let text = format!(
                 "Created group {}.\n\n{}\nNext, run `debal group invite` once for each member.\n",
                 text(&status, "name"),
@@ -125,13 +131,13 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
             );
             Ok(Shown::new(status, text))
         }
-        Action::Invite { hours, address, target } => invite(&target, hours, address),
-        Action::Join { invitation, yes, entry } => join(&invitation.join(" "), yes, &entry),
-        Action::Status(args) => group_statement::run(&args),
-        Action::Plan { target } => super::plan::epoch(&target),
-        Action::Promote { member: None, target, .. } => promote_all(&target),
+        Action::Invite { hours, address, target } => invite(&target, group, hours, address),
+        Action::Join { invitation, yes, entry } => join(&invitation.join(" "), yes, &entry, group),
+        Action::Status(args) => group_statement::run(&args, group),
+        Action::Plan { target } => super::plan::epoch(&target, group),
+        Action::Promote { member: None, target, .. } => promote_all(&target, group),
         Action::Promote { member: Some(member), target, .. } => {
-            let answer = client::ask(&target, &Request::Promote { member })?;
+            let answer = group.ask(&target, &Request::Promote { member })?;
             let text = match text(&answer, "role") {
                 "voter" => format!("{} is now a voter.\n", text(&answer, "alias")),
                 _ => pending(&answer, "promote", "promotion_votes"),
@@ -139,26 +145,28 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
             Ok(Shown::new(answer, text))
         }
         Action::Remove(Subject { member, target }) => {
-            let answer = client::ask(&target, &Request::Remove { member })?;
+            let answer = group.ask(&target, &Request::Remove { member })?;
             let text = match answer["role"] {
                 Value::Null => format!("{} has been removed.\n", text(&answer, "alias")),
                 _ => pending(&answer, "remove", "removal_votes"),
             };
             Ok(Shown::new(answer, text))
         }
-        Action::Trust(args) => trust::run(args),
-        Action::Leave { yes, target } => leave(&target, yes),
+        Action::Trust(args) => trust::run(args, group),
+        Action::Leave { yes, target } => leave(&target, group, yes),
         Action::Rejoin { target } => {
             let text = "The list applies again; `debal group status` shows the progress.\n";
-            Ok(Shown::new(client::ask(&target, &Request::Rejoin {})?, text.to_owned()))
+            Ok(Shown::new(group.ask(&target, &Request::Rejoin {})?, text.to_owned()))
         }
     }
 }
 
 /// Votes for each guest. A guest whose promotion completes meanwhile needs no vote.
-fn promote_all(target: &Target) -> Result<Shown, Failure> {
+fn promote_all(target: &Target, group: &mut Selection) -> Result<Shown, Failure> {
+    group.require(target)?;
+
     let guests = || -> Result<(Value, Vec<String>), Failure> {
-        let status = client::ask(target, &Request::Status {})?;
+        let status = group.send(target, &Request::Status {})?;
         let members = status["members"].as_array().into_iter().flatten();
         let guests = members.filter(|member| member["role"] == "guest");
         let keys = guests.map(|guest| text(guest, "key").to_owned()).collect();
@@ -166,7 +174,7 @@ fn promote_all(target: &Target) -> Result<Shown, Failure> {
     };
     let (_, keys) = guests()?;
     for key in &keys {
-        if let Err(failure) = client::ask(target, &Request::Promote { member: key.clone() })
+        if let Err(failure) = group.send(target, &Request::Promote { member: key.clone() })
             && guests()?.1.contains(key)
         {
             return Err(failure);
@@ -192,9 +200,14 @@ fn pending(answer: &Value, verb: &str, votes: &str) -> String {
     )
 }
 
-fn invite(target: &Target, hours: u64, addresses: Vec<String>) -> Result<Shown, Failure> {
+fn invite(
+    target: &Target,
+    group: &mut Selection,
+    hours: u64,
+    addresses: Vec<String>,
+) -> Result<Shown, Failure> {
     let request = Request::Invite { expires_in_s: Some(hours.saturating_mul(HOUR_S)), addresses };
-    let answer = client::ask(target, &request)?;
+    let answer = group.ask(target, &request)?;
     let mut advice = format!(
         "Send this privately to one operator, who runs `debal group join INVITATION`. It is \
          single-use, expires in {hours} h, and requires this agent to be running."
@@ -235,7 +248,8 @@ fn unsettled(cycles: &Value) -> Option<String> {
     owed.iter().any(|msat| *msat >= 1_000).then(|| wrapped(&text, 0))
 }
 
-fn leave(target: &Target, yes: bool) -> Result<Shown, Failure> {
+fn leave(target: &Target, group: &mut Selection, yes: bool) -> Result<Shown, Failure> {
+    group.require(target)?;
     if !yes && std::io::stdin().is_terminal() {
         client::ask(target, &Extension::Rebates { settle: true, clear: None })?;
         if let Some(debts) = unsettled(&client::ask(target, &Op::Status)?["cycles"]) {
@@ -245,28 +259,37 @@ fn leave(target: &Target, yes: bool) -> Result<Shown, Failure> {
             }
         }
     }
-    let answer = client::ask(target, &Request::Leave {})?;
-    let mut text = "Left the group. The agent continues in standalone mode.\n".to_owned();
-    if number(&answer, "members_told") == 0 {
-        text += "No member has confirmed that. The others may list this node as offline until\nthe voters remove it.\n";
-    }
+    let answer = group.ask(target, &Request::Leave {})?;
+    let rest = if group.is_named() { "" } else { " The agent continues in standalone mode." };
+    let mut text = format!("Left the group.{rest}\n{}", departure_notes(&answer));
     if answer["listed"] == true {
-        text += "This outranks group.members, until you run `debal group rejoin`.\n";
+        let command = format!("debal group rejoin{}", group.option());
+        text += &wrapped(&format!("This outranks the list, until you run `{command}`."), 0);
     }
-    text.extend(unsettled(&answer["cycles"]));
     Ok(Shown::new(answer, text))
 }
 
-fn join(pasted: &str, yes: bool, entry: &Entry) -> Result<Shown, Failure> {
+/// The matters that stay open after this node has left a group.
+pub(super) fn departure_notes(answer: &Value) -> String {
+    let mut text = String::new();
+    if number(answer, "members_told") == 0 {
+        text += "No member has confirmed that. The others may list this node as offline until\n\
+                 the voters remove it.\n";
+    }
+    text.extend(unsettled(&answer["cycles"]));
+    text
+}
+
+fn join(pasted: &str, yes: bool, entry: &Entry, group: &mut Selection) -> Result<Shown, Failure> {
     let parsed = find_invitation(pasted).map_err(|error| Failure::invalid(error.message))?;
     let invitation = parsed.encode();
-    let terms = check(entry, Some(invitation.clone()))?;
+    let terms = check(entry, group, Some(invitation.clone()))?;
     let name = debal_text::visible(&parsed.charter.name);
     print_stderr(&format!("Invitation to group {name}\n\n{}\n", notice(&terms)));
     if !yes && !confirm("Join?") {
         return Err(Failure::failed("not joined; the invitation is still valid"));
     }
-    let status = super::join_progress::join(&entry.target, invitation)?;
+    let status = super::join_progress::join(&entry.target, group, invitation)?;
     let members = status["members"].as_array().map_or(0, Vec::len);
     let text = format!("Joined group {name} of {members} members; see `debal group status`.\n");
     Ok(Shown::new(status, text))
@@ -281,9 +304,13 @@ fn notice(terms: &Value) -> String {
 }
 
 /// Has the agent check its node and its permissions, after moving it out of a network if asked to.
-fn check(entry: &Entry, invitation: Option<String>) -> Result<Value, Failure> {
+fn check(
+    entry: &Entry,
+    group: &mut Selection,
+    invitation: Option<String>,
+) -> Result<Value, Failure> {
     let (request, target) = (Request::Check { invitation }, &entry.target);
-    match client::ask(target, &request) {
+    match group.ask(target, &request) {
         Err(failure) if failure.kind == IN_NETWORK && entry.leave_network => {}
         answer => return answer,
     }
@@ -292,7 +319,7 @@ fn check(entry: &Entry, invitation: Option<String>) -> Result<Value, Failure> {
     while client::ask(target, &Request::Status {}).is_err() && Instant::now() < deadline {
         std::thread::sleep(RESTART_POLL);
     }
-    client::ask(target, &request)
+    group.ask(target, &request)
 }
 
 /// Stops the network's driver, which is safe only while nothing depends on it. The agent then

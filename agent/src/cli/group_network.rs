@@ -42,7 +42,13 @@ pub(super) fn text(network: &NetworkStatus) -> String {
             totals.join(", ")
         );
     }
-    wrapped(&head, 2) + &channels(network)
+
+    let mut text = wrapped(&head, 2) + &channels(network);
+    let outside: usize = network.nodes.iter().map(|node| node.outside_channels).sum();
+    if outside > 0 {
+        text += &format!("Members' channels with other nodes, which are not counted: {outside}\n");
+    }
+    text
 }
 
 fn channels(network: &NetworkStatus) -> String {

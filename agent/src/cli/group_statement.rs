@@ -3,6 +3,8 @@
 use super::args::Target;
 use super::books::exact_sat;
 use super::filter::Days;
+use super::group::overview;
+use super::group::selection::{Selection, groups_of};
 use super::show::{right, sat, table, thousands};
 use super::{Failure, Shown, client, group_status};
 use crate::books::group::{GroupStatement, Purchase, Trade};
@@ -32,18 +34,26 @@ pub(super) struct Args {
     target: Target,
 }
 
-pub(super) fn run(args: &Args) -> Result<Shown, Failure> {
+pub(super) fn run(args: &Args, group: &Selection) -> Result<Shown, Failure> {
     let period = args.period.span_of(args.days);
     if period.is_empty() || period.start > clock::unix_ms() {
         return Err(Failure::usage("--since is after --until, or in the future"));
     }
-    let mut status = client::ask(&args.target, &Request::Status {})?;
-    let mut shown = group_status::text(&status);
+    let mut status = group.send(&args.target, &Request::Status {})?;
+    let groups = groups_of(&status)?;
+    let has_several = groups.len() > 1;
+    let mut shown = if has_several && !group.is_named() {
+        overview::text(&groups)
+    } else {
+        group_status::text(&status)
+    };
+
     // An agent works without its history, and so must this command.
     match api::group_statement(&client::directory_of(&args.target)?, &period) {
         Ok(statement) => {
             if status["state"] == "member" || !statement.is_empty() {
                 shown += &format!("\n{}", text(&statement));
+                shown += if has_several { "The statement covers all groups.\n" } else { "" };
             }
             status["statement"] = json!(statement);
         }

@@ -37,7 +37,10 @@ pub(crate) fn text(answer: &Value) -> String {
         GroupState::Joining => {
             return format!("Joining {}: waiting for the inviter.\n", status.name);
         }
-        GroupState::Waiting => return problems,
+        GroupState::Waiting => {
+            let lines = status.cycles.iter().flat_map(|cycles| &cycles.lines);
+            return problems + &lines.map(|line| wrapped(line, 2)).collect::<String>();
+        }
         GroupState::Member => {}
     }
     let id: String = status.id.chars().take(16).collect();

@@ -5,14 +5,16 @@ use clap::{Command, CommandFactory};
 use std::fmt::Write as _;
 
 /// These are enough to run a node.
-const MAIN: [&str; 10] =
-    ["profit", "advise", "init", "agent", "set", "status", "why", "approve", "decline", "web-link"];
+const MAIN: [&str; 12] = [
+    "init", "agent", "ring", "group", "status", "set", "why", "approve", "decline", "profit",
+    "advise", "web-link",
+];
 
 const GROUPS: [(&str, &[&str]); 8] = [
     ("Main commands", &MAIN),
     ("Control the agent", &["top", "approvals", "pause", "resume", "drain", "stop"]),
-    ("Rebalance and set fees", &["rebalance", "ring", "fees", "charge-lnd"]),
-    ("Groups", &["group", "rebates", "privacy", "certificate", "verify"]),
+    ("Rebalance and set fees", &["rebalance", "fees", "charge-lnd"]),
+    ("Groups", &["rebates", "privacy", "certificate", "verify"]),
     ("History", &["forwards", "cycles", "payments", "events"]),
     ("Set up", &["doctor", "permissions", "import", "test-message", "completions", "manual"]),
     ("Research", &["plan", "learn"]),

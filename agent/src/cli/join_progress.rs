@@ -1,6 +1,7 @@
 //! Shows the stages of `debal group join`, which can take minutes over Tor.
 
 use super::args::Target;
+use super::group::selection::Selection;
 use super::{Failure, client};
 use crate::group::Request;
 use serde_json::Value;
@@ -11,16 +12,20 @@ use std::time::Duration;
 const POLL: Duration = Duration::from_secs(1);
 
 /// Sends the request to join, and prints each new stage to standard error until it is answered.
-pub(super) fn join(target: &Target, invitation: String) -> Result<Value, Failure> {
+pub(super) fn join(
+    target: &Target,
+    group: &Selection,
+    invitation: String,
+) -> Result<Value, Failure> {
     let (joining, ended) = mpsc::channel::<()>();
     std::thread::scope(|scope| {
         scope.spawn(move || {
             let mut shown = String::new();
             while ended.recv_timeout(POLL) == Err(RecvTimeoutError::Timeout) {
                 let status = client::ask(target, &Request::Status {}).unwrap_or_default();
-                if let Some(stage) =
-                    status["join_progress"].as_str().filter(|stage| *stage != shown)
-                {
+                let mut groups = status["groups"].as_array().into_iter().flatten().chain([&status]);
+                let stage = groups.find_map(|group| group["join_progress"].as_str());
+                if let Some(stage) = stage.filter(|stage| *stage != shown) {
                     // A terminal has the line that counts the seconds.
                     let clear = if std::io::stderr().is_terminal() { "\r\x1b[K" } else { "" };
                     eprintln!("{clear}{} ...", debal_text::visible(stage));
@@ -28,7 +33,7 @@ pub(super) fn join(target: &Target, invitation: String) -> Result<Value, Failure
                 }
             }
         });
-        let answer = client::ask(target, &Request::Join { invitation });
+        let answer = group.send(target, &Request::Join { invitation });
         drop(joining);
         answer
     })

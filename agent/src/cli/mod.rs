@@ -299,12 +299,19 @@ fn look(command: Command) -> Result<Shown, Failure> {
         Command::Group(args) => group::run(args),
         Command::Privacy { target } => {
             let privacy = client::ask(&target, &Op::Privacy)?;
-            let of_group = privacy.get("group").is_some();
-            let text = if of_group { cycles::privacy(&privacy) } else { show::privacy(&privacy) };
+            let text = match privacy["groups"].as_array() {
+                Some(groups) => groups.iter().map(cycles::privacy).collect::<Vec<_>>().join("\n"),
+                None if privacy.get("group").is_some() => cycles::privacy(&privacy),
+                None => show::privacy(&privacy),
+            };
             Ok(Shown::new(privacy, text + &cycles::learned_rates()))
         }
-        Command::Certificate { epoch, target } => {
-            let answer = client::ask(&target, &Op::Certificate { epoch })?;
+        Command::Certificate { epoch, selection, target } => {
+            let answer = if selection.is_named() {
+                selection.send(&target, &crate::api::Extension::GroupCertificate { epoch })?
+            } else {
+                client::ask(&target, &Op::Certificate { epoch })?
+            };
             let text = answer["file"].as_str().unwrap_or_default().to_owned();
             Ok(Shown::new(answer, text))
         }

@@ -3,6 +3,7 @@
 use super::args::Target;
 use super::books::exact_sat;
 use super::filter::Rows;
+use super::group::selection::Selection;
 use super::routes::{EVENT_KIND, describe, outcome, percent, sender};
 use super::show::{number, right, sat, table, text, thousands};
 use super::{Failure, Shown, client, paid};
@@ -147,10 +148,11 @@ fn party_table(hops: &[Value]) -> String {
 }
 
 /// `debal group plan`.
-pub(super) fn epoch(target: &Target) -> Result<Shown, Failure> {
-    let plan = client::ask(target, &Extension::GroupPlan {})?;
+pub(super) fn epoch(target: &Target, group: &Selection) -> Result<Shown, Failure> {
+    let plan = group.send(target, &Extension::GroupPlan {})?;
     let remaining = span(number(&plan, "remaining_s"));
-    let mut out = labelled("epoch", &format!("{}, ends in {remaining}", number(&plan, "epoch")));
+    let mut out = plan["label"].as_str().map(|label| labelled("group", label)).unwrap_or_default();
+    out += &labelled("epoch", &format!("{}, ends in {remaining}", number(&plan, "epoch")));
     out += &labelled("leader", &plan["leader_alias"].as_str().map_or("none yet".to_owned(), plain));
     out += &format!("\n{}\n\n", offer_table(list(&plan, "members")));
     let cycles: String = list(&plan, "cycles").iter().map(describe).collect();

@@ -100,7 +100,7 @@ impl Lone {
     /// The node at a glance.
     #[must_use]
     pub fn status(&self) -> Value {
-        serde_json::json!(self.api().status_in(None))
+        serde_json::json!(self.api().status_in(Vec::new()))
     }
 
     fn api(&self) -> DaemonApi {

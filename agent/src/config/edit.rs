@@ -9,7 +9,7 @@ use super::lines::{self, Address};
 use super::raw::{self, ConfigError, Place, Value, Values};
 use super::reader::Reader;
 use super::{AgentConfig, Sources};
-use super::{LiquidityConfig, RingName, rings, table, telling, value};
+use super::{LiquidityConfig, RingName, SavedRing, rings, table, telling, value};
 use debal_htlc::LightningKey;
 use debal_liquidity::Mode;
 use debal_liquidity::capacity::Role;
@@ -111,6 +111,18 @@ impl SettingsFile {
             (key, Setting { value, fixed_by: written.and_then(|(_, place)| fixed_by(place)), note })
         };
         Ok(keys.into_iter().map(setting).collect())
+    }
+
+    /// The lists in force that are not empty.
+    pub(crate) fn rings(&self) -> Result<Vec<SavedRing>, EditError> {
+        let lists = rings::written(&self.sources)?.into_iter();
+        let saved = lists.filter_map(|(name, (value, place))| match value {
+            Value::List(entries) if !entries.is_empty() => {
+                Some(SavedRing { name, entries, fixed_by: fixed_by(&place) })
+            }
+            _ => None,
+        });
+        Ok(saved.collect())
     }
 
     /// The value in force of any key that holds no secret; `None` if it has none, or may hold one.

@@ -1,5 +1,7 @@
 //! The node's lists of members: `group.members`, and the named ones of `[group.rings]`.
 
+pub(super) mod placement;
+
 use super::raw::{self, ConfigError, Place, Value};
 use super::table::{Kind, Knob};
 use super::{ListedNode, MEMBERS, Sources, value, variables};
@@ -15,7 +17,7 @@ pub(super) const TABLE: &str = "group.rings";
 const VARIABLE_PREFIX: &str = "DEBAL_GROUP_RINGS_";
 const DEFAULT_NAME: &str = "default";
 const MAX_NAME_BYTES: usize = 32;
-pub(super) const MAX_RINGS: usize = 16;
+const MAX_RINGS: usize = 16;
 
 /// It stands for every key of the table, and so is not among the fixed keys of `KNOBS`.
 pub(super) const KNOB: Knob = Knob {

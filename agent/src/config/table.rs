@@ -233,6 +233,8 @@ const RELOADED_KEYS: &[&str] = &[
     "group.trusted_band",
     "group.private_channels",
     "group.rebate_fees_sat",
+    "group.credit_member_sat",
+    "group.credit_total_sat",
     "caps.cycle_min_sat",
     "caps.cycle_max_sat",
     "caps.exposure_sat",
@@ -330,8 +332,7 @@ pub fn document() -> String {
          each setting that has no effect.\n\n\
          A running agent applies a saved file within seconds: the mode, the budgets and all else\n\
          in `[rebalancing]` except `interval_s`; `[caps]`; `[policy]`; `rules`, `margin`,\n\
-         `auto_rollback` and `circuitbreaker` in `[fees]`; `members`, `rings`, `trusted_band`,\n\
-         `private_channels` and `rebate_fees_sat` in `[group]`; `[tell]`;\n\
+         `auto_rollback` and `circuitbreaker` in `[fees]`; `[group]` except `gnn`; `[tell]`;\n\
          and the tables of channels and peers.\n\
          A rebalance that has begun ends within its reservation. For any other change,\n\
          and for an invalid file, the agent keeps the old values, and says so in a warning and in\n\

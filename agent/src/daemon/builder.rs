@@ -73,6 +73,13 @@ impl Builder {
         self
     }
 
+    /// Adds a ring: these nodes, with this one among them, form a group by themselves, and trust
+    /// each other under [`Goal::Balance`]. `name` has lower-case letters, digits and hyphens.
+    pub fn ring(self, name: &str, members: impl IntoIterator<Item = super::NodeKey>) -> Self {
+        let keys: Vec<String> = members.into_iter().map(|key| key.to_string()).collect();
+        self.set(&format!("group.rings.{name}"), keys.join(","))
+    }
+
     /// Reads a configuration file. The builder's other settings override it.
     pub fn config_file(mut self, file: impl Into<PathBuf>) -> Self {
         self.sources.file = Some(file.into());

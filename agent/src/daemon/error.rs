@@ -66,7 +66,7 @@ impl From<ApiError> for Error {
     fn from(ApiError { kind, message }: ApiError) -> Self {
         match kind {
             "invalid" | "not_found" => Self::InvalidInput(message),
-            "refused" | "unsupported" => Self::Refused(message),
+            "refused" | "unsupported" | crate::group::WHICH_GROUP => Self::Refused(message),
             "unavailable" | "busy" => Self::Unavailable(message),
             _ => Self::Failed(message),
         }

@@ -3,6 +3,7 @@
 mod builder;
 mod error;
 mod events;
+mod groups;
 mod operations;
 mod services;
 mod status;
@@ -27,6 +28,7 @@ pub use debal_rebalance::belief::{BalanceEstimate, Prediction};
 pub use debal_types::ChannelId;
 pub use error::{Error, ErrorKind};
 pub use events::{Event, EventKind, Events};
+pub use groups::Group;
 pub use operations::{Rebalanced, Vote};
 pub use status::{ChannelStatus, GroupStatus, MemberChannel, MemberStatus, Network, Status};
 pub use todo::Earnings;

@@ -1,10 +1,7 @@
 //! The calls that change something: membership and rebalancing.
 
-use super::{ChannelId, Daemon, Error, Invitation, Status};
-use crate::error::ApiError;
-use crate::group::Request;
+use super::{ChannelId, Daemon, Error, Group, Invitation, Status};
 use crate::liquidity::manual::Order;
-use serde::Deserialize;
 use std::time::Duration;
 
 /// The result of [`Daemon::rebalance`].
@@ -35,15 +32,6 @@ pub enum Vote {
     },
 }
 
-/// A member's standing after a vote. One that was removed has no role and no votes.
-#[derive(Deserialize)]
-struct Tally {
-    role: Option<String>,
-    promotion_votes: Option<usize>,
-    removal_votes: Option<usize>,
-    majority: usize,
-}
-
 impl Daemon {
     /// Creates a group with this node as its founder.
     ///
@@ -59,14 +47,10 @@ impl Daemon {
     /// [`Invitation::encode`] privately; the other side parses that text.
     ///
     /// # Errors
-    /// [`Error::Refused`] if this node is not a voter of a group.
+    /// [`Error::Refused`] if this node is not a voter of a group, or is in several: see
+    /// [`Daemon::group`].
     pub async fn invite(&self, valid_for: Duration) -> Result<Invitation, Error> {
-        Ok(self
-            .group
-            .select(None)
-            .map_err(ApiError::from)?
-            .invite(valid_for.as_secs(), Vec::new())
-            .await?)
+        Group::only(self).invite(valid_for).await
     }
 
     /// Joins a group, and returns when this node is on its roster. Unless a mode is set, cycles
@@ -85,14 +69,7 @@ impl Daemon {
     /// This node is not a voter, or `member` does not name exactly one other member.
     /// [`Error::Refused`] also if that is a voter already: some guests are promoted automatically.
     pub async fn promote(&self, member: &str) -> Result<Vote, Error> {
-        let tally = self.vote(Request::Promote { member: member.to_owned() }).await?;
-        Ok(match tally.role.as_deref() {
-            Some("voter") => Vote::Passed,
-            _ => Vote::Pending {
-                votes: tally.promotion_votes.unwrap_or(0),
-                majority: tally.majority,
-            },
-        })
+        Group::only(self).promote(member).await
     }
 
     /// Votes to remove a member from the group. `member` is its node key or alias.
@@ -100,15 +77,7 @@ impl Daemon {
     /// # Errors
     /// This node is not a voter, or `member` does not name exactly one other member.
     pub async fn remove(&self, member: &str) -> Result<Vote, Error> {
-        let tally = self.vote(Request::Remove { member: member.to_owned() }).await?;
-        Ok(match tally.removal_votes {
-            Some(votes) => Vote::Pending { votes, majority: tally.majority },
-            None => Vote::Passed,
-        })
-    }
-
-    async fn vote(&self, request: Request) -> Result<Tally, ApiError> {
-        serde_json::from_value(self.group.answer(request).await?).map_err(ApiError::failed)
+        Group::only(self).remove(member).await
     }
 
     /// Lets a member borrow free of charge. `member` is its node key or alias.
@@ -119,7 +88,8 @@ impl Daemon {
         self.set_trust(member, false).await
     }
 
-    /// Ends the effect of [`Daemon::trust`] at once, except for cycles that are under way.
+    /// Ends the effect of [`Daemon::trust`] at once and in all groups, except for cycles that are
+    /// under way.
     ///
     /// # Errors
     /// Those of [`Daemon::trust`].
@@ -136,10 +106,9 @@ impl Daemon {
     /// Settles rebates with the members that are online, and leaves the group.
     ///
     /// # Errors
-    /// [`Error::Refused`] outside a group.
+    /// [`Error::Refused`] outside a group, or in several: see [`Daemon::group`].
     pub async fn leave_group(&self) -> Result<(), Error> {
-        self.group.answer(Request::Leave {}).await?;
-        Ok(())
+        Group::only(self).leave().await
     }
 
     /// Starts no automatic rebalance and no cycle until [`Daemon::resume`], also after a restart.

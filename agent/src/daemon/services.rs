@@ -5,8 +5,9 @@ use crate::api::DaemonApi;
 use crate::config::{AgentConfig, ConfigError, LiquidityConfig};
 use crate::error::StartError;
 use crate::events::Feed;
+use crate::group::Membership;
 use crate::liquidity::{Context, LiquidityManager, wait_for_queue};
-use crate::metrics::{self, Metrics};
+use crate::metrics::{self, Metrics, RingSample};
 use crate::node::{NodeClient, Requirements};
 use crate::store::{DataDir, Store};
 use crate::supervisor::{Supervisor, Task};
@@ -144,6 +145,7 @@ pub(super) async fn serve_metrics(
         let led_epoch = view.filter(|view| view.leader.is_some()).map(|view| view.epoch);
         metrics.observe_group(others_online, led_epoch);
         metrics.observe_network(api.cycles.as_ref().and_then(|cycles| cycles.network()).as_ref());
+        metrics.observe_rings(&ring_samples(&api));
         let api = Arc::clone(&api);
         let metrics = Arc::clone(&metrics);
         async move {
@@ -157,6 +159,22 @@ pub(super) async fn serve_metrics(
         }
     };
     tokio::join!(elections, metrics::serve(listener, text));
+}
+
+fn ring_samples(api: &DaemonApi) -> Vec<RingSample> {
+    let sample = |membership: Arc<Membership>| {
+        let link = membership.link();
+        let view = link.view().borrow().clone();
+        let members = || view.iter().flat_map(|view| &view.members);
+        RingSample {
+            label: membership.label(),
+            members: members().count(),
+            members_online: members().filter(|member| member.online).count(),
+            has_leader: view.as_ref().is_some_and(|view| view.leader.is_some()),
+            network: api.cycles.as_ref().and_then(|cycles| cycles.network_of(link.slot())),
+        }
+    };
+    api.group.iter().flat_map(|memberships| memberships.all()).map(sample).collect()
 }
 
 /// Signs the page's cookies. Without an identity browsers are let in anew after each start.

@@ -1,12 +1,13 @@
 //! The daemon's state, as typed values.
 
 use super::{ChannelId, Daemon, NodeKey, Request};
+use crate::group::Membership;
 use crate::group::cycles::Handle;
 use debal_htlc::LightningKey;
 use debal_liquidity::status::{NetworkChannel, NetworkStatus};
 use std::time::Duration;
 
-/// The node as of the liquidity manager's last pass, and its group as of now.
+/// The node as of the liquidity manager's last pass, and its groups as of now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Status {
@@ -26,8 +27,10 @@ pub struct Status {
     pub spent_day_msat: u64,
     /// The limit of `spent_day_msat`.
     pub budget_day_msat: u64,
-    /// `None` outside a group, and while a member is connecting to its node.
+    /// The oldest group; `None` outside any, and while a member is connecting to its node.
     pub group: Option<GroupStatus>,
+    /// All running groups, the oldest first. [`Daemon::todo`] reports a ring that has none yet.
+    pub groups: Vec<GroupStatus>,
 }
 
 /// A channel of the node.
@@ -62,6 +65,8 @@ pub struct ChannelStatus {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct GroupStatus {
+    /// The name of its ring on this node, or `invited`. [`Daemon::group`] takes it.
+    pub label: String,
     /// The name that its founder chose.
     pub name: String,
     /// The current epoch.
@@ -82,7 +87,7 @@ pub struct GroupStatus {
 pub struct Network {
     /// The channels between two members. Parallel ones are added up.
     pub channels: Vec<MemberChannel>,
-    /// 0 if every lent channel is at half, and a million if all are one-sided.
+    /// 0 if each of them is at half, and a million if all are one-sided.
     pub imbalance_ppm: u32,
     /// At least this much of it follows from the nodes' totals, which no cycle changes.
     pub irreducible_ppm: u32,
@@ -157,13 +162,19 @@ impl Daemon {
             requests: approvals.requests().iter().map(|answered| answered.request).collect(),
             spent_day_msat: node.fees_day_msat,
             budget_day_msat: node.budget_day_msat,
-            group: cycles.and_then(group_status),
+            group: cycles.and_then(|cycles| group_status(cycles, &self.group.oldest())),
+            groups: self
+                .group
+                .all()
+                .iter()
+                .filter_map(|membership| group_status(cycles?, membership))
+                .collect(),
         }
     }
 }
 
-fn group_status(cycles: &Handle) -> Option<GroupStatus> {
-    let view = cycles.view()?;
+fn group_status(cycles: &Handle, membership: &Membership) -> Option<GroupStatus> {
+    let view = membership.link().view().borrow().clone()?;
     let balances = cycles.balances();
     let members = view.members.into_iter().map(|member| {
         let balance = balances.iter().find(|balance| balance.member == member.key);
@@ -175,12 +186,13 @@ fn group_status(cycles: &Handle) -> Option<GroupStatus> {
         }
     });
     Some(GroupStatus {
+        label: membership.label(),
         name: view.name,
         epoch: view.epoch,
         epoch_length: Duration::from_millis(view.epoch_ms),
         leader: view.leader,
         members: members.collect(),
-        network: cycles.network().as_ref().map(network),
+        network: cycles.network_of(membership.link().slot()).as_ref().map(network),
     })
 }
 

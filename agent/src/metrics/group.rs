@@ -25,50 +25,55 @@ pub(super) struct NetworkGauges {
 impl NetworkGauges {
     fn all(&self) -> [(&'static str, &'static str, &Family<Labels, Gauge>); 5] {
         [
+            ("imbalance_ppm", "Distance of the members' channels from half", &self.imbalance_ppm),
             (
-                "group_imbalance_ppm",
-                "Distance of the members' channels from half",
-                &self.imbalance_ppm,
-            ),
-            (
-                "group_irreducible_imbalance_ppm",
+                "irreducible_imbalance_ppm",
                 "Part of the imbalance that no cycle can remove, at least",
                 &self.irreducible_ppm,
             ),
-            ("group_next_plan_seconds", "Time until the next epoch's plan", &self.next_plan_s),
-            ("group_channel_local_ppm", "Share of a channel that `from` holds", &self.local_ppm),
-            ("group_channel_age_seconds", "Age of that figure", &self.age_s),
+            ("next_plan_seconds", "Time until the next epoch's plan", &self.next_plan_s),
+            ("channel_local_ppm", "Share of a channel that `from` holds", &self.local_ppm),
+            ("channel_age_seconds", "Age of that figure", &self.age_s),
         ]
     }
 
-    pub(super) fn register(&self, registry: &mut Registry) {
+    pub(super) fn register(&self, prefix: &str, registry: &mut Registry) {
         for (name, help, family) in self.all() {
-            registry.register(name, help, family.clone());
+            registry.register(format!("{prefix}_{name}"), help, family.clone());
         }
     }
-}
 
-impl Metrics {
-    pub(crate) fn observe_network(&self, network: Option<&NetworkStatus>) {
-        let gauges = &self.network;
-        gauges.all().into_iter().for_each(|(.., family)| family.clear());
-        let Some(network) = network else { return };
+    pub(super) fn clear(&self) {
+        self.all().into_iter().for_each(|(.., family)| family.clear());
+    }
 
-        gauges.imbalance_ppm.get_or_create(&Labels::new()).set(network.imbalance_ppm.into());
-        gauges.irreducible_ppm.get_or_create(&Labels::new()).set(network.irreducible_ppm.into());
-        gauges.next_plan_s.get_or_create(&Labels::new()).set(signed(network.next_plan_s));
+    pub(super) fn observe(&self, group: &Labels, network: &NetworkStatus) {
+        self.imbalance_ppm.get_or_create(group).set(network.imbalance_ppm.into());
+        self.irreducible_ppm.get_or_create(group).set(network.irreducible_ppm.into());
+        self.next_plan_s.get_or_create(group).set(signed(network.next_plan_s));
         for channel in &network.channels {
             let local_ppm =
                 channel.local_sat.saturating_mul(1_000_000) / channel.capacity_sat.max(1);
             // Either end may have published the newer figure, and the series must not change by it.
             let [from, to] = [&channel.from, &channel.to].map(|key| format!("{key:.KEY_DIGITS$}"));
-            let (labels, local_ppm) = if from < to {
+            let (ends, local_ppm) = if from < to {
                 (vec![("from", from), ("to", to)], local_ppm)
             } else {
                 (vec![("from", to), ("to", from)], 1_000_000_u64.saturating_sub(local_ppm))
             };
-            gauges.local_ppm.get_or_create(&labels).set(signed(local_ppm));
-            gauges.age_s.get_or_create(&labels).set(signed(channel.age_s));
+            let labels = [group.clone(), ends].concat();
+            self.local_ppm.get_or_create(&labels).set(signed(local_ppm));
+            self.age_s.get_or_create(&labels).set(signed(channel.age_s));
+        }
+    }
+}
+
+impl Metrics {
+    /// The network of the oldest group.
+    pub(crate) fn observe_network(&self, network: Option<&NetworkStatus>) {
+        self.network.clear();
+        if let Some(network) = network {
+            self.network.observe(&Labels::new(), network);
         }
     }
 

@@ -4,7 +4,10 @@
 //! No metric may decide anything.
 
 mod group;
+mod rings;
 mod window;
+
+pub(crate) use rings::RingSample;
 
 use debal_liquidity::capacity::Direction;
 use debal_liquidity::status::Status;
@@ -64,6 +67,7 @@ pub struct Metrics {
     flush: Mutex<Window>,
     pub(crate) gauges: Gauges,
     network: group::NetworkGauges,
+    rings: rings::RingGauges,
 }
 
 /// Values that are set at each scrape.
@@ -201,6 +205,7 @@ impl Default for Metrics {
             flush: Mutex::new(Window::new(4_096)),
             gauges: Gauges::default(),
             network: group::NetworkGauges::default(),
+            rings: rings::RingGauges::default(),
         };
         metrics.with_registry(|registry| metrics.register(registry));
         metrics
@@ -246,7 +251,8 @@ impl Metrics {
         );
         registry.register("rebalance_htlcs_per_success", "HTLCs per cycle", self.hops.clone());
         self.gauges.register(registry);
-        self.network.register(registry);
+        self.network.register("group", registry);
+        self.rings.register(registry);
     }
 
     /// Counts one protocol message on its way `in` or `out`.

@@ -95,6 +95,10 @@ fn a_program_forms_a_group_follows_its_events_and_rebalances() {
 
         two_voters_remove_a_guest(&harness, &founder, &guest).await;
 
+        assert_eq!(guest.status().groups[0].label, "invited");
+        assert!(matches!(guest.group("north").leave().await, Err(Error::InvalidInput(_))));
+        guest.group("invited").invite(LIMIT).await.unwrap();
+
         guest.leave_group().await.unwrap();
         assert!(guest.status().group.is_none());
         guest.stop().await;

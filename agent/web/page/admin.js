@@ -4,7 +4,7 @@ import { ask, postAdmin } from "./agent.js";
 import { changed } from "./panels.js";
 import { byId, put } from "./words.js";
 
-const READS = ["fee_sources", "preview_fees", "check_group", "read_members"];
+const READS = ["fee_sources", "preview_fees", "check_group", "read_members", "place_ring"];
 let allowed = false;
 
 export const isAdmin = () => allowed;

@@ -14,6 +14,7 @@ import * as group from "./group.js";
 import * as map from "./map.js";
 import * as network from "./network.js";
 import * as panels from "./panels.js";
+import * as rings from "./rings.js";
 import * as settings from "./settings.js";
 import * as tasks from "./tasks.js";
 import * as views from "./views.js";
@@ -107,12 +108,13 @@ function render() {
   if (!status) return;
   head();
   if (status.cluster) return cluster.show(status.cluster);
-  network.show(status.cycles?.network);
+  const selected = rings.show(status, views.current().view);
+  network.show(selected.cycles?.network, selected.group?.members, rings.selectedLabel());
   capacity.show(status);
   earnings.show(known, status, all, names);
   panels.requests(status);
   panels.htlcs(status, names);
-  group.show(status, known);
+  group.show(selected, known);
   panels.leader(status, known.roster, names);
   map.map(status, [...all.values()], known.network, names);
   fees.show(known.settings, all, names);
@@ -144,7 +146,7 @@ function questions({ view }) {
     network: inNetwork && { op: "network" },
     groupStatement: ["overview", "group"].includes(view) && status.cycles && { op: "group_statement", days },
     rebates: inGroup && { op: "rebates" },
-    plan: inGroup && status.group && { op: "group_plan" },
+    plan: inGroup && status.group && { op: "group_plan", group: rings.selectedLabel() },
     lastCycles: inGroup && { op: "group_cycles", last: 5 },
   }).filter(([, question]) => question);
 }
@@ -339,6 +341,10 @@ views.onChange(() => {
   render();
   aside();
 });
+document.addEventListener("group-selected", () => {
+  render();
+  aside();
+});
 addEventListener("resize", render);
 byId("rebalance-open").addEventListener("click", () => openRebalance({}));
 byId("test").addEventListener("click", event =>
@@ -354,7 +360,8 @@ byId("verify").addEventListener("click", async () => {
   }
 });
 async function saveCertificate() {
-  const told = await ask({ op: "certificate" }).catch(error => panels.say(error.message));
+  const label = rings.selectedLabel();
+  const told = await ask(label ? { op: "group_certificate", group: label } : { op: "certificate" }).catch(error => panels.say(error.message));
   if (!told) return;
   const link = el("a", { href: URL.createObjectURL(new Blob([told.file])), download: `leader-${told.epoch ?? status.leader_epoch}.txt` });
   link.click();

@@ -6,12 +6,14 @@ import * as cycle from "./cycle.js";
 import { hasList } from "./listed.js";
 import { showElection, showMembers } from "./members.js";
 import { confirmed, say, sure } from "./panels.js";
+import { selectedLabel } from "./rings.js";
 import * as statement from "./statement.js";
 import { ago, byId, capitalized, counted, el, fillTable, keep, number, put, sat, short, withCode } from "./words.js";
 
 const part = name => byId("group").querySelector(name);
 let unsettledMsat = 0;
 let isListed = false;
+let ring = null;
 const nameOf = ({ alias, key, member }) => alias || short(key ?? member);
 
 /** Who leads the epoch, or why nobody does. */
@@ -41,8 +43,9 @@ function record({ results, model_loss, bounds_loss, rule_loss, model_in_use, rul
 }
 
 async function invite({ target }) {
+  const group = selectedLabel();
   const question = "Create an invitation? Anyone with it can join the group once, and then sees your offers and bucketed balances.";
-  const answer = await confirmed(target, question, "Create", () => order({ op: "group_invite" }, "Create an invitation."));
+  const answer = await confirmed(target, question, "Create", () => order({ op: "group_invite", group }, "Create an invitation."));
   if (!answer) return;
   const dialog = byId("invitation");
   const unreachable = answer.addresses?.length ? "" : " This node announces no address, so the two nodes must be peers already.";
@@ -78,8 +81,14 @@ onSubmit(byId("create"), async ({ group: { value: name } }) => {
 byId("group-leave").addEventListener("click", async () => {
   const debts = unsettledMsat >= 1000 ? ` Rebates of ${sat(unsettledMsat)} are open; they stay in the books until they are settled.` : "";
   const toReturn = isListed ? 'run "debal group rejoin"' : "you need a new invitation";
-  const left = await administer({ op: "leave_group" }, `Leave the group. To return, ${toReturn}.${debts}`).catch(error => say(error.message));
+  const group = selectedLabel();
+  const left = await administer({ op: "leave_group", group }, `Leave the group${group ? ` ${group}` : ""}. To return, ${toReturn}.${debts}`).catch(error => say(error.message));
   if (left) say("Left the group.");
+});
+byId("ring-end").addEventListener("click", async () => {
+  const what = `End the ring ${ring}: delete its list and leave its group. This votes against nobody, and your other rings go on.`;
+  const ended = await administer({ op: "end_ring", ring }, what).catch(error => say(error.message));
+  if (ended) say(`Ended the ring ${ended.ring}.`);
 });
 byId("invite").addEventListener("click", invite);
 byId("settle").addEventListener("click", settle);
@@ -102,7 +111,7 @@ function showPlan(plan) {
 
 /** A node that waits for its group, or cannot take part in it, has only these sentences. */
 function showProblems(group) {
-  const problems = group?.state === "waiting" ? (group.problems ?? []) : [];
+  const problems = group?.state === "waiting" ? [...(group.problems ?? []), ...(group.cycles?.lines ?? [])] : [];
   const items = problems.map(problem => el("li", {}, el("div", {}, ...withCode(problem.replace(/\.?$/, ".")))));
   keep(part(".problems"), items, JSON.stringify(problems));
 }
@@ -118,25 +127,33 @@ function showLastCycle(cycles) {
 }
 
 /** A node that has left its group may still have rebates to pay or collect. */
-export function show({ group, cycles, read_only, todo }, { rebates, plan, lastCycles, groupStatement, settings }) {
+export function show({ group, groups, cycles, read_only, todo }, { rebates, plan, lastCycles, groupStatement, settings }) {
   const isWaiting = group?.state === "waiting";
-  isListed = hasList(settings);
+  const label = selectedLabel();
+  ring = group?.ring;
+  isListed = label ? Boolean(ring) : hasList(settings);
   unsettledMsat = (cycles?.owed_to_us_msat ?? 0) + (cycles?.owed_by_us_msat ?? 0);
-  byId("alone").hidden = group !== null;
+  // A node in rings can still accept one invitation.
+  const canJoinBeside = isAdmin() && groups?.length > 0 && groups.every(other => other.ring && other.state === "member");
+  byId("alone").hidden = group !== null && !canJoinBeside;
+  put(byId("alone-head"), group ? "Join a group by invitation" : "This node is in no group");
   byId("alone").querySelector(".commands").hidden = isAdmin();
-  byId("join").hidden = byId("create").hidden = !isAdmin();
+  byId("join").hidden = !isAdmin();
+  byId("create").hidden = !isAdmin() || Boolean(group);
+  byId("ring-end").hidden = !ring || !isAdmin();
   // A listed node that waits usually has no group to leave yet.
   byId("group-leave").hidden = !group || !isAdmin() || (isWaiting && isListed);
   statement.show(groupStatement, Boolean(group) && !isWaiting);
   showElection(group);
-  showPlan(group && !isWaiting && plan);
-  showLastCycle(lastCycles?.cycles);
+  put(byId("statement-head"), label ? "Statement of all groups" : "Statement");
+  showPlan(group && !isWaiting && plan?.label === label && plan);
+  showLastCycle(lastCycles?.cycles?.filter(one => !label || one.group === group.id));
   const accounts = (rebates?.accounts ?? []).filter(one => one.net_msat || one.disputed_msat);
   byId("group").hidden = !group && accounts.length === 0;
   const members = group?.members ?? [];
   const online = `${members.filter(member => member.online).length} of ${counted(members.length, "member")} online.`;
   const states = { member: () => `${online} ${leadership(group)}`, joining: () => "Joining: waiting for the inviter." };
-  put(byId("group-head"), group?.name ? `Group: ${group.name}` : "Group");
+  put(byId("group-head"), label || group?.name ? `Group: ${label ?? group.name}` : "Group");
   put(byId("members-head"), isWaiting ? "Waiting for the group" : group ? "Members" : "Rebates");
   put(part(".who"), states[group?.state]?.() ?? "");
   showProblems(group);
@@ -145,7 +162,7 @@ export function show({ group, cycles, read_only, todo }, { rebates, plan, lastCy
   put(byId("plan").querySelector(".estimator"), group && cycles?.estimator ? record(cycles.estimator) : "");
   const votes = !read_only && members.some(member => member.me && member.role === "voter");
   showMembers(group, votes);
-  const advice = votes && todo?.find(item => item.kind === "third_voter");
+  const advice = votes && todo?.find(item => item.kind === "third_voter" && (!label || item.command.endsWith(` ${label}`)));
   put(part(".advice"), advice ? `${advice.title}. ${advice.detail}.` : "");
   byId("invite").hidden = !votes;
   byId("settle").hidden = Boolean(read_only) || accounts.length === 0;

@@ -3,11 +3,12 @@
 import { administer, isAdmin, order } from "./admin.js";
 import { drawElection } from "./election.js";
 import { confirmed, say } from "./panels.js";
+import { selectedLabel } from "./rings.js";
 import { byId, el, keep, put, short, span } from "./words.js";
 
 /**
  * @typedef {{ key: string, alias: string, role: string, me: boolean, online: boolean, promotion_votes: number, removal_votes: number }} Member
- * @typedef {{ key: string, trusted: boolean, revoked?: boolean, listed?: boolean, has_goal?: boolean | null, trusts_us?: boolean | null }} Trust
+ * @typedef {{ key: string, trusted: boolean, revoked?: boolean, listed?: boolean, delisted?: boolean, has_goal?: boolean | null, trusts_us?: boolean | null }} Trust
  * @typedef {object} Group
  * @property {Member[]} [members]
  * @property {number} majority The votes that a promotion or removal needs.
@@ -27,33 +28,36 @@ const nameOf = ({ alias, key }) => alias || short(key);
 
 /** @param {Member} member @param {EventTarget | null} button */
 async function promote(member, button) {
+  const group = selectedLabel();
   const name = nameOf(member);
   const answer = await confirmed(button, `Vote to make ${name} (${member.key}) a voter?`, "Vote",
-    () => order({ op: "group_promote", member: member.key }, `Vote to make ${name} a voter.`));
+    () => order({ op: "group_promote", group, member: member.key }, `Vote to make ${name} a voter.`));
   if (answer) say(answer.role === "voter" ? `${name} is now a voter.` : `Voted: ${answer.promotion_votes} of the ${answer.majority} votes needed.`);
 }
 
 /** @param {Member} member @param {EventTarget | null} button */
 async function remove(member, button) {
+  const group = selectedLabel();
   const name = nameOf(member);
   const guests = member.role === "voter" ? " The guests that it has invited are removed with it." : "";
   const answer = await confirmed(button, `Vote to remove ${name} (${member.key}) from the group?${guests}`, "Vote",
-    () => administer({ op: "group_remove", member: member.key }, `Vote to remove ${name}.`));
+    () => administer({ op: "group_remove", group, member: member.key }, `Vote to remove ${name}.`));
   if (answer) say(answer.role ? `Voted: ${answer.removal_votes} of the ${answer.majority} votes needed.` : `${name} has been removed.`);
 }
 
 /** @param {Member} member @param {EventTarget | null} button */
 async function trust(member, button) {
+  const group = selectedLabel();
   const name = nameOf(member);
   const answer = await confirmed(button, `Let ${name} (${member.key}) move your channels within the lending band, free of charge?`, "Trust",
-    () => administer({ op: "group_trust", member: member.key, revoke: false }, `Trust ${name}.`));
+    () => administer({ op: "group_trust", group, member: member.key, revoke: false }, `Trust ${name}.`));
   if (answer) say(`${name} is now trusted.`);
 }
 
 /** @param {Member} member @param {EventTarget | null} button */
 async function distrust(member, button) {
   const name = nameOf(member);
-  const answer = await confirmed(button, `Stop lending to ${name} (${member.key})?`, "Distrust",
+  const answer = await confirmed(button, `Stop lending to ${name} (${member.key})${selectedLabel() ? " in all groups" : ""}?`, "Distrust",
     () => administer({ op: "group_trust", member: member.key, revoke: true }, `Stop lending to ${name}.`));
   if (answer) say(`${name} now pays your usual prices.`);
 }
@@ -69,9 +73,10 @@ function voteButton(label, member, vote) {
 }
 
 /** Whether a member and this node lend to each other. An agent of an earlier release reports only its own side. @param {Trust} lending */
-function lendingFacts({ trusted, revoked, listed, has_goal, trusts_us }) {
+function lendingFacts({ trusted, revoked, listed, delisted, has_goal, trusts_us }) {
   return [
     listed && "listed",
+    delisted && "deleted from your list",
     trusted ? "trusted" : revoked ? "trust revoked" : "not trusted",
     has_goal === null && "goal not yet known",
     typeof has_goal === "boolean" && (has_goal ? "has the goal balance" : "lacks the goal balance"),

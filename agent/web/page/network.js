@@ -6,7 +6,7 @@ import { drawImbalance } from "./imbalance.js";
 import { counted, draw, el, keep, number, percent, put, short, span } from "./words.js";
 
 /**
- * @typedef {{ key: string, alias: string, me: boolean, online: boolean, capacity_sat: number, local_sat: number, causes_imbalance: boolean }} Member
+ * @typedef {{ key: string, alias: string, me: boolean, online: boolean, capacity_sat: number, local_sat: number, causes_imbalance: boolean, isOutside?: boolean }} Member
  * @typedef {{ unix_ms: number, imbalance_ppm: number, irreducible_ppm: number }} Sample
  * @typedef {object} Network
  * @property {Member[]} nodes
@@ -32,6 +32,8 @@ const MILLION = 1_000_000;
 const part = selector => /** @type {HTMLElement} */ (document.querySelector(`#group-network ${selector}`));
 /** @param {Member} member */
 const nameOf = ({ alias, key }) => alias || short(key);
+/** A listed node without an agent forwards all the same. @param {Member} member */
+const absence = member => (member.isOutside ? "has no agent in the group" : "is offline");
 /** An alias must not reverse the direction of the text around it. @param {Member} member */
 const isolatedName = member => el("bdi", { title: member.key }, nameOf(member));
 /** @param {number} ppm */
@@ -85,8 +87,8 @@ function channelsBetween(network, members) {
 
 /** A member's circle, with its name on the side away from the middle. @param {Member} member @param {number[]} at */
 function drawMember(member, [x, y]) {
-  const kinds = ["node", member.me && "own", member.causes_imbalance && "cause", !member.online && "cut-off"];
-  const title = `${nameOf(member)} holds ${percent(member.local_sat, member.capacity_sat)} % of ${number(member.capacity_sat)} sat${member.online ? "" : ", and is offline"}`;
+  const kinds = ["node", member.me && "own", member.causes_imbalance && "cause", !member.online && (member.isOutside ? "outside" : "cut-off")];
+  const title = `${nameOf(member)} holds ${percent(member.local_sat, member.capacity_sat)} % of ${number(member.capacity_sat)} sat${member.online ? "" : `, and ${absence(member)}`}`;
   const circle = draw("circle", { cx: x, cy: y, r: 10, class: kinds.filter(Boolean).join(" ") }, draw("title", {}, title));
 
   const letters = [...nameOf(member)];
@@ -97,13 +99,33 @@ function drawMember(member, [x, y]) {
   return draw("g", {}, circle, draw("text", place, name));
 }
 
-/** @param {Member[]} members @param {Channel[]} channels */
-function drawMap(members, channels) {
-  const nodes = members.map((member, index) => {
+/** @param {Member[]} members */
+function placeOnCircle(members) {
+  return members.map((member, index) => {
     const angle = (2 * Math.PI * index) / members.length;
     return { alias: nameOf(member), at: [MAP.width / 2 + MAP.radius * Math.sin(angle), MAP.height / 2 - MAP.radius * Math.cos(angle)] };
   });
+}
 
+/** @param {Member[]} members @param {Channel[]} channels */
+const fitsMap = (members, channels) => members.length <= MAP_MAX.members && channels.length > 0 && channels.length <= MAP_MAX.channels;
+
+/** A small map without names, or null if the network is too large. @param {Network} network */
+export function drawOutline(network) {
+  const members = inWalkOrder(network);
+  const channels = channelsBetween(network, members);
+  if (!fitsMap(members, channels)) return null;
+
+  const nodes = placeOnCircle(members);
+  const circles = nodes.map(({ at: [cx, cy] }, index) => draw("circle", { cx, cy, r: 20, class: members[index].me ? "node own" : "node" }));
+  const reach = MAP.radius + 26;
+  const viewBox = [MAP.width / 2 - reach, MAP.height / 2 - reach, 2 * reach, 2 * reach].join(" ");
+  return draw("svg", { viewBox, "aria-hidden": "true" }, ...drawChannels(channels, nodes), ...circles);
+}
+
+/** @param {Member[]} members @param {Channel[]} channels */
+function drawMap(members, channels) {
+  const nodes = placeOnCircle(members);
   const height = Math.max(...nodes.map(({ at }) => at[1])) + MAP.height / 2 - MAP.radius;
   const label = `${counted(members.length, "member")} and their channels; the list of channels has the same balances`;
   return draw("svg", { viewBox: `0 0 ${MAP.width} ${height}`, role: "img", "aria-label": label },
@@ -123,7 +145,7 @@ function row(channel, members) {
   const facts = [`${number(channel.capacity_msat / 1000)} sat`, `${span(channel.age_s)} old`, isDrained(channel) && "drained"];
   return el("li", { class: isDrained(channel) ? "drained" : "usable" }, first, second,
     el("span", { class: "bar", "aria-hidden": "true" }, filled),
-    el("span", { class: "soft" }, facts.filter(Boolean).join(" · "), ...offline.flatMap(member => [" · ", isolatedName(member), " is offline"])));
+    el("span", { class: "soft" }, facts.filter(Boolean).join(" · "), ...offline.flatMap(member => [" · ", isolatedName(member), ` ${absence(member)}`])));
 }
 
 let showsAll = false;
@@ -193,15 +215,16 @@ function showHistory({ history, imbalance_ppm, irreducible_ppm }) {
   part(".curves").replaceChildren(drawImbalance({ curves: [{ kind: "together", points }], endMs, times: [start, "now"], label, top, width }));
 }
 
-/** @param {Network | null | undefined} network */
-export function show(network) {
+/** @param {Network | null | undefined} network @param {{ key: string }[]} [roster] @param {string} [label] */
+export function show(network, roster = [], label) {
   part("").hidden = !network;
   if (!network) return;
 
-  const members = inWalkOrder(network);
+  const members = inWalkOrder(network).map(member => ({ ...member, isOutside: !member.me && roster.every(({ key }) => key !== member.key) }));
   const channels = channelsBetween(network, members);
-  const hasMap = members.length <= MAP_MAX.members && channels.length > 0 && channels.length <= MAP_MAX.channels;
-  put(part("h1"), `Network of ${counted(members.length, "member")}`);
+  const hasMap = fitsMap(members, channels);
+  put(part("h1"), `${label ? `${label}: network` : "Network"} of ${counted(members.length, "member")}`);
+  part(".legend .no-agent").hidden = !members.some(member => member.isOutside);
   showFigures(network);
   showCauses(network);
 

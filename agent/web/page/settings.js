@@ -2,7 +2,7 @@
 
 import { administer, isAdmin, onSubmit } from "./admin.js";
 import { choice, chosenSource, fillChooser, fixedNote, sourceName } from "./fees.js";
-import { MEMBERS, isListEdited, membersField, readMembers } from "./listed.js";
+import { MEMBERS, isListEdited, listsOf, membersFields, readMembers } from "./listed.js";
 import { say, sure } from "./panels.js";
 import { changeLine, readNumber } from "./typed.js";
 import { current, go, onChange } from "./views.js";
@@ -51,6 +51,7 @@ const SERVICES = {
 };
 
 const [limits, setup, notifications] = [byId("limits"), byId("setup"), byId("notifications").querySelector("form")];
+let saved = null;
 let values = {};
 let services = [];
 /** The books of the last 30 days. */
@@ -99,7 +100,7 @@ function showSuggestion() {
 
 /** A field's new value for the configuration, and its line in the confirmation. */
 async function readField(input) {
-  if (input.name === MEMBERS) return readMembers(input, values[MEMBERS]);
+  if (input.closest("#listed")) return readMembers(input, saved);
 
   const old = input.name === BUDGET ? budgetInForce() : values[input.name].value;
   const typed = input.dataset.unit ? await readNumber(input, old) : null;
@@ -141,12 +142,14 @@ function buildLimits() {
   limits.querySelector(".fields").replaceChildren(el("fieldset", { disabled: !isEditable },
     el("h2", {}, "Mode"), choiceField(MODE, MODES, values[MODE].value),
     el("h2", {}, "Goal"), choiceField(GOAL, GOALS, values[GOAL].value.toLowerCase()),
-    ...(values[MEMBERS] ? [el("h2", {}, "Group"), membersField(values[MEMBERS])] : []),
+    ...(values[MEMBERS] ? [el("h2", {}, "Rings"), membersFields(saved)] : []),
     ...roleFields(),
     el("h2", {}, "Limits"), budgetField(budgetInForce()), numberField(feeLimit),
     el("details", { open: wasOpen }, el("summary", {}, "More limits"), ...more.map(key => numberField(key)))));
   for (const input of edited) {
     const field = limits.elements[input.name];
+    // Its ring may have ended.
+    if (!field) continue;
     field.value = input.value;
     if (input === focused) field.focus?.();
   }
@@ -210,6 +213,7 @@ onChange(() => { built = null; });
 
 export function show(settings, status, books) {
   [values, services, month] = [settings?.values ?? {}, status.messages ?? [], books];
+  saved = settings;
   isEditable = canEdit(settings);
   limits.hidden = !settings;
   setup.hidden = notifications.hidden = !isEditable;
@@ -221,7 +225,7 @@ export function show(settings, status, books) {
   if (!settings) return;
   const { view } = current();
   if (view === "setup" && !isEditable) return go("#/settings");
-  const state = view === "setup" ? view : JSON.stringify([[...Object.keys(LABELS), DAY_CAP, MEMBERS].map(key => values[key]), isEditable]);
+  const state = view === "setup" ? view : JSON.stringify([[...Object.keys(LABELS), DAY_CAP].map(key => values[key]), listsOf(settings), isEditable]);
   if (built !== state && view === "setup") buildSetup();
   if (built !== state && view === "settings") buildLimits();
   built = state;

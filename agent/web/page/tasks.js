@@ -6,6 +6,7 @@ import { standing } from "./channels.js";
 import { openFee } from "./fees.js";
 import { settle } from "./group.js";
 import { changed, decide, say, sure } from "./panels.js";
+import { select } from "./rings.js";
 import { canSet, openSetting } from "./settings.js";
 import { go } from "./views.js";
 import { byId, counted, el, keep, number, price, put, withCode } from "./words.js";
@@ -31,8 +32,15 @@ async function copyCommand({ target }) {
   }
 }
 
+/** Shows the group that an item's command would act on. */
+function showGroup(command) {
+  const label = command?.split(" --group ")[1];
+  if (label) select(label);
+  go("#/group");
+}
+
 /** The buttons that carry an item's remedy out in this page, as pairs of a label and its handler. */
-function remedies({ id, kind, peer, remedy }) {
+function remedies({ id, kind, peer, remedy, command }) {
   switch (remedy.action) {
     case "approve_rebalance":
     case "approve_fee":
@@ -50,9 +58,9 @@ function remedies({ id, kind, peer, remedy }) {
     case "settle_rebates":
       return [["Settle…", settle]];
     case "promote_guest":
-      return [["Choose a guest", () => go("#/group")]];
+      return [["Choose a guest", () => showGroup(command)]];
     case "trust_member":
-      return isAdmin() ? [["Show members", () => go("#/group")]] : [];
+      return isAdmin() ? [["Show members", () => showGroup(command)]] : [];
     default:
       return [];
   }

@@ -27,12 +27,14 @@ const TABLE: &[(&str, Access)] = &[
     ("events", Access::Session),
     ("fee_changes", Access::Session),
     ("fee_sources", Access::Session),
+    ("group_certificate", Access::Session),
     ("group_cycles", Access::Session),
     ("group_plan", Access::Session),
     ("group_statement", Access::Session),
     ("held_back", Access::Session),
     ("money", Access::Session),
     ("network", Access::Session),
+    ("place_ring", Access::Session),
     ("preview_fees", Access::Session),
     ("read_members", Access::Session),
     ("read_number", Access::Session),
@@ -56,6 +58,7 @@ const TABLE: &[(&str, Access)] = &[
     ("set_channel_settings", Access::PasswordToLoosen),
     ("bound_learned_fees", Access::Password),
     ("create_group", Access::Password),
+    ("end_ring", Access::Password),
     ("group_invite", Access::Password),
     ("group_promote", Access::Password),
     ("group_remove", Access::Password),
@@ -102,5 +105,15 @@ mod tests {
         for (op, _) in TABLE.iter().filter(|(_, access)| *access != Access::Session) {
             assert!(ops::<AdminAction>().contains(*op), "{op}");
         }
+    }
+
+    #[test]
+    fn naming_a_group_neither_avoids_the_password_nor_opens_another_order() {
+        let order = |op: &str| serde_json::json!({ "op": op, "group": "north", "member": "bob" });
+        let promotion = crate::desk::Query::parse(&order("group_promote")).unwrap();
+        assert_eq!(serde_json::json!(promotion), order("group_promote"));
+        assert_eq!(Access::of(&promotion), Access::Password);
+        assert!(promotion.changes());
+        assert!(crate::desk::Query::parse(&order("group_remove")).is_err());
     }
 }

@@ -35,6 +35,19 @@ pub enum AdminAction {
         /// The list, in any layout.
         text: String,
     },
+    /// Finds the ring that a pasted list adds or replaces, and changes nothing:
+    /// `{"key","entries","notes"}`.
+    PlaceRing {
+        /// The list, in any layout.
+        text: String,
+        /// The operator's choice of the ring.
+        ring: Option<String>,
+    },
+    /// Deletes a ring's list and leaves its group, without a vote.
+    EndRing {
+        /// Its name.
+        ring: String,
+    },
     /// The rule files to choose from: `{"sources":[{"id","name","error"}]}`.
     FeeSources {},
     /// The changes that one of them would make now: `{"channels","changes","errors"}`.
@@ -73,11 +86,18 @@ pub enum AdminAction {
     },
     /// Votes to remove a member.
     GroupRemove {
+        /// The group, if the node has several.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        group: Option<String>,
         /// Its node key.
         member: String,
     },
     /// Settles rebates, and leaves the group.
-    LeaveGroup {},
+    LeaveGroup {
+        /// The group, if the node has several.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        group: Option<String>,
+    },
     /// Sets the limits in `learned-fees.conf`.
     BoundLearnedFees {
         /// The lowest rate.
@@ -107,14 +127,24 @@ pub enum AdminAction {
         dry_run: bool,
     },
     /// See [`crate::Request::GroupInvite`].
-    GroupInvite {},
+    GroupInvite {
+        /// The group, if the node has several.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        group: Option<String>,
+    },
     /// See [`crate::Request::GroupPromote`].
     GroupPromote {
+        /// The group, if the node has several.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        group: Option<String>,
         /// The guest's node key.
         member: String,
     },
     /// Lets a member borrow free of charge, or ends that: `{"trusted"}`.
     GroupTrust {
+        /// The group, if the node has several.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        group: Option<String>,
         /// Its node key.
         member: String,
         /// Whether the trust ends.

@@ -2,7 +2,7 @@
 //!
 //! Reads are answered from memory for a moment. Decisions never are, and are never repeated.
 
-use crate::admin::AdminRequest;
+use crate::admin::{AdminAction, AdminRequest};
 use crate::request::Request;
 use crate::source::{Answer, Ask, Refusal, Source};
 use serde::{Deserialize, Serialize};
@@ -37,7 +37,15 @@ impl From<Ask> for Query {
 
 impl Query {
     pub fn parse(json: &Value) -> serde_json::Result<Self> {
-        match Request::deserialize(json) {
+        // Only `AdminAction` reads the group of these two orders.
+        let request = match AdminAction::deserialize(json) {
+            Ok(AdminAction::GroupInvite { group: Some(group) }) => Ok(Request::InviteTo { group }),
+            Ok(AdminAction::GroupPromote { group: Some(group), member }) => {
+                Ok(Request::PromoteIn { group, member })
+            }
+            _ => Request::deserialize(json),
+        };
+        match request {
             Ok(request) => Ok(Self::Request(request)),
             Err(_) => Ask::deserialize(json).map(Self::Ask),
         }

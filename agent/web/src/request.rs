@@ -80,7 +80,11 @@ pub enum Request {
     SettleRebates {},
     /// The offers and cycles of the current epoch, like `debal group plan --json`.
     #[doc(hidden)]
-    GroupPlan {},
+    GroupPlan {
+        /// The group, if the node has several.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        group: Option<String>,
+    },
     /// The statement of the group's cycles, like that of `debal group status --json`.
     #[doc(hidden)]
     GroupStatement {
@@ -117,6 +121,28 @@ pub enum Request {
         /// The value that it replaces.
         old: Option<String>,
     },
+    /// The latest certificate of one of several groups.
+    #[doc(hidden)]
+    GroupCertificate {
+        /// The group.
+        group: String,
+    },
+    /// [`Self::GroupInvite`] for one of several groups. A released variant cannot gain a field.
+    #[doc(hidden)]
+    #[serde(rename = "group_invite", skip_deserializing)]
+    InviteTo {
+        /// The group.
+        group: String,
+    },
+    /// The same for [`Self::GroupPromote`].
+    #[doc(hidden)]
+    #[serde(rename = "group_promote", skip_deserializing)]
+    PromoteIn {
+        /// The group.
+        group: String,
+        /// The guest's node key.
+        member: String,
+    },
 }
 
 impl Request {
@@ -129,6 +155,8 @@ impl Request {
                 | Self::RunRebalance { .. }
                 | Self::GroupInvite {}
                 | Self::GroupPromote { .. }
+                | Self::InviteTo { .. }
+                | Self::PromoteIn { .. }
                 | Self::SettleRebates {}
         )
     }

@@ -74,7 +74,8 @@ impl Names {
             Some((channel["peer"].as_str()?.to_owned(), name)).filter(|(_, name)| !name.is_empty())
         });
         let mut names: BTreeMap<String, String> = known.collect();
-        for member in status["group"]["members"].as_array().into_iter().flatten() {
+        let groups = status["groups"].as_array().into_iter().flatten().chain([&status["group"]]);
+        for member in groups.filter_map(|group| group["members"].as_array()).flatten() {
             let alias = member["alias"].as_str().map(plain).unwrap_or_default();
             let name = if member["me"] == true { "this node".to_owned() } else { alias };
             if !name.is_empty() {

@@ -83,6 +83,21 @@ pub struct GroupStatus {
     pub cycles: Option<CycleStatus>,
 }
 
+impl GroupStatus {
+    /// The members' channels, under the goal `balance`.
+    #[must_use]
+    pub fn network(&self) -> Option<&super::NetworkStatus> {
+        self.cycles.as_ref()?.network.as_ref()
+    }
+
+    /// Their rounded imbalance; `None` while no channel is known.
+    #[must_use]
+    pub fn imbalance_percent(&self) -> Option<u32> {
+        let network = self.network().filter(|network| !network.channels.is_empty())?;
+        Some(network.imbalance_ppm.saturating_add(5_000) / 10_000)
+    }
+}
+
 /// A member on the roster.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]

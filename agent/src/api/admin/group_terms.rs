@@ -29,10 +29,10 @@ impl Term {
 
 impl Admin {
     /// Checks that a group could be joined or created, and adds the terms. It changes nothing.
-    pub(crate) async fn check_group(&self, pasted: Option<&str>) -> Result {
+    pub(crate) async fn check_group(&self, name: Option<&str>, pasted: Option<&str>) -> Result {
         let parsed = pasted.map(find_invitation).transpose()?;
         let invitation = parsed.as_ref().map(debal_group::Invitation::encode);
-        let mut answer = self.group.answer(group::Request::Check { invitation }).await?;
+        let mut answer = self.group.answer_in(name, group::Request::Check { invitation }).await?;
         let config = self.manager.group_config().ok_or_else(no_node)?;
         let preview = self.manager.offer_preview().await;
         let mut notice = Vec::new();

@@ -7,10 +7,12 @@ mod channel;
 mod fees;
 mod group_terms;
 mod learned;
+mod rings;
 mod settings;
 
 pub(crate) use group_terms::Term;
 
+use super::groups::Groups;
 use super::history::{Result, blocking};
 use super::{channel_id, find_invitation};
 use crate::config::Changes;
@@ -98,6 +100,8 @@ impl Admin {
                 blocking(move || self.save_notifications(&service, fields)).await
             }
             AdminAction::ReadMembers { text } => settings::preview_members(&text),
+            AdminAction::PlaceRing { text, ring } => self.place_ring(&text, ring.as_deref()),
+            AdminAction::EndRing { ring } => self.end_named_ring(&ring).await,
             AdminAction::FeeSources {} => blocking(move || self.list_fee_sources()).await,
             AdminAction::PreviewFees { source } => {
                 on_thread(async move || self.preview_fees(&source).await).await
@@ -107,15 +111,16 @@ impl Admin {
                 on_thread(async move || self.set_fee(channel, fee_ppm, base_fee_msat).await).await
             }
             AdminAction::ReleaseFee { channel } => self.release_fee(channel_id(&channel)?).await,
-            AdminAction::CheckGroup { invitation } => self.check_group(invitation.as_deref()).await,
+            AdminAction::CheckGroup { invitation } => {
+                self.check_group(None, invitation.as_deref()).await
+            }
             AdminAction::CreateGroup { name } => {
                 let request = group::Request::Create { name, epoch_ms: None };
-                self.group.answer(request).await.inspect(|_| self.log("a group was created"))
+                self.order(None, request, "a group was created").await
             }
             AdminAction::JoinGroup { invitation } => {
                 let invitation = find_invitation(&invitation)?.encode();
-                let joined = self.group.answer(group::Request::Join { invitation }).await;
-                joined.inspect(|_| self.log("a group was joined"))
+                self.order(None, group::Request::Join { invitation }, "a group was joined").await
             }
             AdminAction::BoundLearnedFees { min_ppm, max_ppm } => {
                 blocking(move || self.bound_learned_fees(&learned::Bounds { min_ppm, max_ppm }))
@@ -127,29 +132,35 @@ impl Admin {
             AdminAction::RunRebalance { from, to, amount_sat, max_ppm, dry_run } => {
                 self.run_rebalance(Order { from, to, amount_sat, max_ppm, dry_run }).await
             }
-            AdminAction::GroupInvite {} => {
+            AdminAction::GroupInvite { group } => {
                 let request = group::Request::Invite { expires_in_s: None, addresses: Vec::new() };
-                self.group.answer(request).await.inspect(|_| self.log("an invitation was issued"))
+                self.order(group, request, "an invitation was issued").await
             }
-            AdminAction::GroupPromote { member } => {
+            AdminAction::GroupPromote { group, member } => {
                 let text = format!("a vote was cast to promote {}", debal_text::visible(&member));
-                let voted = self.group.answer(group::Request::Promote { member }).await;
-                voted.inspect(|_| self.log(&text))
+                self.order(group, group::Request::Promote { member }, &text).await
             }
-            AdminAction::GroupRemove { member } => {
+            AdminAction::GroupRemove { group, member } => {
                 let text = format!("a vote was cast to remove {}", debal_text::visible(&member));
-                let voted = self.group.answer(group::Request::Remove { member }).await;
-                voted.inspect(|_| self.log(&text))
+                self.order(group, group::Request::Remove { member }, &text).await
             }
-            AdminAction::GroupTrust { member, revoke } => {
-                let changed = self.cycles.set_trust(None, Some(member), revoke);
+            AdminAction::GroupTrust { group, member, revoke } => {
+                let groups = Groups { memberships: &self.group, cycles: &self.cycles };
+                let changed = groups.set_trust(group.as_deref(), Some(member), revoke);
                 changed.inspect(|_| self.log("the trusted members were changed"))
             }
-            AdminAction::LeaveGroup {} => {
-                let left = self.group.answer(group::Request::Leave {}).await;
-                left.inspect(|_| self.log("the group was left"))
+            AdminAction::LeaveGroup { group } => {
+                self.order(group, group::Request::Leave {}, "the group was left").await
             }
         }
+    }
+
+    /// Sends a request to one of the groups, and logs its success.
+    async fn order(&self, name: Option<String>, request: group::Request, done: &str) -> Result {
+        let answer = self.group.answer_in(name.as_deref(), request).await?;
+        let place = name.map(|name| format!(" ({})", debal_text::visible(&name)));
+        self.log(&format!("{done}{}", place.unwrap_or_default()));
+        Ok(answer)
     }
 }
 

@@ -2,7 +2,9 @@
 
 use super::Admin;
 use crate::api::history::Result;
-use crate::config::{BUDGET, Changes, GOAL, MEMBERS, MODE, SettingsFile, read_members, telling};
+use crate::config::{
+    BUDGET, Changes, GOAL, MEMBERS, MODE, RingName, SettingsFile, read_members, telling,
+};
 use crate::error::ApiError;
 use debal_fees::learned::LearningStart;
 use debal_liquidity::Mode;
@@ -75,6 +77,7 @@ impl Admin {
         let has_file = self.file().sources().file.is_some();
         Ok(json!({
             "values": values,
+            "rings": self.file().rings()?,
             "held_fees": held,
             "has_file": has_file,
             "learned_bounds": self.learned_bounds(),
@@ -90,14 +93,16 @@ impl Admin {
         }))
     }
 
-    fn save(&self, changes: &Changes) -> Result<()> {
+    pub(super) fn save(&self, changes: &Changes) -> Result<()> {
         // An edit would make a damaged file look intended.
         self.store.directory.check_config(self.file().sources()).map_err(ApiError::failed)?;
         Ok(self.file().set(changes)?)
     }
 
     pub(super) fn save_settings(&self, mut changes: Changes, fees: Option<&str>) -> Result {
-        let is_allowed = |key: &str| LIMITS.contains(&key) || OTHER_KEYS.contains(&key);
+        let is_allowed = |key: &str| {
+            LIMITS.contains(&key) || OTHER_KEYS.contains(&key) || RingName::of_key(key).is_some()
+        };
         if let Some(key) = changes.keys().find(|key| !is_allowed(key)) {
             return Err(ApiError::invalid(format!("the dashboard cannot set {key:?}")));
         }

@@ -1,10 +1,12 @@
 //! `debal group trust`: lists and changes the members that may borrow free of charge.
 
+use super::selection::Selection;
 use crate::api::{Extension, Op};
 use crate::cli::args::Target;
 use crate::cli::show::table;
 use crate::cli::{Failure, Shown, client, typed};
-use debal_liquidity::status::{CycleStatus, MemberTrust};
+use crate::group::Request;
+use debal_liquidity::status::{GroupStatus, MemberTrust, Status};
 use debal_web::words::plain;
 use serde_json::json;
 
@@ -19,27 +21,52 @@ pub(super) struct Args {
     /// All present members.
     #[arg(long, group = "members")]
     all: bool,
-    /// End the trust instead.
+    /// End the trust instead, in all groups. A listed node that is absent is named by its key.
     #[arg(long, requires = "members")]
     revoke: bool,
     #[command(flatten)]
     target: Target,
 }
 
-pub(super) fn run(Args { member, all, revoke, target }: Args) -> Result<Shown, Failure> {
+pub(super) fn run(
+    Args { member, all, revoke, target }: Args,
+    group: &mut Selection,
+) -> Result<Shown, Failure> {
     if all || member.is_some() {
-        client::ask(&target, &Extension::GroupTrust { member, revoke })?;
+        group.ask(&target, &Extension::GroupTrust { member, revoke })?;
     }
 
-    let cycles: Option<CycleStatus> = typed(&client::ask(&target, &Op::Status)?["cycles"])?;
-    let members = cycles.unwrap_or_default().trust;
+    let groups: Vec<GroupStatus> = if group.is_named() {
+        vec![typed(&group.send(&target, &Request::Status {})?)?]
+    } else {
+        typed::<Status>(&client::ask(&target, &Op::Status)?)?.all_groups().to_vec()
+    };
+    let oldest = groups.first().map_or(&[][..], members_of);
+
+    let section = |group: &GroupStatus| format!("== {}\n{}", group.label, text(members_of(group)));
+    let text = if groups.len() > 1 {
+        groups.iter().map(section).collect::<Vec<_>>().join("\n")
+    } else {
+        text(oldest)
+    };
+    let entry = |group: &GroupStatus| json!({ "label": group.label, "members": members_of(group) });
+    let entries: Vec<_> = groups.iter().map(entry).collect();
+    Ok(Shown::new(json!({ "members": oldest, "groups": entries }), text))
+}
+
+fn members_of(group: &GroupStatus) -> &[MemberTrust] {
+    group.cycles.as_ref().map_or(&[], |cycles| &cycles.trust)
+}
+
+fn text(members: &[MemberTrust]) -> String {
     let mut rows = table(&["member", "key", "trusted", "trusts you"]);
-    for member in &members {
+    for member in members {
         let key = member.key.chars().take(KEY_DIGITS).collect();
         let trusted = match member {
             MemberTrust { trusted: true, listed: true, .. } => "yes, listed",
             MemberTrust { trusted: true, .. } => "yes",
             MemberTrust { revoked: true, .. } => "no, revoked",
+            MemberTrust { delisted: true, .. } => "no, deleted",
             _ => "no",
         };
         let trusts_us = match member {
@@ -51,10 +78,9 @@ pub(super) fn run(Args { member, all, revoke, target }: Args) -> Result<Shown, F
         rows.add_row([plain(&member.alias), key, trusted.to_owned(), trusts_us.to_owned()]);
     }
 
-    let text = if members.is_empty() {
+    if members.is_empty() {
         "Nothing is lent. That takes other members, and `debal set goal balance`.\n".to_owned()
     } else {
         format!("{}\n", rows.trim_fmt())
-    };
-    Ok(Shown::new(json!({ "members": members }), text))
+    }
 }

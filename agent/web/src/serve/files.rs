@@ -50,6 +50,7 @@ pub fn file(name: &str) -> Option<File> {
         "map.js" => (SCRIPT, include_str!("../../page/map.js")),
         "balances.js" => (SCRIPT, include_str!("../../page/balances.js")),
         "network.js" => (SCRIPT, include_str!("../../page/network.js")),
+        "rings.js" => (SCRIPT, include_str!("../../page/rings.js")),
         "listed.js" => (SCRIPT, include_str!("../../page/listed.js")),
         "panels.js" => (SCRIPT, include_str!("../../page/panels.js")),
         _ => return None,

@@ -109,6 +109,11 @@ fn header(model: &Model) -> Vec<Line<'static>> {
 }
 
 fn group_line(status: &Status) -> Line<'static> {
+    if status.groups.len() > 1 {
+        let labels: Vec<String> = status.groups.iter().map(|group| plain(&group.label)).collect();
+        return Line::from(format!("{} groups: {}", labels.len(), labels.join(", ")));
+    }
+
     let lines = group_lines(status, false).into_iter().take(2).rev();
     let text: String = lines.map(|(label, text)| format!("{label} {text}  ")).collect();
     Line::from(if text.is_empty() { "not in a group".to_owned() } else { text })

@@ -26,6 +26,16 @@ fn leader(group: &GroupStatus) -> String {
     }
 }
 
+fn one_of_several(group: &GroupStatus) -> String {
+    let imbalance = group.imbalance_percent().map(|percent| format!("imbalance {percent} %, "));
+    let state = match group.state {
+        GroupState::Member => members(group),
+        GroupState::Joining => "joining".to_owned(),
+        GroupState::Waiting | GroupState::None => "waiting".to_owned(),
+    };
+    format!("{}: {}{state}", plain(&group.label), imbalance.unwrap_or_default())
+}
+
 /// `debal group status` has the whole statement.
 fn moved(totals: &CycleTotals) -> Option<String> {
     if totals.committed == 0 {
@@ -66,7 +76,14 @@ pub fn group_summary(status: &Value) -> Vec<(&'static str, String)> {
 #[must_use]
 pub fn group_lines(status: &Status, verbose: bool) -> Vec<(&'static str, String)> {
     let mut lines = Vec::new();
-    if let Some(group) = &status.group {
+    if status.groups.len() > 1 {
+        for group in &status.groups {
+            lines.push(("group", one_of_several(group)));
+            if verbose {
+                lines.extend(group.problems.iter().map(|problem| ("problem", line(problem))));
+            }
+        }
+    } else if let Some(group) = &status.group {
         let name = plain(&group.name);
         if group.state == GroupState::Member {
             lines.push(("group", format!("{name}, {}", members(group))));

@@ -24,7 +24,7 @@ const PARTS_OVERLAP: &str = "[...document.querySelectorAll('#group-network > :no
 #[needs(chromium)]
 #[test]
 fn every_member_sees_the_network() {
-    in_browser(&[figures, any_size, lending]);
+    in_browser(&[figures, any_size, lending, several_rings]);
 }
 
 #[needs(chromium)]
@@ -98,6 +98,36 @@ fn any_size(browser: &mut Browser, runtime: &Runtime) {
             is_clean(browser, &page, &door);
             browser.close(page);
         }
+    }
+}
+
+fn several_rings(browser: &mut Browser, runtime: &Runtime) {
+    for (rings, width) in [(1, WIDE), (3, WIDE), (3, PHONE), (8, WIDE), (8, PHONE)] {
+        let fake = Arc::new(Fake::rings(rings));
+        let door = serve(runtime, &fake);
+        let page = enter(browser, &door, width, false);
+        browser.shows(&page, "#group-network", "of 3 members");
+        assert_eq!(count(browser, &page, "#rings button"), if rings == 1 { 0 } else { rings });
+        assert_eq!(browser.nameless(&page), Vec::<String>::new());
+        if width == PHONE {
+            fits(browser, &page, &format!("phone-rings-{rings}"));
+        } else {
+            browser.shoot(&page, &format!("rings-{rings}"));
+        }
+
+        if rings == 3 {
+            browser.shows(&page, "#rings", "ring-3\nwaiting\nneeds attention");
+            browser.click(&page, "#rings button:nth-child(2)");
+            browser.shows(&page, "#group-network", "ring-2: network of 4 members");
+
+            browser.visit(&page, "group");
+            browser.click(&page, "#invite");
+            browser.click(&page, "#sure [value=yes]");
+            browser.shows(&page, "#invitation", "Send this privately");
+            assert_eq!(fake.ordered(), [Request::InviteTo { group: "ring-2".to_owned() }]);
+        }
+        is_clean(browser, &page, &door);
+        browser.close(page);
     }
 }
 

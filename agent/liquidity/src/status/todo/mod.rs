@@ -106,16 +106,22 @@ impl Rules<'_> {
         item_of: impl Fn(&GroupStatus) -> Option<TodoItem>,
     ) -> impl Iterator<Item = TodoItem> {
         self.status.all_groups().iter().enumerate().filter_map(move |(index, group)| {
-            let mut item = self.in_group(Some(group), item_of(group)?);
-            if index > 0 {
-                item.id = format!("{}-{}", item.id, group.label);
-            }
-            Some(item)
+            let item = self.in_group(Some(group), item_of(group)?);
+            Some(if index == 0 { item } else { item.with_id_in(group) })
         })
     }
 
     fn peer(&self, channel: Scid) -> Option<TodoPeer> {
         self.channels.get(&channel).copied().map(TodoPeer::of)
+    }
+}
+
+impl TodoItem {
+    /// The same item for a group that is not the node's oldest.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_id_in(self, group: &GroupStatus) -> Self {
+        Self { id: format!("{}-{}", self.id, group.label), ..self }
     }
 }
 

@@ -53,6 +53,13 @@ impl Args {
         }
     }
 
+    /// The name of the file given to `keep`, without its extension.
+    #[must_use]
+    pub fn file_stem(&self) -> Option<&str> {
+        let Command::Keep { ring, .. } = &self.command else { return None };
+        ring.file.file_stem()?.to_str()
+    }
+
     /// The options of `end`, if that is the command.
     #[must_use]
     pub const fn ending(&self) -> Option<&EndOptions> {

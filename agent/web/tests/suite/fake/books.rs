@@ -145,7 +145,7 @@ pub(super) fn answer(state: &mut State, request: Request) -> Answer {
         }
         Request::GroupCycles { .. } => cycles(),
         Request::GroupStatement { days } => statement(days),
-        Request::GroupPlan {} => {
+        Request::GroupPlan { .. } => {
             let loan = json!({ "alias": "alice", "channel": "800000x10x0", "lent_sat": 120_000 });
             json!({ "planned": true, "cycles": cycles()["cycles"], "loans": [loan], "members": [
                 { "alias": "alice", "offers": { "bid_sat": 250_000, "highest_bid_ppm": 300 } },
@@ -163,7 +163,9 @@ pub(super) fn answer(state: &mut State, request: Request) -> Answer {
             };
             json!({ "steps": (0..30).map(step).collect::<Value>() })
         }
-        Request::GroupInvite {} => json!({ "invitation": "debal1example", "expires_in_s": 86_400 }),
+        Request::GroupInvite {} | Request::InviteTo { .. } => {
+            json!({ "invitation": "debal1example", "expires_in_s": 86_400 })
+        }
         Request::GroupPromote { .. } => {
             json!({ "role": "guest", "promotion_votes": 1, "majority": 2 })
         }

@@ -23,6 +23,27 @@ impl Fake {
         drop(state);
         fake
     }
+
+    /// A member of rings of three, four, five and more nodes. The third has no group yet.
+    pub fn rings(count: usize) -> Self {
+        let group = |index: usize| {
+            let mut group = match index {
+                2 => {
+                    json!({ "state": "waiting", "members": [], "problems": ["No report from bob"] })
+                }
+                _ => Self::ring(index + 3).state.lock().unwrap().status["group"].take(),
+            };
+            let label = if index == 3 { "w".repeat(32) } else { format!("ring-{}", index + 1) };
+            group["label"] = json!(label);
+            group["ring"] = json!(label);
+            group
+        };
+
+        let fake = Self::ring(3);
+        fake.set("group", group(0));
+        fake.set("groups", (0..count).map(group).collect());
+        fake
+    }
 }
 
 fn alias(index: usize) -> String {

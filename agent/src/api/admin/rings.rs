@@ -1,0 +1,84 @@
+//! Adds, replaces and ends rings, by the rules of `debal ring`.
+
+use super::Admin;
+use crate::api::history::{Result, blocking};
+use crate::config::{NewList, PlacementError, RingName, read_members};
+use crate::error::ApiError;
+use debal_cycles::NodeKey;
+use serde_json::json;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// A saved file is normally in force after two seconds.
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(15);
+const RELOAD_POLL: Duration = Duration::from_millis(100);
+
+fn parse_name(name: &str) -> Result<RingName> {
+    name.parse::<RingName>().map_err(|error| ApiError::invalid(error.to_string()))
+}
+
+impl Admin {
+    /// The key and the entries that a pasted list would be saved as.
+    pub(super) fn place_ring(&self, text: &str, name: Option<&str>) -> Result {
+        let pasted =
+            read_members("a ring", text).map_err(|error| ApiError::invalid(error.to_string()))?;
+        let entries = pasted.entries();
+        let own_key =
+            self.manager.approvals().picture(|picture| NodeKey::from(picture.info.key).to_string());
+        let list = NewList {
+            entries: &entries,
+            own_key: own_key.as_deref(),
+            name: name.map(parse_name).transpose()?,
+            suggested_name: None,
+        };
+
+        let placement = list.place(&self.file().rings()?).map_err(|error| match error {
+            PlacementError::Ambiguous(_) => ApiError::invalid(format!(
+                "{error}. Enter a new name to add it, or a present one to replace that ring's list"
+            )),
+            _ => ApiError::invalid(error.to_string()),
+        })?;
+        Ok(json!({ "key": placement.ring.key(), "entries": entries, "notes": pasted.notes }))
+    }
+
+    pub(super) async fn end_named_ring(self: &Arc<Self>, name: &str) -> Result {
+        let ring = parse_name(name)?;
+        let left = self.end_ring(&ring).await?;
+        self.log(&format!("the ring {ring} was ended"));
+        Ok(json!({ "ring": ring, "left": left }))
+    }
+
+    /// Deletes the list before it leaves the group, so that the list cannot lead back into it.
+    pub(in crate::api) async fn end_ring(self: &Arc<Self>, ring: &RingName) -> Result {
+        if self.file().rings()?.iter().any(|saved| saved.name == *ring) {
+            let admin = Arc::clone(self);
+            let removal = [(ring.key(), None)].into();
+            blocking(move || admin.save(&removal)).await?;
+        } else if self.group.all().iter().all(|membership| membership.label() != ring.as_str()) {
+            return Err(ApiError::new(
+                "not_found",
+                format!("no ring is named {ring}; `debal group status` lists them"),
+            ));
+        }
+
+        let reload = async {
+            while self.has_in_force(ring) {
+                sleep(RELOAD_POLL).await;
+            }
+        };
+        timeout(RELOAD_TIMEOUT, reload).await.map_err(|_| {
+            ApiError::failed(
+                "the list is deleted, but the agent has not applied the file; see `debal status`, \
+                 and then end the ring again",
+            )
+        })?;
+        self.group.end_ring(ring).await
+    }
+
+    fn has_in_force(&self, name: &RingName) -> bool {
+        self.manager
+            .group_config()
+            .is_some_and(|config| config.rings.iter().any(|ring| ring.name == *name))
+    }
+}

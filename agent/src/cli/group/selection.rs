@@ -1,0 +1,105 @@
+//! Selects one of the node's groups: by `--group`, or by a question on a terminal.
+
+use super::print_stderr;
+use crate::cli::args::Target;
+use crate::cli::{Failure, client, typed};
+use crate::group::{Request, WHICH_GROUP};
+use debal_liquidity::status::GroupStatus;
+use serde::Serialize;
+use serde_json::Value;
+use std::fmt::Display;
+use std::io::IsTerminal as _;
+
+#[derive(Debug, Default, clap::Args)]
+pub struct Selection {
+    /// The ring or group, if this node has several; `debal group status` lists them.
+    #[arg(long, alias = "ring", value_name = "NAME", global = true)]
+    group: Option<String>,
+}
+
+#[derive(Serialize)]
+struct InGroup<'a, R> {
+    group: &'a str,
+    #[serde(flatten)]
+    request: &'a R,
+}
+
+impl Selection {
+    pub(in crate::cli) const fn is_named(&self) -> bool {
+        self.group.is_some()
+    }
+
+    /// The option for a printed command, after a space.
+    pub(super) fn option(&self) -> String {
+        let option = |group| format!(" --group {}", debal_text::shell_word(group));
+        self.group.as_deref().map(option).unwrap_or_default()
+    }
+
+    /// Sends a request. If the agent cannot tell which group is meant, the operator is asked.
+    pub(in crate::cli) fn ask(
+        &mut self,
+        target: &Target,
+        request: &impl Serialize,
+    ) -> Result<Value, Failure> {
+        match self.send(target, request) {
+            Err(failure) if failure.kind == WHICH_GROUP => {
+                self.require(target)?;
+                self.send(target, request)
+            }
+            answer => answer,
+        }
+    }
+
+    /// Settles the group before a command of several requests.
+    pub(super) fn require(&mut self, target: &Target) -> Result<(), Failure> {
+        if self.is_named() {
+            return Ok(());
+        }
+
+        let groups = groups_of(&client::ask(target, &Request::Status {})?)?;
+        let labels: Vec<String> = groups.into_iter().map(|group| group.label).collect();
+        if labels.len() > 1 {
+            self.group = Some(pick(&labels, "--group NAME")?.clone());
+        }
+        Ok(())
+    }
+
+    pub(in crate::cli) fn send(
+        &self,
+        target: &Target,
+        request: &impl Serialize,
+    ) -> Result<Value, Failure> {
+        let Some(group) = &self.group else { return client::ask(target, request) };
+
+        client::ask(target, &InGroup { group, request }).map_err(|failure| {
+            let text = "the running agent is of an older release; restart it, or omit --group";
+            if failure.kind == "bad_request" { Failure::failed(text) } else { failure }
+        })
+    }
+}
+
+/// All groups in an answer to [`Request::Status`]. An older agent lists none.
+pub(in crate::cli) fn groups_of(answer: &Value) -> Result<Vec<GroupStatus>, Failure> {
+    Ok(typed::<Option<_>>(&answer["groups"])?.unwrap_or_default())
+}
+
+/// Asks for one of several names. Without a terminal it fails, and names `option`.
+pub(in crate::cli) fn pick<'a, T: Display>(
+    choices: &'a [T],
+    option: &str,
+) -> Result<&'a T, Failure> {
+    let names = choices.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    let mut answer = String::new();
+    if std::io::stdin().is_terminal() {
+        print_stderr(
+            &(debal_text::wrapped(&format!("This node is in: {names}."), 2) + "Which one? "),
+        );
+        // No answer selects nothing.
+        let _ = std::io::stdin().read_line(&mut answer);
+    }
+
+    choices.iter().find(|choice| choice.to_string() == answer.trim()).ok_or_else(|| {
+        let text = format!("this node is in several groups ({names}); select one with {option}");
+        Failure::of_kind(WHICH_GROUP, text)
+    })
+}

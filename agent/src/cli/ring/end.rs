@@ -1,0 +1,52 @@
+//! `debal ring end`: deletes a list and leaves its group, without a vote.
+
+use super::{AgentState, Host, parse_name};
+use crate::api::Extension;
+use crate::cli::group::{confirm, departure_notes, print_stderr, selection};
+use crate::cli::{Failure, Shown, client};
+use crate::config::RingName;
+use debal_rebalance::ring::EndOptions;
+use debal_text::wrapped;
+use serde_json::{Value, json};
+
+pub(super) fn run(host: &Host, options: &EndOptions) -> Result<Shown, Failure> {
+    let ring = select(host, parse_name(options.ring_name.as_deref())?)?;
+    let notice = format!(
+        "This node will delete its list of the ring {ring}, which ends the trust that the list \
+         gave. It votes against nobody, and its other rings go on."
+    );
+    print_stderr(&wrapped(&notice, 0));
+    if !options.yes && !confirm("End this ring?") {
+        return Err(Failure::failed("nothing was written"));
+    }
+
+    if host.state == AgentState::Running {
+        let left = client::ask(&host.target, &Extension::EndRing { ring: ring.clone() })?;
+        let notes = if left.is_null() { String::new() } else { departure_notes(&left) };
+        let text = format!("Ended the ring {ring}.\n{notes}");
+        return Ok(Shown::new(json!({ "ring": ring, "left": left }), text));
+    }
+
+    host.file.set(&[(ring.key(), None)].into())?;
+    let text = format!(
+        "Deleted {} in {}. If the ring has a group, this node stays in it until you run `debal \
+         group leave`, which needs the running agent.",
+        ring.key(),
+        host.path.display()
+    );
+    Ok(Shown::new(json!({ "ring": ring, "left": Value::Null }), wrapped(&text, 0)))
+}
+
+fn select(host: &Host, named: Option<RingName>) -> Result<RingName, Failure> {
+    let names: Vec<&RingName> = host.rings.iter().map(|ring| &ring.name).collect();
+    match (named, names.as_slice()) {
+        // The agent also knows the rings whose lists are already deleted.
+        (Some(name), _) if host.state == AgentState::Running || names.contains(&&name) => Ok(name),
+        (Some(name), _) => {
+            Err(Failure::invalid(format!("no ring is named {name}; `debal set` shows the lists")))
+        }
+        (None, []) => Err(Failure::invalid("this node keeps no ring")),
+        (None, [only]) => Ok(RingName::clone(only)),
+        (None, several) => Ok(RingName::clone(selection::pick(several, "`debal ring end NAME`")?)),
+    }
+}

@@ -1,0 +1,172 @@
+//! `debal ring keep --write`: adds or replaces a list, with the settings that keep it balanced.
+
+use super::terms::{Limits, Terms};
+use super::{AgentState, Host, parse_name};
+use crate::cli::group::{confirm, print_stderr};
+use crate::cli::{Failure, Shown, permissions};
+use crate::config::{
+    AgentConfig, Changes, GOAL, LiquidityConfig, MODE, NewList, Placement, PlacementError, Sources,
+};
+use crate::node::{MissingPermissions, NodeClient, Requirements};
+use debal_liquidity::{Goal, GoalScope, Mode};
+use debal_rebalance::ring::{ListedMember, SetupOptions};
+use debal_text::wrapped;
+use serde_json::json;
+use std::path::Path;
+
+/// The factor by which `--one-owner` raises the default limits.
+const ONE_OWNER_FACTOR: u64 = 25;
+
+pub(super) fn run(
+    host: &Host,
+    members: &[ListedMember],
+    options: &SetupOptions,
+    file_stem: Option<&str>,
+) -> Result<Shown, Failure> {
+    let liquidity = LiquidityConfig::load(host.file.sources())?;
+    let entries: Vec<String> = members.iter().map(ToString::to_string).collect();
+    let list = NewList {
+        entries: &entries,
+        own_key: host.status.as_ref().and_then(|status| status.node.as_deref()),
+        name: parse_name(options.ring_name.as_deref())?,
+        suggested_name: file_stem
+            .and_then(|stem| stem.to_lowercase().replace(['_', ' ', '.'], "-").parse().ok()),
+    };
+    let placement = place(host, &list)?;
+
+    // Loans need no approval, so an operator who approves purchases can go on doing so.
+    let mode = liquidity.mode().filter(|mode| *mode == Mode::Suggest).unwrap_or(Mode::Act);
+    let mut changes = node_settings(host, &liquidity, &placement, mode)?;
+    changes.insert(placement.ring.key(), Some(entries.join(",")));
+
+    let old_limits = Limits::of(&liquidity.group(&host.config));
+    let limits = if options.one_owner { raised(old_limits)? } else { old_limits };
+    for change in limits.changes_from(old_limits) {
+        changes.insert(change.key.to_owned(), Some(change.new_sat.to_string()));
+    }
+
+    let terms = Terms {
+        host,
+        liquidity: &liquidity,
+        members,
+        placement: &placement,
+        mode,
+        old_limits,
+        limits,
+    };
+    print_stderr(&terms.text());
+    if !options.yes && !confirm("Write this set-up?") {
+        return Err(Failure::failed("nothing was written"));
+    }
+
+    host.file.set(&changes)?;
+    report(host, &placement, &changes)
+}
+
+fn place(host: &Host, list: &NewList<'_>) -> Result<Placement, Failure> {
+    let placement = list.place(&host.rings).map_err(|error| match error {
+        PlacementError::Ambiguous(_) => Failure::invalid(format!(
+            "nothing was written: {error}. Pass --ring NAME: a present name replaces that ring's \
+             list, and a new name adds a ring"
+        )),
+        _ => Failure::invalid(error.to_string()),
+    })?;
+
+    if host.state == AgentState::WithoutRings && !placement.ring.is_default() {
+        return Err(Failure::failed(
+            "nothing was written: the running agent is of an older release, and keeps only one \
+             ring; restart it first",
+        ));
+    }
+    Ok(placement)
+}
+
+/// The settings that all rings share. One ring's set-up undoes no choice made for the others.
+fn node_settings(
+    host: &Host,
+    liquidity: &LiquidityConfig,
+    placement: &Placement,
+    mode: Mode,
+) -> Result<Changes, Failure> {
+    let values = [
+        (GOAL, "balance"),
+        (MODE, mode.name()),
+        (GoalScope::KEY, "members"),
+        ("group.trusted_band", "0.5"),
+        ("group.private_channels", "true"),
+    ];
+    let mut changes: Changes =
+        values.map(|(key, value)| (key.to_owned(), Some(value.to_owned()))).into();
+    if host.rings.iter().all(|ring| ring.name == placement.ring) {
+        return Ok(changes);
+    }
+
+    if liquidity.goal != Goal::Balance {
+        return Err(Failure::invalid(
+            "nothing was written: the goal balance would also let the nodes of your other lists \
+             borrow free of charge. If they may, run `debal set goal balance` first",
+        ));
+    }
+
+    let chosen = host.file.written_keys()?;
+    changes.retain(|key, _| match key.as_str() {
+        MODE => liquidity.mode() != Some(mode),
+        _ => !chosen.contains(key),
+    });
+    Ok(changes)
+}
+
+fn raised(limits: Limits) -> Result<Limits, Failure> {
+    let unset = Sources::default();
+    let defaults = Limits::of(&LiquidityConfig::load(&unset)?.group(&AgentConfig::load(unset)?));
+    let raise = |sat: u64, default_sat: u64| sat.max(default_sat.saturating_mul(ONE_OWNER_FACTOR));
+
+    Ok(Limits {
+        member_credit_sat: raise(limits.member_credit_sat, defaults.member_credit_sat),
+        total_credit_sat: raise(limits.total_credit_sat, defaults.total_credit_sat),
+        exposure_sat: raise(limits.exposure_sat, defaults.exposure_sat),
+    })
+}
+
+fn report(host: &Host, placement: &Placement, changes: &Changes) -> Result<Shown, Failure> {
+    let keys: Vec<&str> = changes.keys().map(String::as_str).collect();
+    let mut text = wrapped(&format!("Saved {} in {}.", keys.join(", "), host.path.display()), 2);
+    text.extend(bake_if_needed(host.file.sources(), &host.path)?);
+    text += match host.state {
+        AgentState::Stopped => "Start the agent with `debal agent`.\n",
+        AgentState::WithoutRings => "The running agent is of an older release; restart it.\n",
+        AgentState::Running => "",
+    };
+    text += "Run the same command on every member; `debal group status` shows the progress.\n";
+
+    let json = json!({
+        "config": host.path,
+        "saved": changes,
+        "ring": placement.ring,
+        "replaced": placement.replaces,
+        "added": placement.added,
+        "dropped": placement.dropped,
+    });
+    Ok(Shown::new(json, text))
+}
+
+/// A note, if lnd's macaroon did not allow a membership.
+fn bake_if_needed(sources: &Sources, path: &Path) -> Result<Option<String>, Failure> {
+    let config = AgentConfig::load(sources.clone())?;
+    let requirements = Requirements::of(&config, &LiquidityConfig::load(sources)?);
+    let Some(lightning) = config.lightning else {
+        return Ok(Some("No Lightning node is configured yet; see `debal doctor`.\n".to_owned()));
+    };
+
+    let missing = MissingPermissions::of(&NodeClient::new(lightning.node), &requirements);
+    Ok(missing.warnings().next().map(|_| match permissions::bake_for(path) {
+        Ok(baked) => baked.text,
+        Err(failure) => wrapped(
+            &format!(
+                "lnd's macaroon does not allow this yet, and {}. Run `debal permissions --bake`.",
+                failure.message
+            ),
+            2,
+        ),
+    }))
+}

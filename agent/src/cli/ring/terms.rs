@@ -1,0 +1,200 @@
+//! The consequences of `debal ring keep --write`, which are shown before anything is written.
+
+use super::{AgentState, Host};
+use crate::config::{GroupConfig, LiquidityConfig, Placement};
+use debal_liquidity::status::Status;
+use debal_liquidity::{Mode, Thresholds, thousands};
+use debal_rebalance::ring::ListedMember;
+use debal_text::wrapped;
+use debal_web::words::plain;
+use std::time::Duration;
+
+/// The limits that `--one-owner` raises.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Limits {
+    pub(super) member_credit_sat: u64,
+    pub(super) total_credit_sat: u64,
+    pub(super) exposure_sat: u64,
+}
+
+pub(super) struct LimitChange {
+    pub(super) key: &'static str,
+    old_sat: u64,
+    pub(super) new_sat: u64,
+}
+
+impl Limits {
+    pub(super) const fn of(config: &GroupConfig) -> Self {
+        Self {
+            member_credit_sat: config.credit.per_member_msat / 1_000,
+            total_credit_sat: config.credit.total_msat / 1_000,
+            exposure_sat: config.exposure_sat,
+        }
+    }
+
+    pub(super) fn changes_from(self, old: Self) -> impl Iterator<Item = LimitChange> {
+        let change = |key, old_sat, new_sat| LimitChange { key, old_sat, new_sat };
+        let all = [
+            change("group.credit_member_sat", old.member_credit_sat, self.member_credit_sat),
+            change("group.credit_total_sat", old.total_credit_sat, self.total_credit_sat),
+            change("caps.exposure_sat", old.exposure_sat, self.exposure_sat),
+        ];
+        all.into_iter().filter(|change| change.old_sat != change.new_sat)
+    }
+}
+
+pub(super) struct Terms<'a> {
+    pub(super) host: &'a Host,
+    pub(super) liquidity: &'a LiquidityConfig,
+    pub(super) members: &'a [ListedMember],
+    pub(super) placement: &'a Placement,
+    pub(super) mode: Mode,
+    pub(super) old_limits: Limits,
+    pub(super) limits: Limits,
+}
+
+impl Terms<'_> {
+    pub(super) fn text(&self) -> String {
+        let config = &self.host.config;
+        let keeping = self.liquidity.of_member(config, Duration::MAX);
+        let thresholds = self.liquidity.policy(&keeping, self.mode).thresholds;
+        let takings =
+            self.host.status.as_ref().map(|status| takings(status, self.members, &thresholds));
+        let budget_day_msat = self.liquidity.group(config).budget_day_msat;
+
+        let sections = [
+            self.heading(),
+            trust(takings, self.mode, self.limits, budget_day_msat),
+            self.changed_keys(),
+            self.raised_limits(),
+        ];
+        sections.into_iter().filter(|text| !text.is_empty()).map(|text| text + "\n").collect()
+    }
+
+    fn heading(&self) -> String {
+        let Placement { ring, replaces, .. } = self.placement;
+        let others = self.members.len().saturating_sub(1);
+        let partners = format!("the {others} other listed nodes");
+        let mut text = if *replaces {
+            format!("This replaces the list of the ring {ring}. This node will trust {partners}.")
+        } else {
+            format!("This node will form a group with {partners}, and trust them.")
+        };
+
+        if !replaces && !self.host.rings.is_empty() {
+            text += &format!(
+                " That adds the ring {ring}. Your other rings go on, and all share one budget and \
+                 one total credit."
+            );
+        }
+        wrapped(&text, 0)
+    }
+
+    fn changed_keys(&self) -> String {
+        let Placement { replaces, added, dropped, .. } = self.placement;
+        let lines = |keys: &[String]| -> String {
+            let line = |key: &String| {
+                let alias = self.alias(key).map(|alias| format!("    {}\n", plain(alias)));
+                format!("  {key}\n{}", alias.unwrap_or_default())
+            };
+            keys.iter().map(line).collect()
+        };
+
+        let mut text = String::new();
+        if *replaces && !added.is_empty() {
+            text += &format!("It adds these keys:\n{}", lines(added));
+        }
+        if !dropped.is_empty() {
+            let effect = match self.host.state {
+                AgentState::WithoutRings => "but this older agent needs `debal group remove` too",
+                _ => "and so votes to remove their nodes from the ring's group",
+            };
+            text += &format!("It drops these keys, {effect}:\n{}", lines(dropped));
+        }
+        text
+    }
+
+    fn alias(&self, key: &str) -> Option<&str> {
+        let status = self.host.status.as_ref()?;
+        let mut members = status.all_groups().iter().flat_map(|group| &group.members);
+        match members.find(|member| member.key == key) {
+            Some(member) => Some(&member.alias),
+            None => status.channels.iter().find(|channel| channel.peer == key)?.alias.as_deref(),
+        }
+    }
+
+    fn raised_limits(&self) -> String {
+        if self.limits == self.old_limits {
+            return String::new();
+        }
+
+        let mut text = "--one-owner raises these limits:\n".to_owned();
+        for LimitChange { key, old_sat, new_sat } in self.limits.changes_from(self.old_limits) {
+            text += &format!("  {key}: {} -> {} sat\n", thousands(old_sat), thousands(new_sat));
+        }
+
+        let risk = format!(
+            "They are node-wide: they also apply to the members of every other ring or group, now \
+             or later. Members that do not repay can then cost you {} sat, and stuck cycles can \
+             lock {} sat with each peer, in each direction, until their HTLCs expire.",
+            thousands(self.limits.total_credit_sat),
+            thousands(self.limits.exposure_sat)
+        );
+        text + &wrapped(&risk, 0)
+    }
+}
+
+/// What the members could move at today's balances.
+#[derive(Default)]
+struct Takings {
+    local_sat: u64,
+    inbound_sat: u64,
+}
+
+fn takings(status: &Status, members: &[ListedMember], thresholds: &Thresholds) -> Takings {
+    let mut takings = Takings::default();
+    for channel in &status.channels {
+        if members.iter().any(|member| member.key == channel.peer) {
+            let capacity_sat = channel.capacity_msat / 1_000;
+            let local_sat = channel.local_msat / 1_000;
+            let theta_sat = thresholds.theta_sat(capacity_sat);
+            takings.local_sat += local_sat.saturating_sub(theta_sat);
+            takings.inbound_sat += capacity_sat.saturating_sub(local_sat).saturating_sub(theta_sat);
+        }
+    }
+    takings
+}
+
+fn trust(takings: Option<Takings>, mode: Mode, limits: Limits, budget_day_msat: u64) -> String {
+    let amounts = takings.map(|Takings { local_sat, inbound_sat }| {
+        format!(
+            " Today that is up to {} sat of local balance and {} sat of inbound capacity.",
+            thousands(local_sat),
+            thousands(inbound_sat)
+        )
+    });
+    let approval = if mode == Mode::Act { "without approval" } else { "after your approval" };
+    let items = [
+        format!(
+            "They may move your channels with them free of charge, down to policy.theta on either \
+             side.{} They may move your other public channels within policy.lend_band. No cycle \
+             changes your total.",
+            amounts.unwrap_or_default()
+        ),
+        format!(
+            "One that does not repay your routing fees costs you at most {} sat, and all together {} \
+             sat.",
+            thousands(limits.member_credit_sat),
+            thousands(limits.total_credit_sat)
+        ),
+        "They see the balances of your public channels, and of your private channels with them."
+            .to_owned(),
+        format!(
+            "The mode is {}: where no free cycle helps, the agent spends up to {} sat a day, \
+             {approval}. The same mode applies to your fee rules.",
+            mode.name(),
+            thousands(budget_day_msat / 1_000)
+        ),
+    ];
+    items.iter().map(|item| wrapped(&format!("- {item}"), 2)).collect()
+}

@@ -1,0 +1,234 @@
+//! Decides whether a list is a new ring or the successor of a saved one.
+//!
+//! A wrong replacement would vote to remove a ring's members and invite strangers into its group,
+//! so a doubtful list is left to the operator.
+
+use super::{MAX_RINGS, RingName};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// A list as it is configured.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SavedRing {
+    pub(crate) name: RingName,
+    /// Each is `KEY` or `KEY@HOST:PORT`.
+    pub(crate) entries: Vec<String>,
+    /// The flag or variable that overrides the file.
+    pub(crate) fixed_by: Option<String>,
+}
+
+/// A list that the operator wants to keep.
+#[derive(Default)]
+pub(crate) struct NewList<'a> {
+    pub(crate) entries: &'a [String],
+    /// Unknown while the agent is stopped.
+    pub(crate) own_key: Option<&'a str>,
+    /// The operator's choice of the ring.
+    pub(crate) name: Option<RingName>,
+    /// The name of a further ring, unless it is taken.
+    pub(crate) suggested_name: Option<RingName>,
+}
+
+/// The effect of saving a list.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Placement {
+    pub(crate) ring: RingName,
+    pub(crate) replaces: bool,
+    pub(crate) added: Vec<String>,
+    pub(crate) dropped: Vec<String>,
+}
+
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum PlacementError {
+    #[error("the list must be equal on every host, and lacks this node: {0}")]
+    LacksOwnNode(String),
+    #[error("the list may be a new ring or a changed one; it shares partners with: {}", names(.0))]
+    Ambiguous(Vec<RingName>),
+    #[error("the ring {0} has exactly these nodes already")]
+    Duplicate(RingName),
+    #[error("the list shares no partner with the ring {0}; end that ring, or choose another name")]
+    Unrelated(RingName),
+    #[error("the list of the ring {ring} is set by {by}, which overrides the file")]
+    Overridden { ring: RingName, by: String },
+    #[error("this node has {MAX_RINGS} rings, which is the limit; end one first")]
+    TooMany,
+}
+
+fn names(rings: &[RingName]) -> String {
+    rings.iter().map(RingName::as_str).collect::<Vec<_>>().join(", ")
+}
+
+fn keys(entries: &[String]) -> BTreeSet<&str> {
+    entries.iter().filter_map(|entry| entry.split('@').next()).collect()
+}
+
+/// The relation of a new list to a saved one.
+struct Overlap<'a> {
+    ring: &'a RingName,
+    shared_partners: usize,
+    /// Whether it only adds keys, or only drops keys.
+    is_nested: bool,
+    keeps_most: bool,
+}
+
+impl NewList<'_> {
+    pub(crate) fn place(&self, saved: &[SavedRing]) -> Result<Placement, PlacementError> {
+        let new_keys = keys(self.entries);
+        if let Some(own) = self.own_key.filter(|own| !new_keys.contains(own)) {
+            return Err(PlacementError::LacksOwnNode(own.to_owned()));
+        }
+
+        let equal = saved.iter().find(|ring| keys(&ring.entries) == new_keys);
+        let ring = match (&self.name, equal.map(|ring| &ring.name)) {
+            (Some(name), Some(equal)) if name != equal => {
+                return Err(PlacementError::Duplicate(equal.clone()));
+            }
+            (Some(name), _) | (None, Some(name)) => name.clone(),
+            (None, None) => self.infer_ring(saved)?,
+        };
+
+        let old = saved.iter().find(|old| old.name == ring);
+        if let Some(by) = old.and_then(|old| old.fixed_by.clone()) {
+            return Err(PlacementError::Overridden { ring, by });
+        }
+        if old.is_some_and(|old| self.overlap(old).is_none()) {
+            return Err(PlacementError::Unrelated(ring));
+        }
+        if old.is_none() && saved.len() >= MAX_RINGS {
+            return Err(PlacementError::TooMany);
+        }
+
+        let old_keys = old.map(|old| keys(&old.entries)).unwrap_or_default();
+        Ok(Placement {
+            ring,
+            replaces: old.is_some(),
+            added: new_keys.difference(&old_keys).map(ToString::to_string).collect(),
+            dropped: old_keys.difference(&new_keys).map(ToString::to_string).collect(),
+        })
+    }
+
+    fn infer_ring(&self, saved: &[SavedRing]) -> Result<RingName, PlacementError> {
+        let overlaps: Vec<Overlap<'_>> =
+            saved.iter().filter_map(|ring| self.overlap(ring)).collect();
+        if overlaps.is_empty() {
+            return self.unused_name(saved).ok_or(PlacementError::TooMany);
+        }
+
+        let candidates =
+            || overlaps.iter().filter(|overlap| overlap.is_nested || overlap.keeps_most);
+        // An edit of one ring can also keep most partners of a similar ring.
+        let outranks = |first: &Overlap<'_>, other: &Overlap<'_>| {
+            first.is_nested && !other.is_nested && first.shared_partners > other.shared_partners
+        };
+        let replaced = candidates().find(|first| {
+            candidates().all(|other| other.ring == first.ring || outranks(first, other))
+        });
+
+        replaced.map(|overlap| overlap.ring.clone()).ok_or_else(|| {
+            PlacementError::Ambiguous(overlaps.iter().map(|overlap| overlap.ring.clone()).collect())
+        })
+    }
+
+    /// `None` without a shared partner.
+    fn overlap<'a>(&self, ring: &'a SavedRing) -> Option<Overlap<'a>> {
+        // Every list has this node, so the partners can be counted without knowing its key.
+        let partners = |keys: &BTreeSet<&str>| {
+            let has_own = self.own_key.is_none_or(|own| keys.contains(own));
+            keys.len().saturating_sub(has_own.into())
+        };
+        let old = keys(&ring.entries);
+        let new = keys(self.entries);
+        let shared_partners = partners(&(&old & &new));
+
+        (shared_partners > 0).then(|| Overlap {
+            ring: &ring.name,
+            shared_partners,
+            is_nested: old.is_subset(&new) || new.is_subset(&old),
+            keeps_most: shared_partners > partners(&old) / 2,
+        })
+    }
+
+    fn unused_name(&self, saved: &[SavedRing]) -> Option<RingName> {
+        if saved.is_empty() {
+            return Some(RingName::default());
+        }
+
+        let numbered = (2..=MAX_RINGS + 1).map(|number| RingName(format!("ring-{number}")));
+        let mut names = self.suggested_name.clone().into_iter().chain(numbered);
+        names.find(|name| saved.iter().all(|ring| ring.name != *name))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each letter is a partner, beside this node.
+    fn entries(partners: &str) -> Vec<String> {
+        partners.chars().map(String::from).chain(["me@host:1".to_owned()]).collect()
+    }
+
+    /// Each ring is named by its partners.
+    fn saved(rings: &str) -> Vec<SavedRing> {
+        let ring = |partners: &str| SavedRing {
+            name: partners.parse().unwrap(),
+            entries: entries(partners),
+            fixed_by: None,
+        };
+        rings.split_whitespace().map(ring).collect()
+    }
+
+    #[test]
+    fn a_list_is_added_replaces_one_ring_or_is_refused() {
+        for (rings, partners, expected) in [
+            ("", "ab", Some("default")),
+            ("ab", "cd", Some("ring-2")),
+            ("ab abc", "ba", Some("ab")),
+            ("ab cd", "abxyz", Some("ab")),
+            ("abcde", "a", Some("abcde")),
+            ("abc cde", "abx", Some("abc")),
+            ("abc cde", "bcx", Some("abc")),
+            ("abc abde", "abdex", Some("abde")),
+            ("ab", "ax", None),
+            ("abcd", "abxy", None),
+            ("ab cde", "abcde", None),
+            ("abc abd", "ab", None),
+            ("abc abd", "abx", None),
+            ("a abc", "abx", None),
+        ] {
+            for own_key in [None, Some("me")] {
+                let list = NewList { entries: &entries(partners), own_key, ..NewList::default() };
+                let ring = list.place(&saved(rings)).ok().map(|placement| placement.ring);
+                assert_eq!(ring.as_ref().map(RingName::as_str), expected, "{rings}: {partners}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_name_settles_a_doubt_but_lifts_no_limit() {
+        let entries = &entries("ax");
+        let place = |name: &str, rings: &str| {
+            NewList { entries, name: name.parse().ok(), ..NewList::default() }.place(&saved(rings))
+        };
+
+        let replacement = place("ab", "ab").unwrap();
+        assert!(replacement.replaces);
+        assert_eq!(replacement.added, ["x"]);
+        assert_eq!(replacement.dropped, ["b"]);
+        assert!(!place("new", "ab").unwrap().replaces);
+
+        let sixteen = "a b c d e f g h i j k l m n o p";
+        assert_eq!(place("new", sixteen), Err(PlacementError::TooMany));
+        assert!(place("a", sixteen).unwrap().replaces);
+        assert_eq!(place("p", sixteen), Err(PlacementError::Unrelated("p".parse().unwrap())));
+        assert_eq!(place("new", "ax"), Err(PlacementError::Duplicate("ax".parse().unwrap())));
+    }
+
+    #[test]
+    fn a_file_name_that_is_taken_replaces_nothing() {
+        let suggested_name = "ab".parse().ok();
+        let list = NewList { entries: &entries("xy"), suggested_name, ..NewList::default() };
+        assert_eq!(list.place(&saved("cd")).unwrap().ring.as_str(), "ab");
+        assert_eq!(list.place(&saved("ab")).unwrap().ring.as_str(), "ring-2");
+    }
+}

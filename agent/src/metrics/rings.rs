@@ -1,0 +1,80 @@
+//! The gauges of every ring and group. They have names of their own, because a new label on the
+//! released ones would change the operators' sums and alerts.
+
+use super::group::NetworkGauges;
+use super::{Labels, Metrics};
+use debal_liquidity::status::NetworkStatus;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+
+/// One group at the time of a scrape.
+pub(crate) struct RingSample {
+    pub(crate) label: String,
+    pub(crate) members: usize,
+    pub(crate) members_online: usize,
+    pub(crate) has_leader: bool,
+    pub(crate) network: Option<NetworkStatus>,
+}
+
+#[derive(Default)]
+pub(super) struct RingGauges {
+    members: Family<Labels, Gauge>,
+    members_online: Family<Labels, Gauge>,
+    has_leader: Family<Labels, Gauge>,
+    network: NetworkGauges,
+}
+
+impl RingGauges {
+    pub(super) fn register(&self, registry: &mut Registry) {
+        for (name, help, family) in [
+            ("ring_members", "Nodes on the roster; 0 until the group has formed", &self.members),
+            ("ring_members_online", "Those that are online, with this node", &self.members_online),
+            ("ring_has_leader", "Whether this epoch has a leader", &self.has_leader),
+        ] {
+            registry.register(name, help, family.clone());
+        }
+        self.network.register("ring", registry);
+    }
+}
+
+impl Metrics {
+    pub(crate) fn observe_rings(&self, samples: &[RingSample]) {
+        let RingGauges { members, members_online, has_leader, network } = &self.rings;
+        [members, members_online, has_leader].into_iter().for_each(Family::clear);
+        network.clear();
+
+        let count = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
+        for sample in samples {
+            let labels = vec![("group", sample.label.clone())];
+            members.get_or_create(&labels).set(count(sample.members));
+            members_online.get_or_create(&labels).set(count(sample.members_online));
+            has_leader.get_or_create(&labels).set(sample.has_leader.into());
+            if let Some(status) = &sample.network {
+                network.observe(&labels, status);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_ring_has_its_series_until_it_ends() {
+        let sample = |label: &str, imbalance_ppm| RingSample {
+            label: label.to_owned(),
+            members: 3,
+            members_online: 2,
+            has_leader: true,
+            network: Some(NetworkStatus { imbalance_ppm, ..NetworkStatus::default() }),
+        };
+        let metrics = Metrics::default();
+        metrics.observe_rings(&[sample("north", 7), sample("south", 9)]);
+        assert!(metrics.text().unwrap().contains("debal_ring_imbalance_ppm{group=\"south\"} 9\n"));
+
+        metrics.observe_rings(&[sample("north", 7)]);
+        assert!(!metrics.text().unwrap().contains("south"));
+    }
+}

@@ -22,6 +22,7 @@ mod proxy;
 mod reinstall;
 mod released;
 mod requests;
+mod rings;
 mod shop;
 mod soak;
 mod statement;

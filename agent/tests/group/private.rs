@@ -12,7 +12,7 @@ const MEMBERS: [usize; 4] = [0, 1, 2, 3];
 const GUEST: usize = 4;
 
 /// Every id and name of a node's channels, in the hex of their encoding.
-fn ids_in_hex(harness: &Harness, node: usize) -> Vec<String> {
+pub fn ids_in_hex(harness: &Harness, node: usize) -> Vec<String> {
     let listed = harness.lncli(node, &["listchannels"]);
     let ids = |channel: &serde_json::Value| {
         let id = if channel["scid"].is_null() { &channel["chan_id"] } else { &channel["scid"] };
@@ -24,12 +24,12 @@ fn ids_in_hex(harness: &Harness, node: usize) -> Vec<String> {
 }
 
 /// The payloads that a node's agent has received, in hex.
-fn received(harness: &Harness, node: usize) -> Vec<String> {
+pub fn received(harness: &Harness, node: usize) -> Vec<String> {
     let log = harness.log(node);
     log.lines().filter(|line| line.contains("received a payload")).map(str::to_owned).collect()
 }
 
-fn owned_sat(harness: &Harness, node: usize) -> i64 {
+pub fn owned_sat(harness: &Harness, node: usize) -> i64 {
     let listed = harness.lncli(node, &["listchannels"]);
     listed["channels"].as_array().unwrap().iter().map(|own| number(&own["local_balance"])).sum()
 }

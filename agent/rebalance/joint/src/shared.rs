@@ -39,10 +39,12 @@ impl Planner {
         self.estimate(now_s);
     }
 
-    /// Frees the graph while another group's planner works. The estimates stay.
+    /// Hands the graph over to another group's planner, with the policies that our own failed
+    /// payments have corrected. The estimates stay.
     #[doc(hidden)]
-    pub fn detach_graph(&mut self) {
-        self.network = Arc::new(Network::new(&Graph::default()));
+    pub fn detach_graph(&mut self) -> IndexedGraph {
+        let empty = Arc::new(Network::new(&Graph::default()));
+        IndexedGraph(std::mem::replace(&mut self.network, empty))
     }
 
     /// Undoes [`Self::detach_graph`], given a graph with the same channels.

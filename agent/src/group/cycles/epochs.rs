@@ -24,7 +24,7 @@ impl GroupService<'_> {
         let group = &self.group.view;
         let remaining = group.epoch_ends.saturating_duration_since(Instant::now());
         let online = group.members.iter().filter(|member| member.online);
-        let pass = self.handle.current_pass();
+        let pass = self.handle.current_pass().filter(|pass| pass.covers(&self.state.lock()));
 
         let mut view = EpochView::default();
         view.lender = pass.as_ref().and_then(|pass| self.lender(pass));
@@ -61,8 +61,8 @@ impl GroupService<'_> {
         match effect {
             EpochEffect::PrepareOffers => self.handle.desk.wake(),
             EpochEffect::Summarize => {
-                let observations =
-                    self.planner.observations(self.handle.foreign_nodes(&self.group));
+                let foreign = self.foreign_nodes();
+                let observations = self.planner.observations(foreign);
                 self.spawn(async {
                     GroupDone::Ready(Reader::Summary(observations.await.unwrap_or_default()))
                 });
@@ -202,7 +202,8 @@ impl GroupService<'_> {
         }
         handle.state().planned.extend(unserved);
 
-        let synced = self.planner.sync(handle.foreign_nodes(&self.group));
+        let foreign = self.foreign_nodes();
+        let synced = self.planner.sync(foreign);
         let leader = self.epoch.leader_of(epoch).unwrap_or(self.group.view.me);
         let is_open = !corrections.is_empty() || !bids.iter().all(BidResult::is_served);
         let needed = is_open.then(|| self.planner.needed_bids(self.known_request(epoch), leader));

@@ -17,6 +17,7 @@ use debal_cycles::{
     Cycle, CycleId, CycleLimit, Epoch, EpochInput, Event, Extension as _, GroupId, Member, Message,
     NodeKey, Observation, Outcome, Party, Plan, RefusedChannels, Summary, Urgency,
 };
+use debal_rebalance::belief::FADE_S;
 use futures::future::LocalBoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -53,6 +54,8 @@ pub(super) struct GroupService<'a> {
     pub(super) bidding: BTreeSet<u64>,
     /// The last change of the trusted members or the private channels.
     pub(super) changed_at: Instant,
+    /// When each node was last seen to be foreign to this group.
+    foreign_at: BTreeMap<NodeKey, Instant>,
     /// The tasks that the service has yet to take.
     pub(super) spawned: Vec<LocalBoxFuture<'a, GroupDone>>,
 }
@@ -77,6 +80,7 @@ impl<'a> GroupService<'a> {
             basis: None,
             bidding: BTreeSet::new(),
             changed_at: Instant::now(),
+            foreign_at: BTreeMap::new(),
             spawned: Vec::new(),
         }
     }
@@ -120,6 +124,17 @@ impl<'a> GroupService<'a> {
 
         self.group = group;
         self.update_private_channels();
+    }
+
+    /// The nodes that only the other lists and rosters have (M5). One that has left them counts
+    /// until the bounds on its channels have expired.
+    pub(super) fn foreign_nodes(&mut self) -> BTreeSet<NodeKey> {
+        let own = self.group.nodes();
+        let all = self.handle.assignment().nodes();
+
+        self.foreign_at.extend(all.into_iter().map(|node| (node, Instant::now())));
+        self.foreign_at.retain(|node, at| !own.contains(node) && at.elapsed().as_secs() < FADE_S);
+        self.foreign_at.keys().copied().collect()
     }
 
     pub(super) fn tick(&mut self) {

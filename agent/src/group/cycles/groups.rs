@@ -3,7 +3,7 @@
 use super::Handle;
 use crate::config::{ListedNode, Ring};
 use crate::group::link::{GroupLink, GroupSlot, GroupView, MemberView};
-use debal_cycles::NodeKey;
+use debal_cycles::{Capability, NodeKey};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -56,6 +56,12 @@ impl JoinedGroup {
         self.view.members.iter().filter(|member| member.key != self.view.me)
     }
 
+    /// Whether a possible leader would plan a node that only opens cycles as a forwarder.
+    pub(super) fn has_old_member(&self) -> bool {
+        self.other_members()
+            .any(|member| member.online && !member.capabilities.contains(Capability::Participation))
+    }
+
     /// The members, and the listed nodes that run no agent.
     pub(super) fn nodes(&self) -> BTreeSet<NodeKey> {
         self.roster().into_iter().chain(self.list.keys()).collect()
@@ -73,7 +79,33 @@ pub(super) enum Access {
 
 struct Membership {
     slot: GroupSlot,
-    list: List,
+    /// Empty for an invited group.
+    listed: BTreeSet<NodeKey>,
+    roster: BTreeSet<NodeKey>,
+}
+
+impl Membership {
+    fn of(link: &GroupLink, rings: &[Ring]) -> Self {
+        let mut listed: BTreeSet<NodeKey> = List::of(link, rings).keys().collect();
+        if listed.is_empty() {
+            // A missing variable must not show a ring's channels to another group.
+            listed = link.last_listed_keys();
+        }
+
+        let view = link.view();
+        let roster =
+            view.borrow().iter().flat_map(|view| &view.members).map(|member| member.key).collect();
+        Self { slot: link.slot(), listed, roster }
+    }
+
+    /// Whether the operator has chosen to work with `node` here. Any voter can add a guest to a ring.
+    fn has_partner(&self, node: NodeKey) -> bool {
+        if self.listed.is_empty() {
+            self.roster.contains(&node)
+        } else {
+            self.listed.contains(&node)
+        }
+    }
 }
 
 /// Divides the node's peers among its groups.
@@ -84,28 +116,38 @@ pub(super) struct Assignment {
 }
 
 impl Assignment {
-    /// The home of the peers that no list has.
+    /// The home of the peers that no list or roster has.
     pub(super) fn oldest(&self) -> Option<GroupSlot> {
         self.memberships.first().map(|membership| membership.slot)
     }
 
     pub(super) fn home(&self, peer: NodeKey) -> Option<GroupSlot> {
-        if self.listed.contains(&peer) { self.rings_of(peer).next() } else { self.oldest() }
+        let oldest = self.memberships.first()?;
+        let home = if self.listed.contains(&peer) {
+            self.memberships.iter().find(|ring| ring.listed.contains(&peer))?
+        } else if oldest.roster.contains(&peer) {
+            oldest
+        } else {
+            self.memberships.iter().find(|group| group.has_partner(peer)).unwrap_or(oldest)
+        };
+        Some(home.slot)
     }
 
     pub(super) fn access(&self, slot: GroupSlot, peer: NodeKey) -> Access {
         if self.home(peer) == Some(slot) {
             Access::Home
-        } else if self.rings_of(peer).any(|ring| ring == slot) {
+        } else if self.memberships.iter().any(|group| group.slot == slot && group.has_partner(peer))
+        {
             Access::Loans
         } else {
             Access::None
         }
     }
 
-    fn rings_of(&self, peer: NodeKey) -> impl Iterator<Item = GroupSlot> {
-        let rings = self.memberships.iter().filter(move |ring| ring.list.contains(peer));
-        rings.map(|ring| ring.slot)
+    /// The nodes of all lists and rosters.
+    pub(super) fn nodes(&self) -> BTreeSet<NodeKey> {
+        let rosters = self.memberships.iter().flat_map(|group| &group.roster);
+        rosters.chain(&self.listed).copied().collect()
     }
 }
 
@@ -157,20 +199,10 @@ impl Handle {
     pub(super) fn assignment(&self) -> Assignment {
         let rings = self.rings();
         let links = self.links.all().into_iter().filter(GroupLink::is_member);
-        let membership =
-            |link: GroupLink| Membership { slot: link.slot(), list: List::of(&link, &rings) };
+        let memberships: Vec<_> = links.map(|link| Membership::of(&link, &rings)).collect();
 
-        Assignment {
-            memberships: links.map(membership).collect(),
-            listed: listed_keys(&rings).collect(),
-        }
-    }
-
-    /// The nodes that only the other lists and rosters have (M5).
-    pub(super) fn foreign_nodes(&self, group: &JoinedGroup) -> BTreeSet<NodeKey> {
-        let mut nodes: BTreeSet<NodeKey> = listed_keys(&self.rings()).collect();
-        nodes.extend(self.groups().iter().flat_map(JoinedGroup::roster));
-        &nodes - &group.nodes()
+        let stored = memberships.iter().flat_map(|ring| &ring.listed).copied();
+        Assignment { listed: listed_keys(&rings).chain(stored).collect(), memberships }
     }
 
     /// Whether the ring that is, or will be, the home of `peer` is still forming (M6).

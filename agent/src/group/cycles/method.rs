@@ -1,14 +1,14 @@
 //! The group's cycles as a method of the liquidity manager.
 
 use super::customers::CustomerForwards;
-use super::groups::{JoinedGroup, listed_keys};
-use super::offers::OfferLimits;
+use super::groups::{Access, JoinedGroup, listed_keys};
+use super::offers::{OfferLimits, PassInputs};
 use super::trust::Occasion;
 use super::{Command, Handle, Pass};
 use crate::config::{AgentConfig, GroupConfig, LiquidityConfig};
 use crate::liquidity::{Method, MethodError, MethodKind, group_terms, reserve_for_cycles};
 use async_trait::async_trait;
-use debal_cycles::{Attempt, Capability, NodeKey};
+use debal_cycles::{Attempt, NodeKey};
 use debal_fees_manager::FeeNode;
 use debal_keeper::graph::PlanningGroup;
 use debal_keeper::lending::{Corrections, GroupSupport, Partners, PeerSupport};
@@ -118,12 +118,10 @@ impl Handle {
             partners
                 .revoked
                 .extend(group.nodes().into_iter().filter(|node| self.trust.is_revoked(*node)));
-            partners.has_old_member |= group.other_members().any(|member| {
-                member.online && !member.capabilities.contains(Capability::Participation)
-            });
         }
 
         partners.untrusted = &partners.untrusted - &partners.trusted;
+        partners.has_old_member = groups.iter().all(JoinedGroup::has_old_member);
         partners.corrections = self.corrections();
         partners.epoch_s = shortest_epoch_s(groups).unwrap_or(0);
         partners
@@ -141,19 +139,24 @@ impl Handle {
     }
 
     fn peer_support(&self, groups: &[JoinedGroup]) -> PeerSupport {
-        let by_slot: BTreeMap<_, _> = groups
-            .iter()
-            .map(|group| (Some(group.link.slot()), self.group_support(group)))
-            .collect();
-        let support = |home| by_slot.get(&home).copied().unwrap_or(GroupSupport::None);
-
         let assignment = self.assignment();
-        let rings = self.rings();
+        let by_slot: BTreeMap<_, _> =
+            groups.iter().map(|group| (group.link.slot(), self.group_support(group))).collect();
+
+        // A need also waits for another ring's loans, but only its home can end that wait.
+        let support = |node: NodeKey| {
+            let of_home = *by_slot.get(&assignment.home(node)?)?;
+            let can_borrow = by_slot.iter().any(|(slot, support)| {
+                *support == GroupSupport::Loans && assignment.access(*slot, node) != Access::None
+            });
+            Some(if can_borrow { GroupSupport::Loans } else { of_home })
+        };
+
+        let nodes = assignment.nodes().into_iter();
+        let others = assignment.oldest().and_then(|slot| by_slot.get(&slot).copied());
         PeerSupport {
-            listed: listed_keys(&rings)
-                .map(|node| (node, support(assignment.home(node))))
-                .collect(),
-            others: support(assignment.oldest()),
+            listed: nodes.map(|node| (node, support(node).unwrap_or(GroupSupport::None))).collect(),
+            others: others.unwrap_or(GroupSupport::None),
         }
     }
 }
@@ -211,14 +214,14 @@ impl Method for Handle {
 
         let config = self.config();
         let mut terms = group_terms(&config);
+        let mut private = BTreeSet::<ChannelId>::new();
+        for group in self.state().groups.values() {
+            private.extend(group.lock().private_names.keys());
+        }
         // If the node does not say which channels are public, none is offered.
         if let Ok(public) = self.rebates.public_channels().await {
-            let mut state = self.state();
-            for group in state.groups.values() {
-                terms.public.extend(group.lock().private_names.keys().map(|own| own.0));
-            }
-            terms.public.extend(&public);
-            state.public = public;
+            terms.public = private.iter().map(|own| own.0).chain(public.iter().copied()).collect();
+            self.state().public = public;
         }
 
         terms.partners = self.partners(&groups);
@@ -227,7 +230,7 @@ impl Method for Handle {
             groups.iter().any(|group| self.group_support(group) != GroupSupport::None);
 
         let mut state = self.state();
-        state.pass_limits = Some(OfferLimits::of(&config));
+        state.pass_inputs = Some(PassInputs { limits: OfferLimits::of(&config), private });
         // No turn ends once the service has stopped, so needs must not wait for one.
         terms.has_partners &= state.failure.is_none();
         let recent = state.member.committed_since(0).chain(state.member.in_flight());
@@ -247,8 +250,8 @@ impl Method for Handle {
     }
 
     fn offer(&self, offers: &GroupOffers, graph: Option<&Graph>, started_ms: u64) {
-        let Some(limits) = self.state().pass_limits else { return };
-        let pass = Pass { offers: offers.clone(), limits, started_ms };
+        let Some(inputs) = self.state().pass_inputs.clone() else { return };
+        let pass = Pass { offers: offers.clone(), inputs, started_ms };
         self.state().pass = Some(Arc::new(pass));
         // The service drains this queue at once unless it has ended.
         let _ = self.commands.try_send(Command::Pass(graph.cloned()));

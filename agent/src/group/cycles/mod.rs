@@ -65,7 +65,7 @@ const DAY_MS: u64 = 24 * HOUR_MS;
 /// The result of a pass of the liquidity manager.
 struct Pass {
     offers: GroupOffers,
-    limits: offers::OfferLimits,
+    inputs: offers::PassInputs,
     /// When it read the balances.
     started_ms: u64,
 }
@@ -78,8 +78,8 @@ struct State {
     /// The channel that another method is about to rebalance, and its peer.
     held: BTreeMap<u64, NodeKey>,
     pass: Option<Arc<Pass>>,
-    /// The limits that the pass under way has read.
-    pass_limits: Option<offers::OfferLimits>,
+    /// Those of the pass that is under way.
+    pass_inputs: Option<offers::PassInputs>,
     list_change: Option<method::ListChange>,
     /// Channels whose bids an epoch's plans have seen, until the manager takes note.
     planned: BTreeSet<u64>,
@@ -107,7 +107,7 @@ impl State {
             pass: None,
             planned: BTreeSet::new(),
             groups: BTreeMap::new(),
-            pass_limits: None,
+            pass_inputs: None,
             list_change: None,
             public: BTreeSet::new(),
             known_names: BTreeMap::new(),

@@ -1,6 +1,7 @@
 //! One group's part of the manager's offers and loans, their publication, and their end (M3).
 
 use super::group_service::GroupService;
+use super::group_state::GroupState;
 use super::groups::Access;
 use super::private::is_withheld;
 use super::trust::Standing;
@@ -46,6 +47,21 @@ impl OfferLimits {
     }
 }
 
+/// What a pass was given, as far as that can change while it runs.
+#[derive(Clone)]
+pub(super) struct PassInputs {
+    pub(super) limits: OfferLimits,
+    /// The private channels that counted in any group.
+    pub(super) private: BTreeSet<ChannelId>,
+}
+
+impl Pass {
+    /// Whether it knew all the private channels that we now share with a group.
+    pub(super) fn covers(&self, group: &GroupState) -> bool {
+        group.private_names.keys().all(|own| self.inputs.private.contains(own))
+    }
+}
+
 /// All that a group's offers depend on. It is compared by value, so that a change which concerns
 /// only another ring leaves them in force.
 pub(super) struct OfferBasis {
@@ -75,6 +91,14 @@ impl Handle {
 impl GroupService<'_> {
     /// The peers of a pass that this group may know of.
     fn shared_peers(&self, pass: &Pass) -> BTreeMap<NodeKey, Access> {
+        // The manager withholds such a node's offers only if no group could respect its limit (L8).
+        if pass.offers.opens_only
+            && self.group.has_old_member()
+            && self.handle.membership_count() > 1
+        {
+            return BTreeMap::new();
+        }
+
         let assignment = self.handle.assignment();
         let slot = self.group.link.slot();
         let peers = pass.offers.peers.keys().map(|peer| (*peer, assignment.access(slot, *peer)));
@@ -129,7 +153,7 @@ impl GroupService<'_> {
 
         self.basis = Some(OfferBasis {
             policy: Arc::clone(&pass.offers.policy),
-            limits: pass.limits,
+            limits: pass.inputs.limits,
             standings: self.handle.trust.standings(&self.group),
             private_names: offers.private_names.clone(),
             access,
@@ -166,9 +190,12 @@ impl GroupService<'_> {
                 self.handle.group(slot).map(|group| self.handle.trust.standings(&group));
             without_members(&basis.policy) != without_members(&policy)
                 || standings.as_ref() != Some(&basis.standings)
-                || basis.private_names != self.state.lock().private_names
         };
-        if is_outdated || basis.limits != OfferLimits::of(&self.handle.config()) {
+        let has_other_channels = basis.private_names != self.state.lock().private_names;
+        if is_outdated
+            || has_other_channels
+            || basis.limits != OfferLimits::of(&self.handle.config())
+        {
             return self.with_member(Member::withdraw_offers);
         }
 

@@ -43,7 +43,7 @@ struct GraphKey {
     private: Arc<PrivateGraph>,
 }
 
-/// The graph that was indexed last.
+/// The graph between two turns.
 struct Indexed {
     key: GraphKey,
     graph: IndexedGraph,
@@ -281,7 +281,9 @@ impl Worker {
             }
             job(self, clock::unix_ms() / 1_000);
         }
-        self.planner.detach_graph();
+
+        let graph = self.planner.detach_graph();
+        *indexed = self.estimated.clone().map(|key| Indexed { key, graph });
     }
 
     fn graph_key(&self) -> GraphKey {
@@ -291,9 +293,8 @@ impl Worker {
     fn attach_graph(&mut self, indexed: &mut Option<Indexed>) {
         let key = self.graph_key();
         // The last graph is freed before the next is built.
-        indexed.take_if(|last| last.key != key);
-        let index = || Indexed { graph: self.index(&key.private), key: key.clone() };
-        let graph = indexed.get_or_insert_with(index).graph.clone();
+        let last = indexed.take().filter(|last| last.key == key);
+        let graph = last.map_or_else(|| self.index(&key.private), |last| last.graph);
 
         if self.estimated.as_ref() == Some(&key) {
             self.planner.attach_graph(graph);

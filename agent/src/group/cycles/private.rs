@@ -206,8 +206,7 @@ impl GroupService<'_> {
         if graph.own_ids != sharing.graph.own_ids {
             let names = graph.own_ids.iter().map(|(name, own)| (*own, *name));
             self.state.lock().private_names = names.collect::<BTreeMap<_, _>>();
-            // A new policy outdates the published offers, and a refresh follows.
-            handle.desk.update_policy(|_| ());
+            // This outdates the group's offers, and a refresh follows the next pass.
             handle.desk.wake();
         }
         self.planner.set_private_graph(graph.clone());

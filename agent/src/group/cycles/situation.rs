@@ -90,6 +90,7 @@ impl Handle {
 
     /// What keeps the node from taking part in any cycle of a group.
     fn obstacle(&self, group: &JoinedGroup) -> Option<&'static str> {
+        let nodes = group.nodes();
         let is_ring = group.list.keys().next().is_some();
         let is_alone = group.other_members().next().is_none();
 
@@ -103,9 +104,11 @@ impl Handle {
             Some("no other member yet; see `debal group invite`")
         } else if group.other_members().all(|member| !member.online) {
             Some("all other members are offline")
-        } else if !is_ring && self.oldest_slot() != Some(group.link.slot()) {
+        } else if self.oldest_slot() != Some(group.link.slot())
+            && self.own_balances(|peer| nodes.contains(&peer)).is_empty()
+        {
             Some(
-                "nothing is offered here, as the peers that no ring lists belong to the oldest group",
+                "this node has no channel with a member, and only its oldest group gets its other channels",
             )
         } else {
             None

@@ -316,7 +316,9 @@ impl Agent {
             let shared = cycles.group_state(ID).lock().private_names.len();
             group.descriptions() == 2 * private
                 && shared == private
-                && cycles.current_pass().is_some()
+                && cycles
+                    .current_pass()
+                    .is_some_and(|pass| pass.covers(&cycles.group_state(ID).lock()))
         };
         self.run_until(group, &format!("{case}: private channels"), is_settled).await;
 

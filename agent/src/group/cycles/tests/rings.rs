@@ -2,6 +2,7 @@
 
 use super::member::ID;
 use super::*;
+use crate::group::cycles::groups::Access;
 use crate::group::link::{Inbound, LinkEnd};
 use debal_crypto::Digest;
 use debal_cycles::lending::Lending;
@@ -140,5 +141,27 @@ async fn a_drained_channel_that_is_not_shared_is_never_called_balanced() {
     cycles.group_state(ID).lock().empty_reason = Some(EmptyPlan::Balanced);
     let reason = cycles.empty_reason(group, Some(&network)).unwrap_or_default();
     assert!(reason.contains("holds 90 % of its channel"), "{reason}");
+    agent.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_younger_invited_group_gets_only_its_members_channels_and_no_trust() {
+    let mut operator = Operator::new();
+    let agent = operator.start().await;
+    let cycles = &agent.parts.cycles;
+
+    let mut view = operator.group.view();
+    view.id = SECOND;
+    view.members.remove(2);
+    view.members[1].key = Peer::Shop.key();
+    let (invited, link) = cycles.links.add(None);
+    link.view.send_replace(Some(view));
+
+    let peers =
+        |slot, access| peers_where(|peer| cycles.assignment().access(slot, peer.key()) == access);
+    assert_eq!(peers(invited.slot(), Access::Home), [Peer::Shop]);
+    assert_eq!(peers(invited.slot(), Access::Loans), [Peer::Bob]);
+    assert_eq!(peers(cycles.oldest_slot().unwrap(), Access::None), [Peer::Shop]);
+    assert_eq!(cycles.trust.trusted_members(&cycles.groups()[1]), BTreeSet::new());
     agent.stop().await;
 }

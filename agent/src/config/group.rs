@@ -72,8 +72,6 @@ impl ListedNode {
 
 #[derive(Clone, Debug)]
 pub(crate) struct GroupConfig {
-    /// The nodes that form the group by themselves. Empty without a list.
-    pub(crate) members: Arc<[ListedNode]>,
     /// Every list of the node.
     pub(crate) rings: Arc<[Ring]>,
     pub(crate) shares_private_channels: bool,
@@ -128,8 +126,6 @@ impl GroupConfig {
         let total_msat = if read.is_set(total) { read.sat(total).0 } else { u64::MAX };
         Self {
             mode: Mode::named(&read.text("rebalancing.mode")),
-            members: (rings.iter().find(|ring| ring.name.is_default()))
-                .map_or_else(Arc::default, |ring| Arc::clone(&ring.members)),
             rings,
             shares_private_channels: read.switch("group.private_channels"),
             trusted_band_ppm: read.share("group.trusted_band"),

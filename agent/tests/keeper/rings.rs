@@ -6,6 +6,9 @@ use debal_lnd_fake::{Fake, lopsided};
 use debal_settle::permission::Task;
 use serde_json::{Value, json};
 
+/// A mode needs a node, but these commands never call it.
+const NODE: &str = "[lightning]\ncln_rpc = \"rpc\"\n";
+
 fn key(node: u8) -> String {
     format!("02{node:064x}")
 }
@@ -39,7 +42,7 @@ fn labels(status: &Value) -> Vec<&str> {
 fn a_file_adds_a_ring_replaces_one_or_writes_nothing() {
     let agent = Agent::new();
     let keep = |name, partners: &[u8]| keep(&agent, name, &list(&key(0), partners));
-    agent.write("debal.toml", "");
+    agent.write("debal.toml", NODE);
     assert_eq!(agent.json(&*keep("north", &[1, 2]))["ring"], "default");
 
     agent.text("set goal earnings group.private_channels false");
@@ -66,7 +69,7 @@ fn a_file_adds_a_ring_replaces_one_or_writes_nothing() {
 #[test]
 fn one_owner_raises_the_limits_and_lowers_none() {
     let agent = Agent::new();
-    agent.write("debal.toml", "[group]\ncredit_total_sat = 900_000\n");
+    agent.write("debal.toml", &format!("{NODE}[group]\ncredit_total_sat = 900_000\n"));
     let command = keep(&agent, "ours", &list(&key(0), &[1, 2]));
     agent.text(&*command);
     assert!(!agent.read("debal.toml").contains("exposure"));

@@ -11,7 +11,7 @@ use debal_web::words::plain;
 const ALIAS_CHARS: usize = 16;
 
 pub(in crate::cli) fn text(groups: &[GroupStatus]) -> String {
-    // The lines about the whole node are in the status of every joined group.
+    // A line that every joined group has is printed once.
     let joined: Vec<&GroupStatus> =
         groups.iter().filter(|group| group.state == GroupState::Member).collect();
     let is_common = |line: &&String| {

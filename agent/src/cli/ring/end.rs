@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 pub(super) fn run(host: &Host, options: &EndOptions) -> Result<Shown, Failure> {
     let ring = select(host, parse_name(options.ring_name.as_deref())?)?;
     let notice = format!(
-        "This node will delete its list of the ring {ring}, which ends the trust that the list \
-         gave. It votes against nobody, and its other rings go on."
+        "This deletes the list of the ring {ring}, and ends the trust that it gave. It casts no \
+         vote, and affects no other ring."
     );
     print_stderr(&wrapped(&notice, 0));
     if !options.yes && !confirm("End this ring?") {

@@ -5,7 +5,8 @@ use super::{AgentState, Host, parse_name};
 use crate::cli::group::{confirm, print_stderr};
 use crate::cli::{Failure, Shown, permissions};
 use crate::config::{
-    AgentConfig, Changes, GOAL, LiquidityConfig, MODE, NewList, Placement, PlacementError, Sources,
+    AgentConfig, Changes, GOAL, LiquidityConfig, MODE, NewList, Placement, PlacementError,
+    RingName, Sources,
 };
 use crate::node::{MissingPermissions, NodeClient, Requirements};
 use debal_liquidity::{Goal, GoalScope, Mode};
@@ -29,8 +30,7 @@ pub(super) fn run(
         entries: &entries,
         own_key: host.status.as_ref().and_then(|status| status.node.as_deref()),
         name: parse_name(options.ring_name.as_deref())?,
-        suggested_name: file_stem
-            .and_then(|stem| stem.to_lowercase().replace(['_', ' ', '.'], "-").parse().ok()),
+        suggested_name: file_stem.and_then(name_of_file),
     };
     let placement = place(host, &list)?;
 
@@ -61,6 +61,12 @@ pub(super) fn run(
 
     host.file.set(&changes)?;
     report(host, &placement, &changes)
+}
+
+/// The ring's name that a file suggests, unless every ring's file could be called so.
+fn name_of_file(stem: &str) -> Option<RingName> {
+    let name: RingName = stem.to_lowercase().replace(['_', ' ', '.'], "-").parse().ok()?;
+    (!["ring", "members", "list", "igniter"].contains(&name.as_str())).then_some(name)
 }
 
 fn place(host: &Host, list: &NewList<'_>) -> Result<Placement, Failure> {

@@ -6,6 +6,7 @@ use debal_liquidity::status::{
 };
 use serde::Deserialize;
 use serde_json::Value;
+use std::collections::BTreeSet;
 
 const DAY_S: u64 = 86_400;
 const OPEN_CYCLES_SHOWN: usize = 5;
@@ -100,10 +101,22 @@ pub fn group_lines(status: &Status, verbose: bool) -> Vec<(&'static str, String)
         }
     }
     let Some(cycles) = &status.cycles else { return lines };
-    let open = cycles.open_cycles.iter().take(OPEN_CYCLES_SHOWN);
+    let of_others = status.groups.iter().skip(1).filter_map(|group| group.cycles.as_ref());
+    let all = std::iter::once(cycles).chain(of_others);
+    let failed = all
+        .clone()
+        .filter_map(|cycles| cycles.last_failure.as_ref())
+        .min_by_key(|failed| failed.age_s);
+
+    // The cycles of a former group are in the status of every present one.
+    let mut ids = BTreeSet::new();
+    let open = all
+        .flat_map(|cycles| &cycles.open_cycles)
+        .filter(|open| ids.insert(&open.id))
+        .take(OPEN_CYCLES_SHOWN);
     lines.extend(open.map(|open| ("open cycle", open_cycle(open))));
     let optional = [
-        ("last failed", cycles.last_failure.as_ref().and_then(last_failure)),
+        ("last failed", failed.and_then(last_failure)),
         ("estimator", cycles.estimator.as_ref().filter(|_| verbose).and_then(estimator)),
         ("moved", moved(&cycles.totals)),
         ("rebates", rebates(cycles)),
@@ -188,5 +201,17 @@ mod tests {
         ];
         assert_eq!(lines.collect::<Vec<_>>(), expected);
         assert_eq!(group_summary(&json!({ "group": null, "cycles": null })), []);
+    }
+
+    #[test]
+    fn several_groups_have_a_line_each_and_show_all_open_cycles() {
+        let cycles = |id: &str| json!({ "open_cycles": [{ "id": "former" }, { "id": id }] });
+        let group = |label: &str| json!({ "label": label, "cycles": cycles(label) });
+        let groups = [group("north"), group("south")];
+        let lines = group_summary(&json!({ "groups": groups, "cycles": cycles("north") }));
+
+        let subjects: Vec<_> =
+            lines.iter().filter_map(|(_, text)| text.split(' ').next()).collect();
+        assert_eq!(subjects, ["north:", "south:", "former", "north", "south"]);
     }
 }

@@ -24,7 +24,7 @@ pub(in crate::cli) fn text(groups: &[GroupStatus]) -> String {
     sections.extend(groups.iter().filter_map(|group| details(group, &common)));
     if !common.is_empty() {
         let lines: String = common.iter().map(|line| wrapped(line, 2)).collect();
-        sections.push(format!("== all groups\n{lines}"));
+        sections.push(format!("== every group\n{lines}"));
     }
     sections.push("`debal group status --group NAME` shows the members of one.\n".to_owned());
     sections.join("\n")

@@ -64,11 +64,15 @@ impl Terms<'_> {
 
         let sections = [
             self.heading(),
-            trust(takings, self.mode, self.limits, budget_day_msat),
+            trust(takings, self.mode, self.limits, budget_day_msat, self.has_other_rings()),
             self.changed_keys(),
             self.raised_limits(),
         ];
         sections.into_iter().filter(|text| !text.is_empty()).map(|text| text + "\n").collect()
+    }
+
+    fn has_other_rings(&self) -> bool {
+        self.host.rings.iter().any(|ring| ring.name != self.placement.ring)
     }
 
     fn heading(&self) -> String {
@@ -165,7 +169,13 @@ fn takings(status: &Status, members: &[ListedMember], thresholds: &Thresholds) -
     takings
 }
 
-fn trust(takings: Option<Takings>, mode: Mode, limits: Limits, budget_day_msat: u64) -> String {
+fn trust(
+    takings: Option<Takings>,
+    mode: Mode,
+    limits: Limits,
+    budget_day_msat: u64,
+    has_other_rings: bool,
+) -> String {
     let amounts = takings.map(|Takings { local_sat, inbound_sat }| {
         format!(
             " Today that is up to {} sat of local balance and {} sat of inbound capacity.",
@@ -174,21 +184,28 @@ fn trust(takings: Option<Takings>, mode: Mode, limits: Limits, budget_day_msat: 
         )
     });
     let approval = if mode == Mode::Act { "without approval" } else { "after your approval" };
+    let other_channels = if has_other_rings {
+        "Only while this is your oldest group, they also see your public channels with nodes on \
+         none of your lists"
+    } else {
+        "They also see your other public channels"
+    };
     let items = [
         format!(
             "They may move your channels with them free of charge, down to policy.theta on either \
-             side.{} They may move your other public channels within policy.lend_band. No cycle \
-             changes your total.",
+             side.{} No cycle changes your total.",
             amounts.unwrap_or_default()
         ),
         format!(
-            "One that does not repay your routing fees costs you at most {} sat, and all together {} \
-             sat.",
+            "They see the balances of those channels, even of private ones. {other_channels}, and \
+             may move them within policy.lend_band."
+        ),
+        format!(
+            "One that does not repay your routing fees costs you at most {} sat, and all together \
+             {} sat.",
             thousands(limits.member_credit_sat),
             thousands(limits.total_credit_sat)
         ),
-        "They see the balances of your public channels, and of your private channels with them."
-            .to_owned(),
         format!(
             "The mode is {}: where no free cycle helps, the agent spends up to {} sat a day, \
              {approval}. The same mode applies to your fee rules.",

@@ -34,7 +34,7 @@ impl GroupService<'_> {
         view.leader = group.leader;
         view.members = self.group.roster();
         view.online = online.map(|member| member.key).collect();
-        view.values_scarcity = self.values_scarcity();
+        view.values_scarcity = self.values_scarcity;
         view.offers_age_ms = pass.map(|pass| clock::unix_ms().saturating_sub(pass.started_ms));
         self.with_member(|member| {
             let suspensions = member.suspensions(group.epoch);
@@ -44,11 +44,6 @@ impl GroupService<'_> {
         });
 
         self.drive_epoch(EpochInput::Tick(view));
-    }
-
-    /// Offline members count too: one that returns as the leader would undo our cycles (L4).
-    fn values_scarcity(&self) -> bool {
-        self.group.other_members().all(|member| member.capabilities.contains(Capability::Scarcity))
     }
 
     pub(super) fn drive_epoch(&mut self, input: EpochInput) {
@@ -134,7 +129,7 @@ impl GroupService<'_> {
 
         let mut request = PlanRequest::default();
         request.members = self.group.roster();
-        request.values_scarcity = self.values_scarcity();
+        request.values_scarcity = self.values_scarcity;
         request.offers = state.summaries.clone();
         request.offers.retain(|_, summary| summary.epoch >= epoch);
         request.lending = state.lending.clone();

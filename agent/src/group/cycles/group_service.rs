@@ -46,6 +46,7 @@ pub(super) struct GroupService<'a> {
     pub(super) sharing: Sharing,
     pub(super) epoch: Epoch,
     pub(super) clock: Clock,
+    pub(super) values_scarcity: bool,
     /// The pass that the member's offers come from.
     pub(super) offered: Option<Arc<Pass>>,
     /// `None` without offers or loans. A refresh renews it.
@@ -76,6 +77,7 @@ impl<'a> GroupService<'a> {
             sharing: Sharing::new(me),
             epoch: Epoch::new(me),
             clock: Clock::start(),
+            values_scarcity: false,
             offered: None,
             basis: None,
             bidding: BTreeSet::new(),
@@ -112,8 +114,8 @@ impl<'a> GroupService<'a> {
         self.spawn(std::future::ready(GroupDone::Ready(reader)));
     }
 
-    /// Takes the group's newest roster, leader and list.
-    pub(super) fn follow(&mut self, group: JoinedGroup) {
+    /// Takes the group's newest roster, leader and list. `all` has the node's groups.
+    pub(super) fn follow(&mut self, group: JoinedGroup, all: &[JoinedGroup]) {
         let trust = &self.handle.trust;
         if trust.trusted_members(&group) != trust.trusted_members(&self.group) {
             // A listed node has joined, and the loans must name it.
@@ -122,6 +124,7 @@ impl<'a> GroupService<'a> {
             self.state.lock().regrouped_at = Some(self.changed_at);
         }
 
+        self.values_scarcity = group.values_scarcity(all);
         self.group = group;
         self.update_private_channels();
     }

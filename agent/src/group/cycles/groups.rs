@@ -7,6 +7,9 @@ use debal_cycles::{Capability, NodeKey};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+/// Groups with this many members in common can plan the same cycle.
+const SHORTEST_CYCLE: usize = 3;
+
 /// The nodes of one ring. A group without a list has none.
 #[derive(Clone, Debug, Default)]
 pub(super) struct List(pub(super) Arc<[ListedNode]>);
@@ -60,6 +63,17 @@ impl JoinedGroup {
     pub(super) fn has_old_member(&self) -> bool {
         self.other_members()
             .any(|member| member.online && !member.capabilities.contains(Capability::Participation))
+    }
+
+    /// Whether no leader with the earlier worth could undo our cycles (L4). Offline members count,
+    /// and so do those among `all` of the node's groups that can plan the same cycle.
+    pub(super) fn values_scarcity(&self, all: &[Self]) -> bool {
+        let roster = self.roster();
+        let overlapping =
+            all.iter().filter(|other| (&other.roster() & &roster).len() >= SHORTEST_CYCLE);
+
+        let mut members = overlapping.chain([self]).flat_map(Self::other_members);
+        members.all(|member| member.capabilities.contains(Capability::Scarcity))
     }
 
     /// The members, and the listed nodes that run no agent.

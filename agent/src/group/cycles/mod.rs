@@ -38,7 +38,6 @@ mod situation;
 mod tests;
 mod trust;
 
-pub(crate) use groups::JoinedGroup;
 pub use interceptor::intercept_messages;
 
 use crate::clock;

@@ -230,7 +230,7 @@ impl<'a> Service<'a> {
 
         let mut ended = std::mem::take(&mut self.groups);
         let mut has_new_group = false;
-        for group in joined {
+        for group in &joined {
             let id = group.view.id;
             // A listed node could invite us into a group that we are in already.
             if self.groups.contains_key(&id) {
@@ -239,7 +239,7 @@ impl<'a> Service<'a> {
 
             has_new_group |= !ended.contains_key(&id);
             let mut service = ended.remove(&id).unwrap_or_else(|| self.start_group(group.clone()));
-            service.follow(group);
+            service.follow(group.clone(), &joined);
             self.groups.insert(id, service);
         }
 

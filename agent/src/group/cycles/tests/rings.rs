@@ -2,9 +2,10 @@
 
 use super::member::ID;
 use super::*;
-use crate::group::cycles::groups::Access;
-use crate::group::link::{Inbound, LinkEnd};
+use crate::group::cycles::groups::{Access, JoinedGroup};
+use crate::group::link::{GroupLinks, Inbound, LinkEnd};
 use debal_crypto::Digest;
+use debal_cycles::Capabilities;
 use debal_cycles::lending::Lending;
 use debal_cycles::{Extension as _, RefusedChannels, Summary};
 use debal_joint::EmptyPlan;
@@ -164,4 +165,21 @@ async fn a_younger_invited_group_gets_only_its_members_channels_and_no_trust() {
     assert_eq!(peers(cycles.oldest_slot().unwrap(), Access::None), [Peer::Shop]);
     assert_eq!(cycles.trust.trusted_members(&cycles.groups()[1]), BTreeSet::new());
     agent.stop().await;
+}
+
+#[test]
+fn an_old_member_keeps_the_earlier_worth_in_groups_that_can_plan_the_same_cycle() {
+    let (link, _end) = GroupLinks::new().add(None);
+    let mut new = JoinedGroup { link, view: Group::new().view(), list: Default::default() };
+    new.view.members.iter_mut().for_each(|member| member.capabilities = Capabilities::supported());
+
+    let mut mixed = new.clone();
+    mixed.view.members[0].key = Peer::Shop.key();
+    mixed.view.members[0].capabilities = Capabilities::NONE;
+    mixed.view.members[0].online = false;
+    assert!(!mixed.values_scarcity(&[]));
+    assert!(!new.values_scarcity(&[mixed.clone()]));
+
+    mixed.view.members.remove(1);
+    assert!(new.values_scarcity(&[mixed]));
 }

@@ -45,7 +45,7 @@ impl Handle {
         let group = self.group(slot);
         let payback = self.payback_line(&List::of(&self.link(slot)?, &self.rings()));
         let is_oldest = self.oldest_slot() == Some(slot);
-        let has_accounts = is_oldest && !self.balances().is_empty();
+        let has_accounts = (is_oldest || group.is_some()) && !self.balances().is_empty();
         let has_history = is_oldest && !self.state().log.entries.is_empty();
         if group.is_none() && payback.is_none() && !has_accounts && !has_history {
             return None;

@@ -18,6 +18,8 @@ const NO_LEADER: &str = "waiting for a leader";
 const NEXT_EPOCH: &str = "waiting for the next epoch";
 const RING_BALANCE: &str = "`debal ring balance FILE` balances the ring from this node alone";
 
+/// The imbalance of a network whose channels are ten points from half.
+const BALANCED_PPM: u32 = 200_000;
 /// A channel with a listed node lacks local balance below this share of its capacity, in percent.
 const SHORT_PERCENT: u64 = 40;
 /// The payback limit counts as used up with less than this share of it left, in percent.
@@ -126,12 +128,13 @@ impl Handle {
         let is_at_rest = matches!(reason, EmptyPlan::NoRequest | EmptyPlan::Balanced);
         let lacks_agents = group.list.keys().any(|node| group.member(node).is_none());
         let drained = network.and_then(|network| self.drained_channel(network));
+        let is_near_half = network.is_none_or(|network| network.imbalance_ppm <= BALANCED_PPM);
 
         Some(match drained {
-            None if is_at_rest => empty_plan(&reason, &group.view),
+            None if is_at_rest && is_near_half => empty_plan(&reason, &group.view),
             _ if lacks_agents && (is_at_rest || reason == EmptyPlan::NoImprovement) => format!(
-                "no free cycle passes the listed nodes without an agent. The agents pay them within \
-                 their limits; {RING_BALANCE}"
+                "no free cycle passes the listed nodes without an agent. The agents pay them for \
+                 a channel beyond its threshold, within their limits; {RING_BALANCE}"
             ),
             Some(channel) if is_at_rest => format!(
                 "{channel}, and the last plan had no request for it; if that lasts, `debal why` at \

@@ -3,7 +3,7 @@
 //! A component that decided nothing gets no line.
 
 use super::data::Report;
-use super::estimates::mean_loss;
+use super::estimates::{mean_loss, sample_size};
 use super::group::GroupReport;
 use super::table::sat;
 use super::timeline::chance;
@@ -93,15 +93,11 @@ fn range(chances_ppm: impl Iterator<Item = u32> + Clone) -> Option<String> {
 }
 
 fn losses(timeline: &Timeline) -> Option<String> {
-    let epochs: Vec<&EpochRecord> =
-        timeline.epochs.iter().filter(|record| !record.hidden_balances.is_empty()).collect();
-    if epochs.is_empty() {
-        return None;
-    }
-
+    let epochs: Vec<&EpochRecord> = timeline.epochs.iter().collect();
     Some(format!(
-        " Its log loss was {:.2}, against {:.2} for a one-line rule and {:.2} for the fixed prior; \
-         lower is better.",
+        " On {}, leaving out constructed balances, its log loss was {:.2}, against {:.2} for a \
+         one-line rule and {:.2} for the fixed prior; lower is better.",
+        sample_size(&epochs),
         mean_loss(&epochs, |losses| losses.gnn)?,
         mean_loss(&epochs, |losses| Some(losses.rule))?,
         mean_loss(&epochs, |losses| Some(losses.fixed))?,
@@ -152,5 +148,26 @@ mod tests {
         assert_eq!(component, "prior");
         assert!(text.contains("2 cycles a chance of 40 to 99 %") && text.contains("and 1 failed"));
         assert!(text.ends_with("by 90 %."), "{text}");
+    }
+
+    #[test]
+    fn constructed_balances_are_not_scored() {
+        let hidden = |position: usize, gnn: u32, is_constructed: bool| {
+            json!({
+                "position": position, "true_sat": 1, "quantiles_sat": [1, 2, 3], "is_by_gnn": true,
+                "is_constructed": is_constructed,
+                "loss_millinats": { "gnn": gnn, "rule": 500, "fixed": 600 },
+            })
+        };
+        let scores = |balances: Value| {
+            let mut timeline = timeline(json!([]), json!([]));
+            timeline.epochs[0].hidden_balances = serde_json::from_value(balances).unwrap();
+            losses(&timeline)
+        };
+
+        let mixed = json!([hidden(0, 200, false), hidden(1, 400, false), hidden(2, 900, true)]);
+        let text = scores(mixed).unwrap();
+        assert!(text.contains("just 2 channels") && text.contains("was 0.30,"), "{text}");
+        assert_eq!(scores(json!([hidden(2, 900, true)])), None);
     }
 }

@@ -11,10 +11,13 @@ use crate::run::timeline::{EpochRecord, Timeline};
 use plotters::element::{Circle, PathElement};
 use plotters::prelude::{IntoDrawingArea, SVGBackend};
 use plotters::style::Color;
+use std::collections::BTreeSet;
 use std::fmt::{self, Write as _};
 
 /// The newest epochs get a map. The scores cover all.
 const MAPS: usize = 12;
+/// A score on fewer channels is marked as a small sample.
+const FEW_CHANNELS: usize = 30;
 /// A node covers this part of a channel's line.
 const COVERED: f64 = 0.18;
 
@@ -59,14 +62,30 @@ pub(super) fn write(
     Ok(())
 }
 
+fn scored<'a>(epochs: &[&'a EpochRecord]) -> Vec<&'a HiddenBalance> {
+    let balances = epochs.iter().flat_map(|record| &record.hidden_balances);
+    balances.filter(|balance| !balance.is_constructed).collect()
+}
+
+/// The channels behind the scores, as in "just 5 channels".
+pub(super) fn sample_size(epochs: &[&EpochRecord]) -> String {
+    let channels: BTreeSet<usize> = scored(epochs).iter().map(|balance| balance.position).collect();
+    match channels.len() {
+        1 => "just one channel".to_owned(),
+        count if count < FEW_CHANNELS => format!("just {count} channels"),
+        count => format!("{count} channels"),
+    }
+}
+
 /// `None` unless the prior has estimated every channel, so that all means cover the same ones.
 pub(super) fn mean_loss(
     epochs: &[&EpochRecord],
     of_prior: impl Fn(&Losses) -> Option<u32>,
 ) -> Option<f64> {
-    let balances = epochs.iter().flat_map(|record| &record.hidden_balances);
-    let losses = balances.clone().map(|balance| of_prior(&balance.loss_millinats).map(f64::from));
-    Some(losses.sum::<Option<f64>>()? / balances.count() as f64 / 1e3)
+    let balances = scored(epochs);
+    let losses = balances.iter().map(|balance| of_prior(&balance.loss_millinats).map(f64::from));
+    let total = losses.sum::<Option<f64>>()?;
+    (!balances.is_empty()).then(|| total / balances.len() as f64 / 1e3)
 }
 
 fn write_scores(page: &mut String, epochs: &[&EpochRecord]) -> fmt::Result {
@@ -80,11 +99,13 @@ fn write_scores(page: &mut String, epochs: &[&EpochRecord]) -> fmt::Result {
             write!(page, "<tr><th>{prior}</th><td>{loss:.3}</td></tr>")?;
         }
     }
-    page.write_str(
+    write!(
+        page,
         "</tbody></table><p>Lower is better, and a coin toss scores 0.693. Each method has the \
          leader's bounds, and predicts whether each end holds 5, 10, 25 and 50 % of its channel. \
-         All epochs score the same channels, so on a small network the winner varies with the \
-         seed.</p>",
+         The scores cover {}, without those whose balances the scenario constructs. All epochs \
+         score the same ones, so on a small network the winner varies with the seed.</p>",
+        sample_size(epochs),
     )
 }
 

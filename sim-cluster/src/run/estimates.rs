@@ -4,6 +4,7 @@ use super::testbed::Testbed;
 use super::timeline::EpochRecord;
 use crate::launch::READ_LIMIT;
 use crate::measure::ratio;
+use crate::scenario::{Scenario, economy};
 use crate::topology::Channel;
 use debal::daemon::{BalanceEstimate, Prediction};
 use debal_liquidity::status::Scid;
@@ -19,6 +20,9 @@ pub(crate) struct HiddenBalance {
     /// The leader's quantiles of 10, 50 and 90 %.
     pub(crate) quantiles_sat: [u64; 3],
     pub(crate) is_by_gnn: bool,
+    /// Whether the scenario has chosen its starting balance, which then tests no estimator.
+    #[serde(default)]
+    pub(crate) is_constructed: bool,
     pub(crate) loss_millinats: Losses,
 }
 
@@ -63,6 +67,7 @@ impl HiddenBalance {
             true_sat,
             quantiles_sat,
             is_by_gnn: estimate.is_by_gnn,
+            is_constructed: false,
             loss_millinats: Losses {
                 gnn: estimate.gnn.map(loss),
                 rule: loss(estimate.rule),
@@ -98,11 +103,14 @@ impl EstimateRecorder {
             }
             self.recorded_epoch = Some(estimates.epoch);
 
+            let is_economy = session.experiment.scenario == Scenario::Economy;
             let channels = graph.channels.iter().zip(&earlier_msat).enumerate();
             let hidden = channels.filter_map(|(position, (channel, msat))| {
                 let estimate = estimates.channels.get(&Scid(channel.id.0))?;
-                is_hidden(channel)
-                    .then(|| HiddenBalance::new(position, channel, keys, estimate, msat / 1_000))
+                is_hidden(channel).then(|| HiddenBalance {
+                    is_constructed: is_economy && economy::starts_balanced(channel),
+                    ..HiddenBalance::new(position, channel, keys, estimate, msat / 1_000)
+                })
             });
             let mut timeline = session.timeline.borrow_mut();
             let mut led = timeline
@@ -139,7 +147,6 @@ async fn query(testbed: &Testbed<'_>, leader: usize) -> Option<LeaderEstimates> 
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::scenario::economy;
     use serde_json::json;
 
     #[test]

@@ -109,13 +109,17 @@ fn graph_with_relays_of(relay_capacity_sat: u64) -> Graph {
     }
 }
 
-/// The starting balance of each channel's first end. The members' channels start balanced, and so
-/// do the hub's, which must deliver every payment. The others are drawn as on mainnet.
+/// The members' channels start balanced, and so do the hub's, which must deliver every payment.
+pub(crate) fn starts_balanced(channel: &Channel) -> bool {
+    channel.ends.iter().any(|end| *end == HUB || MEMBERS.contains(end))
+}
+
+/// The starting balance of each channel's first end: half, or else drawn as on mainnet.
 pub(crate) fn first_balances_msat(graph: &Graph, seed: u64) -> Vec<u64> {
     let mut sides = random::stream(seed, "emptier ends", 0);
     let balance = |(channel, drawn_msat): (&Channel, u64)| {
         let capacity_msat = channel.capacity_msat();
-        if channel.ends.iter().any(|end| *end == HUB || MEMBERS.contains(end)) {
+        if starts_balanced(channel) {
             return capacity_msat / 2;
         }
 

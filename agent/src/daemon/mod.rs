@@ -84,7 +84,7 @@ impl Daemon {
         config: AgentConfig,
         liquidity: LiquidityConfig,
     ) -> Result<Self, StartError> {
-        let node = configured_node(&config)?;
+        let node = configured_node(&config)?.with_ldk_messages(!liquidity.rings.is_empty());
         let directory = DataDir::new(&config.data_dir);
         let io =
             |source| StartError::Io { doing: format!("use {}", config.data_dir.display()), source };

@@ -33,7 +33,7 @@ use debal_rebalance::engine::Payer;
 use debal_rebalance::lnd::LndPayer;
 use debal_rebalance::rebates::{ClnRebates, LndRebates, RebateNode};
 use debal_settle::peers::PeerLink;
-use ldk::{LdkFees, LdkPayer, LdkRebates};
+use ldk::{LdkFees, LdkPayer, LdkPeers, LdkRebates};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -53,6 +53,7 @@ pub(crate) struct NodeClient {
     offline: Arc<AtomicBool>,
     payments_lock: Arc<tokio::sync::Mutex<()>>,
     baking: tokio::sync::watch::Sender<bakery::BakeState>,
+    has_ldk_messages: bool,
 }
 
 fn invalid(error: impl std::fmt::Display) -> ConfigError {
@@ -72,7 +73,14 @@ impl NodeClient {
             offline: Arc::default(),
             payments_lock: Arc::default(),
             baking: tokio::sync::watch::Sender::default(),
+            has_ldk_messages: false,
         }
+    }
+
+    /// Enables custom messages on an LDK node, which only lists need. A cluster's other agents stay
+    /// on TCP, where its proxies can partition them.
+    pub(crate) fn with_ldk_messages(self, has_ldk_messages: bool) -> Self {
+        Self { has_ldk_messages, ..self }
     }
 
     /// Whether the node did not answer the last [`Probe`] of this client or of a clone.
@@ -158,9 +166,10 @@ impl NodeClient {
             NodeAccess::Cln { socket } => {
                 Arc::new(debal_cln::peers::Peers::new(socket.clone(), Limits::default()))
             }
-            NodeAccess::Ldk { .. } => {
-                return Err(refused("peer discovery requires lnd or Core Lightning"));
+            NodeAccess::Ldk { address, token } if self.has_ldk_messages => {
+                Arc::new(LdkPeers(LdkNode::at(address, token)?))
             }
+            NodeAccess::Ldk { .. } => return Err(ldk::no_discovery()),
         })
     }
 

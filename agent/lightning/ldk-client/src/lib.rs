@@ -13,6 +13,7 @@ mod hints;
 mod launch;
 mod network;
 mod node;
+mod peers;
 mod routing;
 mod wallet;
 pub mod wire;

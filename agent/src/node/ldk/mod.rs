@@ -2,10 +2,12 @@
 
 mod fees;
 mod payer;
+mod peers;
 mod rebates;
 
 pub(super) use fees::LdkFees;
 pub(super) use payer::LdkPayer;
+pub(super) use peers::{LdkPeers, no_discovery};
 pub(super) use rebates::LdkRebates;
 
 use debal_ldk_client::CallError;

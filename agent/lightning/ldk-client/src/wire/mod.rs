@@ -5,6 +5,8 @@
 
 mod chain;
 pub mod hex32;
+#[doc(hidden)]
+pub mod peers;
 pub mod routing;
 
 pub use chain::{ChainAudit, ChainRequest, Coin, TreasuryOutput};

@@ -11,12 +11,14 @@
 //! | `invoices` | BOLT 11 invoices that it issues and pays |
 //! | `graph` | the public graph and its own policies |
 //! | `open`, `wallet` | channels and coins |
+//! | `frames` | custom messages between agents |
 //! | `events` | what LDK tells |
 //! | `run` | the tasks that keep it going |
 //! | `service` | the node behind its port |
 
 mod books;
 mod events;
+mod frames;
 mod graph;
 mod intercept;
 mod invoices;
@@ -40,8 +42,9 @@ use debal_htlc::LightningKey;
 use debal_ldk_client::wire::{Closed, Refusal};
 use debal_ldk_parts::persist::Persister;
 use debal_ldk_parts::router::Routes;
-use debal_ldk_parts::{Graph, Manager, Monitors, Peers};
+use debal_ldk_parts::{Graph, Manager, Monitors};
 use debal_protocol::LockHash;
+use frames::{FrameHandler, Peers};
 use legs::Legs;
 use lightning::sign::KeysManager;
 use std::collections::{HashMap, VecDeque};
@@ -94,6 +97,7 @@ pub struct Node {
     manager: Arc<Manager>,
     monitors: Arc<Monitors>,
     peers: Arc<Peers>,
+    frames: Arc<FrameHandler>,
     graph: Arc<Graph>,
     routes: Arc<Routes>,
     persister: Arc<Persister>,

@@ -5,6 +5,7 @@ use crate::serve::{Reply, Service, answer};
 use bitcoin::ScriptBuf;
 use bitcoin::consensus::encode::{deserialize_hex, serialize_hex};
 use debal_htlc::LightningKey;
+use debal_ldk_client::wire::peers::PeerRequest;
 use debal_ldk_client::wire::routing::RoutingRequest;
 use debal_ldk_client::wire::{Announced, Network, NodeRequest, Refusal};
 use debal_ldk_client::{Hint, Hints, WalletRequest};
@@ -23,6 +24,10 @@ pub(crate) struct NodeService(pub(crate) Arc<Node>);
 
 impl Service for NodeService {
     async fn handle(&self, line: &str) -> Reply {
+        if let Ok(request) = serde_json::from_str(line) {
+            return self.peers(request);
+        }
+
         match serde_json::from_str(line) {
             Ok(NodeRequest::Changes {}) => Reply::Lines(self.changes()),
             Ok(request) => Reply::Once(self.act(request).await),
@@ -132,6 +137,15 @@ impl NodeService {
             RoutingRequest::Intercepted {} => answer(&node.interceptor.held()),
             RoutingRequest::Resume { amount_msat } => answer(&node.interceptor.resume(amount_msat)),
             _ => Err(refusal("this node is older than its client")),
+        }
+    }
+
+    fn peers(&self, request: PeerRequest) -> Reply {
+        let node = &self.0;
+        match request {
+            PeerRequest::ConnectedPeers {} => Reply::Once(answer(&node.connected_peers())),
+            PeerRequest::SendFrame(frame) => Reply::Once(node.send_frame(frame).map(Value::from)),
+            PeerRequest::SubscribeFrames {} => Reply::Lines(node.frames.subscribe()),
         }
     }
 

@@ -5,6 +5,7 @@
 //! be claimed must not go back because the node was away.
 
 use super::books::Books;
+use super::frames::{FrameHandler, Peers};
 use super::invoices::InvoiceStore;
 use super::legs::{Held, Legs};
 use super::wallet::Wallet;
@@ -18,7 +19,7 @@ use debal_ldk_client::Chain;
 use debal_ldk_client::wire::LedgerFields;
 use debal_ldk_parts::persist::{MANAGER, MONITORS, Persister};
 use debal_ldk_parts::router::Routes;
-use debal_ldk_parts::{Broadcaster, Fees, Gossip, Graph, Log, Manager, Monitors, Peers};
+use debal_ldk_parts::{Broadcaster, Fees, Gossip, Graph, Log, Manager, Monitors};
 use lightning::chain::channelmonitor::ChannelMonitor;
 use lightning::chain::{BestBlock, Listen as _};
 use lightning::ln::channelmanager::{ChainParameters, ChannelManagerReadArgs};
@@ -95,7 +96,8 @@ impl Node {
             Some(bytes) => parts.again(&store, &chain, (&bytes, known), &legs).await?,
             None => parts.first(&chain).await?,
         };
-        let peers = parts.peers(&manager, &graph, now.as_secs())?;
+        let frames = Arc::default();
+        let peers = parts.peers(&manager, &graph, &frames, now.as_secs())?;
         let key = kept_keys.get_node_id(Recipient::Node);
         let key = key.map_err(|()| NodeError::Damaged("no node key".to_owned()))?;
         let ledger = LedgerFields { closed: json(&store, CLOSED)?, ..Default::default() };
@@ -107,6 +109,7 @@ impl Node {
             manager,
             monitors: kept,
             peers,
+            frames,
             graph,
             routes,
             persister,
@@ -215,15 +218,15 @@ impl Parts {
         &self,
         manager: &Arc<Manager>,
         graph: &Arc<Graph>,
+        frames: &Arc<FrameHandler>,
         now_s: u64,
     ) -> Result<Arc<Peers>, NodeError> {
         let gossip = Gossip::new(Arc::clone(graph), None, Arc::clone(&self.log));
-        let ignored = Arc::new(IgnoringMessageHandler {});
         let handler = MessageHandler {
             chan_handler: Arc::clone(manager),
             route_handler: Arc::new(gossip),
-            onion_message_handler: Arc::clone(&ignored),
-            custom_message_handler: ignored,
+            onion_message_handler: Arc::new(IgnoringMessageHandler {}),
+            custom_message_handler: Arc::clone(frames),
             send_only_message_handler: Arc::clone(&self.monitors),
         };
         let now_s = u32::try_from(now_s).unwrap_or(u32::MAX);

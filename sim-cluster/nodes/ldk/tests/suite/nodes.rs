@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 use debal_htlc::{HtlcNode, conformance};
+use debal_ldk_client::wire::peers::Frame;
 use debal_ldk_client::wire::routing::{FailureCause, InvoiceStatus, PaymentStatus, RouteHtlc};
 use debal_ldk_client::wire::{ChannelFields, Hop, Paid};
 use debal_ldk_client::{Fee, Hint, LdkNetwork, NewChannel, Program};
@@ -266,4 +267,24 @@ async fn a_failed_route_names_its_hop_and_cause() {
     let underpaid = fail(3, 100_000_000, 999).await;
     assert!(matches!(underpaid, (1, FailureCause::Policy(it)) if it.base_msat == 1_000));
     assert_eq!(fail(4, 100_000_000, 1_000).await, (2, FailureCause::Payee));
+}
+
+#[tokio::test]
+async fn a_frame_of_the_largest_size_reaches_a_connected_peer() {
+    let (_directory, network) = network(2, &[even(0, 1)]).await;
+    let [alice, bob] = [0, 1].map(|number| &network.members[number]);
+    let frame = |peer, bytes| Frame { peer, payload: vec![7; bytes] };
+    assert_eq!(alice.node.connected_peers().await.unwrap(), [bob.key]);
+    assert!(alice.node.send_frame(frame(alice.key, 1)).await.is_err());
+    assert!(alice.node.send_frame(frame(bob.key, 65_534)).await.is_err());
+
+    // Frames that precede the subscription are dropped.
+    let sending = async { while alice.node.send_frame(frame(bob.key, 65_533)).await.is_ok() {} };
+    let (sender, mut received) = tokio::sync::mpsc::channel(1);
+    let first = tokio::select! {
+        () = sending => None,
+        _ = bob.node.receive_frames(|frame| drop(sender.try_send(frame))) => None,
+        first = tokio::time::timeout(LIMIT, received.recv()) => first.unwrap(),
+    };
+    assert_eq!(first, Some(frame(alice.key, 65_533)));
 }

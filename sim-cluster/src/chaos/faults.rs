@@ -3,10 +3,11 @@
 //! Faults wait for a cycle to be in flight, and then strike its opener or a node on its route.
 //! Every fourth strikes the leader instead, and outlasts its epoch.
 
+use super::GroupPlan;
 use super::proxy::{Link, Proxies};
 use super::report::Struck;
 use crate::error::ClusterError;
-use crate::group;
+use crate::group::{self, Membership};
 use crate::launch::lightning::failed;
 use crate::launch::{Cluster, Signal};
 use crate::random;
@@ -83,6 +84,9 @@ pub(super) async fn connections(cluster: &Cluster) -> Vec<u64> {
 /// The processes of a run, and the faults that they have had.
 pub(super) struct Faults<'a> {
     members: &'a [usize],
+    pub(super) groups: Vec<Vec<Membership>>,
+    /// Whether the nodes carry the agents' messages, which then pass no proxy.
+    uses_custom_messages: bool,
     pub(super) cluster: Cluster,
     pub(super) network: LdkNetwork,
     proxies: Proxies,
@@ -96,18 +100,19 @@ pub(super) struct Faults<'a> {
 
 impl<'a> Faults<'a> {
     pub(super) fn new(
-        members: &'a [usize],
+        plan: GroupPlan<'a>,
         cluster: Cluster,
         network: LdkNetwork,
         proxies: Proxies,
-        seed: u64,
     ) -> Self {
         Self {
-            members,
+            members: plan.members,
+            groups: plan.memberships(&cluster.agents()),
+            uses_custom_messages: plan.lists.is_some(),
             cluster,
             network,
             proxies,
-            rng: random::stream(seed, "group faults", 0),
+            rng: random::stream(plan.chaos.seed, "group faults", 0),
             active: Vec::new(),
             struck: Struck::default(),
             in_flight: 0,
@@ -170,11 +175,11 @@ impl<'a> Faults<'a> {
         keys.filter_map(|key| nodes.iter().position(|node| node.key == key)).collect()
     }
 
-    /// The leader, if no fault is in force against it.
+    /// The leader of each group in turn, if no fault is in force against it.
     async fn leader(&self) -> Option<usize> {
-        let witness =
-            self.cluster.agents().into_iter().find(|agent| !self.is_struck(agent.index()))?;
-        let key = witness.group_status().await.ok()?.leader?;
+        let group = self.groups.iter().cycle().nth(self.on_leader as usize)?;
+        let witness = group.iter().find(|member| !self.is_struck(member.agent.index()))?;
+        let key = witness.status().await.ok()?.leader?;
         let leader = self.network.members.iter().position(|node| node.key.to_string() == key);
         leader.filter(|leader| !self.is_struck(*leader))
     }
@@ -219,7 +224,10 @@ impl<'a> Faults<'a> {
         duration: Duration,
     ) -> Result<String, ClusterError> {
         let agent = self.members.iter().position(|member| *member == node);
-        let fault = faults[self.rng.random_range(0..faults.len())];
+        let fault = match faults[self.rng.random_range(0..faults.len())] {
+            Fault::CutAgents if self.uses_custom_messages => Fault::Disconnect,
+            fault => fault,
+        };
         let duration_ms = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         match (fault, agent) {
             (Fault::KillAgent | Fault::KillBoth, Some(it)) => {

@@ -7,7 +7,8 @@ use super::report::{ChaosPlan, ChaosReport, Measured, mean, report};
 use super::soak::SoakSummary;
 use crate::error::ClusterError;
 use crate::group::{
-    self, Accounts, Goal, LAPSE_LIMIT, Links, Outcome, RebalancingFigures, Setup, Tuning,
+    self, Accounts, Goal, LAPSE_LIMIT, Links, Lists, Membership, Outcome, RebalancingFigures,
+    Setup, Tuning,
 };
 use crate::launch::lightning::failed;
 use crate::launch::{Agent, Cluster, Starter, start_lightning};
@@ -15,6 +16,7 @@ use crate::nodes::audit_at_rest;
 use crate::run::{ClusterAudit, Progress, Tally, drive_by, pay_over_ldk};
 use crate::topology::Graph;
 use debal_ldk_client::{LdkNode, NetworkError};
+use futures::future::try_join_all;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -59,9 +61,22 @@ pub(crate) struct GroupPlan<'a> {
     /// Node numbers, the founder first.
     pub(crate) members: &'a [usize],
     pub(crate) goal: Goal,
+    /// Without lists, all members form one invited group.
+    pub(crate) lists: Option<&'a Lists>,
 }
 
 impl<'a> GroupPlan<'a> {
+    /// The node numbers of each group, its founder first.
+    pub(super) fn rosters(self) -> Vec<Vec<usize>> {
+        self.lists.map_or_else(|| vec![self.members.to_vec()], |lists| lists.rings.clone())
+    }
+
+    /// The memberships of each group, in the order of [`Self::rosters`].
+    pub(super) fn memberships(self, agents: &[Arc<Agent>]) -> Vec<Vec<Membership>> {
+        self.lists
+            .map_or_else(|| vec![Membership::invited(agents)], |lists| lists.memberships(agents))
+    }
+
     /// Starts all processes and forms the group, with rebalancing paused. The returned graph has
     /// the channels' ids on this chain.
     pub(super) async fn start(
@@ -70,7 +85,7 @@ impl<'a> GroupPlan<'a> {
         starter: Arc<dyn Starter>,
         progress: &Progress,
     ) -> Result<(Faults<'a>, Graph), ClusterError> {
-        let Self { chaos: plan, members, goal } = self;
+        let Self { chaos: plan, members, goal, lists } = self;
         let ChaosPlan { seed, epoch_ms, .. } = *plan;
 
         progress.stage("starting Lightning nodes and opening channels");
@@ -87,17 +102,24 @@ impl<'a> GroupPlan<'a> {
             preset: None,
             goal,
             links: &links,
+            lists,
         };
         let specs = setup.prepare(&network, &plan.directory.join("agents"))?;
         let cluster = Cluster::start(specs, starter).await?;
 
         let agents = cluster.agents();
-        progress.stage(&format!("{} agents form a group", agents.len()));
-        group::form(&agents, epoch_ms).await?;
-        if goal == Goal::Balance {
-            group::trust_each_other(&agents).await?;
+        if lists.is_some() {
+            let rings = self.memberships(&agents);
+            progress.stage(&format!("{} agents form {} rings", agents.len(), rings.len()));
+            try_join_all(rings.iter().map(|ring| group::form_ring(ring, epoch_ms))).await?;
+        } else {
+            progress.stage(&format!("{} agents form a group", agents.len()));
+            group::form(&agents, epoch_ms).await?;
+            if goal == Goal::Balance {
+                group::trust_each_other(&agents).await?;
+            }
         }
-        Ok((Faults::new(members, cluster, network, links.proxies, seed), graph))
+        Ok((Faults::new(self, cluster, network, links.proxies), graph))
     }
 }
 
@@ -107,7 +129,7 @@ pub(crate) async fn chaos(
     starter: &Arc<dyn Starter>,
     progress: &Progress,
 ) -> Result<(ChaosReport, GroupChaos), ClusterError> {
-    let GroupPlan { chaos: plan, members, goal } = group;
+    let GroupPlan { chaos: plan, members, goal, .. } = group;
     let dishonest = &members[members.len() - members.len().div_ceil(4)..];
     let mixed = Arc::new(MixedStarter::new(starter, dishonest)?);
     let (mut faults, graph) = group.start(Tuning::ManyCycles, mixed.clone(), progress).await?;

@@ -59,6 +59,10 @@ struct AddedToChaos {
     #[arg(long, value_name = "N", requires = "group", conflicts_with = "minutes")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=365))]
     days: Option<u32>,
+    /// With --days, the members keep two rings of three from lists, which share two nodes and
+    /// one channel
+    #[arg(long, requires = "days", conflicts_with_all = ["topology", "nodes", "members"])]
+    two_rings: bool,
 }
 
 /// A parsed command line.
@@ -140,11 +144,11 @@ fn invocation(matches: &ArgMatches) -> Result<Invocation, clap::Error> {
         }
         Some(("up", given)) => network(Purpose::Up(UpOptions::from_arg_matches(given)?), given),
         Some(("chaos", given)) if AddedToChaos::from_arg_matches(given)?.group => {
-            let AddedToChaos { goal, days, .. } = AddedToChaos::from_arg_matches(given)?;
+            let AddedToChaos { goal, days, two_rings, .. } = AddedToChaos::from_arg_matches(given)?;
             let goal = goal.unwrap_or(if days.is_some() { Goal::Balance } else { Goal::Earnings });
             Ok(Invocation::GroupChaos {
                 options: ChaosOptions::from_arg_matches(given)?,
-                group: GroupOptions { overrides: overrides(given), goal, days },
+                group: GroupOptions { overrides: overrides(given), goal, days, two_rings },
             })
         }
         Some((name, _)) if RemoteCommand::has_subcommand(name) => {
@@ -283,6 +287,8 @@ mod tests {
             "chaos --days 3",
             "chaos --goal balance",
             "chaos --group --days 0",
+            "chaos --group --two-rings",
+            "chaos --group --days 3 --two-rings --nodes 6",
             "chaos --group --days 3 --minutes 1",
             "run --backend ledger --theta 0.3",
             "up --scores prior",

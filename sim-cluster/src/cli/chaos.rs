@@ -105,6 +105,7 @@ pub(super) struct GroupOptions {
     pub(super) overrides: Overrides,
     pub(super) goal: Goal,
     pub(super) days: Option<u32>,
+    pub(super) two_rings: bool,
 }
 
 /// The plan of a run on a group, and its members.
@@ -175,8 +176,9 @@ pub(super) async fn run(
     };
     let starter: Arc<dyn Starter> = Arc::new(ProcessStarter::this_executable()?);
     let progress = Progress::standard();
-    let report = if let Some(GroupOptions { goal, .. }) = group {
-        let group = GroupPlan { chaos: &plan, members: &members, goal };
+    let report = if let Some(GroupOptions { goal, two_rings, .. }) = group {
+        let lists = two_rings.then(|| soak::network::two_rings(plan.seed));
+        let group = GroupPlan { chaos: &plan, members: &members, goal, lists: lists.as_ref() };
         let report = match days.zip(clock) {
             Some((days, clock)) => soak::run(group, days, clock, &starter, &progress).await,
             None => chaos_of_group(group, &starter, &progress).await,
@@ -311,6 +313,7 @@ fn group_lines(chaos: &GroupChaos) -> String {
 fn soak_lines(chaos: &GroupChaos, soak: &SoakSummary) -> String {
     let fault = |(name, count)| format!("{count} {name}");
     let faults: Vec<String> = soak.operator_faults.iter().map(fault).collect();
+    let cycles: Vec<String> = soak.cycles_by_group.iter().map(ToString::to_string).collect();
     format!(
         "group       {members} members with the goal {goal}, for {days} days\n\
          operators   {faults}\n\
@@ -323,7 +326,7 @@ fn soak_lines(chaos: &GroupChaos, soak: &SoakSummary) -> String {
         goal = chaos.goal.name(),
         days = soak.days,
         faults = if faults.is_empty() { "no faults".to_owned() } else { faults.join(", ") },
-        cycles = chaos.cycles_committed,
+        cycles = cycles.join(" + "),
         loans = soak.tested.cycles_with_loans,
         own = soak.tested.own_payments,
         removed = soak.tested.shortages_removed,

@@ -5,7 +5,7 @@ use crate::launch::{Agent, READ_LIMIT};
 use crate::nodes::{Hop, Htlc};
 use debal_cycles::Scorer;
 use debal_ldk_client::wire::routing::RouteHtlc;
-use debal_liquidity::status::{ElectionStatus, Explanation, RequestStatus, Scid};
+use debal_liquidity::status::{ElectionStatus, Explanation, GroupState, RequestStatus, Scid};
 use debal_protocol::ChannelId;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -16,8 +16,6 @@ use std::time::Duration;
 const JOIN_LIMIT: Duration = Duration::from_secs(120);
 /// An agent waits up to a minute for the payments of rebates before it responds.
 const SETTLE_LIMIT: Duration = Duration::from_secs(120);
-/// Leaving settles the rebates first.
-const LEAVE_LIMIT: Duration = Duration::from_secs(300);
 /// After a soak's jump of a day, an inviter keeps the group's old time until it gets new tickets.
 const INVITATION_S: u64 = 7 * 86_400;
 /// More cycles than an agent keeps.
@@ -27,6 +25,10 @@ type Result<T> = std::result::Result<T, ControlError>;
 
 #[derive(Deserialize)]
 pub(crate) struct GroupStatus {
+    pub(super) state: GroupState,
+    pub(crate) id: String,
+    /// The Lightning key of the agent's node.
+    pub(super) me: String,
     pub(crate) epoch: u64,
     /// Its Lightning key.
     pub(crate) leader: Option<String>,
@@ -82,6 +84,8 @@ pub(crate) enum Outcome {
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct CycleRow {
     pub(crate) id: String,
+    /// The id of the group that planned it.
+    pub(crate) group: Option<String>,
     pub(crate) epoch: u64,
     pub(crate) round: Option<u8>,
     pub(crate) amount_msat: u64,
@@ -178,6 +182,14 @@ pub(crate) struct LoneStatus {
     pub(crate) rss_bytes: u64,
     pub(crate) budget_hour_msat: u64,
     cycles: Option<CycleCounts>,
+    /// The oldest is first, and `cycles` describes it.
+    #[serde(default)]
+    groups: Vec<GroupCycles>,
+}
+
+#[derive(Deserialize)]
+struct GroupCycles {
+    cycles: Option<CycleCounts>,
 }
 
 #[derive(Deserialize)]
@@ -188,16 +200,12 @@ struct CycleCounts {
 impl LoneStatus {
     /// The cycles whose end the member still waits for.
     pub(crate) fn open_cycles(&self) -> u64 {
-        self.cycles.as_ref().map_or(0, |cycles| cycles.open)
+        let others = self.groups.iter().skip(1).flat_map(|group| &group.cycles);
+        self.cycles.iter().chain(others).map(|cycles| cycles.open).sum()
     }
 }
 
 impl Agent {
-    pub(crate) async fn create_group(&self, epoch_ms: u64) -> Result<()> {
-        let group = json!({ "name": "cluster", "epoch_ms": epoch_ms });
-        self.call::<IgnoredAny>("group_create", group, READ_LIMIT).await.map(drop)
-    }
-
     pub(crate) async fn invite(&self) -> Result<String> {
         #[derive(Deserialize)]
         struct Invited {
@@ -212,15 +220,6 @@ impl Agent {
         self.call::<IgnoredAny>("group_join", request, JOIN_LIMIT).await.map(drop)
     }
 
-    pub(crate) async fn promote(&self, member: &str) -> Result<()> {
-        let request = json!({ "member": member });
-        self.call::<IgnoredAny>("group_promote", request, READ_LIMIT).await.map(drop)
-    }
-
-    pub(crate) async fn trust_members(&self) -> Result<()> {
-        self.call::<IgnoredAny>("group_trust", (), READ_LIMIT).await.map(drop)
-    }
-
     /// Fails unless that member is on the agent's roster.
     pub(crate) async fn trust(&self, member: &str) -> Result<()> {
         let request = json!({ "member": member });
@@ -230,10 +229,6 @@ impl Agent {
     pub(crate) async fn revoke_trust(&self, member: &str) -> Result<()> {
         let request = json!({ "member": member, "revoke": true });
         self.call::<IgnoredAny>("group_trust", request, READ_LIMIT).await.map(drop)
-    }
-
-    pub(crate) async fn leave(&self) -> Result<()> {
-        self.call::<IgnoredAny>("group_leave", (), LEAVE_LIMIT).await.map(drop)
     }
 
     /// Writes off a member's disputed and overdue rebates.

@@ -5,21 +5,25 @@
 
 mod accounts;
 mod control;
+mod lists;
 mod members;
+mod membership;
 mod settings;
 mod setup;
 
 pub(crate) use accounts::{Accounts, LAPSE_LIMIT, RebalancingFigures, SettledCycle};
 pub(crate) use control::{CycleRow, Outcome};
+pub(crate) use lists::Lists;
 pub(crate) use members::{default_count, draw_members};
+pub(crate) use membership::Membership;
 pub(crate) use settings::{AgentSettings, Goal, RecordedSettings, RouteScorer};
 pub(crate) use setup::{Links, Preset, Setup, Tuning};
 
 use crate::control::ControlError;
 use crate::error::ClusterError;
-use crate::launch::{Agent, READ_LIMIT};
+use crate::launch::Agent;
+use debal_liquidity::status::GroupState;
 use futures::future::{join_all, try_join_all};
-use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,34 +46,49 @@ pub(crate) fn failed(agent: &Agent) -> impl Fn(ControlError) -> ClusterError {
 
 /// The first agent founds a group and invites the others. Returns once all see each other online.
 pub(crate) async fn form(agents: &[Arc<Agent>], epoch_ms: u64) -> Result<(), ClusterError> {
-    let Some(founder) = agents.first() else { return Ok(()) };
-    founder.create_group(epoch_ms).await.map_err(failed(founder))?;
+    let members = Membership::invited(agents);
+    let Some(founder) = members.first() else { return Ok(()) };
+    founder.create(epoch_ms).await?;
     let limit = FORM_LIMIT + 3 * Duration::from_millis(epoch_ms);
-    let (voters, guests) = agents.split_at(agents.len().min(MAX_VOTERS));
+    let (voters, guests) = members.split_at(members.len().min(MAX_VOTERS));
 
-    admit(founder, &voters[1..]).await?;
+    admit(&founder.agent, &voters[1..]).await?;
     promote(voters, limit).await?;
-    admit(founder, guests).await?;
-    all_online(agents, limit).await
+    admit(&founder.agent, guests).await?;
+    all_online(&members, limit).await
 }
 
-/// The founder invites one of `agents` again, after it has left or lost its identity.
+/// The first member founds the group, since a list would choose the default epoch. The list then
+/// admits the others.
+pub(crate) async fn form_ring(members: &[Membership], epoch_ms: u64) -> Result<(), ClusterError> {
+    let Some(founder) = members.first() else { return Ok(()) };
+    founder.create(epoch_ms).await?;
+    seat_all(members, epoch_ms).await
+}
+
+/// Brings one of `members` back, after it has left or lost its identity. Without a list, the
+/// founder invites it.
 pub(crate) async fn readmit(
-    agents: &[Arc<Agent>],
+    members: &[Membership],
     newcomer: &Agent,
     epoch_ms: u64,
 ) -> Result<(), ClusterError> {
-    let Some(founder) = agents.first() else { return Ok(()) };
-    let limit = FORM_LIMIT + 3 * Duration::from_millis(epoch_ms);
-
-    invite_and_join(founder, newcomer).await?;
-    all_online(agents, limit).await?;
-    promote(&agents[..agents.len().min(MAX_VOTERS)], limit).await
+    if let Some(Membership { agent: founder, ring: None }) = members.first() {
+        invite_and_join(founder, newcomer).await?;
+    }
+    seat_all(members, epoch_ms).await
 }
 
-async fn admit(inviter: &Agent, newcomers: &[Arc<Agent>]) -> Result<(), ClusterError> {
+async fn seat_all(members: &[Membership], epoch_ms: u64) -> Result<(), ClusterError> {
+    let limit = FORM_LIMIT + 3 * Duration::from_millis(epoch_ms);
+    all_online(members, limit).await?;
+    promote(&members[..members.len().min(MAX_VOTERS)], limit).await
+}
+
+async fn admit(inviter: &Agent, newcomers: &[Membership]) -> Result<(), ClusterError> {
     for batch in newcomers.chunks(CONCURRENT_JOINS) {
-        try_join_all(batch.iter().map(|newcomer| invite_and_join(inviter, newcomer))).await?;
+        try_join_all(batch.iter().map(|newcomer| invite_and_join(inviter, &newcomer.agent)))
+            .await?;
     }
     Ok(())
 }
@@ -81,46 +100,39 @@ async fn invite_and_join(inviter: &Agent, newcomer: &Agent) -> Result<(), Cluste
 
 /// An agent that is to become a voter.
 struct Nominee<'a> {
-    agent: &'a Agent,
+    member: &'a Membership,
     key: String,
     /// The guests that it has voted for.
     approved: BTreeSet<String>,
 }
 
 impl<'a> Nominee<'a> {
-    async fn new(agent: &'a Agent) -> Result<Self, ClusterError> {
-        #[derive(Deserialize)]
-        struct Status {
-            me: String,
-        }
-
-        let status: Status =
-            agent.call("group_status", (), READ_LIMIT).await.map_err(failed(agent))?;
-        Ok(Self { agent, key: status.me, approved: BTreeSet::new() })
+    async fn new(member: &'a Membership) -> Result<Self, ClusterError> {
+        Ok(Self { member, key: member.status().await?.me, approved: BTreeSet::new() })
     }
 
     /// It refuses while it has not learned of its own seat, and for a guest that has got one since.
     async fn vote_for(&mut self, guests: &[&str]) {
         for guest in guests {
-            if !self.approved.contains(*guest) && self.agent.promote(guest).await.is_ok() {
+            if !self.approved.contains(*guest) && self.member.promote(guest).await.is_ok() {
                 self.approved.insert((*guest).to_owned());
             }
         }
     }
 }
 
-/// Makes all `agents` voters: each votes for the others once it has a seat. The roster changes by
+/// Makes all `members` voters: each votes for the others once it has a seat. The roster changes by
 /// one member at a time, so `patience` is the limit for each change.
-async fn promote(agents: &[Arc<Agent>], patience: Duration) -> Result<(), ClusterError> {
-    let mut nominees = try_join_all(agents.iter().map(|agent| Nominee::new(agent))).await?;
+async fn promote(members: &[Membership], patience: Duration) -> Result<(), ClusterError> {
+    let mut nominees = try_join_all(members.iter().map(Nominee::new)).await?;
     let keys: BTreeSet<String> = nominees.iter().map(|nominee| nominee.key.clone()).collect();
 
     // A status is costly in a large group, so one agent is polled at a time.
-    for witness in agents {
+    for witness in members {
         let mut fewest_guests = usize::MAX;
         let mut last_change = Instant::now();
         loop {
-            let status = witness.group_status().await.map_err(failed(witness))?;
+            let status = witness.status().await?;
             let guests: Vec<&str> = status.guests().filter(|guest| keys.contains(*guest)).collect();
             if guests.is_empty() {
                 break;
@@ -142,16 +154,22 @@ async fn promote(agents: &[Arc<Agent>], patience: Duration) -> Result<(), Cluste
 }
 
 /// Waits until every member sees all others online.
-async fn all_online(agents: &[Arc<Agent>], limit: Duration) -> Result<(), ClusterError> {
+async fn all_online(members: &[Membership], limit: Duration) -> Result<(), ClusterError> {
     let deadline = Instant::now() + limit;
-    for agent in agents {
+    let all = members.len();
+    for member in members {
         loop {
-            let online = agent.group_status().await.map_err(failed(agent))?.online();
-            if online == agents.len() {
+            // A list that has just begun has no status yet.
+            let status = member.status().await;
+            if status
+                .as_ref()
+                .is_ok_and(|status| status.state == GroupState::Member && status.online() == all)
+            {
                 break;
             }
             if Instant::now() > deadline {
-                let (index, all) = (agent.index(), agents.len());
+                let index = member.agent.index();
+                let online = status?.online();
                 let text = format!("agent {index} sees only {online} of {all} members online");
                 return Err(ClusterError::Failed(text));
             }
@@ -168,8 +186,7 @@ pub(crate) async fn set_rebalancing(agents: &[Arc<Agent>], on: bool) -> Result<(
 
 /// Has each agent trust the members on its roster, as its operator would under the goal `balance`.
 pub(crate) async fn trust_each_other(agents: &[Arc<Agent>]) -> Result<(), ClusterError> {
-    let trust = async |agent: &Arc<Agent>| agent.trust_members().await.map_err(failed(agent));
-    try_join_all(agents.iter().map(trust)).await.map(drop)
+    try_join_all(Membership::invited(agents).iter().map(Membership::trust_members)).await.map(drop)
 }
 
 /// Waits until no member has a cycle open. A consent whose opener was killed takes two minutes.

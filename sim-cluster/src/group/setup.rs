@@ -1,6 +1,6 @@
 //! The data directories and configuration files of a group's agents.
 
-use super::Goal;
+use super::{Goal, Lists};
 use crate::chaos::Proxies;
 use crate::error::ClusterError;
 use crate::launch::{NodeSpec, free_ports, identify};
@@ -102,8 +102,8 @@ impl Tuning {
 pub(crate) enum Preset {
     /// The policy of `debal init`.
     LearnedPolicy,
-    /// Those of `debal ring keep --write`. Its list needs custom messages, which the embedded nodes
-    /// lack, so the launcher invites the members instead.
+    /// Those of `debal ring keep --write`. Its list needs connections between all nodes, so the
+    /// launcher invites the members instead.
     Ring,
 }
 
@@ -138,6 +138,8 @@ pub(crate) struct Setup<'a> {
     pub(crate) preset: Option<Preset>,
     pub(crate) goal: Goal,
     pub(crate) links: &'a Links,
+    /// Agents with lists use custom messages instead of `links`.
+    pub(crate) lists: Option<&'a Lists>,
 }
 
 impl Setup<'_> {
@@ -148,8 +150,11 @@ impl Setup<'_> {
     ) -> Result<Vec<NodeSpec>, ClusterError> {
         let (specs, _) = identify(self.nodes.iter().copied(), self.seed, directory)?;
         for (position, spec) in specs.iter().enumerate() {
-            let mut config = self.config(spec, network.agent_table(spec.index));
-            config.extend(self.links.config(position)?);
+            let mut config = self.config(spec, network);
+            config.extend(match self.lists {
+                Some(_) => toml::toml! { listen = [] },
+                None => self.links.config(position)?,
+            });
             if self.tuning == Tuning::Interactive {
                 let listen = format!("127.0.0.1:{}", free_ports(1)?[0]);
                 config.extend(toml::toml! { web = { listen = listen } });
@@ -160,12 +165,17 @@ impl Setup<'_> {
         Ok(specs)
     }
 
-    fn config(&self, spec: &NodeSpec, lightning: toml::Table) -> toml::Table {
+    fn config(&self, spec: &NodeSpec, network: &dyn Nodes) -> toml::Table {
+        let lightning = network.agent_table(spec.index);
         let data_dir = spec.directory.display().to_string();
         let interval_s = u32::try_from(self.epoch_ms.div_ceil(1_000)).unwrap_or(u32::MAX);
         let enabled = self.spare == Some(spec.index);
         let caps = self.tuning.caps();
-        let group = self.preset.map(Preset::group).unwrap_or_default();
+
+        let mut group = self.preset.map(Preset::group).unwrap_or_default();
+        if let Some(lists) = self.lists {
+            group.extend(lists.config(spec.index, &network.keys()));
+        }
 
         let mut rebalancing = self.tuning.rebalancing();
         rebalancing.extend(self.preset.map(Preset::rebalancing).unwrap_or_default());

@@ -115,6 +115,7 @@ impl<'a> Testbed<'a> {
             preset: experiment.scenario.preset(experiment.agents.recorded.goal, arm),
             goal: experiment.agents.recorded.goal,
             links: &links,
+            lists: None,
         };
         let mut specs = setup.prepare(&*nodes, &plan.directory.join(name))?;
         let spare_config =

@@ -23,10 +23,14 @@ pub(super) enum Step {
         member: usize,
         other: usize,
     },
-    Leave(usize),
-    /// Only one side confirms its trust at once: the newcomer's operator, or all the others.
+    Leave {
+        member: usize,
+        group: usize,
+    },
+    /// Without lists, only one side confirms its trust at once: the newcomer, or all the others.
     Join {
         member: usize,
+        group: usize,
         confirms_first: bool,
     },
     /// Every operator trusts all members again.
@@ -40,7 +44,7 @@ impl Step {
             Self::Restore(_) => Some("restore"),
             Self::Reinstall(_) => Some("reinstall"),
             Self::Revoke { .. } => Some("revoke"),
-            Self::Leave(_) => Some("leave"),
+            Self::Leave { .. } => Some("leave"),
             Self::Join { .. } => Some("join"),
             Self::Backup(_) | Self::Confirm => None,
         }
@@ -74,7 +78,13 @@ enum Episode {
 
 /// The first day has traffic and no operator's fault. Those follow one at a time, each kind once
 /// before any repeats. The founder keeps its data and its seat, so that one directory grows old.
-pub(super) fn draw(days: usize, members: &[usize], goal: Goal, seed: u64) -> Vec<Agenda> {
+pub(super) fn draw(
+    days: usize,
+    members: &[usize],
+    rosters: &[Vec<usize>],
+    goal: Goal,
+    seed: u64,
+) -> Vec<Agenda> {
     let mut rng = random::stream(seed, "soak days", 0);
     let agenda = |day| {
         let has_traffic = day == 0 || rng.random_bool(TRAFFIC_PROBABILITY);
@@ -83,7 +93,7 @@ pub(super) fn draw(days: usize, members: &[usize], goal: Goal, seed: u64) -> Vec
     };
     let mut calendar: Vec<Agenda> = (0..days).map(agenda).collect();
 
-    for (day, step) in draw_steps(days, members, goal, seed) {
+    for (day, step) in draw_steps(days, members, rosters, goal, seed) {
         if let Some(agenda) = calendar.get_mut(day) {
             agenda.steps.push(step);
         }
@@ -92,7 +102,13 @@ pub(super) fn draw(days: usize, members: &[usize], goal: Goal, seed: u64) -> Vec
 }
 
 /// Each step with its day, counted from 0. Some lie beyond the last day.
-fn draw_steps(days: usize, members: &[usize], goal: Goal, seed: u64) -> Vec<(usize, Step)> {
+fn draw_steps(
+    days: usize,
+    members: &[usize],
+    rosters: &[Vec<usize>],
+    goal: Goal,
+    seed: u64,
+) -> Vec<(usize, Step)> {
     let mut rng = random::stream(seed, "soak operators", 0);
     let gap = days / GAPS_PER_RUN;
     let mut episodes = Vec::new();
@@ -106,9 +122,11 @@ fn draw_steps(days: usize, members: &[usize], goal: Goal, seed: u64) -> Vec<(usi
             episodes.shuffle(&mut rng);
         }
         let Some(episode) = episodes.pop() else { break };
-        let position = rng.random_range(1..members.len());
-        let member = members[position];
+        let member = members[rng.random_range(1..members.len())];
         let length = rng.random_range(1..=1 + gap / 2);
+        let groups: Vec<usize> =
+            (0..rosters.len()).filter(|group| rosters[*group].contains(&member)).collect();
+        let group = groups[day % groups.len()];
 
         match episode {
             Episode::Restore => {
@@ -117,14 +135,15 @@ fn draw_steps(days: usize, members: &[usize], goal: Goal, seed: u64) -> Vec<(usi
             }
             Episode::Reinstall => steps.push((day, Step::Reinstall(member))),
             Episode::Revoke => {
-                let other =
-                    members[(position + rng.random_range(1..members.len())) % members.len()];
+                let roster = &rosters[group];
+                let position = roster.iter().take_while(|node| **node != member).count();
+                let other = roster[(position + rng.random_range(1..roster.len())) % roster.len()];
                 steps.push((day, Step::Revoke { member, other }));
             }
             Episode::Absence => {
-                steps.push((day, Step::Leave(member)));
+                steps.push((day, Step::Leave { member, group }));
                 day += length;
-                steps.push((day, Step::Join { member, confirms_first: rng.random() }));
+                steps.push((day, Step::Join { member, group, confirms_first: rng.random() }));
             }
         }
 
@@ -141,7 +160,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     fn steps(days: usize, seed: u64) -> Vec<Step> {
-        let calendar = draw(days, &[0, 1, 2, 3], Goal::Balance, seed);
+        let calendar = draw(days, &[0, 1, 2, 3], &[vec![0, 1, 2, 3]], Goal::Balance, seed);
         calendar.into_iter().flat_map(|agenda| agenda.steps).collect()
     }
 
@@ -164,7 +183,7 @@ mod tests {
                     Step::Backup(member) => backup = Some(member).filter(|_| absent.is_none()),
                     Step::Restore(member) => assert_eq!(backup.take(), Some(member), "seed {seed}"),
                     Step::Reinstall(_) => backup = None,
-                    Step::Leave(member) => absent = Some(member),
+                    Step::Leave { member, .. } => absent = Some(member),
                     Step::Join { member, .. } => assert_eq!(absent.take(), Some(member)),
                     Step::Revoke { member, other } => assert_ne!(member, other),
                     Step::Confirm => assert_eq!(absent, None, "seed {seed}"),

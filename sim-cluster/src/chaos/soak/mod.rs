@@ -11,6 +11,7 @@ pub(crate) mod network;
 mod operators;
 mod records;
 mod traffic;
+mod trust;
 mod watch;
 
 pub(crate) use clock::Clock;
@@ -54,6 +55,9 @@ const OWN_PAYMENT_EPOCHS: usize = 5;
 const PATIENCE_EPOCHS: usize = 20;
 /// The same once the run has such a finding, since the fault tends to last for days.
 const SHORT_PATIENCE_EPOCHS: usize = 8;
+/// A ring's agent makes no own payment for this long after its start, or a change of its trusted
+/// members (G33). It counts on the monotonic clock, so a night does not end the wait.
+const RING_WAIT: Duration = Duration::from_secs(60);
 /// The days after a loss of data on which operators write off the rebates that it has left open.
 const WRITE_OFF_DAYS: usize = 3;
 const POLL: Duration = Duration::from_millis(100);
@@ -65,6 +69,8 @@ const LAPSE_STEP: Duration = Duration::from_secs(30);
 pub(crate) struct SoakSummary {
     pub(crate) days: usize,
     pub(crate) operator_faults: BTreeMap<&'static str, u64>,
+    /// The committed cycles of each ring, or of the one group.
+    pub(crate) cycles_by_group: Vec<usize>,
     #[serde(flatten)]
     pub(crate) tested: Tested,
     pub(crate) findings: Vec<Finding>,
@@ -81,6 +87,8 @@ struct Soak<'a> {
     audit: Audit<'a>,
     /// The end of the last day.
     mark: Mark,
+    /// The last time at which an agent may have started, or its trusted members changed.
+    disturbed_at: Instant,
     /// The last audit of the nodes' funds.
     funds: ClusterAudit,
     measured: Measured,
@@ -111,12 +119,19 @@ pub(crate) async fn run(
         agents,
         audit: Audit::new(&graph, group.members, group.goal),
         mark: Mark::default(),
+        disturbed_at: Instant::now(),
         funds: ClusterAudit::default(),
         measured: Measured { peers_whole, settled_s: None, succeeded: 0, payments: 0 },
     };
 
     let started = Instant::now();
-    let calendar = calendar::draw(days as usize, group.members, group.goal, group.chaos.seed);
+    let calendar = calendar::draw(
+        days as usize,
+        group.members,
+        &group.rosters(),
+        group.goal,
+        group.chaos.seed,
+    );
     for (number, agenda) in (1..).zip(&calendar) {
         let lived = soak.live(number, agenda).await;
         lived.map_err(|error| ClusterError::Failed(format!("day {number}: {error}")))?;
@@ -127,7 +142,12 @@ pub(crate) async fn run(
 
 impl Soak<'_> {
     fn recorder(&self) -> Recorder<'_> {
-        Recorder { network: &self.faults.network, graph: self.graph, agents: &self.agents }
+        Recorder {
+            network: &self.faults.network,
+            graph: self.graph,
+            agents: &self.agents,
+            groups: &self.faults.groups,
+        }
     }
 
     const fn epoch(&self) -> Duration {
@@ -145,12 +165,13 @@ impl Soak<'_> {
         // into the fourth epoch after a cycle (L2), and would then break a quiet day's rest.
         let admits = |step: &Step| matches!(step, Step::Join { .. } | Step::Reinstall(_));
         if agenda.steps.iter().any(admits) || !agenda.has_traffic {
-            let mut watch = Watch::new(self.epoch(), self.recorder().liquidity().await?);
+            let mut watch = Watch::start(self.epoch(), self.recorder()).await?;
             watch.until_idle(NIGHT_EPOCHS, self.recorder()).await?;
         }
         for step in &agenda.steps {
             self.progress.notice(&format!("day {number}: {}", self.operators.describe(*step)));
             self.operators.take(*step, &mut self.faults.cluster).await?;
+            self.disturbed_at = Instant::now();
         }
         if agenda.has_traffic {
             self.pay(number).await?;
@@ -171,13 +192,13 @@ impl Soak<'_> {
         }
 
         group::set_rebalancing(&self.agents, true).await?;
-        let mut watch = Watch::new(self.epoch(), self.recorder().liquidity().await?);
+        let mut watch = Watch::start(self.epoch(), self.recorder()).await?;
         let ending = self.await_rest(&day, &mut watch).await?;
         self.pause().await?;
 
         let hours = day.hours + started.elapsed().as_secs() / HOUR.as_secs();
         let day = Day { hours, ending, ..day };
-        let (day, mark) = self.recorder().read(day, &self.mark, &watch.leaders).await?;
+        let (day, mark) = self.recorder().read(day, &self.mark, &watch.groups).await?;
         self.mark = mark;
         self.audit.judge(day);
         self.audit_money(number).await
@@ -199,6 +220,7 @@ impl Soak<'_> {
         group::set_rebalancing(&self.agents, true).await?;
         let duration = OUTAGE_EPOCHS * self.epoch();
         self.faults.run(duration, self.group.chaos.epoch_ms, self.progress).await?;
+        self.disturbed_at = Instant::now();
         self.pause().await?;
         self.clock.advance(RECOVERY)
     }
@@ -212,10 +234,18 @@ impl Soak<'_> {
 
         let has_failed = self.audit.findings.iter().any(|finding| finding.rule == Rule::Shortage);
         let patience = if has_failed { SHORT_PATIENCE_EPOCHS } else { PATIENCE_EPOCHS };
-        for epochs in OWN_PAYMENT_EPOCHS..=patience {
+        let mut excused = 0;
+        for epochs in OWN_PAYMENT_EPOCHS.. {
             ending = watch.until_idle(epochs, self.recorder()).await?;
-            let (so_far, _) = self.recorder().read(day.clone(), &self.mark, &watch.leaders).await?;
-            if self.audit.removable_shortage(&so_far, &so_far.evening).is_none() {
+            let (so_far, _) = self.recorder().read(day.clone(), &self.mark, &watch.groups).await?;
+
+            let holds_payments =
+                self.group.lists.is_some() && self.disturbed_at.elapsed() < RING_WAIT;
+            excused += usize::from(holds_payments && !self.audit.has_free_remedy(&so_far));
+            if epochs >= patience + excused
+                || ending != Ending::AtRest
+                || self.audit.removable_shortage(&so_far, &so_far.evening).is_none()
+            {
                 break;
             }
         }
@@ -326,6 +356,9 @@ impl Soak<'_> {
         }
 
         let rebalances = audit.days.iter().flat_map(|day| &day.rebalances);
+        let cycles_of =
+            |group| rebalances.clone().filter(|cycle| cycle.group == Some(group)).count();
+        let cycles_by_group = (0..faults.groups.len()).map(cycles_of).collect();
         let (highest_cost_msat, budget_msat) = audit.highest_cost_and_budget_msat();
         let summary = GroupChaos {
             members: group.members.len(),
@@ -340,6 +373,7 @@ impl Soak<'_> {
             soak: Some(SoakSummary {
                 days: calendar.len(),
                 operator_faults,
+                cycles_by_group,
                 tested: audit.tested,
                 findings: audit.findings,
             }),

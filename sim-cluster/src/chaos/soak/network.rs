@@ -1,5 +1,6 @@
 //! The default network of a soak, and the non-member that every soak adds.
 
+use crate::group::Lists;
 use crate::random;
 use crate::topology::{Channel, Graph, InboundFee, Node, Policy};
 use debal_protocol::ChannelId;
@@ -45,6 +46,12 @@ pub(crate) fn ring(seed: u64) -> Graph {
         add_channel(&mut graph, ends, capacity_sat, &mut rng);
     }
     graph
+}
+
+/// The triangles on either side of the chord of [`ring`]. With an odd seed, the chord's ends
+/// differ in which is their oldest.
+pub(crate) fn two_rings(seed: u64) -> Lists {
+    Lists { rings: vec![vec![0, 1, 2], vec![0, 2, 3]], reversed: (seed % 2 == 1).then_some(2) }
 }
 
 /// Adds a node with balanced channels to the second member and the last.

@@ -1,50 +1,25 @@
 //! The operators' actions on their agents, and the trust that these should leave.
 
 use super::calendar::Step;
+use super::trust::Trust;
 use crate::chaos::GroupPlan;
 use crate::error::ClusterError;
-use crate::group::{self, Goal, failed};
+use crate::group::{self, Goal, Membership, failed};
 use crate::launch::{Agent, Cluster, NodeSpec, Signal};
 use crate::random;
+use futures::future::try_join_all;
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
-use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// By member, the others that its operator trusts. It is never read from an agent.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Trust(BTreeMap<usize, BTreeSet<usize>>);
-
-impl Trust {
-    pub(super) fn among(members: &[usize]) -> Self {
-        Self(members.iter().map(|member| (*member, members.iter().copied().collect())).collect())
-    }
-
-    pub(super) fn trusts(&self, member: usize, other: usize) -> bool {
-        member == other || self.0.get(&member).is_some_and(|trusted| trusted.contains(&other))
-    }
-
-    pub(super) fn revoke(&mut self, member: usize, other: usize) {
-        self.of(member).remove(&other);
-    }
-
-    fn of(&mut self, member: usize) -> &mut BTreeSet<usize> {
-        self.0.entry(member).or_default()
-    }
-
-    /// Trust ends when either side leaves.
-    fn leave(&mut self, member: usize) {
-        self.0.remove(&member);
-        self.0.values_mut().for_each(|trusted| _ = trusted.remove(&member));
-    }
-}
-
 pub(super) struct Operators<'a> {
     group: GroupPlan<'a>,
     agents: Vec<Arc<Agent>>,
+    /// By group.
+    memberships: Vec<Vec<Membership>>,
     /// Each node's Lightning key.
     keys: Vec<String>,
     pub(super) trust: Trust,
@@ -55,28 +30,35 @@ pub(super) struct Operators<'a> {
 
 impl<'a> Operators<'a> {
     pub(super) fn new(group: GroupPlan<'a>, agents: Vec<Arc<Agent>>, keys: Vec<String>) -> Self {
-        let trust = match group.goal {
-            Goal::Balance => Trust::among(group.members),
-            Goal::Earnings => Trust::default(),
-        };
+        let mut trust = Trust::new(group.rosters());
+        if group.goal == Goal::Balance {
+            trust.confirm(group.members);
+        }
+
+        let memberships = group.memberships(&agents);
         let identities = random::stream(group.chaos.seed, "reinstalls", 0);
-        Self { group, agents, keys, trust, backed_up: Trust::default(), identities }
+        Self { group, agents, memberships, keys, trust, backed_up: Trust::default(), identities }
     }
 
     pub(super) fn describe(&self, step: Step) -> String {
         let alias = |node: usize| debal_text::visible(&self.group.chaos.graph.nodes[node].alias);
+        let has_lists = self.group.lists.is_some();
         match step {
             Step::Backup(member) => format!("{} makes a backup", alias(member)),
             Step::Restore(member) => format!("{} restores the backup", alias(member)),
+            Step::Reinstall(member) if has_lists => format!("{} reinstalls", alias(member)),
             Step::Reinstall(member) => format!("{} reinstalls, and trusts nobody", alias(member)),
             Step::Revoke { member, other } => {
                 format!("{} revokes the trust in {}", alias(member), alias(other))
             }
-            Step::Leave(member) => format!("{} leaves", alias(member)),
-            Step::Join { member, .. } if self.group.goal == Goal::Earnings => {
+            Step::Leave { member, group } if has_lists => {
+                format!("{} leaves ring {}", alias(member), group + 1)
+            }
+            Step::Leave { member, .. } => format!("{} leaves", alias(member)),
+            Step::Join { member, .. } if has_lists || self.group.goal == Goal::Earnings => {
                 format!("{} joins", alias(member))
             }
-            Step::Join { member, confirms_first: true } => {
+            Step::Join { member, confirms_first: true, .. } => {
                 format!("{} joins, and is not trusted yet", alias(member))
             }
             Step::Join { member, .. } => format!("{} joins, and trusts nobody yet", alias(member)),
@@ -98,15 +80,21 @@ impl<'a> Operators<'a> {
                 agent.revoke_trust(&self.keys[other]).await.map_err(failed(agent))?;
                 self.trust.revoke(member, other);
             }
-            Step::Leave(member) => {
-                let agent = self.agent(member);
-                agent.leave().await.map_err(failed(agent))?;
-                self.trust.leave(member);
+            Step::Leave { member, group } => {
+                self.membership(member, group)?.leave().await?;
+                self.trust.set_absent(group, Some(member));
+                // Only the trust of a list outlasts a departure.
+                if self.group.lists.is_none() {
+                    self.trust.forget(member);
+                }
             }
-            Step::Join { member, confirms_first } => self.join(member, confirms_first).await?,
+            Step::Join { member, group, confirms_first } => {
+                self.join(member, group, confirms_first).await?
+            }
             Step::Confirm => {
-                group::trust_each_other(&self.agents).await?;
-                self.trust = Trust::among(self.group.members);
+                try_join_all(self.memberships.iter().flatten().map(Membership::trust_members))
+                    .await?;
+                self.trust.confirm(self.group.members);
             }
         }
         Ok(())
@@ -133,6 +121,18 @@ impl<'a> Operators<'a> {
 
     fn agent(&self, member: usize) -> &Agent {
         &self.agents[self.position(member)]
+    }
+
+    fn membership(&self, member: usize, group: usize) -> Result<&Membership, ClusterError> {
+        let found = self.memberships[group].iter().find(|own| own.agent.index() == member);
+        found.ok_or_else(|| ClusterError::Failed(format!("node {member} is not in group {group}")))
+    }
+
+    async fn readmit(&self, member: usize) -> Result<(), ClusterError> {
+        for members in &self.memberships {
+            group::readmit(members, self.agent(member), self.group.chaos.epoch_ms).await?;
+        }
+        Ok(())
     }
 
     fn backup_directory(&self) -> PathBuf {
@@ -178,15 +178,28 @@ impl<'a> Operators<'a> {
         })?;
         // The others trust the node, whatever its agent's identity.
         self.trust.of(member).clear();
+        if self.group.lists.is_some() && self.group.goal == Goal::Balance {
+            self.trust.confirm(&[member]);
+        }
 
         cluster.start_member(position)?;
         cluster.wait_ready(position).await?;
-        group::readmit(&self.agents, self.agent(member), self.group.chaos.epoch_ms).await
+        self.readmit(member).await
     }
 
-    async fn join(&mut self, member: usize, confirms_first: bool) -> Result<(), ClusterError> {
-        group::readmit(&self.agents, self.agent(member), self.group.chaos.epoch_ms).await?;
-        if self.group.goal == Goal::Earnings {
+    async fn join(
+        &mut self,
+        member: usize,
+        group: usize,
+        confirms_first: bool,
+    ) -> Result<(), ClusterError> {
+        let has_lists = self.group.lists.is_some();
+        if has_lists {
+            self.membership(member, group)?.rejoin().await?;
+        }
+        self.readmit(member).await?;
+        self.trust.set_absent(group, None);
+        if has_lists || self.group.goal == Goal::Earnings {
             return Ok(());
         }
 

@@ -3,9 +3,10 @@
 //! Only the terms of a cycle come from an agent, because no node knows them.
 
 use super::liquidity::{Direction, Liquidity};
-use super::operators::Trust;
+use super::trust::Trust;
+use super::watch::WatchedGroup;
 use crate::error::ClusterError;
-use crate::group::{self, CycleRow, Outcome};
+use crate::group::{self, CycleRow, Membership, Outcome};
 use crate::launch::Agent;
 use crate::launch::lightning::failed;
 use crate::nodes::Nodes as _;
@@ -39,6 +40,8 @@ pub(super) struct Rebalance {
     pub(super) hops: Vec<Transfer>,
     /// Empty for a member's own payment.
     pub(super) parties: Vec<Party>,
+    /// The group that planned it; `None` for a member's own payment.
+    pub(super) group: Option<usize>,
     /// The leader that planned it, if that is known.
     pub(super) leader: Option<usize>,
 }
@@ -128,8 +131,14 @@ pub(super) struct Mark {
     histories: BTreeMap<usize, History>,
     /// By node, the settlement time of its last forward.
     forwarded_us: BTreeMap<usize, u64>,
-    /// The epoch of the newest cycle.
-    epoch: u64,
+    /// By the id of each group, the epoch of its newest cycle.
+    epochs: BTreeMap<Option<String>, u64>,
+}
+
+impl Mark {
+    fn precedes(&self, cycle: &CycleRow) -> bool {
+        self.epochs.get(&cycle.group).is_none_or(|epoch| *epoch < cycle.epoch)
+    }
 }
 
 /// Reads the records of a cluster.
@@ -138,6 +147,7 @@ pub(super) struct Recorder<'a> {
     pub(super) network: &'a LdkNetwork,
     pub(super) graph: &'a Graph,
     pub(super) agents: &'a [Arc<Agent>],
+    pub(super) groups: &'a [Vec<Membership>],
 }
 
 impl Recorder<'_> {
@@ -156,15 +166,18 @@ impl Recorder<'_> {
         Ok(false)
     }
 
-    /// Completes a day by everything since `mark`, and returns the next mark. `leaders` has the
-    /// leader of each epoch that was watched.
+    /// Completes a day by everything since `mark`, and returns the next mark.
     pub(super) async fn read(
         self,
         mut day: Day,
         mark: &Mark,
-        leaders: &BTreeMap<u64, usize>,
+        watched: &[WatchedGroup],
     ) -> Result<(Day, Mark), ClusterError> {
-        let mut next = Mark { forwarded_us: mark.forwarded_us.clone(), ..Mark::default() };
+        let mut next = Mark {
+            forwarded_us: mark.forwarded_us.clone(),
+            epochs: mark.epochs.clone(),
+            ..Mark::default()
+        };
         let mut forwards = self.forwards(&mut next.forwarded_us).await?;
         let mut rebalances = Vec::new();
         let empty = History::default();
@@ -173,14 +186,18 @@ impl Recorder<'_> {
         for (agent, history) in self.agents.iter().zip(self.network.histories(&members).await?) {
             let node = agent.index();
             let before = mark.histories.get(&node).unwrap_or(&empty);
-            let cycles = opened_cycles(agent, mark.epoch).await?;
-            next.epoch = cycles.iter().map(|cycle| cycle.epoch).fold(next.epoch, u64::max);
+            let cycles = opened_cycles(agent, mark).await?;
+            for cycle in &cycles {
+                if next.precedes(cycle) {
+                    next.epochs.insert(cycle.group.clone(), cycle.epoch);
+                }
+            }
             day.cycles_rolled_back +=
                 cycles.iter().filter(|cycle| cycle.outcome == Outcome::RolledBack).count();
 
             for route in new_routes(before, &history) {
                 let cycle = cycles.iter().find(|cycle| cycle.is_paid_by(route));
-                let rebalance = self.rebalance(node, route, cycle, leaders)?;
+                let rebalance = self.rebalance(node, route, cycle, watched)?;
                 rebalances.push((take_forwards(&mut forwards, &rebalance), rebalance));
             }
 
@@ -199,7 +216,6 @@ impl Recorder<'_> {
         };
         day.sales = forwards.into_iter().map(sale).collect();
         day.evening = self.liquidity().await?;
-        next.epoch = next.epoch.max(mark.epoch);
         Ok((day, next))
     }
 
@@ -230,7 +246,7 @@ impl Recorder<'_> {
         payer: usize,
         route: &[RouteHtlc],
         cycle: Option<&CycleRow>,
-        leaders: &BTreeMap<u64, usize>,
+        watched: &[WatchedGroup],
     ) -> Result<Rebalance, ClusterError> {
         let mut rebalance = Rebalance::default();
         let mut from = payer;
@@ -248,18 +264,28 @@ impl Recorder<'_> {
                 rebalance.parties.push(Party { node: hop.direction.from, price_msat, share_msat });
             }
         }
-        rebalance.leader = leaders.get(&cycle.epoch).copied();
+
+        rebalance.group = match &cycle.group {
+            Some(id) => watched.iter().position(|group| group.id == *id),
+            // An agent with a single group does not journal it (M1).
+            None => self
+                .groups
+                .iter()
+                .position(|members| members.iter().any(|member| member.agent.index() == payer)),
+        };
+        rebalance.leader =
+            rebalance.group.and_then(|group| watched[group].leaders.get(&cycle.epoch).copied());
         Ok(rebalance)
     }
 }
 
-/// The cycles that an agent was to open after an epoch.
-async fn opened_cycles(agent: &Agent, after_epoch: u64) -> Result<Vec<CycleRow>, ClusterError> {
+/// The cycles that an agent was to open after `mark`.
+async fn opened_cycles(agent: &Agent, mark: &Mark) -> Result<Vec<CycleRow>, ClusterError> {
     let mut page = FIRST_PAGE;
     loop {
         let mut cycles = agent.last_cycles(page).await.map_err(group::failed(agent))?;
-        if cycles.len() < page || cycles.iter().any(|cycle| cycle.epoch <= after_epoch) {
-            cycles.retain(|cycle| cycle.is_opener() && cycle.epoch > after_epoch);
+        if cycles.len() < page || cycles.iter().any(|cycle| !mark.precedes(cycle)) {
+            cycles.retain(|cycle| cycle.is_opener() && mark.precedes(cycle));
             return Ok(cycles);
         }
         page *= 4;

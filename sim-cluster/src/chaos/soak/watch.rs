@@ -1,10 +1,9 @@
-//! Follows a rebalancing group until it rests. Time is counted in epochs that had a leader, so a
+//! Follows rebalancing groups until they rest. Time is counted in epochs that had a leader, so a
 //! busy machine gets more of it.
 
 use super::liquidity::Liquidity;
 use super::records::{Ending, Recorder};
 use crate::error::ClusterError;
-use crate::group;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -19,21 +18,38 @@ pub(super) struct Watch {
     epoch: Duration,
     deadline: Instant,
     pub(super) liquidity: Liquidity,
-    /// By epoch, as the founder knows them.
+    /// In the order of the recorder's groups.
+    pub(super) groups: Vec<WatchedGroup>,
+}
+
+/// A group as its founder knows it. Each has its own numbers for the epochs.
+#[derive(Clone, Default)]
+pub(super) struct WatchedGroup {
+    pub(super) id: String,
+    /// By epoch.
     pub(super) leaders: BTreeMap<u64, usize>,
-    /// The epoch of the last movement, or else the first.
+    /// The epoch of the last movement in any group, or else the first.
     moved_epoch: Option<u64>,
 }
 
-impl Watch {
-    pub(super) fn new(epoch: Duration, liquidity: Liquidity) -> Self {
-        let deadline = Instant::now() + MAX_EPOCHS * epoch;
-        Self { epoch, deadline, liquidity, leaders: BTreeMap::new(), moved_epoch: None }
-    }
-
+impl WatchedGroup {
     /// The epochs with a leader that have begun since the last movement.
-    pub(super) fn idle_epochs(&self) -> usize {
+    fn idle_epochs(&self) -> usize {
         self.moved_epoch.map_or(0, |moved| self.leaders.range(moved + 1..).count())
+    }
+}
+
+impl Watch {
+    pub(super) async fn start(
+        epoch: Duration,
+        recorder: Recorder<'_>,
+    ) -> Result<Self, ClusterError> {
+        Ok(Self {
+            epoch,
+            deadline: Instant::now() + MAX_EPOCHS * epoch,
+            liquidity: recorder.liquidity().await?,
+            groups: vec![WatchedGroup::default(); recorder.groups.len()],
+        })
     }
 
     pub(super) async fn until_idle(
@@ -41,9 +57,10 @@ impl Watch {
         epochs: usize,
         recorder: Recorder<'_>,
     ) -> Result<Ending, ClusterError> {
-        while self.idle_epochs() < epochs {
+        while self.groups.iter().any(|group| group.idle_epochs() < epochs) {
             if Instant::now() > self.deadline {
-                let had_leaders = self.leaders.len() > MAX_EPOCHS as usize / 4;
+                let had_leaders =
+                    self.groups.iter().all(|group| group.leaders.len() > MAX_EPOCHS as usize / 4);
                 return Ok(if had_leaders { Ending::StillMoving } else { Ending::NoLeader });
             }
             self.poll(recorder).await?;
@@ -53,17 +70,25 @@ impl Watch {
     }
 
     async fn poll(&mut self, recorder: Recorder<'_>) -> Result<(), ClusterError> {
-        let founder = &recorder.agents[0];
-        let status = founder.group_status().await.map_err(group::failed(founder))?;
-        let mut keys = recorder.network.members.iter().map(|member| member.key.to_string());
-        let leader = keys.position(|key| Some(key) == status.leader);
-        self.leaders.extend(leader.map(|leader| (status.epoch, leader)));
-
         let liquidity = recorder.liquidity().await?;
-        if self.moved_epoch.is_none() || liquidity.moved_msat(&self.liquidity) > MOVEMENT_MSAT {
-            self.moved_epoch = Some(status.epoch);
-        }
+        let has_moved = liquidity.moved_msat(&self.liquidity) > MOVEMENT_MSAT;
         self.liquidity = liquidity;
+
+        for (group, members) in self.groups.iter_mut().zip(recorder.groups) {
+            let status = members[0].status().await?;
+            // The session of a restarted agent may not run yet.
+            if status.id.is_empty() {
+                continue;
+            }
+
+            let mut keys = recorder.network.members.iter().map(|member| member.key.to_string());
+            let leader = keys.position(|key| Some(key) == status.leader);
+            group.leaders.extend(leader.map(|leader| (status.epoch, leader)));
+            group.id = status.id;
+            if has_moved || group.moved_epoch.is_none() {
+                group.moved_epoch = Some(status.epoch);
+            }
+        }
         Ok(())
     }
 }

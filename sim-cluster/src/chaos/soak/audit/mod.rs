@@ -36,6 +36,8 @@ pub(crate) enum Rule {
     RebateFees,
     Band,
     Trust,
+    /// A cycle stays within the group that planned it.
+    Group,
     Rest,
     Shortage,
 }
@@ -132,6 +134,7 @@ impl<'a> Audit<'a> {
 
             let mut has_loan = false;
             for party in &rebalance.parties {
+                self.check(day, Rule::Group, self.crossed_groups(day, rebalance, party.node));
                 self.check(day, Rule::Band, self.left_band(day, rebalance, party.node, &liquidity));
                 if self.is_loan(rebalance, party, &liquidity) {
                     has_loan = true;
@@ -141,6 +144,21 @@ impl<'a> Audit<'a> {
             self.tested.cycles_with_loans += u64::from(has_loan);
             self.tested.own_payments += u64::from(rebalance.parties.is_empty());
         }
+    }
+
+    fn crossed_groups(&self, day: &Day, cycle: &Rebalance, party: usize) -> Option<String> {
+        let alias = self.alias(party);
+        let Some(group) = cycle.group.filter(|group| day.trust.is_member(*group, party)) else {
+            return Some(format!("{alias} was a party to a cycle of a group without being in it"));
+        };
+
+        let peers = [cycle.sent_by(party)?.direction.to, cycle.received_by(party)?.direction.from];
+        let peer = peers.into_iter().find(|peer| day.trust.is_foreign(group, party, *peer))?;
+        Some(format!(
+            "{alias} gave ring {} the channel with {}, whom only another ring lists",
+            group + 1,
+            self.alias(peer)
+        ))
     }
 
     fn left_band(
@@ -176,9 +194,10 @@ impl<'a> Audit<'a> {
     }
 
     fn lent_untrusted(&self, day: &Day, cycle: &Rebalance, lender: usize) -> Option<String> {
+        let group = cycle.group?;
         let parties = cycle.parties.iter().map(|party| (party.node, "a party"));
         let mut others = parties.chain(cycle.leader.map(|leader| (leader, "the leader")));
-        let (other, role) = others.find(|(other, _)| !day.trust.trusts(lender, *other))?;
+        let (other, role) = others.find(|(other, _)| !day.trust.trusts(group, lender, *other))?;
         Some(format!(
             "{} lent {} without trusting {}, who was {role}",
             self.alias(lender),

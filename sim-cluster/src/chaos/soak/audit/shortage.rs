@@ -23,7 +23,7 @@ const FREE_CREDIT_MSAT: u64 = 1_000_000;
 
 /// A cycle that would lift a shortage. Its first hop is the one into the short end.
 struct Remedy<'a> {
-    hops: &'a [Direction],
+    hops: Vec<Direction>,
     amount_msat: u64,
     liquidity: &'a Liquidity,
 }
@@ -90,19 +90,30 @@ impl Audit<'_> {
             .filter(|_| self.goal == Goal::Balance)
     }
 
-    fn remedy(&self, day: &Day, liquidity: &Liquidity, end: Direction) -> Option<String> {
+    /// Whether loans alone can remove one of the evening's shortages.
+    pub(crate) fn has_free_remedy(&self, day: &Day) -> bool {
+        let shortages = self.shortages(&day.evening, THETA - MARGIN);
+        shortages
+            .flat_map(|end| self.remedies(&day.evening, end))
+            .any(|remedy| self.is_free(day, &remedy))
+    }
+
+    fn remedies<'a>(&self, liquidity: &'a Liquidity, end: Direction) -> Vec<Remedy<'a>> {
         let refill = end.reversed();
         let amount_msat = liquidity.above_msat(refill, 1.0 - THETA - MARGIN).max(MIN_AMOUNT_MSAT);
         let cycles = liquidity.cycles(refill, |hop| {
             liquidity.above_msat(hop, BAND_FLOOR + MARGIN) >= amount_msat
                 && self.fee_msat(hop, amount_msat).is_some()
         });
+        cycles.into_iter().map(|hops| Remedy { hops, amount_msat, liquidity }).collect()
+    }
 
-        let remedies = || cycles.iter().map(|hops| Remedy { hops, amount_msat, liquidity });
-        let (remedy, means) = match remedies().find(|remedy| self.is_free(day, remedy)) {
+    fn remedy(&self, day: &Day, liquidity: &Liquidity, end: Direction) -> Option<String> {
+        let remedies = self.remedies(liquidity, end);
+        let (remedy, means) = match remedies.iter().find(|remedy| self.is_free(day, remedy)) {
             Some(remedy) => (remedy, "loans".to_owned()),
-            None => remedies().find_map(|remedy| {
-                let fee_msat = self.affordable_fee_msat(day, &remedy)?;
+            None => remedies.iter().find_map(|remedy| {
+                let fee_msat = self.affordable_fee_msat(day, remedy)?;
                 Some((remedy, format!("a fee of {}", sat(fee_msat))))
             })?,
         };
@@ -113,15 +124,17 @@ impl Audit<'_> {
             self.alias(end.from),
             100.0 * liquidity.share(end),
             self.alias(end.to),
-            sat(amount_msat),
+            sat(remedy.amount_msat),
             route.join(", ")
         ))
     }
 
-    /// Whether members that all trust each other can make the cycle of loans.
+    /// Whether members that all trust each other in one group can make the cycle of loans.
     fn is_free(&self, day: &Day, remedy: &Remedy<'_>) -> bool {
         let nodes = || remedy.hops.iter().map(|hop| hop.from);
-        let is_circle = nodes().all(|node| nodes().all(|other| day.trust.trusts(node, other)));
+        let is_circle = day.trust.groups().any(|group| {
+            nodes().all(|node| nodes().all(|other| day.trust.trusts(group, node, other)))
+        });
         let has_credit = remedy.hops.iter().all(|hop| {
             self.fee_msat(*hop, remedy.amount_msat).is_some_and(|msat| msat <= FREE_CREDIT_MSAT)
         });

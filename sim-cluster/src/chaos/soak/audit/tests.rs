@@ -5,9 +5,9 @@
 
 use super::*;
 use crate::chaos::soak::DAY;
-use crate::chaos::soak::network::{add_non_member, ring};
-use crate::chaos::soak::operators::Trust;
+use crate::chaos::soak::network::{add_non_member, ring, two_rings};
 use crate::chaos::soak::records::{Sale, Transfer};
+use crate::chaos::soak::trust::Trust;
 
 const MEMBERS: [usize; 4] = [0, 1, 2, 3];
 const TRIANGLE: [usize; 3] = [0, 1, 2];
@@ -32,6 +32,16 @@ fn hops(route: &[usize]) -> impl Iterator<Item = Direction> {
     route.iter().zip(route.iter().cycle().skip(1)).map(|(from, to)| Direction::new(*from, *to))
 }
 
+fn trust_within(rosters: Vec<Vec<usize>>) -> Trust {
+    let mut trust = Trust::new(rosters);
+    trust.confirm(&MEMBERS);
+    trust
+}
+
+fn in_two_rings(day: Day) -> Day {
+    Day { trust: trust_within(two_rings(1).rings), ..day }
+}
+
 /// A day without rebalances, on which each sender of `route` holds `percent`, and all others half.
 fn day(number: usize, route: &[usize], percent: u64) -> Day {
     let mut liquidity = Liquidity::new(&graph(), &[50 * POINT_MSAT; 7]);
@@ -41,7 +51,7 @@ fn day(number: usize, route: &[usize], percent: u64) -> Day {
         began: DAY * number as u32,
         hours: 1,
         has_traffic: true,
-        trust: Trust::among(&MEMBERS),
+        trust: trust_within(vec![MEMBERS.to_vec()]),
         morning: liquidity.clone(),
         evening: liquidity,
         ..Day::default()
@@ -58,7 +68,7 @@ fn own_payment(route: &[usize], points: u64, fee_sat: u64) -> Rebalance {
 fn loans(route: &[usize], points: u64) -> Rebalance {
     let party = |node: &usize| Party { node: *node, price_msat: 0, share_msat: 0 };
     let parties = route.iter().map(party).collect();
-    Rebalance { parties, leader: Some(route[0]), ..own_payment(route, points, 0) }
+    Rebalance { parties, group: Some(0), leader: Some(route[0]), ..own_payment(route, points, 0) }
 }
 
 fn with(mut day: Day, rebalances: impl IntoIterator<Item = Rebalance>) -> Day {
@@ -246,4 +256,31 @@ fn lost_funds_are_a_finding() {
 
     audit.adopt(2, Rule::Funds, &ClusterAudit { lost_msat: 7, ..ClusterAudit::default() });
     assert_eq!(audit.findings.len(), 1);
+}
+
+#[test]
+fn a_cycle_has_only_the_members_and_channels_of_its_ring() {
+    let after = |route: &[usize], cycle| in_two_rings(with(day(1, route, 90), [cycle]));
+    let second = [0, 2, 3];
+    let planned_in = |group| after(&second, Rebalance { group, ..loans(&second, 40) });
+    assert_eq!(broken([planned_in(Some(1))]), []);
+    assert_eq!(broken([planned_in(None)]), [Rule::Group]);
+    assert!(broken([planned_in(Some(0))]).contains(&Rule::Trust));
+
+    let mut through_a_foreign_peer = loans(&MEMBERS, 40);
+    through_a_foreign_peer.parties.pop();
+    assert_eq!(broken([after(&MEMBERS, through_a_foreign_peer)]), [Rule::Group]);
+}
+
+#[test]
+fn loans_remove_a_shortage_only_within_one_complete_ring() {
+    let graph = graph();
+    let audit = Audit::new(&graph, &MEMBERS, Goal::Balance);
+    let mut drained = in_two_rings(day(1, &TRIANGLE, 90));
+
+    drained.trust.set_absent(1, Some(2));
+    assert!(audit.has_free_remedy(&drained));
+
+    drained.trust.set_absent(0, Some(2));
+    assert!(!audit.has_free_remedy(&drained));
 }

@@ -1,0 +1,76 @@
+//! The rosters and the trust that the operators' actions should leave. Neither is read from an
+//! agent.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Trust {
+    rosters: Vec<Roster>,
+    /// By member, the others that its operator trusts in each group that has both.
+    trusted: BTreeMap<usize, BTreeSet<usize>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Roster {
+    nodes: Vec<usize>,
+    absent: Option<usize>,
+}
+
+impl Trust {
+    /// Complete groups in which nobody is trusted.
+    pub(super) fn new(rosters: Vec<Vec<usize>>) -> Self {
+        let rosters = rosters.into_iter().map(|nodes| Roster { nodes, absent: None }).collect();
+        Self { rosters, trusted: BTreeMap::new() }
+    }
+
+    pub(super) const fn groups(&self) -> Range<usize> {
+        0..self.rosters.len()
+    }
+
+    pub(super) fn is_member(&self, group: usize, node: usize) -> bool {
+        let roster = &self.rosters[group];
+        roster.nodes.contains(&node) && roster.absent != Some(node)
+    }
+
+    /// Whether only another group of `member` has `peer` (M3).
+    pub(super) fn is_foreign(&self, group: usize, member: usize, peer: usize) -> bool {
+        !self.rosters[group].nodes.contains(&peer) && self.partners(member).contains(&peer)
+    }
+
+    pub(super) fn trusts(&self, group: usize, member: usize, other: usize) -> bool {
+        let is_trusted = self.trusted.get(&member).is_some_and(|trusted| trusted.contains(&other));
+        member == other
+            || (is_trusted && self.is_member(group, member) && self.is_member(group, other))
+    }
+
+    fn partners(&self, member: usize) -> BTreeSet<usize> {
+        let own = self.rosters.iter().filter(|roster| roster.nodes.contains(&member));
+        own.flat_map(|roster| &roster.nodes).copied().collect()
+    }
+
+    pub(super) fn of(&mut self, member: usize) -> &mut BTreeSet<usize> {
+        self.trusted.entry(member).or_default()
+    }
+
+    /// Each of `members` trusts all nodes of its groups.
+    pub(super) fn confirm(&mut self, members: &[usize]) {
+        for &member in members {
+            *self.of(member) = self.partners(member);
+        }
+    }
+
+    pub(super) fn revoke(&mut self, member: usize, other: usize) {
+        self.of(member).remove(&other);
+    }
+
+    /// Ends the trust of a member, and the trust in it.
+    pub(super) fn forget(&mut self, member: usize) {
+        self.trusted.remove(&member);
+        self.trusted.values_mut().for_each(|trusted| _ = trusted.remove(&member));
+    }
+
+    pub(super) fn set_absent(&mut self, group: usize, member: Option<usize>) {
+        self.rosters[group].absent = member;
+    }
+}

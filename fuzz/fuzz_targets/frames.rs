@@ -19,7 +19,7 @@ mod limits {
 }
 
 use debal_fuzz::{seed, step, steps};
-use frame::{Frame, Kind};
+use frame::{Frame, Kind, Opening};
 use futures::future::{BoxFuture, ready};
 use futures::{AsyncReadExt, AsyncWriteExt, FutureExt};
 use std::sync::LazyLock;
@@ -32,7 +32,7 @@ type SendMessage = dyn Fn((), Vec<u8>) -> BoxFuture<'static, std::io::Result<()>
 static RUNTIME: LazyLock<Runtime> =
     LazyLock::new(|| Builder::new_current_thread().enable_time().build().unwrap());
 
-fn seeds() -> [Vec<u8>; 1] {
+fn seeds() -> [Vec<u8>; 2] {
     let frame = |offset| Frame {
         kind: Kind::Data,
         from_dialer: true,
@@ -41,7 +41,11 @@ fn seeds() -> [Vec<u8>; 1] {
         consumed: 0,
         payload: b"data",
     };
-    [[0, 4, 8].map(|offset| step(0x23, &frame(offset).encode())).concat()]
+    let opening = Opening { stream: 1, label: b"group" };
+    [
+        step(0, &opening.encode()),
+        [0, 4, 8].map(|offset| step(0x23, &frame(offset).encode())).concat(),
+    ]
 }
 
 fn run(input: &[u8]) {
@@ -56,6 +60,9 @@ fn run(input: &[u8]) {
         if let Some(frame) = Frame::decode(step.bytes) {
             assert_eq!(frame.encode(), step.bytes);
             shared.receive(&frame);
+        }
+        if let Some(opening) = Opening::decode(step.bytes) {
+            assert_eq!(Opening::decode(&opening.encode()), Some(opening));
         }
         stream.read(&mut [0; 15][..usize::from(step.choice & 15)]).now_or_never();
         stream.write(&[0; 15][..usize::from(step.choice >> 4)]).now_or_never();

@@ -1,4 +1,4 @@
-//! Summaries, plans, consents, reports and statements, as a member of a ring receives them.
+//! Summaries, loans, refreshes, plans, consents, reports and statements, as a member receives them.
 #![no_main]
 
 use debal_cycles::*;
@@ -21,7 +21,7 @@ fn node_state() -> NodeState {
     NodeState::new(100, vec![channel(4, 4, 0), channel(1, 2, 2_000_000)], vec![])
 }
 
-fn member() -> Member {
+fn offers() -> Offers {
     let tiers = |ppm| [Tier::new(1_000_000, ppm, true)].into_iter().collect();
     let mut receives = Offer::default();
     receives.channels = vec![ChannelId(4)];
@@ -33,11 +33,15 @@ fn member() -> Member {
     let mut offers = Offers::default();
     offers.peers = BTreeMap::from([(key(4), receives), (key(2), sends)]);
     offers.made_ms = START_MS;
+    offers
+}
+
+fn member() -> Member {
     let mut conditions = Conditions::default();
     conditions.budget_msat = 1_000_000;
     conditions.online = [key(1), key(3)].into();
     let mut member = Member::new(key(1), CreditLimits::default(), []);
-    member.set_offers(offers);
+    member.set_offers(offers());
     member.set_conditions(conditions);
     let _ = member.handle(Input::Node(node_state()), START_MS);
     member
@@ -52,11 +56,41 @@ fn plan(opener: u8, forwarder: u8, channels: [u64; 4]) -> Plan {
     Plan::new(START_MS / EPOCH_MS, 0, [Cycle::new(hops, parties, 900_000, Scorer::Model).unwrap()])
 }
 
+/// A lender's loans, participation and refresh, sent to node 1 as the leader.
+fn lending_seed() -> Vec<u8> {
+    let band = lending::Band { floor_sat: 500_000, ceiling_sat: 1_500_000 };
+    let limits = lending::LendingLimits {
+        trusted: [key(1), key(3)].into(),
+        bands: [(key(2), band), (key(4), band)].into(),
+        has_request: true,
+        ..Default::default()
+    };
+    let refresh = member().refresh(START_MS / EPOCH_MS, offers(), limits, true, START_MS);
+    let participation = participation::Participation::new(refresh.epoch(), true, []).unwrap();
+    let payloads = [
+        refresh.lending().to_payload(),
+        participation.to_payload(),
+        Message::encode(&[Message::Summary(refresh.summary(None))]).unwrap(),
+        refresh.to_payload(),
+    ];
+    payloads.map(|payload| step(0x80, &payload)).concat()
+}
+
+/// Answers the requests for a plan, so that the leader goes on to the rounds after a refresh.
+fn tick(epoch: &mut Epoch, view: &EpochView, now_ms: u64) {
+    for effect in epoch.handle(EpochInput::Tick(view.clone()), now_ms) {
+        if let EpochEffect::Plan(request) = effect {
+            let plan = Plan::new(request.epoch, request.round, []);
+            let _ = epoch.handle(EpochInput::Planned(plan), now_ms);
+        }
+    }
+}
+
 fn seeds() -> Vec<Vec<u8>> {
     let released = data_encoding::HEXLOWER.decode(RELEASED.trim().as_bytes()).unwrap();
     let examples = Message::decode(&released).unwrap();
     let urgency = Urgency::new(START_MS / EPOCH_MS, [ChannelId(2)]).unwrap();
-    let mut seeds = vec![step(0, &urgency.to_payload())];
+    let mut seeds = vec![step(0, &urgency.to_payload()), lending_seed()];
     for plan in [plan(1, 3, [1, 2, 3, 4]), plan(3, 1, [3, 4, 1, 2])] {
         let (id, _) = plan.identified().next().unwrap();
         for mut example in examples.iter().cloned() {
@@ -85,12 +119,12 @@ fn seeds() -> Vec<Vec<u8>> {
 fn receive(member: &mut Member, epoch: &mut Epoch, message: Message, now_ms: u64) {
     let input = match message {
         Message::Summary(summary) => {
-            epoch.handle(EpochInput::Summary(key(3), summary), now_ms);
+            let _ = epoch.handle(EpochInput::Summary(key(3), summary), now_ms);
             return;
         }
         Message::Plan(plan) => {
-            epoch.handle(EpochInput::Plan(key(3), plan.clone()), now_ms);
-            epoch.handle(EpochInput::Accepted(plan.clone()), now_ms);
+            let _ = epoch.handle(EpochInput::Plan(key(3), plan.clone()), now_ms);
+            let _ = epoch.handle(EpochInput::Accepted(plan.clone()), now_ms);
             let route = || OwnCycle::new([2, 3, 4, 1].map(key).into(), [7; 32]);
             let routes = plan.identified().map(|(id, _)| (id, route())).collect();
             Input::Plan(plan, routes)
@@ -113,16 +147,25 @@ fn run(input: &[u8]) {
     view.members = [key(1), key(3)].into();
     view.online = view.members.clone();
     view.offers_age_ms = Some(0);
+    view.lender = Some(refresh::Lender { trusted: view.members.clone(), cause: None });
     let mut now_ms = START_MS;
     for step in steps(input).take(20) {
         view.leader = Some(key(RING[usize::from(step.choice & 2)]));
         view.epoch = now_ms / EPOCH_MS;
         view.remaining_ms = EPOCH_MS - now_ms % EPOCH_MS;
-        epoch.handle(EpochInput::Tick(view.clone()), now_ms);
-        RefusedChannels::from_payload(step.bytes);
-        lending::Lending::from_payload(step.bytes);
+        tick(&mut epoch, &view, now_ms);
+        let _ = RefusedChannels::from_payload(step.bytes);
+        if let Some(lending) = lending::Lending::from_payload(step.bytes) {
+            let _ = epoch.handle(EpochInput::Lending(key(3), lending), now_ms);
+        }
+        if let Some(participation) = participation::Participation::from_payload(step.bytes) {
+            let _ = epoch.handle(EpochInput::Participation(key(3), participation), now_ms);
+        }
+        if let Some(refresh) = refresh::Refresh::from_payload(step.bytes) {
+            let _ = epoch.handle(EpochInput::Refresh(key(3), refresh), now_ms);
+        }
         if let Some(urgency) = Urgency::from_payload(step.bytes) {
-            epoch.handle(EpochInput::Urgency(key(3), urgency), now_ms);
+            let _ = epoch.handle(EpochInput::Urgency(key(3), urgency), now_ms);
         }
         for message in Message::decode(step.bytes).unwrap_or_default() {
             receive(&mut member, &mut epoch, message, now_ms);
@@ -130,7 +173,7 @@ fn run(input: &[u8]) {
         now_ms += 1 << (step.choice >> 3);
         let _ = member.handle(Input::Node(node_state()), now_ms);
         let _ = member.handle(Input::Tick, now_ms);
-        epoch.handle(EpochInput::Tick(view.clone()), now_ms);
+        tick(&mut epoch, &view, now_ms);
     }
 }
 

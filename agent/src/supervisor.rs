@@ -7,7 +7,9 @@ use crate::events::{AGENT_FAILED, Feed, TASK_FAILED, report};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use std::any::Any;
+#[cfg(test)]
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -113,8 +115,9 @@ struct Shared {
     stops_agent: bool,
     is_stopping: AtomicBool,
     failures: watch::Sender<Vec<TaskFailure>>,
-    /// The tasks that are executing now, each with the time at which it was resumed.
-    heartbeats: Mutex<BTreeMap<Task, Instant>>,
+    /// The tasks that are executing now, each with the time at which it was resumed. Each group
+    /// has tasks of the same kinds.
+    heartbeats: Mutex<BTreeSet<(Task, Instant)>>,
     /// Each task that has started, with the signal that makes it panic.
     #[cfg(test)]
     started: Mutex<BTreeMap<Task, Arc<tokio::sync::Notify>>>,
@@ -189,16 +192,17 @@ impl Supervisor {
         }
     }
 
-    fn heartbeats(&self) -> MutexGuard<'_, BTreeMap<Task, Instant>> {
+    fn heartbeats(&self) -> MutexGuard<'_, BTreeSet<(Task, Instant)>> {
         self.0.heartbeats.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn with_heartbeat<T>(&self, task: Task, work: impl Future<Output = T>) -> T {
         let mut work = std::pin::pin!(work);
         std::future::poll_fn(|context| {
-            self.heartbeats().insert(task, Instant::now());
+            let heartbeat = (task, Instant::now());
+            self.heartbeats().insert(heartbeat);
             let progress = work.as_mut().poll(context);
-            self.heartbeats().remove(&task);
+            self.heartbeats().remove(&heartbeat);
             progress
         })
         .await
@@ -212,7 +216,7 @@ impl Supervisor {
     fn hanging_task_at(&self, now: Instant) -> Option<String> {
         let heartbeats = self.heartbeats();
         let (task, _) = heartbeats.iter().find(|(task, resumed)| {
-            task.is_core() && **task != Task::Manager && now.duration_since(**resumed) > HANGS_AFTER
+            task.is_core() && *task != Task::Manager && now.duration_since(*resumed) > HANGS_AFTER
         })?;
         Some(format!("The {} hangs. Check the disk, and restart the agent", task.name()))
     }

@@ -83,7 +83,7 @@ impl ListStatus<'_> {
                 self.role.command("join")
             ));
         }
-        lines.extend(self.removals().or_else(|| self.strangers()));
+        lines.extend(self.removals().or_else(|| self.strangers()).or_else(|| self.stalled_vote()));
         lines
     }
 
@@ -111,26 +111,30 @@ impl ListStatus<'_> {
                 "Another group has the listed {nodes}. Nothing merges groups: run `debal group \
                  leave` on all hosts of one of them, and then `debal group rejoin`"
             ),
+            Absence::OtherRoster => format!(
+                "The listed {nodes} is in this group, but not on this node's roster. If that \
+                 lasts, run {LEAVE_AND_REJOIN} on the hosts whose roster is out of date"
+            ),
             Absence::Split(group) => {
                 format!("Group {:.8} has the listed {nodes}", group.to_string())
             }
             Absence::Withdrawn => format!(
                 "The listed {nodes} left the group, or was removed. To undo that, run `debal group \
-                 rejoin` there, or after `debal group remove` run {} here. Otherwise delete the key \
-                 from {setting}",
+                 rejoin` there, or after `debal group remove` run {} here. Otherwise delete the \
+                 key from {setting}",
                 self.role.command("invite")
             ),
             Absence::HasRemovedUs => format!(
-                "This node was removed, or an operator has voted for that, reports {nodes}. A voter \
-                 must run `debal group invite`"
+                "This node was removed, or an operator has voted for that, reports {nodes}. A \
+                 voter must run `debal group invite`"
             ),
             Absence::CannotInvite => format!(
-                "The group of {nodes} invites nobody: no voter has reported, or too few are listed. \
-                 Unless its voters are only offline, run {LEAVE_AND_REJOIN} there"
+                "The group of {nodes} invites nobody: no voter has reported, or too few are \
+                 listed. Unless its voters are only offline, run {LEAVE_AND_REJOIN} there"
             ),
             Absence::AmongStrangers => format!(
-                "The listed {nodes} is in a group of mostly unlisted voters. Run {LEAVE_AND_REJOIN} \
-                 there, or form a group without it by {} on one other host",
+                "The listed {nodes} is in a group of mostly unlisted voters. Run \
+                 {LEAVE_AND_REJOIN} there, or form a group without it by {} on one other host",
                 self.role.command("create ring")
             ),
         }
@@ -210,6 +214,19 @@ impl ListStatus<'_> {
             line += &format!(". On release 0.1.5 only the command votes: {}", self.names(earlier));
         }
         Some(line)
+    }
+
+    /// The line about an operator's vote that cannot get a majority.
+    fn stalled_vote(&self) -> Option<String> {
+        let present = self.roster.iter().filter(|member| member.voter && !member.lapsed).count();
+        let has_vote = self.roster.iter().any(|member| member.removal_votes > 0);
+        (has_vote && present < self.majority).then(|| {
+            format!(
+                "Too few voters are online for a removal. If the others are gone for good, delete \
+                 their keys. {}",
+                self.start_afresh()
+            )
+        })
     }
 
     /// The line about unlisted voters that keep the list from inviting, or that are gone.

@@ -1,8 +1,8 @@
 //! Membership in groups, and their cycles.
 //!
 //! [`Memberships`] answers the operator, and has a [`Membership`] for each ring and for the invited
-//! group. While that is in a group, a `Session` runs the protocol's state machine on libp2p, and the
-//! rest of the agent sees it through a [`GroupLink`].
+//! group. While that is in a group, a `Session` runs the protocol's state machine on libp2p, and
+//! the rest of the agent sees it through a [`GroupLink`].
 
 mod addresses;
 mod alerts;

@@ -54,10 +54,6 @@ fn parse(invitation: &str) -> Result<Invitation, ApiError> {
 }
 
 impl Memberships {
-    pub(crate) async fn answer(&self, request: Request) -> Result<Value, ApiError> {
-        self.answer_in(None, request).await
-    }
-
     /// `group` is the operator's choice among several, as for [`Self::select`].
     pub(crate) async fn answer_in(
         &self,

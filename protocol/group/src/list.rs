@@ -29,6 +29,8 @@ const SILENT_MS: u64 = 100_000;
 /// Once the group has formed, a silent node is asked once in so many rounds. Most run no agent, and
 /// an agent that starts asks by itself.
 const ROUNDS_PER_PROBE: u64 = 10;
+/// An admission has reached all connected members after so many rounds.
+const ADMISSION_ROUNDS: u8 = 4;
 /// A newcomer asks the next voter after this time, and a voter invites a node no more often.
 const INVITE_EVERY_MS: u64 = 15_000;
 
@@ -195,6 +197,8 @@ pub enum Absence {
     OtherList,
     /// It is a member of another group.
     OtherGroup,
+    /// It keeps reporting this group, but is not on this node's roster.
+    OtherRoster,
     /// It has left, or was removed.
     Withdrawn,
     /// It is a voter, and says that this node was removed.
@@ -225,6 +229,8 @@ struct Peer {
     is_asked: bool,
     has_removed_us: bool,
     opposed_ms: Option<u64>,
+    /// Consecutive rounds in which it has reported our group without being on our roster.
+    rounds_apart: u8,
 }
 
 impl Peer {
@@ -327,6 +333,7 @@ impl Formation {
 
         if has_moved || now_ms.saturating_sub(self.round_began_ms) >= ROUND_MS {
             self.end_round(has_moved, now_ms);
+            self.compare_rosters(situation, now_ms);
             self.begin_round(situation, has_moved, now_ms);
         } else if now_ms.saturating_sub(self.asked_ms) >= REPEAT_MS {
             self.ask(situation, false, now_ms);
@@ -415,6 +422,15 @@ impl Formation {
         std::mem::take(&mut self.effects)
     }
 
+    /// Members that have only departed ones in common cannot exchange their rosters.
+    fn compare_rosters(&mut self, situation: &Situation, now_ms: u64) {
+        for (key, peer) in &mut self.peers {
+            let is_apart = !situation.members.contains(key)
+                && situation.position.group().is_some_and(|own| peer.group(now_ms) == Some(own));
+            peer.rounds_apart = if is_apart { peer.rounds_apart.saturating_add(1) } else { 0 };
+        }
+    }
+
     fn begin_round(&mut self, situation: &Situation, tells_all: bool, now_ms: u64) {
         self.round = self.round.wrapping_add(1);
         self.round_began_ms = now_ms;
@@ -486,12 +502,18 @@ impl Formation {
 
         let absence = |key: &NodeKey, peer: &Peer| match peer.recent(now_ms) {
             Some(Report { has_equal_list: false, .. }) => Some(Absence::OtherList),
-            _ if situation.members.contains(key) => None,
+            // Its departure may not have arrived.
+            _ if situation.members.contains(key) => peer
+                .group(now_ms)
+                .filter(|group| Some(*group) != own_group)
+                .map(|_| Absence::OtherGroup),
             _ if situation.removed.contains(key) => Some(Absence::Withdrawn),
             None => Some(Absence::Silent),
             Some(Report { position: Position::Withdrawn, .. }) => Some(Absence::Withdrawn),
             Some(Report { position: Position::Member { group, .. }, .. }) => match own_group {
-                Some(own) if own == group => None,
+                Some(own) if own == group => {
+                    (peer.rounds_apart >= ADMISSION_ROUNDS).then_some(Absence::OtherRoster)
+                }
                 _ if self.avoided.contains_key(&group) => Some(Absence::AmongStrangers),
                 Some(_) if !situation.is_lone_founder => Some(Absence::OtherGroup),
                 _ if peer.refuses_us(now_ms) => Some(Absence::HasRemovedUs),

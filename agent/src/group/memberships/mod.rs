@@ -61,10 +61,6 @@ impl Memberships {
         self.table().oldest()
     }
 
-    pub(crate) async fn status(&self) -> Option<GroupStatus> {
-        self.oldest().status().await
-    }
-
     /// In the order of [`Self::all`].
     pub(crate) async fn statuses(&self) -> Vec<GroupStatus> {
         let all = self.all();

@@ -76,12 +76,15 @@ impl Group {
     #[doc(hidden)]
     #[must_use]
     pub fn suits_newcomer(&self, list: &MemberList, member_for_ms: u64) -> Option<bool> {
-        let others = || self.counted_voters(list).filter(|voter| voter.node() != self.profile.node);
-        if are_mostly_listed(others(), list) {
+        // A seat that it has just been given says nothing about the group.
+        let has_earlier_seat = self.replaced_at_ms().is_some();
+        let counts = |voter: &&Member| has_earlier_seat || voter.node() != self.profile.node;
+        let voters = || self.counted_voters(list).filter(counts);
+        if are_mostly_listed(voters(), list) {
             return Some(true);
         }
 
-        let heard = others().filter(|voter| self.is_online(&voter.identity()));
+        let heard = voters().filter(|voter| self.is_online(&voter.identity()));
         let suits = are_mostly_listed(heard, list);
         let wait_ms = if suits { OFFLINE_AFTER_MS } else { LEAVE_AFTER_MS };
         (member_for_ms >= wait_ms).then_some(suits)

@@ -243,3 +243,15 @@ fn a_member_asks_a_node_without_an_agent_twelve_times_an_hour() {
     agents.pass(60 * MINUTE_MS);
     assert_eq!(agents.sent, 12);
 }
+
+#[test]
+fn a_member_reports_a_node_of_its_group_that_stays_off_its_roster() {
+    let mut agents = Agents::of(&[0, 1], &[0, 1]);
+    agents.enter(0, 9);
+    agents.enter(1, 9);
+    agents.pass(MINUTE_MS);
+    assert_eq!(agents.absences(0), []);
+
+    agents.pass(2 * MINUTE_MS);
+    assert_eq!(agents.absences(0), [Absence::OtherRoster]);
+}

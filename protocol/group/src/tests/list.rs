@@ -193,3 +193,10 @@ fn a_list_adopts_a_group_of_its_own_nodes_but_none_of_strangers_or_of_another_li
 
     assert!(!adopts(&World::listed(THREE), &[0, 1, 9]));
 }
+
+#[test]
+fn one_unlisted_voter_does_not_cost_a_reinstalled_one_its_seat() {
+    let mut world = World::of(3);
+    assert_eq!(world.reinstall(2, 10, 1), Standing::Member);
+    assert_eq!(world.groups[&10].suits_newcomer(&list(&[1, 2, 9]), 0), Some(true));
+}

@@ -23,7 +23,7 @@ fn countersigned(world: &World, terms: Terms, identity: u8, owner: u8, inviter: 
 
 impl World {
     /// The node `owner` loses its data, and joins with a new identity.
-    fn reinstall(&mut self, owner: u8, identity: u8, inviter: u8) -> Standing {
+    pub(super) fn reinstall(&mut self, owner: u8, identity: u8, inviter: u8) -> Standing {
         let earlier = self.groups.iter().filter(|(_, group)| group.profile().node == node(owner));
         self.offline.extend(earlier.map(|(member, _)| *member));
         let invitation = self.invite(inviter).unwrap();

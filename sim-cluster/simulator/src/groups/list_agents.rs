@@ -24,8 +24,8 @@ pub(super) struct Agent {
     join: Option<Join>,
     pub(super) has_failed_join: bool,
     pub(super) is_withdrawn: bool,
-    /// Models release 0.1.5, which neither founds late, nor moves, nor checks a roster, nor votes for
-    /// deleted keys, and which promotes every listed guest. It chooses its inviter as new agents do.
+    /// Models release 0.1.5, which neither founds late, nor moves, nor checks a roster, nor votes
+    /// for deleted keys, and promotes every listed guest. It chooses its inviter as new agents do.
     pub(super) is_old: bool,
     side: u8,
 }

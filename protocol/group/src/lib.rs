@@ -3,6 +3,9 @@
 //! [`Group`] is one member's state machine. The caller passes in the time and incoming messages,
 //! stores [`Group::snapshot`] on request, and carries out the [`Effect`]s. Like `debal-protocol`,
 //! it reads no clock, draws no randomness and does no IO.
+//!
+//! A node in several groups runs one machine for each. Its driver gives each the streams (G35) and
+//! the messages of the list (G36) that are its own.
 #![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 #![cfg_attr(
     test,

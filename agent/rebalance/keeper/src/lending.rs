@@ -214,8 +214,8 @@ impl Survey<'_> {
         tau_sat.saturating_add(tau_sat / 4)
     }
 
-    /// The expected net outflow by forwards; zero if the goal `balance` covers the channel. A listed
-    /// node without an agent lends nothing back, so its channels keep that protection.
+    /// The expected net outflow by forwards; zero if the goal `balance` covers the channel. A
+    /// listed node without an agent lends nothing back, so its channels keep that protection.
     fn expected_sales_sat(&self, terms: &GroupTerms, channel: &ChannelState) -> u64 {
         let is_only_listed = self.policy.goal_scope == GoalScope::Members
             && !terms.partners.trusted.contains(&channel.peer.into());

@@ -1,3 +1,5 @@
+//! The rings' lists as the configuration reads them.
+
 use super::*;
 use crate::config::{LiquidityConfig, SettingsFile, table};
 use tempfile::TempDir;

@@ -9,8 +9,8 @@ use crate::clock;
 use crate::group::link::Topic;
 use debal_cycles::limits::ROUNDS;
 use debal_cycles::{
-    Capability, CycleId, EpochEffect, EpochInput, EpochView, Input, Message, NodeKey, NodeState,
-    Offers, OwnCycle, PartyRole, Plan, PlanRequest,
+    CycleId, EpochEffect, EpochInput, EpochView, Input, Message, NodeKey, NodeState, Offers,
+    OwnCycle, PartyRole, Plan, PlanRequest,
 };
 use debal_rebalance::engine::Preimage;
 use debal_rebalance::engine::pay::Order;

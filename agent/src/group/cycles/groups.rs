@@ -112,7 +112,7 @@ impl Membership {
         Self { slot: link.slot(), listed, roster }
     }
 
-    /// Whether the operator has chosen to work with `node` here. Any voter can add a guest to a ring.
+    /// Whether `node` is a partner here. A ring's unlisted guest is none, as any voter can add one.
     fn has_partner(&self, node: NodeKey) -> bool {
         if self.listed.is_empty() {
             self.roster.contains(&node)

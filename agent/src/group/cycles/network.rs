@@ -180,7 +180,7 @@ impl NetworkMap {
         }
     }
 
-    /// `None` until a member has published its channels, or without a channel among the group's nodes.
+    /// `None` before the first summary, or without a channel among the group's nodes.
     ///
     /// Our `own` balances show what no loan does yet: a drain within the epoch, or a channel that
     /// is not shared.

@@ -101,7 +101,6 @@ impl Node {
         let key = kept_keys.get_node_id(Recipient::Node);
         let key = key.map_err(|()| NodeError::Damaged("no node key".to_owned()))?;
         let ledger = LedgerFields { closed: json(&store, CLOSED)?, ..Default::default() };
-        let books = Books::read(&store, ledger)?;
         let node = Arc::new(Self {
             key,
             options,
@@ -119,7 +118,7 @@ impl Node {
             blocks: Mutex::default(),
             openings: Mutex::default(),
             payments: Mutex::default(),
-            books: Mutex::new(books),
+            books: Mutex::new(Books::read(&store, ledger)?),
             invoices: Mutex::new(InvoiceStore::read(&store)?),
             capacities_sat: Mutex::default(),
             addresses: Mutex::new(peer_addresses(&store)?),

@@ -251,6 +251,9 @@ fn each_ring_has_its_items_and_nobody_is_asked_to_trust_a_deleted_key() {
 
     let ids: Vec<&str> = status.todo.iter().map(|item| item.id.as_str()).collect();
     assert_eq!(ids, ["group", "group-south", "trust-bob"]);
-    assert_eq!(status.todo[1].title, "The group needs attention (south)");
-    assert_eq!(status.todo[2].command.as_deref(), Some("debal group trust bob --group north"));
+    assert_eq!(status.todo.get(1).unwrap().title, "The group needs attention (south)");
+    assert_eq!(
+        status.todo.get(2).unwrap().command.as_deref(),
+        Some("debal group trust bob --group north")
+    );
 }

@@ -189,6 +189,7 @@ impl Method for Handle {
 
         let mut state = self.state();
         state.member.set_credit_limits(fresh.credit);
+        state.reloads += u64::from(fresh.rings == before.rings);
         if !changed.is_empty() {
             state.list_change =
                 Some(ListChange { nodes: listed_keys(&changed).collect(), at: Instant::now() });
@@ -213,6 +214,7 @@ impl Method for Handle {
         }
 
         let config = self.config();
+        let limits = OfferLimits::of(&config, self.state().reloads);
         let mut terms = group_terms(&config);
         let mut private = BTreeSet::<ChannelId>::new();
         for group in self.state().groups.values() {
@@ -230,7 +232,7 @@ impl Method for Handle {
             groups.iter().any(|group| self.group_support(group) != GroupSupport::None);
 
         let mut state = self.state();
-        state.pass_inputs = Some(PassInputs { limits: OfferLimits::of(&config), private });
+        state.pass_inputs = Some(PassInputs { limits, private });
         // No turn ends once the service has stopped, so needs must not wait for one.
         terms.has_partners &= state.failure.is_none();
         let recent = state.member.committed_since(0).chain(state.member.in_flight());

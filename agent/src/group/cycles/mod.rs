@@ -80,6 +80,9 @@ struct State {
     /// Those of the pass that is under way.
     pass_inputs: Option<offers::PassInputs>,
     list_change: Option<method::ListChange>,
+    /// The reloads that have changed no list. Any setting can enter a price, so they end
+    /// all offers.
+    reloads: u64,
     /// Channels whose bids an epoch's plans have seen, until the manager takes note.
     planned: BTreeSet<u64>,
     groups: BTreeMap<GroupId, SharedGroupState>,
@@ -108,6 +111,7 @@ impl State {
             groups: BTreeMap::new(),
             pass_inputs: None,
             list_change: None,
+            reloads: 0,
             public: BTreeSet::new(),
             known_names: BTreeMap::new(),
             failed: customers::FailedCycles::default(),

@@ -22,6 +22,7 @@ use std::sync::Arc;
 /// The settings that limit offers and loans, besides the [`Policy`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct OfferLimits {
+    reloads: u64,
     credit: CreditLimits,
     lend_band_ppm: u32,
     trusted_band_ppm: u32,
@@ -33,8 +34,9 @@ pub(super) struct OfferLimits {
 }
 
 impl OfferLimits {
-    pub(super) const fn of(config: &GroupConfig) -> Self {
+    pub(super) const fn of(config: &GroupConfig, reloads: u64) -> Self {
         Self {
+            reloads,
             credit: config.credit,
             lend_band_ppm: config.lend_band_ppm,
             trusted_band_ppm: config.trusted_band_ppm,
@@ -80,11 +82,17 @@ fn without_members(policy: &Policy) -> Policy {
 }
 
 impl Handle {
+    fn offer_limits(&self) -> OfferLimits {
+        OfferLimits::of(&self.config(), self.state().reloads)
+    }
+
     /// The last pass, unless a setting has changed since.
     pub(super) fn current_pass(&self) -> Option<Arc<Pass>> {
         let policy = self.desk.policy();
         let pass = self.state().pass.clone();
-        pass.filter(|pass| Arc::ptr_eq(&pass.offers.policy, &policy))
+        pass.filter(|pass| {
+            Arc::ptr_eq(&pass.offers.policy, &policy) && pass.inputs.limits == self.offer_limits()
+        })
     }
 }
 
@@ -192,10 +200,7 @@ impl GroupService<'_> {
                 || standings.as_ref() != Some(&basis.standings)
         };
         let has_other_channels = basis.private_names != self.state.lock().private_names;
-        if is_outdated
-            || has_other_channels
-            || basis.limits != OfferLimits::of(&self.handle.config())
-        {
+        if is_outdated || has_other_channels || basis.limits != self.handle.offer_limits() {
             return self.with_member(Member::withdraw_offers);
         }
 

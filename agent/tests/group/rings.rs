@@ -48,7 +48,8 @@ fn two_rings_of_one_node_are_balanced_and_learn_nothing_of_each_other() {
     let trace = ["log=info,group_payloads=trace"];
 
     for node in NODES {
-        harness.configure(node, "group", "");
+        // Loans need no approval. A bid could buy before the loans name the last member to join.
+        harness.configure(node, "group", "[rebalancing]\nmode = \"suggest\"\n");
         if node != SHARED {
             harness.agents[node].start_with(&trace);
         }

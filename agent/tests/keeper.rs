@@ -107,6 +107,12 @@ fn books_methods<'a>() -> Vec<&'a str> {
 fn only_read(fake: &Fake) {
     let mut reads = books_methods();
     reads.extend(Task::Observe.lnd_methods().into_iter().map(|(name, _)| name));
+    // The agent tests in the background whether lnd has these services, with hashes of no payment.
+    reads.extend([
+        "/invoicesrpc.Invoices/SubscribeSingleInvoice",
+        "/routerrpc.Router/TrackPaymentV2",
+    ]);
+
     let calls = fake.calls();
     assert!(calls.len() > 5);
     for call in calls {

@@ -46,17 +46,17 @@ async fn a_saved_mode_applies_at_once_and_a_key_that_needs_a_restart_is_named() 
     let node = Node::start().await;
     let agent = start(&node.table, "mode = \"act\"\nbudget_day_sat = 0");
     agent.until("why alias-peer2", |why| why["reason"] == "budget_total");
-    edit(&agent, "\"act\"\nbudget_day_sat = 0", "\"observe\"\n[group]\ncredit_total_sat = 1");
+    edit(&agent, "\"act\"\nbudget_day_sat = 0", "\"observe\"\n[group]\ngnn = false");
     agent.until("why alias-peer2", |why| why["reason"] == "observe");
     let status = agent.json("status");
-    let warning = "Not in force until the agent is restarted: group.credit_total_sat";
+    let warning = "Not in force until the agent is restarted: group.gnn";
     assert_eq!((&status["mode"], &status["warnings"]), (&json!("observe"), &json!([warning])));
     assert_eq!(node.payments(), 0);
 
     edit(&agent, "fee_max_ppm = 5000", "fee_max_ppm = 5000\nfees_day_sat = 7");
     agent.until("status", |status| status["budget_day_msat"] == 7_000);
     edit(&agent, "fees_day_sat = 7", "");
-    edit(&agent, "\"observe\"\n[group]\ncredit_total_sat = 1", "\"act\"");
+    edit(&agent, "\"observe\"\n[group]\ngnn = false", "\"act\"");
     events(&agent, "refill", 1);
     assert_eq!(agent.json("permissions"), agent.json("permissions rebalance"));
     assert_eq!(agent.json("status")["warnings"], json!([]));

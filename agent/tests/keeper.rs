@@ -103,15 +103,15 @@ fn books_methods<'a>() -> Vec<&'a str> {
     debal_lnd::circular::allow_list().chain([debal_lnd::records::LIST_INVOICES]).collect()
 }
 
-/// Every call that an observer may make. Nothing else is a read.
-fn only_read(fake: &Fake) {
+/// An agent that may pay tests in the background whether lnd has these services.
+const SERVICE_PROBES: [&str; 2] =
+    ["/invoicesrpc.Invoices/SubscribeSingleInvoice", "/routerrpc.Router/TrackPaymentV2"];
+
+/// Asserts that every call is one that an observer may make, or one of `probes`.
+fn only_read(fake: &Fake, probes: &[&'static str]) {
     let mut reads = books_methods();
     reads.extend(Task::Observe.lnd_methods().into_iter().map(|(name, _)| name));
-    // The agent tests in the background whether lnd has these services, with hashes of no payment.
-    reads.extend([
-        "/invoicesrpc.Invoices/SubscribeSingleInvoice",
-        "/routerrpc.Router/TrackPaymentV2",
-    ]);
+    reads.extend(probes);
 
     let calls = fake.calls();
     assert!(calls.len() > 5);
@@ -157,7 +157,7 @@ async fn an_agent_that_nobody_configured_only_reads_and_says_what_it_would_do() 
     let why = agent.text(&["why", &debal_lnd_fake::channel_point(0)]);
     assert!(why.contains("no rebalance needed, and "), "{why}");
     wait_for_polls(&agent, 3);
-    only_read(&fake);
+    only_read(&fake, &[]);
     agent.text("stop");
 }
 
@@ -167,7 +167,7 @@ async fn a_suggested_refill_is_made_once_it_is_approved() {
     let lightning = found(&fake, place.path(), &[Task::Observe, Task::Settle]);
     let agent = start(&lightning, "mode = \"suggest\"");
     let told = agent.until(&["approvals"], |told| !told["approvals"][0].is_null());
-    only_read(&fake);
+    only_read(&fake, &SERVICE_PROBES);
     let refill = &told["approvals"][0];
     let id = refill["id"].as_str().unwrap();
     let before = fake.with(|node| node.channel(chan_id(2)).channel.local_balance);
@@ -208,7 +208,7 @@ async fn a_fee_changes_only_once_it_is_approved_and_the_log_says_so_once() {
 
     let agent = start_with_rules(&lightning, "mode = \"suggest\"", place.path());
     let waiting = fee_changes(&agent, "approvals");
-    only_read(&fake);
+    only_read(&fake, &SERVICE_PROBES);
     assert!(agent.text(&["approvals"]).lines().all(|line| line.chars().count() <= 80));
     agent.text(&["approve", waiting[0]["id"].as_str().unwrap()]);
     agent.until(&["events", "--kind", "fee_changed"], |events| !events[0].is_null());

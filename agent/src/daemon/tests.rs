@@ -1,4 +1,4 @@
-//! A daemon whose tasks panic.
+//! The library's errors and rings, and a daemon whose tasks panic.
 
 use super::{Builder, Daemon, ErrorKind, EventKind, Mode};
 use crate::supervisor::Task;
@@ -144,5 +144,27 @@ async fn an_error_has_the_kind_of_its_cause() {
 
     let daemon = builder.clone().start().await.unwrap();
     assert_eq!(kind(builder).await, Some(ErrorKind::Locked));
+    daemon.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_ring_of_the_builder_is_selected_by_its_name() {
+    let with_partner = |number: u8| [sample().key, format!("02{number:064x}")];
+    let fake = Fake::start(sample());
+    let operator = Operator::new().await;
+    let builder = operator.builder().core_lightning(fake.socket());
+    let builder = builder.ring("east", with_partner(1)).ring("west", with_partner(2));
+    let daemon = builder.start().await.unwrap();
+
+    // No partner answers, so neither ring has a group to invite to.
+    for name in ["east", "west"] {
+        wait_for_async(name, LIMIT, async || {
+            matches!(daemon.group(name).invite(LIMIT).await, Err(super::Error::Refused { .. }))
+        })
+        .await;
+    }
+
+    let unknown = daemon.group("north").invite(LIMIT).await.unwrap_err().to_string();
+    assert!(unknown.contains("east, west"), "{unknown}");
     daemon.stop().await;
 }

@@ -67,6 +67,20 @@ fn a_file_adds_a_ring_replaces_one_or_writes_nothing() {
 }
 
 #[test]
+fn set_warns_of_the_vote_that_a_deleted_key_casts() {
+    let agent = Agent::new();
+    agent.write("debal.toml", NODE);
+    let set = |partners: &[u8]| {
+        let value = list(&key(0), partners).replace('\n', ",");
+        agent.json(&*format!("set group.members {value}"))["notes"].to_string()
+    };
+
+    assert!(!set(&[1, 2, 3]).contains("votes"));
+    assert!(set(&[1, 2]).contains(&format!("votes to remove its node: {}", key(3))));
+    assert!(!set(&[4, 5]).contains("votes"));
+}
+
+#[test]
 fn one_owner_raises_the_limits_and_lowers_none() {
     let agent = Agent::new();
     agent.write("debal.toml", &format!("{NODE}[group]\ncredit_total_sat = 900_000\n"));

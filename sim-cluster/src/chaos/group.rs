@@ -16,7 +16,6 @@ use crate::nodes::audit_at_rest;
 use crate::run::{ClusterAudit, Progress, Tally, drive_by, pay_over_ldk};
 use crate::topology::Graph;
 use debal_ldk_client::{LdkNode, NetworkError};
-use futures::future::try_join_all;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -105,20 +104,20 @@ impl<'a> GroupPlan<'a> {
             lists,
         };
         let specs = setup.prepare(&network, &plan.directory.join("agents"))?;
-        let cluster = Cluster::start(specs, starter).await?;
 
-        let agents = cluster.agents();
-        if lists.is_some() {
-            let rings = self.memberships(&agents);
-            progress.stage(&format!("{} agents form {} rings", agents.len(), rings.len()));
-            try_join_all(rings.iter().map(|ring| group::form_ring(ring, epoch_ms))).await?;
+        let cluster = if let Some(lists) = lists {
+            progress.stage(&format!("{} agents form {} rings", members.len(), lists.rings.len()));
+            group::start_rings(specs, starter, lists, epoch_ms).await?
         } else {
+            let cluster = Cluster::start(specs, starter).await?;
+            let agents = cluster.agents();
             progress.stage(&format!("{} agents form a group", agents.len()));
             group::form(&agents, epoch_ms).await?;
             if goal == Goal::Balance {
                 group::trust_each_other(&agents).await?;
             }
-        }
+            cluster
+        };
         Ok((Faults::new(self, cluster, network, links.proxies), graph))
     }
 }

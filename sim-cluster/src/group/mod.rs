@@ -21,7 +21,7 @@ pub(crate) use setup::{Links, Preset, Setup, Tuning};
 
 use crate::control::ControlError;
 use crate::error::ClusterError;
-use crate::launch::Agent;
+use crate::launch::{Agent, Cluster, NodeSpec, Starter};
 use debal_liquidity::status::GroupState;
 use futures::future::{join_all, try_join_all};
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,12 +58,26 @@ pub(crate) async fn form(agents: &[Arc<Agent>], epoch_ms: u64) -> Result<(), Clu
     all_online(&members, limit).await
 }
 
-/// The first member founds the group, since a list would choose the default epoch. The list then
-/// admits the others.
-pub(crate) async fn form_ring(members: &[Membership], epoch_ms: u64) -> Result<(), ClusterError> {
-    let Some(founder) = members.first() else { return Ok(()) };
-    founder.create(epoch_ms).await?;
-    seat_all(members, epoch_ms).await
+/// Starts the agents, and returns once their lists have admitted them to all rings.
+///
+/// The first agent founds every ring before the others start. They could otherwise found one
+/// themselves, with the default epoch.
+pub(crate) async fn start_rings(
+    mut specs: Vec<NodeSpec>,
+    starter: Arc<dyn Starter>,
+    lists: &Lists,
+    epoch_ms: u64,
+) -> Result<Cluster, ClusterError> {
+    let others = specs.split_off(1);
+    let mut cluster = Cluster::start(specs, starter).await?;
+    for founder in lists.memberships(&cluster.agents()).iter().flatten() {
+        founder.create(epoch_ms).await?;
+    }
+
+    cluster.add(others).await?;
+    let rings = lists.memberships(&cluster.agents());
+    try_join_all(rings.iter().map(|ring| seat_all(ring, epoch_ms))).await?;
+    Ok(cluster)
 }
 
 /// Brings one of `members` back, after it has left or lost its identity. Without a list, the

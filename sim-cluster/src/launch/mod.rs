@@ -84,19 +84,26 @@ impl Cluster {
         specs: Vec<NodeSpec>,
         starter: Arc<dyn Starter>,
     ) -> Result<Self, ClusterError> {
-        let member = |spec: NodeSpec| {
+        let mut cluster = Self { members: Vec::new(), starter };
+        cluster.add(specs).await?;
+        Ok(cluster)
+    }
+
+    /// Starts further agents, and waits until each answers.
+    pub(crate) async fn add(&mut self, specs: Vec<NodeSpec>) -> Result<(), ClusterError> {
+        let first = self.members.len();
+        self.members.extend(specs.into_iter().map(|spec| {
             let agent = Arc::new(Agent::new(spec.index, spec.node.clone(), spec.socket.clone()));
             Member { spec, agent, running: None }
-        };
-        let members = specs.into_iter().map(member).collect();
-        let mut cluster = Self { members, starter };
-        for index in 0..cluster.members.len() {
-            cluster.start_member(index)?;
+        }));
+
+        for index in first..self.members.len() {
+            self.start_member(index)?;
         }
-        for index in 0..cluster.members.len() {
-            cluster.wait_ready(index).await?;
+        for index in first..self.members.len() {
+            self.wait_ready(index).await?;
         }
-        Ok(cluster)
+        Ok(())
     }
 
     /// The agents in node order.

@@ -337,6 +337,30 @@ fn two_voters_remove_a_guest(operator: &mut Operator, harness: &Harness, invitat
     operator.sees("#group", "of 2 members online");
 }
 
+fn add_two_rings_and_end_one(operator: &mut Operator, harness: &Harness) {
+    let partners = [1, 2].map(|number| format!("02{number:064x}"));
+    operator.visit("settings");
+    for (field, partner) in ["group.members", "new-list"].iter().zip(&partners) {
+        let list = format!("{}\n{partner}", harness.key(0));
+        operator.fill(&format!("#listed [name='{field}']"), &list);
+        operator.click("#limits .buttons .main");
+        operator.confirm(partner, PASSWORD);
+        operator.sees("#listed", "Ring default");
+    }
+    operator.sees("#listed", "Ring ring-2");
+
+    operator.visit("group");
+    operator.sees("#rings .tiles > :last-child", "ring-2");
+    operator.click("#rings .tiles > :last-child");
+    operator.sees("#rings [aria-pressed=true]", "ring-2");
+    operator.click("#ring-end");
+    operator.confirm("End the ring ring-2", PASSWORD);
+    operator.sees("#said", "Ended the ring ring-2.");
+
+    let saved = harness.agents[0].read("data/debal.toml");
+    assert_eq!(partners.map(|partner| saved.contains(&partner)), [true, false], "{saved}");
+}
+
 fn notifications_need_no_restart(operator: &mut Operator) {
     let receiver = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     operator.visit("settings");
@@ -394,6 +418,7 @@ fn an_app_store_node_gets_from_an_empty_volume_to_a_group_in_the_browser() {
     operator.sees("#alone", "This node is in no group");
     let invitation = create_a_group_and_invite(&mut operator);
     two_voters_remove_a_guest(&mut operator, &harness, &invitation);
+    add_two_rings_and_end_one(&mut operator, &harness);
     let macaroon = harness.agents[0].path("data/debal.macaroon").display().to_string();
     let baked = harness.lncli(0, &["printmacaroon", "--macaroon_file", &macaroon]).to_string();
     assert!(baked.contains("SendToRouteV2") && !baked.contains("onchain"), "{baked}");

@@ -9,12 +9,12 @@ fn wires(connected: &[[u8; 2]]) -> Arc<Mutex<Wires>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn two_nodes_share_three_groups_over_one_subscription_while_one_group_floods() {
+async fn two_nodes_share_nine_groups_over_one_subscription_while_one_group_floods() {
     let wires = wires(&[[0, 1]]);
     let hosts = [0, 1].map(|number| Host::new(number, Some(&wires)));
     let mut members = Vec::new();
-    for name in ["flooded", "east", "west"] {
-        for (host, group) in hosts.iter().zip(founders(name, &[0, 1])) {
+    for number in 0..9 {
+        for (host, group) in hosts.iter().zip(founders(&format!("ring-{number}"), &[0, 1])) {
             members.push(host.start(group, None, RosterCheck::Passed).await);
         }
     }

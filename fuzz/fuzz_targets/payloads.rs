@@ -155,6 +155,7 @@ fn run(input: &[u8]) {
         view.remaining_ms = EPOCH_MS - now_ms % EPOCH_MS;
         tick(&mut epoch, &view, now_ms);
         let _ = RefusedChannels::from_payload(step.bytes);
+        let _ = lending::PartialLoans::from_payload(step.bytes);
         if let Some(lending) = lending::Lending::from_payload(step.bytes) {
             let _ = epoch.handle(EpochInput::Lending(key(3), lending), now_ms);
         }

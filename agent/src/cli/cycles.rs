@@ -155,6 +155,10 @@ fn channel_disclosure(privacy: &Value) -> String {
     for it in kept {
         out += &format!("  {} {}\n", text(it, "channel"), words::plain(text(it, "alias")));
     }
+    if privacy["partial_loans"] == true {
+        out += "This includes the channels of your other groups. Members are notified that you\n\
+                have some, so that their own rebalances can pass them at your fees.\n";
+    }
     out
 }
 

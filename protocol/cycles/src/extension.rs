@@ -46,7 +46,7 @@ pub enum Capability {
     /// As the leader, values a sat by its scarcity while every member does. It has no payload.
     #[doc(hidden)]
     Scarcity = 10,
-    /// Votes as its list changes, and can be in several groups. It has no payload.
+    /// Votes as its list changes, and can be in several groups.
     #[doc(hidden)]
     Rings = 11,
 }

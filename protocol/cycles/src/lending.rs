@@ -178,10 +178,10 @@ impl Lending {
         self.change_loan(summary.first_parallel(out.channel), |loan| loan.sent(out.amount_msat));
     }
 
-    /// Adds the loans that the same member has published in another group, for other channels.
+    /// Adds the loans that the same member has published in another group. A channel can then have
+    /// several, because each group sees only its own cycles.
     pub fn merge(&mut self, other: &Self) {
-        let known: BTreeSet<ChannelId> = self.loans.iter().map(|loan| loan.channel).collect();
-        let added = other.loans.iter().filter(|loan| !known.contains(&loan.channel));
+        let added = other.loans.iter().filter(|loan| !self.loans.contains(loan));
         self.loans = Bounded::first_of(self.loans.iter().chain(added).copied());
     }
 
@@ -196,4 +196,23 @@ impl Lending {
 
 impl Extension for Lending {
     const CAPABILITY: Capability = Capability::Lending;
+}
+
+/// A lender's notice that its loans omit the channels of its other groups (M7).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PartialLoans {
+    /// The epoch of the loans.
+    pub epoch: u64,
+}
+
+impl PartialLoans {
+    /// Whether it describes these loans. The two are gossiped separately, so either can be ahead.
+    #[must_use]
+    pub const fn applies_to(self, lending: &Lending) -> bool {
+        self.epoch.abs_diff(lending.epoch) <= 1
+    }
+}
+
+impl Extension for PartialLoans {
+    const CAPABILITY: Capability = Capability::Rings;
 }

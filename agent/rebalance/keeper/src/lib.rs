@@ -35,6 +35,7 @@ mod need;
 mod offers;
 mod outages;
 mod parallel;
+mod partner_hops;
 #[doc(hidden)]
 pub mod pass;
 #[doc(hidden)]

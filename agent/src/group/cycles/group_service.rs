@@ -9,7 +9,7 @@ use super::planning::{GroupPlanner, Route};
 use super::private::Sharing;
 use crate::clock::{self, Clock};
 use crate::group::link::{Inbound, Topic};
-use debal_cycles::lending::Lending;
+use debal_cycles::lending::{Lending, PartialLoans};
 use debal_cycles::participation::Participation;
 use debal_cycles::private::{PrivateChannels, is_private_name};
 use debal_cycles::refresh::Refresh;
@@ -159,6 +159,8 @@ impl<'a> GroupService<'a> {
             self.drive_epoch(EpochInput::Urgency(from, urgency));
         } else if let Some(lending) = Lending::from_payload(&payload) {
             self.receive_lending(from, lending);
+        } else if let Some(notice) = PartialLoans::from_payload(&payload) {
+            self.receive_partial_loans(from, notice);
         } else if let Some(participation) = Participation::from_payload(&payload) {
             self.receive_participation(from, participation);
         } else if let Some(refresh) = Refresh::from_payload(&payload) {
@@ -193,6 +195,14 @@ impl<'a> GroupService<'a> {
         drop(state);
 
         self.drive_epoch(EpochInput::Lending(from, lending));
+    }
+
+    /// Takes a member's notice, which may be our own.
+    pub(super) fn receive_partial_loans(&self, from: NodeKey, notice: PartialLoans) {
+        let mut state = self.state.lock();
+        if state.partial_loans.insert(from, notice).is_none() {
+            state.partial_loans.retain(|key, _| self.group.member(*key).is_some());
+        }
     }
 
     /// Takes a member's participation, which may be our own.

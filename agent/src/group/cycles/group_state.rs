@@ -4,7 +4,7 @@ use super::bids::BidResult;
 use super::network::NetworkMap;
 use super::plan::LeaderEstimates;
 use crate::group::link::GroupView;
-use debal_cycles::lending::Lending;
+use debal_cycles::lending::{Lending, PartialLoans};
 use debal_cycles::participation::Participation;
 use debal_cycles::private::{Disclosure, Obstacle};
 use debal_cycles::{NodeKey, Summary, Urgency};
@@ -37,6 +37,8 @@ pub(super) struct GroupState {
     pub(super) lending: BTreeMap<NodeKey, Lending>,
     /// The same for the extension that precedes the loans.
     pub(super) participation: BTreeMap<NodeKey, Participation>,
+    /// The same for the notice that the loans omit other groups' channels.
+    pub(super) partial_loans: BTreeMap<NodeKey, PartialLoans>,
     /// The amounts that this epoch's cycles have borrowed, by lender and channel.
     pub(super) borrowed_sat: BTreeMap<(NodeKey, ChannelId), u64>,
     pub(super) network: NetworkMap,
@@ -57,6 +59,12 @@ impl GroupState {
     pub(super) fn own_lending(&self, view: &GroupView) -> Option<&Lending> {
         let epoch = self.published.as_ref()?.epoch;
         self.lending.get(&view.me).filter(|lending| lending.epoch() == epoch)
+    }
+
+    /// Whether a member's newest loans omit the channels of its other groups.
+    pub(super) fn has_partial_loans(&self, member: NodeKey) -> bool {
+        let Some(notice) = self.partial_loans.get(&member) else { return false };
+        self.lending.get(&member).is_some_and(|lending| notice.applies_to(lending))
     }
 }
 

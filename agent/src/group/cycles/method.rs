@@ -95,7 +95,7 @@ impl Handle {
     }
 
     /// The members of all groups. Each group later keeps its own part of the pass.
-    fn partners(&self, groups: &[JoinedGroup]) -> Partners {
+    pub(super) fn partners(&self, groups: &[JoinedGroup]) -> Partners {
         let mut partners = Partners::default();
         if self.config().goal != Goal::Balance {
             return partners;
@@ -103,15 +103,24 @@ impl Handle {
 
         for group in groups {
             let trusted = self.trust.trusted_members(group);
-            for (member, lending) in &self.group_state(group.view.id).lock().lending {
+            let state = self.group_state(group.view.id);
+            let state = state.lock();
+            for (member, lending) in &state.lending {
                 let is_recent = lending.epoch().abs_diff(group.view.epoch) <= LOANS_KEPT_EPOCHS;
                 if is_recent && trusted.contains(member) {
                     let known = partners.loans.entry(*member);
                     known
                         .and_modify(|known| known.merge(lending))
                         .or_insert_with(|| lending.clone());
+                    if state.has_partial_loans(*member)
+                        && let Some(summary) = state.summaries.get(member)
+                    {
+                        let named = summary.channels.iter().map(|shared| shared.channel.0);
+                        partners.partial_lenders.entry(*member).or_default().extend(named);
+                    }
                 }
             }
+            drop(state);
 
             partners.trusted.extend(trusted);
             partners.untrusted.extend(group.other_members().map(|member| member.key));

@@ -9,7 +9,7 @@ use super::{Handle, Pass};
 use crate::clock;
 use crate::config::GroupConfig;
 use crate::group::link::Topic;
-use debal_cycles::lending::LendingLimits;
+use debal_cycles::lending::{LendingLimits, PartialLoans};
 use debal_cycles::{
     AmountTag, CreditLimits, CycleLimit, EpochInput, Extension as _, Member, NodeKey, Observation,
     Offers, Tiers, Urgency,
@@ -115,9 +115,11 @@ impl GroupService<'_> {
 
     /// The channels whose needs wait for this group's plans.
     fn home_channels(&self, pass: &Pass) -> BTreeSet<u64> {
-        let shared = self.shared_peers(pass);
+        // They include the peers whose offers we withhold, as only this group ends their wait.
+        let assignment = self.handle.assignment();
+        let slot = self.group.link.slot();
         let offers =
-            pass.offers.peers.iter().filter(|(peer, _)| shared.get(peer) == Some(&Access::Home));
+            pass.offers.peers.iter().filter(|(peer, _)| assignment.home(**peer) == Some(slot));
         offers.flat_map(|(_, offer)| &offer.channels).map(|channel| channel.0).collect()
     }
 
@@ -184,6 +186,22 @@ impl GroupService<'_> {
         limits.bands.retain(|peer, _| lent.contains_key(peer));
         limits.requests.retain(|peer, _| lent.contains_key(peer));
         Some(limits)
+    }
+
+    /// Notifies the group if our loans omit a public channel that belongs to another (M7).
+    pub(super) fn publish_partial_loans(&self, pass: &Pass) {
+        let assignment = self.handle.assignment();
+        let public = self.handle.state().public.clone();
+        let omits_channel = pass.offers.peers.iter().any(|(peer, offer)| {
+            assignment.access(self.group.link.slot(), *peer) == Access::None
+                && offer.channels.iter().any(|id| public.contains(&id.0))
+        });
+
+        if omits_channel {
+            let notice = PartialLoans { epoch: self.group.view.epoch };
+            self.group.link.publish(Topic::Summaries, notice.to_payload());
+            self.receive_partial_loans(self.group.view.me, notice);
+        }
     }
 
     /// Ends the offers that the operator's settings no longer allow. It precedes every plan.
@@ -260,7 +278,7 @@ impl GroupService<'_> {
         // The summary of a paused member has no bids, so the group has yet to see its needs.
         let has_no_bids = self.handle.desk.is_paused() || is_forming;
         self.bidding = if has_no_bids { BTreeSet::new() } else { &pass.offers.bidding & &home };
-        self.offered = Some(pass);
+        self.offered = Some(Arc::clone(&pass));
 
         // The leader may plan as soon as it has the summary.
         if let Some(limit) = cycle_limit {
@@ -276,6 +294,7 @@ impl GroupService<'_> {
             self.receive_participation(me, participation);
         }
         if let Some(lending) = lending {
+            self.publish_partial_loans(&pass);
             link.publish(Topic::Summaries, lending.to_payload());
             self.receive_lending(me, lending);
         }

@@ -45,6 +45,7 @@ impl Handle {
         let urgent = urgency.as_ref().map_or(&[][..], |urgency| urgency.channels());
         let participation = state.lock().participation.get(&view.me).cloned();
         let participation = participation.filter(|own| own.epoch() == summary.epoch);
+        let has_partial_loans = state.lock().has_partial_loans(view.me);
         // The summary can still name a channel whose sharing has ended.
         let private_names = self.state().known_names.clone();
         let disclosures = state.lock().disclosures.clone();
@@ -92,6 +93,7 @@ impl Handle {
             "tag": summary.tag().map(|tag| tag.to_string()),
             "urgent": urgent.iter().map(ToString::to_string).collect::<Vec<_>>(),
             "loans": state.lock().own_lending(&view).map(loan_rows),
+            "partial_loans": has_partial_loans,
             "participation": participation.map(participation_rows),
             "budget_sat": summary.budget_sat,
             "cycle_sat": [summary.min_amount_sat, summary.max_amount_sat],

@@ -47,6 +47,7 @@ impl GroupService<'_> {
         });
 
         tracing::debug!(epoch, asks_circle, "refreshed the loans");
+        self.publish_partial_loans(&pass);
         self.group.link.publish(Topic::Summaries, refresh.to_payload());
         self.drive_epoch(EpochInput::Refresh(self.group.view.me, refresh));
     }

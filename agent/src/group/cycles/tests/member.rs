@@ -11,7 +11,7 @@ use crate::store::{DataDir, Store};
 use crate::supervisor::Supervisor;
 use debal_cln_fake::{Fake, OpenChannel, chan_id, sample};
 use debal_crypto::Digest;
-use debal_cycles::lending::{Lending, LendingLimits};
+use debal_cycles::lending::{Lending, LendingLimits, PartialLoans};
 use debal_cycles::participation::Participation;
 use debal_cycles::private::{
     Description, PrivateChannelBook, PrivateChannels, PrivateView, private_name,
@@ -110,6 +110,7 @@ pub(super) struct Published {
     pub(super) participation: Option<Participation>,
     pub(super) cycle_limit: Option<CycleLimit>,
     pub(super) is_refresh: bool,
+    pub(super) has_partial_loans: bool,
     /// The descriptions of our private channels, by either end.
     pub(super) descriptions: usize,
 }
@@ -267,6 +268,8 @@ impl Agent {
             self.pending.lending = Some(lending);
         } else if let Some(participation) = Participation::from_payload(payload) {
             self.pending.participation = Some(participation);
+        } else if PartialLoans::from_payload(payload).is_some() {
+            self.pending.has_partial_loans = true;
         } else if let Some(limit) = CycleLimit::from_payload(payload) {
             self.pending.cycle_limit = Some(limit);
         } else if let Some(refresh) = Refresh::from_payload(payload) {
@@ -275,6 +278,7 @@ impl Agent {
                 lending: Some(refresh.lending().clone()),
                 participation: refresh.participation().cloned(),
                 is_refresh: true,
+                has_partial_loans: std::mem::take(&mut self.pending.has_partial_loans),
                 ..Published::default()
             });
         } else if let Some(Message::Summary(summary)) =

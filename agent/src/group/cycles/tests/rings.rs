@@ -6,8 +6,8 @@ use crate::group::cycles::groups::{Access, JoinedGroup};
 use crate::group::link::{GroupLinks, Inbound, LinkEnd};
 use debal_crypto::Digest;
 use debal_cycles::Capabilities;
-use debal_cycles::lending::Lending;
-use debal_cycles::{Extension as _, RefusedChannels, Summary};
+use debal_cycles::lending::{Lending, PartialLoans};
+use debal_cycles::{Extension as _, Message, RefusedChannels, Summary};
 use debal_joint::EmptyPlan;
 use debal_types::ChannelId;
 
@@ -78,11 +78,39 @@ async fn a_new_ring_takes_only_its_own_peers_and_leaves_the_other_offers_in_forc
     assert_eq!(peers_where(|peer| lending.trusts(peer.key())), [Peer::Bob, Peer::Shop]);
 
     for published in agent.observe(&mut operator.group, 2, "the first ring").await {
+        assert!(published.has_partial_loans);
         let lending = published.lending.unwrap();
         assert_eq!(published_peers(&published.summary), peers_where(|peer| peer != Peer::Shop));
         assert_eq!(lent_peers(&lending), peers_where(|peer| peer != Peer::Shop));
         assert_eq!(peers_where(|peer| lending.trusts(peer.key())), Peer::MEMBERS);
     }
+    agent.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_recent_notice_of_other_groups_opens_a_members_channels() {
+    let mut operator = Operator::new();
+    let mut agent = operator.start().await;
+    assert_eq!(agent.parts.cycles.privacy().unwrap()["partial_loans"], false);
+    let link = add_ring(&mut operator, &mut agent).await;
+
+    let notice = PartialLoans { epoch: 899 }.to_payload();
+    assert_eq!(notice, [0xff, 11, 251, 131, 3]);
+    let from_shop = |payload| Inbound { from: Peer::Shop.key(), payload };
+    let loans = |epoch| from_shop(Lending::new(epoch, false, &BTreeSet::new(), []).to_payload());
+    let is_open = |agent: &Agent| {
+        let partners = agent.parts.cycles.partners(&agent.parts.cycles.groups());
+        partners.partial_lenders.contains_key(&Peer::Shop.key())
+    };
+
+    link.inbound.send(from_shop(notice)).await.unwrap();
+    link.inbound.send(loans(900)).await.unwrap();
+    let summary = Message::encode(&[Message::Summary(summary(&agent).unwrap())]).unwrap();
+    link.inbound.send(from_shop(summary)).await.unwrap();
+    agent.run_until(&mut operator.group, "the notice", |agent, _| is_open(agent)).await;
+
+    link.inbound.send(loans(901)).await.unwrap();
+    agent.run_until(&mut operator.group, "its end", |agent, _| !is_open(agent)).await;
     agent.stop().await;
 }
 
@@ -142,6 +170,22 @@ async fn a_drained_channel_that_is_not_shared_is_never_called_balanced() {
     cycles.group_state(ID).lock().empty_reason = Some(EmptyPlan::Balanced);
     let reason = cycles.empty_reason(group, Some(&network)).unwrap_or_default();
     assert!(reason.contains("holds 90 % of its channel"), "{reason}");
+    agent.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_status_names_a_payback_limit_that_leaves_a_listed_channel_short() {
+    let mut operator = Operator::new();
+    operator.set("group.members", &member_list(&[Peer::Bob, Peer::Carol, Peer::Dave, Peer::Sink]));
+    let mut agent = operator.start().await;
+    let line =
+        |agent: &Agent| agent.parts.cycles.payback_line(&agent.parts.cycles.groups()[0].list);
+    assert_eq!(line(&agent), None);
+
+    operator.set("rebalancing.payback_peer_sat", "0");
+    agent.run_until(&mut operator.group, "the reload", |agent, _| agent.has_reloaded()).await;
+    let text = line(&agent).unwrap();
+    assert!(text.contains("payback_peer_sat") && text.contains("ring balance"), "{text}");
     agent.stop().await;
 }
 

@@ -213,6 +213,69 @@ async fn own_payments_wait_for_the_leader_and_pass_no_shortage_to_a_partner() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn own_payments_pass_a_partners_unpublished_channel_only_if_it_has_other_groups() {
+    let world = World::new(&[]);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    let mut member = Member::with_partner(&world).await;
+    let pays_alone = |proposals: Vec<Proposal>| methods(&proposals).contains(&Method::Circular);
+    choose_goal(&keeper, 200_000);
+    member.pass(&mut keeper, false).await;
+
+    let nodes: BTreeSet<NodeKey> = balanced_partners(&world).await.map(|(key, _)| key).collect();
+    let no_loans = || nodes.iter().map(|key| (*key, Lending::new(1, false, &BTreeSet::new(), [])));
+    member.terms.partners.loans = no_loans().collect();
+    assert!(!pays_alone(member.pass(&mut keeper, true).await), "withheld channels");
+
+    let naming = |named: BTreeSet<u64>| nodes.iter().map(|key| (*key, named.clone())).collect();
+    let channels = world.graph().await.unwrap().edges.iter().map(|edge| edge.id).collect();
+    member.terms.partners.partial_lenders = naming(channels);
+    assert!(!pays_alone(member.pass(&mut keeper, true).await), "channels with an open cycle");
+
+    member.terms.partners.partial_lenders = naming(BTreeSet::new());
+    assert!(pays_alone(member.pass(&mut keeper, true).await), "channels of other groups");
+
+    member.terms.partners.loans = balanced_partners(&world).await.collect();
+    assert!(!pays_alone(member.pass(&mut keeper, true).await), "published loans");
+
+    member.terms.partners.loans = no_loans().collect();
+    member.terms.partners.trusted.clone_from(&nodes);
+    assert!(!pays_alone(member.pass(&mut keeper, true).await), "channels between our partners");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_smallest_of_a_channels_loans_in_several_groups_limits_an_own_payment() {
+    let world = World::new(&[]);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    let mut member = Member::with_partner(&world).await;
+    choose_goal(&keeper, 200_000);
+    member.pass(&mut keeper, false).await;
+
+    let target = member.pass(&mut keeper, true).await[0].need.channel;
+    let refills = |mut proposals: Vec<Proposal>| {
+        proposals.retain(|proposal| proposal.need.channel == target);
+        methods(&proposals).contains(&Method::Circular)
+    };
+    let edges = world.graph().await.unwrap().edges;
+    let ends = edges.iter().find(|edge| edge.id == target).unwrap().ends.map(NodeKey::from);
+    let balanced: Vec<_> =
+        balanced_partners(&world).await.filter(|(key, _)| ends.contains(key)).collect();
+
+    // The older group has not seen the cycles that have refilled the peer.
+    for (key, lending) in &balanced {
+        let drained = lending.loans().iter().map(|loan| Loan { local_sat: 0, ..*loan });
+        member.terms.partners.loans.insert(*key, Lending::new(1, false, &BTreeSet::new(), drained));
+    }
+    assert!(refills(member.pass(&mut keeper, true).await));
+
+    for (key, lending) in &balanced {
+        member.terms.partners.loans.get_mut(key).unwrap().merge(lending);
+    }
+    assert!(!refills(member.pass(&mut keeper, true).await));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_payment_that_meets_another_nodes_correction_is_failed_back_and_tried_again() {
     let world = World::new(&[]);
     let directory = tempfile::tempdir().unwrap();

@@ -9,6 +9,8 @@ use debal_cycles::Capabilities;
 use debal_cycles::lending::{Lending, PartialLoans};
 use debal_cycles::{Extension as _, Message, RefusedChannels, Summary};
 use debal_joint::EmptyPlan;
+use debal_liquidity::Origin;
+use debal_liquidity::payback::{Bought, CyclePurchase};
 use debal_types::ChannelId;
 
 const SECOND: Digest = Digest([3; 32]);
@@ -177,13 +179,17 @@ async fn a_drained_channel_that_is_not_shared_is_never_called_balanced() {
 async fn the_status_names_a_payback_limit_that_leaves_a_listed_channel_short() {
     let mut operator = Operator::new();
     operator.set("group.members", &member_list(&[Peer::Bob, Peer::Carol, Peer::Dave, Peer::Sink]));
-    let mut agent = operator.start().await;
+    let agent = operator.start().await;
     let line =
         |agent: &Agent| agent.parts.cycles.payback_line(&agent.parts.cycles.groups()[0].list);
     assert_eq!(line(&agent), None);
 
-    operator.set("rebalancing.payback_peer_sat", "0");
-    agent.run_until(&mut operator.group, "the reload", |agent, _| agent.has_reloaded()).await;
+    let now_s = crate::clock::unix_ms() / 1_000;
+    let bought = Bought::new(1_000_000, 100_000_000);
+    let mut cycle = CyclePurchase::new("1".into(), Peer::Sink.key().into(), Origin::Demand, bought);
+    cycle.committed_s = Some(now_s);
+    agent.parts.cycles.desk.update(|book| book.mirror_cycles(vec![cycle], now_s)).unwrap();
+
     let text = line(&agent).unwrap();
     assert!(text.contains("payback_peer_sat") && text.contains("ring balance"), "{text}");
     agent.stop().await;

@@ -26,9 +26,15 @@ fi
 mkdir -p "$out"
 was_missing=false
 [ -f "$out/lnd" ] || was_missing=true
-go build -modfile="$module" -o "$out/" github.com/btcsuite/btcd github.com/btcsuite/btcd/cmd/btcctl
-go build -modfile="$module" -tags "chainrpc invoicesrpc kvdb_sqlite peersrpc routerrpc signrpc walletrpc" -o "$out/" \
-  ./cmd/lnd github.com/lightningnetwork/lnd/cmd/lncli
+# Without inlining and debug information the build is much shorter. A test node mostly runs the
+# standard library and cryptography, so those keep their inlining.
+flags=(-ldflags='-s -w' -gcflags='all=-l -dwarf=false')
+for packages in std github.com/decred/... golang.org/x/crypto/...; do
+  flags+=(-gcflags="$packages=-dwarf=false")
+done
+CGO_ENABLED=0 GOGC=400 go build -modfile="$module" "${flags[@]}" -o "$out/" \
+  -tags "chainrpc invoicesrpc kvdb_sqlite peersrpc routerrpc signrpc walletrpc" \
+  github.com/btcsuite/btcd github.com/btcsuite/btcd/cmd/btcctl ./cmd/lnd github.com/lightningnetwork/lnd/cmd/lncli
 # The tests that were ignored for lack of lnd are compiled again when this file changes.
 if "$was_missing"; then touch -c build.sh 2>/dev/null || true; fi
 echo "lnd $version for the tests: $out"

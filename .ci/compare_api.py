@@ -2,6 +2,7 @@
 
     collect DOC_DIR API_DIR         move newly written JSON into a directory of one version's API
     compare TOOL RELEASED CURRENT   compare two such directories
+    fingerprint API_DIR             print a hash of all that the comparison depends on
 
 cargo-semver-checks runs on each library that changed. It ignores the types in signatures,
 hand-written trait implementations and re-exports from other crates, so those are compared here.
@@ -279,6 +280,48 @@ class Api:
         paths = {number: summary["path"] for number, summary in crate["paths"].items()}
         return hashlib.sha256(json.dumps([items, paths], sort_keys=True).encode()).hexdigest()
 
+    def outline(self, crate, node):
+        """An item with its members, without ids, places, comments and internal methods."""
+        if isinstance(node, list):
+            return [self.outline(crate, one) for one in node]
+        if not isinstance(node, dict):
+            return node
+        if "inner" in node:
+            kept = [node[key] for key in ("name", "visibility", "attrs", "deprecation")]
+            return [*kept, self.outline(crate, node["inner"])]
+        if "id" in node:
+            path = crate["paths"].get(str(node["id"]), node)["path"]
+            return [path, self.outline(crate, node.get("args"))]
+
+        outline = {}
+        for key, value in node.items():
+            if isinstance(value, list) and any(isinstance(one, int) for one in value):
+                members = [crate["index"].get(str(number)) for number in value]
+                outline[key] = self.outline_members(crate, key, list(filter(None, members)))
+            else:
+                outline[key] = self.outline(crate, value)
+        return outline
+
+    def outline_members(self, crate, key, members):
+        if key in ("impls", "implementations"):
+            entries = []
+            for block in members:
+                inner = block["inner"]["impl"]
+                if inner["trait"]:
+                    entries.append(self.outline(crate, block))
+                    continue
+                head = [block["attrs"], self.outline(crate, {**inner, "items": []})]
+                for method in (crate["index"][str(number)] for number in inner["items"]):
+                    if method["visibility"] == "public" and not is_hidden(method):
+                        entries.append([head, self.outline(crate, method)])
+            return sorted(json.dumps(entry, sort_keys=True) for entry in entries)
+
+        if key == "fields":
+            # Of a struct's private fields, callers notice only whether there are any.
+            visible = [one for one in members if one["visibility"] in ("public", "default")]
+            return [len(visible) < len(members), self.outline(crate, visible)]
+        return self.outline(crate, members)
+
 
 def semver_checks(tool, released, current, package):
     """Whether the tool accepts the package. Passes are remembered beside the released API."""
@@ -318,6 +361,18 @@ def collect(docs, api):
         # Cargo looks for this file; without it, it would document an unchanged crate again.
         path.with_suffix("").mkdir(exist_ok=True)
         (path.with_suffix("") / "index.html").touch()
+
+
+def fingerprint(directory):
+    api = Api(Path(directory))
+    signatures = api.signatures().items()
+    parts = [
+        sorted(api.libraries),
+        {package: sorted(features) for package, features in api.features.items()},
+        {key: one for key, one in signatures if not one.hidden or key in RELEASED_HIDDEN},
+        {str(key): api.outline(*found) for key, found in api.public.items() if key[0] in api.documented},
+    ]
+    print(hashlib.sha256(json.dumps(parts, sort_keys=True).encode()).hexdigest())
 
 
 def signature_breaks(before, now):
@@ -380,7 +435,8 @@ if __name__ == "__main__":
     gc.disable()
     # Python's own exit code for an exception, 1, would read as "incompatible".
     try:
-        sys.exit({"collect": collect, "compare": compare}[sys.argv[1]](*sys.argv[2:]))
+        commands = {"collect": collect, "compare": compare, "fingerprint": fingerprint}
+        sys.exit(commands[sys.argv[1]](*sys.argv[2:]))
     except Exception:
         sys.excepthook(*sys.exc_info())
         sys.exit(2)

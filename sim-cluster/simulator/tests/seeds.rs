@@ -7,21 +7,34 @@
 use debal_simulator::batch::Batch;
 use debal_simulator::parallel::default_threads;
 use debal_simulator::{Options, Scenario, run, swaps};
+use debal_test_support::{runs_all_cases, seed};
+use std::ops::Range;
+
+/// Twenty of the first `count` seeds, or all before a release. Only all of them reach every mark.
+fn seeds(count: u64) -> Range<u64> {
+    let first = seed() % (count - 19);
+    if runs_all_cases() { 0..count } else { first..first + 20 }
+}
 
 #[test]
 fn two_hundred_seeds_hold_every_invariant_and_reach_every_mark() {
-    let sum = Batch::run(0..200, None, default_threads(), |_| {});
-    assert_eq!(sum.seeds, 200);
+    let seeds = seeds(200);
+    let sum = Batch::run(seeds.clone(), None, default_threads(), |_| {});
+    assert_eq!(sum.seeds, seeds.end - seeds.start);
     assert!(sum.failures.is_empty(), "{:#?}", sum.failures);
-    assert_eq!(sum.missing_marks(), Vec::<&str>::new());
+    if runs_all_cases() {
+        assert_eq!(sum.missing_marks(), Vec::<&str>::new());
+    }
 }
 
 #[test]
 fn the_same_seeds_hold_over_lightning_and_reach_every_mark_of_it() {
     let draw = |seed| Scenario::from_seed(seed).over_lightning();
-    let sum = Batch::run_drawn(0..150, default_threads(), draw, |_| {});
+    let sum = Batch::run_drawn(seeds(150), default_threads(), draw, |_| {});
     assert!(sum.failures.is_empty(), "{:#?}", sum.failures);
-    assert_eq!(sum.missing_marks(), Vec::<&str>::new());
+    if runs_all_cases() {
+        assert_eq!(sum.missing_marks(), Vec::<&str>::new());
+    }
 }
 
 #[test]

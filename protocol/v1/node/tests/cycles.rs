@@ -128,7 +128,7 @@ fn a_leader_that_stays_silent_after_the_consents_costs_nothing() {
 #[test]
 fn a_ring_cut_anywhere_rolls_back_or_commits_whole_after_healing() {
     for (from, to) in [(0, 1), (1, 0), (1, 2), (2, 1), (2, 0), (0, 2)] {
-        for after in (0..60).step_by(3) {
+        for after in debal_test_support::sample_cases((0..60).step_by(3)) {
             let mut world = led_ring();
             for _ in 0..after {
                 world.deliver_one();
@@ -147,7 +147,8 @@ fn a_ring_cut_anywhere_rolls_back_or_commits_whole_after_healing() {
 #[test]
 fn a_ring_survives_a_crash_of_any_party_after_any_delivery() {
     for victim in 0..3 {
-        for (after, pause_ms) in (0..80).step_by(2).flat_map(|n| [(n, 500), (n + 1, 60_000)]) {
+        let crashes = (0..80).zip([500, 60_000].into_iter().cycle());
+        for (after, pause_ms) in debal_test_support::sample_cases(crashes) {
             {
                 let mut world = led_ring();
                 for _ in 0..after {

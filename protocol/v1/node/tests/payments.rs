@@ -193,7 +193,7 @@ fn survives_any_crash(parties: usize, start: fn() -> World) {
         count
     };
     for victim in 0..parties {
-        for after in 0..=deliveries {
+        for after in debal_test_support::sample_cases(0..=deliveries) {
             for pause_ms in [500, 60_000] {
                 let mut world = start();
                 for _ in 0..after {

@@ -13,9 +13,9 @@ use tokens::{PLAIN, Reader, Token, Word, split_fields, substitutions};
 const MOST_CALLS: usize = 2_000;
 /// Calls of a whole script.
 const MOST_IN_ALL: usize = 20_000;
-/// Variables inside variables, and scripts inside scripts, are followed so deep.
+/// The maximum number of variables expanded in one word, and the maximum depth of nested scripts.
 const DEEP: usize = 8;
-/// And only in words up to this length, bytes.
+/// Variables are expanded only in words shorter than this, in bytes.
 const LONG: usize = 16 << 10;
 
 /// A program with its words.
@@ -121,8 +121,11 @@ fn filled(text: &str, known: &Variables, depth: usize) -> Vec<String> {
         Some(Value::All(values) | Value::Each(values)) => values.as_slice(),
         None => &[],
     };
+
+    // A shell does not expand the variables inside a value.
     let filled_in = values
         .iter()
+        .map(|value| value.replace('$', &PLAIN.to_string()))
         .flat_map(|value| filled(&format!("{before}{value}{after}"), known, depth + 1));
     filled_in.take(MOST_CALLS + 1).collect()
 }
@@ -401,6 +404,14 @@ mod tests {
         assert_eq!(lines(text), ["r -t 1x1x1 --ppm=300", "r -t 2x2x2 --ppm=300", "done"]);
         assert_eq!(lines("A=1\nB=$A$A\nr ${B} '$B'"), ["r 11 $B"]);
         assert_eq!(lines("A=$A\nr $A"), ["r $A"]);
+    }
+
+    #[test]
+    fn a_value_is_not_expanded_again() {
+        assert_eq!(lines("A=$B\nB=300\nr $A"), ["r $B"]);
+        assert_eq!(lines("B=300\nA='$B'\nr $A"), ["r $B"]);
+        assert_eq!(lines("C=(1 \"${C[@]}\")\nr \"${C[@]}\""), ["r 1 ${C[@]}"]);
+        assert_eq!(lines("B=300\nA='r $B'\neval \"$A\""), ["eval r $B", "r 300"]);
     }
 
     #[test]

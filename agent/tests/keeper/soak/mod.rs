@@ -1,4 +1,4 @@
-//! The real `debal` process through weeks of a node's life. See `docs/dev/soak.md`.
+//! The real `debal` process through weeks of a node's life. See `docs/dev/testing.md`.
 
 mod cln;
 mod clock;

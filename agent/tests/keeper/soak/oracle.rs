@@ -1,4 +1,4 @@
-//! Judges the agent by the node's records alone. `docs/dev/soak.md` explains each tolerance.
+//! Judges the agent by the node's records alone. `docs/dev/testing.md` explains each tolerance.
 
 use super::ids::{self, Ids};
 use super::machine::Machine;

@@ -1,4 +1,4 @@
-//! Chaos on a group through many days, as `docs/dev/group-soak.md` describes it.
+//! Chaos on a group through many days, as `docs/dev/testing.md` describes it.
 //!
 //! Customers pay while rebalancing is paused. The audit can therefore replay every rebalance from
 //! known balances, and the group's rest shows within a few epochs.

@@ -85,6 +85,10 @@ struct Raw {
     to_us_msat: Option<Msat>,
     spendable_msat: Option<Msat>,
     receivable_msat: Option<Msat>,
+    opener: Option<String>,
+    our_reserve_msat: Option<Msat>,
+    their_reserve_msat: Option<Msat>,
+    last_tx_fee_msat: Option<Msat>,
     #[serde(default)]
     htlcs: Vec<RawHtlc>,
 }
@@ -111,11 +115,27 @@ impl Raw {
         Some((channel, LastHop { channel_id, aliases, max_in_flight_msat, permanent_id }))
     }
 
+    /// Whether the funder cannot pay the commitment fee from above its reserve. No node then offers
+    /// it an HTLC, which `spendable_msat` and `receivable_msat` do not show.
+    fn is_funder_below_reserve(&self) -> Option<bool> {
+        let ours_msat = self.to_us_msat?.0;
+        let spare_msat = match self.opener.as_deref()? {
+            "local" => ours_msat.saturating_sub(self.our_reserve_msat?.0),
+            _ => self
+                .total_msat?
+                .0
+                .saturating_sub(ours_msat)
+                .saturating_sub(self.their_reserve_msat?.0),
+        };
+        Some(spare_msat < self.last_tx_fee_msat?.0)
+    }
+
     /// The channel, if it is open and has its id.
     fn channel(self) -> Option<OpenChannel> {
         let open = matches!(self.state.as_str(), "CHANNELD_NORMAL" | "CHANNELD_AWAITING_SPLICE");
         (open && is_key(&self.peer_id)).then_some(())?;
         let (capacity_msat, to_us) = (self.total_msat?.0, self.to_us_msat?.0);
+        let has_room = self.is_funder_below_reserve() != Some(true);
         let htlcs: Vec<OpenHtlc> = self.htlcs.into_iter().map(RawHtlc::htlc).collect();
         let under_way = |incoming: bool| {
             let some = htlcs.iter().filter(|htlc| htlc.incoming == incoming);
@@ -128,8 +148,8 @@ impl Raw {
             capacity_msat,
             ours_msat: to_us.saturating_sub(under_way(false)),
             theirs_msat: capacity_msat.saturating_sub(to_us).saturating_sub(under_way(true)),
-            can_send_msat: self.spendable_msat.unwrap_or_default().0,
-            can_receive_msat: self.receivable_msat.unwrap_or_default().0,
+            can_send_msat: self.spendable_msat.filter(|_| has_room).unwrap_or_default().0,
+            can_receive_msat: self.receivable_msat.filter(|_| has_room).unwrap_or_default().0,
             htlcs,
         })
     }
@@ -176,5 +196,27 @@ mod tests {
         assert_eq!(ids(Some("0x0x7"), false), (7, 7));
         assert_eq!(ids(Some("0x0x7"), true), (7, 2));
         assert_eq!(ids(None, false), (1, 2));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nothing_moves_towards_a_funder_below_its_reserve() {
+        for (opener, to_us_msat, room_msat) in
+            [("local", 12_999, 0), ("local", 13_000, 7), ("remote", 987_001, 0)]
+        {
+            let listed = serde_json::json!({
+                "peer_id": "02".repeat(33), "state": "CHANNELD_NORMAL", "short_channel_id": "1x1x1",
+                "opener": opener, "total_msat": 1_000_000, "to_us_msat": to_us_msat,
+                "our_reserve_msat": 10_000, "their_reserve_msat": 10_000, "last_tx_fee_msat": 3_000,
+                "spendable_msat": 7, "receivable_msat": 7,
+            });
+
+            let channel = serde_json::from_value::<Raw>(listed).unwrap().channel().unwrap();
+            assert_eq!([channel.can_send_msat, channel.can_receive_msat], [room_msat; 2]);
+        }
     }
 }

@@ -108,11 +108,32 @@ impl OpenChannel {
     #[must_use]
     pub fn room_msat(&self, incoming: bool) -> u64 {
         let channel = &self.channel;
-        if incoming {
+        if !self.can_funder_pay_for_htlc() {
+            0
+        } else if incoming {
             self.room(channel.balance.remote_sat, channel.remote_limits, !channel.initiator)
         } else {
             self.room(channel.balance.local_sat, channel.local_limits, channel.initiator)
         }
+    }
+
+    /// The commitment fee that one HTLC above the dust limit adds.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn htlc_commit_fee_sat(&self) -> u64 {
+        self.sat_per_kw.saturating_mul(HTLC_WEIGHT).div_ceil(1_000)
+    }
+
+    /// The funder also pays for an HTLC that it receives. lnd's `validateCommitmentSanity` refuses
+    /// one that lowers the funder's balance and leaves it below the reserve.
+    const fn can_funder_pay_for_htlc(&self) -> bool {
+        let Channel { balance, local_limits, remote_limits, initiator, .. } = &self.channel;
+        let above_reserve_sat = if *initiator {
+            balance.local_sat.saturating_sub(local_limits.reserve_sat)
+        } else {
+            balance.remote_sat.saturating_sub(remote_limits.reserve_sat)
+        };
+        above_reserve_sat >= self.htlc_commit_fee_sat()
     }
 
     /// The amount that the channel's in-flight limits still allow in one direction.
@@ -180,6 +201,19 @@ mod tests {
         assert_eq!(opened.can_receive_msat(), 390_000_000);
         assert_eq!(channel(false).can_send_msat(), 586_530_000);
         assert_eq!(channel(false).can_receive_msat(), (390_000 - 7_301 + 2_810) * 1_000);
+    }
+
+    #[test]
+    fn a_funder_below_its_reserve_receives_nothing() {
+        for (funder_sat, has_room) in [(10_429, false), (10_430, true)] {
+            let mut ours = channel(true);
+            ours.channel.balance.local_sat = funder_sat;
+            assert_eq!(ours.can_receive_msat() > 0, has_room);
+
+            let mut theirs = channel(false);
+            theirs.channel.balance.remote_sat = funder_sat;
+            assert_eq!(theirs.can_send_msat() > 0, has_room);
+        }
     }
 
     #[test]

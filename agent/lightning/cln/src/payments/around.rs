@@ -33,7 +33,8 @@ const LIST_LAYERS: &str = "askrene-listlayers";
 
 const STILL_WAITING: i64 = 200;
 const KNOWN: i64 = 201;
-const FAILURES: [i64; 4] = [202, 203, 204, 209];
+const UNPARSEABLE_ONION: i64 = 202;
+const FAILURES: [i64; 4] = [UNPARSEABLE_ONION, 203, 204, 209];
 const NEVER_MADE: i64 = 208;
 
 /// Every method that is needed for it; [`super::allow_list`] has those that hold.
@@ -194,7 +195,13 @@ impl Half {
 /// What the node says of a payment that came back.
 pub(super) fn failed(refusal: &Refusal) -> Course {
     let data = &refusal.data;
-    let at = data.get("erring_index").and_then(Value::as_u64).unwrap_or(0);
+    let position = data.get("erring_index").and_then(Value::as_u64);
+    if position.is_none() && refusal.code == UNPARSEABLE_ONION {
+        // lnd's name for it, so that callers treat both nodes alike.
+        return Course::Failed { at: 0, code: "UNREADABLE_FAILURE".to_owned() };
+    }
+
+    let at = position.unwrap_or(0);
     let name = data.get("failcodename").and_then(Value::as_str).unwrap_or(&refusal.message);
     Course::Failed { at: usize::try_from(at).unwrap_or(usize::MAX), code: text(name, 200) }
 }

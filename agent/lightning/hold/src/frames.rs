@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 
 /// The custom message type of a frame, in hex.
 const TYPE: &str = "debd";
-/// Hex digits queued for one peer: more than its two streams may have unacknowledged.
-const PEER_DIGITS_MAX: usize = 256 << 10;
+/// Hex digits queued for one peer: each of 17 common groups may have 64 KiB unacknowledged.
+const PEER_DIGITS_MAX: usize = 3 << 20;
 /// Hex digits queued for all peers.
-const DIGITS_MAX: usize = 4 << 20;
+const DIGITS_MAX: usize = 12 << 20;
 
 #[derive(Default)]
 pub(crate) struct Frames {
@@ -81,6 +81,6 @@ mod tests {
         (0..100).for_each(|_| drop(frames.receive(&message("flood", &large))));
         frames.receive(&message("member", "debd01"));
         let peers: Vec<&str> = frames.queue.iter().map(|(peer, _)| peer.as_str()).collect();
-        assert_eq!(peers, ["flood", "flood", "member"]);
+        assert_eq!(peers, [vec!["flood"; 26], vec!["member"]].concat());
     }
 }

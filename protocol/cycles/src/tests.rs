@@ -297,6 +297,33 @@ fn a_consent_stays_reserved_while_its_htlc_is_pending() {
 }
 
 #[test]
+fn a_cycle_is_stuck_once_it_is_overdue_and_its_htlc_is_pending() {
+    let mut pair = Pair::new();
+    pair.plan(&[cycle(500_000, 400, 60)]);
+    let overdue_ms = NOW + limits::START_WITHIN_MS;
+    let stuck =
+        |pair: &Pair, now_ms| [&pair.a, &pair.b].map(|member| member.stuck_cycles(now_ms).len());
+    assert_eq!(stuck(&pair, overdue_ms), [1, 0]);
+
+    pair.node_b.channels[1].pending_sat.push(500_050);
+    pair.read_b(None);
+    assert_eq!(stuck(&pair, overdue_ms - 1), [0, 0]);
+    assert_eq!(stuck(&pair, overdue_ms), [1, 1]);
+}
+
+#[test]
+fn an_opener_refuses_the_route_of_its_stuck_payment() {
+    let mut pair = Pair::new();
+    let plan = Plan::new(1, 0, [cycle(500_000, 400, 60)]);
+    let route =
+        OwnCycle { is_blocked: true, ..OwnCycle::new([X, B, Y, A].map(key).into(), [7; 32]) };
+    let routes = plan.identified().map(|(id, _)| (id, route.clone())).collect();
+
+    pair.give(A, Input::Plan(plan, routes));
+    assert_eq!(pair.refusals(), [(key(A), Refusal::Unavailable)]);
+}
+
+#[test]
 fn a_need_is_bid_at_its_value_only_as_far_as_the_node_cannot_serve_it_alone() {
     let quotes = [LoneQuote::new(400_000, 80, 500_000), LoneQuote::new(100_000, 900, 1_000_000)];
     let bids = [Tier::new(800_000, 400, true), Tier::new(200_000, 80, true)];

@@ -60,6 +60,17 @@ impl Attempt {
 }
 
 impl Member {
+    /// The open cycles that are overdue (F8). A consent counts only while our node has its HTLC.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stuck_cycles(&self, now_ms: u64) -> Vec<Attempt> {
+        let is_stuck = |attempt: &&Attempt| {
+            now_ms.saturating_sub(attempt.started_ms) >= START_WITHIN_MS
+                && (attempt.is_opener() || attempt.is_pending(&self.node))
+        };
+        self.state.open.values().filter(is_stuck).cloned().collect()
+    }
+
     /// The forwarder that did not send the hop that it had offered.
     fn failed_forwarder(&self, id: CycleId, outcome: Outcome) -> Option<NodeKey> {
         let party = self.state.open.get(&id)?.cycle.failed_party(outcome)?;

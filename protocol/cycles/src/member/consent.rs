@@ -125,6 +125,7 @@ impl Member {
     ) -> Result<Attempt, Refusal> {
         cycle.check().map_err(|_| Refusal::Malformed)?;
         require(!self.conditions.paused, Refusal::Unavailable)?;
+        require(route.is_none_or(|route| !route.is_blocked), Refusal::Unavailable)?;
         let party = *cycle.party(self.me).ok_or(Refusal::Malformed)?;
         let (into, out) = cycle.hops_of(&party).ok_or(Refusal::Malformed)?;
         require(!self.has_suspended_party(cycle, &party, epoch), Refusal::Credit)?;

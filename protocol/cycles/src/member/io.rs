@@ -105,13 +105,16 @@ pub struct OwnCycle {
     pub nodes: Vec<NodeKey>,
     /// The hash of a fresh preimage.
     pub hash: PaymentHash,
+    /// Whether the route would repeat a stuck payment of ours, so that we refuse it (F8).
+    #[doc(hidden)]
+    pub is_blocked: bool,
 }
 
 impl OwnCycle {
     /// A checked route.
     #[must_use]
     pub const fn new(nodes: Vec<NodeKey>, hash: PaymentHash) -> Self {
-        Self { nodes, hash }
+        Self { nodes, hash, is_blocked: false }
     }
 }
 

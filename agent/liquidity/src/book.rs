@@ -9,6 +9,7 @@ mod refills;
 
 pub use approvals::{FeeChange, FeeChangeState};
 
+use crate::backoff::Backoffs;
 use crate::budget::{Limit, Limits, Remaining, Spent};
 use crate::capacity::CapacityWatch;
 use crate::need::Origin;
@@ -145,6 +146,10 @@ pub struct Book {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "CapacityWatch::is_empty")]
     pub capacity: CapacityWatch,
+    /// The peers that have failed the agent's payments.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Backoffs::is_empty")]
+    pub backoffs: Backoffs,
     #[serde(skip)]
     cycle_fees: Spent,
     #[serde(skip)]
@@ -416,6 +421,7 @@ impl Book {
             .chain(self.manual_fees.iter_mut().map(|fee| &mut fee.time));
         times.for_each(|time| time.follow_clock(now_s));
         self.payback.follow_clock(now_s);
+        self.backoffs.follow_clock(now_s);
         for proposal in &mut self.proposals {
             if is_future(proposal.made_s, now_s) {
                 proposal.made_s = now_s;

@@ -15,6 +15,8 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 mod amount;
+#[doc(hidden)]
+pub mod backoff;
 mod book;
 mod budget;
 #[doc(hidden)]

@@ -17,7 +17,7 @@ pub enum Reason {
     #[error("the peer is offline")]
     PeerOffline,
     /// No HTLC is added to one that is stuck.
-    #[error("an HTLC has been pending for over 10 minutes")]
+    #[error("an HTLC is about to expire, or large or many HTLCs are stuck in the channel")]
     StuckHtlc,
     /// Without the channel's fees, a rebalance has no value.
     #[error("the channel's policy is not available yet")]
@@ -163,6 +163,19 @@ pub enum Reason {
     #[doc(hidden)]
     #[error("the estimate of its demand or value is not a finite number")]
     NotFinite,
+    /// The channel carries nothing but dust.
+    #[doc(hidden)]
+    #[error("the channel's funder cannot pay the commitment fee of an HTLC and keep its reserve")]
+    FunderBelowReserve,
+    /// A peer has failed the agent's recent payments.
+    #[doc(hidden)]
+    #[error("{cause}; the next attempt is possible in {} min", .left_s.div_ceil(60))]
+    PeerFails {
+        /// The explanation of the last run.
+        cause: String,
+        /// The rest of the pause, in seconds.
+        left_s: u64,
+    },
 }
 
 fn spare(sat: Option<u64>) -> String {
@@ -186,6 +199,8 @@ impl Reason {
             Self::PolicyUnknown => "unlisted",
             Self::BadRules(_) => "rules",
             Self::NotFinite => "not_finite",
+            Self::FunderBelowReserve => "reserve",
+            Self::PeerFails { .. } => "refused",
             Self::Balanced { .. } => "balanced",
             Self::NoForwards { .. }
             | Self::Disabled
@@ -225,6 +240,8 @@ impl Reason {
         Some(match self {
             Self::PeerOffline => "wait until the peer is back online".to_owned(),
             Self::StuckHtlc => "wait until it resolves, or ask the peer".to_owned(),
+            Self::FunderBelowReserve => "wait until on-chain fees have fallen".to_owned(),
+            Self::PeerFails { .. } => "wait, or ask the peer whether it limits HTLCs".to_owned(),
             Self::PolicyUnknown => "wait until the peer has announced its policy".to_owned(),
             Self::BadRules(_) => "`debal fees lint` shows what is wrong with the rules".to_owned(),
             Self::NoForwards { .. } | Self::IrregularDemand { .. } => {

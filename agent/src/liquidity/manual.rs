@@ -338,6 +338,7 @@ impl Manual {
             (grant.settings.clone(), Some(self.approvals.stop_signal()));
         options.settings.min_payment_sat = min_payment_sat;
         options.records_moves = true;
+        options.stuck_cycles = self.approvals.stuck_cycles();
         let key = self.key.get().filter(|_| !dry_run);
         let place = key.map(|key| moves::place(&self.directory, key));
         let mut log = |map: &Map, _: &Names, one: &Try| {

@@ -62,6 +62,7 @@ impl LiquidityManager {
         Findings {
             proposals: self.proposals(),
             held_back: self.approvals().held_back(),
+            unequal_fees: self.approvals().unequal_fees(),
             idle: self.idle_channels(),
             needs_setup: reloaded.mode.is_none()
                 || self.manual().settings_file().has_provisional_mode(),

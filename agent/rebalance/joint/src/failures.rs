@@ -8,7 +8,7 @@ use debal_rebalance::map::Policy;
 use std::collections::BTreeMap;
 
 /// Another member's report holds for this long.
-const REPORTED_S: u64 = 600;
+pub(crate) const REPORTED_S: u64 = 600;
 /// Our own failure limits a direction for this long. Each further one doubles it, up to the next.
 const LIMIT_S: u64 = 120;
 const LONGEST_S: u64 = 6 * 3_600;

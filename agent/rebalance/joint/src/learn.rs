@@ -6,6 +6,8 @@ use debal_cycles::limits::{BUCKETS, OBSERVATIONS};
 use debal_cycles::private::is_private_name;
 use debal_cycles::{Cycle, FeePolicy, HopFailure, NodeKey, Observation, Outcome, Refusal, Summary};
 use debal_rebalance::belief::{FADE_S, Way, Witness};
+use debal_rebalance::engine::failures::Finding;
+use debal_rebalance::engine::node::FailureReason;
 use debal_rebalance::map::Policy;
 use debal_types::ChannelId;
 use std::sync::Arc;
@@ -18,6 +20,29 @@ fn rounded(sat: u64, up: bool) -> u64 {
 
 const fn source(by: Option<Witness>) -> Source {
     if by.is_some() { Source::Reported } else { Source::Own }
+}
+
+/// Interprets an opener's report like a failure of the node's own payments.
+fn finding(position: usize, failure: HopFailure, hops: usize) -> Finding {
+    let policy = |update: FeePolicy| Policy {
+        base_msat: update.base_msat,
+        ppm: update.ppm,
+        delta: update.cltv_delta,
+        min_msat: update.min_msat,
+        max_msat: update.max_msat,
+        disabled: update.disabled,
+        ..Policy::default()
+    };
+
+    let reason = match failure {
+        HopFailure::Liquidity => FailureReason::Balance,
+        HopFailure::Policy(update) => FailureReason::Policy(update.map(policy)),
+        HopFailure::Offline => FailureReason::Away,
+        // Every release reports a failure without a position in this way.
+        _ if position == 0 => FailureReason::unreadable(),
+        _ => FailureReason::Other(String::new()),
+    };
+    Finding::of(position, &reason, hops)
 }
 
 impl Planner {
@@ -81,6 +106,8 @@ impl Planner {
     /// GNN and the members' reports.
     pub fn learn_outcome(&mut self, cycle: &Cycle, outcome: &Outcome, now_s: u64) {
         let Some(opener) = cycle.opener().map(|party| party.node) else { return };
+        self.stuck.note_outcome(cycle, outcome, now_s);
+
         let passed = match *outcome {
             Outcome::Committed => cycle.hops.len(),
             Outcome::RolledBack { hop, .. } => usize::from(hop),
@@ -100,11 +127,7 @@ impl Planner {
             self.learn_passage(*arc, sat, *outcome == Outcome::Committed, witness, now_s);
         }
         if let Outcome::RolledBack { failure, .. } = *outcome {
-            // The opener itself fails back an HTLC that arrives on another channel than the planned
-            // one.
-            let at = passed.min(arcs.len().saturating_sub(1));
-            let failure = if at == passed { failure } else { HopFailure::Other };
-            self.learn_failure(cycle, (&arcs, at), failure, witness, now_s);
+            self.learn_failure(cycle, &arcs, finding(passed, failure, arcs.len()), witness, now_s);
         }
     }
 
@@ -144,15 +167,24 @@ impl Planner {
     fn learn_failure(
         &mut self,
         cycle: &Cycle,
-        (arcs, hop): (&[u32], usize),
-        failure: HopFailure,
+        arcs: &[u32],
+        finding: Finding,
         by: Option<Witness>,
         now_s: u64,
     ) {
+        let Some(hop) = finding.hop() else {
+            // A route through a single peer has no remote hop, so its last one is avoided.
+            for arc in arcs.iter().skip(1).take(arcs.len().saturating_sub(2).max(1)) {
+                self.failures.limit(self.network.side(*arc), source(by), 0, now_s);
+            }
+            return;
+        };
+
         let (Some(arc), Some(htlc)) = (arcs.get(hop).copied(), cycle.hops.get(hop)) else { return };
         let (side, sat) = (self.network.side(arc), htlc.amount_msat / 1_000);
-        match failure {
-            HopFailure::Liquidity => {
+        match finding {
+            Finding::AmountRefused { .. } => self.failures.limit(side, source(by), sat / 2, now_s),
+            Finding::Liquidity { .. } => {
                 for way in self.parallel(arc) {
                     match by {
                         Some(member) => {
@@ -176,18 +208,12 @@ impl Planner {
                     self.failures.limit(side, source(by), sat / 2, now_s);
                 }
             }
-            HopFailure::Policy(Some(update)) => {
-                let FeePolicy { base_msat, ppm, cltv_delta, min_msat, max_msat, disabled, .. } =
-                    update;
+            Finding::Policy { policy, .. } => {
                 let old = self.network.arc(arc).policy;
                 let new = Policy {
-                    base_msat,
-                    ppm,
-                    delta: cltv_delta,
-                    min_msat,
-                    max_msat,
-                    disabled,
-                    ..old
+                    inbound_msat: old.inbound_msat,
+                    inbound_ppm: old.inbound_ppm,
+                    ..policy
                 };
                 // A node that fails its own policy, or keeps changing it, is avoided.
                 if self.failures.correct(side, source(by), new, now_s) || new == old {

@@ -20,6 +20,7 @@
 //! | `amounts` | the last digits that its forwarders require |
 //! | `check` | the opener's check of a route |
 //! | `refusals` | the routes that failed an opener's check |
+//! | `stuck` | the routes on which a payment or a cycle is stuck |
 //! | `explain` | for the operator: each hop's probability, and the bid that a need lacked |
 //! | `source` | for the operator: where each hop's probability comes from |
 //! | `empty` | for the operator: why a plan has no cycle |
@@ -50,6 +51,7 @@ mod round;
 mod search;
 mod shared;
 mod source;
+mod stuck;
 mod terms;
 #[cfg(test)]
 mod tests;
@@ -69,6 +71,8 @@ pub use rebates::rebate_route;
 pub use shared::IndexedGraph;
 #[doc(hidden)]
 pub use source::HopSource;
+#[doc(hidden)]
+pub use stuck::StuckHop;
 #[doc(hidden)]
 pub use worth::Worth;
 
@@ -104,6 +108,7 @@ pub struct Planner {
     synced: bool,
     failures: FailureHistory,
     refusals: refusals::Refusals,
+    stuck: stuck::StuckPayments,
     sees_inbound_fees: bool,
 }
 
@@ -125,6 +130,7 @@ impl Planner {
             synced: false,
             failures: FailureHistory::default(),
             refusals: refusals::Refusals::default(),
+            stuck: stuck::StuckPayments::default(),
             sees_inbound_fees: true,
         }
     }
@@ -174,6 +180,7 @@ impl Planner {
     pub fn sync(&mut self, now_s: u64) -> Result<(), JournalError> {
         let Some(directory) = &self.directory else { return Ok(()) };
         self.risks = search::Risks::default();
+        self.stuck.payments = journal::stuck_routes(directory);
         journal::share(directory, &mut self.beliefs, now_s)?;
         if !std::mem::replace(&mut self.synced, true) {
             // These moves may have been published before a restart; they must not count twice.

@@ -137,7 +137,10 @@ impl<'a> Market<'a> {
             limits_sat: limits.collect(),
             ignores_limits: false,
             held_sat: BTreeMap::new(),
-            banned: avoided.flat_map(|arc| [arc, arc ^ 1]).collect(),
+            banned: avoided
+                .flat_map(|arc| [arc, arc ^ 1])
+                .chain(planner.stuck_arcs(now_s))
+                .collect(),
             lenders: Lenders::default(),
             rebate_routes: RebateRoutes::default(),
             circles: &[],

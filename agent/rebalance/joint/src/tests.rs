@@ -1,5 +1,6 @@
 //! Plans on small networks whose balances the planner does not see.
 
+mod failures;
 mod lending;
 
 use super::*;

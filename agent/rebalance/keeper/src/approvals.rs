@@ -55,6 +55,7 @@ pub(crate) struct State {
     pub(crate) details: BTreeMap<u64, VerdictDetails>,
     requests: Vec<AnsweredRequest>,
     pub(crate) last_error: Option<String>,
+    stuck_cycles: Vec<debal_cycles::Attempt>,
 }
 
 /// The proposals, policy and latest snapshot, shared between the operator and the passes.
@@ -116,6 +117,19 @@ impl ApprovalQueue {
         change: impl FnOnce(&mut debal_liquidity::Book) -> T,
     ) -> Result<T, BookError> {
         self.state().book.update(change)
+    }
+
+    /// The stuck cycles that the node has opened. Its circular payments avoid their routes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stuck_cycles(&self) -> Vec<debal_cycles::Attempt> {
+        self.state().stuck_cycles.clone()
+    }
+
+    /// Replaces [`Self::stuck_cycles`].
+    #[doc(hidden)]
+    pub fn set_stuck_cycles(&self, cycles: Vec<debal_cycles::Attempt>) {
+        self.state().stuck_cycles = cycles;
     }
 
     /// The current policy, initially derived from [`Self::terms`].

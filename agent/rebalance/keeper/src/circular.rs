@@ -1,18 +1,22 @@
 //! Executes a proposed circular payment: rechecks balances and settings, reserves the fee on disk,
 //! pays, and records the cost.
 
-use crate::book::BookError;
-use crate::config::{Mode, part};
+use crate::book::{BookError, Pending};
+use crate::config::Mode;
+use crate::failing_peers::{record_run, refused_hops};
+use crate::limits::PaymentChannels;
+use crate::parallel::substitutes;
 use crate::runner::{Done, Keeper, KeeperError};
 use crate::snapshot::STUCK_AFTER_S;
-use crate::survey::channel_state;
+use crate::survey::{channel_state, held_channels};
+use debal_liquidity::backoff::{Backoff, PeerRole, SOURCE_HTLCS};
 use debal_liquidity::payback::Bought;
-use debal_liquidity::{
-    Method, Need, Origin, Outcome, Policy, Proposal, Reason, Reservation, fee_text,
-};
+use debal_liquidity::{Method, Origin, Outcome, Policy, Proposal, Reason, Reservation, fee_text};
+use debal_rebalance::engine::limits::{BalanceLimits, net_of_fee};
 use debal_rebalance::engine::node::{Channel, Info};
 use debal_rebalance::engine::{self, PayerError};
 use debal_rebalance::search::graph::Key;
+use debal_rebalance::search::names::hex;
 use debal_rebalance::search::report::{Attempt, ppm};
 use debal_rebalance::search::session::Budget;
 use debal_rebalance::search::{RunNode, run};
@@ -26,17 +30,11 @@ pub(crate) fn search_options(policy: &Policy) -> Options {
     options
 }
 
-/// The channel's target balance plus a margin. Our payment is failed back if it would exceed this
-/// on arrival, as when another node has rebalanced the channel meanwhile. `None` unless the need
-/// comes from the target balance.
-fn arrival_ceiling_sat(need: &Need, policy: &Policy, channels: &[Channel]) -> Option<u64> {
-    let channel = channels.iter().find(|channel| channel.id == need.channel)?;
-    let settings = policy.settings.channel(channel.id, &channel.peer);
-    let default_sat = part(channel.capacity_sat, policy.target_ppm);
-    let target_sat = settings.target_sat(channel.capacity_sat).unwrap_or(default_sat);
-
-    let margin_sat = part(channel.capacity_sat, policy.band_ppm);
-    (need.origin == Origin::Target).then(|| target_sat.saturating_add(margin_sat))
+/// A proposal that fits the node's present balances.
+struct CheckedPayment {
+    proposal: Proposal,
+    channels: PaymentChannels,
+    limits: BalanceLimits,
 }
 
 impl Keeper<'_> {
@@ -78,13 +76,14 @@ impl Keeper<'_> {
         let channels = self.payer().channels().await.map_err(failed)?;
         let reserved = match self.recheck(proposal, &policy, (&channels, height), now_s) {
             Ok(current) => {
-                let held = self.desk.update(|book| book.reserve(&current, &policy, now_s))?;
+                let held =
+                    self.desk.update(|book| book.reserve(&current.proposal, &policy, now_s))?;
                 held.map(|held| (current, held))
             }
             Err(reason) => Err(reason),
         };
         let done = match reserved {
-            Ok((current, held)) => self.send(&current, &held, &policy, &channels, now_s).await?,
+            Ok((current, held)) => self.send(&current, &held, &policy, now_s).await?,
             Err(reason) => {
                 self.desk.update(|book| book.withdraw(&proposal.id))?;
                 Done { why: Some(reason.to_string()), ..Done::default() }
@@ -122,64 +121,116 @@ impl Keeper<'_> {
         &self,
         proposal: &Proposal,
         policy: &Policy,
-        (channels, height): (&[Channel], u32),
+        (listed, height): (&[Channel], u32),
         now_s: u64,
-    ) -> Result<Proposal, Reason> {
-        let pair = (proposal.quote.source_id(), proposal.need.channel);
-        let (stuck, cooldown_s) = self.desk.book(|book| {
-            let left_s =
-                book.read().cooldown_left_s(Method::Circular, pair, policy.cooldown_s, now_s);
-            (book.stuck(STUCK_AFTER_S, now_s), left_s)
-        });
+    ) -> Result<CheckedPayment, Reason> {
+        let Proposal { need, quote, .. } = proposal;
+        let stuck: Vec<Pending> =
+            self.desk.book(|book| book.hanging(STUCK_AFTER_S, now_s).copied().collect());
+        let held = held_channels(listed, height, &stuck);
         let capacity = self.desk.capacity().unwrap_or_default();
-        let state = |id: u64| {
-            let channel = channels.iter().find(|channel| channel.id == id);
-            let mut state = channel_state(channel.ok_or(Reason::PeerOffline)?, height, &stuck);
+        let state_of = |id: u64| {
+            let mut state =
+                channel_state(listed.iter().find(|channel| channel.id == id)?, height, &held);
             if let Some(flows) = capacity.flows.get(&id) {
                 flows.withhold(&mut state);
             }
-            Ok::<_, Reason>(state)
+            Some(state)
         };
-        let (source, target) = (state(pair.0)?, state(pair.1)?);
-        let quoted_sat = proposal.quote.amount_sat;
+
+        let ids = [quote.source_id(), need.channel];
+        let channels = PaymentChannels::new(ids, &self.last.memory.channel_terms, state_of);
+        let channels = channels.ok_or(Reason::PeerOffline)?;
+        let limits = channels.limits(need, policy, listed);
+
         // A cycle or a swap may have rebalanced the channel while the proposal awaited approval.
-        let wanted_sat = policy.deficit(&target)?.amount_sat.min(quoted_sat);
-        let sat = wanted_sat.min(policy.spare_sat(&source));
-        if sat < policy.min_payment_sat().min(quoted_sat) {
+        let wanted_sat = (policy.deficit(&channels.target)?.amount_sat)
+            .min(limits.room_to_receive(listed, need.channel).sat())
+            .min(quote.amount_sat);
+        let spare_sat = limits.room_to_send(listed, channels.source.id).sat();
+
+        let min_sat = policy.min_payment_sat().min(quote.amount_sat);
+        if wanted_sat < min_sat {
+            return Err(Reason::ParallelChannel);
+        }
+        if spare_sat < min_sat {
             return Err(Reason::NoSource { lower_floor: None });
         }
-        if cooldown_s > 0 {
-            return Err(Reason::Cooldown(Method::Circular));
-        }
-        let mut current = proposal.clone();
-        current.quote.amount_sat = sat;
-        current.quote.max_cost_msat = sat.saturating_mul(proposal.quote.max_ppm()) / 1_000;
-        Ok(current)
+        self.check_pauses(&channels, policy, now_s)?;
+
+        let sat = wanted_sat.min(net_of_fee(spare_sat, quote.max_ppm()));
+        let mut proposal = proposal.clone();
+        proposal.quote.amount_sat = sat;
+        proposal.quote.max_cost_msat = sat.saturating_mul(quote.max_ppm()) / 1_000;
+        Ok(CheckedPayment { proposal, channels, limits })
+    }
+
+    /// Fails during a cooldown of the two channels, or a pause of either peer.
+    fn check_pauses(
+        &self,
+        channels: &PaymentChannels,
+        policy: &Policy,
+        now_s: u64,
+    ) -> Result<(), Reason> {
+        let PaymentChannels { source, target, .. } = channels;
+
+        self.desk.book(|book| {
+            let book = book.read();
+            let pair = (source.id, target.id);
+            if book.cooldown_left_s(Method::Circular, pair, policy.cooldown_s, now_s) > 0 {
+                return Err(Reason::Cooldown(Method::Circular));
+            }
+
+            let target_pause = book.backoffs.pause(&hex(&target.peer), PeerRole::Target, now_s);
+            let source_pause = book.backoffs.pause(&hex(&source.peer), PeerRole::Source, now_s);
+            target_pause.or(source_pause).map_or(Ok(()), Err)
+        })
+    }
+
+    /// The options that restrict a payment's amounts and routes.
+    fn payment_options(&self, payment: &CheckedPayment, policy: &Policy, now_s: u64) -> Options {
+        let PaymentChannels { source, target, pooled, .. } = &payment.channels;
+        let sat = payment.proposal.quote.amount_sat;
+        let max_ppm = payment.proposal.quote.max_ppm();
+
+        // The source channel's send limit must cover the maximum fee as well as the amount.
+        let fee_sat = sat.saturating_mul(max_ppm) / 1_000_000;
+        let send_limit_sat = sat.saturating_add(fee_sat).saturating_add(max_ppm).saturating_add(1);
+
+        let backoffs = self.desk.book(|book| book.read().backoffs.clone());
+        let source_backoff = backoffs.current(&hex(&source.peer), PeerRole::Source, now_s);
+
+        let mut options = search_options(policy);
+        options.send_limits_sat = BTreeMap::from([(source.id, send_limit_sat)]);
+        options.limits = payment.limits.clone();
+        options.substitutes = substitutes(policy, pooled);
+        options.avoided_hops = self.last.memory.partner_hops.avoided(sat);
+        options.avoided_hops.extend(refused_hops(&backoffs, target.peer, now_s));
+        options.source_failure_limit =
+            Some(source_backoff.map_or(SOURCE_HTLCS, Backoff::htlcs_left));
+        options.drops_stuck_source = true;
+        options.stuck_cycles = self.desk.stuck_cycles();
+        options
     }
 
     async fn send(
         &self,
-        proposal: &Proposal,
+        payment: &CheckedPayment,
         held: &Reservation,
         policy: &Policy,
-        channels: &[Channel],
         now_s: u64,
     ) -> Result<Done, KeeperError> {
-        let (from, to, sat) = (proposal.quote.source_id(), held.channel, proposal.quote.amount_sat);
-        let max_ppm = held.max_ppm;
-        let request = Request::new([from].into(), to, sat, max_ppm);
-        // The source channel's send limit must cover the maximum fee as well as the amount.
-        let fee_sat = sat.saturating_mul(max_ppm) / 1_000_000;
-        let most = sat.saturating_add(fee_sat).saturating_add(max_ppm).saturating_add(1);
+        let quote = &payment.proposal.quote;
+        let to = held.channel;
+        let request = Request::new([quote.source_id()].into(), to, quote.amount_sat, held.max_ppm);
+
         let payer = self.payer();
         let node = RunNode::new(&*payer).with_graph(&self.last.graph);
         let budget = Budget { run_msat: Some(held.max_cost_msat), day_msat: None };
         let terms = run::Terms { budget, state: self.state.clone(), ..run::Terms::default() };
-        let mut options = search_options(policy);
-        options.send_limits_sat = BTreeMap::from([(from, most)]);
+
+        let mut options = self.payment_options(payment, policy, now_s);
         options.stop = Some(self.desk.stop_signal());
-        options.arrival_ceiling_sat = arrival_ceiling_sat(&proposal.need, policy, channels);
-        options.avoided_hops = self.last.memory.partner_hops.avoided(sat);
         // Save a payment in `engine::moves` if its success is found only after a crash or outage.
         options.records_moves = true;
         let mark = self.desk.update(|book| book.mark_purchase(held.id))?;
@@ -195,20 +246,22 @@ impl Keeper<'_> {
         };
         let report = &result.report;
         let mut cost_msat = report.fee_msat;
-        let mut reason = result.shortfalls.get(&to).map(|shortfall| &shortfall.reason.text);
+        // A stuck payment may still cost its fee.
         for Attempt { payment, .. } in &result.attempts {
-            match &payment.outcome {
-                // A stuck payment may still cost its fee.
-                engine::Outcome::Hangs => cost_msat = cost_msat.saturating_add(payment.fee_msat),
-                engine::Outcome::NotSent(why) => reason = Some(why),
-                _ => {}
+            if payment.outcome == engine::Outcome::Hangs {
+                cost_msat = cost_msat.saturating_add(payment.fee_msat);
             }
         }
+
+        let reason = match result.attempts.last().map(|attempt| &attempt.payment.outcome) {
+            Some(engine::Outcome::NotSent(why)) => Some(why),
+            _ => result.shortfalls.get(&to).map(|shortfall| &shortfall.reason.text),
+        };
         let moved = report.moved_sat > 0;
         let outcome = if moved {
             Outcome::Moved { cost_msat }
         } else if result.was_superseded && cost_msat == 0 {
-            // Other payments were filling the target channel. The route works, so no cooldown.
+            // Other payments have moved a balance. The route may work, so no cooldown.
             Outcome::Released
         } else {
             Outcome::Failed { cost_msat }
@@ -220,6 +273,7 @@ impl Keeper<'_> {
             let bought = Bought::new(report.moved_sat, report.fee_msat);
             book.finish_with(held.id, outcome, bought, ended_s);
             book.note_purchase(to, report.moved_sat, report.fee_msat, ended_s);
+            record_run(&mut book.backoffs, &payment.channels, &result, ended_s);
         })?;
         let why = || reason.map_or("no route has enough liquidity", String::as_str).to_owned();
         Ok(Done {

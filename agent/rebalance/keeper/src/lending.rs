@@ -264,27 +264,4 @@ impl Survey<'_> {
         let channels = self.node.channels.iter().filter(move |channel| channel.peer == peer);
         channels.map(|channel| self.state_of(channel))
     }
-
-    /// Whether a channel and its parallel channels together reach theta in the balance that `side`
-    /// selects. A loan may take one of them below theta, and the node must not pay to undo that.
-    pub(crate) fn is_covered(&self, id: u64, side: fn(&ChannelState) -> u64) -> bool {
-        let Some(own) = self.node.channel(id).filter(|own| self.pools(&own.peer)) else {
-            return false;
-        };
-        let usable = || self.channels_with(own.peer).filter(|channel| channel.online);
-        let capacity_sat =
-            usable().map(|channel| channel.capacity_sat).fold(0, u64::saturating_add);
-        let side_sat = usable().map(|channel| side(&channel)).fold(0, u64::saturating_add);
-        usable().count() > 1 && side_sat >= self.policy.thresholds.theta_sat(capacity_sat)
-    }
-
-    /// The amount by which all usable channels with a peer together are below their targets.
-    pub(crate) fn peer_deficit_sat(&self, peer: Key) -> u64 {
-        let sum = |amount: &dyn Fn(&ChannelState) -> u64| {
-            let usable = self.channels_with(peer).filter(|channel| channel.online);
-            usable.map(|channel| amount(&channel)).fold(0, u64::saturating_add)
-        };
-        let expected_sat = sum(&|channel| channel.local_sat.saturating_add(channel.pending_sat));
-        sum(&|channel| self.target_sat(channel)).saturating_sub(expected_sat)
-    }
 }

@@ -12,6 +12,7 @@
 //! | `survey`, `value`, `need` | the value of each channel's liquidity, and its need |
 //! | `offers`, `lending` | the offers and loans for a group |
 //! | [`quote`], `circular` | the price and the execution of a circular payment |
+//! | `limits`, `failing_peers` | the balances and the peers that such a payment must spare |
 //! | [`book`], `payback`, `approvals` | the budget file, payback limit and approval queue |
 //! | `compat` | released interfaces that the agent no longer uses |
 
@@ -27,10 +28,12 @@ mod circular;
 mod compat;
 mod config;
 mod demand;
+mod failing_peers;
 #[doc(hidden)]
 pub mod graph;
 #[doc(hidden)]
 pub mod lending;
+mod limits;
 mod need;
 mod offers;
 mod outages;

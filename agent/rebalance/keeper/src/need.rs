@@ -9,6 +9,7 @@ use crate::survey::{Survey, Verdict, Wish, signed};
 use debal_fees::worth::{Demand, Worth};
 use debal_learn::needs::{NeedModel, Observation};
 use debal_liquidity::{ChannelState, Deficit, Method, Need, Origin, Reason};
+use debal_rebalance::engine::node::Channel;
 
 /// The amount of a small rebalance that tests uncertain demand. Three quarters of the forwards
 /// measured on a real node were smaller.
@@ -94,6 +95,12 @@ impl Survey<'_> {
 
     fn deficit(&self, channel: &ChannelState) -> Result<Deficit, Reason> {
         self.policy.deficit(channel).map_err(|reason| {
+            let is_blocked =
+                self.node.channel(channel.id).is_some_and(Channel::is_funder_below_reserve);
+            if is_blocked && matches!(reason, Reason::Balanced { .. }) {
+                return Reason::FunderBelowReserve;
+            }
+
             let mut unreserved = channel.clone();
             unreserved.can_receive_sat += self.own_flows(channel).reserved_receive_sat;
             self.policy.deficit(&unreserved).map_or(reason, |_| Reason::FilledByReceipts)

@@ -3,12 +3,16 @@
 //! Prices come from a dry run over a snapshot of the node; no HTLC is sent.
 
 use crate::circular::search_options;
+use crate::failing_peers::refused_hops;
+use crate::parallel::substitutes;
 use crate::survey::{Survey, percent};
 use crate::{NodeSnapshot, terms};
 use debal_cycles::limits::TIERS;
 use debal_cycles::{Tier, Tiers};
-use debal_liquidity::{ChannelState, Method, Need, Origin, Policy, Quote, Reason, Source};
+use debal_liquidity::backoff::PeerRole;
+use debal_liquidity::{ChannelState, Method, Need, Policy, Quote, Reason, Source};
 use debal_rebalance::engine::node::HopResult;
+use debal_rebalance::search::names::hex;
 use debal_rebalance::search::report::{Attempt, Shortfall, ppm};
 use debal_rebalance::{Quoter, Request, RoutingHistory};
 use std::collections::BTreeMap;
@@ -87,12 +91,11 @@ impl Survey<'_> {
     /// The amount that a channel can give to a need.
     pub(crate) fn spare_for(&self, need: &Need, source: &ChannelState) -> u64 {
         let spare_sat = self.policy.spare_sat(source);
-        if need.origin != Origin::Target || spare_sat == 0 {
-            return spare_sat;
+        if spare_sat == 0 {
+            return 0;
         }
-        // A rebalance towards a target ignores the source channel's lost earnings, so it must not
-        // take balance that the node would then pay to restore.
-        let kept_sat = self.value(source).map_or(0, |value| value.bought_below_sat);
+
+        let kept_sat = self.kept_balance(source).against(need);
         spare_sat.min(source.local_sat.saturating_sub(kept_sat))
     }
 
@@ -111,6 +114,44 @@ impl Survey<'_> {
         self.book.cooldown_left_s(Method::Circular, pair, self.policy.cooldown_s, self.node.now_s)
     }
 
+    /// The sources of a need that neither a cooldown nor a failing peer holds back.
+    fn ready_sources(&self, need: &Need) -> Result<BTreeMap<u64, u64>, Reason> {
+        let backoffs = &self.book.backoffs;
+        let now_s = self.node.now_s;
+        if let Some(pause) = backoffs.pause(&need.peer, PeerRole::Target, now_s) {
+            return Err(pause);
+        }
+
+        let pause_of = |source: &u64| {
+            backoffs.pause(&hex(&self.node.channel(*source)?.peer), PeerRole::Source, now_s)
+        };
+        let mut sources = self.sources(need);
+        let source_pause = sources.keys().find_map(pause_of);
+        sources.retain(|source, _| pause_of(source).is_none());
+
+        match sources.keys().map(|source| self.cooldown_left_s(*source, need)).min() {
+            None => Err(source_pause.unwrap_or_else(|| self.no_source(need.channel))),
+            Some(0) => {
+                sources.retain(|source, _| self.cooldown_left_s(*source, need) == 0);
+                Ok(sources)
+            }
+            Some(left_s) => Err(self.refusal(need).unwrap_or_else(|| {
+                match backoffs.current(&need.peer, PeerRole::Target, now_s) {
+                    Some(backoff) => {
+                        Reason::PeerFails { cause: backoff.failed.cause.clone(), left_s }
+                    }
+                    None => Reason::SourcesInCooldown { left_s },
+                }
+            })),
+        }
+    }
+
+    /// The explanation if routes to a need's peer are left out because it has refused them.
+    fn refusal(&self, need: &Need) -> Option<Reason> {
+        let backoff = self.book.backoffs.current(&need.peer, PeerRole::Target, self.node.now_s)?;
+        (!backoff.failed.previous_nodes.is_empty()).then(|| backoff.reason(self.node.now_s))
+    }
+
     /// Searches for circular payments that serve a need. Returns one quote per source channel used,
     /// or the reason that there is none.
     pub(crate) async fn circular_quotes(
@@ -118,12 +159,10 @@ impl Survey<'_> {
         need: &Need,
         search: &mut RouteSearch,
     ) -> Result<Vec<Result<Quote, Reason>>, String> {
-        let mut sources = self.sources(need);
-        match sources.keys().map(|source| self.cooldown_left_s(*source, need)).min() {
-            None => return Ok(vec![Err(self.no_source(need.channel))]),
-            Some(0) => sources.retain(|source, _| self.cooldown_left_s(*source, need) == 0),
-            Some(left_s) => return Ok(vec![Err(Reason::SourcesInCooldown { left_s })]),
-        }
+        let sources = match self.ready_sources(need) {
+            Ok(sources) => sources,
+            Err(reason) => return Ok(vec![Err(reason)]),
+        };
         let quoter = search.quoter(self.node);
         let quotes = self.search_quotes(need, sources.clone(), quoter).await?;
         // The search compares only routing fees, so it can miss a source that is cheaper once the
@@ -156,6 +195,16 @@ impl Survey<'_> {
         let mut options = search_options(&self.policy);
         options.avoided_hops = self.partner_hops.avoided(need.amount_sat);
         options.send_limits_sat = sources;
+        options.stuck_cycles.clone_from(&self.stuck_cycles);
+        if let Some(target) = self.node.channel(need.channel) {
+            options.substitutes = substitutes(&self.policy, &self.covering(&self.state_of(target)));
+            options.avoided_hops.extend(refused_hops(
+                &self.book.backoffs,
+                target.peer,
+                self.node.now_s,
+            ));
+        }
+
         let plan = quoter.plan_over(self.node.channels.clone(), &request, &options).await;
         let mut plan = plan.map_err(|error| error.to_string())?;
         if plan.report.moved_sat == 0 {
@@ -213,6 +262,9 @@ impl Survey<'_> {
     }
 
     fn no_route(&self, need: &Need, shortfall: Option<Shortfall>) -> Reason {
+        if let Some(refusal) = self.refusal(need) {
+            return refusal;
+        }
         let Some(Shortfall { reason, required_ppm, .. }) = shortfall else {
             return Reason::NoRoute { code: "no_way", text: "no route was found".to_owned() };
         };

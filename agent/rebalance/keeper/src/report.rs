@@ -16,6 +16,7 @@ use debal_liquidity::{Origin, Policy, Proposal};
 use debal_rebalance::engine::node::Channel;
 use debal_rebalance::search::names::hex;
 use debal_types::ChannelId;
+use std::collections::BTreeMap;
 
 const fn msat(sat: u64) -> u64 {
     sat.saturating_mul(1_000)
@@ -90,6 +91,22 @@ impl ApprovalQueue {
             })
         });
         held.collect()
+    }
+
+    /// The oldest channel of each peer whose channels are kept apart because their fees differ.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unequal_fees(&self) -> Vec<Scid> {
+        let state = self.state();
+        let mut oldest = BTreeMap::new();
+
+        for (channel, _) in state.last_pass.iter().flat_map(|pass| &pass.channels) {
+            if state.details.get(&channel.id).is_some_and(|details| details.has_unequal_fees) {
+                let id = oldest.entry(channel.peer).or_insert(channel.id);
+                *id = channel.id.min(*id);
+            }
+        }
+        oldest.into_values().map(Scid).collect()
     }
 
     /// The last pass's decision for a channel, and its reasons.

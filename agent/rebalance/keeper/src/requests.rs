@@ -185,8 +185,7 @@ impl Survey<'_> {
     /// Whether a channel is below theta or within tau of depletion now.
     pub(crate) fn crosses_outbound(&self, channel: u64) -> bool {
         let id = ChannelId(channel);
-        (self.requests.contains(&Request::Outbound(id))
-            && !self.is_covered(channel, |own| own.local_sat))
+        (self.requests.contains(&Request::Outbound(id)) && !self.has_pooled_outbound(channel))
             || self.requests.contains(&Request::Depletion(id))
     }
 
@@ -200,7 +199,7 @@ impl Survey<'_> {
     pub(crate) fn sheds_surplus(&self, channel: u64) -> bool {
         self.requests.contains(&Request::Inbound(ChannelId(channel)))
             && self.effects(channel).serves_requests
-            && !self.is_covered(channel, |own| own.capacity_sat.saturating_sub(own.local_sat))
+            && !self.has_pooled_inbound(channel)
     }
 
     /// Whether local balance above the target is offered to all members for only its expected
@@ -229,7 +228,7 @@ impl Survey<'_> {
         // Loans balance a peer's channels as a whole, so they would undo a rebalance that exceeds
         // the channels' combined deficit.
         if self.pools(&channel.peer) {
-            deficit_sat = deficit_sat.min(self.peer_deficit_sat(channel.peer));
+            deficit_sat = deficit_sat.min(self.pool_deficit_sat(channel));
             if deficit_sat < self.policy.min_payment_sat().max(1) {
                 let text = "another channel with this peer has the balance".to_owned();
                 return Err(Reason::Unavailable { method: Method::Circular, text });

@@ -243,6 +243,7 @@ impl<'a> Keeper<'a> {
             prospective_group: None,
             free_cycles: source.provided().await,
             stuck_htlcs,
+            stuck_cycles: self.desk.stuck_cycles(),
             hop_results: self.payer().hop_results().await,
             routing_history: RoutingHistory::read(self.state.as_deref(), &node.info),
         };

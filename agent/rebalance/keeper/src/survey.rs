@@ -2,6 +2,7 @@
 
 use crate::NodeSnapshot;
 use crate::advice::{Advice, Advisor};
+use crate::book::Pending;
 use crate::config::{Mode, Terms, part};
 use crate::demand::Discounts;
 use crate::lending::Corrections;
@@ -19,7 +20,8 @@ use debal_liquidity::{
     Book, ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, Remaining, Request,
     choose, fee_text, thousands,
 };
-use debal_rebalance::engine::node::Channel;
+use debal_rebalance::engine::held::HeldHtlcs;
+use debal_rebalance::engine::node::{Channel, OpenHtlc};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -85,6 +87,8 @@ pub(crate) struct VerdictDetails {
     pub(crate) payback: Option<Account>,
     /// The setting that the operator could change to allow the rebalance.
     pub(crate) obstacle: Option<Obstacle>,
+    /// Whether its fees keep the node from using a parallel channel in its place.
+    pub(crate) has_unequal_fees: bool,
 }
 
 impl Assessment {
@@ -195,13 +199,30 @@ pub fn channel_state(channel: &Channel, height: u32, stuck: &BTreeSet<u64>) -> C
     state
 }
 
+/// The channels that their pending HTLCs exclude. `stuck` has the long-pending ones.
+pub(crate) fn held_channels(channels: &[Channel], height: u32, stuck: &[Pending]) -> BTreeSet<u64> {
+    let is_excluded = |channel: &&Channel| {
+        let held: BTreeSet<OpenHtlc> = (stuck.iter().filter(|htlc| htlc.channel == channel.id))
+            .map(|&Pending { incoming, sat, expiry, .. }| OpenHtlc { incoming, sat, expiry })
+            .collect();
+        HeldHtlcs::find(channel, height, |htlc| held.contains(htlc)).is_some()
+    };
+    channels.iter().filter(is_excluded).map(|channel| channel.id).collect()
+}
+
+pub(crate) fn target_sat(policy: &Policy, channel: &ChannelState) -> u64 {
+    let settings = policy.settings.channel(channel.id, &channel.peer);
+    let default_sat = || part(channel.capacity_sat, policy.target_ppm);
+    settings.target_sat(channel.capacity_sat).unwrap_or_else(default_sat)
+}
+
 /// The inputs of one pass.
 pub(crate) struct Survey<'a> {
     pub(crate) terms: &'a Terms,
     pub(crate) policy: Arc<Policy>,
     pub(crate) node: &'a NodeSnapshot,
     pub(crate) valuation: Valuation<'a>,
-    state: &'a NodeState,
+    pub(crate) state: &'a NodeState,
     fee_channels: BTreeMap<u64, &'a FeeChannel>,
     /// The node's demand. Without a history, it is estimated from `state` on first use.
     demand: OnceCell<Arc<NodeDemand>>,
@@ -222,6 +243,7 @@ pub(crate) struct Survey<'a> {
     /// Whether the node's own payments are still loading. Nothing is bought or offered meanwhile.
     pub(crate) awaits_records: bool,
     pub(crate) partner_hops: PartnerHops,
+    pub(crate) stuck_cycles: Vec<debal_cycles::Attempt>,
     /// By peer: the progress of the group's cycles on the node's open request.
     pub(crate) corrections: Corrections,
     /// The forecast time to depletion of each channel that forwards are draining.
@@ -265,6 +287,7 @@ impl<'a> Survey<'a> {
             sales_sat: BTreeMap::new(),
             awaits_records: false,
             partner_hops: PartnerHops::default(),
+            stuck_cycles: Vec::new(),
             corrections: Corrections::new(),
             times_to_depletion: BTreeMap::new(),
             values,
@@ -308,9 +331,7 @@ impl<'a> Survey<'a> {
     }
 
     pub(crate) fn target_sat(&self, channel: &ChannelState) -> u64 {
-        let settings = self.policy.settings.channel(channel.id, &channel.peer);
-        let default_sat = || part(channel.capacity_sat, self.policy.target_ppm);
-        settings.target_sat(channel.capacity_sat).unwrap_or_else(default_sat)
+        target_sat(&self.policy, channel)
     }
 
     /// Whether the operator has set a target that applies regardless of demand.
@@ -321,6 +342,10 @@ impl<'a> Survey<'a> {
 
     pub(crate) fn fee_rate_ppm(&self, id: u64) -> Option<i64> {
         self.fee_channels.get(&id).map(|channel| channel.local_policy.fee_ppm)
+    }
+
+    pub(crate) fn local_policy(&self, id: u64) -> Option<state::Policy> {
+        self.fee_channels.get(&id).map(|channel| channel.local_policy)
     }
 
     pub(crate) fn is_private(&self, id: u64) -> bool {
@@ -370,7 +395,8 @@ impl<'a> Survey<'a> {
             ..Verdict::default()
         };
         let prices = self.value(&state).ok().map(|value| value.prices(state.local_sat));
-        let mut details = VerdictDetails { prices, ..VerdictDetails::default() };
+        let has_unequal_fees = self.has_unequal_fees(channel);
+        let mut details = VerdictDetails { prices, has_unequal_fees, ..VerdictDetails::default() };
         let need = self.need(&state, &mut verdict, &mut details.advice);
         verdict.wish =
             need.as_ref().ok().map(|it| Wish { sat: it.amount_sat, gain_msat: it.value_msat });

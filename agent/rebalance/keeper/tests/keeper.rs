@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+#[path = "keeper/busy/mod.rs"]
+mod busy;
 #[path = "keeper/fees.rs"]
 mod fees;
 #[path = "keeper/graph.rs"]
@@ -84,6 +86,9 @@ struct World {
     daily: BTreeMap<&'static str, u64>,
     /// What the node asks on all its channels, ppm.
     fee_ppm: u64,
+    /// Added to the rate of the first channel.
+    surcharge_ppm: i64,
+    is_core_lightning: bool,
     hangs: Option<OpenHtlc>,
     dies: bool,
     rival: std::sync::Mutex<Rival>,
@@ -104,6 +109,8 @@ impl World {
             network,
             daily,
             fee_ppm: 1_500,
+            surcharge_ppm: 0,
+            is_core_lightning: false,
             hangs: None,
             dies: false,
             rival: Rival::Absent.into(),
@@ -181,6 +188,10 @@ impl Payer for World {
         Vec::new()
     }
 
+    fn htlc_commit_fee_sat(&self, channel: ChannelId) -> u64 {
+        self.network.htlc_commit_fee_sat(channel)
+    }
+
     fn sees_inbound_fees(&self) -> bool {
         true
     }
@@ -249,7 +260,11 @@ impl StateSource for Past<'_> {
         }
         let state = json!({ "channels": channels, "node": { "pubkey": "02", "version": "0.20.1",
             "block_height": 1_000_000, "now": now_s, "forwards": forwards } });
-        let state = NodeState::from_json(&state.to_string()).unwrap();
+        let mut state = NodeState::from_json(&state.to_string()).unwrap();
+        state.channels[0].local_policy.fee_ppm += self.world.surcharge_ppm;
+        if self.world.is_core_lightning {
+            state.node.lacks.insert(debal_fees::state::Lack::InboundFees);
+        }
         *self.world.last_state.lock().unwrap() = Some(state.clone());
         Ok((Arc::new(rules), state))
     }
@@ -438,7 +453,7 @@ async fn members_refill_at_no_cost_before_anybody_is_paid() {
 
 #[tokio::test(start_paused = true)]
 async fn no_refill_joins_an_htlc_that_hangs_and_it_is_said_once() {
-    let open = OpenHtlc { incoming: false, sat: 7_000, expiry: 900 };
+    let open = OpenHtlc { incoming: false, sat: 7_000, expiry: 820 };
     let world = World { hangs: Some(open), ..World::new(&[("cyd", 100_000)]) };
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, heard) = keeper(&world, terms(Mode::Act), directory.path());

@@ -9,7 +9,7 @@ use crate::failure::Failure;
 use crate::search::graph::Map;
 use crate::search::names::Names;
 use crate::search::options::Options;
-use crate::search::report::{Report, payment};
+use crate::search::report::{FinalReport, Report, payment};
 use crate::search::run::{Terms, execute_ask, unix_s, usual_state};
 use crate::search::session::{Budget, Try};
 use crate::search::targets::{Aim, Ask, LEAST_SAT};
@@ -223,15 +223,15 @@ pub fn run_on(
 ) -> u8 {
     let args = &line.args;
     match work(args, selection, line.options(settings), err) {
-        Ok(report) => {
+        Ok(ended) => {
             let text = if args.json {
-                format!("{}\n", serde_json::to_string(&report).unwrap_or_default())
+                format!("{}\n", serde_json::to_string(&ended).unwrap_or_default())
             } else {
-                show::report(&report)
+                show::report_with(&ended.report, ended.balances_after.as_deref())
             };
             // A closed pipe, as with `| head`, is not an error.
             let _ = out.write_all(text.as_bytes());
-            code(&report, args.amount.is_none())
+            code(&ended.report, args.amount.is_none())
         }
         Err(failure) => {
             if args.json {
@@ -308,7 +308,7 @@ fn work(
     selection: &Selection,
     mut options: Options,
     err: &mut dyn Write,
-) -> Result<Report, Failure> {
+) -> Result<FinalReport, Failure> {
     let ask = ask(args)?;
     let msat = |sat: Option<u64>| sat.map(|sat| sat.saturating_mul(1_000));
     let terms = Terms {
@@ -354,16 +354,11 @@ fn work(
                 err.borrow_mut().write_all(show::wrapped(&format!("skipped: {text}")).as_bytes());
         };
         let request = (&ask, &terms, &options);
-        Ok(execute_ask(
-            crate::search::RunNode::new(&*node),
-            request,
-            unix_s(),
-            &mut tell,
-            &mut note,
-        )
-        .await?
-        .0
-        .report)
+        let run_node = crate::search::RunNode::new(&*node);
+        let (result, _) = execute_ask(run_node, request, unix_s(), &mut tell, &mut note).await?;
+
+        let stop = options.stop.clone().unwrap_or_default();
+        Ok(FinalReport::read(&*node, result.report, &stop).await)
     })
 }
 

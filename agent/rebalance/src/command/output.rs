@@ -2,7 +2,7 @@
 //!
 //! Every figure is shown with its unit.
 
-use crate::search::report::{Payment, Report, Row};
+use crate::search::report::{FinalBalance, Payment, Report, Row};
 use debal_text::visible;
 
 pub(crate) fn wrapped(text: &str) -> String {
@@ -37,20 +37,24 @@ pub fn payment(one: &Payment) -> String {
     wrapped(&visible(&line))
 }
 
-fn row(row: &Row) -> String {
+fn row(row: &Row, balances: Option<&[FinalBalance]>) -> String {
     let share = |sat: u64| sat.saturating_mul(100).checked_div(row.capacity_sat).unwrap_or(0);
-    let after = if row.role == "pays" {
-        row.local_sat.saturating_sub(row.moved_sat)
-    } else {
-        row.local_sat.saturating_add(row.moved_sat)
+    let after_sat = match balances {
+        Some(balances) => {
+            let balance = balances.iter().find(|balance| balance.channel == row.channel);
+            balance.map(|balance| balance.local_sat)
+        }
+        None if row.role == "pays" => Some(row.local_sat.saturating_sub(row.moved_sat)),
+        None => Some(row.local_sat.saturating_add(row.moved_sat)),
     };
+
     let name = fitted(&row.name, 18);
     let line = format!(
         "{:<15} {name} {:<7} {:>3} % {:>3} % {:>12} {:>12}\n",
         row.channel,
         if row.role == "pays" { "source" } else { "target" },
         share(row.local_sat),
-        share(after),
+        after_sat.map_or_else(|| "?".to_owned(), |sat| share(sat).to_string()),
         thousands(row.wished_sat),
         thousands(row.moved_sat),
     );
@@ -61,13 +65,18 @@ fn row(row: &Row) -> String {
 /// Formats a report: the table of channels, then the totals.
 #[must_use]
 pub fn report(report: &Report) -> String {
+    report_with(report, None)
+}
+
+/// Formats a report with the node's balances after the run. Without them, they are projected.
+pub(crate) fn report_with(report: &Report, balances: Option<&[FinalBalance]>) -> String {
     let mut text = String::new();
     if !report.channels.is_empty() {
         text += &format!(
             "{:<15} {:<18} {:<7} {:>5} {:>5} {:>12} {:>12}\n",
             "channel", "peer", "", "local", "after", "wanted sat", "moved sat"
         );
-        report.channels.iter().for_each(|one| text += &row(one));
+        report.channels.iter().for_each(|one| text += &row(one, balances));
         text.push('\n');
     }
     let Report { wished_sat, moved_sat, fee_msat, ppm, htlcs, took_ms, .. } = report;
@@ -114,7 +123,12 @@ mod tests {
             moved_sat: 250_000,
             reason: Some(reason),
         };
-        let shown = report(&Report { channels: vec![channel], ..Report::default() });
+        let run = Report { channels: vec![channel], ..Report::default() };
+        let real = FinalBalance { channel: "800000x1x0".into(), local_sat: 2_700_000 };
+        assert!(report_with(&run, Some(&[real])).contains(" 4 %  90 % "));
+        assert!(report_with(&run, Some(&[])).contains(" 4 %   ? % "));
+
+        let shown = report(&run);
         let line = shown.lines().nth(1).unwrap();
         let words: Vec<&str> = line.split_whitespace().collect();
         assert_eq!(words[..3], ["800000x1x0", "ada", "target"]);

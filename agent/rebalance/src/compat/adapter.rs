@@ -110,6 +110,10 @@ impl Payer for OutsideNode<'_> {
         false
     }
 
+    fn htlc_commit_fee_sat(&self, _: ChannelId) -> u64 {
+        0
+    }
+
     fn sees_inbound_fees(&self) -> bool {
         self.0.sees_inbound_fees()
     }

@@ -84,20 +84,8 @@ fn classify_failure(
     last: usize,
 ) -> SendResult {
     let name = code.strip_prefix("WIRE_").unwrap_or(code);
-    let why = match name.split([':', ' ']).next().unwrap_or_default() {
-        _ if at >= last => FailureReason::Ours,
-        "TEMPORARY_CHANNEL_FAILURE" => FailureReason::Balance,
-        "FEE_INSUFFICIENT"
-        | "INCORRECT_CLTV_EXPIRY"
-        | "AMOUNT_BELOW_MINIMUM"
-        | "EXPIRY_TOO_SOON" => {
-            FailureReason::Policy(update.map(|new| policy(&new.policy, new.active)))
-        }
-        "UNKNOWN_NEXT_PEER" | "CHANNEL_DISABLED" | "PERMANENT_CHANNEL_FAILURE" => {
-            FailureReason::Away
-        }
-        _ => FailureReason::Other(name.to_owned()),
-    };
+    let update = update.map(|new| policy(&new.policy, new.active));
+    let why = if at >= last { FailureReason::Ours } else { FailureReason::from_code(name, update) };
     SendResult::Failed { at, why }
 }
 
@@ -284,6 +272,10 @@ impl Payer for ClnPayer {
             halves.extend(self.around.halves_of_channel(id.0).await?);
         }
         self.with_own_channels(&halves).await.map(Some)
+    }
+
+    fn htlc_commit_fee_sat(&self, _: ChannelId) -> u64 {
+        0
     }
 
     fn sees_inbound_fees(&self) -> bool {

@@ -5,6 +5,7 @@
 
 use crate::engine::moves::Move;
 use crate::search::estimator::{Beliefs, Stored};
+use crate::search::stuck::PendingRoute;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -66,13 +67,19 @@ pub struct Entry {
 }
 
 /// A journal entry as stored on disk, with the payment's accounting record while it is pending.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct Line {
     #[serde(flatten)]
     entry: Entry,
     /// The accounting record of a pending payment, in case recovery finds it settled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     moves: Option<Move>,
+    /// The route of a pending payment. Releases up to 0.1.6 did not store it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    route: Option<PendingRoute>,
+    /// Whether the payment has stayed pending after its hold was cancelled.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_stuck: bool,
 }
 
 /// A pending HTLC and the time of its first observation, for detecting stuck HTLCs across runs.
@@ -180,7 +187,7 @@ impl Journal {
     /// # Errors
     /// The journal cannot be written.
     pub fn mark(&mut self, entry: Entry) -> Result<(), JournalError> {
-        self.mark_moving(entry, None)
+        self.append(Line { entry, moves: None, route: None, is_stuck: false })
     }
 
     /// Marks an open payment of an earlier run as paid, and writes its accounting record.
@@ -191,13 +198,46 @@ impl Journal {
         crate::engine::moves::write(directory, &moves).map_err(io_error(directory))
     }
 
-    /// Appends a payment's state and syncs it to disk, with its accounting record if it is pending.
-    pub(crate) fn mark_moving(
+    /// Journals a payment that is about to be sent.
+    pub(crate) fn begin(
         &mut self,
         entry: Entry,
+        route: PendingRoute,
         moves: Option<Move>,
     ) -> Result<(), JournalError> {
-        let stored = Line { moves: moves.filter(|_| entry.mark == Mark::Open), entry };
+        self.append(Line { entry, moves, route: Some(route), is_stuck: false })
+    }
+
+    /// Journals the result of sending. A payment that is still open is stuck, and a settled one
+    /// clears its nodes of holding the stuck ones. Returns whether [`Self::stuck_routes`] changed.
+    pub(crate) fn finish(&mut self, entry: Entry) -> Result<bool, JournalError> {
+        let Some(begun) = self.entries.get(&entry.hash).cloned() else {
+            return self.mark(entry).map(|()| false);
+        };
+        if entry.mark == Mark::Open {
+            return self.append(Line { entry, is_stuck: true, ..begun }).map(|()| true);
+        }
+
+        let settled = begun.route.filter(|_| entry.mark == Mark::Paid).unwrap_or_default();
+        self.mark(entry)?;
+
+        let mut cleared: Vec<Line> =
+            self.entries.values().filter(|line| line.is_stuck).cloned().collect();
+        cleared.retain_mut(|line| line.route.as_mut().is_some_and(|route| route.clear(&settled)));
+        let has_changed = !cleared.is_empty();
+        cleared.into_iter().try_for_each(|line| self.append(line))?;
+        Ok(has_changed)
+    }
+
+    pub(crate) fn is_stuck(&self, entry: &Entry) -> bool {
+        self.entries.get(&entry.hash).is_some_and(|line| line.is_stuck)
+    }
+
+    pub(crate) fn stuck_routes(&self) -> impl Iterator<Item = &PendingRoute> {
+        self.entries.values().filter(|line| line.is_stuck).filter_map(|line| line.route.as_ref())
+    }
+
+    fn append(&mut self, stored: Line) -> Result<(), JournalError> {
         if let Some((directory, file, _)) = &mut self.place {
             let written = file.write_all(line(&stored).as_bytes()).and_then(|()| file.sync_data());
             written.map_err(io_error(directory))?;
@@ -214,6 +254,13 @@ impl Journal {
         let Some((directory, ..)) = &self.place else { return Ok(()) };
         merge(directory, &mut beliefs.clone(), Some(seen), now_s)
     }
+}
+
+/// The routes of the stuck payments in a node's directory, read without locking its journal.
+#[doc(hidden)]
+#[must_use]
+pub fn stuck_routes(directory: &Path) -> Vec<PendingRoute> {
+    Journal::snapshot(directory).stuck_routes().cloned().collect()
 }
 
 /// Merges `beliefs` with the stored liquidity estimates, and updates both. A running agent calls
@@ -350,7 +397,7 @@ mod tests {
         let moved = crate::engine::moves::paid((1 << 40, 2 << 40), 500, 1_000);
         let open = entry("aa", Mark::Open, 100_000);
         let mut journal = Journal::open(&place, 100_000).unwrap();
-        journal.mark_moving(open.clone(), Some(moved.clone())).unwrap();
+        journal.begin(open.clone(), PendingRoute::default(), Some(moved.clone())).unwrap();
         drop(journal);
         Journal::open(&place, 100_001).unwrap().recover_paid(open).unwrap();
         assert_eq!(crate::engine::moves::read(state.path(), &[]), [moved]);

@@ -37,6 +37,8 @@ pub struct LndPayer {
     lnd: Payments,
     /// The ids of each of our channels, keyed by its short channel id and by each local alias.
     ids: Mutex<BTreeMap<u64, ChannelIds>>,
+    /// The commitment fee of one HTLC, for each channel that we funded.
+    htlc_commit_fees_sat: Mutex<BTreeMap<u64, u64>>,
     /// Cleared once the node or the macaroon refuses to delete payments or invoices.
     may_delete: [AtomicBool; 2],
     /// Cleared once lnd refuses a mission control query, as it logs each refusal as an error.
@@ -70,6 +72,7 @@ impl LndPayer {
         Self {
             lnd,
             ids: Mutex::default(),
+            htlc_commit_fees_sat: Mutex::default(),
             may_delete: [true, true].map(AtomicBool::new),
             may_read_edges: AtomicBool::new(true),
             may_query: AtomicBool::new(true),
@@ -92,6 +95,11 @@ impl LndPayer {
             own_ids(open, aliases).into_iter().map(move |id| (id, ids))
         });
         *self.ids() = each.collect();
+
+        let funded = channels.iter().filter(|(open, _)| open.channel.initiator);
+        let fees_sat = funded.map(|(open, _)| (open.public_id(), open.htlc_commit_fee_sat()));
+        *self.htlc_commit_fees_sat.lock().unwrap_or_else(PoisonError::into_inner) =
+            fees_sat.collect();
         Ok(channels)
     }
 
@@ -203,18 +211,7 @@ fn classify_failure(failure: &RouteFailure) -> SendResult {
         disabled: update.disabled,
         ..Policy::default()
     });
-    let why = match failure.code.as_str() {
-        "TEMPORARY_CHANNEL_FAILURE" => FailureReason::Balance,
-        "FEE_INSUFFICIENT"
-        | "INCORRECT_CLTV_EXPIRY"
-        | "AMOUNT_BELOW_MINIMUM"
-        | "EXPIRY_TOO_SOON" => FailureReason::Policy(advertised),
-        "UNKNOWN_NEXT_PEER" | "CHANNEL_DISABLED" | "PERMANENT_CHANNEL_FAILURE" => {
-            FailureReason::Away
-        }
-        "INCORRECT_OR_UNKNOWN_PAYMENT_DETAILS" => FailureReason::Ours,
-        other => FailureReason::Other(other.to_owned()),
-    };
+    let why = FailureReason::from_code(&failure.code, advertised);
     SendResult::Failed { at: usize::try_from(failure.at).unwrap_or(usize::MAX), why }
 }
 
@@ -319,6 +316,11 @@ impl Payer for LndPayer {
             Ok(Some(convert_edges(&edges, &own)))
         };
         unless_refused(&self.may_read_edges, read).await
+    }
+
+    fn htlc_commit_fee_sat(&self, channel: ChannelId) -> u64 {
+        let fees_sat = self.htlc_commit_fees_sat.lock().unwrap_or_else(PoisonError::into_inner);
+        fees_sat.get(&channel.0).copied().unwrap_or(0)
     }
 
     fn sees_inbound_fees(&self) -> bool {

@@ -4,6 +4,8 @@
 //! | --- | --- |
 //! | [`pay`] | holds, sends, verifies, and then settles or fails back |
 //! | [`verify`] | decides whether the preimage may be revealed |
+//! | [`limits`], [`held`] | the balances and pending HTLCs that rule a payment out |
+//! | [`failures`] | what a failed HTLC shows |
 //! | [`journal`], [`recovery`] | record a payment before sending, and resolve it after a crash |
 //! | [`moves`] | records the settled payments for accounting |
 //! | [`payer`], [`node`] | the interface to a Lightning node, and its data |
@@ -11,7 +13,10 @@
 
 pub(crate) mod chain_sync;
 pub mod cln;
+pub mod failures;
+pub mod held;
 pub mod journal;
+pub mod limits;
 pub mod lnd;
 pub mod moves;
 pub mod node;

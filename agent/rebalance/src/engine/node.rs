@@ -62,6 +62,27 @@ pub struct Channel {
     pub open: Vec<OpenHtlc>,
 }
 
+impl Channel {
+    /// The local balance if every pending HTLC ends in our favour.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn highest_local_sat(&self) -> u64 {
+        self.open.iter().map(|htlc| htlc.sat).fold(self.local_sat, u64::saturating_add)
+    }
+
+    /// Whether the funder cannot pay the commitment fee of another HTLC without using its reserve.
+    /// Nothing else closes both directions while most of the capacity is free.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_funder_below_reserve(&self) -> bool {
+        let pending_sat = self.highest_local_sat() - self.local_sat;
+        self.usable
+            && self.can_send_sat == 0
+            && self.can_receive_sat == 0
+            && pending_sat < self.capacity_sat / 2
+    }
+}
+
 /// The alternative identifiers of a channel.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]

@@ -1,6 +1,7 @@
 //! The result of a payment, as the engine knows it and as a report shows it.
 
 use super::ChannelId;
+use super::limits::Breach;
 use super::node::FailureReason;
 use super::payer::PayerError;
 use super::verify::Refusal;
@@ -19,16 +20,20 @@ pub enum Resolution {
     },
     /// The HTLC that returned did not match the payment, and was failed back.
     Mismatch(Refusal),
-    /// The returning HTLC was failed back: with other payments, it would have raised the target
-    /// channel's local balance above [`super::pay::PayOptions::ceiling_sat`].
-    Superseded,
+    /// Other payments have moved a balance, so that this one would break a limit.
+    Superseded {
+        /// The limit.
+        breach: Breach,
+        /// Whether the HTLC was sent, and then failed back on its return.
+        was_sent: bool,
+    },
     /// The result is not known yet, so the payment stays open in the caller's journal.
     Stuck {
         /// Whether the payment may have settled: its HTLC returned to us, but our node confirmed
         /// neither settling nor cancelling it. If false, the payment can only fail.
         may_be_paid: bool,
     },
-    /// Our own node has refused the payment, or could not be reached before it was sent.
+    /// Our own node has refused the payment, or could not be read. Nothing was paid.
     NotSent(PayerError),
     /// A stop was requested before the payment was sent.
     Interrupted,
@@ -60,9 +65,7 @@ impl From<Resolution> for Outcome {
             Resolution::Settled(channel) => Self::Paid(channel.0),
             Resolution::Failed { position, reason } => Self::Failed { at: position, why: reason },
             Resolution::Mismatch(refusal) => Self::Refused(refusal),
-            Resolution::Superseded => {
-                Self::NotSent("other payments were filling the channel at the same time".to_owned())
-            }
+            Resolution::Superseded { breach, .. } => Self::NotSent(breach.to_string()),
             Resolution::Stuck { .. } => Self::Hangs,
             Resolution::NotSent(error) => Self::NotSent(error.to_string()),
             Resolution::Interrupted => Self::NotSent("interrupted".to_owned()),

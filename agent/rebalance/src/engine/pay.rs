@@ -1,7 +1,8 @@
 //! The atomic payment: hold, send, verify, and then settle or fail back.
 
-use super::node::{Arrival, Payment, PaymentStatus, SendResult};
-use super::payer::{HoldRequest, Payer, PaymentHash, Preimage, Result};
+use super::limits::{BalanceChange, BalanceLimits};
+use super::node::{Arrival, Channel, OpenHtlc, Payment, PaymentStatus, SendResult};
+use super::payer::{HoldRequest, Payer, PayerError, PaymentHash, Preimage, Result};
 use super::stop::Stop;
 use super::verify::{Expected, Refusal, check};
 use super::{ChannelId, Resolution};
@@ -19,6 +20,8 @@ pub(crate) const FINAL_CLTV_DELTA: u32 = 40;
 const GRACE: Duration = Duration::from_secs(2);
 /// The maximum number of settle calls while the node does not respond.
 const SETTLE_ATTEMPTS: u32 = 20;
+/// A smaller HTLC has no output in the commitment, and so adds no commitment fee.
+const DUST_SAT: u64 = 354;
 
 /// A circular payment to send.
 #[derive(Clone, Debug)]
@@ -42,9 +45,8 @@ pub struct PayOptions {
     pub stop: Stop,
     /// The payment's label in the node's records.
     pub label: Option<String>,
-    /// The target channel's maximum local balance. The returning HTLC is failed back if it would
-    /// exceed this, together with the channel's other incoming HTLCs.
-    pub ceiling_sat: Option<u64>,
+    /// The limits of the two balances. `None` if the caller guards them itself, as in a cycle.
+    pub limits: Option<BalanceLimits>,
 }
 
 /// Sends a circular payment, which settles on every hop or on none.
@@ -67,9 +69,9 @@ pub struct PayOptions {
 ///
 /// The caller journals the payment hash first, and the [`Resolution`] afterwards.
 ///
-/// 1. **Hold.** [`Payer::ready`], then [`Payer::hold`] with the hash.
+/// 1. **Hold.** [`Payer::ready`], a check of the limits, and [`Payer::hold`] with the hash.
 /// 2. **Send.** [`Payer::send`] runs until the payment ends, and [`Payer::arrival`] beside it.
-/// 3. **Verify.** The held HTLC is compared with the order.
+/// 3. **Verify.** The held HTLC is compared with the order, and the limits are checked again.
 /// 4. **Settle or fail back.** [`Payer::settle`] if it matches, and otherwise [`Payer::cancel`],
 ///    which also follows a failure, a timeout or a stop in step 2.
 ///
@@ -92,9 +94,9 @@ pub async fn pay(node: &dyn Payer, order: &Order, options: &PayOptions) -> Resol
     let stop = &options.stop;
 
     // 1. Hold.
-    let payment = match hold(node, order, options.label.as_deref()).await {
+    let payment = match hold(node, order, options).await {
         Ok(payment) => payment,
-        Err(error) => return Resolution::NotSent(error),
+        Err(resolution) => return resolution,
     };
     if stop.is_requested() {
         let _ = node.cancel(hash).await;
@@ -119,10 +121,10 @@ pub async fn pay(node: &dyn Payer, order: &Order, options: &PayOptions) -> Resol
     };
 
     // 3. Verify, and 4. settle or fail back.
-    let confirmed = if overshoots(node, &arrival, options.ceiling_sat).await {
-        fail_back(node, hash, Resolution::Superseded).await
-    } else if let Err(refusal) = verify(node, order, &payment, &arrival).await {
+    let confirmed = if let Err(refusal) = verify(node, order, &payment, &arrival).await {
         fail_back(node, hash, Resolution::Mismatch(refusal)).await
+    } else if let Err(cause) = check_limits(node, order, Some(&arrival), options).await {
+        fail_back(node, hash, cause).await
     } else {
         settle(node, &order.preimage, &arrival).await
     };
@@ -143,41 +145,79 @@ pub async fn pay(node: &dyn Payer, order: &Order, options: &PayOptions) -> Resol
 }
 
 /// Makes the node hold the returning HTLC, and builds the payment with the node's payment secret.
-async fn hold(node: &dyn Payer, order: &Order, label: Option<&str>) -> Result<Payment> {
-    node.ready().await?;
+async fn hold(
+    node: &dyn Payer,
+    order: &Order,
+    options: &PayOptions,
+) -> std::result::Result<Payment, Resolution> {
+    node.ready().await.map_err(Resolution::NotSent)?;
     // Blocks may have been mined since planning, so base CLTV expiries on the current height.
-    let height = node.info().await?.height.max(order.height);
+    let height = node.info().await.map_err(Resolution::NotSent)?.height.max(order.height);
+    let channels = check_limits(node, order, None, options).await?;
+
+    // The HTLC is held on any channel with the last peer, so that a wrong one is recognised.
+    let last_peer = order.hops.iter().nth_back(1).map(|hop| hop.to);
+    let parallel = channels.iter().filter(|channel| Some(channel.peer) == last_peer);
+    let unwanted = parallel.map(|channel| &channel.id).filter(|id| !order.channels.contains(id));
 
     let last_hop = order.hops.last();
     let request = HoldRequest {
         hash: PaymentHash(order.preimage.hash()),
         amount_msat: order.msat,
         last_hop: ChannelId(last_hop.map_or(0, |hop| hop.id)),
-        channels: order.channels.iter().copied().map(ChannelId).collect(),
+        channels: order.channels.iter().chain(unwanted).copied().map(ChannelId).collect(),
         expiry: height.saturating_add(last_hop.map_or(0, |hop| hop.delta)),
-        label,
+        label: options.label.as_deref(),
     };
-    let secret = *node.hold(&request).await?.expose();
+    let secret = *node.hold(&request).await.map_err(Resolution::NotSent)?.expose();
     Ok(Payment { hash: request.hash.0, secret, hops: order.hops.clone(), height })
 }
 
-/// Whether settling the incoming HTLCs would raise the target channel's local balance above
-/// `ceiling_sat`.
-///
-/// If two nodes rebalance one ring at once, the node whose HTLC returns later sees the other HTLC
-/// in its channel, pending or settled. So at most one of the two is settled.
-async fn overshoots(node: &dyn Payer, arrival: &Arrival, ceiling_sat: Option<u64>) -> bool {
-    let Some(ceiling_sat) = ceiling_sat else { return false };
-    // If the node cannot list its channels in time, assume that the local balance stays within
-    // `ceiling_sat`: exceeding it only costs a fee that was already budgeted.
-    let Ok(Ok(channels)) = timeout(GRACE, node.channels()).await else { return false };
-    let Some(channel) = channels.iter().find(|channel| channel.id == arrival.channel) else {
-        return false;
+/// Tests a payment against the node's present balances, before it is sent or on its `arrival`.
+/// Returns the channels that were read, which are none for a payment without limits.
+async fn check_limits(
+    node: &dyn Payer,
+    order: &Order,
+    arrival: Option<&Arrival>,
+    options: &PayOptions,
+) -> std::result::Result<Vec<Channel>, Resolution> {
+    let (Some(limits), [first, .., last]) = (&options.limits, order.hops.as_slice()) else {
+        return Ok(Vec::new());
+    };
+    let channels = read_channels(node, &options.stop).await.map_err(Resolution::NotSent)?;
+    let pending = |id: u64| {
+        channels.iter().filter(move |channel| channel.id == id).flat_map(|channel| &channel.open)
     };
 
-    let incoming = channel.open.iter().filter(|htlc| htlc.incoming);
-    let incoming_sat = incoming.map(|htlc| htlc.sat).fold(0, u64::saturating_add);
-    channel.local_sat.saturating_add(incoming_sat.max(arrival.msat / 1_000)) > ceiling_sat
+    // The source's balance lacks our HTLC once that is sent. It regains the commitment fees of all
+    // pending HTLCs, whichever way they end.
+    let unsent_sat = if arrival.is_some() { 0 } else { first.amount_msat / 1_000 };
+    let outputs = pending(first.id).filter(|htlc| htlc.sat >= DUST_SAT).count() as u64;
+    let regained_sat = node.htlc_commit_fee_sat(ChannelId(first.id)).saturating_mul(outputs);
+
+    let amount_sat = order.msat / 1_000;
+    let is_ours = |htlc: &OpenHtlc| htlc.incoming && htlc.sat == amount_sat;
+    let is_listed = arrival.is_some_and(|arrival| pending(arrival.channel).any(is_ours));
+
+    let change = BalanceChange {
+        source: first.id,
+        outflow_sat: i128::from(unsent_sat) - i128::from(regained_sat),
+        target: arrival.map_or(last.id, |arrival| arrival.channel),
+        inflow_sat: if is_listed { 0 } else { amount_sat },
+    };
+    match limits.check(&channels, change) {
+        Ok(()) => Ok(channels),
+        Err(breach) => Err(Resolution::Superseded { breach, was_sent: arrival.is_some() }),
+    }
+}
+
+/// Lists the node's channels, without outlasting a stop request or a node that hangs.
+pub(crate) async fn read_channels(node: &dyn Payer, stop: &Stop) -> Result<Vec<Channel>> {
+    let late = || Err(PayerError::rejected("the node did not list its channels in time"));
+    tokio::select! {
+        channels = timeout(STUCK_AFTER, node.channels()) => channels.unwrap_or_else(|_| late()),
+        () = stop.after(GRACE) => late(),
+    }
 }
 
 /// Checks the held HTLC against `order` at the current block height. If the node does not respond

@@ -46,6 +46,10 @@ pub trait Payer: Send + Sync {
     /// Whether the graph has inbound fees. Only lnd reads them from gossip.
     fn sees_inbound_fees(&self) -> bool;
 
+    /// The commitment fee by which each pending HTLC lowers a channel's reported local balance, as
+    /// of the last call of [`Self::channels`]. Only lnd deducts it, where we are the funder.
+    fn htlc_commit_fee_sat(&self, channel: ChannelId) -> u64;
+
     /// Succeeds if the node is synced to the chain, and can hold an HTLC.
     async fn ready(&self) -> Result<()>;
 
@@ -53,8 +57,8 @@ pub trait Payer: Send + Sync {
     /// The node gets only the hash, so it cannot settle by itself.
     async fn hold(&self, request: &HoldRequest<'_>) -> Result<PaymentSecret>;
 
-    /// Sends one HTLC over exactly the given route, and waits until it settles or fails. The node
-    /// never sends a hash twice.
+    /// Sends one HTLC over exactly the given route, and waits until it settles or fails. The
+    /// caller must use each hash once, because lnd sends a failed one again.
     async fn send(&self, payment: &Payment) -> Result<SendResult>;
 
     /// Waits until an HTLC with this hash is held, and reports it as our own node sees it.

@@ -220,6 +220,12 @@ impl Map {
         })
     }
 
+    /// The directions of all channels from one node to another.
+    pub(crate) fn arcs_between(&self, from: u32, to: u32) -> impl Iterator<Item = u32> {
+        let entering = self.entering(to).iter().copied();
+        entering.filter(move |number| self.arc(*number).is_some_and(|arc| arc.from == from))
+    }
+
     /// The directions that reach a node.
     #[must_use]
     pub fn entering(&self, node: u32) -> &[u32] {

@@ -8,6 +8,7 @@
 //! | [`routes`] | finds circular routes within the fee limit |
 //! | [`selection`], [`amounts`], [`packing`] | choose the next route and its amount |
 //! | [`session`] | pays through the engine, and learns from each result |
+//! | [`stuck`] | the routes to avoid while a payment is stuck |
 
 pub(crate) mod adjacency;
 pub mod amounts;
@@ -25,6 +26,7 @@ pub mod run;
 mod run_node;
 pub mod selection;
 pub mod session;
+pub mod stuck;
 pub mod targets;
 
 pub use run_node::{GraphSource, RunNode};

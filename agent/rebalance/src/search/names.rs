@@ -206,6 +206,13 @@ impl Names {
     }
 }
 
+/// Parses the result of [`hex`].
+#[doc(hidden)]
+#[must_use]
+pub fn parse_key(hex: &str) -> Option<Key> {
+    crate::engine::cln::bytes(hex)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

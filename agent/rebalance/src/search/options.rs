@@ -1,5 +1,6 @@
 //! The optional settings of a rebalance run, such as limits on balances, fee rates and hops.
 
+use crate::engine::limits::BalanceLimits;
 use crate::engine::node::Channel;
 use crate::engine::stop::Stop;
 use debal_liquidity::Settings;
@@ -47,10 +48,21 @@ pub struct Options {
     /// The label of each payment in the node's records.
     #[doc(hidden)]
     pub label: Option<String>,
-    /// The cap on a target channel's local balance plus incoming HTLCs. A rebalance payment that
-    /// would exceed it on arrival is failed back.
+    /// Floors and ceilings beside those that follow from the request and the other options.
     #[doc(hidden)]
-    pub arrival_ceiling_sat: Option<u64>,
+    pub limits: BalanceLimits,
+    /// The channels on which a payment may arrive in place of a parallel target channel.
+    #[doc(hidden)]
+    pub substitutes: Vec<u64>,
+    /// A source channel is given up after this many HTLCs in a row have not got beyond its peer.
+    #[doc(hidden)]
+    pub source_failure_limit: Option<u32>,
+    /// Gives up the source channel of a stuck payment, because the caller has others to try first.
+    #[doc(hidden)]
+    pub drops_stuck_source: bool,
+    /// The stuck cycles that the node has opened. Their routes are avoided like the journal's.
+    #[doc(hidden)]
+    pub stuck_cycles: Vec<debal_cycles::Attempt>,
     /// The hops that are excluded from routes, as pairs of sending and receiving node.
     #[doc(hidden)]
     pub avoided_hops: Vec<[crate::search::graph::Key; 2]>,

@@ -20,6 +20,8 @@ use std::path::Path;
 pub struct RoutingHistory {
     beliefs: Beliefs,
     open_htlcs: Vec<Seen>,
+    /// A copy of the payment journal, for its stuck payments.
+    journal: Journal,
 }
 
 impl RoutingHistory {
@@ -28,8 +30,9 @@ impl RoutingHistory {
     #[must_use]
     pub fn read(state: Option<&Path>, node: &Info) -> Self {
         let Some(state) = state else { return Self::default() };
-        let (beliefs, open_htlcs) = learned(&place_of(state, node));
-        Self { beliefs, open_htlcs }
+        let directory = place_of(state, node);
+        let (beliefs, open_htlcs) = learned(&directory);
+        Self { beliefs, open_htlcs, journal: Journal::snapshot(&directory) }
     }
 }
 
@@ -38,6 +41,7 @@ impl RoutingHistory {
 pub struct Quoter {
     pub(crate) read: Read,
     model: ModelGraph,
+    journal: Journal,
 }
 
 impl Quoter {
@@ -80,8 +84,12 @@ impl Quoter {
         history: RoutingHistory,
         now_s: u64,
     ) -> Self {
-        let RoutingHistory { beliefs, open_htlcs } = history;
-        Self { read: Read::indexed((map, &model), node, (beliefs, &open_htlcs), now_s), model }
+        let RoutingHistory { beliefs, open_htlcs, journal } = history;
+        Self {
+            read: Read::indexed((map, &model), node, (beliefs, &open_htlcs), now_s),
+            model,
+            journal,
+        }
     }
 
     /// Adds the node's payment history to the liquidity estimates. [`Self::updated`] discards it.
@@ -104,7 +112,7 @@ impl Quoter {
         options.limit_sending(&mut self.read.channels);
 
         let terms = Terms { dry_run: true, ..Terms::default() };
-        let state = (&mut Journal::default(), &mut self.read);
+        let state = (&mut self.journal, &mut self.read);
         search(None, state, (request, &terms, options), &mut |_, _, _| {}, &mut |_| {}).await
     }
 }

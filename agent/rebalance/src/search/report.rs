@@ -2,11 +2,14 @@
 //!
 //! Every shortfall must have a reason, and every reason must name a value to change.
 
+mod balances;
 mod reason;
 
-pub(crate) use reason::{RunOutcome, StopReason};
+pub(crate) use balances::{FinalBalance, FinalReport};
+pub(crate) use reason::{Cause, RunOutcome, StopReason};
 
 use crate::engine::Outcome;
+use crate::engine::failures::Finding;
 use crate::engine::node::FailureReason;
 use crate::search::names::{Names, hex};
 use crate::search::options::Options;
@@ -16,7 +19,7 @@ use crate::search::targets::{Ask, Place, Read, Role};
 use debal_types::ChannelId;
 use reason::Reasons;
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The reason that a channel did not move its requested amount.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -110,9 +113,24 @@ pub struct RunResult {
     pub attempts: Vec<Attempt>,
     /// By channel: the reason that it was unusable, or received less than requested.
     pub shortfalls: BTreeMap<u64, Shortfall>,
-    /// Whether a payment was failed back because other payments had filled its target channel.
+    /// Whether other payments have left a source or target channel no room.
     #[doc(hidden)]
     pub was_superseded: bool,
+    /// By source or target channel: the HTLCs that its peer has failed.
+    #[doc(hidden)]
+    pub peer_failures: BTreeMap<u64, PeerFailures>,
+}
+
+/// The HTLCs of a run that failed at one peer, after the last one that it forwarded.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct PeerFailures {
+    /// Whether the peer has forwarded any HTLC of the run.
+    pub has_forwarded: bool,
+    /// The number of failures.
+    pub htlcs: u32,
+    /// The nodes from which a target's peer has refused HTLCs.
+    pub previous_nodes: BTreeSet<crate::search::graph::Key>,
 }
 
 /// A payment of a run.
@@ -158,7 +176,11 @@ fn outcome(map: &crate::search::graph::Map, names: &Names, one: &Try) -> String 
                 || "at the last hop".to_owned(),
                 |arc| format!("from {} to {}", name(arc.from), name(arc.to)),
             );
+            let is_refusal =
+                matches!(Finding::of(*at, why, one.ways.len()), Finding::AmountRefused { .. });
             match why {
+                _ if why.is_unreadable() => "unreadable failure from an unknown hop".to_owned(),
+                FailureReason::Balance if is_refusal => format!("refused {place}"),
                 FailureReason::Balance => format!("insufficient liquidity {place}"),
                 FailureReason::Policy(_) => format!("outdated channel policy {place}"),
                 FailureReason::Away => format!("channel unavailable {place}"),
@@ -216,15 +238,22 @@ pub(crate) fn describe(
     let complete = moved_sat >= ending.requested_sat;
     let reasons = Reasons::new(&read.names, (now, tries), ending);
     let mut shortfalls = BTreeMap::new();
+    let is_target =
+        |id: u64| places.iter().any(|place| place.role == Role::To && place.channel.id == id);
+    // A payment that arrived on a substitute counts for the target of its route.
+    let target_of = |one: &Try| match one.outcome {
+        Outcome::Paid(id) if is_target(id) => Some(id),
+        _ => arc_id(one.ways.last()),
+    };
     let mut row = |place: &Place| {
         let id = place.channel.id;
         let moved = paid().filter(|one| match place.role {
             Role::From => arc_id(one.ways.first()) == Some(id),
-            _ => one.outcome == Outcome::Paid(id),
+            _ => target_of(one) == Some(id),
         });
         let moved_sat = moved.map(|one| one.sat).sum();
         let short = !complete && place.role == Role::To && moved_sat < place.wish_sat;
-        let absence = place.absent.map(|absent| reason::absence(absent).into());
+        let absence = reason::unusable(read, place).map(Shortfall::from);
         let shortfall = absence.or_else(|| short.then(|| reasons.of(place)));
         let reason = shortfall.map(|found| shortfalls.entry(id).or_insert(found).reason.clone());
         Row {
@@ -258,5 +287,11 @@ pub(crate) fn describe(
     let attempt =
         |one: &Try| Some(Attempt { source: arc_id(one.ways.first())?, payment: one.clone() });
     let attempts = tries.iter().filter_map(attempt).collect();
-    RunResult { report, attempts, shortfalls, was_superseded: false }
+    RunResult {
+        report,
+        attempts,
+        shortfalls,
+        was_superseded: ending.was_superseded,
+        peer_failures: ending.peer_failures.clone(),
+    }
 }

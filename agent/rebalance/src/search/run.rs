@@ -5,7 +5,7 @@
 use super::RunNode;
 use crate::engine::journal::{Journal, JournalError, Seen, learned};
 use crate::engine::node::Error;
-use crate::engine::recovery::recover;
+use crate::engine::recovery::{forget_failed, recover};
 use crate::engine::{Payer, PayerError};
 use crate::failure::Failure;
 use crate::search::fee_limits::FeeLimits;
@@ -16,6 +16,7 @@ use crate::search::report::{RunOutcome, RunResult, StopReason, describe};
 use crate::search::request::{Note, Request};
 use crate::search::selection::Weights;
 use crate::search::session::{Budget, MAX_ATTEMPTS, Rules, Session, Start, Try};
+use crate::search::stuck::PendingRoute;
 use crate::search::targets::{Ask, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -194,7 +195,9 @@ impl Run {
         let info = node.payer.info().await?;
         let place = terms.state.as_ref().map(|state| place_of(state, &info));
         let (journal, ended_before) = if terms.dry_run {
-            (place.as_deref().map(Journal::snapshot).unwrap_or_default(), 0)
+            let mut snapshot = place.as_deref().map(Journal::snapshot).unwrap_or_default();
+            forget_failed(&*node.payer, &mut snapshot).await?;
+            (snapshot, 0)
         } else {
             node.payer.ready().await?;
             let journal = place.as_deref().map(|place| Journal::open(place, now_s)).transpose()?;
@@ -248,8 +251,7 @@ impl Run {
 
 /// The directions of all channels from one node to another.
 fn arcs_of(map: &Map, [from, to]: [crate::search::graph::Key; 2]) -> impl Iterator<Item = u32> {
-    let entering = map.node(&to).into_iter().flat_map(|node| map.entering(node)).copied();
-    entering.filter(move |number| map.arc(*number).is_some_and(|arc| map.key(arc.from) == from))
+    map.node(&from).zip(map.node(&to)).into_iter().flat_map(|(from, to)| map.arcs_between(from, to))
 }
 
 /// Pays or plans from a snapshot of the node. A dry run needs no `node`.
@@ -263,9 +265,11 @@ pub(crate) async fn search(
     let places = read.places_with(request, options, note).map_err(RunError::Request)?;
     let mut avoided = read.avoided(&request.avoid);
     avoided.extend(options.avoided_hops.iter().flat_map(|hop| arcs_of(&read.map, *hop)));
-    let mut wish = read.wish_for(request.goal, request.max_ppm, &places);
+    let mut wish = read.wish_for(request.goal, request.max_ppm, &places, &options.substitutes);
     wish.least_sat = options.min_payment_sat().unwrap_or(wish.least_sat);
     let fees = FeeLimits::new(read, &places, options);
+    let limits = read.limits(&places, request, options);
+
     let start = Start {
         // Lend the graph to the session: cloning it would take longer than a route search.
         map: std::mem::take(&mut read.map),
@@ -277,6 +281,7 @@ pub(crate) async fn search(
         now_s: read.now_s,
         height: read.info.height,
     };
+    let route_of = |cycle| PendingRoute::of_cycle(&start.map, cycle);
     let rules = Rules {
         fees,
         lowest_sat: options.min_payment_sat().is_none().then_some(LOWEST_SAT),
@@ -284,20 +289,24 @@ pub(crate) async fn search(
         keep_failed: options.keep_failed,
         records_moves: options.records_moves,
         label: options.label.clone(),
-        arrival_ceiling_sat: options.arrival_ceiling_sat,
+        limits,
+        substitutes: options.substitutes.clone(),
+        source_failure_limit: options.source_failure_limit,
+        drops_stuck_source: options.drops_stuck_source,
+        stuck_cycles: options.stuck_cycles.iter().map(route_of).collect(),
     };
+
     let mut each = |map: &Map, one: &Try| on_attempt(map, &read.names, one);
-    let mut session = Session::on(node, journal, &mut each, start).with_rules(rules.clone());
+    let mut session = Session::on(node, journal, &mut each, start).with_rules(rules);
     let cut = drive(&mut session, terms.dry_run).await.map_err(RunError::Aborted)?;
-    let (ended_s, given_up) = (session.now_s(), session.given_up().clone());
-    let was_superseded = session.was_superseded;
-    let (now, tries, broke) = session.finish();
-    journal.learn(&now.beliefs, &read.seen, ended_s).map_err(RunError::Aborted)?;
-    let Rules { fees, lowest_sat, .. } = rules;
+
     let requested_sat = request.goal.requested_sat(&places, options);
-    let ending = RunOutcome { requested_sat, broke, cut, given_up, avoided, fees, lowest_sat };
+    let ending = RunOutcome { requested_sat, cut, avoided, ..session.outcome() };
+    let ended_s = session.now_s();
+    let (now, tries, _) = session.finish();
+    journal.learn(&now.beliefs, &read.seen, ended_s).map_err(RunError::Aborted)?;
+
     let mut result = describe((read, request.goal), &places, (&now, &tries), &ending);
-    result.was_superseded = was_superseded;
     read.map = now.map;
     result.report.dry_run = terms.dry_run;
     Ok(result)

@@ -3,8 +3,10 @@
 //! Channels that the operator did not specify move towards half their capacity, unless already near
 //! it, so that balances do not oscillate. No channel may become a source against the request.
 
+use crate::engine::held::HeldHtlcs;
 use crate::engine::journal::Seen;
-use crate::engine::node::{Channel, Graph, Info};
+use crate::engine::limits::{BalanceLimits, Bound, net_of_fee};
+use crate::engine::node::{Channel, Graph, Info, OpenHtlc};
 use crate::failure::Failure;
 use crate::search::estimator::{Beliefs, ModelGraph, Way};
 use crate::search::graph::Map;
@@ -20,7 +22,7 @@ use std::collections::BTreeSet;
 const TOLERANCE_PERCENT: u64 = 10;
 /// The default minimum payment. Only a last payment that completes the rebalance may be smaller.
 pub const LEAST_SAT: u64 = 50_000;
-/// An HTLC that is pending for longer than this counts as stuck, and its channel is not used.
+/// An HTLC that is pending for longer than this counts as stuck.
 pub const HANGS_S: u64 = 600;
 
 /// The amount to rebalance.
@@ -63,7 +65,7 @@ pub enum Role {
 pub enum Absent {
     /// The peer is offline.
     Away,
-    /// An HTLC has been stuck in the channel for this many minutes.
+    /// Pending HTLCs exclude the channel. The oldest was first seen this many minutes ago.
     Hangs(u64),
     /// The channel is not in the node's graph.
     Unlisted,
@@ -82,6 +84,16 @@ pub struct Place {
     pub arc: Option<u32>,
     /// The reason that the channel cannot be used, if any.
     pub absent: Option<Absent>,
+}
+
+/// The local balances that a run must respect in one channel.
+struct Levels {
+    /// The goal for a source channel; `None` if a fixed amount may empty it.
+    drain_to_sat: Option<u64>,
+    /// The goal for a target channel; `None` if a fixed amount may fill it.
+    fill_to_sat: Option<u64>,
+    floor_sat: Option<u64>,
+    ceiling_sat: Option<u64>,
 }
 
 /// A snapshot of the node, its channels and its graph.
@@ -140,12 +152,24 @@ impl Read {
         Self { info, channels, map, names, beliefs, seen, now_s }
     }
 
+    pub(crate) fn held_htlcs(&self, channel: &Channel) -> Option<HeldHtlcs> {
+        let is_old = |seen: &&Seen| {
+            seen.channel == channel.id && self.now_s.saturating_sub(seen.since_s) > HANGS_S
+        };
+        let old: Vec<&Seen> = self.seen.iter().filter(is_old).collect();
+
+        let is_held = |htlc: &OpenHtlc| {
+            old.iter().any(|seen| seen.sat == htlc.sat && seen.expiry == htlc.expiry)
+        };
+        HeldHtlcs::find(channel, self.info.height, is_held)
+    }
+
     fn absent(&self, channel: &Channel, listed: bool) -> Option<Absent> {
         let here = self.seen.iter().filter(|one| one.channel == channel.id);
         let oldest = here.map(|one| self.now_s.saturating_sub(one.since_s)).max().unwrap_or(0);
         if !channel.usable {
             Some(Absent::Away)
-        } else if oldest > HANGS_S {
+        } else if self.held_htlcs(channel).is_some() {
             Some(Absent::Hangs(oldest / 60))
         } else {
             (!listed).then_some(Absent::Unlisted)
@@ -257,6 +281,71 @@ impl Read {
         Ok(self.channels.iter().map(place).collect())
     }
 
+    fn levels(&self, channel: &Channel, request: &Request, options: &Options) -> Levels {
+        let capacity_sat = channel.capacity_sat;
+        let part = |percent: u64| (capacity_sat / 100).saturating_mul(percent);
+        let own = self.settings(channel, options);
+        let is_named = |side: &Selection, role| {
+            side.named.contains(&channel.id) && self.exclusion(channel, role, options).is_none()
+        };
+        let is_named =
+            is_named(&request.sources, Role::From) || is_named(&request.targets, Role::To);
+
+        // A channel's configured target balance overrides the requested percentage, unless the
+        // operator selected that channel explicitly.
+        let level = |share: Option<u64>| match (share, own.target_sat(capacity_sat)) {
+            (Some(share), _) if is_named => Some(part(share)),
+            (_, Some(target_sat)) => Some(target_sat),
+            (share, None) => Some(part(share.unwrap_or(50))),
+        };
+        let (drain_to_sat, fill_to_sat) = match request.goal {
+            Goal::Amount(_) if is_named => (None, None),
+            Goal::Amount(_) => (level(None), level(None)),
+            Goal::Fill(share) => (level(None), level(Some(share))),
+            Goal::Drain(share) => (level(Some(share)), level(None)),
+        };
+
+        Levels {
+            drain_to_sat,
+            fill_to_sat,
+            floor_sat: options.floor(capacity_sat).max(own.floor_sat(capacity_sat)),
+            ceiling_sat: options.ceiling(capacity_sat),
+        }
+    }
+
+    /// The limits against which each payment of a run is checked.
+    pub(crate) fn limits(
+        &self,
+        places: &[Place],
+        request: &Request,
+        options: &Options,
+    ) -> BalanceLimits {
+        let mut limits = options.limits.clone();
+
+        for Place { channel, role, wish_sat, .. } in places {
+            let levels = self.levels(channel, request, options);
+            let strict = |sat: u64| Bound::strict(channel.id, sat);
+
+            // Unlike a floor or a ceiling, a goal is not worth failing a payment for a small miss.
+            let fees_sat = wish_sat.saturating_mul(request.max_ppm) / 1_000_000;
+            let tolerance_sat = (channel.capacity_sat / 100).saturating_add(fees_sat);
+            let goal = |sat: u64| Bound { tolerance_sat, ..strict(sat) };
+
+            match role {
+                Role::From => {
+                    limits.floors.extend(levels.floor_sat.map(strict));
+                    limits.floors.extend(levels.drain_to_sat.map(goal));
+                }
+                Role::To => {
+                    limits.ceilings.extend(levels.ceiling_sat.map(strict));
+                    limits.ceilings.extend(levels.fill_to_sat.map(goal));
+                }
+                Role::Idle => {}
+            }
+        }
+        limits
+    }
+
     /// Whether a channel is a source or a target, and for how much.
     fn role(
         &self,
@@ -264,39 +353,25 @@ impl Read {
         (request, options): (&Request, &Options),
         (from, to): (&Selection, &Selection),
     ) -> (Role, u64) {
-        let (capacity, local) = (channel.capacity_sat, channel.local_sat);
-        let part = |percent: u64| (capacity / 100).saturating_mul(percent);
-        let own = self.settings(channel, options);
-        let named = (from.named.contains(&channel.id), to.named.contains(&channel.id));
-        // The local balance to reach. A channel's configured target balance overrides the requested
-        // percentage, unless the operator selected that channel explicitly.
-        let level = |share: Option<u64>| match (share, own.target_sat(capacity)) {
-            (Some(share), _) if named.0 || named.1 => part(share),
-            (_, Some(target)) => target,
-            (share, None) => part(share.unwrap_or(50)),
-        };
-        let (give, take) = match request.goal {
-            Goal::Amount(_) => (level(None), level(None)),
-            Goal::Fill(share) => (level(None), level(Some(share))),
-            Goal::Drain(share) => (level(Some(share)), level(None)),
-        };
+        let levels = self.levels(channel, request, options);
+        let above = |sat: u64| channel.local_sat.saturating_sub(sat);
+        let below = |sat: u64| sat.saturating_sub(channel.highest_local_sat());
+        let spare = levels.drain_to_sat.map_or(channel.can_send_sat, above);
+        let need = levels.fill_to_sat.map_or(channel.can_receive_sat, below);
+
         // A source channel must keep its minimum balance after also paying the routing fees.
-        let floor = options.floor(capacity);
-        let above_floor = floor.max(own.floor_sat(capacity)).map_or(u64::MAX, |floor| {
-            let sat = u128::from(local.saturating_sub(floor)) * 1_000_000;
-            u64::try_from(sat / (u128::from(request.max_ppm) + 1_000_000)).unwrap_or(0)
-        });
-        let below_ceiling =
-            options.ceiling(capacity).map_or(u64::MAX, |sat| sat.saturating_sub(local));
-        let (spare, need) = (local.saturating_sub(give), take.saturating_sub(local));
-        let fixed = matches!(request.goal, Goal::Amount(_));
-        if named.0 {
-            (Role::From, above_floor.min(if fixed { channel.can_send_sat } else { spare }))
-        } else if named.1 {
-            (Role::To, below_ceiling.min(if fixed { channel.can_receive_sat } else { need }))
-        } else if from.named.is_empty() && spare > part(TOLERANCE_PERCENT) && above_floor > 0 {
+        let above_floor =
+            levels.floor_sat.map_or(u64::MAX, |sat| net_of_fee(above(sat), request.max_ppm));
+        let below_ceiling = levels.ceiling_sat.map_or(u64::MAX, below);
+        let tolerance = channel.capacity_sat / 100 * TOLERANCE_PERCENT;
+
+        if from.named.contains(&channel.id) {
             (Role::From, above_floor.min(spare))
-        } else if to.named.is_empty() && need > part(TOLERANCE_PERCENT) && below_ceiling > 0 {
+        } else if to.named.contains(&channel.id) {
+            (Role::To, below_ceiling.min(need))
+        } else if from.named.is_empty() && spare > tolerance && above_floor > 0 {
+            (Role::From, above_floor.min(spare))
+        } else if to.named.is_empty() && need > tolerance && below_ceiling > 0 {
             (Role::To, below_ceiling.min(need))
         } else {
             (Role::Idle, 0)
@@ -306,10 +381,16 @@ impl Read {
     /// Converts the channels' roles and amounts into the input of the search.
     #[must_use]
     pub fn wish(&self, ask: &Ask, places: &[Place]) -> Wish {
-        self.wish_for(ask.goal(), ask.max_ppm, places)
+        self.wish_for(ask.goal(), ask.max_ppm, places, &[])
     }
 
-    pub(crate) fn wish_for(&self, goal: Goal, max_ppm: u64, places: &[Place]) -> Wish {
+    pub(crate) fn wish_for(
+        &self,
+        goal: Goal,
+        max_ppm: u64,
+        places: &[Place],
+        substitutes: &[u64],
+    ) -> Wish {
         let present = |role: Role| {
             places.iter().filter(move |place| place.role == role && place.absent.is_none())
         };
@@ -325,7 +406,7 @@ impl Read {
             Some(End {
                 arc: place.arc?,
                 most_sat,
-                least_sat: self.min_unambiguous_sat(place, places),
+                least_sat: self.min_unambiguous_sat(place, places, substitutes),
             })
         });
         let total = |role| present(role).map(|place| place.wish_sat).sum::<u64>();
@@ -340,12 +421,13 @@ impl Read {
 
     /// The smallest payment to a target channel that is too large for any unwanted parallel
     /// channel. The peer may forward over any channel that has the balance.
-    fn min_unambiguous_sat(&self, place: &Place, places: &[Place]) -> u64 {
+    fn min_unambiguous_sat(&self, place: &Place, places: &[Place], substitutes: &[u64]) -> u64 {
         let Some(arc) = place.arc else { return 0 };
         let alike: Vec<u64> =
             self.map.alike(arc).filter_map(|arc| self.map.arc(arc).map(|arc| arc.id)).collect();
         let others = places.iter().filter(|other| other.role != Role::To && other.channel.usable);
         let others = others.filter(|other| alike.contains(&other.channel.id));
+        let others = others.filter(|other| !substitutes.contains(&other.channel.id));
         others.map(|other| other.channel.can_receive_sat.saturating_add(1)).max().unwrap_or(0)
     }
 }

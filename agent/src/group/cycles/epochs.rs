@@ -85,6 +85,7 @@ impl GroupService<'_> {
 
     fn plan(&mut self, request: PlanRequest) {
         let PlanRequest { epoch, round, .. } = request;
+        self.share_stuck_cycles();
         let planned = self.planner.plan(request);
         let state = self.state.clone();
 
@@ -97,7 +98,14 @@ impl GroupService<'_> {
         });
     }
 
+    fn share_stuck_cycles(&self) {
+        let cycles = self.handle.state().member.stuck_cycles(clock::unix_ms());
+        self.planner.set_stuck_cycles(cycles);
+    }
+
     fn accept(&mut self, plan: Plan) {
+        self.share_stuck_cycles();
+
         let mut state = self.state.lock();
         if state.plan_epoch.replace(plan.epoch) != Some(plan.epoch) {
             state.borrowed_sat.clear();
@@ -276,7 +284,9 @@ impl GroupService<'_> {
             let last_peer = nodes.iter().nth_back(1);
             let last = node.channels.iter().filter(|channel| Some(&channel.peer) == last_peer);
             let channels = last.map(|channel| channel.id.0).collect();
-            own.insert(id, OwnCycle::new(nodes, preimage.hash()));
+            let mut cycle = OwnCycle::new(nodes, preimage.hash());
+            cycle.is_blocked = route.is_blocked;
+            own.insert(id, cycle);
 
             let msat = hops.last().map_or(0, |hop| hop.amount_msat);
             // The member ignores a cycle that it knows, and keeps the first hash.

@@ -39,7 +39,7 @@ const PRIVATE_ROUTES: usize = 4;
 const ROUTE_CLTV_DELTA: u32 = MAX_CLTV_DELTA - 150;
 /// The most nodes whose public channels are read for such a route.
 const ROUTE_NODES: usize = 64;
-/// A failure whose place is not known. It tells the estimator nothing about other channels.
+/// A failure whose place is not known. Planners avoid its remote hops for a while.
 const UNKNOWN_FAILURE: Outcome = Outcome::RolledBack { hop: 0, failure: HopFailure::Other };
 
 #[derive(Clone, Copy)]
@@ -128,7 +128,7 @@ impl Lightning<'_> {
             stop.request();
             std::future::pending().await
         };
-        let options = PayOptions { stop: stop.clone(), label, ceiling_sat: None };
+        let options = PayOptions { stop: stop.clone(), label, limits: None };
         let resolution = tokio::select! {
             resolution = pay(self.payer, &order, &options) => resolution,
             never = watch => never,

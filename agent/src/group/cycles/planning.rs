@@ -6,9 +6,12 @@
 use crate::clock;
 use crate::supervisor::{Supervisor, Task};
 use debal_cycles::{
-    Cycle, CycleId, NodeKey, Observation, Outcome, Plan, PlanRequest, RefusedChannels, Summary,
+    Attempt, Cycle, CycleId, NodeKey, Observation, Outcome, Plan, PlanRequest, RefusedChannels,
+    Summary,
 };
-use debal_joint::{Calibration, EmptyPlan, HopSource, IndexedGraph, Limit, Planner, PrivateGraph};
+use debal_joint::{
+    Calibration, EmptyPlan, HopSource, IndexedGraph, Limit, Planner, PrivateGraph, StuckHop,
+};
 use debal_rebalance::belief::BalanceEstimate;
 use debal_rebalance::map::{Edge, Hop};
 use debal_rebalance::node::Graph;
@@ -73,6 +76,8 @@ pub(super) struct Route {
     pub(super) hops: Option<Vec<Hop>>,
     /// The channel at which it fails them.
     pub(super) refused_channel: Option<ChannelId>,
+    /// Whether one of our payments is stuck among the cycle's parties.
+    pub(super) is_blocked: bool,
 }
 
 #[derive(Default)]
@@ -190,6 +195,10 @@ impl GroupPlanner {
 
     pub(super) fn learn_outcome(&self, cycle: Cycle, outcome: Outcome) {
         self.submit(move |worker, now_s| worker.planner.learn_outcome(&cycle, &outcome, now_s));
+    }
+
+    pub(super) fn set_stuck_cycles(&self, cycles: Vec<Attempt>) {
+        self.submit(move |worker, _| worker.planner.set_stuck_cycles(cycles));
     }
 
     pub(super) fn learn_refused(&self, opener: NodeKey, refused: RefusedChannels) {
@@ -328,8 +337,25 @@ impl Worker {
         let opened = cycle.opener().filter(|opener| opener.node == self.me);
         let probabilities_ppm = self.planner.hop_probabilities_ppm(cycle, now_s);
         let sources = self.planner.hop_sources(cycle, now_s);
-        let mut route =
-            Route { senders, probabilities_ppm, sources, hops: None, refused_channel: None };
+        let mut route = Route {
+            senders,
+            probabilities_ppm,
+            sources,
+            hops: None,
+            refused_channel: None,
+            is_blocked: false,
+        };
+
+        // A leader avoids a named channel for an hour, which would stall a ring long after the
+        // payment has ended. So among the parties, we only sit out this epoch.
+        match opened.and_then(|_| self.planner.stuck_hop(cycle)) {
+            Some(StuckHop::ToOutsider(channel)) => {
+                return Route { refused_channel: Some(channel), ..route };
+            }
+            Some(StuckHop::ToParty) => route.is_blocked = true,
+            None => {}
+        }
+
         match opened.map(|_| self.planner.route(cycle)) {
             Some(Ok(hops)) => {
                 let hops = route.hops.insert(hops);

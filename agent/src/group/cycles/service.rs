@@ -205,7 +205,15 @@ impl<'a> Service<'a> {
         self.handle.update_contacts();
         self.handle.report_trust_once_named();
         self.groups.values_mut().for_each(GroupService::tick);
+        self.share_stuck_cycles();
         self.apply(Input::Tick)
+    }
+
+    /// Keeps the node's own payments off the routes of the stuck cycles that it has opened.
+    fn share_stuck_cycles(&self) {
+        let mut cycles = self.handle.state().member.stuck_cycles(clock::unix_ms());
+        cycles.retain(debal_cycles::Attempt::is_opener);
+        self.handle.desk.set_stuck_cycles(cycles);
     }
 
     /// Does what is due in each group, and runs the tasks that follow from it.

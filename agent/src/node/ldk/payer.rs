@@ -172,6 +172,10 @@ impl Payer for LdkPayer {
         false
     }
 
+    fn htlc_commit_fee_sat(&self, _: ChannelId) -> u64 {
+        0
+    }
+
     fn sees_inbound_fees(&self) -> bool {
         true
     }

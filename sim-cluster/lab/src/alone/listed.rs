@@ -100,6 +100,10 @@ impl Payer for Listed {
         false
     }
 
+    fn htlc_commit_fee_sat(&self, _: ChannelId) -> u64 {
+        0
+    }
+
     fn sees_inbound_fees(&self) -> bool {
         true
     }

@@ -1,4 +1,4 @@
-//! The question whether an earlier agent has set the rates from which fees are now learned.
+//! The items about the node's own fee rates.
 
 use super::{Rules, TodoItem, TodoKind};
 
@@ -9,6 +9,24 @@ impl Rules<'_> {
             dismissible: true,
             detail: self.findings.start_question.clone()?,
             ..TodoItem::new(TodoKind::LearningStart, "learning-start", title)
+        })
+    }
+
+    pub(super) fn unequal_fees(&self) -> impl Iterator<Item = TodoItem> {
+        let peers = self.findings.unequal_fees.iter().filter_map(|channel| self.peer(*channel));
+
+        peers.map(|peer| {
+            let id = format!("equal-fees-{}", peer.channel);
+            let title = format!("Set equal fees on the channels with {}", peer.alias);
+            TodoItem {
+                dismissible: true,
+                detail:
+                    "Core Lightning uses one in place of another only at the same fee rate and \
+                         base fee, so payments can fail beside a full channel"
+                        .to_owned(),
+                peer: Some(peer),
+                ..TodoItem::new(TodoKind::Warning, &id, title)
+            }
         })
     }
 }

@@ -34,6 +34,8 @@ pub struct Findings {
     pub proposals: Proposals,
     /// The rebalances that a setting holds back.
     pub held_back: Vec<HeldBack>,
+    /// One channel of each peer whose channels the node keeps apart because their fees differ.
+    pub unequal_fees: Vec<Scid>,
     /// The channels to close or to review.
     pub idle: Vec<IdleChannel>,
     /// Whether the operator has yet to choose a mode.
@@ -139,6 +141,7 @@ impl Status {
         items.extend(rules.mode(&observed));
         items.extend(rules.limits());
         items.extend(rules.learning_start());
+        items.extend(rules.unequal_fees());
         items.extend(rules.overdue_rebates());
         items.extend(rules.unverified_rebates());
         items.extend(rules.for_each_group(GroupStatus::third_voter_todo));

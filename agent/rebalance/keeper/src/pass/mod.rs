@@ -17,6 +17,7 @@ use crate::capacity::CapacityReading;
 use crate::channel_ids::ChannelIds;
 use crate::config::Terms;
 use crate::lending::Partners;
+use crate::limits::ChannelTerms;
 use crate::offers::{Bidding, GroupOffers, GroupTerms};
 use crate::outages::Outages;
 use crate::partner_hops::PartnerHops;
@@ -24,7 +25,7 @@ use crate::payback;
 use crate::preview::{OfferPreview, ProspectiveGroup};
 use crate::quote::RouteSearch;
 use crate::requests::{AnsweredRequest, Decisions, UnfinishedRequests};
-use crate::survey::{Assessment, Survey, Verdict, VerdictDetails, rename};
+use crate::survey::{Assessment, Survey, Verdict, VerdictDetails, held_channels, rename};
 use crate::value::purchases_since_s;
 use crate::{ApprovalQueue, Event, KeeperError, NodeSnapshot, PassSummary};
 use async_trait::async_trait;
@@ -73,6 +74,7 @@ pub struct Inputs<'a> {
     pub free_cycles: BTreeSet<u64>,
     /// The HTLCs that are stuck.
     pub stuck_htlcs: Vec<Pending>,
+    pub(crate) stuck_cycles: Vec<debal_cycles::Attempt>,
     /// The per-hop liquidity observed by the node's other payments.
     pub hop_results: Vec<HopResult>,
     /// The results of the agent's own payments.
@@ -98,6 +100,7 @@ impl<'a> Inputs<'a> {
             prospective_group: None,
             free_cycles: BTreeSet::new(),
             stuck_htlcs: Vec::new(),
+            stuck_cycles: Vec::new(),
             hop_results: Vec::new(),
             routing_history: RoutingHistory::default(),
         }
@@ -143,6 +146,7 @@ pub struct Memory {
     /// as its quote.
     pub(crate) partner_hops: PartnerHops,
     pub(crate) unfinished_requests: UnfinishedRequests,
+    pub(crate) channel_terms: BTreeMap<u64, ChannelTerms>,
 }
 
 /// The result of a pass. Nothing of it has been executed.
@@ -183,6 +187,14 @@ struct Assessed<'a> {
     channel: &'a Channel,
     assessment: Assessment,
     need: Option<Need>,
+}
+
+impl Assessed<'_> {
+    /// The channel's entries in [`Explanation::verdicts`] and [`Explanation::details`].
+    fn split(self) -> ((Channel, Verdict), (u64, VerdictDetails)) {
+        let Assessment { verdict, details } = self.assessment;
+        ((self.channel.clone(), verdict), (self.channel.id, details))
+    }
 }
 
 impl ApprovalQueue {
@@ -252,17 +264,19 @@ async fn decide(
     use_current_ids(&mut inputs, &mut curves, &channel_ids);
     withhold_offers_if_unsafe(&mut inputs, &book, &policy);
 
-    let stuck = inputs.stuck_htlcs.iter().map(|htlc| htlc.channel).collect();
+    let stuck = held_channels(&node.channels, node.info.height, &inputs.stuck_htlcs);
     let mut survey = Survey::new(terms, policy, node, (rules, &inputs.state), book, stuck)
         .with_history(inputs.demand, &curves);
     survey.advisor = advisor;
     survey.awaits_records = inputs.own_records.is_pending;
     survey.sales_sat = inputs.sales_sat;
+    survey.stuck_cycles = inputs.stuck_cycles;
     survey.find_requests(&inputs.times_to_depletion);
     survey.corrections =
         inputs.group.iter().flat_map(|group| group.partners.corrections.clone()).collect();
     survey.unfinished_requests = memory.unfinished_requests.update(&survey);
     let mut assessed = assess_all(&survey);
+    memory.channel_terms = survey.channel_terms();
     let offered = assessed.iter().filter(|entry| !survey.only_takes_surplus(entry.channel));
     let needs: BTreeMap<u64, Need> =
         offered.filter_map(|entry| Some((entry.channel.id, entry.need.clone()?))).collect();
@@ -294,12 +308,8 @@ async fn decide(
         offers.set_borrowing(borrowing);
     }
 
-    let mut verdicts = Vec::new();
-    let mut details = BTreeMap::new();
-    for Assessed { channel, assessment, .. } in assessed {
-        verdicts.push((channel.clone(), assessment.verdict));
-        details.insert(channel.id, assessment.details);
-    }
+    let (verdicts, details): (Vec<_>, BTreeMap<_, _>) =
+        assessed.into_iter().map(Assessed::split).unzip();
     let asks_ppm = offers.as_ref().map(GroupOffers::asks_ppm).unwrap_or_default();
     let requests =
         survey.answer_requests(&Decisions { channels: &verdicts, proposals: &proposals, asks_ppm });

@@ -18,6 +18,7 @@ use crate::engine::{Outcome, Payer, PayerError, PaymentHash, Preimage};
 use crate::failure::Failure;
 use crate::search::graph::Hop;
 use crate::search::options::Options;
+use crate::search::stuck::{PendingRoute, StuckRoutes};
 use crate::search::targets::Read;
 use std::time::Duration;
 
@@ -106,6 +107,9 @@ fn classify_failure(
         FailureReason::Policy(_) => "has a newer policy than the graph; try again later".to_owned(),
         FailureReason::Away => "cannot reach the next member; both must be online".to_owned(),
         FailureReason::Ours => "failed the HTLC back".to_owned(),
+        _ if why.is_unreadable() => {
+            "got an unreadable failure, which any member may have sent".to_owned()
+        }
         FailureReason::Other(code) => format!("reports {code}"),
     };
     Some(Found::Stopped(at, text))
@@ -202,6 +206,12 @@ pub(crate) async fn move_within(
     (sat, limits): (u64, Limits),
     options: &Options,
 ) -> Result<(Found, u64), Failure> {
+    let stuck = StuckRoutes::new(&read.map, journal.stuck_routes());
+    if circle.links.iter().filter_map(|link| link.arc).any(|arc| stuck.barred.contains(&arc)) {
+        let text = "an earlier payment is stuck on this route; try again when it has failed back";
+        return Err(Failure::failed("hangs", text));
+    }
+
     let stop = options.stop.clone().unwrap_or_default();
     let ends = circle.ends(read).map(|(out, back)| (out.id, back.id));
     for _ in 0..MAX_POLICY_UPDATES {
@@ -212,7 +222,9 @@ pub(crate) async fn move_within(
         let entry = |mark| Entry { hash: hash.clone(), mark, at_s: read.now_s, fee_msat };
         let moves = ends.filter(|_| options.records_moves);
         let moves = moves.map(|ends| moves::paid(ends, sat, fee_msat));
-        journal.mark_moving(entry(Mark::Open), moves.clone()).map_err(journal_failed)?;
+        journal
+            .begin(entry(Mark::Open), PendingRoute::of_hops(&hops), moves)
+            .map_err(journal_failed)?;
         let channels = hops.last().map(|hop| hop.id).into_iter().collect();
         let msat = sat.saturating_mul(1_000);
         let order = Order { preimage, hops, msat, channels, height: read.info.height };
@@ -223,7 +235,7 @@ pub(crate) async fn move_within(
             Outcome::Hangs => Mark::Open,
             _ => Mark::Over,
         };
-        journal.mark_moving(entry(mark), moves).map_err(journal_failed)?;
+        journal.finish(entry(mark)).map_err(journal_failed)?;
         if mark == Mark::Over {
             delete_failed(node, PaymentHash(order.preimage.hash())).await;
         }

@@ -5,9 +5,12 @@
 //! payment stays in flight after its caller stops waiting.
 
 mod best;
+mod busy;
 mod sender;
 
 pub use best::{Best, best};
+#[doc(hidden)]
+pub use busy::{CustomerPayment, PeerFault, SentHtlc};
 pub use sender::{Request, Sender, Sent};
 
 use crate::engine::node::{
@@ -21,7 +24,7 @@ use crate::engine::{ChannelId, NodeKey};
 use crate::search::graph::{Arc, Edge, Key, Map, Policy};
 use async_trait::async_trait;
 use sha2::{Digest, Sha256};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc as Shared, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -70,6 +73,9 @@ struct World {
     picks: u64,
     skips_sleep: bool,
     busy: Duration,
+    activity: busy::Activity,
+    /// The hashes of the payments that have neither arrived nor failed.
+    forwarding: BTreeSet<[u8; 32]>,
 }
 
 /// The network, seen by its node `me`.
@@ -234,12 +240,18 @@ impl Inner {
         if let Some(left) = world.sendable.get_mut(taken as usize) {
             *left -= msat;
         }
+        world.activity.locked.push(busy::Locked { arc: taken, msat });
         Ok(taken)
     }
 
     fn release(&self, locked: &[(u32, u64)], paid: bool) {
         let mut world = self.world();
         for (arc, msat) in locked {
+            let ended = busy::Locked { arc: *arc, msat: *msat };
+            if let Some(index) = world.activity.locked.iter().position(|locked| *locked == ended) {
+                world.activity.locked.swap_remove(index);
+            }
+
             let to = if paid { arc ^ 1 } else { *arc };
             if let Some(left) = world.sendable.get_mut(to as usize) {
                 *left += msat;
@@ -262,6 +274,11 @@ impl Inner {
         let mut locked: Vec<(u32, u64)> = Vec::new();
         let (mut node, mut before) = (self.map.me(), None);
         for (at, hop) in payment.hops.iter().enumerate() {
+            if let Some(failure) = self.misbehave(payment, at).await {
+                self.release(&locked, false);
+                return Err(failure);
+            }
+
             let arc = self.map.leaving(hop.id, node);
             let failed = |why| SendResult::Failed { at, why };
             let taken = arc.ok_or(FailureReason::Away).and_then(|arc| {
@@ -290,7 +307,11 @@ impl Inner {
     async fn pay(&self, payment: &Payment) -> SendResult {
         self.world().attempts += 1;
         let mut clock = self.world().busy;
-        let locked = match self.forward(payment, &mut clock).await {
+
+        self.world().forwarding.insert(payment.hash);
+        let forwarded = self.forward(payment, &mut clock).await;
+        self.world().forwarding.remove(&payment.hash);
+        let locked = match forwarded {
             Ok(locked) => locked,
             Err(end) => return end,
         };
@@ -338,16 +359,18 @@ impl Payer for Network {
         let ours = ours.filter_map(|into| Some((into ^ 1, self.0.map.arc(into ^ 1)?)));
         let channel = |(number, arc): (u32, &Arc)| {
             let sat = |arc: u32| world.sendable.get(arc as usize).copied().unwrap_or(0) / 1_000;
+            let open = world.open_htlcs(number);
+            let commit_fee_sat = world.activity.htlc_commit_fee_sat * open.len() as u64;
             Channel {
                 id: arc.id,
                 peer: self.0.map.key(arc.to),
                 name: String::new(),
                 capacity_sat: arc.capacity_sat,
-                local_sat: sat(number) + arc.capacity_sat / 100,
+                local_sat: (sat(number) + arc.capacity_sat / 100).saturating_sub(commit_fee_sat),
                 can_send_sat: sat(number),
                 can_receive_sat: sat(number ^ 1),
                 usable: true,
-                open: Vec::new(),
+                open,
             }
         };
         Ok(ours.map(channel).collect())
@@ -382,6 +405,10 @@ impl Payer for Network {
         false
     }
 
+    fn htlc_commit_fee_sat(&self, _: ChannelId) -> u64 {
+        self.0.world().activity.htlc_commit_fee_sat
+    }
+
     fn sees_inbound_fees(&self) -> bool {
         true
     }
@@ -396,7 +423,14 @@ impl Payer for Network {
 
     async fn send(&self, payment: &Payment) -> Result<SendResult> {
         let (network, payment) = (Shared::clone(&self.0), payment.clone());
-        let task = tokio::spawn(async move { network.pay(&payment).await });
+        let task = tokio::spawn(async move {
+            network.record_sent(&payment);
+            let result = network.pay(&payment).await;
+            if let Some(htlc) = network.world().sent_htlc(payment.hash) {
+                htlc.is_pending = false;
+            }
+            result
+        });
         task.await.map_err(PayerError::no_response)
     }
 
@@ -415,6 +449,11 @@ impl Payer for Network {
     }
 
     async fn settle(&self, preimage: &Preimage) -> Result<()> {
+        let channels = self.channels().await?;
+        if let Some(htlc) = self.0.world().sent_htlc(preimage.hash()) {
+            htlc.channels_at_settlement = Some(channels);
+        }
+
         self.0.end(preimage.hash(), InvoiceState::Settled)
     }
 
@@ -428,6 +467,7 @@ impl Payer for Network {
         Ok(match state {
             Some(InvoiceState::Settled) => PaymentStatus::Paid,
             Some(InvoiceState::Waiting | InvoiceState::Held { .. }) => PaymentStatus::Open,
+            _ if world.forwarding.contains(&hash) => PaymentStatus::Open,
             Some(InvoiceState::Cancelled) | None => PaymentStatus::Over,
         })
     }

@@ -3,9 +3,10 @@
 //!
 //! Causes are tested in the order in which they would have to be removed, so that the advice works.
 
-use super::{Reason, Row, Shortfall, outcome};
+use super::{PeerFailures, Reason, Row, Shortfall, outcome};
 use crate::command::output::thousands;
 use crate::engine::Outcome;
+use crate::engine::limits::Breach;
 use crate::engine::node::FailureReason;
 use crate::engine::pay::FINAL_CLTV_DELTA;
 use crate::search::fee_limits::FeeLimits;
@@ -14,9 +15,10 @@ use crate::search::request::Goal;
 use crate::search::routes::{Query, Route, cheapest};
 use crate::search::selection::End;
 use crate::search::session::{Start, Try};
-use crate::search::targets::{Absent, Place, Role};
+use crate::search::stuck::StuckRoutes;
+use crate::search::targets::{Absent, Place, Read, Role};
 use std::cell::OnceCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The fee limit of the diagnostic search that finds routes too expensive for the operator's limit.
 const DIAGNOSIS_MAX_PPM: u64 = 20_000;
@@ -30,6 +32,14 @@ pub(crate) enum StopReason {
     Listed(usize),
     /// The run reached this limit on payment attempts.
     Attempts(usize),
+}
+
+/// An event of the run that has stopped a source or target channel.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Cause {
+    Superseded(Breach),
+    Refused { htlcs: u32 },
+    Unreadable,
 }
 
 /// The limits and final state of a run, from which its shortfalls are explained.
@@ -47,13 +57,30 @@ pub(crate) struct RunOutcome {
     /// The floor to which the default minimum payment is lowered when one of our channels has a
     /// smaller maximum HTLC. `None` if the operator set the minimum, which is never lowered.
     pub(crate) lowest_sat: Option<u64>,
+    pub(crate) stuck: StuckRoutes,
+    /// By the direction of a source or target channel.
+    pub(crate) causes: BTreeMap<u32, Cause>,
+    pub(crate) peer_failures: BTreeMap<u64, PeerFailures>,
+    pub(crate) was_superseded: bool,
 }
 
 fn plain(code: &'static str, text: impl Into<String>) -> Reason {
     Reason { code, text: text.into(), needs_ppm: None }
 }
 
-pub(super) fn absence(absent: Absent) -> Reason {
+/// The reason that a channel could take no part in the run, if there is one.
+pub(super) fn unusable(read: &Read, place: &Place) -> Option<Reason> {
+    match (place.absent, read.held_htlcs(&place.channel)) {
+        (Some(Absent::Hangs(_)), Some(held)) => Some(plain("hangs", held.to_string())),
+        (Some(absent), _) => Some(absence(absent)),
+        (None, _) => place.channel.is_funder_below_reserve().then(|| {
+            let reason = debal_liquidity::Reason::FunderBelowReserve;
+            plain(reason.code(), reason.to_string())
+        }),
+    }
+}
+
+fn absence(absent: Absent) -> Reason {
     match absent {
         Absent::Away => plain("away", "the peer is offline"),
         Absent::Hangs(minutes) => {
@@ -109,6 +136,7 @@ impl<'a> Reasons<'a> {
         let left = room.min(wish.most_sat);
         let least = wish.least_sat.min(left).max(1);
         self.stuck(arc)
+            .or_else(|| self.cause(arc))
             .or_else(|| self.barred(arc))
             .or_else(|| self.no_source(wish.least_sat.min(room).min(wish.most_sat).max(1)))
             .or_else(|| (room == 0).then(|| plain("full", "the peer has no more balance to send")))
@@ -131,6 +159,26 @@ impl<'a> Reasons<'a> {
             return None;
         };
         Some(plain("hangs", text))
+    }
+
+    fn cause(&self, arc: u32) -> Option<Reason> {
+        let map = &self.now.map;
+        Some(match *self.ending.causes.get(&arc)? {
+            Cause::Superseded(breach) => plain("superseded", breach.to_string()),
+            Cause::Refused { htlcs } => {
+                let sender = self.names.of(&map.key(map.arc(arc)?.from));
+                let unit = if htlcs == 1 { "HTLC" } else { "HTLCs" };
+                plain(
+                    "refused",
+                    format!(
+                        "{sender} refused {htlcs} {unit}, although the channel has the balance"
+                    ),
+                )
+            }
+            Cause::Unreadable => {
+                plain("unreadable", "an unknown node on the route sends unreadable failures")
+            }
+        })
     }
 
     /// The reason that one of our channels is excluded from the run, if it is.
@@ -161,14 +209,18 @@ impl<'a> Reasons<'a> {
 
     fn no_source(&self, sat: u64) -> Option<Reason> {
         let able = || self.now.wish.from.iter().filter(|end| end.most_sat >= sat);
+        if able().any(|end| !self.now.barred.contains(&end.arc)) {
+            return None;
+        }
+        if let Some(reason) = self.now.wish.from.iter().find_map(|end| self.cause(end.arc)) {
+            return Some(reason);
+        }
+
         let Some(first) = able().next() else {
             let text =
                 "no source channel has balance to spare; select one with --from and --amount";
             return Some(plain("no_source", text));
         };
-        if able().any(|end| !self.now.barred.contains(&end.arc)) {
-            return None;
-        }
         let why = self.barred(first.arc)?.text;
         Some(plain("no_source", format!("no source channel is usable; {why}")))
     }
@@ -246,7 +298,9 @@ impl<'a> Reasons<'a> {
         let max_ppm = self.now.wish.max_ppm;
         let routes = self.routes().iter().filter(|route| route.ways.last() == Some(&arc));
         let routes = routes.filter(|route| !self.ending.fees.is_too_long(&route.ways));
-        let fees = routes.filter_map(|route| {
+        let (stuck, routes): (Vec<&Route>, Vec<&Route>) =
+            routes.partition(|route| route.ways.iter().any(|way| self.ending.stuck.avoids(*way)));
+        let fees = routes.into_iter().filter_map(|route| {
             Some((self.needed_ppm(route, left)?, self.ending.fees.of_route(&route.ways, max_ppm)))
         });
         let (within, over): (Vec<_>, Vec<_>) =
@@ -254,6 +308,11 @@ impl<'a> Reasons<'a> {
         let next = over.into_iter().min().map(|(needed, limit)| (needed, limit.unwrap_or(0)));
         if !within.is_empty() {
             return self.affordable(arc, left, next.map(|(needed, _)| needed)).into();
+        }
+        if stuck.iter().filter_map(|route| self.needed_ppm(route, left)).any(|ppm| ppm <= max_ppm) {
+            let text =
+                "an earlier payment is stuck on the route; try again when it has failed back";
+            return plain("hangs", text).into();
         }
         let Some((needed, limit)) = next else {
             let text = "no route from the source channels can carry a payment; try other sources";

@@ -13,6 +13,13 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The most target channels rebalanced together; the work per HTLC is quadratic in their number.
 const MAX_TARGETS: usize = 8;
 
+/// The terms that the targets of one route search have in common.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct SearchTerms {
+    max_ppm: u64,
+    is_last_resort: bool,
+}
+
 impl Session<'_> {
     /// Repeats the route search if the candidate routes are stale.
     pub(super) fn refresh_routes(&mut self) {
@@ -34,10 +41,11 @@ impl Session<'_> {
         let most = |ends: &[End]| ends.iter().map(|end| end.most_sat).max().unwrap_or(0);
         let whole = most(&wish.from).min(most(targets)).min(wish.most_sat).max(1);
         let mut routes: BTreeMap<Vec<u32>, Route> = BTreeMap::new();
-        let mut by_limit: BTreeMap<u64, Vec<u32>> = BTreeMap::new();
+        let mut by_terms: BTreeMap<SearchTerms, Vec<u32>> = BTreeMap::new();
         for target in &self.active_targets {
             let max_ppm = self.rules.fees.of_target(*target, wish.max_ppm);
-            by_limit.entry(max_ppm).or_default().push(*target);
+            let is_last_resort = self.suspects.last_resort.contains(target);
+            by_terms.entry(SearchTerms { max_ppm, is_last_resort }).or_default().push(*target);
         }
         let least = wish.least_sat.min(whole);
         for sat in
@@ -45,9 +53,15 @@ impl Session<'_> {
         {
             let from = wish.from.iter().filter(free).filter(|end| end.most_sat >= sat / 2);
             let from: Vec<u32> = from.map(|end| end.arc).collect();
-            for (max_ppm, to) in &by_limit {
-                let (sat, barred, now_s) = (sat.max(1), &self.now.barred, self.now_s());
-                let query = Query { from: &from, to, max_ppm: *max_ppm, sat, barred, now_s };
+            for (terms, to) in &by_terms {
+                let query = Query {
+                    from: &from,
+                    to,
+                    max_ppm: terms.max_ppm,
+                    sat: sat.max(1),
+                    barred: &self.excluded(terms.is_last_resort),
+                    now_s: self.now_s(),
+                };
                 for route in find(&self.now.map, beliefs, &query) {
                     let known = routes.entry(route.ways.clone()).or_insert_with(|| route.clone());
                     known.rank = known.rank.min(route.rank);
@@ -68,7 +82,8 @@ impl Session<'_> {
     }
 
     /// Widens a search that found no payment: first allows amounts that also fit a channel parallel
-    /// to a target channel, then moves to the next batch of targets. Returns false if none remains.
+    /// to a target channel, then suspected routes, and then moves to the next batch of targets.
+    /// Returns false if none remains.
     pub(super) fn widen(&mut self) -> bool {
         // Allow small payments only as a last resort: the peer may forward them over a channel
         // parallel to the target channel, and we then fail them back.
@@ -77,6 +92,10 @@ impl Session<'_> {
         if open.map(|end| std::mem::take(&mut end.least_sat)).max().unwrap_or(0) > 0 {
             return true;
         }
+        if self.end_all_retries() || self.lift_suspicion() {
+            return true;
+        }
+
         self.given_up.extend(std::mem::take(&mut self.active_targets));
         !self.targets().is_empty()
     }
@@ -88,9 +107,15 @@ impl Session<'_> {
             end.most_sat > 0 && !barred.contains(&end.arc) && !self.given_up.contains(&end.arc)
         };
         let mut ends: Vec<End> = wish.to.iter().copied().filter(open).collect();
-        if ends.iter().any(|end| !self.deferred.contains(&end.arc)) {
-            ends.retain(|end| !self.deferred.contains(&end.arc));
+
+        // A peer to which a payment is stuck comes last, as it may hold the next one too.
+        let stuck_peers = &self.suspects.stuck.last_peers;
+        let is_clear =
+            |end: &End| map.arc(end.arc).is_none_or(|arc| !stuck_peers.contains(&arc.from));
+        if ends.iter().any(is_clear) {
+            ends.retain(is_clear);
         }
+
         ends.sort_by_key(|end| map.arc(end.arc).map(|arc| arc.policy.ppm));
         ends.truncate(if wish.most_sat == 0 { 0 } else { MAX_TARGETS });
         ends

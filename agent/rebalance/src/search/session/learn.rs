@@ -2,7 +2,7 @@
 
 use super::{Session, Start};
 use crate::engine::Outcome;
-use crate::engine::node::FailureReason;
+use crate::engine::failures::Finding;
 use crate::engine::verify::Refusal;
 use crate::search::selection::{Choice, End};
 
@@ -45,73 +45,75 @@ impl Session<'_> {
                 let less = |value: &mut u64| *value = value.saturating_sub(choice.sat);
                 let from = wish.from.iter_mut().filter(|end| Some(end.arc) == first);
                 from.for_each(|end| less(&mut end.most_sat));
-                let to = wish.to.iter_mut().filter(|end| came(end));
+                // A payment that arrived on a substitute counts for the target of its route.
+                let target = wish.to.iter().find(|end| came(end)).map(|end| end.arc);
+                let target = target.or(choice.ways.last().copied());
+                let to = wish.to.iter_mut().filter(|end| Some(end.arc) == target);
                 to.for_each(|end| less(&mut end.most_sat));
                 less(&mut wish.most_sat);
                 let ends = first.into_iter().chain(choice.ways.last().copied());
                 let full = ends.filter(|end| choice.sat > map.largest_sat(*end) / 2);
                 self.settling.extend(full.map(|end| (end, SETTLING_RETRIES)));
+                self.resizing.note_settled(choice);
+                self.clear_route(choice);
             }
-            Outcome::Failed { at, why } => self.learn_failure(choice, *at, why),
+            Outcome::Failed { at, why } => {
+                let finding = Finding::of(*at, why, choice.ways.len());
+                if self.take_settling_retry(choice, finding) {
+                    return;
+                }
+                self.learn_failure(choice, finding);
+            }
             Outcome::Refused(Refusal::Channel(came)) => {
                 let Some(last) = choice.ways.last().copied() else { return };
                 let parallel =
-                    map.alike(last).filter_map(|way| map.arc(way)).any(|it| it.id == *came);
+                    map.arc(last).is_some_and(|arc| map.leaving(*came, arc.from).is_some());
                 let times = self.wrong_arrivals.entry(last).or_default();
                 *times = times.saturating_add(1);
                 barred.extend((!parallel || *times >= MAX_WRONG_ARRIVALS).then_some(last));
             }
             Outcome::Refused(_) | Outcome::NotSent(_) => barred.extend(choice.ways.last()),
-            Outcome::Hangs => self.stuck(choice),
+            Outcome::Hangs if self.rules.drops_stuck_source => barred.extend(choice.ways.first()),
+            // The journal keeps its route, for this run and for later ones.
+            Outcome::Hangs => {}
         }
-        // A channel that forwarded this HTLC is no longer suspected of holding a stuck one.
-        for way in choice.ways.iter().take(passed) {
-            self.stuck_on.remove(way);
+        self.count_peer_failures(choice, outcome);
+    }
+
+    /// Whether to repeat a refused part after a pause, because the previous payment's HTLC may
+    /// still count against the channel's in-flight limit.
+    fn take_settling_retry(&mut self, choice: &Choice, finding: Finding) -> bool {
+        let Finding::AmountRefused { hop } = finding else { return false };
+        let retries = choice.ways.get(hop).and_then(|way| self.settling.get_mut(way));
+        let Some(retries @ 1..) = retries else { return false };
+
+        *retries -= 1;
+        self.pause = true;
+        true
+    }
+
+    fn learn_failure(&mut self, choice: &Choice, finding: Finding) {
+        let Some(&way) = finding.hop().and_then(|hop| choice.ways.get(hop)) else {
+            return self.suspect_route(choice);
+        };
+
+        match finding {
+            Finding::Liquidity { .. } => self.learn_shortage(way, choice.sat),
+            Finding::AmountRefused { .. } => self.note_refusal(choice, way, true),
+            Finding::RouteRefused { .. } => self.note_refusal(choice, way, false),
+            Finding::Policy { policy, .. }
+                if self.may_correct(way) && self.now.map.correct(way, policy) => {}
+            _ => _ = self.now.barred.insert(way),
         }
     }
 
-    /// Handles a stuck HTLC, which any hop may be holding. Excludes the route's remote channels at
-    /// once and ours on a second occurrence, and moves the target channel to the end of the queue.
-    fn stuck(&mut self, choice: &Choice) {
-        let [source, between @ .., target] = choice.ways.as_slice() else { return };
-        self.now.barred.extend(between);
-        for end in [source, target] {
-            if !self.stuck_on.insert(*end) || (between.is_empty() && end == target) {
-                self.now.barred.insert(*end);
-            }
-        }
-        self.deferred.insert(*target);
-    }
+    fn learn_shortage(&mut self, way: u32, amount_sat: u64) {
+        let sat = amount_sat.saturating_add(self.held.get(&way).copied().unwrap_or(0));
+        let now_s = self.now_s();
 
-    fn learn_failure(&mut self, choice: &Choice, at: usize, why: &FailureReason) {
-        let way = choice.ways.get(at).copied();
-        let wish = &mut self.now.wish;
-        let end = wish.from.iter_mut().chain(&mut wish.to).find(|end| Some(end.arc) == way);
-        match (way, why) {
-            (Some(way), FailureReason::Balance) => {
-                // A failure on a source or target channel: its reported liquidity may be too high.
-                if let Some(end) = end {
-                    // The previous payment's HTLC may still count against the channel's in-flight
-                    // limit, so pause and retry before lowering the amount.
-                    if let Some(left) = self.settling.get_mut(&way).filter(|left| **left > 0) {
-                        *left -= 1;
-                        self.pause = true;
-                        return;
-                    }
-                    end.most_sat = end.most_sat.min(choice.sat - choice.sat / 10);
-                    return;
-                }
-                let others = self.held.get(&way).copied().unwrap_or(0);
-                let (sat, now_s) = (choice.sat.saturating_add(others), self.now_s());
-                let Start { map, beliefs, .. } = &mut self.now;
-                let alike =
-                    map.alike(way).filter_map(|way| map.arc(way).map(|arc| map.way(way, arc)));
-                alike.for_each(|other| beliefs.refused(other, sat, now_s));
-            }
-            (Some(way), FailureReason::Policy(Some(policy)))
-                if self.may_correct(way) && self.now.map.correct(way, *policy) => {}
-            _ => self.now.barred.extend(way.or(choice.ways.last().copied())),
-        }
+        let Start { map, beliefs, .. } = &mut self.now;
+        let alike = map.alike(way).filter_map(|way| map.arc(way).map(|arc| map.way(way, arc)));
+        alike.for_each(|other| beliefs.refused(other, sat, now_s));
     }
 
     fn may_correct(&mut self, way: u32) -> bool {

@@ -5,10 +5,15 @@
 
 mod candidates;
 mod learn;
+mod refusals;
+mod resize;
+mod suspects;
 mod verify;
 
 use super::RunNode;
+use crate::engine::cln::hex;
 use crate::engine::journal::{Entry, Journal, JournalError, Mark};
+use crate::engine::limits::BalanceLimits;
 use crate::engine::moves;
 use crate::engine::pay::{FINAL_CLTV_DELTA, Order, PayOptions, pay};
 use crate::engine::recovery::delete_failed;
@@ -17,8 +22,10 @@ use crate::engine::{Outcome, PaymentHash, Preimage, Resolution};
 use crate::search::estimator::Beliefs;
 use crate::search::fee_limits::FeeLimits;
 use crate::search::graph::{Hop, Map};
+use crate::search::report::RunOutcome;
 use crate::search::routes::{MAX_DELTA, Route};
 use crate::search::selection::{Board, Choice, End, Past, Sight, Weights, Wish};
+use crate::search::stuck::PendingRoute;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
@@ -106,7 +113,11 @@ pub(crate) struct Rules {
     pub(crate) keep_failed: bool,
     pub(crate) records_moves: bool,
     pub(crate) label: Option<String>,
-    pub(crate) arrival_ceiling_sat: Option<u64>,
+    pub(crate) limits: BalanceLimits,
+    pub(crate) substitutes: Vec<u64>,
+    pub(crate) source_failure_limit: Option<u32>,
+    pub(crate) drops_stuck_source: bool,
+    pub(crate) stuck_cycles: Vec<PendingRoute>,
 }
 
 /// A rebalance run in progress.
@@ -141,10 +152,14 @@ pub struct Session<'a> {
     fresh: bool,
     rules: Rules,
     stop: Stop,
-    /// Our channels on the route of a stuck HTLC.
-    stuck_on: BTreeSet<u32>,
-    /// Target channels that are rebalanced last, because a payment to them got stuck.
-    deferred: BTreeSet<u32>,
+    suspects: suspects::Suspects,
+    /// The nodes of each payment in flight, by its hash.
+    in_flight_nodes: BTreeMap<[u8; 32], Vec<u32>>,
+    /// By source or target channel.
+    failures: BTreeMap<u32, refusals::ChannelFailures>,
+    resizing: resize::Resizing,
+    /// Whether the node's balances must be read before the next payment is sized.
+    needs_reading: bool,
     /// By source or target channel: the retries left for liquidity failures that the previous
     /// payment may cause while its HTLC is still being removed from the commitments.
     settling: BTreeMap<u32, u8>,
@@ -154,8 +169,6 @@ pub struct Session<'a> {
     deleting: FuturesUnordered<BoxFuture<'a, ()>>,
     /// The payment attempts, in order of completion.
     pub tries: Vec<Try>,
-    /// Whether a payment was failed back because other payments had filled its target channel.
-    pub(crate) was_superseded: bool,
     /// Whether a fee budget was exhausted.
     pub broke: bool,
 }
@@ -168,7 +181,7 @@ impl<'a> Session<'a> {
         on_attempt: &'a mut dyn FnMut(&Map, &Try),
         start: Start,
     ) -> Self {
-        Self {
+        let mut session = Self {
             node,
             journal,
             on_attempt,
@@ -191,29 +204,45 @@ impl<'a> Session<'a> {
             fresh: false,
             rules: Rules::default(),
             stop: Stop::new(),
-            stuck_on: BTreeSet::new(),
-            deferred: BTreeSet::new(),
+            suspects: suspects::Suspects::default(),
+            in_flight_nodes: BTreeMap::new(),
+            failures: BTreeMap::new(),
+            resizing: resize::Resizing::default(),
+            needs_reading: false,
             settling: BTreeMap::new(),
             pause: false,
             deleting: FuturesUnordered::new(),
             running: FuturesUnordered::new(),
             tries: Vec::new(),
-            was_superseded: false,
             broke: false,
-        }
+        };
+        session.update_stuck_routes();
+        session
     }
 
     pub(crate) fn with_rules(self, rules: Rules) -> Self {
-        Self { stop: rules.stop.clone().unwrap_or_default(), rules, ..self }
+        let mut session = Self { stop: rules.stop.clone().unwrap_or_default(), rules, ..self };
+        session.update_stuck_routes();
+        session
     }
 
     pub(crate) fn was_stopped(&self) -> bool {
         self.stop.is_requested()
     }
 
-    /// The target channels that were abandoned because no route to them was worth an attempt.
-    pub(crate) const fn given_up(&self) -> &BTreeSet<u32> {
-        &self.given_up
+    /// The session's part of the explanation for a shortfall.
+    pub(crate) fn outcome(&self) -> RunOutcome {
+        RunOutcome {
+            broke: self.broke,
+            given_up: self.given_up.clone(),
+            fees: self.rules.fees.clone(),
+            lowest_sat: self.rules.lowest_sat,
+            stuck: self.suspects.stuck.clone(),
+            causes: self.causes(),
+            peer_failures: self.peer_failures(),
+            was_superseded: self.was_superseded(),
+            ..RunOutcome::default()
+        }
     }
 
     /// The current time, in Unix seconds.
@@ -229,7 +258,12 @@ impl<'a> Session<'a> {
     pub async fn run(&mut self) -> Result<(), JournalError> {
         let mut failure = None;
         loop {
+            if self.running.is_empty() && std::mem::take(&mut self.needs_reading) {
+                self.resize().await;
+            }
+
             while failure.is_none()
+                && !self.needs_reading
                 && !self.stop.is_requested()
                 && self.running.len() < self.in_flight_limit()
             {
@@ -385,9 +419,19 @@ impl<'a> Session<'a> {
             return Ok(false);
         };
         let Some(Ready { choice, hops, fee_msat }) = self.next_payment() else { return Ok(false) };
+        if !self.has_free_slots(&choice) || self.awaits_failing_peer(&choice) {
+            return Ok(false);
+        }
+
         let Ok(preimage) = Preimage::draw() else { return Ok(false) };
         let hash = preimage.hash();
-        self.mark(hash, Mark::Open, &choice, fee_msat)?;
+        let ends = hops.first().zip(hops.last()).filter(|_| self.rules.records_moves);
+        let moves =
+            ends.map(|(first, last)| moves::paid((first.id, last.id), choice.sat, fee_msat));
+        let entry = self.entry(hash, Mark::Open, fee_msat);
+        self.journal.begin(entry, PendingRoute::of_hops(&hops), moves)?;
+
+        self.in_flight_nodes.insert(hash, self.nodes_of(&choice));
         self.spent_msat = self.spent_msat.saturating_add(fee_msat);
         let channels = self.arrivals(&choice);
         self.hold(&choice, true);
@@ -399,7 +443,7 @@ impl<'a> Session<'a> {
         let options = PayOptions {
             stop: self.stop.clone(),
             label: self.rules.label.clone(),
-            ceiling_sat: self.rules.arrival_ceiling_sat,
+            limits: Some(self.rules.limits.clone()),
         };
 
         self.running.push(Box::pin(async move {
@@ -416,7 +460,7 @@ impl<'a> Session<'a> {
     }
 
     /// The channels over which a payment may arrive. With non-strict forwarding the peer may use a
-    /// parallel channel, which is accepted if it is a target that also needs the amount.
+    /// parallel channel, which must be a substitute or a target that also needs the amount.
     fn arrivals(&self, choice: &Choice) -> Vec<u64> {
         let (map, wish) = (&self.now.map, &self.now.wish);
         let last = choice.ways.last().and_then(|way| map.arc(*way));
@@ -424,23 +468,12 @@ impl<'a> Session<'a> {
         let others = wish.to.iter().filter(wants).filter_map(|end| map.arc(end.arc));
         let others = others.filter(|arc| last.is_some_and(|last| last.from == arc.from));
         let first = choice.ways.first().and_then(|way| map.arc(*way)).map(|arc| arc.id);
-        others.map(|arc| arc.id).filter(|id| Some(*id) != first).collect()
+        let permitted = others.map(|arc| arc.id).chain(self.rules.substitutes.iter().copied());
+        permitted.filter(|id| Some(*id) != first).collect()
     }
 
-    fn mark(
-        &mut self,
-        hash: [u8; 32],
-        mark: Mark,
-        choice: &Choice,
-        fee_msat: u64,
-    ) -> Result<(), JournalError> {
-        let hash = hash.iter().map(|byte| format!("{byte:02x}")).collect();
-        let at_s = self.now_s();
-        let id = |way: Option<&u32>| Some(self.now.map.arc(*way?)?.id);
-        let ends = id(choice.ways.first()).zip(id(choice.ways.last()));
-        let moves = ends.filter(|_| self.rules.records_moves);
-        let moves = moves.map(|ends| moves::paid(ends, choice.sat, fee_msat));
-        self.journal.mark_moving(Entry { hash, mark, at_s, fee_msat }, moves)
+    fn entry(&self, hash: [u8; 32], mark: Mark, fee_msat: u64) -> Entry {
+        Entry { hash: hex(&hash), mark, at_s: self.now_s(), fee_msat }
     }
 
     /// Reserves a payment's amount along its route, or releases it if `reserve` is false.
@@ -462,7 +495,10 @@ impl<'a> Session<'a> {
     fn ended(&mut self, in_flight: InFlight, resolution: Resolution) -> Result<(), JournalError> {
         let may_be_paid =
             matches!(resolution, Resolution::Settled(_) | Resolution::Stuck { may_be_paid: true });
-        self.was_superseded |= matches!(resolution, Resolution::Superseded);
+        let (breach, was_attempted) = match resolution {
+            Resolution::Superseded { breach, was_sent } => (Some(breach), was_sent),
+            _ => (None, true),
+        };
         let outcome = Outcome::from(resolution);
         let InFlight { choice, hash, fee_msat } = in_flight;
         let mark = match outcome {
@@ -470,8 +506,15 @@ impl<'a> Session<'a> {
             Outcome::Hangs => Mark::Open,
             _ => Mark::Over,
         };
-        self.mark(hash, mark, &choice, fee_msat)?;
+
+        self.in_flight_nodes.remove(&hash);
+        let entry = self.entry(hash, mark, fee_msat);
+        if self.journal.finish(entry)? {
+            self.update_stuck_routes();
+        }
+
         if mark == Mark::Over
+            && was_attempted
             && !self.rules.keep_failed
             && let Some(node) = self.node
         {
@@ -496,8 +539,16 @@ impl<'a> Session<'a> {
         if !paid {
             self.count(&choice, false);
         }
-        self.learn(&choice, &outcome);
+
+        match breach {
+            Some(breach) => self.note_superseded(&choice, breach),
+            None => self.learn(&choice, &outcome),
+        }
         self.update_staleness(&choice, &outcome);
+        if !was_attempted {
+            return Ok(());
+        }
+
         let at_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
         let one = Try { ways: choice.ways, sat: choice.sat, fee_msat, outcome, at_ms };
         (self.on_attempt)(&self.now.map, &one);

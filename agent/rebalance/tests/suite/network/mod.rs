@@ -318,7 +318,7 @@ async fn what_a_crash_leaves_open_is_ended_by_the_next_run() {
 #[tokio::test(start_paused = true)]
 async fn no_htlc_joins_one_that_hangs() {
     let state = tempfile::tempdir().unwrap();
-    let open = OpenHtlc { incoming: false, sat: 7, expiry: 900 };
+    let open = OpenHtlc { incoming: false, sat: 7, expiry: 820 };
     let node = Wrong { hangs: Some(open), ..Wrong::new(|_| {}) };
     let plan = Terms { dry_run: true, ..at(state.path()) };
     assert!(run(&node, &half(300), &plan).await.moved_sat > 0, "it may just have come");
@@ -327,7 +327,7 @@ async fn no_htlc_joins_one_that_hangs() {
     let seen = node.network.channels().await.unwrap();
     let seen = seen.iter().map(|channel| {
         let id = channel.id;
-        format!("{{\"channel\":{id},\"sat\":7,\"expiry\":900,\"since_s\":{since_s}}}")
+        format!("{{\"channel\":{id},\"sat\":7,\"expiry\":820,\"since_s\":{since_s}}}")
     });
     let text = learned.replace("CHANNELS", &seen.collect::<Vec<_>>().join(","));
     let key = node.info().await.unwrap().key;

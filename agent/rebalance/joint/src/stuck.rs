@@ -1,0 +1,97 @@
+//! Keeps cycles away from the routes of stuck payments and cycles (F8).
+//!
+//! The node's own are avoided as in its circular payments. Another member can hold its own cycle,
+//! or report one falsely, so that excludes no party's other channels.
+
+use crate::Planner;
+use crate::failures::REPORTED_S;
+use debal_cycles::{Attempt, Cycle, Outcome};
+use debal_rebalance::search::stuck::{PendingRoute, StuckRoutes};
+use debal_types::ChannelId;
+use std::collections::BTreeSet;
+
+#[derive(Clone, Debug)]
+struct ReportedCycle {
+    cycle: Cycle,
+    until_s: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct StuckPayments {
+    /// The node's own circular payments, from its journal.
+    pub(crate) payments: Vec<PendingRoute>,
+    /// The cycles whose HTLC is pending at our node.
+    cycles: Vec<Attempt>,
+    reported: Vec<ReportedCycle>,
+}
+
+impl StuckPayments {
+    pub(crate) fn note_outcome(&mut self, cycle: &Cycle, outcome: &Outcome, now_s: u64) {
+        self.reported.retain(|reported| reported.cycle != *cycle && now_s < reported.until_s);
+        if *outcome == Outcome::Stuck {
+            let until_s = now_s.saturating_add(REPORTED_S);
+            self.reported.push(ReportedCycle { cycle: cycle.clone(), until_s });
+        }
+    }
+}
+
+/// The part of a planned cycle that would repeat a stuck payment of its opener.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StuckHop {
+    /// A channel to a node that is no party, around which the leader can plan.
+    ToOutsider(ChannelId),
+    /// A channel to one of the cycle's parties.
+    ToParty,
+}
+
+impl Planner {
+    /// Replaces the stuck cycles in which the node is a party.
+    #[doc(hidden)]
+    pub fn set_stuck_cycles(&mut self, cycles: Vec<Attempt>) {
+        self.stuck.cycles = cycles;
+    }
+
+    /// The reason not to open a cycle while one of our payments is stuck, if there is one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stuck_hop(&self, cycle: &Cycle) -> Option<StuckHop> {
+        let stuck = self.own_stuck_routes();
+        let arc = self.arcs(cycle).ok()?.into_iter().find(|arc| stuck.avoids(*arc))?;
+
+        Some(match cycle.party(self.network.sender(arc ^ 1)) {
+            Some(_) => StuckHop::ToParty,
+            None => StuckHop::ToOutsider(ChannelId(self.network.arc(arc).id)),
+        })
+    }
+
+    fn own_stuck_routes(&self) -> StuckRoutes {
+        let map = &self.network.map;
+        let opened = self.stuck.cycles.iter().filter(|attempt| attempt.is_opener());
+        let cycles: Vec<PendingRoute> =
+            opened.map(|attempt| PendingRoute::of_cycle(map, attempt)).collect();
+        StuckRoutes::new(map, self.stuck.payments.iter().chain(&cycles))
+    }
+
+    /// The arcs that our plans leave out.
+    pub(crate) fn stuck_arcs(&self, now_s: u64) -> BTreeSet<u32> {
+        let mut avoided: BTreeSet<u32> = self.own_stuck_routes().avoided().collect();
+
+        let forwarded = self.stuck.cycles.iter().filter(|attempt| !attempt.is_opener());
+        let reported = self.stuck.reported.iter().filter(|reported| now_s < reported.until_s);
+        let others =
+            forwarded.map(|attempt| &attempt.cycle).chain(reported.map(|reported| &reported.cycle));
+
+        for cycle in others {
+            let arcs = self.arcs(cycle).unwrap_or_default();
+            let [_, between @ .., into_last_peer, _] = arcs.as_slice() else { continue };
+
+            avoided.insert(*into_last_peer);
+            for arc in
+                between.iter().filter(|arc| cycle.party(self.network.sender(*arc ^ 1)).is_none())
+            {
+                avoided.extend(self.network.map.entering(self.network.arc(*arc).to));
+            }
+        }
+        avoided
+    }
+}

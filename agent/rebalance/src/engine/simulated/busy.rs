@@ -1,0 +1,177 @@
+//! Makes the simulated network busy: customers pay during a run, and other nodes misbehave.
+
+use super::{HEIGHT, Inner, Network, World, key};
+use crate::engine::node::{Channel, FailureReason, OpenHtlc, Payment, SendResult};
+use crate::search::graph::Key;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// The way in which a node treats the HTLCs that it should forward.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PeerFault {
+    /// It fails those above this many sat with `temporary_channel_failure`, as a limiter does.
+    RefusesAbove(u64),
+    /// It fails those that come from the node with this alias in the same way.
+    RefusesFrom(String),
+    /// It fails only the next one.
+    RefusesOnce,
+    /// It holds them until the fault is removed, and then fails them.
+    Holds,
+    /// It fails them with a message that the sender cannot decrypt.
+    Unreadable,
+}
+
+/// A customer's payment through our node.
+#[derive(Clone, Copy, Debug)]
+pub struct CustomerPayment {
+    /// The channel on which it arrives.
+    pub incoming: u64,
+    /// The channel on which it leaves.
+    pub outgoing: u64,
+    /// The amount.
+    pub sat: u64,
+    /// How long its HTLCs are pending.
+    pub pending_for: Duration,
+    /// Whether it then settles, or fails.
+    pub settles: bool,
+}
+
+/// An HTLC that our node has sent to itself.
+#[derive(Clone, Debug)]
+pub struct SentHtlc {
+    /// Its hash and route.
+    pub payment: Payment,
+    /// The aliases of the other nodes of the route.
+    pub via: Vec<String>,
+    /// The amount to deliver.
+    pub sat: u64,
+    /// Whether it has neither settled nor failed.
+    pub is_pending: bool,
+    /// Our channels at the moment when the preimage was revealed, if it was.
+    pub channels_at_settlement: Option<Vec<Channel>>,
+}
+
+/// An amount that is locked in one direction of a channel.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Locked {
+    pub(super) arc: u32,
+    pub(super) msat: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Activity {
+    faults: watch::Sender<BTreeMap<Key, PeerFault>>,
+    pub(super) locked: Vec<Locked>,
+    pub(super) htlc_commit_fee_sat: u64,
+    /// `None` unless a test has asked for the record, which would slow down a benchmark.
+    sent: Option<Vec<SentHtlc>>,
+}
+
+impl Network {
+    /// Starts the record of [`Self::sent_htlcs`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn recording(self) -> Self {
+        self.0.world().activity.sent = Some(Vec::new());
+        self
+    }
+
+    /// Deducts a commitment fee for each pending HTLC from our reported balance, as lnd does.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_htlc_commit_fee(self, sat: u64) -> Self {
+        self.0.world().activity.htlc_commit_fee_sat = sat;
+        self
+    }
+
+    /// Our node's HTLCs, the oldest first.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sent_htlcs(&self) -> Vec<SentHtlc> {
+        self.0.world().activity.sent.clone().unwrap_or_default()
+    }
+
+    /// Sets or removes the fault of the node with this alias.
+    #[doc(hidden)]
+    pub fn set_fault(&self, alias: &str, fault: Option<PeerFault>) {
+        self.0.world().activity.faults.send_modify(|faults| {
+            faults.remove(&key(alias));
+            faults.extend(fault.map(|fault| (key(alias), fault)));
+        });
+    }
+
+    /// Forwards a customer's payment, if both channels have the balance.
+    #[doc(hidden)]
+    pub async fn forward_customer(&self, payment: CustomerPayment) {
+        let map = &self.0.map;
+        let msat = payment.sat.saturating_mul(1_000);
+        let arcs = [
+            map.leaving(payment.incoming, map.me()).map(|arc| arc ^ 1),
+            map.leaving(payment.outgoing, map.me()),
+        ];
+
+        let locked: Vec<_> =
+            arcs.iter().filter_map(|arc| Some((self.0.lock((*arc)?, msat).ok()?, msat))).collect();
+        let is_forwarded = locked.len() == arcs.len();
+        if is_forwarded {
+            tokio::time::sleep(payment.pending_for).await;
+        }
+        self.0.release(&locked, is_forwarded && payment.settles);
+    }
+}
+
+impl Inner {
+    /// The failure with which the node at `position` answers a payment, if its fault applies.
+    pub(super) async fn misbehave(&self, payment: &Payment, position: usize) -> Option<SendResult> {
+        let node_before = |hops: usize| Some(payment.hops.get(position.checked_sub(hops)?)?.to);
+        let node = node_before(1)?;
+        let sat = payment.hops.get(position)?.amount_msat / 1_000;
+
+        let mut faults = self.world().activity.faults.subscribe();
+        let fault = faults.borrow().get(&node)?.clone();
+        let refuses = match fault {
+            PeerFault::RefusesAbove(limit_sat) => sat > limit_sat,
+            PeerFault::RefusesFrom(alias) => node_before(2) == Some(key(&alias)),
+            PeerFault::RefusesOnce => {
+                self.world().activity.faults.send_modify(|faults| _ = faults.remove(&node));
+                true
+            }
+            PeerFault::Holds => faults.wait_for(|faults| !faults.contains_key(&node)).await.is_ok(),
+            PeerFault::Unreadable => {
+                return Some(SendResult::Failed { at: 0, why: FailureReason::unreadable() });
+            }
+        };
+        refuses.then_some(SendResult::Failed { at: position, why: FailureReason::Balance })
+    }
+
+    pub(super) fn record_sent(&self, payment: &Payment) {
+        let Some(sent) = &mut self.world().activity.sent else { return };
+
+        let others = payment.hops.iter().filter(|hop| hop.to != self.me);
+        sent.push(SentHtlc {
+            payment: payment.clone(),
+            via: others.filter_map(|hop| self.names.get(&hop.to).cloned()).collect(),
+            sat: payment.hops.last().map_or(0, |hop| hop.amount_msat / 1_000),
+            is_pending: true,
+            channels_at_settlement: None,
+        });
+    }
+}
+
+impl World {
+    pub(super) fn sent_htlc(&mut self, hash: [u8; 32]) -> Option<&mut SentHtlc> {
+        self.activity.sent.as_mut()?.iter_mut().find(|htlc| htlc.payment.hash == hash)
+    }
+
+    /// The pending HTLCs of the channel that leaves our node as `outgoing`.
+    pub(super) fn open_htlcs(&self, outgoing: u32) -> Vec<OpenHtlc> {
+        let open = |locked: &Locked| OpenHtlc {
+            incoming: locked.arc != outgoing,
+            sat: locked.msat / 1_000,
+            expiry: HEIGHT + 144,
+        };
+        let locked = self.activity.locked.iter();
+        locked.filter(|locked| [outgoing, outgoing ^ 1].contains(&locked.arc)).map(open).collect()
+    }
+}

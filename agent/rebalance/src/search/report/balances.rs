@@ -1,0 +1,63 @@
+//! The balances after a run, as the node reports them. Customers may have moved them too.
+
+use super::Report;
+use crate::engine::Payer;
+use crate::engine::node::{Channel, OpenHtlc};
+use crate::engine::pay::read_channels;
+use crate::engine::stop::Stop;
+use debal_types::ChannelId;
+use serde::Serialize;
+use std::time::Duration;
+
+/// A settled HTLC stays in the channel's commitments for a moment, outside both balances.
+const SETTLING_POLLS: u32 = 8;
+const SETTLING_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The local balance of a source or target channel after a run.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct FinalBalance {
+    pub(crate) channel: String,
+    pub(crate) local_sat: u64,
+}
+
+/// A report with the node's balances after the run.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct FinalReport {
+    #[serde(flatten)]
+    pub(crate) report: Report,
+    /// `None` for a dry run. It lacks the channels that could not be read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) balances_after: Option<Vec<FinalBalance>>,
+}
+
+impl FinalReport {
+    pub(crate) async fn read(node: &dyn Payer, report: Report, stop: &Stop) -> Self {
+        if report.dry_run {
+            return Self { report, balances_after: None };
+        }
+
+        let is_ours = |htlc: &OpenHtlc| {
+            htlc.incoming && report.payments.iter().any(|payment| payment.sat == htlc.sat)
+        };
+        let mut channels = Vec::new();
+        for _ in 0..SETTLING_POLLS {
+            channels = read_channels(node, stop).await.unwrap_or_default();
+            if stop.is_requested()
+                || !channels.iter().flat_map(|channel| &channel.open).any(is_ours)
+            {
+                break;
+            }
+            tokio::time::sleep(SETTLING_INTERVAL).await;
+        }
+
+        let balance = |channel: &Channel| FinalBalance {
+            channel: ChannelId(channel.id).to_string(),
+            local_sat: channel.local_sat,
+        };
+        let is_listed = |balance: &FinalBalance| {
+            report.channels.iter().any(|row| row.channel == balance.channel)
+        };
+        let balances_after = Some(channels.iter().map(balance).filter(is_listed).collect());
+        Self { report, balances_after }
+    }
+}

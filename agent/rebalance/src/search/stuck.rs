@@ -1,0 +1,132 @@
+//! Keeps new payments away from the routes of stuck ones.
+//!
+//! Any node of a route may be the one that holds the HTLC, for up to a week. The nodes between our
+//! two peers are avoided, because a hub would otherwise get an HTLC from every source channel. The
+//! peers stay usable, or one remote node could stop two of our channels.
+
+use super::graph::{Hop, Key, Map};
+use crate::engine::cln::{bytes, hex};
+use debal_cycles::Attempt;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The most payments that may be pending through one node, as each of them could get stuck.
+pub(crate) const MAX_PER_NODE: usize = 2;
+
+/// The route of a payment that has not ended.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PendingRoute {
+    /// The keys in hex, from our first peer to our last.
+    nodes: Vec<String>,
+    /// Those that have forwarded a later payment, and so do not hold every HTLC.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    cleared: BTreeSet<String>,
+}
+
+impl PendingRoute {
+    fn through(nodes: impl Iterator<Item = Key>) -> Self {
+        Self { nodes: nodes.map(|node| hex(&node)).collect(), cleared: BTreeSet::new() }
+    }
+
+    /// The route of a circular payment, whose last hop leads to our own node.
+    pub(crate) fn of_hops(hops: &[Hop]) -> Self {
+        Self::through(hops.iter().take(hops.len().saturating_sub(1)).map(|hop| hop.to))
+    }
+
+    /// The route of a cycle that we have opened. It omits a non-member that the graph lacks.
+    #[must_use]
+    pub fn of_cycle(map: &Map, attempt: &Attempt) -> Self {
+        let [last_peer, first_peer] = attempt.peers.map(Key::from);
+        let cycle = &attempt.cycle;
+
+        let mut nodes = vec![first_peer];
+        for (index, hop) in
+            cycle.hops.iter().enumerate().take(cycle.hops.len().saturating_sub(1)).skip(1)
+        {
+            let party = cycle.parties.iter().find(|party| usize::from(party.hop) == index + 1);
+            let receiver = party.map(|party| party.node.into()).or_else(|| {
+                let arc = map.leaving(hop.channel.0, map.node(nodes.last()?)?)?;
+                Some(map.key(map.arc(arc)?.to))
+            });
+            nodes.extend(receiver);
+        }
+
+        nodes.push(last_peer);
+        nodes.dedup();
+        Self::through(nodes.into_iter())
+    }
+
+    /// Clears the nodes that `settled` has passed, and returns whether any was still suspected.
+    pub(crate) fn clear(&mut self, settled: &Self) -> bool {
+        let before = self.cleared.len();
+        self.cleared.extend(self.nodes.iter().filter(|node| settled.nodes.contains(node)).cloned());
+        self.cleared.len() > before
+    }
+}
+
+/// The restrictions that stuck payments put on routes, as indices into a [`Map`].
+#[derive(Clone, Debug, Default)]
+pub struct StuckRoutes {
+    /// The channel directions that no payment may use.
+    pub(crate) barred: BTreeSet<u32>,
+    /// The directions into the nodes between our peers. Only a target that has no other route, and
+    /// no stuck payment, may use them.
+    pub(crate) suspected: BTreeSet<u32>,
+    /// The first peers that have not forwarded since. Other source channels are tried first.
+    pub(crate) first_peers: BTreeSet<u32>,
+    pub(crate) last_peers: BTreeSet<u32>,
+    counts: BTreeMap<u32, usize>,
+}
+
+impl StuckRoutes {
+    /// Locates the routes of the stuck payments in `map`.
+    pub fn new<'a>(map: &Map, routes: impl IntoIterator<Item = &'a PendingRoute>) -> Self {
+        let mut stuck = Self::default();
+        for route in routes {
+            stuck.add(map, route);
+        }
+
+        let full = stuck.counts.iter().filter(|(_, count)| **count >= MAX_PER_NODE);
+        stuck.barred.extend(full.flat_map(|(node, _)| map.entering(*node)));
+        stuck
+    }
+
+    fn add(&mut self, map: &Map, route: &PendingRoute) {
+        let locate = |key: &String| map.node(&bytes(key)?);
+        let suspect = |key: &String| locate(key).filter(|_| !route.cleared.contains(key));
+
+        for node in route.nodes.iter().filter_map(locate) {
+            *self.counts.entry(node).or_default() += 1;
+        }
+        if let [first_peer, between @ .., _] = route.nodes.as_slice() {
+            self.first_peers.extend(suspect(first_peer));
+            self.suspected
+                .extend(between.iter().filter_map(suspect).flat_map(|node| map.entering(node)));
+        }
+
+        // The hop into the last peer stays barred, so that the same payment is never repeated. If
+        // that peer is the route's only node, it is the holder, and every hop into it is barred.
+        let Some(last_peer) = route.nodes.last().and_then(locate) else { return };
+        let previous = route.nodes.iter().nth_back(1).map(locate);
+        let is_same_hop =
+            |arc: &&u32| previous.is_none_or(|node| map.arc(**arc).map(|arc| arc.from) == node);
+        self.barred.extend(map.entering(last_peer).iter().filter(is_same_hop));
+        self.last_peers.insert(last_peer);
+    }
+
+    /// All channel directions that payments avoid.
+    pub fn avoided(&self) -> impl Iterator<Item = u32> {
+        self.barred.union(&self.suspected).copied()
+    }
+
+    /// Whether payments avoid a channel direction.
+    #[must_use]
+    pub fn avoids(&self, arc: u32) -> bool {
+        self.barred.contains(&arc) || self.suspected.contains(&arc)
+    }
+
+    pub(crate) fn count_through(&self, node: u32) -> usize {
+        self.counts.get(&node).copied().unwrap_or(0)
+    }
+}

@@ -161,6 +161,16 @@ async fn a_failure_without_the_new_policy_is_reported_as_an_outdated_policy() {
     }
 }
 
+#[tokio::test]
+async fn an_undecryptable_failure_is_not_blamed_on_the_source() {
+    let lab = Lab::start(true);
+    lab.fake.fail("sendpay", 1, Fault::Refuse(202, "Malformed error reply"));
+
+    let done = lab.half(&Terms::default()).await.unwrap();
+    let reason = done.channels.iter().find_map(|row| row.reason.as_ref()).unwrap();
+    assert_eq!((done.htlcs, reason.code), (1, "unreadable"), "{done:?}");
+}
+
 /// Pays 100,000 sat around the circle, with `discount_msat` less fee for the first peer than the
 /// graph shows.
 async fn pay_around(lab: &Lab, channels: &[u64], discount_msat: u64) -> Outcome {
@@ -190,6 +200,13 @@ async fn a_payment_may_return_over_a_parallel_channel_if_its_order_lists_it() {
     assert!(matches!(refused, Outcome::Failed { at: 3, .. }), "{refused:?}");
     assert_eq!(pay_around(&lab, &[chan_id(1), chan_id(2)], 0).await, Outcome::Paid(chan_id(2)));
     assert_eq!(lab.balances()[1..], [100_000, 200_000]);
+
+    // A named channel stays exact, and is given up only after four arrivals on the other.
+    let to = vec!["800000x102x1".to_owned()];
+    let ask = Ask { from: vec![], to, avoid: vec![], aim: Aim::Amount(100_000), max_ppm: 300 };
+    let payer = ClnPayer::new(lab.fake.socket());
+    let done = rebalance(&payer, &ask, &Terms::default(), &mut |_, _, _| {}).await.unwrap();
+    assert_eq!((done.moved_sat, done.htlcs), (0, 4), "{done:?}");
 }
 
 #[tokio::test]

@@ -2,9 +2,10 @@
 
 use super::{NOW, World, keeper, pass, terms};
 use debal_keeper::{Mode, Refill};
+use debal_liquidity::status::todo::Findings;
 use debal_liquidity::{ChannelSettings, Policy};
 use debal_rebalance::engine::Payer as _;
-use debal_rebalance::model::{Network, read};
+use debal_rebalance::model::{Network, PeerFault, read};
 use std::collections::BTreeSet;
 
 /// The second channel has this balance. The route between the two is the cheapest.
@@ -59,4 +60,57 @@ async fn a_target_on_the_channel_is_restored_from_the_other_one() {
     });
     let first = found.await.remove(0);
     assert_eq!([first.to, first.from], [channels[0].id, channels[1].id]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn core_lightning_pools_only_equal_fees_and_unequal_ones_are_a_finding() {
+    for (is_core_lightning, surcharge_ppm, is_pooled) in
+        [(true, 0, true), (true, 1, false), (false, 1, true)]
+    {
+        let world = World { is_core_lightning, surcharge_ppm, ..world(2_950_000, 0) };
+        let directory = tempfile::tempdir().unwrap();
+        let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
+        keeper.desk.update_policy(|policy| policy.enforce_target = true);
+        assert_eq!(pass(&mut keeper, &world, NOW).await.is_empty(), is_pooled);
+
+        let mut status = keeper.desk.status(NOW);
+        status.build_todo(&Findings {
+            unequal_fees: keeper.desk.unequal_fees(),
+            ..Findings::default()
+        });
+        let items = status
+            .todo
+            .iter()
+            .filter(|item| item.title == "Set equal fees on the channels with ada");
+        assert_eq!(items.count(), usize::from(!is_pooled));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_payment_may_arrive_on_a_pooled_channel_that_may_be_a_target() {
+    for never_target in [false, true] {
+        // The peer forwards each of several parts over either channel.
+        let world = world(1_500_000, 0);
+        world.network.set_fault("ada", Some(PeerFault::RefusesAbove(250_000)));
+        let before = world.channels().await.unwrap();
+
+        let directory = tempfile::tempdir().unwrap();
+        let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+        let mut settings = ChannelSettings::default();
+        settings.never_target = Some(never_target);
+        keeper.desk.update_policy(|policy| {
+            policy.enforce_target = true;
+            policy.settings.insert_channel(before[1].id, settings);
+        });
+
+        let proposal = pass(&mut keeper, &world, NOW).await.remove(0);
+        let done = keeper.refill(&proposal, NOW).await.unwrap();
+        let after = world.channels().await.unwrap();
+        assert_eq!(after[1].local_sat == before[1].local_sat, never_target, "{done:?}");
+
+        if !never_target {
+            assert!((2_950_000..=3_000_000).contains(&(after[0].local_sat + after[1].local_sat)));
+            assert_eq!(pass(&mut keeper, &world, NOW + 60).await, []);
+        }
+    }
 }

@@ -7,7 +7,7 @@ use crate::node::NodeClient;
 use crate::store::DataDir;
 use debal_access::Access;
 use debal_access::selection::{Inputs, Precedence, select};
-use debal_lnd::choice::{Purpose, choose};
+use debal_lnd::choice::choose;
 use debal_lnd::{Address, Place, Prefer, Transport};
 use std::path::PathBuf;
 
@@ -59,7 +59,7 @@ impl VariableNode {
             // The agent has never had a Lightning node.
             (None, None) => return Self::Other,
         };
-        let named_key = match choose(&selection.candidates, Purpose::Other).await {
+        let named_key = match choose(&selection.candidates).await {
             Ok(named) => node_key(with_credentials(&named.lnd, configured.as_ref())).await,
             Err(error) => Err(error.to_string()),
         };

@@ -18,7 +18,7 @@ use debal_access::options::Options;
 use debal_access::selection::{Inputs, Precedence, Source, select};
 use debal_fees_history::FeeHistory;
 use debal_lnd::Prefer;
-use debal_lnd::choice::{Purpose, choose};
+use debal_lnd::choice::choose;
 use debal_rebalance::run::usual_state;
 use debal_store::history::MoveKind;
 use std::io::IsTerminal;
@@ -77,7 +77,7 @@ async fn named_node(inputs: &Inputs) -> Result<NodeAccess, RecordError> {
         return Err(RecordError::Unsupported);
     }
 
-    let chosen = choose(&selection.candidates, Purpose::Other).await;
+    let chosen = choose(&selection.candidates).await;
     let chosen = chosen.map_err(|error| RecordError::Config(error.to_string()))?;
     Ok(NodeAccess::Lnd(chosen.lnd.clone()))
 }

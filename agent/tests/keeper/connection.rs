@@ -11,16 +11,41 @@ const AGENT: &str = "lnd a a mainnet; agent debal lnddir=~/a grpc=@a";
 const PAYING_COMMANDS: &[&str] = &["rebalance --to-half --max-ppm=1", "ring balance ring.txt"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_paid_or_sent_if_nodes_of_two_networks_accept() {
+async fn each_payment_keeps_its_network_in_a_shared_directory() {
     let steps = "lnd a a mainnet; lnd b a signet; default a; \
                  write a/lnd.conf bitcoin.signet=1 rpclisten=@b";
     let Situation { shell, nodes, .. } = Situation::new(steps).await;
+    let (rebalance, ring) = PAYING_COMMANDS.split_at(1);
 
-    shell.assert_all_print(PAYING_COMMANDS, "--lnddir a", "Select one with --network");
-    assert!(nodes.values().all(|node| node.calls().is_empty()));
-
+    shell.assert_all_print(ring, "--lnddir a", "node-b");
     shell.assert_all_print(PAYING_COMMANDS, "--lnddir a --network signet", "node-b");
     assert!(nodes[&'a'].calls().is_empty());
+
+    nodes[&'b'].forget_calls();
+    shell.assert_all_print(rebalance, "--lnddir a", "node-a");
+    shell.assert_all_print(rebalance, "--lnddir a", "also serves signet");
+    assert!(nodes[&'b'].calls().is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_node_of_another_network_gets_no_call_while_ours_is_down() {
+    const MAINNET_DOWN: &str =
+        "lnd a a mainnet; lnd b a signet; write a/lnd.conf bitcoin.signet=1 rpclisten=@b";
+    const SIGNET_DOWN: &str = "lnd a a mainnet; lnd b a signet; default a; macaroon b baked; \
+                               write a/lnd.conf bitcoin.signet=1 rpclisten=127.0.0.1:0; \
+                               agent debal lnddir=~/a network=signet macaroon_path=~/baked";
+
+    for (steps, command) in [
+        (MAINNET_DOWN, "rebalance --to-half --max-ppm=1 --lnddir a"),
+        (MAINNET_DOWN, "fees snapshot --lnddir a"),
+        (SIGNET_DOWN, "ring balance ring.txt --lnddir a"),
+        (SIGNET_DOWN, "rebalance --to-half --max-ppm=1 --lnddir a --network signet"),
+        (SIGNET_DOWN, "doctor"),
+    ] {
+        let Situation { shell, nodes, .. } = Situation::new(steps).await;
+        shell.assert_all_print(&[command], "", "cannot connect");
+        assert!(nodes.values().all(|node| node.calls().is_empty()), "{command}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

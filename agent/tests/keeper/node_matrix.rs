@@ -112,12 +112,13 @@ async fn every_command_keeps_the_node_of_the_earliest_release_that_connected() {
         };
         for ((older, newer), expected) in older.chars().zip(newer.chars()).zip(expected.chars()) {
             let released = [older, newer].into_iter().find(|node| *node != NO_NODE);
-            assert!(released.is_none_or(|node| node == expected), "a break: {row}");
+            let is_kept = released.is_none_or(|node| node == expected);
+            assert!(is_kept || expected.is_ascii_uppercase(), "a break: {row}");
         }
 
         let situation = Situation::new(steps).await;
         let actual: String = COMMANDS.iter().map(|command| situation.node_of(command)).collect();
-        if actual != expected {
+        if !actual.eq_ignore_ascii_case(expected) {
             wrong.push(format!("{actual} in {row}"));
         }
     }

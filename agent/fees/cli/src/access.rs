@@ -10,7 +10,7 @@ use debal_breaker::Breaker;
 use debal_cln::Cln;
 use debal_fees_history::{FeeHistory, HistoryError};
 use debal_fees_manager::{ClnNode, FeeNode, LndNode, NodeError};
-use debal_lnd::choice::{Purpose, choose};
+use debal_lnd::choice::choose;
 use debal_lnd::{Lnd, Prefer};
 use fs4::FileExt;
 use serde_json::json;
@@ -19,7 +19,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 async fn client(access: &Access) -> Result<Lnd, Failure> {
     let candidates = Selection::of(&access.node()).candidates;
-    let chosen = choose(&candidates, Purpose::Other).await;
+    let chosen = choose(&candidates).await;
     let chosen = chosen.map_err(|error| Failure::of(1, "node", error.to_string()))?;
 
     let invalid = |text: String| Failure::invalid("invalid", text);

@@ -1,12 +1,20 @@
 //! Completes the settings of one lnd from its `lnd.conf`.
 //!
-//! The file may be wrong for us: a port can be mapped or tunnelled, and flags can start a second
-//! node in the same directory. So it adds candidates to lnd's defaults, and does not replace them.
+//! Flags can start a second node in the same directory, with the same certificate. So the files
+//! alone decide the network, and all candidates are addresses of that network's node.
 
 use crate::lnd_conf::{self, LndConf};
 use crate::selection::Source;
 use crate::{Access, DEFAULT_NETWORK};
 use debal_lnd::{Address, LndConfig, Transport};
+use std::path::Path;
+
+/// The network of a command if none is given, and both mainnet and that of `lnd.conf` are in use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PreferredNetwork {
+    Mainnet,
+    LndConf,
+}
 
 /// The origin of each part of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,6 +30,8 @@ pub struct PartSources {
 pub struct Candidate {
     pub lnd: LndConfig,
     pub sources: PartSources,
+    /// The other networks that have a macaroon in lnd's directory.
+    other_networks: Vec<&'static str>,
 }
 
 impl Candidate {
@@ -34,7 +44,16 @@ impl Candidate {
             sources.macaroon = Source::LndConf;
         }
 
-        Self { lnd, sources }
+        Self { lnd, sources, other_networks: Vec::new() }
+    }
+
+    /// The networks that the operator may have meant instead; none if a network was given.
+    #[must_use]
+    pub fn passed_over_networks(&self) -> &[&'static str] {
+        match self.sources.network {
+            Source::Default | Source::LndConf => &self.other_networks,
+            _ => &[],
+        }
     }
 
     /// The address of gRPC, or else of REST.
@@ -81,6 +100,7 @@ impl Candidate {
         Self {
             lnd: LndConfig { grpc: Some(address), ..self.lnd.clone() },
             sources: PartSources { address: Source::LndConf, ..self.sources },
+            other_networks: self.other_networks.clone(),
         }
     }
 
@@ -96,8 +116,12 @@ impl AsRef<LndConfig> for Candidate {
     }
 }
 
-/// At least one candidate, unless the node is Core Lightning.
-pub(crate) fn candidates(access: &Access, sources: PartSources) -> Vec<Candidate> {
+/// The addresses of one node, in the order in which they are tried; none for Core Lightning.
+pub(crate) fn candidates(
+    access: &Access,
+    sources: PartSources,
+    preferred: PreferredNetwork,
+) -> Vec<Candidate> {
     if access.cln_socket().is_some() {
         return Vec::new();
     }
@@ -108,38 +132,51 @@ pub(crate) fn candidates(access: &Access, sources: PartSources) -> Vec<Candidate
     let Some(directory) = lnd_conf::directory_of(&main.lnd) else { return vec![main] };
     // `debal doctor` reports a file that cannot be read.
     let conf = LndConf::in_directory(&directory).unwrap_or_default();
-    let used_networks = conf.networks_with_macaroon(&directory);
+    let mut used_networks = conf.networks_with_macaroon(&directory);
 
-    let mut candidates = Vec::new();
-    if !is_network_given
-        && let Ok(Some(network)) = conf.network(&directory)
-        && network != DEFAULT_NETWORK
-    {
-        if used_networks.contains(&DEFAULT_NETWORK) {
-            candidates.push(main);
+    if !is_network_given && let Some(network) = test_network(&conf, &directory) {
+        let of_conf =
+            Candidate::new(access, network, PartSources { network: Source::LndConf, ..sources });
+        let is_preferred = preferred == PreferredNetwork::LndConf
+            && (used_networks.contains(&network) || of_conf.lnd.macaroon_file().is_some());
+        if is_preferred || !used_networks.contains(&DEFAULT_NETWORK) {
+            main = of_conf;
         }
-        main = Candidate::new(access, network, PartSources { network: Source::LndConf, ..sources });
     }
 
+    used_networks.retain(|network| *network != main.lnd.network);
+    main.other_networks = used_networks;
+    with_listener(main, access, &conf)
+}
+
+/// The network of `lnd.conf`, unless that is mainnet.
+pub(crate) fn test_network(conf: &LndConf, directory: &Path) -> Option<&'static str> {
+    conf.network(directory).ok()?.filter(|network| *network != DEFAULT_NETWORK)
+}
+
+/// Adds the address of `rpclisten`, if none is given and the file is that of this node.
+fn with_listener(main: Candidate, access: &Access, conf: &LndConf) -> Vec<Candidate> {
     let selected = conf.selected_network().ok().flatten();
     let is_other_node = selected.is_some_and(|network| network != main.lnd.network);
     let listener =
-        conf.grpc_address().filter(|_| sources.address == Source::Default && !is_other_node);
+        conf.grpc_address().filter(|_| main.sources.address == Source::Default && !is_other_node);
     let listener = listener.map(|address| main.at_listener(address));
     let Some(listener) = listener.filter(|listener| listener.address() != main.address()) else {
-        candidates.push(main);
-        return candidates;
+        return vec![main];
     };
 
-    // The default address comes first, because scripts rely on it. No release dialled it if only
-    // the file's network has a macaroon. In a shared directory, the other network's node would
-    // complete the handshake there, and receive this one's macaroon.
-    let depends_on_conf = main.sources.network == Source::LndConf && access.macaroon_path.is_none();
-    let is_shared = selected.is_some() && used_networks.len() > 1;
-    if (depends_on_conf || is_shared) && main.has_macaroon_of_network() {
-        candidates.extend([listener, main]);
-    } else {
-        candidates.extend([main, listener]);
+    // Another network's node would complete the handshake at the default address, and receive this
+    // one's macaroon.
+    if !main.other_networks.is_empty() {
+        return vec![listener];
     }
-    candidates
+
+    // A port can be mapped or tunnelled. The default address comes first, because scripts rely on
+    // it. No release dialled it first if only the file's network has a macaroon.
+    let depends_on_conf = main.sources.network == Source::LndConf && access.macaroon_path.is_none();
+    if depends_on_conf && main.has_macaroon_of_network() {
+        vec![listener, main]
+    } else {
+        vec![main, listener]
+    }
 }

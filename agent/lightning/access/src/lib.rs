@@ -131,6 +131,18 @@ impl Access {
         self.cln_rpc.as_deref().map(expand_home).or_else(|| directory.map(in_directory))
     }
 
+    /// Whether a command could use another network without `--network`.
+    fn needs_network_option(&self) -> bool {
+        if self.network != DEFAULT_NETWORK {
+            return !self.network.is_empty();
+        }
+
+        let Some(directory) = self.lnddir.as_deref().map(expand_home) else { return false };
+        let conf = lnd_conf::LndConf::in_directory(&directory).unwrap_or_default();
+        candidate::test_network(&conf, &directory).is_some()
+            && conf.networks_with_macaroon(&directory).contains(&DEFAULT_NETWORK)
+    }
+
     /// The options that are set, with each path changed by `locate`. A switch has no value.
     pub fn flags(&self, locate: &dyn Fn(&Path) -> PathBuf) -> Vec<(&'static str, Option<String>)> {
         let path = |path: &Option<PathBuf>| {
@@ -139,8 +151,7 @@ impl Access {
             let located = if is_inline { path.clone() } else { locate(path) };
             Some(located.display().to_string())
         };
-        let network =
-            Some(self.network.clone()).filter(|it| !it.is_empty() && it != DEFAULT_NETWORK);
+        let network = self.needs_network_option().then(|| self.network.clone());
         let values = [
             ("--lnddir", path(&self.lnddir)),
             ("--network", network),
@@ -216,6 +227,19 @@ mod tests {
         for access in [lnd, parse("--cln-rpc s"), parse("--lightning-dir d")] {
             assert_eq!(parse(&access.words()), access);
         }
+    }
+
+    #[test]
+    fn printed_options_name_mainnet_if_lnd_conf_selects_another_network() {
+        let directory = tempfile::tempdir().unwrap();
+        let mainnet = directory.path().join("data/chain/bitcoin/mainnet");
+        std::fs::create_dir_all(&mainnet).unwrap();
+        std::fs::write(mainnet.join("admin.macaroon"), "").unwrap();
+        let access = Access { lnddir: Some(directory.path().into()), ..parse("") };
+        assert!(!access.words().contains("--network"));
+
+        std::fs::write(directory.path().join("lnd.conf"), "bitcoin.signet=1").unwrap();
+        assert!(access.words().ends_with("--network mainnet"));
     }
 
     #[test]

@@ -147,11 +147,12 @@ impl LndConf {
         Ok(None)
     }
 
-    /// The networks whose own folder has a macaroon.
+    /// The networks whose own folder has a macaroon, or may have one that we cannot see.
     pub(crate) fn networks_with_macaroon(&self, directory: &Path) -> Vec<&'static str> {
         let has_macaroon = |folder: PathBuf| {
             let names = ["admin", "readonly", "debal", "charge-lnd"];
-            names.iter().any(|name| folder.join(format!("{name}.macaroon")).exists())
+            let mut files = names.iter().map(|name| folder.join(format!("{name}.macaroon")));
+            folder.is_dir() && files.any(|file| file.try_exists().unwrap_or(true))
         };
         let is_used = |network: &&str| {
             self.chain_directories(directory).any(|chain| has_macaroon(chain.join(network)))

@@ -1,6 +1,6 @@
 //! Decides which node a command uses; `docs/spec/precedence.md` has the rules.
 
-use crate::candidate::{Candidate, PartSources, candidates};
+use crate::candidate::{Candidate, PartSources, PreferredNetwork, candidates};
 use crate::{Access, expand_home, lnd_conf};
 use debal_lnd::Prefer;
 use std::fmt;
@@ -52,6 +52,8 @@ pub struct Precedence {
     /// Only a directory or address selects a node, and not as an option that repeats its variable.
     needs_location: bool,
     prefers_readonly_macaroon: bool,
+    /// It applies only to the option `--lnddir`; every other source prefers mainnet.
+    network_of_lnddir: PreferredNetwork,
 }
 
 impl Precedence {
@@ -66,6 +68,7 @@ impl Precedence {
         fills_from_variables: false,
         needs_location: false,
         prefers_readonly_macaroon: false,
+        network_of_lnddir: PreferredNetwork::Mainnet,
     };
 
     /// `profit` and `advise`.
@@ -86,6 +89,7 @@ impl Precedence {
             Source::NearbyAgent,
             Source::InstalledAgent,
         ],
+        network_of_lnddir: PreferredNetwork::LndConf,
         ..Self::REBALANCE
     };
 
@@ -154,7 +158,7 @@ pub struct Selection {
     pub source: Source,
     /// The values of its sources, without those of `lnd.conf`.
     pub access: Access,
-    /// The connections to try, in order; none for Core Lightning.
+    /// The addresses of that node, in order; none for Core Lightning.
     pub candidates: Vec<Candidate>,
     /// The other sources that name a node. They are never tried, even if this one is down.
     pub passed_over: Vec<Source>,
@@ -172,7 +176,9 @@ impl Selection {
     #[must_use]
     pub fn has_alternative(&self) -> bool {
         let differ = |pair: &[Candidate]| matches!(pair, [one, other] if !one.is_same(other));
-        !self.passed_over.is_empty() || self.candidates.windows(2).any(differ)
+        !self.passed_over.is_empty()
+            || self.candidates.windows(2).any(differ)
+            || self.candidates.iter().any(|candidate| !candidate.passed_over_networks().is_empty())
     }
 }
 
@@ -198,7 +204,11 @@ pub fn select(
     }
 
     let access = merge(&layers);
-    let mut candidates = candidates(&access, part_sources(&layers));
+    let preferred = match inputs.options.lnddir {
+        Some(_) => precedence.network_of_lnddir,
+        None => PreferredNetwork::Mainnet,
+    };
+    let mut candidates = candidates(&access, part_sources(&layers), preferred);
     if precedence.prefers_readonly_macaroon
         && access.lnddir.is_some()
         && access.macaroon_path.is_none()

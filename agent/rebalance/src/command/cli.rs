@@ -17,7 +17,6 @@ use crate::{moves, show};
 use clap::{CommandFactory, Parser};
 use debal_access::selection::{Inputs, Precedence, Selection, select};
 use debal_liquidity::Settings;
-use debal_lnd::choice::Purpose;
 use debal_text::{Parsed, amount};
 use std::cell::RefCell;
 use std::io::Write;
@@ -320,8 +319,7 @@ fn work(
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::failed("failed", error.to_string()))?;
 
-    let purpose = if args.dry_run { Purpose::Other } else { Purpose::Pay };
-    let node = runtime.block_on(connect(selection, purpose, err))?.node;
+    let node = runtime.block_on(connect(selection, err))?.node;
 
     let err = RefCell::new(err);
     runtime.block_on(async {

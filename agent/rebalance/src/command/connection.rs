@@ -8,7 +8,7 @@ use crate::search::names::hex;
 use debal_access::candidate::Candidate;
 use debal_access::selection::Selection;
 use debal_lnd::Prefer;
-use debal_lnd::choice::{Purpose, choose};
+use debal_lnd::choice::choose;
 use debal_lnd::payments::Payments;
 use debal_lnd::services::{Availability, Service, ServiceProbe};
 use std::io::Write;
@@ -46,13 +46,12 @@ pub(crate) struct Connection {
 /// another node.
 pub(crate) async fn connect(
     selection: &Selection,
-    purpose: Purpose,
     err: &mut dyn Write,
 ) -> Result<Connection, Failure> {
     let mut access = selection.access.clone();
     let mut chosen = None;
     if !selection.candidates.is_empty() {
-        let candidate = choose(&selection.candidates, purpose).await;
+        let candidate = choose(&selection.candidates).await;
         let candidate = candidate.map_err(|error| Failure::failed("node", error.to_string()))?;
         access.network.clone_from(&candidate.lnd.network);
         access.grpc.clone_from(&candidate.lnd.grpc);
@@ -80,6 +79,13 @@ async fn notice(node: &dyn Payer, selection: &Selection, candidate: Option<&Cand
     let others: Vec<String> = selection.passed_over.iter().map(ToString::to_string).collect();
     if !others.is_empty() {
         text += &format!(" Not used: {}.", others.join(", "));
+    }
+    if let Some(chosen) = candidate.filter(|chosen| !chosen.passed_over_networks().is_empty()) {
+        text += &format!(
+            " The network is {}; lnd's directory also serves {}, which --network selects.",
+            chosen.lnd.network,
+            chosen.passed_over_networks().join(" and ")
+        );
     }
     text
 }

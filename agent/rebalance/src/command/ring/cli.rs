@@ -11,7 +11,6 @@ use crate::command::connection::{Access, Connection, connect, hold_invoice_warni
 use crate::failure::Failure;
 use clap::{CommandFactory, Parser, Subcommand};
 use debal_access::selection::{Inputs, Precedence, Selection, select};
-use debal_lnd::choice::Purpose;
 use debal_text::Parsed;
 use serde_json::Value;
 use std::io::Write;
@@ -204,10 +203,6 @@ fn needs_agent() -> Failure {
 }
 
 fn work(mut args: Args, selection: &Selection, err: &mut dyn Write) -> Result<Shown, Failure> {
-    let purpose = match args.command {
-        Command::Balance { dry_run: false, .. } => Purpose::Pay,
-        _ => Purpose::Other,
-    };
     let (Command::Check { ring, .. } | Command::Balance { ring, .. } | Command::Keep { ring, .. }) =
         &mut args.command
     else {
@@ -218,7 +213,7 @@ fn work(mut args: Args, selection: &Selection, err: &mut dyn Write) -> Result<Sh
     print_notes(document.list.prose_notes(), err);
 
     let runtime = runtime()?;
-    let Connection { node, access } = runtime.block_on(connect(selection, purpose, err))?;
+    let Connection { node, access } = runtime.block_on(connect(selection, err))?;
     ring.access = access;
 
     let node = node.as_ref();
@@ -251,7 +246,7 @@ fn read_members(ring: &Ring, selection: Option<&Selection>) -> Result<MemberList
     document.ring()?;
 
     let graph = async {
-        let connection = connect(selection?, Purpose::Other, &mut std::io::sink()).await.ok()?;
+        let connection = connect(selection?, &mut std::io::sink()).await.ok()?;
         read_node(connection.node.as_ref()).await.ok()
     };
     MemberList::of(document.list, || runtime().ok()?.block_on(graph))

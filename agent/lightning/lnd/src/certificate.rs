@@ -3,6 +3,8 @@
 //! It reads the operator's own `tls.cert` only. It must never decide that a certificate is good
 //! because it parses: the node must show it, or one that it has signed; see `tls`.
 
+mod constraints;
+
 use crate::error::CertificateProblem;
 use crate::{Address, encoded, files};
 use std::path::{Path, PathBuf};
@@ -30,6 +32,19 @@ pub(crate) struct Pin {
     pub(crate) der: CertificateDer<'static>,
     pub(crate) from_s: u64,
     pub(crate) until_s: u64,
+    is_ca: bool,
+}
+
+impl Pin {
+    pub(crate) fn can_sign_at(&self, now_s: u64) -> bool {
+        self.is_ca && (self.from_s..=self.until_s).contains(&now_s)
+    }
+}
+
+pub(crate) fn roots<'a>(signers: impl Iterator<Item = &'a Pin>) -> RootCertStore {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(signers.map(|pin| pin.der.clone()));
+    roots
 }
 
 /// The certificates that a node may show, or those of the CAs which have signed the node's.
@@ -37,7 +52,7 @@ pub(crate) struct Pin {
 pub struct Certificate {
     pub(crate) pins: Vec<Pin>,
     /// Whoever of these signed it, instead.
-    pub(crate) authorities: Option<Arc<RootCertStore>>,
+    pub(crate) authorities: Option<Arc<[Pin]>>,
     /// The file it was read from.
     source: Option<PathBuf>,
     /// Another gRPC address of its holder. It is kept here because `Config` cannot gain a field.
@@ -87,7 +102,7 @@ impl Certificate {
         if let Some(roots) = &mut self.authorities
             && let Some(more) = Self::signed_by(path).ok().and_then(|file| file.authorities)
         {
-            Arc::make_mut(roots).roots.extend(more.roots.iter().cloned());
+            *roots = roots.iter().chain(more.iter()).cloned().collect();
         }
         self
     }
@@ -95,7 +110,8 @@ impl Certificate {
     fn from_list(certificates: Vec<Vec<u8>>) -> Result<Self, CertificateProblem> {
         let pin = |der: Vec<u8>| {
             let (from_s, until_s) = validity(&der)?;
-            Some(Pin { der: der.into(), from_s, until_s })
+            let is_ca = constraints::is_ca(&der).unwrap_or(false);
+            Some(Pin { der: der.into(), from_s, until_s, is_ca })
         };
         let pins: Vec<Pin> = certificates.into_iter().filter_map(pin).collect();
         if pins.is_empty() {
@@ -105,13 +121,6 @@ impl Certificate {
         }
 
         Ok(Self { pins, ..Self::EMPTY })
-    }
-
-    /// The pinned certificates as CAs.
-    pub(crate) fn roots(&self) -> RootCertStore {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(self.pins.iter().map(|pin| pin.der.clone()));
-        roots
     }
 
     /// No certificate of its own: the node shows one that a public authority signed for its name,
@@ -132,12 +141,12 @@ impl Certificate {
     /// # Errors
     /// [`CertificateProblem::Unreadable`] with the path and the reason.
     pub fn signed_by(authorities: &Path) -> Result<Self, CertificateProblem> {
-        let roots = Self::read(authorities)?.roots();
-        if roots.is_empty() {
+        let pins = Self::read(authorities)?.pins;
+        if roots(pins.iter()).is_empty() {
             return Err(unreadable(authorities, "it contains no CA certificate"));
         }
 
-        Ok(Self { authorities: Some(Arc::new(roots)), ..Self::EMPTY })
+        Ok(Self { authorities: Some(pins.into()), ..Self::EMPTY })
     }
 
     /// Reads a file in PEM or DER, either of which may be written in hex or base64. `path` may also
@@ -309,6 +318,7 @@ mod tests {
         #[test]
         fn no_bytes_panic(bytes: Vec<u8>, digits in "[0-9]{12,14}Z") {
             let _ = validity(&bytes);
+            let _ = constraints::is_ca(&bytes);
             let _ = Certificate::from_any(&bytes);
             for text in [&bytes, digits.as_bytes()] {
                 let _ = (time(UTC_TIME, text), time(GENERALIZED_TIME, text));

@@ -4,6 +4,7 @@
 //! never without finding the method in the allow-list.
 
 use crate::body::{self, Source};
+use crate::error::Error;
 use crate::failure::{Failure, code};
 use crate::macaroon::Macaroon;
 use crate::permission::{self, AllowList, Method};
@@ -74,10 +75,20 @@ impl Grpc {
             Ok(result) => result,
             Err(_) => Err(Failure::Lost(format!("no response within {} ms", deadline.as_millis()))),
         };
-        if matches!(result, Err(Failure::Lost(_))) {
+        if result.as_ref().is_err_and(|failure| self.needs_new_connection(failure, method)) {
             *self.connection.lock().await = None;
         }
         result
+    }
+
+    fn needs_new_connection(&self, failure: &Failure, method: &'static Method) -> bool {
+        // The second address may be another node's, and ours may be back at the first.
+        let may_be_other_node = self.dial.has_fallback()
+            && matches!(
+                failure.clone().into_error(method),
+                Error::Denied { .. } | Error::Locked { .. } | Error::Starting { .. }
+            );
+        may_be_other_node || matches!(failure, Failure::Lost(_))
     }
 
     /// One request, a stream of answers, on a connection of its own.

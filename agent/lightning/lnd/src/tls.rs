@@ -5,7 +5,7 @@
 //! are all checked, each with its own refusal. A certificate that the pinned one or a public
 //! authority has signed is checked as browsers do it.
 
-use crate::certificate::Certificate;
+use crate::certificate::{Certificate, roots};
 use crate::error::CertificateProblem;
 use crate::failure::Failure;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -27,7 +27,7 @@ use tokio_rustls::rustls::{
     SignatureScheme,
 };
 
-/// Accepts the given certificates, and those that they have signed, as `lncli` does.
+/// Accepts the given certificates, and those that a valid CA among them has signed, as `lncli` does.
 #[derive(Debug)]
 struct Pinned {
     certificate: Certificate,
@@ -35,11 +35,22 @@ struct Pinned {
 }
 
 impl Pinned {
-    /// A verifier with the pinned certificates as its only CAs.
-    fn as_authority(&self) -> Option<Arc<WebPkiServerVerifier>> {
-        let roots = self.certificate.roots();
+    /// webpki checks neither the validity nor the constraints of a root, and a CA can expire while
+    /// the agent runs. So the roots are selected for each handshake.
+    fn as_authority(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        now: UnixTime,
+    ) -> Result<Arc<WebPkiServerVerifier>, TlsError> {
+        let given = self.certificate.authorities.as_deref().unwrap_or(&self.certificate.pins);
+        // A self-signed certificate needs no CA flag to vouch for itself.
+        let signers =
+            given.iter().filter(|pin| pin.can_sign_at(now.as_secs()) || pin.der == *end_entity);
+
         let provider = Arc::clone(&self.provider);
-        WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build().ok()
+        let builder =
+            WebPkiServerVerifier::builder_with_provider(Arc::new(roots(signers)), provider);
+        builder.build().map_err(|_| CertificateError::UnknownIssuer.into())
     }
 }
 
@@ -53,23 +64,24 @@ impl ServerCertVerifier for Pinned {
         now: UnixTime,
     ) -> Result<ServerCertVerified, TlsError> {
         let Some(pin) = self.certificate.pins.iter().find(|pin| pin.der == *end_entity) else {
-            let different = || TlsError::from(CertificateError::ApplicationVerificationFailure);
-            let authority = self.as_authority().ok_or_else(different)?;
-            let verified = authority.verify_server_cert(
-                end_entity,
-                intermediates,
-                server_name,
-                ocsp_response,
-                now,
-            );
+            let verified = self.as_authority(end_entity, now).and_then(|authority| {
+                authority.verify_server_cert(
+                    end_entity,
+                    intermediates,
+                    server_name,
+                    ocsp_response,
+                    now,
+                )
+            });
             return verified.map_err(|error| match error {
+                _ if self.certificate.authorities.is_some() => error,
                 // Another copy of the certificate would not cure these.
                 TlsError::InvalidCertificate(
                     CertificateError::NotValidForNameContext { .. }
                     | CertificateError::ExpiredContext { .. }
                     | CertificateError::NotValidYetContext { .. },
                 ) => error,
-                _ => different(),
+                _ => CertificateError::ApplicationVerificationFailure.into(),
             });
         };
 
@@ -127,17 +139,8 @@ pub(crate) struct Dial {
 fn connector(certificate: &Certificate, protocol: &[u8]) -> Result<TlsConnector, String> {
     #[allow(deprecated, reason = "ring stays; see decision 015")]
     let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
-    let verifier: Arc<dyn ServerCertVerifier> = match &certificate.authorities {
-        Some(authorities) => {
-            let roots = Arc::clone(authorities);
-            let built = WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&provider));
-            built.build().map_err(|error| error.to_string())?
-        }
-        None => {
-            let (certificate, provider) = (certificate.clone(), Arc::clone(&provider));
-            Arc::new(Pinned { certificate, provider })
-        }
-    };
+    let verifier =
+        Arc::new(Pinned { certificate: certificate.clone(), provider: Arc::clone(&provider) });
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?
@@ -169,6 +172,10 @@ impl Dial {
 
     pub(crate) fn with_fallback(self, fallback: Option<Self>) -> Self {
         Self { fallback: fallback.map(Box::new), ..self }
+    }
+
+    pub(crate) const fn has_fallback(&self) -> bool {
+        self.fallback.is_some()
     }
 
     fn trusted(&self) -> (TlsConnector, Certificate) {
@@ -301,13 +308,56 @@ impl Dial {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
+    use rcgen::{
+        BasicConstraints, CertificateParams, IsCa, KeyPair, KeyUsagePurpose, date_time_ymd,
+    };
 
     fn authority() -> (rcgen::Certificate, KeyPair) {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         (params.self_signed(&key).unwrap(), key)
+    }
+
+    #[test]
+    fn only_a_ca_signs_others_and_only_while_it_is_valid() {
+        const CA: IsCa = IsCa::Ca(BasicConstraints::Unconstrained);
+        let params = || CertificateParams::new(["node.example".to_owned()]).unwrap();
+        let accepts = |given: &Certificate, shown: &rcgen::Certificate, year: i32| {
+            #[allow(deprecated, reason = "ring stays; see decision 015")]
+            let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
+            let name = ServerName::try_from("node.example").unwrap();
+            let now_s = date_time_ymd(year, 6, 1).unix_timestamp().unsigned_abs();
+            let now = UnixTime::since_unix_epoch(Duration::from_secs(now_s));
+            let verifier = Pinned { certificate: given.clone(), provider };
+            verifier.verify_server_cert(shown.der(), &[], &name, &[], now).is_ok()
+        };
+
+        for (is_ca, key_usages, can_sign) in [
+            (CA, vec![], true),
+            (IsCa::Ca(BasicConstraints::Constrained(0)), vec![KeyUsagePurpose::KeyCertSign], true),
+            (CA, vec![KeyUsagePurpose::DigitalSignature], false),
+            (IsCa::ExplicitNoCa, vec![KeyUsagePurpose::KeyCertSign], false),
+            (IsCa::NoCa, vec![], false),
+        ] {
+            let key = KeyPair::generate().unwrap();
+            let mut signer = params();
+            signer.is_ca = is_ca.clone();
+            signer.key_usages = key_usages;
+            signer.not_before = date_time_ymd(2030, 1, 1);
+            signer.not_after = date_time_ymd(2031, 1, 1);
+            let signer = signer.self_signed(&key).unwrap();
+            let node = params().signed_by(&KeyPair::generate().unwrap(), &signer, &key).unwrap();
+
+            let pinned = Certificate::from_pem(signer.pem().as_bytes()).unwrap();
+            let public = Certificate::signed_by(signer.pem().as_ref()).unwrap();
+            for given in [&pinned, &public] {
+                let accepted = [2029, 2030, 2031].map(|year| accepts(given, &node, year));
+                assert_eq!(accepted, [false, can_sign, false], "{is_ca:?}");
+            }
+            assert!(accepts(&pinned, &signer, 2030));
+            assert!(is_ca != IsCa::NoCa || accepts(&public, &signer, 2030));
+        }
     }
 
     #[test]

@@ -40,6 +40,26 @@ async fn a_closed_interface_sends_reads_and_writes_to_the_other_and_back() {
 }
 
 #[tokio::test]
+async fn a_second_address_that_refuses_the_macaroon_is_not_kept() {
+    let own = usual().await;
+    let stranger = usual().await;
+    let shared = [own.certificate_pem(), stranger.certificate_pem()].concat();
+    let mut config = Config {
+        grpc: Some(own.grpc().parse().unwrap()),
+        certificate: Certificate::from_pem(shared.as_bytes()).unwrap(),
+        ..config(&own, own.least_macaroon())
+    };
+    config.set_grpc_fallback(Some(stranger.grpc().parse().unwrap()));
+    let lnd = Lnd::new(config).unwrap();
+
+    own.door(wire(Transport::Grpc), Door::Refuse);
+    assert!(matches!(lnd.get_info().await, Err(Error::Denied { .. })));
+
+    own.door(wire(Transport::Grpc), Door::Open);
+    lnd.get_info().await.unwrap();
+}
+
+#[tokio::test]
 async fn a_hung_interface_is_left_for_the_other() {
     join_all(BOTH.map(async |first| {
         let fake = usual().await;

@@ -3,6 +3,7 @@
 //! Assignments and `for` loops over given words are followed. What only a run would tell (`$1`, the
 //! output of a program) stays as it is written, so that whoever reads it sees that it is open.
 
+mod eval;
 mod tokens;
 
 use debal_text::TextError;
@@ -349,6 +350,8 @@ impl Script {
                     self.aliases.insert(name.to_owned(), last.words.clone());
                 }
             }
+        } else if let Some(eval) = eval::Eval::of(words, context) {
+            self.evaluate(&eval, &inner)?;
         } else if !words.is_empty() && !assigned(words, &mut self.variables, is_uncertain) {
             let calls = calls_of(context.line, context.when.as_ref(), words, &self.variables);
             if calls.len() > MOST_CALLS {
@@ -411,7 +414,7 @@ mod tests {
         assert_eq!(lines("A=$B\nB=300\nr $A"), ["r $B"]);
         assert_eq!(lines("B=300\nA='$B'\nr $A"), ["r $B"]);
         assert_eq!(lines("C=(1 \"${C[@]}\")\nr \"${C[@]}\""), ["r 1 ${C[@]}"]);
-        assert_eq!(lines("B=300\nA='r $B'\neval \"$A\""), ["eval r $B", "r 300"]);
+        assert_eq!(lines("B=300\nA='r $B'\neval \"$A\""), ["eval", "r 300"]);
     }
 
     #[test]

@@ -99,7 +99,7 @@ impl<'a> Reader<'a> {
                     word.quoted = true;
                     while let Some(inside) = self.next().filter(|c| *c != '"') {
                         match inside {
-                            '\\' => word.text.extend(self.next().filter(|c| *c != '\n')),
+                            '\\' => word.text.extend(self.escaped()),
                             '$' => self.dollar(&mut word.text),
                             other => word.text.push(other),
                         }
@@ -107,7 +107,7 @@ impl<'a> Reader<'a> {
                 }
                 '\\' => {
                     self.next();
-                    let escaped = self.next().filter(|c| *c != '\n');
+                    let escaped = self.escaped();
                     word.quoted |= escaped.is_some();
                     word.text.extend(escaped);
                 }
@@ -138,6 +138,15 @@ impl<'a> Reader<'a> {
             }
         }
         word
+    }
+
+    /// The character after a backslash; `None` if the line continues below.
+    fn escaped(&mut self) -> Option<char> {
+        match self.next()? {
+            '\n' => None,
+            '$' => Some(PLAIN),
+            other => Some(other),
+        }
     }
 
     fn redirects(&self) -> bool {

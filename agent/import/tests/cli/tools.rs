@@ -50,6 +50,12 @@ fn rebalance_lnd_keeps_its_profit_rule_and_its_balances() {
 }
 
 #[test]
+fn a_call_through_eval_keeps_its_fee_limit() {
+    let call = "rebalance.py -t 800002x1x0 -a 200000 --fee-ppm-limit";
+    assert_eq!(only(&format!("P=300; A='{call} $P'; eval $A")), only(&format!("{call} 300")));
+}
+
+#[test]
 fn every_call_of_nested_loops_becomes_a_command() {
     let ids = |block: u32| (1..=24).map(|at| format!("{block}x{at}x0 ")).collect::<String>();
     let (from, to) = (ids(800_000), ids(810_000));

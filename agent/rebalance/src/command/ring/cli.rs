@@ -6,6 +6,7 @@
 use super::commands::{balance, check, kept, read_node};
 use super::limits::Limits;
 use super::listed::{ListedMember, MemberList};
+use super::pasted::Form;
 use super::{file, keep, show};
 use crate::command::connection::{Access, Connection, connect, hold_invoice_warning};
 use crate::failure::Failure;
@@ -208,15 +209,24 @@ fn work(mut args: Args, selection: &Selection, err: &mut dyn Write) -> Result<Sh
     else {
         return Err(needs_agent());
     };
-    let document = file::Document::read(&text_of(&ring.file)?)?;
-    let listed = document.ring()?;
-    print_notes(document.list.prose_notes(), err);
+    let mut document = file::Document::read(&text_of(&ring.file)?)?;
+    let needs_graph = document.list.may_have_skipped_alias();
+    if !needs_graph {
+        // An invalid list is reported even while the node is down.
+        document.ring()?;
+    }
 
     let runtime = runtime()?;
     let Connection { node, access } = runtime.block_on(connect(selection, err))?;
     ring.access = access;
 
     let node = node.as_ref();
+    if needs_graph {
+        document.list.restore_aliases(&runtime.block_on(read_node(node))?);
+    }
+    print_notes(document.list.notes(), err);
+    let listed = document.ring()?;
+
     runtime.block_on(async {
         match args.command {
             Command::Check { ring, no_probe } => {
@@ -240,16 +250,23 @@ fn work(mut args: Args, selection: &Selection, err: &mut dyn Write) -> Result<Sh
     })
 }
 
-/// Reads the ring file's members. The node is queried only to suggest keys for rejected aliases.
+/// Reads the ring file's members. The node is queried only about lines that may be aliases.
 fn read_members(ring: &Ring, selection: Option<&Selection>) -> Result<MemberList, Failure> {
-    let document = file::Document::read(&text_of(&ring.file)?)?;
+    let mut document = file::Document::read(&text_of(&ring.file)?)?;
     document.ring()?;
 
     let graph = async {
         let connection = connect(selection?, &mut std::io::sink()).await.ok()?;
         read_node(connection.node.as_ref()).await.ok()
     };
-    MemberList::of(document.list, || runtime().ok()?.block_on(graph))
+    let has_alias = document.list.entries.iter().any(|entry| entry.form == Form::Alias);
+    let needs_graph = has_alias || document.list.may_have_skipped_alias();
+    let graph = if needs_graph { runtime()?.block_on(graph) } else { None };
+    if let Some(graph) = &graph {
+        document.list.restore_aliases(graph);
+    }
+
+    MemberList::of(document.list, graph.as_ref())
         .map_err(|failure| Failure::invalid(format!("nothing was written.\n{}", failure.message)))
 }
 

@@ -3,7 +3,7 @@
 //! A listed node is trusted, and anybody can take an alias, so only full keys are accepted.
 
 use super::file::Document;
-use super::pasted::{Entry, Form, PastedList, invalid};
+use super::pasted::{Entry, Form, PastedList};
 use crate::failure::Failure;
 use crate::search::graph::Key;
 use crate::search::names::{Named, hex};
@@ -34,7 +34,7 @@ impl fmt::Display for ListedMember {
 pub struct MemberList {
     /// The members, in the order in which they are listed.
     pub members: Vec<ListedMember>,
-    /// Warnings for the operator about lines of the member list that were skipped.
+    /// Warnings for the operator about lines and addresses that were skipped.
     pub notes: Vec<String>,
 }
 
@@ -44,31 +44,27 @@ impl MemberList {
     /// # Errors
     /// A member has no node key, or a line is invalid or ambiguous.
     pub fn read(text: &str) -> Result<Self, Failure> {
-        let list = Self::of(Document::read(text)?.list, || None)?;
+        let list = Self::of(Document::read(text)?.list, None)?;
         if list.members.is_empty() && text.contains(char::is_alphanumeric) {
             return Err(Failure::invalid("the list has no node key outside its comments"));
         }
         Ok(list)
     }
 
-    /// Validates a parsed member list, and rejects members given by alias. `graph` is called only
+    /// Validates a parsed member list, and rejects members given by alias. `graph` serves only
     /// to suggest their node keys in the error.
-    pub(super) fn of(
-        list: PastedList,
-        graph: impl FnOnce() -> Option<Read>,
-    ) -> Result<Self, Failure> {
+    pub(super) fn of(list: PastedList, graph: Option<&Read>) -> Result<Self, Failure> {
         let aliases = Vec::from_iter(list.entries.iter().filter(|entry| entry.form == Form::Alias));
         if !aliases.is_empty() {
-            return Err(alias_refusal(&aliases, graph().as_ref()));
+            return Err(alias_refusal(&aliases, graph));
         }
 
-        let commented = |line| format!("line {line}: a key in a comment was skipped");
-        let notes = list.prose_notes().chain(list.commented_lines.iter().map(commented)).collect();
+        let notes = list.notes().chain(list.entries.iter().filter_map(address_note)).collect();
         if let Some(doubt) = list.doubts.into_iter().next() {
             return Err(doubt);
         }
 
-        let members = list.entries.into_iter().map(member).collect::<Result<_, _>>()?;
+        let members = list.entries.into_iter().map(member).collect();
         Ok(Self { members, notes })
     }
 
@@ -79,13 +75,20 @@ impl MemberList {
     }
 }
 
-fn member(mut entry: Entry) -> Result<ListedMember, Failure> {
-    entry.addresses.dedup();
-    if let [first, second, ..] = entry.addresses.as_slice() {
-        let text = format!("a member can have one address; remove {first} or {second}");
-        return Err(invalid(entry.line, text));
-    }
-    Ok(ListedMember { key: entry.word, address: entry.addresses.pop() })
+fn member(entry: Entry) -> ListedMember {
+    ListedMember { key: entry.word, address: entry.addresses.into_iter().next() }
+}
+
+/// Names the address that is kept, if a member has several.
+fn address_note(entry: &Entry) -> Option<String> {
+    let (kept, others) = entry.addresses.split_first()?;
+    let dropped: BTreeSet<&str> =
+        others.iter().filter(|other| *other != kept).map(String::as_str).collect();
+    let dropped = Vec::from_iter(dropped).join(" or ");
+
+    (!dropped.is_empty()).then(|| {
+        format!("line {}: only the first address is saved: {kept}, not {dropped}", entry.line)
+    })
 }
 
 /// The error for members listed by alias, which suggests their keys from the graph.

@@ -24,6 +24,7 @@ mod show;
 pub mod step;
 #[cfg(test)]
 mod tests;
+mod titles;
 
 pub use cli::run;
 #[doc(hidden)]

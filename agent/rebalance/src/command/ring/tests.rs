@@ -1,7 +1,7 @@
 //! Rings on the simulated network, in virtual time.
 
 use super::cli::{Paying, Ring, Shown};
-use super::commands::{balance, check, kept};
+use super::commands::{balance, check, kept, read_node};
 use super::file;
 use crate::failure::Failure;
 use crate::model::{Line, Network, read};
@@ -71,6 +71,32 @@ async fn the_member_list_may_be_reversed_or_omit_our_node() {
     for words in ["me cyd bob ada", "cyd bob ada", "bob cyd me ada"] {
         let ready = checked(&ring([0; 4]), words, None).await.unwrap();
         assert_eq!(ready.code, 0, "{words}: {}", ready.text);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_graph_distinguishes_a_members_alias_from_a_title() {
+    let channels = ["me Ring-Node", "Ring-Node bob", "bob cyd", "cyd me", "cyd Our-Ring"];
+    let lines = channels.map(|ends| format!("{ends} 2000000 1980000 0 0 0 0 0 0\n"));
+    let network = Network::new(&read(&format!("network ring\n{}", lines.concat()))[0].1);
+    let graph = read_node(&network).await.unwrap();
+    let key_of = |name: &str| {
+        let mut keys = graph.map.arcs().iter().map(|arc| graph.map.key(arc.from));
+        crate::search::names::hex(&keys.find(|key| graph.names.of(key) == name).unwrap())
+    };
+    let keys = ["bob", "cyd", "me"].map(key_of).join("\n");
+
+    // A stranger has the title's alias, a title is part of an alias, or repeats a listed node's.
+    for head in
+        ["Our-Ring\nRing-Node", "Ring\nring-node", &format!("Ring-Node\n{}", key_of("Ring-Node"))]
+    {
+        let mut document = file::Document::read(&format!("{head}\n{keys}")).unwrap();
+        document.list.restore_aliases(&graph);
+        assert_eq!(Vec::from_iter(document.list.notes()), ["line 1 has no key, and was skipped"]);
+
+        let shown =
+            check(&network, (&options(None), &document.ring().unwrap()), true).await.unwrap();
+        assert_eq!(shown.code, 0, "{head}: {}", shown.text);
     }
 }
 

@@ -39,6 +39,32 @@ pub(super) fn standalone(row: &str) -> impl Iterator<Item = &str> {
     })
 }
 
+/// The unvalidated addresses in an address column: each of several, or else the whole text.
+pub(super) fn in_cell(cell: &str) -> impl Iterator<Item = &str> {
+    let is_list = cell
+        .split(is_delimiter)
+        .all(|word| word.is_empty() || word.trim_matches(['.', ':']).contains(['.', ':']));
+    cell.split(move |letter| is_list && is_delimiter(letter)).filter(|word| !word.is_empty())
+}
+
+/// The network over which an address is reached. A node often has one address on each.
+#[derive(PartialEq, Eq)]
+pub(super) enum Network {
+    Tor,
+    Ipv6,
+    Other,
+}
+
+impl Network {
+    pub(super) fn of(normalized: &str) -> Self {
+        match normalized.rsplit_once(':') {
+            Some((host, _)) if host.ends_with(".onion") => Self::Tor,
+            Some((host, _)) if host.contains(':') => Self::Ipv6,
+            _ => Self::Other,
+        }
+    }
+}
+
 /// Finds a node's network address in a table row or JSON object. `field` looks up a value by name.
 pub(super) fn from_fields(field: impl Fn(&str) -> Option<String>) -> Option<String> {
     let mut hosts = HOST_FIELDS.into_iter().filter_map(&field);
@@ -73,10 +99,13 @@ fn is_ipv6(text: &str) -> bool {
     without_zone.parse::<Ipv6Addr>().is_ok()
 }
 
+pub(super) fn is_host_letter(letter: char) -> bool {
+    letter.is_ascii_alphanumeric() || "._-".contains(letter)
+}
+
 fn is_host(text: &str) -> bool {
-    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
     match text.strip_prefix('[') {
         Some(rest) => rest.strip_suffix(']').is_some_and(is_ipv6),
-        None => !text.is_empty() && text.chars().all(is_allowed),
+        None => !text.is_empty() && text.chars().all(is_host_letter),
     }
 }

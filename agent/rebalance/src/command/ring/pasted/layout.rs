@@ -1,7 +1,8 @@
 //! Separates the rows of members from comments, headers, titles and the frame of a table.
 
-use super::row::{Row, SEPARATORS, has_key, has_several_keys, keys, without_marker, words};
-use super::{PastedList, address, invalid};
+use super::comments::{Comments, before_comment};
+use super::row::{Row, SEPARATORS, has_key, keys, mentions_key, without_marker, words};
+use super::{PastedList, Prose, address};
 use crate::failure::Failure;
 
 /// The maximum length of a node alias in BOLT 7.
@@ -16,6 +17,7 @@ const TITLE_WORDS: [&str; 9] =
 pub(super) fn rows(text: &str, list: &mut PastedList) -> Result<Vec<Row>, Failure> {
     let lines = records(text);
     let frame = Frame::of(&lines);
+    let comments = Comments::of(&lines, frame.lists_aliases());
 
     let mut rows = Vec::new();
     let mut prose = Vec::new();
@@ -28,7 +30,7 @@ pub(super) fn rows(text: &str, list: &mut PastedList) -> Result<Vec<Row>, Failur
             continue;
         }
 
-        let text = frame.without_comment(line, list)?;
+        let text = comments.strip(line, frame.is_table_row(before_comment(&line.text)), list)?;
         if !is_decoration(text) {
             rows.push(Row { address: frame.address(text), ..Row::new(line.line, text) });
         }
@@ -38,10 +40,12 @@ pub(super) fn rows(text: &str, list: &mut PastedList) -> Result<Vec<Row>, Failur
     let has_aliases = frame.header.is_none() && rows.iter().any(|row| !has_key(&row.text));
     for line in prose {
         let text = before_comment(&line.text).trim();
-        if has_aliases && text.len() <= ALIAS_BYTES && !text.ends_with(':') {
-            rows.push(Row::new(line.line, frame.without_comment(line, list)?));
+        let may_be_alias = text.len() <= ALIAS_BYTES && !text.ends_with(':');
+        if has_aliases && may_be_alias {
+            rows.push(Row::new(line.line, comments.strip(line, false, list)?));
         } else {
-            list.prose_lines.push(line.line);
+            let alias = may_be_alias.then(|| text.trim_matches(['"', ',', ';']).to_owned());
+            list.prose.push(Prose { line: line.line, alias });
         }
     }
     rows.sort_by_key(|row| row.line);
@@ -99,22 +103,8 @@ fn is_decoration(text: &str) -> bool {
     text.chars().all(is_mark) || (is_directive && !mentions_key(text))
 }
 
-fn mentions_key(text: &str) -> bool {
-    words(text).any(|word| word.resembles_key())
-}
-
 fn is_list_item(text: &str) -> bool {
     !text.starts_with("**") && without_marker(text) != text.trim()
-}
-
-/// The text before a `#` with a space on either side.
-fn before_comment(text: &str) -> &str {
-    let is_gap = |letter: Option<char>| letter.is_none_or(char::is_whitespace);
-    let start = text.match_indices('#').map(|(index, _)| index).find(|index| {
-        is_gap(text[..*index].chars().next_back())
-            && is_gap(text[*index..].trim_start_matches('#').chars().next())
-    });
-    &text[..start.unwrap_or(text.len())]
 }
 
 fn is_header(text: &str, next: &str) -> bool {
@@ -144,8 +134,6 @@ struct Frame<'a> {
     keyed: Vec<usize>,
     header: Option<usize>,
     columns: Vec<String>,
-    /// Whether all members are numbered as `#1`, `#2` and so on.
-    has_hash_numbers: bool,
 }
 
 impl<'a> Frame<'a> {
@@ -158,9 +146,7 @@ impl<'a> Frame<'a> {
         let header = (0..first).find(|index| is_header(text(*index), text(index + 1)));
         let columns = header.into_iter().flat_map(|index| cells(text(index))).map(column_name);
 
-        let has_hash_numbers =
-            keyed.len() > 1 && keyed.iter().all(|index| has_hash_number(text(*index)));
-        Self { lines, keyed, header, columns: columns.collect(), has_hash_numbers }
+        Self { lines, keyed, header, columns: columns.collect() }
     }
 
     /// Whether the table's header names a column of node keys.
@@ -219,64 +205,19 @@ impl<'a> Frame<'a> {
         index > last && is_long && (is_decoration(line(last + 1)) || is_list_item(line(last)))
     }
 
-    /// Strips a row's `#` comment. Fails if the `#` could also be part of an alias.
-    fn without_comment(&self, row: &'a Row, list: &mut PastedList) -> Result<&'a str, Failure> {
-        let ambiguous = |remedy: &str| {
-            let text = format!("the # may be part of the alias or start a comment: {remedy}");
-            invalid(row.line, text)
-        };
-        let remedy = "remove it, or put spaces around it to leave out the rest of the line";
-
-        let text = before_comment(&row.text);
-        if keys(&row.text).last().is_some_and(|key| !text.contains(key.text)) {
-            list.commented_lines.push(row.line);
-        }
-
-        let Some(key) = keys(text).next() else {
-            let is_table_row = self.columns.len() > 1 && cells(text).len() == self.columns.len();
-            if is_table_row || (self.has_hash_numbers && has_hash_number(text)) {
-                return Ok(text);
-            }
-
-            let (name, comment) = text.split_once('#').unwrap_or((text, " "));
-            let may_be_alias = comment.starts_with(|letter: char| letter.is_ascii_digit())
-                || (!comment.starts_with(' ') && name.ends_with(char::is_alphanumeric));
-            if may_be_alias && !without_marker(name).is_empty() && !mentions_key(name) {
-                return Err(ambiguous("use the node's key, or put spaces around the #"));
-            }
-            return Ok(name);
-        };
-
-        let label = key.before.trim_start();
-        if label.trim_end_matches(['"', '\'']).ends_with('#') {
-            list.commented_lines.push(row.line);
-            list.doubts.extend(has_several_keys(text).then(|| ambiguous(remedy)));
-            return Ok(label.split('#').next().unwrap_or_default());
-        }
-
-        let may_be_remark = label.rsplit_once(" #").is_some_and(|(_, rest)| {
-            rest.starts_with(char::is_alphabetic) && !rest.contains(SEPARATORS)
-        });
-        if may_be_remark || (label.starts_with('#') && !self.has_hash_numbers) {
-            return Err(ambiguous(remedy));
-        }
-        if label.starts_with("//") || (label.contains("~~") && key.after.contains("~~")) {
-            let text = "this member seems to be struck out; delete the line, or its marks";
-            list.doubts.push(invalid(row.line, text));
-        }
-
-        if let Some((_, rest)) = key.after.split_once('#')
-            && keys(rest).any(|other| !other.text.eq_ignore_ascii_case(key.text))
-        {
-            list.doubts.push(ambiguous(remedy));
-            return Ok(&text[..text.len() - rest.len()]);
-        }
-        Ok(text)
+    fn is_table_row(&self, text: &str) -> bool {
+        self.columns.len() > 1 && cells(text).len() == self.columns.len()
     }
-}
 
-fn has_hash_number(text: &str) -> bool {
-    words(text)
-        .next()
-        .is_some_and(|word| word.before.trim() == "#" && word.text.parse::<u8>().is_ok())
+    /// Whether several lines can only be aliases.
+    fn lists_aliases(&self) -> bool {
+        let aliases = self.lines.iter().enumerate().filter(|(index, line)| {
+            let name = line.text.split('#').next().unwrap_or_default();
+            !is_decoration(name)
+                && !has_key(name)
+                && self.header != Some(*index)
+                && !self.is_prose(*index)
+        });
+        aliases.count() > 1
+    }
 }

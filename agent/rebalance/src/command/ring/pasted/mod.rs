@@ -4,6 +4,7 @@
 //! note.
 
 mod address;
+mod comments;
 mod json;
 mod layout;
 mod row;
@@ -11,6 +12,7 @@ mod row;
 mod tests;
 
 use crate::failure::Failure;
+use address::Network;
 use std::collections::BTreeMap;
 
 pub(super) use row::Row;
@@ -34,13 +36,20 @@ pub(super) struct Entry {
     pub(super) addresses: Vec<String>,
 }
 
+/// A line that was skipped as the member list's title or footer.
+#[derive(Debug)]
+pub(super) struct Prose {
+    pub(super) line: usize,
+    /// Its text, if that could be a node's alias too.
+    pub(super) alias: Option<String>,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct PastedList {
     pub(super) entries: Vec<Entry>,
-    /// The numbers of the lines that were skipped as the member list's title or footer.
-    pub(super) prose_lines: Vec<usize>,
-    /// The numbers of the lines in which a node key was skipped because it is in a comment.
-    pub(super) commented_lines: Vec<usize>,
+    pub(super) prose: Vec<Prose>,
+    /// The notes on keys and addresses that were skipped because they are in a comment.
+    comment_notes: Vec<String>,
     /// Problems, such as an invalid address, that allow a payment around the ring but prevent using
     /// the list as `group.members`.
     pub(super) doubts: Vec<Failure>,
@@ -81,8 +90,11 @@ impl PastedList {
     /// Merges adjacent entries for one node in different notations, and drops a final repeat of the
     /// first member. Any other duplicate is an error, as another node may have been meant.
     pub(super) fn merge_repetitions(&mut self) -> Result<(), Failure> {
-        // A member may appear twice in a row: by node key, then by node URI or web link.
-        self.entries.dedup_by(|next, kept| next.form != kept.form && kept.absorb(next));
+        // A member may appear twice in a row: by node key, then by node URI or web link. It may
+        // also have one URI for clearnet and one for Tor.
+        self.entries.dedup_by(|next, kept| {
+            (next.form != kept.form || kept.lacks_network_of(next)) && kept.absorb(next)
+        });
 
         // The first member may be repeated at the end, to close the ring.
         if let [first, _, _, .., last] = self.entries.as_mut_slice()
@@ -101,12 +113,22 @@ impl PastedList {
         Ok(())
     }
 
-    pub(super) fn prose_notes(&self) -> impl Iterator<Item = String> {
-        self.prose_lines.iter().map(|line| format!("line {line} has no key, and was skipped"))
+    /// Names the skipped lines, keys and addresses.
+    pub(super) fn notes(&self) -> impl Iterator<Item = String> {
+        let skipped = |prose: &Prose| format!("line {} has no key, and was skipped", prose.line);
+        self.prose.iter().map(skipped).chain(self.comment_notes.iter().cloned())
     }
 }
 
 impl Entry {
+    /// Whether both have addresses, and the first of `other` is on a further network.
+    fn lacks_network_of(&self, other: &Self) -> bool {
+        let Some(network) = other.addresses.first().map(|address| Network::of(address)) else {
+            return false;
+        };
+        !self.addresses.is_empty() && self.addresses.iter().all(|own| Network::of(own) != network)
+    }
+
     /// Takes the addresses of `other` if that is the same member, and returns whether it is.
     fn absorb(&mut self, other: &Self) -> bool {
         let is_same = self.word == other.word;

@@ -10,6 +10,7 @@ const NEARLY_KEY: RangeInclusive<usize> = 58..=74;
 /// The minimum number of hex digits for a word that starts with 02 or 03 to be a truncated key.
 const FRAGMENT_DIGITS: usize = 16;
 const TXID_DIGITS: usize = 64;
+const MAX_HOST_BYTES: usize = 255;
 pub(super) const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 
 /// A line without its comment, or an element of an array.
@@ -45,8 +46,26 @@ impl Word<'_> {
     /// Whether the word is a node key, possibly mistyped or truncated.
     pub(super) fn resembles_key(&self) -> bool {
         let digits = self.text.bytes().take_while(u8::is_ascii_hexdigit).count();
-        NEARLY_KEY.contains(&self.text.len())
-            || (self.has_key_prefix() && digits >= FRAGMENT_DIGITS)
+        let is_similar = NEARLY_KEY.contains(&self.text.len())
+            || (self.has_key_prefix() && digits >= FRAGMENT_DIGITS);
+        is_similar && !self.is_in_host()
+    }
+
+    /// Whether the word is part of the host in `KEY@HOST`.
+    fn is_in_host(&self) -> bool {
+        let preceding = self.before.chars().rev().take(MAX_HOST_BYTES);
+        let host_bytes = preceding.take_while(|letter| address::is_host_letter(*letter)).count();
+        let Some(owner) =
+            self.before[..self.before.len() - host_bytes].trim_end().strip_suffix('@')
+        else {
+            return false;
+        };
+        let digits = owner.trim_end().bytes().rev().take_while(u8::is_ascii_hexdigit).count();
+
+        // A whole key at the end of a host is more likely the next member.
+        let rest = self.after.strip_prefix(['.', ':', '-']);
+        let continues = rest.is_some_and(|rest| rest.starts_with(address::is_host_letter));
+        digits == KEY_DIGITS && (continues || !NEARLY_KEY.contains(&self.text.len()))
     }
 
     fn is_txid(&self) -> bool {
@@ -65,11 +84,17 @@ pub(super) fn words(text: &str) -> impl Iterator<Item = Word<'_>> {
 }
 
 pub(super) fn keys(text: &str) -> impl Iterator<Item = Word<'_>> {
-    words(text).filter(|word| word.text.len() == KEY_DIGITS && word.key_fault().is_none())
+    words(text).filter(|word| {
+        word.text.len() == KEY_DIGITS && word.key_fault().is_none() && !word.is_in_host()
+    })
 }
 
 pub(super) fn has_key(text: &str) -> bool {
     keys(text).next().is_some()
+}
+
+pub(super) fn mentions_key(text: &str) -> bool {
+    words(text).any(|word| word.resembles_key())
 }
 
 pub(super) fn has_several_keys(text: &str) -> bool {
@@ -125,10 +150,10 @@ impl Row {
         }
         entries.dedup_by(|next, kept| kept.absorb(next));
 
-        let others: Vec<String> = match &self.address {
-            Some(column) => Vec::from_iter(normalize(column)),
-            None => address::standalone(&self.text).filter_map(normalize).collect(),
-        };
+        let column = self.address.as_deref().unwrap_or_default();
+        let elsewhere = address::standalone(&self.text).filter(|word| !column.contains(*word));
+        let others: Vec<String> =
+            address::in_cell(column).chain(elsewhere).filter_map(normalize).collect();
         let is_taken = |address| entries.iter().any(|entry| entry.addresses.contains(address));
         if !others.iter().all(is_taken) {
             match entries.as_mut_slice() {

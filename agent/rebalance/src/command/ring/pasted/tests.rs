@@ -88,11 +88,17 @@ fn a_possible_member_or_address_is_never_dropped() {
         ("ada,$A\n#hub,$C\nbob,$B", "line 2: the # may be"),
         ("$A,$B,#$C,$D", "line 1: the # may be"),
         ("$A\n$B\ncyd # replaces $C", "line 3: cyd is no full key"),
-        ("$A\n$B\ncyd #was $C", "line 3: the # may be"),
+        ("$A\n$B\ncyd #was $C", "line 3: cyd is no full key"),
+        ("$A\n#hub,$C\n$B", "line 2: the # may be"),
+        ("ada: $A\n#hub: $C\nbob: $B", "line 2: the # may be"),
+        ("⚡ $A\n#1 hub! $C\n$B", "line 2: the # may be"),
+        ("1. ada - $A\n2. #hub - $C\n3. bob - $B", "line 2: the # may be"),
+        ("ada $A #hub $C bob $B", "line 1: the # may be"),
+        ("#1 $A\n#2 #hub $C\n#3 $B", "line 2: the # may be"),
         ("$A\n$B\n// $C", "struck out"),
         ("$A\n$B\n$B\n$C", "line 3: $B is already on line 2"),
         ("$A@node.example:97350\n$B", "line 1: the address is invalid"),
-        ("$A@node.example $A@abc.onion\n$B", "line 1: a member can have one address"),
+        ("$A@ada.example\n$A@bob.example\n$C", "line 2: $A is already on line 1"),
         ("[{\"id\": \"$A\",\n\"sat\": 1,}]", "not valid JSON: trailing comma at line 2"),
         ("# $A,$B", "no node key"),
     ] {
@@ -111,4 +117,68 @@ fn skipped_titles_and_keys_are_reported() {
 fn a_payment_needs_no_address_and_accepts_an_alias_that_looks_like_a_title() {
     let ring = file::read(&filled("Ring Leader\nbob\n$A@host:port")).unwrap();
     assert_eq!(ring.members.len(), 3);
+}
+
+#[test]
+fn a_comment_without_a_space_is_skipped_with_a_note() {
+    for text in [
+        "$A\n#left: $D\n$B",
+        "$A\n#4. $D\n$B",
+        "1. $A\n#2. $D\n3. $B",
+        "1. ada $A\n#2. dan $D\n3. bob $B",
+        "- ada: $A\n#- dan: $D\n- bob: $B",
+        "ada,$A\n#left: $D\nbob,$B",
+        "https://x.example/$A\n#https://x.example/$D\n$B",
+        "$A\n##old order: $D $C\n$B",
+        "$A\n$B #replaces $D",
+        "\n$A,$B #left: $D",
+    ] {
+        assert_eq!(read(text), "$A $B", "{text}");
+        let notes = MemberList::read(&filled(text)).unwrap().notes;
+        assert_eq!(notes, ["line 2: a key in a comment was skipped"], "{text}");
+    }
+
+    let ring = file::read(&filled("1. ada\n2. bob #was $B\n#3. $C\n#4. $D")).unwrap();
+    let again = file::read(&filled("1. ada\n2. bob\n#3. $C\n#4. $D")).unwrap();
+    assert_eq!(ring, again);
+    assert_eq!(ring.members.len(), 2);
+}
+
+#[test]
+fn an_address_in_a_comment_is_not_saved() {
+    for member in ["$A", "$A@node.example:9736"] {
+        for comment in ["#was 192.0.2.2", "#192.0.2.2:9735, until May", "#was $A@192.0.2.2"] {
+            let text = format!("{member} {comment}");
+            assert_eq!(read(&text), member);
+
+            let notes = MemberList::read(&filled(&text)).unwrap().notes;
+            assert_eq!(notes, ["line 1: an address in a comment was skipped"], "{text}");
+        }
+    }
+}
+
+#[test]
+fn the_first_of_two_addresses_is_saved_and_named() {
+    for text in [
+        "$A@192.0.2.7 $A@abc.onion",
+        "$A@192.0.2.7:9735 (Tor: abc.onion:9735)",
+        "$A@192.0.2.7\n$A@abc.onion",
+        "key,host,tor\n$A,192.0.2.7,abc.onion",
+        "key,address\n$A,\"192.0.2.7:9735, abc.onion\"",
+        r#"[{"id": "$A", "uris": ["$A@192.0.2.7", "$A@abc.onion"]}]"#,
+    ] {
+        assert_eq!(read(text), "$A@192.0.2.7:9735", "{text}");
+        let notes = MemberList::read(&filled(text)).unwrap().notes.concat();
+        assert!(notes.ends_with("saved: 192.0.2.7:9735, not abc.onion:9735"), "{text}: {notes}");
+    }
+}
+
+#[test]
+fn a_host_may_resemble_a_key() {
+    for host in
+        ["02abcdef0123456789.example", "ln-03abcdef0123456789", "$C.example", &"x".repeat(60)]
+    {
+        let member = format!("$A@{host}:9735");
+        assert_eq!(read(&format!("{member},$B")), format!("{member} $B"));
+    }
 }

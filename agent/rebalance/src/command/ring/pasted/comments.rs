@@ -1,0 +1,186 @@
+//! Decides whether a `#` starts a comment, or belongs to an alias such as `#hub` or `Hub #2`.
+//!
+//! A `#` between spaces always starts a comment. Any other does so unless its line has the shape of
+//! the other members' lines.
+
+use super::row::{
+    Row, SEPARATORS, Word, has_key, has_several_keys, keys, mentions_key, without_marker, words,
+};
+use super::{PastedList, address, invalid};
+use crate::failure::Failure;
+use std::collections::BTreeSet;
+
+const REMEDY: &str = "remove it, or put spaces around it to leave out the rest of the line";
+
+/// The text before a `#` with a space on either side.
+pub(super) fn before_comment(text: &str) -> &str {
+    let is_gap = |letter: Option<char>| letter.is_none_or(char::is_whitespace);
+    let start = text.match_indices('#').map(|(index, _)| index).find(|index| {
+        is_gap(text[..*index].chars().next_back())
+            && is_gap(text[*index..].trim_start_matches('#').chars().next())
+    });
+    &text[..start.unwrap_or(text.len())]
+}
+
+fn before_hash(text: &str) -> &str {
+    text.split('#').next().unwrap_or_default()
+}
+
+fn has_hash_number(text: &str) -> bool {
+    words(text)
+        .next()
+        .is_some_and(|word| word.before.trim() == "#" && word.text.parse::<u8>().is_ok())
+}
+
+fn ambiguous(line: usize, remedy: &str) -> Failure {
+    invalid(line, format!("the # may be part of the alias or start a comment: {remedy}"))
+}
+
+/// The way in which a line puts a name before its key.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct LabelShape {
+    is_list_item: bool,
+    /// The mark between the name and the key.
+    delimiter: Option<char>,
+}
+
+impl LabelShape {
+    /// `label` is the text before a key. `None` if it has no name.
+    fn of(label: &str) -> Option<Self> {
+        let is_delimiter =
+            |letter: &char| SEPARATORS.contains(letter) || ":=-–—(".contains(*letter);
+        let is_name = |letter: char| {
+            !(debal_text::is_space(letter)
+                || letter.is_ascii_punctuation()
+                || is_delimiter(&letter))
+        };
+
+        let label = label.split_once("://").map_or(label, |(before_link, _)| {
+            before_link.trim_end_matches(|letter: char| letter.is_ascii_alphabetic())
+        });
+        // The number of a list item is recognised only before further text.
+        let line = format!("{label}?");
+        let text = without_marker(&line);
+        let (_, after_name) = text.rsplit_once(is_name)?;
+
+        let delimiter = after_name.chars().rfind(is_delimiter);
+        Some(Self { is_list_item: text != line.trim(), delimiter })
+    }
+}
+
+/// The conventions of one list, by which its comments are recognised.
+pub(super) struct Comments {
+    /// The shapes of the lines that are certainly members.
+    shapes: BTreeSet<LabelShape>,
+    has_one_member_per_line: bool,
+    /// Whether all members are numbered as `#1`, `#2` and so on.
+    has_hash_numbers: bool,
+}
+
+impl Comments {
+    pub(super) fn of(lines: &[Row], lists_aliases: bool) -> Self {
+        let texts = lines.iter().map(|line| before_comment(&line.text));
+        let keyed: Vec<&str> = texts.filter(|text| has_key(text)).collect();
+        let members: Vec<&str> =
+            keyed.iter().copied().map(before_hash).filter(|text| has_key(text)).collect();
+
+        let first_keys = members.iter().filter_map(|text| keys(text).next());
+        Self {
+            shapes: first_keys.filter_map(|key| LabelShape::of(key.before)).collect(),
+            has_one_member_per_line: members.len() > 1
+                && !members.iter().copied().any(has_several_keys),
+            has_hash_numbers: !lists_aliases
+                && keyed.len() > 1
+                && keyed.into_iter().all(has_hash_number),
+        }
+    }
+
+    /// Strips a row's comment, and notes a key in it. Fails if the `#` could be part of an alias.
+    pub(super) fn strip<'a>(
+        &self,
+        row: &'a Row,
+        is_table_row: bool,
+        list: &mut PastedList,
+    ) -> Result<&'a str, Failure> {
+        let line = row.line;
+        let text = before_comment(&row.text);
+        let kept = match keys(text).next() {
+            None if is_table_row || (self.has_hash_numbers && has_hash_number(text)) => text,
+            None => strip_after_alias(line, text)?,
+            Some(key) if self.is_commented_out(line, &key)? => before_hash(text),
+            Some(key) => {
+                if is_struck_out(&key) {
+                    let text = "this member seems to be struck out; delete the line, or its marks";
+                    list.doubts.push(invalid(line, text));
+                }
+                &text[..text.len() - comment_after(&key, is_table_row).len()]
+            }
+        };
+
+        // If a line has several members, the # may concern only one, as in `KEY,#KEY,KEY`.
+        let comment = &text[kept.len()..];
+        let may_be_alias = has_key(comment) && has_several_keys(text) && !self.shapes.is_empty();
+        if (may_be_alias || has_several_keys(comment)) && !self.has_one_member_per_line {
+            list.doubts.push(ambiguous(line, REMEDY));
+        }
+
+        if keys(&row.text).last().is_some_and(|key| !kept.contains(key.text)) {
+            list.comment_notes.push(format!("line {line}: a key in a comment was skipped"));
+        } else if has_key(kept) && address::standalone(&comment.replace('@', " ")).next().is_some()
+        {
+            list.comment_notes.push(format!("line {line}: an address in a comment was skipped"));
+        }
+        Ok(kept)
+    }
+
+    /// Whether a comment starts before the first key of a line.
+    fn is_commented_out(&self, line: usize, key: &Word<'_>) -> Result<bool, Failure> {
+        let label = key.before.trim_start();
+        if label.trim_end_matches(['"', '\'']).ends_with('#') {
+            return Ok(true);
+        }
+
+        let starts_line = label.starts_with('#') && !self.has_hash_numbers;
+        let is_remark = label.rsplit_once(" #").is_some_and(|(_, rest)| {
+            rest.starts_with(char::is_alphabetic) && !rest.contains(SEPARATORS)
+        });
+        if !starts_line && !is_remark {
+            return Ok(false);
+        }
+
+        // In `#4. KEY`, no alias can stand before the number of the list item.
+        let shape = LabelShape::of(label.trim_start_matches('#'));
+        let may_be_member = shape.is_some_and(|shape| {
+            let is_cell = shape.delimiter.is_some_and(|mark| SEPARATORS.contains(&mark));
+            let is_alike = self.has_hash_numbers || self.shapes.contains(&shape);
+            (is_cell || is_alike) && !(starts_line && shape.is_list_item)
+        });
+        if may_be_member { Err(ambiguous(line, REMEDY)) } else { Ok(true) }
+    }
+}
+
+fn strip_after_alias(line: usize, text: &str) -> Result<&str, Failure> {
+    let (name, comment) = text.split_once('#').unwrap_or((text, " "));
+    let may_be_alias = comment.starts_with(|letter: char| letter.is_ascii_digit())
+        || (!comment.starts_with(' ') && name.ends_with(char::is_alphanumeric));
+    if may_be_alias && !without_marker(name).is_empty() && !mentions_key(name) {
+        return Err(ambiguous(line, "use the node's key, or put spaces around the #"));
+    }
+    Ok(name)
+}
+
+fn is_struck_out(key: &Word<'_>) -> bool {
+    key.before.trim_start().starts_with("//")
+        || (key.before.contains("~~") && key.after.contains("~~"))
+}
+
+/// The comment after a member's key, which may be empty. An alias there can precede the address.
+fn comment_after<'a>(key: &Word<'a>, is_table_row: bool) -> &'a str {
+    let (between, comment) = key.after.split_at(before_hash(key.after).len());
+    let is_in_cell = comment.contains(SEPARATORS) && (is_table_row || between.contains(SEPARATORS));
+    let first_word = comment.trim_start_matches('#').split(' ').next().unwrap_or_default();
+    let is_alias = is_in_cell || first_word.parse::<u32>().is_ok();
+
+    let has_other_key = keys(comment).any(|other| !other.text.eq_ignore_ascii_case(key.text));
+    if is_alias && !has_other_key { "" } else { comment }
+}

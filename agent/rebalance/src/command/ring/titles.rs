@@ -1,0 +1,56 @@
+//! Distinguishes a list's title, such as `Our ring`, from a member with the alias `Ring Node`.
+//!
+//! Only the graph can. Anybody can take an alias, so a node counts only if it is ours, or has a
+//! channel with a neighbour of its line.
+
+use super::pasted::{Entry, Form, PastedList};
+use crate::search::graph::Key;
+use crate::search::names::hex;
+use crate::search::targets::Read;
+use std::collections::BTreeSet;
+
+/// Each lookup reads the whole graph, and no ring has more members.
+const MAX_LOOKUPS: usize = 20;
+
+impl PastedList {
+    pub(super) fn may_have_skipped_alias(&self) -> bool {
+        self.prose.iter().any(|prose| prose.alias.is_some())
+    }
+
+    /// Makes a member of each skipped line that is the alias of a node at that place in the ring.
+    pub(super) fn restore_aliases(&mut self, read: &Read) {
+        // The last line comes first, so that each of several aliases has its successor.
+        let lines =
+            self.prose.iter().rev().filter_map(|prose| Some((prose.line, prose.alias.clone()?)));
+        for (line, word) in Vec::from_iter(lines.take(MAX_LOOKUPS)) {
+            let index = self.entries.iter().take_while(|entry| entry.line < line).count();
+            let entry = Entry { line, word, form: Form::Alias, addresses: Vec::new() };
+            if self.fits_at(index, &entry, read) {
+                self.entries.insert(index, entry);
+                self.prose.retain(|prose| prose.line != line);
+            }
+        }
+    }
+
+    fn fits_at(&self, index: usize, candidate: &Entry, read: &Read) -> bool {
+        let is_named = |entry: &Entry, key: &Key| match entry.form {
+            Form::Alias => read.names.of(key).trim().to_lowercase() == entry.word.to_lowercase(),
+            _ => hex(key) == entry.word,
+        };
+        let ends =
+            || read.map.arcs().iter().map(|arc| (read.map.key(arc.from), read.map.key(arc.to)));
+
+        let mut nodes: BTreeSet<Key> =
+            ends().map(|(from, _)| from).chain([read.info.key]).collect();
+        nodes.retain(|key| {
+            is_named(candidate, key) && !self.entries.iter().any(|entry| is_named(entry, key))
+        });
+
+        let (before, after) = self.entries.split_at(index);
+        let neighbours = [before.last().or(after.last()), after.first().or(before.first())];
+        let is_neighbour =
+            |key: &Key| neighbours.iter().flatten().any(|entry| is_named(entry, key));
+        nodes.contains(&read.info.key)
+            || ends().any(|(from, to)| nodes.contains(&from) && is_neighbour(&to))
+    }
+}

@@ -226,7 +226,12 @@ impl SettingsFile {
         let _editing = File::open(path.with_file_name(".")).inspect(|lock| drop(lock.lock()));
         let mut text = raw::read(path)?;
         raw::Reader { path, text: &text }.parse()?;
-        if changes.contains_key(MODE) {
+        if let Some(mode) = changes.get(MODE) {
+            if let Some(by) =
+                self.sources.variable_restricting(mode.as_deref()).as_ref().and_then(fixed_by)
+            {
+                return Err(EditError::Overridden { key: MODE.to_owned(), by });
+            }
             text = text.replace(&format!("\n{PROVISIONAL_MODE}"), "\n");
         }
         let mut services = Vec::new();

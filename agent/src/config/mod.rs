@@ -6,6 +6,7 @@ mod baking;
 pub(crate) mod channels;
 mod edit;
 mod effects;
+mod empty_mode;
 mod group;
 pub mod keeping;
 mod knobs;

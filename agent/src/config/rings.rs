@@ -203,13 +203,16 @@ pub(super) struct Override<'a> {
     pub(super) place: Place,
 }
 
-/// The lists that override the file. An empty one ends its ring, which lifts no limit.
+/// The lists that override the file. An empty variable does not, because a node without its ring
+/// pays for corrections that were free.
 pub(super) fn overrides(
     sources: &Sources,
 ) -> Result<BTreeMap<RingName, Override<'_>>, ConfigError> {
     let variables = sources.environment.iter().filter_map(|(variable, text)| {
         let name = RingName::of_variable(variable)?;
-        let text = if variables::is_empty(&KNOB, text) { "" } else { text };
+        if name.is_ok() && variables::is_empty(&KNOB, text) {
+            return None;
+        }
         Some((name, Override { text, place: Place::Environment(variable.clone()) }))
     });
     let flags = sources.flags.iter().filter_map(|flag| {

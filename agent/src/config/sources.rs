@@ -4,7 +4,8 @@ use super::raw::{self, ConfigError, Place, Value, Values};
 use super::reader::defaults;
 use super::table::{KNOBS, Knob};
 use super::variables::{self, IgnoredVariable};
-use super::{MEMBERS, RingName, rings};
+use super::{MEMBERS, MODE, RingName, empty_mode, rings};
+use debal_liquidity::Mode;
 use std::path::PathBuf;
 
 /// Where the values come from, strongest last in [`super::AgentConfig::load`].
@@ -32,6 +33,10 @@ impl Sources {
         let mut file = self.file.as_deref().map(raw::from_file).transpose()?.unwrap_or_default();
         let mut values = file.clone();
         values.extend(raw::from_environment(self.environment.clone())?);
+        if self.has_empty_mode_variable() {
+            empty_mode::apply(&mut values, Place::Environment(empty_mode::VARIABLE.to_owned()));
+        }
+
         for flag in &self.flags {
             let (key, text) = flag.split_once('=').ok_or_else(|| {
                 let flag = debal_lnd::redacted(flag);
@@ -39,6 +44,10 @@ impl Sources {
             })?;
             let is_named_ring = key != MEMBERS && RingName::of_key(key).is_some();
             if is_named_ring || super::channels::split(key).is_some() {
+                continue;
+            }
+            if key == MODE && text.is_empty() {
+                empty_mode::apply(&mut values, Place::Flag);
                 continue;
             }
             let (key, value) = raw::from_words(key, text, Place::Flag)?;
@@ -65,12 +74,24 @@ impl Sources {
             found => matches!(found, Some((_, Place::File { .. } | Place::Default))),
         };
 
-        let ignored = |(name, text): &(String, String)| match KNOBS
-            .iter()
-            .find(|knob| knob.variable() == *name)
-        {
-            Some(knob) => keeps_value(knob).then_some(IgnoredVariable::Empty(knob)),
-            None => IgnoredVariable::unknown(name, text),
+        let ignored = |(name, text): &(String, String)| {
+            if let Some(Ok(ring)) = RingName::of_variable(name) {
+                let is_empty = variables::is_empty(&rings::KNOB, text);
+                return is_empty
+                    .then(|| IgnoredVariable::Empty { name: name.clone(), key: ring.key() });
+            }
+            let Some(knob) = KNOBS.iter().find(|knob| knob.variable() == *name) else {
+                return IgnoredVariable::unknown(name, text);
+            };
+
+            if knob.key == MODE
+                && self.has_empty_mode_variable()
+                && let Some((Value::Text(mode), Place::Environment(_))) = values.get(MODE)
+            {
+                return Some(IgnoredVariable::EmptyMode { in_force: Mode::named(mode) });
+            }
+            keeps_value(knob)
+                .then(|| IgnoredVariable::Empty { name: name.clone(), key: knob.key.to_owned() })
         };
         self.environment.iter().filter_map(ignored).collect()
     }

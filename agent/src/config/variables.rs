@@ -5,7 +5,8 @@
 
 use super::raw::{Value, Values};
 use super::table::{KNOBS, Kind, Knob, STARTER_KEYS};
-use super::{RingName, value};
+use super::{MEMBERS, MODE, RingName, empty_mode, rings, value};
+use debal_liquidity::Mode;
 use std::fmt;
 
 const PREFIX: &str = "DEBAL_";
@@ -35,7 +36,8 @@ const CERTIFICATE: &str = "lightning.cert_path";
 pub(super) enum WhenEmpty {
     /// It overrides the file like any other value, or is refused as invalid.
     Applies,
-    /// It could let the agent do more, so the file's value or the default stands.
+    /// It could let the agent do more, so the file's value or the default stands. The mode
+    /// is then restricted further; see `empty_mode`.
     Ignored,
 }
 
@@ -70,8 +72,7 @@ impl WhenEmpty {
             | "fees.circuitbreaker"
             | "web.listen"
             | "web.hosts"
-            | "web.password"
-            | "group.members" => Self::Applies,
+            | "web.password" => Self::Applies,
             // It makes room for another connection; but see `loses_macaroon`.
             MACAROON
             | LND_DIR
@@ -91,6 +92,9 @@ pub(super) fn is_empty(knob: &Knob, text: &str) -> bool {
     match knob.kind {
         _ if knob.key == value::PASSWORD => value::secret(text).is_empty(),
         // `${A},${B}` leaves its punctuation.
+        Kind::List if [MEMBERS, rings::KNOB.key].contains(&knob.key) => {
+            text.chars().all(|letter| debal_text::is_space(letter) || letter.is_ascii_punctuation())
+        }
         Kind::List => {
             text.chars().all(|letter| debal_text::is_space(letter) || ",\"'".contains(letter))
         }
@@ -118,10 +122,11 @@ pub(super) fn loses_macaroon(key: &str, in_file: &Value, merged: &Values) -> boo
     uses_lnd && !has_macaroon && matches!(in_file, Value::Text(text) if selects_macaroon(key, text))
 }
 
-/// A variable without effect. Its value is not kept, because it may be a secret.
+/// A variable that is not applied as written. Its value is not kept, because it may be a secret.
 #[derive(Debug)]
 pub(crate) enum IgnoredVariable {
-    Empty(&'static Knob),
+    Empty { name: String, key: String },
+    EmptyMode { in_force: Option<Mode> },
     Unknown { name: String, nearest: Option<&'static Knob> },
     FileOnly { name: String },
 }
@@ -148,9 +153,14 @@ impl IgnoredVariable {
 
     pub(crate) fn problem(&self) -> String {
         match self {
-            Self::Empty(knob) => {
-                format!("{} is empty and is ignored, so {} is unchanged", knob.variable(), knob.key)
+            Self::Empty { name, key } => {
+                format!("{name} is empty and is ignored, so {key} is unchanged")
             }
+            Self::EmptyMode { in_force } => format!(
+                "{} is empty, so {MODE} is {}, although the file allows more",
+                empty_mode::VARIABLE,
+                in_force.map_or("not set", |mode| mode.name())
+            ),
             Self::Unknown { name, .. } | Self::FileOnly { name } => {
                 format!("{name} is an unknown variable and is ignored")
             }
@@ -159,7 +169,9 @@ impl IgnoredVariable {
 
     pub(crate) fn remedy(&self) -> String {
         match self {
-            Self::Empty(_) => "Give the variable a value, or remove it".to_owned(),
+            Self::Empty { .. } | Self::EmptyMode { .. } => {
+                "Give the variable a value, or remove it".to_owned()
+            }
             Self::Unknown { nearest: Some(knob), .. } => {
                 format!("Did you mean {} ({})?", knob.variable(), knob.key)
             }
@@ -201,7 +213,7 @@ fn nearest(name: &str) -> Option<&'static Knob> {
         by_words.max(by_letters) + preference / 100.0
     };
 
-    let knobs = KNOBS.iter().chain([&super::rings::KNOB]);
+    let knobs = KNOBS.iter().chain([&rings::KNOB]);
     let best = knobs.max_by(|left, right| similarity(left).total_cmp(&similarity(right)));
     best.filter(|knob| similarity(knob) > MIN_SIMILARITY)
 }
@@ -209,11 +221,11 @@ fn nearest(name: &str) -> Option<&'static Knob> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{MODE, Reader, SettingsFile, Sources, table};
+    use crate::config::{Reader, Ring, SettingsFile, Sources, table};
     use tempfile::TempDir;
 
     /// The protected keys, each with a value for the file.
-    const PROTECTED: [(&str, &str); 11] = [
+    const PROTECTED: [(&str, &str); 12] = [
         ("announce", "abc.onion:9735"),
         ("policy.theta", "0.3"),
         ("policy.role", "payer"),
@@ -225,6 +237,7 @@ mod tests {
         ("rebalancing.floor", "0.8"),
         ("fees.margin", "0.5"),
         ("lightning.network", "signet"),
+        (MEMBERS, "key"),
     ];
 
     fn sources(directory: &TempDir, file: &str, key: &str, variable: &str) -> Sources {
@@ -270,6 +283,28 @@ mod tests {
             assert_eq!(sources.ignored_variables().is_empty(), expected.is_empty(), "{file}");
         }
         assert!(sources(&directory, "", "caps.fees_day_sat", "").written().is_err());
+    }
+
+    #[test]
+    fn an_empty_list_ends_a_ring_only_as_a_flag() {
+        let directory = tempfile::tempdir().unwrap();
+        let list = ["02", "03"].map(|byte| byte.repeat(33)).join(",");
+
+        for (key, name) in
+            [(MEMBERS, "DEBAL_GROUP_MEMBERS"), ("group.rings.a-1", "DEBAL_GROUP_RINGS_A_1")]
+        {
+            let mut sources = sources(&directory, &format!("{key} = '{list}'"), MEMBERS, "");
+            for text in ["", " \n", ",", ";", "[]", r#"["", ""]"#] {
+                sources.environment = vec![(name.to_owned(), text.to_owned())];
+                assert_eq!(Ring::read_all(&sources).unwrap()[0].members.len(), 2, "{text:?}");
+
+                let expected = format!("{name} is empty and is ignored, so {key} is unchanged");
+                assert_eq!(sources.ignored_variables()[0].problem(), expected);
+            }
+
+            sources.flags = vec![format!("{key}=")];
+            assert!(Ring::read_all(&sources).unwrap().is_empty());
+        }
     }
 
     #[test]

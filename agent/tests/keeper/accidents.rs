@@ -155,10 +155,10 @@ async fn a_login_outlasts_a_restart_but_not_a_logout_or_a_new_password() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn empty_and_misspelt_variables_are_named_and_change_nothing() {
+async fn empty_and_misspelt_variables_are_named_and_allow_no_payment() {
     let mut agent = Agent::new();
     let (_fake, lightning) = lnd(&agent).await;
-    agent.write("debal.toml", &format!("{lightning}[rebalancing]\nmode = \"suggest\"\n"));
+    agent.write("debal.toml", &format!("{lightning}[rebalancing]\nmode = \"act\"\n"));
     let [mut check, mut doctor, start] = ["agent --check", "doctor", "agent"].map(|line| {
         let mut command = agent.command();
         command.args(line.split(' ')).env("DEBAL_REBALANCING_MODE", "").env("DEBAL_BUDGET", "50");
@@ -179,7 +179,7 @@ async fn empty_and_misspelt_variables_are_named_and_change_nothing() {
 
     agent.spawn(start);
     agent.until("status", |status| names_both(&status["todo"].to_string()));
-    assert_eq!(agent.json("status")["mode"], "suggest");
+    assert_eq!(agent.json("status")["mode"], "observe");
     agent.stop();
     assert!(names_both(&agent.log()), "{}", agent.log());
 }

@@ -32,11 +32,11 @@ fn each_list_comes_from_its_strongest_place() {
         ("DEBAL_GROUP_RINGS_A_1".to_owned(), list(&[0, 4, 5])),
         ("DEBAL_GROUP_RINGS_B".to_owned(), ",".to_owned()),
     ];
-    assert_eq!(sizes(&sources), ["default 2", "a-1 3"]);
-    assert!(sources.ignored_variables().is_empty());
+    assert_eq!(sizes(&sources), ["default 2", "a-1 3", "b 2"]);
+    assert_eq!(sources.ignored_variables().len(), 1);
 
     sources.flags = vec![format!("group.rings.a-1={}", list(&[0, 4, 5, 6]))];
-    assert_eq!(sizes(&sources), ["default 2", "a-1 4"]);
+    assert_eq!(sizes(&sources), ["default 2", "a-1 4", "b 2"]);
 }
 
 #[test]

@@ -117,6 +117,11 @@ fn partitions_heal_in_seeds_that_once_failed() {
 }
 
 #[test]
+fn a_listed_node_returns_after_losing_its_seat_to_its_abandoned_identity() {
+    assert_eq!(debal_simulator::groups::run(94_000_510).violations, []);
+}
+
+#[test]
 fn a_member_of_twelve_sends_under_20_mb_a_day() {
     let bytes = debal_simulator::groups::traffic_per_day(12);
     assert!(bytes.is_some_and(|bytes| (5_000_000..20_000_000).contains(&bytes)), "{bytes:?}");

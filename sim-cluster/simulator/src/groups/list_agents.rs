@@ -305,12 +305,19 @@ impl<'a> Agents<'a> {
         Err(format!("the group is not complete: {situations:?}"))
     }
 
-    /// The hosts of all agents, once every one has every node as a voter.
+    /// The hosts of all agents, once they agree on a roster that has every node as a voter.
     fn complete_hosts(&self) -> Option<Vec<usize>> {
         let is_complete = |host: &usize| {
             let group = &self.world.hosts[*host].group;
             group.standing() == Standing::Member && nodes_of(group, true).len() == self.agents.len()
         };
-        self.agents.iter().map(|agent| agent.host.filter(is_complete)).collect()
+        let hosts = self.agents.iter().map(|agent| agent.host.filter(is_complete));
+        let hosts: Vec<usize> = hosts.collect::<Option<_>>()?;
+
+        // Two replacements of one node can compete (G6), and both rosters look complete. If the
+        // abandoned identity wins, the agents must run on, so that the node joins again (G31).
+        let rosters: BTreeSet<_> =
+            hosts.iter().map(|host| self.world.hosts[*host].group.roster_digest()).collect();
+        (rosters.len() == 1).then_some(hosts)
     }
 }

@@ -88,6 +88,12 @@ pub(crate) trait Method: Send + Sync {
         Spent::default()
     }
 
+    /// Reduces or drops the proposals of a pass that would be executed without an approval.
+    fn limit_payments(&self, _proposals: &mut Vec<Proposal>) {}
+
+    /// Takes the result of one of the manager's circular payments.
+    fn observe_payment(&self, _proposal: &Proposal, _moved_sat: u64) {}
+
     /// Keeps this method from `channel`, and from the budget, while another one reserves.
     /// [`Self::release`] must follow, whatever this returns.
     async fn hold(&self, _channel: Option<u64>) -> Result<(), Reason> {

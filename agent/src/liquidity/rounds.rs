@@ -236,6 +236,9 @@ impl<'a> Rounds<'a> {
             self.may_have_paid = true;
             self.is_staggered = done.moved_msat > 0;
             self.history.circular(proposal, &done);
+            for method in self.shared.methods.iter() {
+                method.observe_payment(proposal, done.moved_msat / 1_000);
+            }
             let metrics = &self.shared.context.metrics;
             metrics.circular(done.moved_msat > 0, done.moved_msat, done.fee_msat);
             return Ok(());
@@ -325,6 +328,7 @@ impl Round for Rounds<'_> {
                 && (kind == MethodKind::Circular
                     || method.is_some_and(|method| method.needs_start()))
         });
+        self.shared.methods.iter().for_each(|method| method.limit_payments(&mut proposals));
         Ok(proposals)
     }
 

@@ -1,12 +1,15 @@
 //! The checks of an lnd node: version, sync, macaroon and `lnd.conf`.
 
-use super::{Check, Doctor, Finding, Probes, Severity, services};
+use super::{Check, Doctor, Finding, Probes, Severity, services, slots};
 use crate::node::{self, Requirements, missing_lnd_methods};
 use debal_access::lnd_conf::{self, LndConf};
-use debal_lnd::{CertificateProblem, Error, Grant, Macaroon, Place, PlaceError, Prefer, Version};
+use debal_lnd::{
+    CertificateProblem, Error, Grant, Lnd, Macaroon, Place, PlaceError, Prefer, Version,
+};
 use debal_settle::lnd::hold_expiry_delta;
 use debal_settle::permission::Task;
 use debal_text::TextError;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 /// The releases that the tests on real nodes run on.
@@ -31,12 +34,12 @@ pub(super) async fn examine(doctor: &Doctor, place: &Place, probes: Probes) -> V
         Some(_) => Finding::ok(Check::Permissions, "The agent bakes its macaroon when it starts"),
         None => permissions(&doctor.needs, &config.macaroon),
     };
-    let info = match node::lnd_reader(config) {
-        Ok(lnd) => lnd.get_info().await,
+    let connected = match node::lnd_reader(config) {
+        Ok(lnd) => lnd.get_info().await.map(|info| (lnd, info)),
         Err(error) => Err(error),
     };
-    let info = match info {
-        Ok(info) => info,
+    let (lnd, info) = match connected {
+        Ok(connected) => connected,
         Err(error) => {
             let fix = connection_fix(&error).to_owned() + &network_note(place).unwrap_or_default();
             return vec![Finding::unreachable(&error, &fix), permissions];
@@ -53,6 +56,7 @@ pub(super) async fn examine(doctor: &Doctor, place: &Place, probes: Probes) -> V
     if doctor.needs.tasks().contains(&Task::Settle) {
         findings.extend(conf_file(doctor, place, info.version));
     }
+    findings.extend(inbound_slots(doctor, place, &lnd).await);
     findings.extend(services::examine(doctor, place, probes).await);
     findings
 }
@@ -156,10 +160,32 @@ fn member_limitations(grants: &[Grant]) -> Option<String> {
     (!limits.is_empty()).then(|| format!("With this macaroon the agent {}", limits.join(", and ")))
 }
 
-fn conf_file(doctor: &Doctor, place: &Place, version: Version) -> Vec<Finding> {
+async fn inbound_slots(doctor: &Doctor, place: &Place, lnd: &Lnd) -> Option<Finding> {
+    let nodes = doctor.rings.iter().flat_map(|ring| ring.members.iter());
+    let mut listed: BTreeSet<[u8; 33]> = nodes.map(|node| node.key.into()).collect();
+    if listed.is_empty() {
+        return None;
+    }
+
+    // If the channels or the file cannot be read, all listed nodes count against lnd's default.
+    for channel in lnd.list_channels().await.unwrap_or_default() {
+        listed.remove(&channel.peer.0);
+    }
+    let conf = LndConf::read(&conf_path(doctor, place));
+    let slots = conf.and_then(|conf| conf.number(slots::SETTING)).unwrap_or_default();
+
+    // Every list also has this node.
+    slots::examine(listed.len().saturating_sub(1), slots)
+}
+
+fn conf_path(doctor: &Doctor, place: &Place) -> PathBuf {
     let home = || PathBuf::from(std::env::var_os("HOME").unwrap_or_default()).join(".lnd");
     let usual = || lnd_conf::file_in(&place.directory.clone().unwrap_or_else(home));
-    let path = doctor.lnd_conf.clone().unwrap_or_else(usual);
+    doctor.lnd_conf.clone().unwrap_or_else(usual)
+}
+
+fn conf_file(doctor: &Doctor, place: &Place, version: Version) -> Vec<Finding> {
+    let path = conf_path(doctor, place);
     let shown = path.display();
     match LndConf::read(&path).and_then(|conf| settings(doctor, &conf, version)) {
         Ok(mut findings) => {
@@ -247,6 +273,7 @@ mod tests {
             node,
             needs,
             baking: None,
+            rings: [].into(),
             reached: Default::default(),
             directory: crate::store::DataDir::new(""),
             lnd_conf: None,

@@ -6,15 +6,17 @@
 mod cln;
 mod lnd;
 mod services;
+mod slots;
 
 pub(crate) use services::Probes;
 
-use crate::config::{AgentConfig, Baking, LiquidityConfig, NodeAccess};
+use crate::config::{AgentConfig, Baking, LiquidityConfig, NodeAccess, Ring};
 use crate::node::Requirements;
 use crate::store::DataDir;
 use debal_fees_history::FeeHistory;
 use serde::Serialize;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Pause before the start-up check is repeated for a node that did not answer.
@@ -89,6 +91,7 @@ pub(crate) struct Doctor {
     needs: Requirements,
     directory: DataDir,
     baking: Option<Baking>,
+    rings: Arc<[Ring]>,
     reached: services::Reached,
     /// lnd's configuration file, if it is not in its usual place.
     pub(crate) lnd_conf: Option<PathBuf>,
@@ -102,6 +105,7 @@ impl Doctor {
             needs: Requirements::of(config, liquidity),
             directory: DataDir::new(&config.data_dir),
             baking: liquidity.baking(),
+            rings: Arc::clone(&liquidity.rings),
             reached: services::Reached::default(),
             lnd_conf: None,
         })

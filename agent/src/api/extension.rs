@@ -42,6 +42,8 @@ pub(crate) enum Extension {
     GroupCertificate { epoch: Option<u64> },
     /// Delete a ring's list, and leave its group.
     EndRing { ring: RingName },
+    /// The consequences of leaving a group; it changes nothing.
+    PreviewDeparture {},
     /// `debal group`.
     #[serde(untagged)]
     Group(group::Request),
@@ -66,6 +68,7 @@ impl Extension {
             request,
             Self::Group(_)
                 | Self::GroupPlan {}
+                | Self::PreviewDeparture {}
                 | Self::GroupTrust { .. }
                 | Self::GroupCertificate { .. }
         );
@@ -111,6 +114,9 @@ impl Extensions {
             Extension::GroupCertificate { epoch } => groups()?.certificate(name, epoch).await,
             Extension::EndRing { ring } => {
                 self.admin.as_ref().ok_or_else(no_group)?.end_ring(&ring).await
+            }
+            Extension::PreviewDeparture {} => {
+                self.admin.as_ref().ok_or_else(no_group)?.preview_departure(name, false)
             }
             Extension::Rebates { settle, clear } => {
                 cycles()?.rebates(settle, clear.as_deref()).await

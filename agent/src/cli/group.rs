@@ -8,7 +8,7 @@ use super::args::Target;
 use super::show::{number, sat, text};
 use super::{Failure, Shown, client, group_statement, group_status, show};
 use crate::api::{Extension, Op, Term, find_invitation};
-use crate::group::{DEFAULT_EPOCH_MS, DEFAULT_INVITATION_S, IN_NETWORK, Request};
+use crate::group::{DEFAULT_EPOCH_MS, DEFAULT_INVITATION_S, IN_NETWORK, Request, WHICH_GROUP};
 use debal_text::wrapped;
 use selection::Selection;
 use serde_json::Value;
@@ -87,7 +87,7 @@ enum Action {
     Trust(trust::Args),
     /// Settle outstanding rebates and leave the group.
     Leave {
-        /// Do not ask if rebates stay unsettled; the question is shown only on a terminal.
+        /// Skip the confirmation prompts, which are shown only on a terminal.
         #[arg(long, short)]
         yes: bool,
         #[command(flatten)]
@@ -249,7 +249,17 @@ fn unsettled(cycles: &Value) -> Option<String> {
 }
 
 fn leave(target: &Target, group: &mut Selection, yes: bool) -> Result<Shown, Failure> {
-    group.require(target)?;
+    let preview = match group.ask(target, &Extension::PreviewDeparture {}) {
+        Err(failure) if failure.kind == WHICH_GROUP => return Err(failure),
+        // An older agent has no preview, and the departure reports any other failure.
+        answer => answer.unwrap_or_default(),
+    };
+    let effects: Vec<String> = super::typed(&preview["effects"]).unwrap_or_default();
+    print_stderr(&super::ring::bullets(&effects));
+    if preview["widens_sharing"] == true && !yes && !confirm("Leave this group?") {
+        return Err(Failure::failed("still a member"));
+    }
+
     if !yes && std::io::stdin().is_terminal() {
         client::ask(target, &Extension::Rebates { settle: true, clear: None })?;
         if let Some(debts) = unsettled(&client::ask(target, &Op::Status)?["cycles"]) {

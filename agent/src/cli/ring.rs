@@ -8,15 +8,16 @@ use super::agent_node::{FoundAgent, data_dir_option, named_data_dir};
 use super::args::Target;
 use super::{Failure, Shown, agent, client, typed};
 use crate::api::Op;
-use crate::config::{AgentConfig, RingName, SavedRing, SettingsFile};
-use crate::store::DataDir;
+use crate::config::{AgentConfig, LiquidityConfig, RingName, SavedRing, SettingsFile};
+use crate::group::RingState;
+use crate::store::{DataDir, StoredKey};
 use clap::CommandFactory;
 use debal_access::selection::{Inputs, Precedence, select};
 use debal_liquidity::status::Status;
 use debal_rebalance::ring;
 use debal_text::Parsed;
 use std::io::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 /// Runs the arguments after `ring`.
@@ -72,6 +73,16 @@ fn print(result: Result<Shown, Failure>, is_json: bool) -> ExitCode {
     }
 }
 
+/// The rings of the agent that has this configuration file.
+pub(super) fn state(config: &Path) -> Result<RingState, Failure> {
+    Host::at(config.to_owned())?.ring_state()
+}
+
+/// Formats the consequences of a command as a list.
+pub(super) fn bullets(items: &[String]) -> String {
+    items.iter().map(|item| debal_text::wrapped(&format!("- {item}"), 2)).collect()
+}
+
 fn parse_name(name: Option<&str>) -> Result<Option<RingName>, Failure> {
     name.map(str::parse::<RingName>)
         .transpose()
@@ -100,7 +111,10 @@ struct Host {
 impl Host {
     fn open(data_dir: Option<PathBuf>) -> Result<Self, Failure> {
         let data_dir = data_dir.or_else(super::args::data_dir_from_environment);
-        let path = agent::existing_config(None, data_dir)?;
+        Self::at(agent::existing_config(None, data_dir)?)
+    }
+
+    fn at(path: PathBuf) -> Result<Self, Failure> {
         let sources = agent::sources(Some(path.clone()), Vec::new());
         let config = AgentConfig::load(sources.clone())?;
         if config.is_version_1() {
@@ -128,5 +142,12 @@ impl Host {
             AgentState::Stopped | AgentState::WithoutRings => file.rings()?,
         };
         Ok(Self { path, file, config, target, state, status, rings })
+    }
+
+    fn ring_state(&self) -> Result<RingState, Failure> {
+        let goal = LiquidityConfig::load(self.file.sources())?.goal;
+        let node = self.status.as_ref().and_then(|status| status.node.clone());
+        let own_key = node.and_then(|key| StoredKey::try_from(key).ok()).map(|key| key.0);
+        Ok(RingState::read(&DataDir::new(&self.config.data_dir), self.rings.clone(), goal, own_key))
     }
 }

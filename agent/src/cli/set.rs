@@ -2,9 +2,10 @@
 
 use super::{Failure, Shown, agent};
 use crate::config::{
-    AgentConfig, Changes, EditError, GOAL, LiquidityConfig, NewList, RingName, SavedRing,
-    SettingsFile, read_members, table,
+    AgentConfig, Changes, EditError, GOAL, LiquidityConfig, RingName, SettingsFile, read_members,
+    table,
 };
+use crate::group::RingChange;
 use crate::node::{MissingPermissions, NodeClient, Requirements};
 use crate::store::DataDir;
 use debal_liquidity::Goal;
@@ -12,7 +13,7 @@ use debal_text::amount;
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use serde_json::{Map, json};
 use std::io::IsTerminal as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -118,18 +119,14 @@ fn change_line(key: &str, old: Option<&str>, new: Option<&str>) -> Option<String
     Some(format!("{key}: {} -> {}{warning}", old.unwrap_or("not set"), new.unwrap_or("not set")))
 }
 
-/// A warning for each key that was deleted from a ring's list.
-fn removal_notes(before: &[SavedRing], after: &[SavedRing]) -> Vec<String> {
-    let mut notes = Vec::new();
-    for SavedRing { name, entries, .. } in after {
-        let list = NewList { entries, name: Some(name.clone()), ..NewList::default() };
-        // A list without any earlier partner casts no vote.
-        let dropped = list.place(before).map(|placement| placement.dropped).unwrap_or_default();
-        notes.extend(dropped.iter().map(|key| {
-            format!("Deleting a key from the ring {name} votes to remove its node: {key}")
-        }));
+/// The consequences of changed lists; `None` while the file or a list is invalid.
+fn ring_notes(config: &Path, settings: &Changes) -> Option<Vec<String>> {
+    if settings.keys().all(|key| RingName::of_key(key).is_none()) {
+        return Some(Vec::new());
     }
-    notes
+
+    let state = super::ring::state(config).ok()?;
+    Some(state.plan(RingChange { settings, leaves: None }).ok()?.lines())
 }
 
 fn changes(args: &Args) -> Result<Changes, Failure> {
@@ -174,7 +171,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
         debal_fees_cli::read_rule_file(&rules).map_err(Failure::invalid)?;
     }
     let old: Vec<Option<String>> = changes.keys().map(|key| file.shown(key)).collect();
-    let old_rings = file.rings().unwrap_or_default();
+    let effects = ring_notes(&path, &changes);
     file.set(&changes)?;
     let changed = changes.keys().zip(&old);
     let changed: Vec<String> = changed
@@ -193,7 +190,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     for (key, pasted) in changes.iter().filter(|(key, _)| RingName::of_key(key).is_some()) {
         notes.extend(read_members(key, pasted.as_deref().unwrap_or_default())?.notes);
     }
-    notes.extend(removal_notes(&old_rings, &file.rings()?));
+    notes.extend(effects.or_else(|| ring_notes(&path, &changes)).unwrap_or_default());
     if changes.contains_key(GOAL) && liquidity.goal == Goal::Balance {
         notes.extend(super::goal::notes(&config, &liquidity));
     }

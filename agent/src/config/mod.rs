@@ -35,6 +35,7 @@ pub use lightning::NodeAccess;
 pub(crate) use liquidity::{LiquidityConfig, SwapBudget};
 pub use raw::{ConfigError, Peer};
 pub(crate) use reader::Reader;
+pub(crate) use rings::overlap::Overlap;
 pub(crate) use rings::placement::{NewList, Placement, PlacementError, SavedRing};
 pub(crate) use rings::{Ring, RingName};
 pub(crate) use services::FeeOptions;

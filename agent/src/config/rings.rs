@@ -1,5 +1,6 @@
 //! The node's lists of members: `group.members`, and the named ones of `[group.rings]`.
 
+pub(super) mod overlap;
 pub(super) mod placement;
 
 use super::raw::{self, ConfigError, Place, Value};

@@ -81,9 +81,18 @@ pub(super) struct Role {
     pub(super) label: String,
     pub(super) is_one_of_several: bool,
     pub(super) has_older_group: bool,
+    /// Whether another membership is the home of the peers on no list.
+    pub(super) yields_unlisted: bool,
+    /// Whether the node has left the ring's group, or was removed.
+    pub(super) is_withdrawn: bool,
 }
 
 impl Role {
+    /// Whether the wait for the ring's group begins anew (G33).
+    pub(super) fn restarts_formation(&self, earlier: &Self) -> bool {
+        self.listed != earlier.listed || (earlier.is_withdrawn && !self.is_withdrawn)
+    }
+
     /// The text of an event, which names the group if there are several.
     pub(super) fn labelled(&self, text: String) -> String {
         if self.is_one_of_several { format!("Group {}: {text}", self.label) } else { text }
@@ -135,6 +144,7 @@ impl GroupLinks {
             has_state: AtomicBool::new(false),
             inbound: Mutex::new(Some(inbound_receiver)),
             is_forming: watch::Sender::default(),
+            reports: watch::Sender::default(),
         };
 
         let end = LinkEnd {
@@ -197,11 +207,19 @@ impl GroupLinks {
     }
 }
 
+/// The reports of the other agents on a ring's list.
+#[derive(Default)]
+pub(super) struct ListReports {
+    pub(super) payment_rank: Option<usize>,
+    pub(super) groups: BTreeSet<Digest>,
+}
+
 struct Shared {
     role: watch::Sender<Role>,
     has_state: AtomicBool,
     inbound: Mutex<Option<mpsc::Receiver<Inbound>>>,
     is_forming: watch::Sender<bool>,
+    reports: watch::Sender<ListReports>,
 }
 
 /// The link of one membership. It also exists while that has no group.
@@ -246,7 +264,7 @@ impl GroupLink {
     fn set_role(&self, role: Role) -> bool {
         self.shared.role.send_if_modified(|present| {
             // The manager's next pass may come before the list's first step.
-            if present.listed != role.listed {
+            if role.restarts_formation(present) {
                 self.set_forming(!role.listed.is_empty());
             }
             std::mem::replace(present, role) != *present
@@ -286,6 +304,28 @@ impl GroupLink {
         self.shared
             .is_forming
             .send_if_modified(|was| std::mem::replace(was, is_forming) != is_forming);
+    }
+
+    pub(super) fn takes_unlisted(&self) -> bool {
+        !self.shared.role.borrow().yields_unlisted
+    }
+
+    pub(super) fn is_withdrawn(&self) -> bool {
+        self.shared.role.borrow().is_withdrawn
+    }
+
+    pub(super) fn set_reports(&self, reports: ListReports) {
+        self.shared.reports.send_replace(reports);
+    }
+
+    /// The number of agents that pay before this one, if the ring has several and no group (G37).
+    pub(super) fn payment_rank(&self) -> Option<usize> {
+        self.shared.reports.borrow().payment_rank
+    }
+
+    /// Whether a node with an equal list reports this group as the ring's.
+    pub(super) fn is_reported(&self, group: Digest) -> bool {
+        self.shared.reports.borrow().groups.contains(&group)
     }
 
     /// Gossips a payload to all other members, best effort.

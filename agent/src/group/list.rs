@@ -2,7 +2,7 @@
 
 use super::alerts::{NEWS, PROBLEM};
 use super::joining::{JoinError, RosterCheck};
-use super::link::{Inbound, Role};
+use super::link::{Inbound, ListReports, Role};
 use super::list_link::{ListLink, member_list};
 use super::list_status::{ListStatus, join_failure, setting, short_key};
 use super::membership::Membership;
@@ -136,7 +136,8 @@ impl Follower {
     }
 
     fn set_role(&mut self, role: Role) {
-        if role.listed != self.role.listed {
+        if role.restarts_formation(&self.role) {
+            self.membership.link.set_reports(ListReports::default());
             self.membership.link.set_forming(role.ring.is_some());
             self.listed_ms = self.now_ms();
             self.active = None;
@@ -195,6 +196,10 @@ impl Follower {
             }
             None => formation.tick(&situation, now_ms),
         };
+        self.membership.link.set_reports(ListReports {
+            payment_rank: formation.payment_rank(&situation, now_ms),
+            groups: formation.reported_groups(now_ms),
+        });
         let is_forming = formation.is_forming(&situation, now_ms);
         self.membership.link.set_forming(is_forming);
 

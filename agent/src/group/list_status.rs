@@ -26,6 +26,17 @@ pub(super) fn setting(role: &Role) -> String {
     role.ring.clone().unwrap_or_default().key()
 }
 
+/// The problem of a group that has followed a list, and has none now.
+pub(super) fn missing_list(role: &Role) -> Option<String> {
+    (role.ring.is_none() && !role.last_keys.is_empty()).then(|| {
+        format!(
+            "No list continues this group, but its members still see this node's channels. Restore \
+             its list, or run {}",
+            role.command("leave")
+        )
+    })
+}
+
 pub(super) struct ListStatus<'a> {
     pub(super) role: &'a Role,
     pub(super) situation: &'a Situation,

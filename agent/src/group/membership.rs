@@ -3,6 +3,7 @@
 use super::alerts::{Alerts, NEWS, PROBLEM};
 use super::joining::{JoinError, RosterCheck, await_admission};
 use super::link::{GroupLink, GroupLinks, LinkEnd};
+use super::list_status::missing_list;
 use super::node::{self, Keys, Node, NodeError};
 use super::session::{Parts, Session, SessionHandle};
 use super::settings::Settings;
@@ -75,7 +76,7 @@ impl Drop for Reservation {
 pub(crate) struct Membership {
     pub(super) settings: Settings,
     pub(super) link: GroupLink,
-    link_end: Arc<tokio::sync::Mutex<LinkEnd>>,
+    pub(super) link_end: Arc<tokio::sync::Mutex<LinkEnd>>,
     shared: Arc<Shared>,
     pub(super) files: GroupFiles,
     /// The number of [`Reservation`]s.
@@ -227,6 +228,7 @@ impl Membership {
             },
         };
         status.problems.extend(list_problems);
+        status.problems.extend(missing_list(&self.link.role().borrow()));
         status.ring = self.ring().map(|ring| ring.to_string());
         status.label = self.label();
         status.cycles = self.link.cycles_status();

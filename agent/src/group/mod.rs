@@ -6,6 +6,8 @@
 
 mod addresses;
 mod alerts;
+mod assignment;
+mod change;
 mod connections;
 pub(crate) mod cycles;
 mod direct;
@@ -28,6 +30,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use change::{RingChange, RingState};
 pub(crate) use link::GroupLinks;
 pub(crate) use membership::Membership;
 pub(crate) use memberships::{Memberships, WHICH_GROUP};

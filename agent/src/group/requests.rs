@@ -90,7 +90,7 @@ impl Memberships {
             Request::Remove { member } => {
                 return self.select(group)?.vote(member, Group::remove).await;
             }
-            Request::Leave {} => return self.select(group)?.leave().await,
+            Request::Leave {} => return self.leave(group).await,
         };
         let status = membership.status().await;
         Ok(status.map_or_else(|| json!({ "state": "none" }), |status| json!(status)))

@@ -19,6 +19,9 @@ pub(crate) struct StoredGroup {
     pub(crate) number: u8,
     /// The list that it last followed, which may no longer be configured.
     pub(crate) ring: Option<StoredRing>,
+    /// Whether its group is the home of the peers on no list (M3).
+    #[serde(default)]
+    pub(crate) takes_unlisted: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,7 +80,7 @@ impl DataDir {
             let files = self.group_files(number);
             if number == 0 || files.state.exists() {
                 let ring = files.has_followed_list().then(StoredRing::default);
-                groups.push(StoredGroup { number, ring });
+                groups.push(StoredGroup { number, ring, takes_unlisted: false });
             }
         }
         groups

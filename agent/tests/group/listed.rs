@@ -141,3 +141,48 @@ fn an_alias_or_another_list_forms_nothing_and_a_later_drain_is_answered_within_t
     assert_eq!(wait_for_voters(&harness, 1, 3)["members"].as_array().unwrap().len(), 3);
     assert_eq!(harness.group_status(3)["state"], "waiting");
 }
+
+/// Two agents are too few for the group of a ring of four.
+#[needs(lnd, faketime)]
+#[test]
+fn two_agents_without_a_group_end_a_shortage_with_one_payment_at_zero_fees() {
+    const AGENTS: [usize; 2] = [0, 2];
+    let hop = |(from, sat)| channel(from, (from + 1) % 4, sat, 0);
+    let channels: Vec<_> = (0..).zip([850_000, 450_000, 450_000, 850_000]).map(hop).collect();
+    let mut harness = Harness::new(4, &channels);
+    let file = ring_file(&harness, &[0, 1, 2, 3]);
+
+    // The agents' clocks skip the 20 minutes in which they wait for a group.
+    let library =
+        format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
+    let clock = harness.agents[0].path("clock");
+    std::fs::write(&clock, "+0").unwrap();
+    for node in AGENTS {
+        harness.agents[node].environment = vec![
+            ("LD_PRELOAD", library.clone()),
+            ("FAKETIME_TIMESTAMP_FILE", clock.display().to_string()),
+            ("FAKETIME_NO_CACHE", "1".to_owned()),
+            ("FAKETIME_DONT_FAKE_MONOTONIC", "0".to_owned()),
+            ("FAKETIME_DISABLE_SHM", "1".to_owned()),
+            ("NO_FAKE_STAT", "1".to_owned()),
+        ];
+        harness.configure(node, "group", "");
+        harness.text(node, &["ring", "keep", &file, "--write"]);
+        harness.start(node);
+    }
+    for node in AGENTS {
+        wait_for_problem(&harness, node, "2 of 4");
+    }
+    debal_text::replace(&clock, b"+1260").unwrap();
+
+    harness.until("no channel to be below theta", || {
+        let percents = percents(&harness, 4);
+        let is_usable = percents.iter().all(|percent| (25..=75).contains(percent));
+        if is_usable { Ok(()) } else { Err(format!("{percents:?}")) }
+    });
+    let payments = AGENTS.map(|node| {
+        harness.next_pass(node);
+        harness.lncli(node, &["listpayments"])["payments"].as_array().unwrap().len()
+    });
+    assert_eq!(payments, [1, 0]);
+}

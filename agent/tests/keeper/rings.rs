@@ -53,7 +53,7 @@ fn a_file_adds_a_ring_replaces_one_or_writes_nothing() {
 
     let text = notice(&agent, &keep("edited", &[3, 4, 6]));
     assert!(text.contains("replaces the list of the ring south"), "{text}");
-    assert!(text.ends_with(&format!("remove their nodes from the ring's group: {}", key(5))));
+    assert!(text.contains(&format!("It drops these keys: {}", key(5))), "{text}");
 
     let before = agent.read("debal.toml");
     let doubtful = keep("east", &[1, 7]);
@@ -67,7 +67,7 @@ fn a_file_adds_a_ring_replaces_one_or_writes_nothing() {
 }
 
 #[test]
-fn set_warns_of_the_vote_that_a_deleted_key_casts() {
+fn set_announces_no_vote_for_a_ring_without_a_group() {
     let agent = Agent::new();
     agent.write("debal.toml", NODE);
     let set = |partners: &[u8]| {
@@ -75,9 +75,52 @@ fn set_warns_of_the_vote_that_a_deleted_key_casts() {
         agent.json(&*format!("set group.members {value}"))["notes"].to_string()
     };
 
-    assert!(!set(&[1, 2, 3]).contains("votes"));
-    assert!(set(&[1, 2]).contains(&format!("votes to remove its node: {}", key(3))));
-    assert!(!set(&[4, 5]).contains("votes"));
+    assert!(set(&[1, 2, 3]).contains("will form a group"));
+    assert!(!set(&[1, 2]).contains("votes"));
+}
+
+#[test]
+fn an_edit_of_the_only_list_keeps_the_restrictions_and_needs_half_of_the_partners() {
+    let agent = Agent::new();
+    let keep = |partners: &[u8]| keep(&agent, "ring", &list(&key(0), partners));
+    agent.write("debal.toml", NODE);
+    agent.text(&*keep(&[1, 2]));
+    agent.text("set group.private_channels false group.trusted_band 0.1");
+    agent.text("set rebalancing.goal_scope all");
+    let mut expected = agent.json("set")["values"].take();
+    agent.text("set goal earnings mode observe");
+
+    let text = notice(&agent, &keep(&[1, 3]));
+    for part in ["goal: earnings -> balance", "mode: observe -> act", "not of private ones"] {
+        assert!(text.contains(part), "{text}");
+    }
+    let values = agent.json("set")["values"].take();
+    expected["group.members"] = values["group.members"].clone();
+    assert_eq!(values, expected);
+    assert!(!agent.read("debal.toml").contains(&key(2)));
+
+    agent.text(&*keep(&[1, 3, 4]));
+    let replacement = format!("{} --ring default", keep(&[1, 5]));
+    assert_eq!(agent.run(&*replacement).status.code(), Some(3));
+    assert!(agent.refusal(&*replacement).contains("too few partners"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_doctor_warns_of_lists_that_can_fill_the_inbound_slots() {
+    let agent = Agent::new();
+    let fake = Fake::start(lopsided(now_s())).await;
+    let node = found(&fake, agent.directory(), &Task::ALL);
+    let command = format!("doctor --lnd-conf {}", agent.path("lnd.conf").display());
+
+    for (partners, conf, warns) in
+        [(74, "", false), (75, "", true), (75, "num-restricted-slots=175", false)]
+    {
+        let keys: Vec<String> = (0..=partners).map(key).collect();
+        agent.write("debal.toml", &format!("group.members = {keys:?}\n[lightning]\n{node}\n"));
+        agent.write("lnd.conf", conf);
+        let text = String::from_utf8(agent.run(&*command).stdout).unwrap();
+        assert_eq!(text.contains("num-restricted-slots=175"), warns, "{text}");
+    }
 }
 
 #[test]
@@ -128,7 +171,10 @@ async fn a_running_agent_shows_all_rings_and_ends_the_named_one() {
     }
 
     assert!(agent.refusal("ring end west").contains("west"));
-    agent.text("ring end default");
+    let preview = json!({ "op": "preview_departure", "group": "default", "ends_ring": true });
+    let effects = agent.request(administer(preview, false))["effects"].take();
+    assert!(effects.to_string().contains("The group ring-2 will now see"), "{effects}");
+    assert_eq!(agent.json("ring end default")["effects"], effects);
     agent.until("group status", |status| labels(status) == ["ring-2"]);
     assert!(!agent.read("debal.toml").contains(&key(1)));
 }

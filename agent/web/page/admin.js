@@ -37,6 +37,12 @@ export async function administer(action, what) {
   return answer.ok;
 }
 
+/** The consequences of a change of rings, as the agent words them. An agent of an earlier release has no preview. */
+export async function effectsOf(preview) {
+  const { ok, error } = await postAdmin(preview);
+  return ok?.effects ?? [`The agent cannot show what this does to your groups: ${error?.message}`];
+}
+
 /** Sends an order that a session can give by itself only without `web.admin`. Null if the operator cancels. */
 export async function order(request, what) {
   if (allowed) return administer(request, what);

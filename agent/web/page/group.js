@@ -1,6 +1,6 @@
 // The group: joining and leaving, rebates, the plan and the last cycle.
 
-import { administer, isAdmin, onSubmit, order } from "./admin.js";
+import { administer, effectsOf, isAdmin, onSubmit, order } from "./admin.js";
 import { ask } from "./agent.js";
 import * as cycle from "./cycle.js";
 import { hasList } from "./listed.js";
@@ -78,16 +78,23 @@ onSubmit(byId("create"), async ({ group: { value: name } }) => {
   if (!(await sure(`Create the group ${name}?`, "Create", terms(checked)))) return;
   if (await administer({ op: "create_group", name }, `Create the group ${name}.`)) say("Created. Now invite each member.");
 });
+
+/** Leaves a group or ends its ring, after showing the consequences. */
+async function depart(action, group, what) {
+  const effects = await effectsOf({ op: "preview_departure", group, ends_ring: action.op === "end_ring" });
+  return administer(action, [what, ...effects].join("\n"));
+}
+
 byId("group-leave").addEventListener("click", async () => {
   const debts = unsettledMsat >= 1000 ? ` Rebates of ${sat(unsettledMsat)} are open; they stay in the books until they are settled.` : "";
   const toReturn = isListed ? 'run "debal group rejoin"' : "you need a new invitation";
   const group = selectedLabel();
-  const left = await administer({ op: "leave_group", group }, `Leave the group${group ? ` ${group}` : ""}. To return, ${toReturn}.${debts}`).catch(error => say(error.message));
+  const left = await depart({ op: "leave_group", group }, group, `Leave the group${group ? ` ${group}` : ""}. To return, ${toReturn}.${debts}`).catch(error => say(error.message));
   if (left) say("Left the group.");
 });
 byId("ring-end").addEventListener("click", async () => {
-  const what = `End the ring ${ring}: delete its list and leave its group. This votes against nobody, and your other rings go on.`;
-  const ended = await administer({ op: "end_ring", ring }, what).catch(error => say(error.message));
+  const what = `End the ring ${ring}: delete its list and leave its group.`;
+  const ended = await depart({ op: "end_ring", ring }, ring, what).catch(error => say(error.message));
   if (ended) say(`Ended the ring ${ended.ring}.`);
 });
 byId("invite").addEventListener("click", invite);

@@ -83,14 +83,12 @@ export async function readMembers(field, settings) {
   const without = (entries, others) => entries.filter(entry => others.every(other => other.split("@")[0] !== entry.split("@")[0]));
   const added = without(after, before);
   const removed = without(before, after);
-  const keepsPartner = before.length - removed.length > 1;
-  const effect = keepsPartner ? "This votes to remove them from the ring's group." : "No partner remains, so this casts no vote. This node stays in their group until you leave it.";
 
   /** @param {string[]} entries */
   const size = entries => (entries.length ? counted(entries.length, "key") : "none");
   const details = [
     ...(added.length ? ["Added, and trusted under the goal Balance:", ...added] : []),
-    ...(removed.length ? ["Removed:", ...removed, effect] : []),
+    ...(removed.length ? ["Removed:", ...removed] : []),
     ...notes,
   ];
   const label = key === MEMBERS && !isNew ? "Listed nodes" : `Ring ${ringOf(key)}`;

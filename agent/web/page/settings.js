@@ -1,6 +1,6 @@
 // The node-wide settings, the notifications, and the first visit.
 
-import { administer, isAdmin, onSubmit } from "./admin.js";
+import { administer, effectsOf, isAdmin, onSubmit } from "./admin.js";
 import { choice, chosenSource, fillChooser, fixedNote, sourceName } from "./fees.js";
 import { MEMBERS, isListEdited, listsOf, membersFields, readMembers } from "./listed.js";
 import { say, sure } from "./panels.js";
@@ -124,7 +124,8 @@ async function save(inputs, source) {
   const what = [...edited.map(({ line }) => line), source && `Fees: ${sourceName(source)}.`].filter(Boolean).join("\n");
   // A lower limit needs no password, so nothing else would show a typing error.
   if (edited.some(({ isLargeCut }) => isLargeCut) && !(await sure(what, "Save"))) return false;
-  const inFull = [what, ...edited.flatMap(({ details }) => details ?? [])].join("\n");
+  const effects = inputs.some(input => input.closest("#listed")) ? await effectsOf({ op: "preview_rings", changes }) : [];
+  const inFull = [what, ...edited.flatMap(({ details }) => details ?? []), ...effects].join("\n");
   if (what && !(await administer({ op: "save_settings", changes, fees: source }, inFull))) return false;
   inputs.forEach((input, index) => { input.value = edited[index].text; });
   say(what ? `Saved. ${what}` : "Nothing has changed.");

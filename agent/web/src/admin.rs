@@ -43,6 +43,18 @@ pub enum AdminAction {
         /// The operator's choice of the ring.
         ring: Option<String>,
     },
+    /// The consequences of saving lists; it changes nothing: `{"effects"}`.
+    PreviewRings {
+        /// As for [`Self::SaveSettings`].
+        changes: BTreeMap<String, Option<String>>,
+    },
+    /// The consequences of leaving a group; it changes nothing: `{"effects"}`.
+    PreviewDeparture {
+        /// The group, if the node has several.
+        group: Option<String>,
+        /// Whether its list is deleted too.
+        ends_ring: bool,
+    },
     /// Deletes a ring's list and leaves its group, without a vote.
     EndRing {
         /// Its name.

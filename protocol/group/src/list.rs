@@ -33,6 +33,8 @@ const ROUNDS_PER_PROBE: u64 = 10;
 const ADMISSION_ROUNDS: u8 = 4;
 /// A newcomer asks the next voter after this time, and a voter invites a node no more often.
 const INVITE_EVERY_MS: u64 = 15_000;
+/// A node counts as having an agent for this long after its last report, as during a restart.
+const AGENT_KNOWN_MS: u64 = 3_600_000;
 
 /// The keys of the nodes that belong in the group.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -490,6 +492,22 @@ impl Formation {
                     !situation.has_strangers && self.peers.iter().any(is_coming)
                 }
             }
+    }
+
+    /// The number of listed agents with a lower key (G37). `None` in a group, and for the only agent.
+    #[must_use]
+    pub fn payment_rank(&self, situation: &Situation, now_ms: u64) -> Option<usize> {
+        let is_known = |report: Report| now_ms.saturating_sub(report.heard_ms) < AGENT_KNOWN_MS;
+        let agents = || self.peers.iter().filter(|(_, peer)| peer.report.is_some_and(is_known));
+
+        (situation.position.group().is_none() && agents().next().is_some())
+            .then(|| agents().filter(|(key, _)| **key < self.me).count())
+    }
+
+    /// The groups that other nodes with an equal list report as this ring's.
+    #[must_use]
+    pub fn reported_groups(&self, now_ms: u64) -> BTreeSet<Digest> {
+        self.peers.values().filter_map(|peer| peer.group(now_ms)).collect()
     }
 
     /// The listed nodes that keep the group from being complete.

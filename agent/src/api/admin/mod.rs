@@ -101,6 +101,10 @@ impl Admin {
             }
             AdminAction::ReadMembers { text } => settings::preview_members(&text),
             AdminAction::PlaceRing { text, ring } => self.place_ring(&text, ring.as_deref()),
+            AdminAction::PreviewRings { changes } => self.preview_rings(&changes, None),
+            AdminAction::PreviewDeparture { group, ends_ring } => {
+                self.preview_departure(group.as_deref(), ends_ring)
+            }
             AdminAction::EndRing { ring } => self.end_named_ring(&ring).await,
             AdminAction::FeeSources {} => blocking(move || self.list_fee_sources()).await,
             AdminAction::PreviewFees { source } => {

@@ -2,9 +2,11 @@
 
 use super::Admin;
 use crate::api::history::{Result, blocking};
-use crate::config::{NewList, PlacementError, RingName, read_members};
+use crate::config::{Changes, NewList, PlacementError, RingName, read_members};
 use crate::error::ApiError;
+use crate::group::{RingChange, RingState};
 use debal_cycles::NodeKey;
+use debal_liquidity::Goal;
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,13 +21,33 @@ fn parse_name(name: &str) -> Result<RingName> {
 }
 
 impl Admin {
+    fn own_key(&self) -> Option<NodeKey> {
+        self.manager.approvals().picture(|picture| picture.info.key.into())
+    }
+
+    /// The consequences of saving `settings`, and of leaving the group with the label `leaves`.
+    pub(super) fn preview_rings(&self, settings: &Changes, leaves: Option<&str>) -> Result {
+        let goal = self.manager.group_config().map_or(Goal::Earnings, |config| config.goal);
+        let state =
+            RingState::read(&self.store.directory, self.file().rings()?, goal, self.own_key());
+
+        let outcome = state.plan(RingChange { settings, leaves });
+        let outcome = outcome.map_err(|error| ApiError::invalid(error.to_string()))?;
+        Ok(json!({ "effects": outcome.lines(), "widens_sharing": outcome.widens_sharing() }))
+    }
+
+    pub(in crate::api) fn preview_departure(&self, group: Option<&str>, ends_ring: bool) -> Result {
+        let membership = self.group.select(group)?;
+        let deleted = membership.ring().filter(|_| ends_ring).map(|ring| (ring.key(), None));
+        self.preview_rings(&deleted.into_iter().collect(), Some(&membership.label()))
+    }
+
     /// The key and the entries that a pasted list would be saved as.
     pub(super) fn place_ring(&self, text: &str, name: Option<&str>) -> Result {
         let pasted =
             read_members("a ring", text).map_err(|error| ApiError::invalid(error.to_string()))?;
         let entries = pasted.entries();
-        let own_key =
-            self.manager.approvals().picture(|picture| NodeKey::from(picture.info.key).to_string());
+        let own_key = self.own_key().map(|key| key.to_string());
         let list = NewList {
             entries: &entries,
             own_key: own_key.as_deref(),

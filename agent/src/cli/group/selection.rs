@@ -4,7 +4,7 @@ use super::print_stderr;
 use crate::cli::args::Target;
 use crate::cli::{Failure, client, typed};
 use crate::group::{Request, WHICH_GROUP};
-use debal_liquidity::status::GroupStatus;
+use debal_liquidity::status::{GroupState, GroupStatus};
 use serde::Serialize;
 use serde_json::Value;
 use std::fmt::Display;
@@ -42,8 +42,8 @@ impl Selection {
         request: &impl Serialize,
     ) -> Result<Value, Failure> {
         match self.send(target, request) {
-            Err(failure) if failure.kind == WHICH_GROUP => {
-                self.require(target)?;
+            Err(failure) if failure.kind == WHICH_GROUP && !self.is_named() => {
+                self.choose(groups_of(&client::ask(target, &Request::Status {})?)?)?;
                 self.send(target, request)
             }
             answer => answer,
@@ -57,6 +57,12 @@ impl Selection {
         }
 
         let groups = groups_of(&client::ask(target, &Request::Status {})?)?;
+        // The agent selects the only group that the node has joined.
+        let joined = groups.iter().filter(|group| group.state != GroupState::Waiting);
+        if joined.count() == 1 { Ok(()) } else { self.choose(groups) }
+    }
+
+    fn choose(&mut self, groups: Vec<GroupStatus>) -> Result<(), Failure> {
         let labels: Vec<String> = groups.into_iter().map(|group| group.label).collect();
         if labels.len() > 1 {
             self.group = Some(pick(&labels, "--group NAME")?.clone());

@@ -1,21 +1,22 @@
 //! `debal ring end`: deletes a list and leaves its group, without a vote.
 
-use super::{AgentState, Host, parse_name};
+use super::{AgentState, Host, bullets, parse_name};
 use crate::api::Extension;
 use crate::cli::group::{confirm, departure_notes, print_stderr, selection};
 use crate::cli::{Failure, Shown, client};
 use crate::config::RingName;
+use crate::group::RingChange;
 use debal_rebalance::ring::EndOptions;
 use debal_text::wrapped;
 use serde_json::{Value, json};
 
 pub(super) fn run(host: &Host, options: &EndOptions) -> Result<Shown, Failure> {
     let ring = select(host, parse_name(options.ring_name.as_deref())?)?;
-    let notice = format!(
-        "This deletes the list of the ring {ring}, and ends the trust that it gave. It casts no \
-         vote, and affects no other ring."
-    );
-    print_stderr(&wrapped(&notice, 0));
+    let settings = &[(ring.key(), None)].into();
+    // Only a running agent can notify the other members.
+    let leaves = (host.state == AgentState::Running).then_some(ring.as_str());
+    let effects = host.ring_state()?.plan(RingChange { settings, leaves })?.lines();
+    print_stderr(&format!("This deletes the list of the ring {ring}.\n{}", bullets(&effects)));
     if !options.yes && !confirm("End this ring?") {
         return Err(Failure::failed("nothing was written"));
     }
@@ -24,17 +25,20 @@ pub(super) fn run(host: &Host, options: &EndOptions) -> Result<Shown, Failure> {
         let left = client::ask(&host.target, &Extension::EndRing { ring: ring.clone() })?;
         let notes = if left.is_null() { String::new() } else { departure_notes(&left) };
         let text = format!("Ended the ring {ring}.\n{notes}");
-        return Ok(Shown::new(json!({ "ring": ring, "left": left }), text));
+        return Ok(Shown::new(json!({ "ring": ring, "left": left, "effects": effects }), text));
     }
 
-    host.file.set(&[(ring.key(), None)].into())?;
+    host.file.set(settings)?;
     let text = format!(
         "Deleted {} in {}. If the ring has a group, this node stays in it until you run `debal \
          group leave`, which needs the running agent.",
         ring.key(),
         host.path.display()
     );
-    Ok(Shown::new(json!({ "ring": ring, "left": Value::Null }), wrapped(&text, 0)))
+    Ok(Shown::new(
+        json!({ "ring": ring, "left": Value::Null, "effects": effects }),
+        wrapped(&text, 0),
+    ))
 }
 
 fn select(host: &Host, named: Option<RingName>) -> Result<RingName, Failure> {

@@ -8,6 +8,7 @@ use crate::config::{
     AgentConfig, Changes, GOAL, LiquidityConfig, MODE, NewList, Placement, PlacementError,
     RingName, Sources,
 };
+use crate::group::RingChange;
 use crate::node::{MissingPermissions, NodeClient, Requirements};
 use debal_liquidity::{Goal, GoalScope, Mode};
 use debal_rebalance::ring::{ListedMember, SetupOptions};
@@ -17,6 +18,7 @@ use std::path::Path;
 
 /// The factor by which `--one-owner` raises the default limits.
 const ONE_OWNER_FACTOR: u64 = 25;
+const PRIVATE_CHANNELS: &str = "group.private_channels";
 
 pub(super) fn run(
     host: &Host,
@@ -37,6 +39,7 @@ pub(super) fn run(
     // Loans need no approval, so an operator who approves purchases can go on doing so.
     let mode = liquidity.mode().filter(|mode| *mode == Mode::Suggest).unwrap_or(Mode::Act);
     let mut changes = node_settings(host, &liquidity, &placement, mode)?;
+    let settings = changed_settings(host, &changes);
     changes.insert(placement.ring.key(), Some(entries.join(",")));
 
     let old_limits = Limits::of(&liquidity.group(&host.config));
@@ -45,7 +48,12 @@ pub(super) fn run(
         changes.insert(change.key.to_owned(), Some(change.new_sat.to_string()));
     }
 
+    let effects = host.ring_state()?.plan(RingChange { settings: &changes, leaves: None })?.lines();
     let terms = Terms {
+        effects: &effects,
+        settings: &settings,
+        shares_private_channels: changes.contains_key(PRIVATE_CHANNELS)
+            || liquidity.group(&host.config).shares_private_channels,
         host,
         liquidity: &liquidity,
         members,
@@ -60,7 +68,7 @@ pub(super) fn run(
     }
 
     host.file.set(&changes)?;
-    report(host, &placement, &changes)
+    report(host, &placement, &changes, &effects)
 }
 
 /// The ring's name that a file suggests, unless every ring's file could be called so.
@@ -87,7 +95,8 @@ fn place(host: &Host, list: &NewList<'_>) -> Result<Placement, Failure> {
     Ok(placement)
 }
 
-/// The settings that all rings share. One ring's set-up undoes no choice made for the others.
+/// The settings that all rings share. Only the first list replaces a written scope, band or
+/// private sharing.
 fn node_settings(
     host: &Host,
     liquidity: &LiquidityConfig,
@@ -99,15 +108,16 @@ fn node_settings(
         (MODE, mode.name()),
         (GoalScope::KEY, "members"),
         ("group.trusted_band", "0.5"),
-        ("group.private_channels", "true"),
+        (PRIVATE_CHANNELS, "true"),
     ];
     let mut changes: Changes =
         values.map(|(key, value)| (key.to_owned(), Some(value.to_owned()))).into();
-    if host.rings.iter().all(|ring| ring.name == placement.ring) {
+    if host.rings.is_empty() {
         return Ok(changes);
     }
 
-    if liquidity.goal != Goal::Balance {
+    let is_only_ring = host.rings.iter().all(|ring| ring.name == placement.ring);
+    if !is_only_ring && liquidity.goal != Goal::Balance {
         return Err(Failure::invalid(
             "nothing was written: the goal balance would also let the nodes of your other lists \
              borrow free of charge. If they may, run `debal set goal balance` first",
@@ -116,10 +126,22 @@ fn node_settings(
 
     let chosen = host.file.written_keys()?;
     changes.retain(|key, _| match key.as_str() {
+        GOAL | MODE if is_only_ring => true,
         MODE => liquidity.mode() != Some(mode),
         _ => !chosen.contains(key),
     });
     Ok(changes)
+}
+
+/// The old and the new value of each setting that changes.
+fn changed_settings(host: &Host, changes: &Changes) -> Vec<String> {
+    let line = |(key, new): (&String, &Option<String>)| {
+        let new = new.as_deref()?;
+        let old = host.file.shown(key).filter(|old| !old.is_empty());
+        let old = old.as_deref().unwrap_or("not set");
+        (old != new).then(|| format!("{key}: {old} -> {new}"))
+    };
+    changes.iter().filter_map(line).collect()
 }
 
 fn raised(limits: Limits) -> Result<Limits, Failure> {
@@ -134,7 +156,12 @@ fn raised(limits: Limits) -> Result<Limits, Failure> {
     })
 }
 
-fn report(host: &Host, placement: &Placement, changes: &Changes) -> Result<Shown, Failure> {
+fn report(
+    host: &Host,
+    placement: &Placement,
+    changes: &Changes,
+    effects: &[String],
+) -> Result<Shown, Failure> {
     let keys: Vec<&str> = changes.keys().map(String::as_str).collect();
     let mut text = wrapped(&format!("Saved {} in {}.", keys.join(", "), host.path.display()), 2);
     text.extend(bake_if_needed(host.file.sources(), &host.path)?);
@@ -152,6 +179,7 @@ fn report(host: &Host, placement: &Placement, changes: &Changes) -> Result<Shown
         "replaced": placement.replaces,
         "added": placement.added,
         "dropped": placement.dropped,
+        "effects": effects,
     });
     Ok(Shown::new(json, text))
 }

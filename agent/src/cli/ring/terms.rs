@@ -1,6 +1,6 @@
 //! The consequences of `debal ring keep --write`, which are shown before anything is written.
 
-use super::{AgentState, Host};
+use super::{AgentState, Host, bullets};
 use crate::config::{GroupConfig, LiquidityConfig, Placement};
 use debal_liquidity::status::Status;
 use debal_liquidity::{Mode, Thresholds, thousands};
@@ -48,6 +48,11 @@ pub(super) struct Terms<'a> {
     pub(super) liquidity: &'a LiquidityConfig,
     pub(super) members: &'a [ListedMember],
     pub(super) placement: &'a Placement,
+    /// The consequences for the groups, the trust and the channels.
+    pub(super) effects: &'a [String],
+    /// The node-wide settings that change.
+    pub(super) settings: &'a [String],
+    pub(super) shares_private_channels: bool,
     pub(super) mode: Mode,
     pub(super) old_limits: Limits,
     pub(super) limits: Limits,
@@ -63,35 +68,32 @@ impl Terms<'_> {
         let budget_day_msat = self.liquidity.group(config).budget_day_msat;
 
         let sections = [
-            self.heading(),
-            trust(takings, self.mode, self.limits, budget_day_msat, self.has_other_rings()),
+            self.heading() + &bullets(self.effects),
             self.changed_keys(),
+            trust(takings, self.mode, self.limits, budget_day_msat, self.shares_private_channels),
+            self.changed_settings(),
             self.raised_limits(),
         ];
         sections.into_iter().filter(|text| !text.is_empty()).map(|text| text + "\n").collect()
     }
 
-    fn has_other_rings(&self) -> bool {
-        self.host.rings.iter().any(|ring| ring.name != self.placement.ring)
-    }
-
     fn heading(&self) -> String {
         let Placement { ring, replaces, .. } = self.placement;
         let others = self.members.len().saturating_sub(1);
-        let partners = format!("the {others} other listed nodes");
-        let mut text = if *replaces {
-            format!("This replaces the list of the ring {ring}. This node will trust {partners}.")
-        } else {
-            format!("This node will form a group with {partners}, and trust them.")
-        };
+        let action = if *replaces { "replaces the list of" } else { "adds" };
+        let mut text = format!("This {action} the ring {ring}, with {others} other listed nodes.");
 
         if !replaces && !self.host.rings.is_empty() {
-            text += &format!(
-                " That adds the ring {ring}. Your other rings go on, and all share one budget and \
-                 one total credit."
-            );
+            text += " All your rings share one budget and one total credit.";
         }
         wrapped(&text, 0)
+    }
+
+    fn changed_settings(&self) -> String {
+        if self.settings.is_empty() {
+            return String::new();
+        }
+        format!("It changes these settings, for all groups:\n  {}\n", self.settings.join("\n  "))
     }
 
     fn changed_keys(&self) -> String {
@@ -109,11 +111,10 @@ impl Terms<'_> {
             text += &format!("It adds these keys:\n{}", lines(added));
         }
         if !dropped.is_empty() {
-            let effect = match self.host.state {
-                AgentState::WithoutRings => "but this older agent needs `debal group remove` too",
-                _ => "and so votes to remove their nodes from the ring's group",
-            };
-            text += &format!("It drops these keys, {effect}:\n{}", lines(dropped));
+            text += &format!("It drops these keys:\n{}", lines(dropped));
+            if self.host.state == AgentState::WithoutRings {
+                text += "The running agent is older, and votes only by `debal group remove`.\n";
+            }
         }
         text
     }
@@ -174,7 +175,7 @@ fn trust(
     mode: Mode,
     limits: Limits,
     budget_day_msat: u64,
-    has_other_rings: bool,
+    shares_private_channels: bool,
 ) -> String {
     let amounts = takings.map(|Takings { local_sat, inbound_sat }| {
         format!(
@@ -184,21 +185,16 @@ fn trust(
         )
     });
     let approval = if mode == Mode::Act { "without approval" } else { "after your approval" };
-    let other_channels = if has_other_rings {
-        "Only while this is your oldest group, they also see your public channels with nodes on \
-         none of your lists"
-    } else {
-        "They also see your other public channels"
-    };
+    let private = if shares_private_channels { "even" } else { "but not" };
     let items = [
         format!(
-            "They may move your channels with them free of charge, down to policy.theta on either \
-             side.{} No cycle changes your total.",
+            "Trusted nodes may move your channels with them free of charge, at most down to \
+             policy.theta on either side.{} No cycle changes your total.",
             amounts.unwrap_or_default()
         ),
         format!(
-            "They see the balances of those channels, even of private ones. {other_channels}, and \
-             may move them within policy.lend_band."
+            "They see the balances of those channels, {private} of private ones. They may move \
+             any other channel that their group sees within policy.lend_band."
         ),
         format!(
             "One that does not repay your routing fees costs you at most {} sat, and all together \
@@ -213,5 +209,5 @@ fn trust(
             thousands(budget_day_msat / 1_000)
         ),
     ];
-    items.iter().map(|item| wrapped(&format!("- {item}"), 2)).collect()
+    bullets(&items)
 }

@@ -3,9 +3,11 @@
 //! A wrong replacement would vote to remove a ring's members and invite strangers into its group,
 //! so a doubtful list is left to the operator.
 
-use super::{MAX_RINGS, RingName};
+use super::overlap::Overlap;
+use super::{MAX_RINGS, Ring, RingName};
+use crate::config::{Changes, ConfigError, ListedNode, read_members};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A list as it is configured.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,6 +17,32 @@ pub(crate) struct SavedRing {
     pub(crate) entries: Vec<String>,
     /// The flag or variable that overrides the file.
     pub(crate) fixed_by: Option<String>,
+}
+
+impl SavedRing {
+    /// The rings that the agent will have once `changes` are saved, in its order.
+    pub(crate) fn after(saved: &[Self], changes: &Changes) -> Result<Vec<Ring>, ConfigError> {
+        let mut lists: BTreeMap<_, _> =
+            saved.iter().map(|ring| (ring.name.clone(), ring.entries.clone())).collect();
+        for (key, text) in changes {
+            if let Some(Ok(name)) = RingName::of_key(key)
+                && saved.iter().all(|ring| ring.name != name || ring.fixed_by.is_none())
+            {
+                lists.insert(
+                    name,
+                    read_members(key, text.as_deref().unwrap_or_default())?.entries(),
+                );
+            }
+        }
+
+        let mut rings = Vec::new();
+        for (name, entries) in lists {
+            rings.push(Ring { members: ListedNode::read_all(&name.key(), &entries)?, name });
+        }
+        rings.retain(|ring| !ring.members.is_empty());
+        rings.sort_by_key(|ring| !ring.name.is_default());
+        Ok(rings)
+    }
 }
 
 /// A list that the operator wants to keep.
@@ -46,7 +74,10 @@ pub(crate) enum PlacementError {
     Ambiguous(Vec<RingName>),
     #[error("the ring {0} has exactly these nodes already")]
     Duplicate(RingName),
-    #[error("the list shares no partner with the ring {0}; end that ring, or choose another name")]
+    #[error(
+        "the list keeps too few partners of the ring {0} to continue its group; run `debal ring \
+         end {0}` first, or choose another name"
+    )]
     Unrelated(RingName),
     #[error("the list of the ring {ring} is set by {by}, which overrides the file")]
     Overridden { ring: RingName, by: String },
@@ -60,15 +91,6 @@ fn names(rings: &[RingName]) -> String {
 
 fn keys(entries: &[String]) -> BTreeSet<&str> {
     entries.iter().filter_map(|entry| entry.split('@').next()).collect()
-}
-
-/// The relation of a new list to a saved one.
-struct Overlap<'a> {
-    ring: &'a RingName,
-    shared_partners: usize,
-    /// Whether it only adds keys, or only drops keys.
-    is_nested: bool,
-    keeps_most: bool,
 }
 
 impl NewList<'_> {
@@ -91,7 +113,7 @@ impl NewList<'_> {
         if let Some(by) = old.and_then(|old| old.fixed_by.clone()) {
             return Err(PlacementError::Overridden { ring, by });
         }
-        if old.is_some_and(|old| self.overlap(old).is_none()) {
+        if old.is_some_and(|old| !self.overlap(old).is_edit()) {
             return Err(PlacementError::Unrelated(ring));
         }
         if old.is_none() && saved.len() >= MAX_RINGS {
@@ -108,44 +130,33 @@ impl NewList<'_> {
     }
 
     fn infer_ring(&self, saved: &[SavedRing]) -> Result<RingName, PlacementError> {
-        let overlaps: Vec<Overlap<'_>> =
-            saved.iter().filter_map(|ring| self.overlap(ring)).collect();
+        let mut overlaps: BTreeMap<&RingName, Overlap> =
+            saved.iter().map(|ring| (&ring.name, self.overlap(ring))).collect();
+        overlaps.retain(|_, overlap| overlap.shared_partners > 0);
         if overlaps.is_empty() {
             return self.unused_name(saved).ok_or(PlacementError::TooMany);
         }
 
-        let candidates =
-            || overlaps.iter().filter(|overlap| overlap.is_nested || overlap.keeps_most);
+        // On a node with several rings, a list with just half of the partners may be one more.
+        let mut candidates = overlaps.clone();
+        candidates.retain(|_, overlap| {
+            overlap.is_edit() && (saved.len() == 1 || overlap.is_nested || overlap.keeps_most())
+        });
         // An edit of one ring can also keep most partners of a similar ring.
-        let outranks = |first: &Overlap<'_>, other: &Overlap<'_>| {
+        let outranks = |first: &Overlap, other: &Overlap| {
             first.is_nested && !other.is_nested && first.shared_partners > other.shared_partners
         };
-        let replaced = candidates().find(|first| {
-            candidates().all(|other| other.ring == first.ring || outranks(first, other))
+        let replaced = candidates.iter().find(|(ring, first)| {
+            candidates.iter().all(|(name, other)| name == *ring || outranks(first, other))
         });
 
-        replaced.map(|overlap| overlap.ring.clone()).ok_or_else(|| {
-            PlacementError::Ambiguous(overlaps.iter().map(|overlap| overlap.ring.clone()).collect())
-        })
+        replaced
+            .map(|(ring, _)| RingName::clone(ring))
+            .ok_or_else(|| PlacementError::Ambiguous(overlaps.into_keys().cloned().collect()))
     }
 
-    /// `None` without a shared partner.
-    fn overlap<'a>(&self, ring: &'a SavedRing) -> Option<Overlap<'a>> {
-        // Every list has this node, so the partners can be counted without knowing its key.
-        let partners = |keys: &BTreeSet<&str>| {
-            let has_own = self.own_key.is_none_or(|own| keys.contains(own));
-            keys.len().saturating_sub(has_own.into())
-        };
-        let old = keys(&ring.entries);
-        let new = keys(self.entries);
-        let shared_partners = partners(&(&old & &new));
-
-        (shared_partners > 0).then(|| Overlap {
-            ring: &ring.name,
-            shared_partners,
-            is_nested: old.is_subset(&new) || new.is_subset(&old),
-            keeps_most: shared_partners > partners(&old) / 2,
-        })
+    fn overlap(&self, ring: &SavedRing) -> Overlap {
+        Overlap::of(&keys(&ring.entries), &keys(self.entries), self.own_key.as_ref())
     }
 
     fn unused_name(&self, saved: &[SavedRing]) -> Option<RingName> {
@@ -189,8 +200,10 @@ mod tests {
             ("abc cde", "abx", Some("abc")),
             ("abc cde", "bcx", Some("abc")),
             ("abc abde", "abdex", Some("abde")),
-            ("ab", "ax", None),
-            ("abcd", "abxy", None),
+            ("ab", "ax", Some("ab")),
+            ("abcd", "abxy", Some("abcd")),
+            ("abc", "ax", None),
+            ("ab cd", "ax", None),
             ("ab cde", "abcde", None),
             ("abc abd", "ab", None),
             ("abc abd", "abx", None),
@@ -216,6 +229,8 @@ mod tests {
         assert_eq!(replacement.added, ["x"]);
         assert_eq!(replacement.dropped, ["b"]);
         assert!(!place("new", "ab").unwrap().replaces);
+
+        assert_eq!(place("abc", "abc"), Err(PlacementError::Unrelated("abc".parse().unwrap())));
 
         let sixteen = "a b c d e f g h i j k l m n o p";
         assert_eq!(place("new", sixteen), Err(PlacementError::TooMany));

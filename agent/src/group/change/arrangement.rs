@@ -1,13 +1,108 @@
-//! Finds the stored ring that a configured list continues (G34).
+//! Assigns the configured lists to the stored memberships (G34).
 
-use crate::config::Ring;
-use crate::store::{StoredKey, StoredRing};
+use crate::config::{Overlap, Ring};
+use crate::group::list_link::member_list;
+use crate::store::{StoredGroup, StoredKey, StoredRing};
+use debal_group::Group;
+use debal_liquidity::status::INVITED_GROUP;
+use std::collections::BTreeSet;
+use std::rc::Rc;
 
 impl From<&Ring> for StoredRing {
     fn from(ring: &Ring) -> Self {
         let keys = ring.members.iter().map(|node| StoredKey(node.key)).collect();
         Self { name: ring.name.clone(), keys }
     }
+}
+
+impl StoredGroup {
+    /// If `groups.json` was lost, the group's state still has the list.
+    pub(in crate::group) fn recover_keys(&mut self, group: Option<&Group>) {
+        if let Some(ring) = self.ring.as_mut().filter(|ring| ring.keys.is_empty()) {
+            ring.keys
+                .extend(group.into_iter().flat_map(Group::listed_keys).copied().map(StoredKey));
+        }
+    }
+
+    /// The label of a group without a list, which is added to the `taken` ones.
+    pub(in crate::group) fn unique_label(&self, taken: &mut BTreeSet<String>) -> String {
+        let name = self.ring.as_ref().map_or(INVITED_GROUP, |ring| ring.name.as_str());
+        // No ring's name has a dot.
+        if taken.insert(name.to_owned()) {
+            name.to_owned()
+        } else {
+            format!("{name}.{}", self.number)
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::group) enum Presence {
+    Outside,
+    /// The node is creating or joining a group.
+    Entering,
+    Member,
+    /// The node has left a ring's group, or was removed.
+    Withdrawn,
+}
+
+/// One membership before a change.
+#[derive(Clone)]
+pub(in crate::group) struct Snapshot {
+    pub(in crate::group) stored: StoredGroup,
+    pub(in crate::group) presence: Presence,
+    /// Without it, no list adopts the group.
+    pub(in crate::group) group: Option<Rc<Group>>,
+}
+
+/// One membership under the configured lists.
+pub(in crate::group) struct Arranged {
+    pub(in crate::group) ring: Option<Ring>,
+    pub(in crate::group) presence: Presence,
+    /// Whether the ring takes over a group that did not follow it.
+    pub(in crate::group) is_adopted: bool,
+    /// Whether its group is, or will be, the home of the peers on no list.
+    pub(in crate::group) takes_unlisted: bool,
+}
+
+impl Arranged {
+    const fn new(ring: Option<Ring>, presence: Presence) -> Self {
+        Self { ring, presence, is_adopted: false, takes_unlisted: false }
+    }
+
+    pub(super) fn is_in_use(&self) -> bool {
+        self.ring.is_some() || self.presence == Presence::Member
+    }
+}
+
+/// Returns an entry for each of the `snapshots`, and then one for each ring that needs a new
+/// membership.
+pub(in crate::group) fn arrange(snapshots: &[Snapshot], rings: &[Ring]) -> Vec<Arranged> {
+    let mut digests = BTreeSet::new();
+    let mut lists = rings.to_vec();
+    lists.retain(|ring| digests.insert(member_list(&ring.members).digest()));
+    let mut arranged = take_matches(snapshots, &mut lists);
+
+    // Only a new or edited list adopts a group, because only then is the operator told beforehand.
+    for (index, Snapshot { stored, presence, .. }) in snapshots.iter().enumerate() {
+        if let Some(ring) = arranged[index].ring.clone()
+            && *presence == Presence::Outside
+            && likeness(stored, &ring) != Some(Likeness::SameKeys)
+            && adopt(snapshots, &mut arranged, &ring)
+        {
+            arranged[index].ring = None;
+        }
+    }
+    for ring in lists {
+        if !adopt(snapshots, &mut arranged, &ring) {
+            arranged.push(Arranged::new(Some(ring), Presence::Outside));
+        }
+    }
+
+    if let Some(index) = home_of_unlisted(snapshots, &arranged) {
+        arranged[index].takes_unlisted = true;
+    }
+    arranged
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -17,35 +112,61 @@ enum Likeness {
     MostPartners,
 }
 
-fn likeness(stored: &StoredRing, list: &StoredRing) -> Option<Likeness> {
-    // The node's own key is on every usable list.
-    let partners = stored.keys.len().saturating_sub(1);
-    let common_partners = stored.keys.intersection(&list.keys).count().saturating_sub(1);
-    // If fewer remain, they cannot remove the others, who would see the new partners' balances.
-    let is_edit = common_partners >= partners.div_ceil(2) || list.keys.is_subset(&stored.keys);
+fn likeness(stored: &StoredGroup, list: &Ring) -> Option<Likeness> {
+    let stored = stored.ring.as_ref()?;
+    let list = StoredRing::from(list);
+    let overlap = Overlap::of(&stored.keys, &list.keys, None);
 
     if stored.keys == list.keys {
         Some(Likeness::SameKeys)
-    } else if stored.name == list.name && is_edit {
+    } else if stored.name == list.name && overlap.is_edit() {
         Some(Likeness::SameName)
     } else {
-        (common_partners > partners / 2).then_some(Likeness::MostPartners)
+        overlap.keeps_most().then_some(Likeness::MostPartners)
     }
 }
 
-/// For each of the `stored` rings, takes the list that continues it out of `lists`.
-pub(super) fn take_matches(
-    stored: &[Option<&StoredRing>],
-    lists: &mut Vec<Ring>,
-) -> Vec<Option<Ring>> {
-    let mut matches = vec![None; stored.len()];
+/// For each stored ring, takes the list that continues it out of `lists`.
+fn take_matches(snapshots: &[Snapshot], lists: &mut Vec<Ring>) -> Vec<Arranged> {
+    let mut arranged: Vec<_> =
+        snapshots.iter().map(|snapshot| Arranged::new(None, snapshot.presence)).collect();
+
     for wanted in [Likeness::SameKeys, Likeness::SameName, Likeness::MostPartners] {
-        for (stored, matched) in stored.iter().zip(&mut matches) {
-            if let Some(stored) = stored.filter(|_| matched.is_none()) {
-                let continues = |list: &Ring| likeness(stored, &list.into()) == Some(wanted);
-                *matched = lists.iter().position(continues).map(|place| lists.remove(place));
+        for (snapshot, entry) in snapshots.iter().zip(&mut arranged) {
+            if entry.ring.is_none() {
+                let continues = |list: &Ring| likeness(&snapshot.stored, list) == Some(wanted);
+                entry.ring = lists.iter().position(continues).map(|index| lists.remove(index));
             }
         }
     }
-    matches
+    arranged
+}
+
+/// Gives the ring a group that has no list and only listed members. Returns whether there was one.
+fn adopt(snapshots: &[Snapshot], arranged: &mut [Arranged], ring: &Ring) -> bool {
+    let list = member_list(&ring.members);
+    for (Snapshot { group, .. }, entry) in snapshots.iter().zip(arranged) {
+        if entry.ring.is_none()
+            && group.as_ref().is_some_and(|group| group.can_be_adopted_by(&list))
+        {
+            entry.ring = Some(ring.clone());
+            entry.is_adopted = true;
+            return true;
+        }
+    }
+    false
+}
+
+/// A ring keeps the unlisted peers while it has no group, so that no other group sees their
+/// channels in the meantime.
+fn home_of_unlisted(snapshots: &[Snapshot], arranged: &[Arranged]) -> Option<usize> {
+    let mut pairs = snapshots.iter().zip(arranged);
+    let present = pairs.position(|(old, new)| old.stored.takes_unlisted && new.is_in_use());
+    let has_had_group = |entry: &Arranged| {
+        entry.is_in_use() && matches!(entry.presence, Presence::Member | Presence::Withdrawn)
+    };
+
+    present
+        .or_else(|| arranged.iter().position(has_had_group))
+        .or_else(|| arranged.iter().position(Arranged::is_in_use))
 }

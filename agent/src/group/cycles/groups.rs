@@ -2,6 +2,7 @@
 
 use super::Handle;
 use crate::config::{ListedNode, Ring};
+use crate::group::assignment::{Assignment, GroupNodes};
 use crate::group::link::{GroupLink, GroupSlot, GroupView, MemberView};
 use debal_cycles::{Capability, NodeKey};
 use std::collections::BTreeSet;
@@ -82,87 +83,17 @@ impl JoinedGroup {
     }
 }
 
-/// What a group gets of the channels with one peer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Access {
-    None,
-    Loans,
-    /// Also the bids and the priced offers.
-    Home,
-}
-
-struct Membership {
-    slot: GroupSlot,
-    /// Empty for an invited group.
-    listed: BTreeSet<NodeKey>,
-    roster: BTreeSet<NodeKey>,
-}
-
-impl Membership {
-    fn of(link: &GroupLink, rings: &[Ring]) -> Self {
-        let mut listed: BTreeSet<NodeKey> = List::of(link, rings).keys().collect();
-        if listed.is_empty() {
-            // A missing variable must not show a ring's channels to another group.
-            listed = link.last_listed_keys();
-        }
-
-        let view = link.view();
-        let roster =
-            view.borrow().iter().flat_map(|view| &view.members).map(|member| member.key).collect();
-        Self { slot: link.slot(), listed, roster }
+fn nodes_of(link: &GroupLink, rings: &[Ring]) -> GroupNodes<GroupSlot> {
+    let mut listed: BTreeSet<NodeKey> = List::of(link, rings).keys().collect();
+    if listed.is_empty() {
+        // A missing variable must not show a ring's channels to another group.
+        listed = link.last_listed_keys();
     }
 
-    /// Whether `node` is a partner here. A ring's unlisted guest is none, as any voter can add one.
-    fn has_partner(&self, node: NodeKey) -> bool {
-        if self.listed.is_empty() {
-            self.roster.contains(&node)
-        } else {
-            self.listed.contains(&node)
-        }
-    }
-}
-
-/// Divides the node's peers among its groups.
-pub(super) struct Assignment {
-    /// Oldest first. A group counts before its session runs, so a restart moves no peer.
-    memberships: Vec<Membership>,
-    listed: BTreeSet<NodeKey>,
-}
-
-impl Assignment {
-    /// The home of the peers that no list or roster has.
-    pub(super) fn oldest(&self) -> Option<GroupSlot> {
-        self.memberships.first().map(|membership| membership.slot)
-    }
-
-    pub(super) fn home(&self, peer: NodeKey) -> Option<GroupSlot> {
-        let oldest = self.memberships.first()?;
-        let home = if self.listed.contains(&peer) {
-            self.memberships.iter().find(|ring| ring.listed.contains(&peer))?
-        } else if oldest.roster.contains(&peer) {
-            oldest
-        } else {
-            self.memberships.iter().find(|group| group.has_partner(peer)).unwrap_or(oldest)
-        };
-        Some(home.slot)
-    }
-
-    pub(super) fn access(&self, slot: GroupSlot, peer: NodeKey) -> Access {
-        if self.home(peer) == Some(slot) {
-            Access::Home
-        } else if self.memberships.iter().any(|group| group.slot == slot && group.has_partner(peer))
-        {
-            Access::Loans
-        } else {
-            Access::None
-        }
-    }
-
-    /// The nodes of all lists and rosters.
-    pub(super) fn nodes(&self) -> BTreeSet<NodeKey> {
-        let rosters = self.memberships.iter().flat_map(|group| &group.roster);
-        rosters.chain(&self.listed).copied().collect()
-    }
+    let view = link.view();
+    let roster =
+        view.borrow().iter().flat_map(|view| &view.members).map(|member| member.key).collect();
+    GroupNodes { slot: link.slot(), listed, roster, takes_unlisted: link.takes_unlisted() }
 }
 
 impl Handle {
@@ -210,13 +141,24 @@ impl Handle {
         self.group(self.oldest_slot()?).map(|group| group.view)
     }
 
-    pub(super) fn assignment(&self) -> Assignment {
+    pub(super) fn assignment(&self) -> Assignment<GroupSlot> {
         let rings = self.rings();
         let links = self.links.all().into_iter().filter(GroupLink::is_member);
-        let memberships: Vec<_> = links.map(|link| Membership::of(&link, &rings)).collect();
+        Assignment::new(links.map(|link| nodes_of(&link, &rings)).collect(), listed_keys(&rings))
+    }
 
-        let stored = memberships.iter().flat_map(|ring| &ring.listed).copied();
-        Assignment { listed: listed_keys(&rings).chain(stored).collect(), memberships }
+    /// The peers that the goal covers under the scope `members`. A ring that the node has left
+    /// adds none.
+    pub(super) fn peers_in_scope(&self) -> BTreeSet<NodeKey> {
+        let mut rings = self.rings().to_vec();
+        for link in self.links.all().iter().filter(|link| link.is_withdrawn()) {
+            let left = link.last_listed_keys();
+            rings.retain(|ring| ring.members.iter().map(|node| &node.key).ne(&left));
+        }
+
+        let listed = listed_keys(&rings).filter(|node| self.trust.is_trusted_anywhere(*node));
+        let groups = self.groups();
+        listed.chain(groups.iter().flat_map(|group| self.trust.trusted_members(group))).collect()
     }
 
     /// Whether the ring that is, or will be, the home of `peer` is still forming (M6).
@@ -225,7 +167,8 @@ impl Handle {
         let rings = self.rings();
         let is_home = |link: &GroupLink| match assignment.home(peer) {
             Some(home) => home == link.slot(),
-            None => !assignment.listed.contains(&peer) || List::of(link, &rings).contains(peer),
+            None if assignment.is_listed(peer) => List::of(link, &rings).contains(peer),
+            None => link.takes_unlisted(),
         };
 
         self.links.all().iter().any(|link| link.is_forming() && is_home(link))

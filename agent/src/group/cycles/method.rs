@@ -1,11 +1,12 @@
 //! The group's cycles as a method of the liquidity manager.
 
 use super::customers::CustomerForwards;
-use super::groups::{Access, JoinedGroup, listed_keys};
+use super::groups::{JoinedGroup, listed_keys};
 use super::offers::{OfferLimits, PassInputs};
 use super::trust::Occasion;
 use super::{Command, Handle, Pass};
 use crate::config::{AgentConfig, GroupConfig, LiquidityConfig};
+use crate::group::assignment::Access;
 use crate::liquidity::{Method, MethodError, MethodKind, group_terms, reserve_for_cycles};
 use async_trait::async_trait;
 use debal_cycles::{Attempt, NodeKey};
@@ -34,12 +35,13 @@ pub(super) struct ListChange {
 }
 
 impl Handle {
+    fn peer_of(&self, channel: u64) -> Option<NodeKey> {
+        self.own_channels(&[channel]).first().map(|own| own.peer.into())
+    }
+
     /// Whether an own payment into a channel would buy what is about to be free.
     fn awaits_members(&self, channel: u64) -> bool {
-        let peer = self.desk.picture(|pass| {
-            pass.channels.iter().find(|(own, _)| own.id == channel).map(|(own, _)| own.peer)
-        });
-        let Some(peer) = peer.flatten().map(NodeKey::from) else {
+        let Some(peer) = self.peer_of(channel) else {
             return self.links.all().iter().any(|link| link.is_forming());
         };
 
@@ -56,6 +58,12 @@ impl Handle {
             return self.started_at.elapsed() < AGREEMENT_TIME
                 && self.trust.is_trusted_anywhere(peer);
         };
+        self.awaits_loans(&home, peer, channel)
+    }
+
+    /// Whether the members of `home` may still offer a loan for a channel. Bids and own payments
+    /// both wait for that (G33).
+    pub(super) fn awaits_loans(&self, home: &JoinedGroup, peer: NodeKey, channel: u64) -> bool {
         let is_private = !self.state().public.contains(&channel);
         let regrouped_at = self.group_state(home.view.id).lock().regrouped_at;
         // A proposal can be from a pass before the last member joined.
@@ -63,7 +71,15 @@ impl Handle {
             home.link.ring().is_some() || (is_private && self.shares_private_channels());
         may_join_loans
             && regrouped_at.is_none_or(|at| at.elapsed() < AGREEMENT_TIME)
-            && self.trust.trusted_members(&home).contains(&peer)
+            && self.trust.trusted_members(home).contains(&peer)
+    }
+
+    /// Whether the goal has ceased to cover a channel since the last pass.
+    fn has_left_scope(&self, channel: u64) -> bool {
+        self.peer_of(channel).is_some_and(|peer| {
+            self.desk.policy().members.contains(&<[u8; 33]>::from(peer))
+                && !self.peers_in_scope().contains(&peer)
+        })
     }
 
     /// Tells the policy which peers are trusted, if the scope of the goal depends on that.
@@ -71,10 +87,7 @@ impl Handle {
         let policy = self.desk.policy();
         let mut members = BTreeSet::new();
         if policy.goal_scope == GoalScope::Members {
-            let mut nodes = self.members_where(|_| true);
-            nodes.extend(listed_keys(&self.rings()));
-            nodes.retain(|node| self.trust.is_trusted_anywhere(*node));
-            members = nodes.into_iter().map(Into::into).collect();
+            members = self.peers_in_scope().into_iter().map(Into::into).collect();
         }
 
         if policy.members != members {
@@ -162,7 +175,7 @@ impl Handle {
         };
 
         let nodes = assignment.nodes().into_iter();
-        let others = assignment.oldest().and_then(|slot| by_slot.get(&slot).copied());
+        let others = assignment.home_of_unlisted().and_then(|slot| by_slot.get(&slot).copied());
         PeerSupport {
             listed: nodes.map(|node| (node, support(node).unwrap_or(GroupSupport::None))).collect(),
             others: others.unwrap_or(GroupSupport::None),
@@ -268,12 +281,25 @@ impl Method for Handle {
         let _ = self.commands.try_send(Command::Pass(graph.cloned()));
     }
 
+    fn limit_payments(&self, proposals: &mut Vec<Proposal>) {
+        self.take_turns(proposals);
+    }
+
+    fn observe_payment(&self, proposal: &Proposal, moved_sat: u64) {
+        self.note_turn(proposal, moved_sat);
+    }
+
     /// Parallel channels are held too. Cycles reserve under the budget's own lock, so the budget
     /// needs no hold.
     async fn hold(&self, channel: Option<u64>) -> Result<(), Reason> {
         let Some(channel) = channel else { return Ok(()) };
         if self.awaits_members(channel) {
             let text = "the members are forming their group, or agreeing on a channel".to_owned();
+            return Err(Reason::Unavailable { method: MethodKind::Cycle, text });
+        }
+        if self.has_left_scope(channel) {
+            self.desk.wake();
+            let text = "the goal no longer covers this channel".to_owned();
             return Err(Reason::Unavailable { method: MethodKind::Cycle, text });
         }
         self.with_budget(|state| {

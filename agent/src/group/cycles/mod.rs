@@ -37,11 +37,13 @@ mod situation;
 #[cfg(test)]
 mod tests;
 mod trust;
+mod turns;
 
 pub use interceptor::intercept_messages;
 
 use crate::clock;
 use crate::config::{ConfigError, GroupConfig};
+use crate::events::Feed;
 use crate::group::link::GroupLinks;
 use crate::liquidity::Context;
 use crate::supervisor::{Supervisor, Task};
@@ -80,6 +82,7 @@ struct State {
     /// Those of the pass that is under way.
     pass_inputs: Option<offers::PassInputs>,
     list_change: Option<method::ListChange>,
+    turns: turns::Turns,
     /// The reloads that have changed no list. Any setting can enter a price, so they end
     /// all offers.
     reloads: u64,
@@ -111,6 +114,7 @@ impl State {
             groups: BTreeMap::new(),
             pass_inputs: None,
             list_change: None,
+            turns: turns::Turns::default(),
             reloads: 0,
             public: BTreeSet::new(),
             known_names: BTreeMap::new(),
@@ -136,6 +140,7 @@ pub(crate) struct Handle {
     desk: Arc<ApprovalQueue>,
     trust: trust::TrustStore,
     links: GroupLinks,
+    feed: Feed,
     graph: GraphCache,
     started_at: Instant,
     supervisor: Supervisor,
@@ -177,6 +182,7 @@ impl Handle {
             desk,
             trust,
             links: links.clone(),
+            feed: feed.clone(),
             graph: node.graph.clone(),
             started_at: Instant::now(),
             supervisor: supervisor.clone(),

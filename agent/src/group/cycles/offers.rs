@@ -2,12 +2,12 @@
 
 use super::group_service::GroupService;
 use super::group_state::GroupState;
-use super::groups::Access;
 use super::private::is_withheld;
 use super::trust::Standing;
 use super::{Handle, Pass};
 use crate::clock;
 use crate::config::GroupConfig;
+use crate::group::assignment::Access;
 use crate::group::link::Topic;
 use debal_cycles::lending::{LendingLimits, PartialLoans};
 use debal_cycles::{
@@ -233,6 +233,19 @@ impl GroupService<'_> {
         self.basis = Some(OfferBasis { policy, ..basis });
     }
 
+    /// Removes the bids for balance that is about to be free (G33), and returns their channels.
+    fn withhold_bids(&self, offers: &mut Offers) -> BTreeSet<ChannelId> {
+        let mut waiting = BTreeSet::new();
+        for (peer, offer) in &mut offers.peers {
+            let awaits_loans = |id: &ChannelId| self.handle.awaits_loans(&self.group, *peer, id.0);
+            if self.group.link.is_forming() || offer.channels.iter().any(awaits_loans) {
+                offer.receive = Tiers::default();
+                waiting.extend(offer.channels.iter().copied());
+            }
+        }
+        waiting
+    }
+
     /// The offers stay as they are published until the next summary, so that the plans fit them.
     pub(super) fn publish_summary(&mut self, observations: Vec<Observation>) {
         self.update_private_channels();
@@ -246,10 +259,7 @@ impl GroupService<'_> {
 
         let mut offers = self.make_offers(&pass);
         offers.tag = Some(AmountTag::draw(entropy));
-        let is_forming = link.is_forming();
-        for offer in offers.peers.values_mut().filter(|_| is_forming) {
-            offer.receive = Tiers::default();
-        }
+        let waiting = self.withhold_bids(&mut offers);
 
         let home = self.home_channels(&pass);
         let urgent = pass.offers.urgent.intersection(&home).copied().map(ChannelId);
@@ -276,8 +286,9 @@ impl GroupService<'_> {
         summary.observations = Bounded::first_of(observations);
 
         // The summary of a paused member has no bids, so the group has yet to see its needs.
-        let has_no_bids = self.handle.desk.is_paused() || is_forming;
+        let has_no_bids = self.handle.desk.is_paused() || link.is_forming();
         self.bidding = if has_no_bids { BTreeSet::new() } else { &pass.offers.bidding & &home };
+        self.bidding.retain(|channel| !waiting.contains(&ChannelId(*channel)));
         self.offered = Some(Arc::clone(&pass));
 
         // The leader may plan as soon as it has the summary.

@@ -2,10 +2,11 @@
 
 use super::Handle;
 use super::group_service::GroupService;
-use super::groups::{Access, JoinedGroup};
+use super::groups::JoinedGroup;
 use super::news::member_name;
 use super::service::{Done, Service};
 use crate::clock;
+use crate::group::assignment::Access;
 use crate::group::link::{GroupView, Topic};
 use debal_cycles::private::{
     Description, Forwarding, Obstacle, PrivateChannelBook, PrivateView, is_private_name,

@@ -43,11 +43,13 @@ impl Handle {
     /// those of the whole node.
     pub(crate) fn status_of(&self, slot: GroupSlot) -> Option<CycleStatus> {
         let group = self.group(slot);
-        let payback = self.payback_line(&List::of(&self.link(slot)?, &self.rings()));
+        let link = self.link(slot)?;
+        let mut limits = self.pause_lines(&link);
+        limits.extend(self.payback_line(&List::of(&link, &self.rings())));
         let is_oldest = self.oldest_slot() == Some(slot);
         let has_accounts = (is_oldest || group.is_some()) && !self.balances().is_empty();
         let has_history = is_oldest && !self.state().log.entries.is_empty();
-        if group.is_none() && payback.is_none() && !has_accounts && !has_history {
+        if group.is_none() && limits.is_empty() && !has_accounts && !has_history {
             return None;
         }
 
@@ -55,7 +57,7 @@ impl Handle {
         status.network = self.network_of(slot);
         let situation = self.situation(group.as_ref(), &status);
         status.lines.push(format!("Cycles: {situation}"));
-        status.lines.extend(payback);
+        status.lines.extend(limits);
         if let Some(group) = &group {
             self.add_members(&mut status, group);
         }

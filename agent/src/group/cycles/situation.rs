@@ -106,11 +106,11 @@ impl Handle {
             Some("no other member yet; see `debal group invite`")
         } else if group.other_members().all(|member| !member.online) {
             Some("all other members are offline")
-        } else if self.oldest_slot() != Some(group.link.slot())
+        } else if self.assignment().home_of_unlisted() != Some(group.link.slot())
             && self.own_balances(|peer| nodes.contains(&peer)).is_empty()
         {
             Some(
-                "this node has no channel with a member, and only its oldest group gets its other channels",
+                "this node has no channel with a member, and this group does not get its other channels",
             )
         } else {
             None

@@ -1,7 +1,7 @@
 //! Chooses the membership that an operator's command is for.
 
 use super::Memberships;
-use super::table::{Table, TableError};
+use super::table::{Table, TableError, Trial};
 use crate::config::RingName;
 use crate::error::ApiError;
 use crate::group::joining::RosterCheck;
@@ -76,6 +76,10 @@ impl Table {
     fn select(&self, group: Option<&str>) -> Result<Arc<Membership>, SelectError> {
         let all = self.in_use();
         let Some(name) = group else {
+            let mut joined = all.iter().filter(|membership| membership.has_membership());
+            if let (Some(only), None) = (joined.next(), joined.next()) {
+                return Ok(Arc::clone(only));
+            }
             return Ok(at_most_one(all)?.unwrap_or_else(|| self.oldest()));
         };
         // A founder chooses its group's name, so that never outranks a label.
@@ -140,6 +144,14 @@ impl Table {
 struct Entering<'a> {
     memberships: &'a Memberships,
     reserved: Reservation,
+    /// If so, the command is refused.
+    was_member: bool,
+}
+
+impl<'a> Entering<'a> {
+    fn new(memberships: &'a Memberships, reserved: Reservation) -> Self {
+        Self { memberships, was_member: reserved.has_membership(), reserved }
+    }
 }
 
 impl Drop for Entering<'_> {
@@ -148,13 +160,16 @@ impl Drop for Entering<'_> {
         if let Err(error) = table.end_trial(&self.reserved) {
             tracing::warn!(%error, "cannot keep the ring apart from the invited group");
         }
+        if !self.was_member {
+            table.note_entered(&self.reserved);
+        }
         table.review();
     }
 }
 
 impl Memberships {
     /// Finds a membership by its label, its group's name, or the beginning of its group's id.
-    /// Without `group`, there must not be several.
+    /// Without `group`, it is the only one, or the only one that has a group.
     pub(crate) fn select(&self, group: Option<&str>) -> Result<Arc<Membership>, SelectError> {
         self.table().select(group)
     }
@@ -181,7 +196,7 @@ impl Memberships {
         epoch_ms: u64,
     ) -> Result<Arc<Membership>, ApiError> {
         let reserved = self.table().place_of_new_group(group)?.reserve();
-        let entering = Entering { memberships: self, reserved };
+        let entering = Entering::new(self, reserved);
         self.table().review();
 
         entering.reserved.create(name, epoch_ms).await?;
@@ -197,18 +212,32 @@ impl Memberships {
         let reserved = {
             let mut table = self.table();
             let (membership, placement) = table.place_of_invitation(group, &invitation)?;
+            let is_reported = membership.link.is_reported(invitation.charter.id());
+            let trial = if is_reported { Trial::RingsGroup } else { Trial::UnknownGroup };
             match placement {
                 Placement::Chosen => {}
-                Placement::RingOrInvited => table.begin_trial(&membership),
-                Placement::RingOnly => check = RosterCheck::against(list_of(&membership)),
+                Placement::RingOrInvited => table.begin_trial(&membership, trial),
+                Placement::RingOnly => {
+                    check = RosterCheck::against(list_of(&membership));
+                    if !is_reported {
+                        table.begin_trial(&membership, trial);
+                    }
+                }
             }
             membership.reserve()
         };
-        let entering = Entering { memberships: self, reserved };
+        let entering = Entering::new(self, reserved);
         self.table().review();
 
         entering.reserved.join(invitation, check).await?;
         Ok(Arc::clone(&entering.reserved))
+    }
+
+    /// Returns the answer of [`Membership::leave`], once the links show the departure.
+    pub(in crate::group) async fn leave(&self, group: Option<&str>) -> Result<Value, ApiError> {
+        let answer = self.select(group)?.leave().await;
+        self.review();
+        answer
     }
 
     /// Lets a list apply again. Without `group`, it is that of the one ring that has no group.
@@ -216,12 +245,13 @@ impl Memberships {
         &self,
         group: Option<&str>,
     ) -> Result<Arc<Membership>, ApiError> {
-        let table = self.table();
+        let mut table = self.table();
         let membership = match group {
             Some(_) => table.select(group)?,
             None => at_most_one(table.rings_without_group())?.unwrap_or_else(|| table.oldest()),
         };
         membership.rejoin()?;
+        table.review();
         Ok(membership)
     }
 

@@ -1,7 +1,6 @@
 //! All memberships of the node: one for each ring, and one for the invited group (G34).
 
 mod commands;
-mod matching;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -22,7 +21,7 @@ use table::Table;
 use tokio::sync::Notify;
 use tokio::task::{JoinHandle, JoinSet};
 
-/// A change of its roster can make a group a ring's, and a failed write is repeated.
+/// A failed write is repeated after this time.
 const REVIEW_EVERY: Duration = Duration::from_secs(10);
 
 pub(crate) struct Memberships {
@@ -49,6 +48,11 @@ impl Memberships {
         let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
         table.follow_config();
         table
+    }
+
+    /// Brings the links in line with the stored memberships.
+    pub(super) fn review(&self) {
+        self.table().review();
     }
 
     /// Every ring and group, oldest first. Rings that have no group come last.
@@ -80,7 +84,7 @@ impl Memberships {
         let mut limits = self.settings.limits.clone();
 
         loop {
-            self.table().review();
+            self.review();
             let memberships = self.table().memberships();
             for membership in memberships {
                 if started.insert(membership.link.slot()) {

@@ -1,16 +1,16 @@
-//! Assigns the configured rings to the memberships, and stores their order (G34).
+//! Executes the arrangement of the rings on the memberships, and stores their order (G34).
 
-use super::matching::take_matches;
 use crate::config::{Ring, RingName};
 use crate::events::report;
 use crate::group::alerts::{NEWS, PROBLEM};
+use crate::group::change::{Arranged, Presence, Snapshot, arrange};
 use crate::group::link::{GroupLinks, Role};
 use crate::group::list_link::member_list;
 use crate::group::membership::{Membership, Shared};
 use crate::group::settings::Settings;
-use crate::store::{DataDir, MAX_GROUPS, StoredGroup, StoredKey};
-use debal_liquidity::status::INVITED_GROUP;
+use crate::store::{DataDir, MAX_GROUPS, StoredGroup};
 use std::collections::BTreeSet;
+use std::rc::Rc;
 use std::sync::Arc;
 
 #[derive(Debug, thiserror::Error)]
@@ -29,13 +29,21 @@ enum Use {
     Unused,
 }
 
+/// A group that the operator joins through a listed node, without naming the ring.
+#[derive(Clone, Copy)]
+pub(super) enum Trial {
+    /// Listed nodes report it as the ring's, so it may have unlisted members.
+    RingsGroup,
+    UnknownGroup,
+}
+
 struct Entry {
     membership: Arc<Membership>,
     stored: StoredGroup,
     /// The configured list that continues `stored.ring`.
     ring: Option<Ring>,
-    /// Whether the operator is joining a group that may turn out not to be the ring's.
-    is_on_trial: bool,
+    /// Set while the operator is joining a group that may turn out not to be the ring's.
+    trial: Option<Trial>,
 }
 
 impl Entry {
@@ -61,9 +69,43 @@ impl Entry {
         self.ring = ring;
     }
 
-    fn can_be_adopted_by(&self, ring: &Ring) -> bool {
-        let group = self.membership.stored_group();
-        group.is_some_and(|group| group.can_be_adopted_by(&member_list(&ring.members)))
+    fn passes(&self, trial: Trial, ring: &Ring) -> bool {
+        let list = member_list(&ring.members);
+        self.membership.stored_group().is_some_and(|group| match trial {
+            Trial::RingsGroup => group.can_follow(&list),
+            Trial::UnknownGroup => group.can_be_adopted_by(&list),
+        })
+    }
+
+    /// Reading a group is slow, and only a changed list can adopt one.
+    fn snapshot(&self, has_new_lists: bool) -> Snapshot {
+        let presence = if self.usage() == Use::Member {
+            Presence::Member
+        } else if self.membership.is_occupied() {
+            Presence::Entering
+        } else if self.is_withdrawn() {
+            Presence::Withdrawn
+        } else {
+            Presence::Outside
+        };
+        let group = has_new_lists.then(|| self.membership.stored_group()).flatten();
+        Snapshot { stored: self.stored.clone(), presence, group: group.map(Rc::new) }
+    }
+
+    fn apply(&mut self, Arranged { ring, presence, is_adopted, takes_unlisted }: Arranged) {
+        self.stored.takes_unlisted = takes_unlisted;
+        if let Some(ring) = ring.as_ref().filter(|_| is_adopted) {
+            let text = format!("The present group now follows {}", ring.name.key());
+            self.membership.report(NEWS, text);
+        }
+
+        if ring.is_some() || presence == Presence::Outside {
+            self.set_ring(ring);
+        } else if let Some(Ring { name, .. }) = self.ring.take()
+            && self.membership.has_membership()
+        {
+            self.membership.report(NEWS, format!("The group no longer follows {}", name.key()));
+        }
     }
 }
 
@@ -79,6 +121,8 @@ pub(super) struct Table {
     rings: Arc<[Ring]>,
     saved: Vec<StoredGroup>,
     has_failed: bool,
+    /// The number of the group that last had the peers on no list.
+    home_of_unlisted: Option<u8>,
 }
 
 impl Table {
@@ -93,8 +137,16 @@ impl Table {
             entries: Vec::new(),
             rings: Arc::default(),
             has_failed: false,
+            home_of_unlisted: None,
         };
         table.entries = table.saved.iter().map(|stored| table.new_entry(stored.clone())).collect();
+        // Earlier releases stored no home, and used the oldest group.
+        let members = table.entries.iter().filter(|entry| entry.usage() == Use::Member);
+        let is_stored = table.saved.iter().any(|stored| stored.takes_unlisted);
+        let home =
+            members.map(|entry| &entry.stored).find(|stored| stored.takes_unlisted || !is_stored);
+        table.home_of_unlisted = home.map(|stored| stored.number);
+
         table.review();
         table
     }
@@ -103,15 +155,10 @@ impl Table {
         let files = self.directory.group_files(stored.number);
         let membership =
             Membership::new(self.settings.clone(), Arc::clone(&self.shared), files, &self.links);
-        // If `groups.json` was lost, the state still has the list.
-        if let Some(ring) = stored.ring.as_mut().filter(|ring| ring.keys.is_empty())
-            && let Some(group) = membership.stored_group()
-        {
-            ring.keys = group.listed_keys().iter().copied().map(StoredKey).collect();
-        }
+        stored.recover_keys(membership.stored_group().as_ref());
 
         self.shared.changed.notify_one();
-        Entry { membership, stored, ring: None, is_on_trial: false }
+        Entry { membership, stored, ring: None, trial: None }
     }
 
     fn ordered(&self) -> Vec<&Entry> {
@@ -145,9 +192,11 @@ impl Table {
 
     /// Brings the entries, their file and the links in line with the configuration.
     pub(super) fn review(&mut self) {
-        self.rings = Arc::clone(&self.settings.limits.borrow().rings);
-        let result = self.assign_rings().and(self.save());
+        let rings = Arc::clone(&self.settings.limits.borrow().rings);
+        let has_new_lists = std::mem::replace(&mut self.rings, rings) != self.rings;
+        let result = self.assign_rings(has_new_lists).and(self.save());
         self.publish();
+        self.report_home_of_unlisted();
 
         if let Err(error) = &result
             && !self.has_failed
@@ -157,49 +206,51 @@ impl Table {
         self.has_failed = result.is_err();
     }
 
-    fn assign_rings(&mut self) -> Result<(), TableError> {
-        let mut digests = BTreeSet::new();
-        let mut lists = self.rings.to_vec();
-        lists.retain(|ring| digests.insert(member_list(&ring.members).digest()));
+    fn assign_rings(&mut self, has_new_lists: bool) -> Result<(), TableError> {
+        let snapshots: Vec<_> =
+            self.entries.iter().map(|entry| entry.snapshot(has_new_lists)).collect();
+        let mut present = arrange(&snapshots, &self.rings);
+        let added = present.split_off(snapshots.len());
 
-        let stored: Vec<_> = self.entries.iter().map(|entry| entry.stored.ring.as_ref()).collect();
-        let matches = take_matches(&stored, &mut lists);
-        for (entry, ring) in self.entries.iter_mut().zip(matches) {
-            if ring.is_some() || !(entry.membership.is_occupied() || entry.is_withdrawn()) {
-                entry.set_ring(ring);
-            } else if let Some(Ring { name, .. }) = entry.ring.take()
-                && entry.membership.has_membership()
-            {
-                let text = format!("The group no longer follows {}", name.key());
-                entry.membership.report(NEWS, text);
-            }
+        for (entry, arranged) in self.entries.iter_mut().zip(present) {
+            entry.apply(arranged);
         }
-
-        for place in 0..self.entries.len() {
-            let entry = &self.entries[place];
-            let is_outside = !entry.membership.is_occupied() && !entry.is_withdrawn();
-            if entry.ring.clone().is_some_and(|ring| is_outside && self.adopt_for(&ring)) {
-                self.entries[place].set_ring(None);
-            }
-        }
-        for ring in lists {
-            if !self.adopt_for(&ring) {
-                self.unused_entry()?.set_ring(Some(ring));
-            }
+        for arranged in added {
+            self.unused_entry()?.apply(arranged);
         }
         Ok(())
     }
 
-    /// Gives the ring a group that has no list and suits it. Returns whether there was one.
-    fn adopt_for(&mut self, ring: &Ring) -> bool {
-        let mut unlisted = self.entries.iter_mut().filter(|entry| entry.ring.is_none());
-        let Some(entry) = unlisted.find(|entry| entry.can_be_adopted_by(ring)) else {
-            return false;
+    fn report_home_of_unlisted(&mut self) {
+        let mut members = self.entries.iter().filter(|entry| entry.usage() == Use::Member);
+        let home = members.find(|entry| entry.stored.takes_unlisted);
+        let number = home.map(|entry| entry.stored.number);
+        let earlier = std::mem::replace(&mut self.home_of_unlisted, number);
+
+        // Entering or leaving the only group has an event of its own.
+        let is_inherited = earlier.is_some() && number.is_some();
+        if earlier != number && (is_inherited || self.in_use().len() > 1) {
+            let group = home.map_or_else(
+                || "No group".to_owned(),
+                |entry| format!("The group {}", entry.membership.label()),
+            );
+            let text = format!("{group} now sees the public channels with unlisted nodes");
+            report(&self.shared.feed, NEWS, text);
+        }
+    }
+
+    /// An invited group that the operator enters as the node's only one gets the unlisted peers, as
+    /// its terms have said.
+    pub(super) fn note_entered(&mut self, membership: &Arc<Membership>) {
+        let is_entered = |entry: &Entry| {
+            Arc::ptr_eq(&entry.membership, membership) && entry.stored.ring.is_none()
         };
-        entry.set_ring(Some(ring.clone()));
-        let text = format!("The present group now follows {}", ring.name.key());
-        entry.membership.report(NEWS, text);
-        true
+        let mut members = self.entries.iter().filter(|entry| entry.usage() == Use::Member);
+        if members.next().is_some_and(is_entered) && members.next().is_none() {
+            for entry in &mut self.entries {
+                entry.stored.takes_unlisted = is_entered(entry);
+            }
+        }
     }
 
     /// An entry with neither a ring nor a group, which becomes the youngest.
@@ -212,7 +263,9 @@ impl Table {
 
         let entry = match (self.entries.iter().position(is_reusable), free_number) {
             (Some(place), _) => self.entries.remove(place),
-            (None, Some(number)) => self.new_entry(StoredGroup { number, ring: None }),
+            (None, Some(number)) => {
+                self.new_entry(StoredGroup { number, ring: None, takes_unlisted: false })
+            }
             (None, None) => return Err(TableError::Full),
         };
         let place = self.entries.len();
@@ -233,24 +286,23 @@ impl Table {
     }
 
     /// Keeps a ring's list from the group that its membership joins next.
-    pub(super) fn begin_trial(&mut self, membership: &Arc<Membership>) {
+    pub(super) fn begin_trial(&mut self, membership: &Arc<Membership>, trial: Trial) {
         if let Some(entry) = self.entry_of(membership) {
-            entry.is_on_trial = true;
+            entry.trial = Some(trial);
         }
     }
 
     /// A group that does not suit the list becomes the invited one, and the ring goes on as before.
     pub(super) fn end_trial(&mut self, membership: &Arc<Membership>) -> Result<(), TableError> {
-        let Some(entry) = self.entry_of(membership).filter(|entry| entry.is_on_trial) else {
-            return Ok(());
-        };
-        entry.is_on_trial = false;
-        let is_foreign =
-            |ring: &Ring| membership.has_membership() && !entry.can_be_adopted_by(ring);
+        let Some(entry) = self.entry_of(membership) else { return Ok(()) };
+        let Some(trial) = entry.trial.take() else { return Ok(()) };
+        let is_foreign = |ring: &Ring| membership.has_membership() && !entry.passes(trial, ring);
         let Some(ring) = entry.ring.clone().filter(is_foreign) else { return Ok(()) };
 
         entry.set_ring(None);
+        let takes_unlisted = std::mem::take(&mut entry.stored.takes_unlisted);
         let successor = self.unused_entry()?;
+        successor.stored.takes_unlisted = takes_unlisted;
         successor.set_ring(Some(ring));
         successor.membership.files.store_list_followed(membership.files.has_followed_list())?;
         Ok(membership.files.store_list_followed(false)?)
@@ -277,20 +329,18 @@ impl Table {
     fn publish(&self) {
         let is_one_of_several = self.in_use().len() > 1;
         let mut labels: BTreeSet<_> = self.rings.iter().map(|ring| ring.name.to_string()).collect();
+        let has_home = self.entries.iter().any(|entry| entry.stored.takes_unlisted);
         let mut has_older_group = false;
         let mut roles = Vec::new();
 
         for entry in self.ordered() {
-            let StoredGroup { number, ring: last_ring } = &entry.stored;
-            let mut label =
-                last_ring.as_ref().map_or(INVITED_GROUP, |ring| ring.name.as_str()).to_owned();
-            if entry.ring.is_none() && !labels.insert(label.clone()) {
-                // No ring's name has a dot.
-                label = format!("{label}.{number}");
-            }
+            let label = match &entry.ring {
+                Some(ring) => ring.name.to_string(),
+                None => entry.stored.unique_label(&mut labels),
+            };
 
-            let ring = entry.ring.as_ref().filter(|_| !entry.is_on_trial);
-            let last_ring = last_ring.iter().filter(|_| !entry.is_on_trial);
+            let ring = entry.ring.as_ref().filter(|_| entry.trial.is_none());
+            let last_ring = entry.stored.ring.iter().filter(|_| entry.trial.is_none());
             let role = Role {
                 ring: ring.map(|ring| ring.name.clone()),
                 listed: ring.map(|ring| Arc::clone(&ring.members)).unwrap_or_default(),
@@ -298,6 +348,8 @@ impl Table {
                 label,
                 is_one_of_several,
                 has_older_group,
+                yields_unlisted: has_home && !entry.stored.takes_unlisted,
+                is_withdrawn: entry.is_withdrawn(),
             };
             let is_member = entry.usage() == Use::Member;
             entry.membership.link.set_has_state(is_member);

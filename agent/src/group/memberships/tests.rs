@@ -1,6 +1,7 @@
 //! The assignment of rings to stored groups. No session runs.
 
 use super::commands::SelectError;
+use super::table::Trial;
 use super::*;
 use crate::config::{AgentConfig, GroupConfig, LiquidityConfig, Ring, Sources};
 use crate::group::list_link::member_list;
@@ -13,6 +14,13 @@ use tokio::sync::watch;
 
 const EAST: &[u8] = &[0, 1, 2];
 const WEST: &[u8] = &[0, 3, 4];
+
+impl Memberships {
+    /// The membership for a group that follows no list.
+    pub(in crate::group) fn invited(&self) -> Arc<Membership> {
+        self.table().invited().unwrap()
+    }
+}
 
 /// The data directory and the configuration of node 0.
 struct Host {
@@ -144,13 +152,18 @@ async fn the_group_that_followed_the_list_of_release_0_1_5_stays_with_it() {
 
 #[tokio::test]
 async fn a_group_that_the_operator_joins_through_a_listed_node_is_the_rings_if_it_suits() {
-    for (voters, expected) in [(EAST, "east:G"), (&[0, 1, 8, 9], "(invited):G east:-")] {
+    for (voters, trial, expected) in [
+        (EAST, Trial::UnknownGroup, "east:G"),
+        (&[0, 1, 8], Trial::UnknownGroup, "(invited):G east:-"),
+        (&[0, 1, 8], Trial::RingsGroup, "east:G"),
+        (&[0, 1, 8, 9], Trial::RingsGroup, "(invited):G east:-"),
+    ] {
         let host = Host::new();
         host.configure(&[("east", EAST)]);
         let memberships = host.start();
         let ring = memberships.oldest();
 
-        memberships.table().begin_trial(&ring);
+        memberships.table().begin_trial(&ring, trial);
         host.store(&ring.files, "G", voters, &[]);
         memberships.table().review();
         assert_eq!(ring.ring(), None);
@@ -174,4 +187,51 @@ async fn a_withdrawal_outlasts_a_missing_list_but_not_the_end_of_the_ring() {
 
     host.configure(&[("east", EAST), ("west", WEST)]);
     assert_eq!(["east", "west"].map(is_withdrawn), [true, false]);
+}
+
+#[tokio::test]
+async fn a_ring_adopts_no_group_with_an_unlisted_member_even_after_that_has_left() {
+    let host = Host::new();
+    let files = host.directory.group_files(0);
+    host.store(&files, "W", WEST, &[]);
+    host.configure(&[("fire", &[0, 3, 9])]);
+    assert_eq!(shown(&host.start()), "(invited):W fire:-");
+
+    host.store(&files, "W", &[0, 3], &[]);
+    assert_eq!(shown(&host.start()), "(invited):W fire:-");
+}
+
+#[tokio::test]
+async fn after_a_list_of_new_partners_the_old_group_is_reported_and_needs_no_name() {
+    let host = Host::new();
+    host.store(&host.directory.group_files(0), "W", WEST, WEST);
+    host.configure(&[("default", EAST)]);
+    let memberships = host.start();
+    let problems = memberships.oldest().status().await.unwrap().problems.concat();
+    assert!(problems.contains("debal group leave --group default.0"), "{problems}");
+
+    memberships.leave(None).await.unwrap();
+    assert_eq!(shown(&memberships), "default:-");
+}
+
+#[tokio::test]
+async fn the_unlisted_peers_stay_with_a_ring_that_starts_afresh() {
+    let host = Host::new();
+    let memberships = host.with_two_rings();
+    let home = |memberships: &Memberships| {
+        memberships.all().iter().find(|entry| entry.link.takes_unlisted()).unwrap().label()
+    };
+
+    memberships.leave(Some("west")).await.unwrap();
+    assert_eq!(home(&memberships), "west");
+    memberships.select(Some("west")).unwrap().link.set_forming(false);
+    assert!(memberships.rejoin(None).unwrap().link.is_forming());
+    assert_eq!(home(&host.start()), "west");
+
+    memberships.leave(Some("east")).await.unwrap();
+    let invited = memberships.invited();
+    host.store(&invited.files, "G", &[0, 8], &[]);
+    memberships.table().note_entered(&invited);
+    memberships.review();
+    assert_eq!(home(&memberships), "invited");
 }

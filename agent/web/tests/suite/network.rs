@@ -210,6 +210,11 @@ impl Source for Listed {
             return Ok(json!({ "entries": Vec::from_iter(entries), "notes": [] }));
         }
 
+        if let AdminAction::PreviewRings { changes } = &request.action {
+            let effect = changes[MEMBERS].as_ref().map(|_| "The ring keeps its group.");
+            return Ok(json!({ "effects": Vec::from_iter(effect) }));
+        }
+
         let AdminAction::SaveSettings { mut changes, .. } = request.action else {
             return Err(Refusal::absent());
         };
@@ -265,7 +270,7 @@ fn editing(browser: &mut Browser, runtime: &Runtime) {
     browser.click(&page, "#limits .main");
     browser.shows(&page, "#limits .result", "must list full node keys");
 
-    let added = format!("trusted under the goal Balance:\n{third}");
+    let added = format!("trusted under the goal Balance:\n{third}\nThe ring keeps its group.");
     save_list(browser, &page, &format!("Our ring\n{own}\n{second}, {third}\n"), &added);
     browser.shows(&page, "#said", "Listed nodes: 2 keys → 3 keys.");
     assert_eq!(agent.list(), Some(format!("{own},{second},{third}")));

@@ -59,6 +59,18 @@ impl Group {
         self.promote_listed(now);
     }
 
+    /// The members that [`Self::follow_list`] would begin to vote against.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn members_deleted_by(&self, list: &MemberList) -> BTreeSet<NodeKey> {
+        if !list.keys().contains(&self.profile.node) {
+            return BTreeSet::new();
+        }
+
+        let deleted = self.list.keys.difference(list.keys()).copied();
+        deleted.filter(|node| self.roster.member_of_node(*node).is_some()).collect()
+    }
+
     fn set_list(&mut self, keys: BTreeSet<NodeKey>) {
         let removed = self.removed_nodes();
         let earlier = std::mem::replace(&mut self.list.keys, keys);

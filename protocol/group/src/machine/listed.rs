@@ -94,6 +94,14 @@ impl Group {
     #[doc(hidden)]
     #[must_use]
     pub fn can_be_adopted_by(&self, list: &MemberList) -> bool {
+        let mut members = self.roster.members().iter();
+        self.can_follow(list) && members.all(|member| list.keys().contains(&member.node()))
+    }
+
+    /// Whether a ring keeps this group, if the operator has joined it for that ring.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn can_follow(&self, list: &MemberList) -> bool {
         let is_listed = |member: &Member| list.keys().contains(&member.node());
         // Another ring's list would vote against this group's members.
         let is_free = self.list.keys.is_empty()

@@ -185,13 +185,15 @@ fn a_list_adopts_a_group_of_its_own_nodes_but_none_of_strangers_or_of_another_li
     assert!(adopts(&World::founded(), THREE));
 
     let mut world = World::of(3);
-    assert!(adopts(&world, &[0, 1, 9]));
+    assert!(adopts(&world, &[0, 1, 2, 9]));
+    assert!(!adopts(&world, &[0, 1, 9]));
+    assert!(world.groups[&0].can_follow(&list(&[0, 1, 9])));
     assert!(!adopts(&world, &[0, 8, 9]));
     world.offline.extend([1, 2]);
     world.pass_epochs(3);
     assert!(!adopts(&world, &[0, 8, 9]));
 
-    assert!(!adopts(&World::listed(THREE), &[0, 1, 9]));
+    assert!(!adopts(&World::listed(THREE), &[0, 1, 2, 9]));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod limits;
 mod member;
 mod rings;
+mod sequences;
 mod trust;
 
 use crate::config::{SettingsFile, Sources, channels, table};

@@ -2,7 +2,8 @@
 
 use super::member::ID;
 use super::*;
-use crate::group::cycles::groups::{Access, JoinedGroup};
+use crate::group::assignment::Access;
+use crate::group::cycles::groups::JoinedGroup;
 use crate::group::link::{GroupLinks, Inbound, LinkEnd};
 use debal_crypto::Digest;
 use debal_cycles::Capabilities;
@@ -12,6 +13,7 @@ use debal_joint::EmptyPlan;
 use debal_liquidity::Origin;
 use debal_liquidity::payback::{Bought, CyclePurchase};
 use debal_types::ChannelId;
+use std::time::{Duration, Instant};
 
 const SECOND: Digest = Digest([3; 32]);
 
@@ -232,4 +234,25 @@ fn an_old_member_keeps_the_earlier_worth_in_groups_that_can_plan_the_same_cycle(
 
     mixed.view.members.remove(1);
     assert!(new.values_scarcity(&[mixed]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_bid_for_a_new_members_channel_waits_as_long_as_an_own_payment() {
+    let mut operator = Operator::new();
+    operator.set(&format!("channels.{}.target", Peer::Dave.channel()), "75%");
+    let mut agent = operator.start().await;
+
+    // An instant in the future has no age, however slow the machine is.
+    let recently = Instant::now() + Duration::from_secs(3_600);
+    let earlier = Instant::now().checked_sub(Duration::from_secs(60)).unwrap();
+    for (regrouped_at, has_bid) in [(recently, false), (earlier, true)] {
+        agent.parts.cycles.group_state(ID).lock().regrouped_at = Some(regrouped_at);
+        let published = agent.observe(&mut operator.group, 2, "the bids").await;
+        let bids = |peer: Peer| {
+            let mut channels = published[0].summary.channels.iter();
+            channels.any(|own| own.channel == peer.published_id() && own.receive.total_sat() > 0)
+        };
+        assert_eq!([Peer::Dave, Peer::Sink].map(bids), [has_bid, true]);
+    }
+    agent.stop().await;
 }

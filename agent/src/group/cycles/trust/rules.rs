@@ -5,7 +5,7 @@ use crate::store::{GroupTrust, StoredKey, Trusted};
 use debal_crypto::Digest;
 use debal_cycles::{GroupId, NodeKey};
 use debal_liquidity::Goal;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The occasion on which the agent finds a goal.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -112,6 +112,25 @@ impl Trusted {
     pub(super) fn nodes(&self) -> BTreeSet<StoredKey> {
         let listed = self.all_listed.iter().filter(|key| self.follows_list(**key));
         listed.chain(self.groups().flat_map(|group| &group.members)).copied().collect()
+    }
+
+    /// The nodes that would be trusted under a goal and lists, if the node were in just `groups`.
+    pub(in crate::group) fn nodes_under(
+        &self,
+        goal: Goal,
+        all_listed: BTreeSet<StoredKey>,
+        groups: &BTreeMap<GroupId, BTreeSet<StoredKey>>,
+    ) -> BTreeSet<NodeKey> {
+        let mut trusted = Self { all_listed, ..self.clone() };
+        if trusted.goal != Some(goal) {
+            trusted.change_goal(goal);
+        }
+        for (id, listed) in groups {
+            trusted.group_mut(*id).set_list(listed.clone());
+        }
+
+        trusted.keep_groups(groups.keys().copied());
+        trusted.nodes().into_iter().map(|key| key.0).collect()
     }
 
     pub(super) fn revoke(&mut self, key: StoredKey) {

@@ -1,0 +1,95 @@
+//! Divides the node's peers among its groups (M3).
+
+use debal_cycles::NodeKey;
+use std::collections::BTreeSet;
+
+/// What a group gets of the channels with one peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Access {
+    None,
+    Loans,
+    /// Also the bids and the priced offers.
+    Home,
+}
+
+/// The nodes of one group, which `slot` identifies.
+pub(super) struct GroupNodes<Slot> {
+    pub(super) slot: Slot,
+    /// Empty for an invited group.
+    pub(super) listed: BTreeSet<NodeKey>,
+    pub(super) roster: BTreeSet<NodeKey>,
+    pub(super) takes_unlisted: bool,
+}
+
+impl<Slot> GroupNodes<Slot> {
+    /// Whether `node` is a partner here. A ring's unlisted guest is none, as any voter can add one.
+    fn has_partner(&self, node: NodeKey) -> bool {
+        if self.listed.is_empty() {
+            self.roster.contains(&node)
+        } else {
+            self.listed.contains(&node)
+        }
+    }
+}
+
+pub(super) struct Assignment<Slot> {
+    /// Oldest first. A group counts before its session runs, so a restart moves no peer.
+    groups: Vec<GroupNodes<Slot>>,
+    listed: BTreeSet<NodeKey>,
+}
+
+impl<Slot: Copy + Eq> Assignment<Slot> {
+    /// `configured` has the keys of all lists, including those without a group.
+    pub(super) fn new(
+        groups: Vec<GroupNodes<Slot>>,
+        configured: impl Iterator<Item = NodeKey>,
+    ) -> Self {
+        let stored = groups.iter().flat_map(|group| &group.listed).copied();
+        Self { listed: configured.chain(stored).collect(), groups }
+    }
+
+    pub(super) fn oldest(&self) -> Option<Slot> {
+        self.groups.first().map(|group| group.slot)
+    }
+
+    fn group_of_unlisted(&self) -> Option<&GroupNodes<Slot>> {
+        self.groups.iter().find(|group| group.takes_unlisted)
+    }
+
+    /// The home of the peers that no list or roster has.
+    pub(super) fn home_of_unlisted(&self) -> Option<Slot> {
+        self.group_of_unlisted().map(|group| group.slot)
+    }
+
+    pub(super) fn is_listed(&self, peer: NodeKey) -> bool {
+        self.listed.contains(&peer)
+    }
+
+    pub(super) fn home(&self, peer: NodeKey) -> Option<Slot> {
+        let of_unlisted = self.group_of_unlisted();
+        let home = if self.is_listed(peer) {
+            self.groups.iter().find(|ring| ring.listed.contains(&peer))
+        } else if of_unlisted.is_some_and(|group| group.roster.contains(&peer)) {
+            of_unlisted
+        } else {
+            self.groups.iter().find(|group| group.has_partner(peer)).or(of_unlisted)
+        };
+        home.map(|group| group.slot)
+    }
+
+    pub(super) fn access(&self, slot: Slot, peer: NodeKey) -> Access {
+        if self.home(peer) == Some(slot) {
+            Access::Home
+        } else if self.groups.iter().any(|group| group.slot == slot && group.has_partner(peer)) {
+            Access::Loans
+        } else {
+            Access::None
+        }
+    }
+
+    /// The nodes of all lists and rosters.
+    pub(super) fn nodes(&self) -> BTreeSet<NodeKey> {
+        let rosters = self.groups.iter().flat_map(|group| &group.roster);
+        rosters.chain(&self.listed).copied().collect()
+    }
+}

@@ -1,0 +1,276 @@
+//! What a change of the node's rings will do.
+//!
+//! [`RingState::plan`] has no rule of its own. It applies those that the agent executes, before
+//! and after the change: [`arrange`] for the groups, [`Assignment`] for the channels, and those of
+//! the stored trust. It needs only the data directory, so it also works while the agent is stopped.
+
+mod arrangement;
+mod text;
+
+pub(super) use arrangement::{Arranged, Presence, Snapshot, arrange};
+
+use super::assignment::{Access, Assignment, GroupNodes};
+use super::list_link::member_list;
+use super::status::read_group;
+use crate::config::{Changes, ConfigError, GOAL, Ring, SavedRing};
+use crate::store::{DataDir, StoredGroup, StoredKey, Trusted};
+use debal_cycles::NodeKey;
+use debal_group::Group;
+use debal_liquidity::Goal;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+/// The node's lists, groups and trust.
+pub(crate) struct RingState {
+    lists: Vec<SavedRing>,
+    goal: Goal,
+    own_key: Option<NodeKey>,
+    snapshots: Vec<Snapshot>,
+    trusted: Trusted,
+}
+
+/// An operator's command.
+#[derive(Clone, Copy)]
+pub(crate) struct RingChange<'a> {
+    /// The settings that it saves. Only the lists and the goal matter.
+    pub(crate) settings: &'a Changes,
+    /// The label of the group that it leaves.
+    pub(crate) leaves: Option<&'a str>,
+}
+
+/// The state of a ring or group after a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Course {
+    Forms,
+    Continues,
+    /// The list takes over a present group.
+    Adopts,
+    /// The node is in a group that follows no list.
+    WithoutList,
+    /// The list stays, but the node has left its group.
+    Withdrawn,
+    Ends,
+}
+
+#[derive(Debug)]
+pub(super) struct GroupOutcome {
+    pub(super) label: String,
+    /// `None` for a new ring.
+    pub(super) earlier_label: Option<String>,
+    pub(super) course: Course,
+    /// Whether its list or the node's membership changes.
+    pub(super) is_changed: bool,
+    /// The members that this node votes to remove.
+    pub(super) votes: BTreeSet<NodeKey>,
+    /// Whether this node is a guest, whose votes do not count yet.
+    is_guest: bool,
+    /// The listed nodes and members whose channels the group begins to see.
+    pub(super) shown: BTreeSet<NodeKey>,
+    /// Whether it begins to see the public channels with all peers on no list.
+    pub(super) gains_unlisted: bool,
+    /// Whether no other group sees those.
+    pub(super) takes_unlisted: bool,
+}
+
+/// The result of a change, once every ring that can form a group has one.
+#[derive(Debug)]
+pub(crate) struct Outcome {
+    pub(super) groups: Vec<GroupOutcome>,
+    pub(super) trusted: BTreeSet<NodeKey>,
+    pub(super) distrusted: BTreeSet<NodeKey>,
+    aliases: BTreeMap<NodeKey, String>,
+}
+
+impl Outcome {
+    /// Whether any group begins to see a channel.
+    pub(crate) fn widens_sharing(&self) -> bool {
+        self.groups.iter().any(|group| group.gains_unlisted || !group.shown.is_empty())
+    }
+}
+
+impl RingState {
+    pub(crate) fn read(
+        directory: &DataDir,
+        lists: Vec<SavedRing>,
+        goal: Goal,
+        own_key: Option<NodeKey>,
+    ) -> Self {
+        let snapshot = |mut stored: StoredGroup| {
+            let files = directory.group_files(stored.number);
+            let group = read_group(directory.path(), &files.state);
+            stored.recover_keys(group.as_ref());
+
+            let presence = if files.state.exists() {
+                Presence::Member
+            } else if stored.ring.is_some() && files.has_followed_list() {
+                Presence::Withdrawn
+            } else {
+                Presence::Outside
+            };
+            Snapshot { stored, presence, group: group.map(Rc::new) }
+        };
+        let snapshots: Vec<_> = directory.groups().into_iter().map(snapshot).collect();
+
+        let own_key = own_key.or_else(|| Some(groups(&snapshots).next()?.profile().node));
+        // The agent reports a damaged file, and then trusts fewer nodes than are announced.
+        let trusted = directory.trusted().unwrap_or_default();
+        Self { lists, goal, own_key, snapshots, trusted }
+    }
+
+    /// The groups that form, continue and end, the votes, the trust, and who sees which channels.
+    pub(crate) fn plan(&self, change: RingChange<'_>) -> Result<Outcome, ConfigError> {
+        let rings = |settings| SavedRing::after(&self.lists, settings);
+        let unchanged = Changes::new();
+        let before = Layout::new(self.snapshots.clone(), &rings(&unchanged)?);
+
+        let mut snapshots = self.snapshots.clone();
+        for (snapshot, label) in snapshots.iter_mut().zip(&before.labels) {
+            if change.leaves == Some(label.as_str()) && snapshot.presence == Presence::Member {
+                snapshot.presence = Presence::Withdrawn;
+                snapshot.group = None;
+            }
+        }
+        let after = Layout::new(snapshots, &rings(change.settings)?);
+
+        let goal = change.settings.get(GOAL).map_or(self.goal, |name| {
+            name.as_deref().map(str::trim).and_then(Goal::named).unwrap_or(Goal::Earnings)
+        });
+        let mut trusted_before = before.trusted_nodes(&self.trusted, self.goal);
+        let mut trusted_after = after.trusted_nodes(&self.trusted, goal);
+        let mut peers = &before.assignment.nodes() | &after.assignment.nodes();
+        for nodes in [&mut trusted_before, &mut trusted_after, &mut peers] {
+            nodes.retain(|node| Some(*node) != self.own_key);
+        }
+
+        let indices = 0..after.entries.len();
+        let members = groups(&self.snapshots).flat_map(Group::members);
+        Ok(Outcome {
+            groups: indices.filter_map(|index| after.outcome(index, &before, &peers)).collect(),
+            trusted: &trusted_after - &trusted_before,
+            distrusted: &trusted_before - &trusted_after,
+            aliases: members.map(|member| (member.node, member.alias)).collect(),
+        })
+    }
+}
+
+fn groups(snapshots: &[Snapshot]) -> impl Iterator<Item = &Group> {
+    snapshots.iter().filter_map(|snapshot| snapshot.group.as_deref())
+}
+
+fn listed_keys(entry: &Arranged) -> impl Iterator<Item = NodeKey> {
+    entry.ring.iter().flat_map(|ring| ring.members.iter()).map(|node| node.key)
+}
+
+/// The memberships under one configuration. All fields use the same indices.
+struct Layout {
+    snapshots: Vec<Snapshot>,
+    entries: Vec<Arranged>,
+    /// Empty for an entry that is not in use.
+    labels: Vec<String>,
+    assignment: Assignment<usize>,
+}
+
+impl Layout {
+    fn new(snapshots: Vec<Snapshot>, rings: &[Ring]) -> Self {
+        let entries = arrange(&snapshots, rings);
+        let mut taken = rings.iter().map(|ring| ring.name.to_string()).collect();
+        let mut labels = Vec::new();
+        let mut nodes = Vec::new();
+
+        for (slot, entry) in entries.iter().enumerate() {
+            let snapshot = snapshots.get(slot).filter(|_| entry.is_in_use());
+            let mut listed: BTreeSet<NodeKey> = listed_keys(entry).collect();
+            labels.push(match (&entry.ring, snapshot) {
+                (Some(ring), _) => ring.name.to_string(),
+                (None, Some(Snapshot { stored, .. })) => {
+                    listed.extend(stored.ring.iter().flat_map(|ring| &ring.keys).map(|key| key.0));
+                    stored.unique_label(&mut taken)
+                }
+                (None, None) => String::new(),
+            });
+
+            if entry.is_in_use() && entry.presence != Presence::Withdrawn {
+                let group = snapshot.and_then(|snapshot| snapshot.group.as_deref());
+                let members = group.into_iter().flat_map(Group::members);
+                let roster = members.map(|member| member.node).collect();
+                nodes.push(GroupNodes {
+                    slot,
+                    listed,
+                    roster,
+                    takes_unlisted: entry.takes_unlisted,
+                });
+            }
+        }
+
+        let assignment = Assignment::new(nodes, entries.iter().flat_map(listed_keys));
+        Self { snapshots, entries, labels, assignment }
+    }
+
+    fn trusted_nodes(&self, stored: &Trusted, goal: Goal) -> BTreeSet<NodeKey> {
+        let lists = self.snapshots.iter().zip(&self.entries).filter_map(|(snapshot, entry)| {
+            Some((snapshot.group.as_ref()?.group_id(), listed_keys(entry).map(StoredKey).collect()))
+        });
+        let all_listed = self.entries.iter().flat_map(listed_keys).map(StoredKey).collect();
+        stored.nodes_under(goal, all_listed, &lists.collect())
+    }
+
+    /// The index that an entry had `before`. A ring that the agent has yet to store has only a name.
+    fn earlier_index(&self, index: usize, before: &Self) -> Option<usize> {
+        if index < self.snapshots.len() {
+            return before.entries[index].is_in_use().then_some(index);
+        }
+        let mut unstored = before.snapshots.len()..before.entries.len();
+        unstored.find(|earlier| before.labels[*earlier] == self.labels[index])
+    }
+
+    /// `None` for an entry that has had no group, and gets none.
+    fn outcome(
+        &self,
+        index: usize,
+        before: &Self,
+        peers: &BTreeSet<NodeKey>,
+    ) -> Option<GroupOutcome> {
+        let entry = &self.entries[index];
+        let earlier_index = self.earlier_index(index, before);
+        let earlier = earlier_index.map(|earlier| &before.entries[earlier]);
+        let course = match (&entry.ring, entry.presence) {
+            (Some(_), _) if entry.is_adopted => Course::Adopts,
+            (Some(_), Presence::Member) => Course::Continues,
+            (Some(_), Presence::Withdrawn) => Course::Withdrawn,
+            (Some(_), Presence::Outside | Presence::Entering) => Course::Forms,
+            (None, Presence::Member) => Course::WithoutList,
+            (None, _) => (earlier?.presence == Presence::Member).then_some(Course::Ends)?,
+        };
+
+        let group = self.snapshots.get(index).and_then(|snapshot| snapshot.group.as_deref());
+        let votes = group
+            .zip(entry.ring.as_ref())
+            .map(|(group, ring)| group.members_deleted_by(&member_list(&ring.members)));
+        let is_guest = group.is_some_and(|group| {
+            group
+                .members()
+                .iter()
+                .any(|member| member.node == group.profile().node && !member.voter)
+        });
+
+        let is_new = |peer: &NodeKey| {
+            let was_hidden = |earlier| before.assignment.access(earlier, *peer) == Access::None;
+            self.assignment.access(index, *peer) != Access::None
+                && earlier_index.is_none_or(was_hidden)
+        };
+        Some(GroupOutcome {
+            label: self.labels[index].clone(),
+            earlier_label: earlier_index.map(|earlier| before.labels[earlier].clone()),
+            course,
+            is_changed: earlier.is_none_or(|earlier| {
+                earlier.ring != entry.ring || earlier.presence != entry.presence
+            }),
+            votes: votes.unwrap_or_default(),
+            is_guest,
+            shown: peers.iter().copied().filter(is_new).collect(),
+            gains_unlisted: entry.takes_unlisted
+                && earlier.is_none_or(|earlier| !earlier.takes_unlisted),
+            takes_unlisted: entry.takes_unlisted,
+        })
+    }
+}

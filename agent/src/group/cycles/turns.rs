@@ -1,0 +1,363 @@
+//! Keeps the agents of a ring without a group from undoing each other's payments (G37).
+//!
+//! They know nothing of each other's balances, modes or budgets. So they pay in the order of their
+//! keys, move little more than ends a request, and do not repeat a payment that has not lasted.
+
+use super::Handle;
+use super::groups::List;
+use crate::group::alerts::PROBLEM;
+use crate::group::link::GroupLink;
+use debal_cycles::NodeKey;
+use debal_liquidity::{Goal, Method, Origin, Policy, Proposal};
+use debal_rebalance::node::Channel;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The time that each lower key gets. It covers that agent's random delay and its payment.
+const TURN_S: u64 = 30;
+/// No number of agents that only observe delays a payment by more turns.
+const MAX_TURNS: usize = 10;
+/// The node's balances show a payment after this time.
+const CREDIT_S: u64 = 10;
+/// Another agent answers a payment within this time: one default poll, and its turn.
+const REVERSAL_S: u64 = 20 * 60;
+const FIRST_PAUSE_S: u64 = 3_600;
+const PAUSE_FACTOR: u64 = 4;
+const MAX_PAUSE_S: u64 = 7 * 86_400;
+
+/// A channel that a payment would relieve.
+#[derive(Clone, Copy)]
+struct Shortage {
+    channel: u64,
+    missing_sat: u64,
+    /// The number of agents with a lower key.
+    rank: usize,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Turn {
+    Pay {
+        sat: u64,
+    },
+    Wait {
+        seconds: u64,
+    },
+    /// A pause begins.
+    Reversed {
+        pause_s: u64,
+    },
+    Paused,
+}
+
+/// The payments for one channel.
+#[derive(Default)]
+struct Record {
+    /// When the present shortage was first seen.
+    short_since_s: Option<u64>,
+    /// The part of the shortage that our payments have yet to move.
+    unpaid_sat: u64,
+    paid_s: Option<u64>,
+    /// The length of the last pause, unless a payment has lasted since.
+    pause_s: u64,
+    paused_until_s: u64,
+}
+
+/// All times are seconds since the agent's start.
+#[derive(Default)]
+pub(super) struct Turns {
+    records: BTreeMap<u64, Record>,
+}
+
+impl Turns {
+    fn turn(&mut self, shortage: Shortage, min_payment_sat: u64, now_s: u64) -> Turn {
+        let record = self.records.entry(shortage.channel).or_default();
+        if now_s < record.paused_until_s {
+            return Turn::Paused;
+        }
+        if record.paid_s.take_if(|paid_s| now_s.saturating_sub(*paid_s) > REVERSAL_S).is_some() {
+            *record = Record::default();
+        }
+
+        let Some(paid_s) = record.paid_s else {
+            record.unpaid_sat = shortage.missing_sat;
+            let wait_s = shortage.rank.min(MAX_TURNS) as u64 * TURN_S;
+            let due_s = record.short_since_s.get_or_insert(now_s).saturating_add(wait_s);
+            return match due_s.saturating_sub(now_s) {
+                0 => Turn::Pay { sat: shortage.missing_sat },
+                seconds => Turn::Wait { seconds },
+            };
+        };
+
+        if now_s.saturating_sub(paid_s) < CREDIT_S {
+            return Turn::Wait { seconds: CREDIT_S };
+        }
+        if record.unpaid_sat > 0 {
+            let sat = record.unpaid_sat.max(min_payment_sat).min(shortage.missing_sat);
+            return Turn::Pay { sat };
+        }
+
+        let pause_s = record.pause_s.saturating_mul(PAUSE_FACTOR).clamp(FIRST_PAUSE_S, MAX_PAUSE_S);
+        *record =
+            Record { pause_s, paused_until_s: now_s.saturating_add(pause_s), ..Record::default() };
+        Turn::Reversed { pause_s }
+    }
+
+    fn note_payment(&mut self, channel: u64, sat: u64, now_s: u64) {
+        if let Some(record) = self.records.get_mut(&channel)
+            && record.unpaid_sat > 0
+            && sat > 0
+        {
+            record.unpaid_sat = record.unpaid_sat.saturating_sub(sat);
+            record.paid_s = Some(now_s);
+        }
+    }
+
+    /// A shortage that has ended waits for its turn again when it returns.
+    fn end_shortages(&mut self, is_short: impl Fn(u64) -> bool) {
+        for (_, record) in self.records.iter_mut().filter(|(channel, _)| !is_short(**channel)) {
+            record.short_since_s = None;
+            if record.paid_s.is_none() {
+                record.unpaid_sat = 0;
+            }
+        }
+    }
+}
+
+/// The amount that takes one side of a channel from below theta to a third of the way from there to
+/// half. The other agents' channels then have the most room, and a small forward starts no request.
+fn missing_sat(side_sat: u64, capacity_sat: u64, theta_sat: u64) -> Option<u64> {
+    let margin_sat = (capacity_sat / 2).saturating_sub(theta_sat) / 3;
+    (side_sat < theta_sat).then(|| theta_sat.saturating_add(margin_sat).saturating_sub(side_sat))
+}
+
+/// The amount that a proposal's source or target needs; `None` if it can wait.
+fn needed_sat(channel: &Channel, proposal: &Proposal, policy: &Policy) -> Option<u64> {
+    let Channel { capacity_sat, local_sat, .. } = *channel;
+    let is_target = channel.id == proposal.need.channel;
+    let settings = policy.settings.channel(channel.id, &channel.peer);
+    // A target that the operator has set is met in full.
+    if is_target && (policy.enforce_target || settings.target_sat(capacity_sat).is_some()) {
+        return Some(proposal.need.amount_sat);
+    }
+
+    let side_sat = if is_target { local_sat } else { capacity_sat.saturating_sub(local_sat) };
+    let sat = missing_sat(side_sat, capacity_sat, policy.thresholds.theta_sat(capacity_sat))?;
+    Some(sat.max(policy.min_payment_sat()))
+}
+
+fn channels_of(proposal: &Proposal) -> [u64; 2] {
+    [proposal.need.channel, proposal.quote.source_id()]
+}
+
+fn reduce(proposal: &mut Proposal, sat: u64) {
+    let quote = &mut proposal.quote;
+    let quoted_sat = quote.amount_sat;
+    if sat >= quoted_sat {
+        return;
+    }
+
+    let share = |msat: u64| {
+        u64::try_from(u128::from(msat) * u128::from(sat) / u128::from(quoted_sat)).unwrap_or(msat)
+    };
+    quote.amount_sat = sat;
+    quote.cost_msat = share(quote.cost_msat);
+    quote.max_cost_msat = share(quote.max_cost_msat);
+    if let Some(source) = &mut quote.source {
+        source.loss_msat = share(source.loss_msat);
+    }
+    proposal.gain_msat = share(proposal.gain_msat);
+    // Otherwise the request would stay open for the remainder.
+    proposal.need.value_msat = proposal.need.value_ppm().saturating_mul(sat) / 1_000;
+    proposal.need.amount_sat = sat;
+}
+
+impl Handle {
+    /// Reduces the automatic payments for such rings, and drops those that must wait.
+    pub(super) fn take_turns(&self, proposals: &mut Vec<Proposal>) {
+        self.state().turns.end_shortages(|channel| {
+            proposals.iter().any(|proposal| channels_of(proposal).contains(&channel))
+        });
+        if self.config().goal != Goal::Balance {
+            return;
+        }
+
+        proposals.retain_mut(|proposal| {
+            let Some(sat) = self.allowed_sat(proposal) else { return true };
+            reduce(proposal, sat);
+            sat > 0
+        });
+    }
+
+    /// `None` for a proposal that concerns no such ring.
+    fn allowed_sat(&self, proposal: &Proposal) -> Option<u64> {
+        if proposal.quote.method != Method::Circular || proposal.need.origin != Origin::Target {
+            return None;
+        }
+        let channels = self.own_channels(&channels_of(proposal));
+        let link = channels.iter().find_map(|channel| self.ring_with_turns(channel.peer.into()))?;
+        let rank = link.payment_rank()?;
+        let policy = self.desk.policy();
+        let now_s = self.started_at.elapsed().as_secs();
+
+        let mut allowed_sat = 0;
+        for channel in &channels {
+            let Some(missing_sat) = needed_sat(channel, proposal, &policy) else { continue };
+            let shortage = Shortage { channel: channel.id, missing_sat, rank };
+            let turn = self.state().turns.turn(shortage, policy.min_payment_sat(), now_s);
+            match turn {
+                Turn::Pay { sat } => allowed_sat = allowed_sat.max(sat),
+                Turn::Wait { seconds } => self.wake_after(seconds),
+                Turn::Reversed { pause_s } => {
+                    link.report(&self.feed, PROBLEM, self.pause_text(&link, channel, pause_s));
+                }
+                Turn::Paused => {}
+            }
+        }
+        Some(allowed_sat)
+    }
+
+    pub(super) fn note_turn(&self, proposal: &Proposal, moved_sat: u64) {
+        let now_s = self.started_at.elapsed().as_secs();
+        for channel in channels_of(proposal) {
+            self.state().turns.note_payment(channel, moved_sat, now_s);
+        }
+    }
+
+    /// A status line for each of the ring's channels whose payments are paused.
+    pub(super) fn pause_lines(&self, link: &GroupLink) -> Vec<String> {
+        let now_s = self.started_at.elapsed().as_secs();
+        let left_s: BTreeMap<u64, u64> = (self.state().turns.records.iter())
+            .filter(|(_, record)| record.paused_until_s > now_s)
+            .map(|(channel, record)| (*channel, record.paused_until_s - now_s))
+            .collect();
+
+        let list = List::of(link, &self.rings());
+        let mut channels = self.own_channels(&Vec::from_iter(left_s.keys().copied()));
+        channels
+            .retain(|channel| link.payment_rank().is_some() && list.contains(channel.peer.into()));
+        channels.iter().map(|channel| self.pause_text(link, channel, left_s[&channel.id])).collect()
+    }
+
+    fn pause_text(&self, link: &GroupLink, channel: &Channel, left_s: u64) -> String {
+        format!(
+            "A rebalance of the channel with {} was reversed, perhaps by another agent of the ring, \
+             and is not repeated for {} h. In a group the agents plan together: run {} on one host",
+            self.alias(channel.peer.into()),
+            left_s.div_ceil(3_600),
+            link.role().borrow().command("create ring")
+        )
+    }
+
+    /// The ring that lists `peer` and has other agents, unless a group plans for that peer.
+    fn ring_with_turns(&self, peer: NodeKey) -> Option<GroupLink> {
+        let rings = self.rings();
+        let has_turns = |link: &GroupLink| {
+            link.payment_rank().is_some() && List::of(link, &rings).contains(peer)
+        };
+        self.links
+            .all()
+            .into_iter()
+            .find(has_turns)
+            .filter(|_| self.assignment().home(peer).is_none())
+    }
+
+    /// As of the last pass.
+    pub(super) fn own_channels(&self, ids: &[u64]) -> Vec<Channel> {
+        let found = self.desk.picture(|pass| {
+            let channels = pass.channels.iter().map(|(channel, _)| channel);
+            channels.filter(|channel| ids.contains(&channel.id)).cloned().collect()
+        });
+        found.unwrap_or_default()
+    }
+
+    fn wake_after(&self, seconds: u64) {
+        let desk = Arc::clone(&self.desk);
+        tokio::spawn(async move {
+            tokio::time::sleep(Duration::from_secs(seconds)).await;
+            desk.wake();
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Two agents on one ring of channels of 100 sat, without fees. Each payment is at most
+    /// `part_sat`. With `are_opposed`, it takes from the other's side what it gives to its own.
+    struct Ring {
+        sides_sat: [u64; 2],
+        pays: [bool; 2],
+        are_opposed: bool,
+        part_sat: u64,
+    }
+
+    impl Ring {
+        const fn opposed(sides_sat: [u64; 2]) -> Self {
+            Self { sides_sat, pays: [true; 2], are_opposed: true, part_sat: 100 }
+        }
+
+        /// Returns the time of each payment.
+        fn run(&mut self, seconds: u64) -> Vec<u64> {
+            let mut agents = [Turns::default(), Turns::default()];
+            let mut payments = Vec::new();
+            for now_s in (0..seconds).step_by(10) {
+                let shortages = self.sides_sat.map(|side_sat| missing_sat(side_sat, 100, 20));
+                for (rank, turns) in agents.iter_mut().enumerate() {
+                    turns.end_shortages(|_| shortages[rank].is_some());
+                    if let Some(missing_sat) = shortages[rank].filter(|_| self.pays[rank])
+                        && let Turn::Pay { sat } =
+                            turns.turn(Shortage { channel: 1, missing_sat, rank }, 1, now_s)
+                    {
+                        let sat = sat.min(self.part_sat);
+                        self.sides_sat[rank] += sat;
+                        let other = &mut self.sides_sat[1 - rank];
+                        *other = if self.are_opposed { *other - sat } else { *other + sat };
+                        turns.note_payment(1, sat, now_s);
+                        payments.push(now_s);
+                    }
+                }
+            }
+            payments
+        }
+    }
+
+    #[test]
+    fn one_payment_satisfies_both_agents_whichever_has_the_lower_key() {
+        for (sides_sat, paid_s) in [([15, 45], 0), ([45, 15], TURN_S)] {
+            let mut ring = Ring::opposed(sides_sat);
+            assert_eq!(ring.run(86_400), [paid_s]);
+            assert_eq!(ring.sides_sat, [30, 30]);
+        }
+    }
+
+    #[test]
+    fn a_common_shortage_is_paid_once_even_if_the_lower_key_pays_nothing() {
+        for (pays, paid_s) in [([true, true], 0), ([false, true], TURN_S)] {
+            let mut ring = Ring { pays, are_opposed: false, ..Ring::opposed([5, 5]) };
+            assert_eq!(ring.run(86_400), [paid_s]);
+            assert_eq!(ring.sides_sat, [30, 30]);
+        }
+    }
+
+    #[test]
+    fn agents_that_cannot_both_be_satisfied_pause_for_ever_longer() {
+        let payments = Ring::opposed([10, 25]).run(14 * 86_400);
+        let hours: Vec<u64> = payments.iter().map(|paid_s| paid_s / 3_600).collect();
+        assert_eq!(hours, [0, 0, 1, 1, 5, 5, 21, 21, 85, 85, 253, 253]);
+
+        let in_parts = Ring { part_sat: 3, ..Ring::opposed([10, 25]) }.run(FIRST_PAUSE_S);
+        assert!(in_parts.last().is_some_and(|paid_s| *paid_s < 300), "{in_parts:?}");
+    }
+
+    #[test]
+    fn a_payment_that_has_lasted_is_repeated() {
+        let shortage = Shortage { channel: 1, missing_sat: 15, rank: 0 };
+        let mut turns = Turns::default();
+        for now_s in [0, REVERSAL_S + 1] {
+            assert_eq!(turns.turn(shortage, 1, now_s), Turn::Pay { sat: 15 });
+            turns.note_payment(1, 15, now_s);
+        }
+    }
+}

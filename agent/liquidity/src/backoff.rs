@@ -40,6 +40,16 @@ pub struct FailedHtlcs {
     pub previous_nodes: BTreeSet<String>,
     /// The explanation of the latest run.
     pub cause: String,
+    /// Whether that run's payment got stuck.
+    pub is_stuck: bool,
+}
+
+impl FailedHtlcs {
+    /// The explanation for a payment that has to wait for `left_s` seconds.
+    #[must_use]
+    pub fn reason(&self, left_s: u64) -> Reason {
+        Reason::PeerFails { cause: self.cause.clone(), is_stuck: self.is_stuck, left_s }
+    }
 }
 
 /// A peer's latest period.
@@ -68,7 +78,7 @@ impl Backoff {
     /// The explanation for a payment that has to wait for the end of the period.
     #[must_use]
     pub fn reason(&self, now_s: u64) -> Reason {
-        Reason::PeerFails { cause: self.failed.cause.clone(), left_s: self.left_s(now_s) }
+        self.failed.reason(self.left_s(now_s))
     }
 
     fn left_s(&self, now_s: u64) -> u64 {
@@ -125,6 +135,7 @@ impl Backoffs {
                 current.failed.count = current.failed.count.saturating_add(failed.count);
                 current.failed.previous_nodes.extend(failed.previous_nodes);
                 current.failed.cause = failed.cause;
+                current.failed.is_stuck = failed.is_stuck;
             }
         }
     }

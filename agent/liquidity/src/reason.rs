@@ -173,6 +173,8 @@ pub enum Reason {
     PeerFails {
         /// The explanation of the last run.
         cause: String,
+        /// Whether that run's payment got stuck.
+        is_stuck: bool,
         /// The rest of the pause, in seconds.
         left_s: u64,
     },
@@ -195,7 +197,7 @@ impl Reason {
         match self {
             Self::Excluded(exclusion) => exclusion.code(),
             Self::PeerOffline => "away",
-            Self::StuckHtlc => "hangs",
+            Self::StuckHtlc | Self::PeerFails { is_stuck: true, .. } => "hangs",
             Self::PolicyUnknown => "unlisted",
             Self::BadRules(_) => "rules",
             Self::NotFinite => "not_finite",
@@ -239,7 +241,9 @@ impl Reason {
     fn helpful_change(&self, fee_rate_ppm: u64) -> Option<String> {
         Some(match self {
             Self::PeerOffline => "wait until the peer is back online".to_owned(),
-            Self::StuckHtlc => "wait until it resolves, or ask the peer".to_owned(),
+            Self::StuckHtlc | Self::PeerFails { is_stuck: true, .. } => {
+                "wait until it resolves, or ask the peer".to_owned()
+            }
             Self::FunderBelowReserve => "wait until on-chain fees have fallen".to_owned(),
             Self::PeerFails { .. } => "wait, or ask the peer whether it limits HTLCs".to_owned(),
             Self::PolicyUnknown => "wait until the peer has announced its policy".to_owned(),

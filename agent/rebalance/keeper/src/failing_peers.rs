@@ -2,6 +2,7 @@
 
 use crate::limits::PaymentChannels;
 use debal_liquidity::backoff::{Backoffs, FailedHtlcs, PeerRole};
+use debal_rebalance::engine::Outcome;
 use debal_rebalance::search::graph::Key;
 use debal_rebalance::search::names::{hex, parse_key};
 use debal_rebalance::search::report::RunResult;
@@ -40,6 +41,10 @@ pub(crate) fn record_run(
 
         let failed = FailedHtlcs {
             count: failures.htlcs,
+            is_stuck: result
+                .attempts
+                .iter()
+                .any(|attempt| attempt.payment.outcome == Outcome::Hangs),
             previous_nodes: failures.previous_nodes.iter().map(hex).collect(),
             cause: cause.unwrap_or_else(|| format!("{alias} has forwarded none of the last HTLCs")),
         };

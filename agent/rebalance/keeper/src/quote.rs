@@ -137,9 +137,7 @@ impl Survey<'_> {
             }
             Some(left_s) => Err(self.refusal(need).unwrap_or_else(|| {
                 match backoffs.current(&need.peer, PeerRole::Target, now_s) {
-                    Some(backoff) => {
-                        Reason::PeerFails { cause: backoff.failed.cause.clone(), left_s }
-                    }
+                    Some(backoff) => backoff.failed.reason(left_s),
                     None => Reason::SourcesInCooldown { left_s },
                 }
             })),

@@ -63,7 +63,9 @@ impl Session<'_> {
                 self.note_forward(source);
                 self.note_failure(target, TARGET_HTLCS);
             }
-            Outcome::Hangs | Outcome::NotSent(_) => {}
+            // Otherwise a peer could escape the limit by delaying each failure for a minute.
+            Outcome::Hangs => self.note_failure(target, TARGET_HTLCS),
+            Outcome::NotSent(_) => {}
         }
     }
 

@@ -152,7 +152,8 @@ impl Scenario {
 async fn limits_bounds_and_reasons_hold_on_every_seed() {
     let seeds = std::env::var("DEBAL_BUSY_SEEDS").map_or(96, |count| count.parse().unwrap());
 
-    for seed in 0..seeds {
+    // These two once repeated a stuck payment's source, and blamed a cooldown for one.
+    for seed in (0..seeds).chain([209, 377]) {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let scenario = Scenario::draw(seed, &mut random);
         println!("seed {}", scenario.seed);

@@ -107,6 +107,9 @@ pub enum EmptyPlan {
          another route; the rest takes a swap or a channel"
     )]
     NoImprovement,
+    /// No cycle was found, and the routes of stuck payments were left out.
+    #[error("no cycle avoids the route of a stuck payment, which is not used until that has ended")]
+    Stuck,
 }
 
 impl EmptyPlan {
@@ -148,6 +151,20 @@ impl Planner {
     #[doc(hidden)]
     #[must_use]
     pub fn explain_request(&self, request: &PlanRequest, leader: NodeKey, now_s: u64) -> EmptyPlan {
+        match self.explain_open_routes(request, leader, now_s) {
+            EmptyPlan::NoRoute
+            | EmptyPlan::NoImprovement
+            | EmptyPlan::UnusableBids
+            | EmptyPlan::Waiting
+                if !self.stuck_arcs(now_s).is_empty() =>
+            {
+                EmptyPlan::Stuck
+            }
+            reason => reason,
+        }
+    }
+
+    fn explain_open_routes(&self, request: &PlanRequest, leader: NodeKey, now_s: u64) -> EmptyPlan {
         if let Some(reason) = Diagnosis::new(self, request, leader, now_s).reason() {
             return reason;
         }

@@ -52,4 +52,8 @@ fn a_journaled_stuck_payment_keeps_cycles_off_the_nodes_between_its_peers() {
         assert_eq!(planner.stuck_hop(&cycle), Some(expected));
         assert_eq!(world.plan(&mut planner, &world.offers(0)), []);
     }
+
+    let mut request = PlanRequest::default();
+    request.offers = world.offers(0);
+    assert_eq!(planner.explain_request(&request, key(2), NOW_S), EmptyPlan::Stuck);
 }

@@ -18,7 +18,7 @@ async fn each_payment_keeps_its_network_in_a_shared_directory() {
     let (rebalance, ring) = PAYING_COMMANDS.split_at(1);
 
     shell.assert_all_print(ring, "--lnddir a", "node-b");
-    shell.assert_all_print(PAYING_COMMANDS, "--lnddir a --network signet", "node-b");
+    shell.assert_all_print(PAYING_COMMANDS, "--lnddir a --network signet", "401 ppm");
     assert!(nodes[&'a'].calls().is_empty());
 
     nodes[&'b'].forget_calls();

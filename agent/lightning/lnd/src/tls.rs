@@ -27,7 +27,7 @@ use tokio_rustls::rustls::{
     SignatureScheme,
 };
 
-/// Accepts the given certificates, and those that a valid CA among them has signed, as `lncli` does.
+/// Accepts the given certificates, and those signed by a valid CA among them, as `lncli` does.
 #[derive(Debug)]
 struct Pinned {
     certificate: Certificate,

@@ -494,7 +494,7 @@ impl Formation {
             }
     }
 
-    /// The number of listed agents with a lower key (G37). `None` in a group, and for the only agent.
+    /// The number of listed agents with a lower key (G37). `None` in a group, or if alone.
     #[must_use]
     pub fn payment_rank(&self, situation: &Situation, now_ms: u64) -> Option<usize> {
         let is_known = |report: Report| now_ms.saturating_sub(report.heard_ms) < AGENT_KNOWN_MS;

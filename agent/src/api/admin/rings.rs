@@ -7,7 +7,7 @@ use crate::error::ApiError;
 use crate::group::{RingChange, RingState};
 use debal_cycles::NodeKey;
 use debal_liquidity::Goal;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -73,11 +73,12 @@ impl Admin {
 
     /// Deletes the list before it leaves the group, so that the list cannot lead back into it.
     pub(in crate::api) async fn end_ring(self: &Arc<Self>, ring: &RingName) -> Result {
+        let membership = self.group.all().into_iter().find(|entry| entry.label() == ring.as_str());
         if self.file().rings()?.iter().any(|saved| saved.name == *ring) {
             let admin = Arc::clone(self);
             let removal = [(ring.key(), None)].into();
             blocking(move || admin.save(&removal)).await?;
-        } else if self.group.all().iter().all(|membership| membership.label() != ring.as_str()) {
+        } else if membership.is_none() {
             return Err(ApiError::new(
                 "not_found",
                 format!("no ring is named {ring}; `debal group status` lists them"),
@@ -95,7 +96,10 @@ impl Admin {
                  and then end the ring again",
             )
         })?;
-        self.group.end_ring(ring).await
+        match membership {
+            Some(membership) => self.group.end_ring(ring, &membership).await,
+            None => Ok(Value::Null),
+        }
     }
 
     fn has_in_force(&self, name: &RingName) -> bool {

@@ -214,7 +214,7 @@ impl Layout {
         stored.nodes_under(goal, all_listed, &lists.collect())
     }
 
-    /// The index that an entry had `before`. A ring that the agent has yet to store has only a name.
+    /// The index that an entry had `before`. A ring that is not stored yet has only a name.
     fn earlier_index(&self, index: usize, before: &Self) -> Option<usize> {
         if index < self.snapshots.len() {
             return before.entries[index].is_in_use().then_some(index);

@@ -14,6 +14,12 @@ impl Outcome {
             lines.push(course(group));
         }
         for group in &self.groups {
+            if let Some(earlier) = &group.earlier_label
+                && !group.is_changed
+                && *earlier != group.label
+            {
+                lines.push(format!("The group {earlier} will be named {}.", group.label));
+            }
             lines.extend(self.votes(group));
             lines.extend(self.channels(group));
         }

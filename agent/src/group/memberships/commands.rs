@@ -257,11 +257,20 @@ impl Memberships {
 
     /// Leaves the group of a ring that is no longer configured, and forgets the ring. Returns the
     /// answer of [`Membership::leave`], or null if it had no group.
-    pub(crate) async fn end_ring(&self, name: &RingName) -> Result<Value, ApiError> {
+    ///
+    /// The caller selects `membership` before it deletes the list, because an earlier group of the
+    /// same name may take over the label afterwards.
+    pub(crate) async fn end_ring(
+        &self,
+        name: &RingName,
+        membership: &Arc<Membership>,
+    ) -> Result<Value, ApiError> {
         if self.settings.limits.borrow().rings.iter().any(|ring| ring.name == *name) {
             return Err(ApiError::new("refused", format!("{} is still set", name.key())));
         }
-        let Some(membership) = self.table().former_ring(name) else { return Ok(Value::Null) };
+        if !self.table().had_ring(membership, name) {
+            return Ok(Value::Null);
+        }
 
         // A join that is under way would leave the node in the group.
         membership.cancel_join().await;

@@ -308,13 +308,12 @@ impl Table {
         Ok(membership.files.store_list_followed(false)?)
     }
 
-    /// The membership that last had a ring of this name, if that is no longer configured.
-    pub(super) fn former_ring(&self, name: &RingName) -> Option<Arc<Membership>> {
-        let had_name = |entry: &&Entry| {
+    /// Whether a membership last had a ring of this name, and has no list now.
+    pub(super) fn had_ring(&mut self, membership: &Arc<Membership>, name: &RingName) -> bool {
+        self.entry_of(membership).is_some_and(|entry| {
             entry.ring.is_none()
                 && entry.stored.ring.as_ref().is_some_and(|ring| ring.name == *name)
-        };
-        self.entries.iter().rfind(had_name).map(|entry| Arc::clone(&entry.membership))
+        })
     }
 
     fn save(&mut self) -> Result<(), TableError> {

@@ -182,7 +182,8 @@ async fn a_withdrawal_outlasts_a_missing_list_but_not_the_end_of_the_ring() {
     memberships.select(Some("east")).unwrap().leave().await.unwrap();
 
     host.configure(&[("north", &[0, 7, 8])]);
-    memberships.end_ring(&"west".parse().unwrap()).await.unwrap();
+    let west = memberships.select(Some("west")).unwrap();
+    memberships.end_ring(&"west".parse().unwrap(), &west).await.unwrap();
     assert_eq!(shown(&memberships), "north:-");
 
     host.configure(&[("east", EAST), ("west", WEST)]);

@@ -190,7 +190,9 @@ impl Host {
         if let Some(left) = left {
             left.link_end.try_lock().unwrap().view.send_replace(None);
             match leaves.filter(|_| !settings.is_empty()) {
-                Some(ring) => self.memberships.end_ring(&ring.parse().unwrap()).await.unwrap(),
+                Some(ring) => {
+                    self.memberships.end_ring(&ring.parse().unwrap(), &left).await.unwrap()
+                }
                 None => self.memberships.leave(leaves).await.ok()?,
             };
         }

@@ -269,8 +269,9 @@ fn leave(target: &Target, group: &mut Selection, yes: bool) -> Result<Shown, Fai
             }
         }
     }
+    let has_others = selection::groups_of(&client::ask(target, &Request::Status {})?)?.len() > 1;
     let answer = group.ask(target, &Request::Leave {})?;
-    let rest = if group.is_named() { "" } else { " The agent continues in standalone mode." };
+    let rest = if has_others { "" } else { " The agent continues in standalone mode." };
     let mut text = format!("Left the group.{rest}\n{}", departure_notes(&answer));
     if answer["listed"] == true {
         let command = format!("debal group rejoin{}", group.option());

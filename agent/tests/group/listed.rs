@@ -172,6 +172,8 @@ fn two_agents_without_a_group_end_a_shortage_with_one_payment_at_zero_fees() {
     }
     for node in AGENTS {
         wait_for_problem(&harness, node, "2 of 4");
+        // A jump during the first pass would time out its reading of the node's payments.
+        harness.agents[node].until("status", |status| status["looked_unix_ms"].is_u64());
     }
     debal_text::replace(&clock, b"+1260").unwrap();
 
@@ -180,9 +182,10 @@ fn two_agents_without_a_group_end_a_shortage_with_one_payment_at_zero_fees() {
         let is_usable = percents.iter().all(|percent| (25..=75).contains(percent));
         if is_usable { Ok(()) } else { Err(format!("{percents:?}")) }
     });
-    let payments = AGENTS.map(|node| {
-        harness.next_pass(node);
-        harness.lncli(node, &["listpayments"])["payments"].as_array().unwrap().len()
+    harness.until("exactly one payment", || {
+        let payments = AGENTS.map(|node| {
+            harness.lncli(node, &["listpayments"])["payments"].as_array().unwrap().len()
+        });
+        if payments == [1, 0] { Ok(()) } else { Err(format!("{payments:?}")) }
     });
-    assert_eq!(payments, [1, 0]);
 }

@@ -197,11 +197,6 @@ mod tests {
         assert_eq!(ids(Some("0x0x7"), true), (7, 2));
         assert_eq!(ids(None, false), (1, 2));
     }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
 
     #[test]
     fn nothing_moves_towards_a_funder_below_its_reserve() {

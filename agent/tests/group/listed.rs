@@ -182,10 +182,16 @@ fn two_agents_without_a_group_end_a_shortage_with_one_payment_at_zero_fees() {
         let is_usable = percents.iter().all(|percent| (25..=75).contains(percent));
         if is_usable { Ok(()) } else { Err(format!("{percents:?}")) }
     });
-    harness.until("exactly one payment", || {
-        let payments = AGENTS.map(|node| {
-            harness.lncli(node, &["listpayments"])["payments"].as_array().unwrap().len()
+    // The search may split the payment into parts.
+    harness.until("one agent to have paid, and only for the shortage", || {
+        let paid_sat = AGENTS.map(|node| {
+            let listed = harness.lncli(node, &["listpayments"]);
+            let payments = listed["payments"].as_array().unwrap().iter();
+            payments.map(|payment| number(&payment["value_sat"])).sum::<i64>()
         });
-        if payments == [1, 0] { Ok(()) } else { Err(format!("{payments:?}")) }
+        match paid_sat {
+            [140_000..=160_000, 0] => Ok(()),
+            _ => Err(format!("{paid_sat:?}")),
+        }
     });
 }

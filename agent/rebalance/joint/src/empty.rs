@@ -8,6 +8,7 @@ use crate::limit::Limit;
 use crate::market::Market;
 use crate::round::CAUTION_PPM;
 use crate::search::{Risks, Search};
+use crate::stuck::StuckPayments;
 use debal_cycles::lending::WAIT_EPOCHS;
 use debal_cycles::limits::HOPS;
 use debal_cycles::{NodeKey, PlanRequest, Summary, Tier};
@@ -107,8 +108,8 @@ pub enum EmptyPlan {
          another route; the rest takes a swap or a channel"
     )]
     NoImprovement,
-    /// No cycle was found, and the routes of stuck payments were left out.
-    #[error("no cycle avoids the route of a stuck payment, which is not used until that has ended")]
+    /// The reason would differ if the routes of stuck payments were not left out.
+    #[error("a payment is stuck on the best route, which is not used until that has ended")]
     Stuck,
 }
 
@@ -151,17 +152,14 @@ impl Planner {
     #[doc(hidden)]
     #[must_use]
     pub fn explain_request(&self, request: &PlanRequest, leader: NodeKey, now_s: u64) -> EmptyPlan {
-        match self.explain_open_routes(request, leader, now_s) {
-            EmptyPlan::NoRoute
-            | EmptyPlan::NoImprovement
-            | EmptyPlan::UnusableBids
-            | EmptyPlan::Waiting
-                if !self.stuck_arcs(now_s).is_empty() =>
-            {
-                EmptyPlan::Stuck
-            }
-            reason => reason,
+        let reason = self.explain_open_routes(request, leader, now_s);
+        if self.stuck_arcs(now_s).is_empty() {
+            return reason;
         }
+
+        let unhindered = Self { stuck: StuckPayments::default(), ..self.clone() };
+        let has_other_cause = unhindered.explain_open_routes(request, leader, now_s) == reason;
+        if has_other_cause { reason } else { EmptyPlan::Stuck }
     }
 
     fn explain_open_routes(&self, request: &PlanRequest, leader: NodeKey, now_s: u64) -> EmptyPlan {

@@ -22,6 +22,11 @@ const fn source(by: Option<Witness>) -> Source {
     if by.is_some() { Source::Reported } else { Source::Own }
 }
 
+/// The report of a failure that names no node (F8). The encoding has no value for it, but an opener
+/// never misses its own policy. Earlier releases avoid the first hop, as they always did.
+pub const UNREADABLE_FAILURE: Outcome =
+    Outcome::RolledBack { hop: 0, failure: HopFailure::Policy(None) };
+
 /// Interprets an opener's report like a failure of the node's own payments.
 fn finding(position: usize, failure: HopFailure, hops: usize) -> Finding {
     let policy = |update: FeePolicy| Policy {
@@ -38,8 +43,6 @@ fn finding(position: usize, failure: HopFailure, hops: usize) -> Finding {
         HopFailure::Liquidity => FailureReason::Balance,
         HopFailure::Policy(update) => FailureReason::Policy(update.map(policy)),
         HopFailure::Offline => FailureReason::Away,
-        // Every release reports a failure without a position in this way.
-        _ if position == 0 => FailureReason::unreadable(),
         _ => FailureReason::Other(String::new()),
     };
     Finding::of(position, &reason, hops)
@@ -127,7 +130,11 @@ impl Planner {
             self.learn_passage(*arc, sat, *outcome == Outcome::Committed, witness, now_s);
         }
         if let Outcome::RolledBack { failure, .. } = *outcome {
-            self.learn_failure(cycle, &arcs, finding(passed, failure, arcs.len()), witness, now_s);
+            let finding = match *outcome {
+                UNREADABLE_FAILURE => Finding::Unattributed,
+                _ => finding(passed, failure, arcs.len()),
+            };
+            self.learn_failure(cycle, &arcs, finding, witness, now_s);
         }
     }
 

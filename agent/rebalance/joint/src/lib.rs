@@ -62,6 +62,8 @@ pub use debal_rebalance::belief::{Calibration, Prior};
 #[doc(hidden)]
 pub use empty::EmptyPlan;
 #[doc(hidden)]
+pub use learn::UNREADABLE_FAILURE;
+#[doc(hidden)]
 pub use limit::{Limit, LimitKind};
 #[doc(hidden)]
 pub use private::PrivateGraph;

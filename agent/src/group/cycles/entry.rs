@@ -223,6 +223,10 @@ impl Entry {
     }
 
     pub(super) fn failure(&self, hop: u8, failure: HopFailure) -> String {
+        if debal_joint::UNREADABLE_FAILURE == (debal_cycles::Outcome::RolledBack { hop, failure }) {
+            return "an unknown node on the route sent an unreadable failure".to_owned();
+        }
+
         let hop = usize::from(hop);
         let Some((from, to)) = self.sender(hop).zip(self.sender(hop + 1)) else {
             return "the payment failed".to_owned();

@@ -39,7 +39,7 @@ const PRIVATE_ROUTES: usize = 4;
 const ROUTE_CLTV_DELTA: u32 = MAX_CLTV_DELTA - 150;
 /// The most nodes whose public channels are read for such a route.
 const ROUTE_NODES: usize = 64;
-/// A failure whose place is not known. Planners avoid its remote hops for a while.
+/// A failure whose place is not known. It tells the estimator nothing about other channels.
 const UNKNOWN_FAILURE: Outcome = Outcome::RolledBack { hop: 0, failure: HopFailure::Other };
 
 #[derive(Clone, Copy)]
@@ -144,6 +144,11 @@ impl Lightning<'_> {
         let outcome = match ended {
             engine::Outcome::Paid(_) => Outcome::Committed,
             engine::Outcome::Hangs => Outcome::Stuck,
+            engine::Outcome::Failed { why, .. } if why == FailureReason::unreadable() => {
+                debal_joint::UNREADABLE_FAILURE
+            }
+            // Its plain report would be taken for an unreadable failure.
+            engine::Outcome::Failed { at: 0, why: FailureReason::Policy(None) } => UNKNOWN_FAILURE,
             engine::Outcome::Failed { at, why } => {
                 Outcome::RolledBack { hop: place(at), failure: failure(&why) }
             }

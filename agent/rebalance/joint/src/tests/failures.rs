@@ -3,17 +3,19 @@
 use super::*;
 
 #[test]
-fn an_unreadable_failure_is_not_blamed_on_the_openers_channels() {
-    let world = apart(90);
-    let mut planner = world.planner(2, None);
-    let cycle = world.plan(&mut planner, &world.offers(0)).remove(0);
+fn an_unreadable_failure_limits_the_remote_hops_and_a_cancelled_cycle_does_not() {
+    let cancelled = Outcome::RolledBack { hop: 0, failure: HopFailure::Other };
 
-    let unreadable = Outcome::RolledBack { hop: 0, failure: HopFailure::Other };
-    planner.learn_outcome(&cycle, &unreadable, NOW_S);
+    for (outcome, hops) in [(UNREADABLE_FAILURE, 1..4), (cancelled, 0..1)] {
+        let world = apart(90);
+        let mut planner = world.planner(2, None);
+        let cycle = world.plan(&mut planner, &world.offers(0)).remove(0);
+        planner.learn_outcome(&cycle, &outcome, NOW_S);
 
-    let limited: BTreeSet<u64> =
-        planner.failures.limits_sat(NOW_S).keys().map(|(id, _)| *id).collect();
-    assert_eq!(limited, cycle.hops[1..4].iter().map(|hop| hop.channel.0).collect());
+        let limited: BTreeSet<u64> =
+            planner.failures.limits_sat(NOW_S).keys().map(|(id, _)| *id).collect();
+        assert_eq!(limited, cycle.hops[hops].iter().map(|hop| hop.channel.0).collect());
+    }
 }
 
 #[test]

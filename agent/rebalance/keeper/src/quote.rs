@@ -136,7 +136,8 @@ impl Survey<'_> {
                 Ok(sources)
             }
             Some(left_s) => Err(self.refusal(need).unwrap_or_else(|| {
-                match backoffs.current(&need.peer, PeerRole::Target, now_s) {
+                let backoff = backoffs.current(&need.peer, PeerRole::Target, now_s);
+                match backoff.filter(|backoff| self.has_open_payments || !backoff.failed.is_stuck) {
                     Some(backoff) => backoff.failed.reason(left_s),
                     None => Reason::SourcesInCooldown { left_s },
                 }

@@ -16,6 +16,7 @@ use debal_liquidity::{Need, Proposal, Quote, Reason, Spent, thousands};
 use debal_rebalance::PayerRef;
 use debal_rebalance::RoutingHistory;
 use debal_rebalance::engine::node::{Channel, Graph};
+use debal_rebalance::search::run::count_open;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -243,6 +244,8 @@ impl<'a> Keeper<'a> {
             prospective_group: None,
             free_cycles: source.provided().await,
             stuck_htlcs,
+            has_open_payments: (self.state.as_deref())
+                .is_some_and(|state| count_open(state, &node.info.key) > 0),
             stuck_cycles: self.desk.stuck_cycles(),
             hop_results: self.payer().hop_results().await,
             routing_history: RoutingHistory::read(self.state.as_deref(), &node.info),

@@ -243,6 +243,8 @@ pub(crate) struct Survey<'a> {
     /// Whether the node's own payments are still loading. Nothing is bought or offered meanwhile.
     pub(crate) awaits_records: bool,
     pub(crate) partner_hops: PartnerHops,
+    /// Whether the journal has a circular payment that has not ended.
+    pub(crate) has_open_payments: bool,
     pub(crate) stuck_cycles: Vec<debal_cycles::Attempt>,
     /// By peer: the progress of the group's cycles on the node's open request.
     pub(crate) corrections: Corrections,
@@ -287,6 +289,7 @@ impl<'a> Survey<'a> {
             sales_sat: BTreeMap::new(),
             awaits_records: false,
             partner_hops: PartnerHops::default(),
+            has_open_payments: false,
             stuck_cycles: Vec::new(),
             corrections: Corrections::new(),
             times_to_depletion: BTreeMap::new(),

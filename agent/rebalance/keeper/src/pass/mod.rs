@@ -74,6 +74,7 @@ pub struct Inputs<'a> {
     pub free_cycles: BTreeSet<u64>,
     /// The HTLCs that are stuck.
     pub stuck_htlcs: Vec<Pending>,
+    pub(crate) has_open_payments: bool,
     pub(crate) stuck_cycles: Vec<debal_cycles::Attempt>,
     /// The per-hop liquidity observed by the node's other payments.
     pub hop_results: Vec<HopResult>,
@@ -100,6 +101,7 @@ impl<'a> Inputs<'a> {
             prospective_group: None,
             free_cycles: BTreeSet::new(),
             stuck_htlcs: Vec::new(),
+            has_open_payments: false,
             stuck_cycles: Vec::new(),
             hop_results: Vec::new(),
             routing_history: RoutingHistory::default(),
@@ -270,6 +272,7 @@ async fn decide(
     survey.advisor = advisor;
     survey.awaits_records = inputs.own_records.is_pending;
     survey.sales_sat = inputs.sales_sat;
+    survey.has_open_payments = inputs.has_open_payments;
     survey.stuck_cycles = inputs.stuck_cycles;
     survey.find_requests(&inputs.times_to_depletion);
     survey.corrections =

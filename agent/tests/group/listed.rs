@@ -168,6 +168,8 @@ fn two_agents_without_a_group_end_a_shortage_with_one_payment_at_zero_fees() {
         ];
         harness.configure(node, "group", "");
         harness.text(node, &["ring", "keep", &file, "--write"]);
+        // Or the jump could release a payment that was sized before the agents knew each other.
+        harness.text(node, &["set", "mode", "observe"]);
         harness.start(node);
     }
     for node in AGENTS {
@@ -176,6 +178,11 @@ fn two_agents_without_a_group_end_a_shortage_with_one_payment_at_zero_fees() {
         harness.agents[node].until("status", |status| status["looked_unix_ms"].is_u64());
     }
     debal_text::replace(&clock, b"+1260").unwrap();
+    for node in AGENTS {
+        harness.until("the mode to be set", || {
+            harness.run(node, &["set", "mode", "act"]).status.success()
+        });
+    }
 
     harness.until("no channel to be below theta", || {
         let percents = percents(&harness, 4);

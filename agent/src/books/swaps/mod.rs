@@ -1,6 +1,6 @@
 //! Swaps between the channels and the chain, put together from the stored records.
 //!
-//! No memo is evidence, because customers choose them. `docs/guide/swaps.md` has the rules.
+//! No memo is evidence, because customers choose them. `docs/spec/warnings.md` has the rules.
 
 mod out;
 

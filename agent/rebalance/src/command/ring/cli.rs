@@ -126,8 +126,8 @@ enum Command {
         ring: Ring,
         /// Make this node's agent form a group with the listed nodes, trust them, and balance the
         /// channels with them. FILE must have the full key of every member, as KEY or
-        /// KEY@HOST:PORT.
-        #[arg(long, conflicts_with_all = ["name", "genesis_unix_ms"])]
+        /// KEY@HOST:PORT. The agent's fee limits apply, so --max-ppm and --max-fee are refused.
+        #[arg(long, display_order = 0, conflicts_with_all = ["name", "genesis_unix_ms"])]
         write: bool,
         #[command(flatten)]
         setup: SetupOptions,

@@ -1,10 +1,10 @@
 //! Runs the effects of a group's epochs on the planner, the node and the liquidity manager.
 
-use super::bids::BidResult;
 use super::group_service::{GroupDone, GroupService, Reader};
 use super::interceptor;
-use super::plan::LeaderEstimates;
 use super::planning::{Planned, Route};
+use super::status::bid_results::BidResult;
+use super::status::plan_report::LeaderEstimates;
 use crate::clock;
 use crate::group::link::Topic;
 use debal_cycles::limits::ROUNDS;

@@ -1,8 +1,8 @@
 //! What the members of one group have published, for the liquidity manager and the status.
 
-use super::bids::BidResult;
-use super::network::NetworkMap;
-use super::plan::LeaderEstimates;
+use super::status::balance_map::NetworkMap;
+use super::status::bid_results::BidResult;
+use super::status::plan_report::LeaderEstimates;
 use crate::group::link::GroupView;
 use debal_cycles::lending::{Lending, PartialLoans};
 use debal_cycles::participation::Participation;

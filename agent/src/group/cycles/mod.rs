@@ -5,10 +5,7 @@
 //! liquidity manager gives it offers through the [`Handle`], and both spend from one book.
 //! All that concerns money exists once; a `GroupService` runs the epochs of each group.
 
-mod bids;
-mod books;
 mod customers;
-mod entry;
 mod epochs;
 mod group_service;
 mod group_state;
@@ -16,24 +13,18 @@ mod groups;
 mod interceptor;
 mod journal;
 mod link_events;
-mod log;
 mod method;
-mod network;
-mod news;
 mod node;
 mod offers;
 mod outbox;
-mod plan;
 mod planning;
-mod privacy;
 mod private;
 mod rebate_channels;
 mod rebates;
 mod refreshes;
 mod refusals;
 mod service;
-mod show;
-mod situation;
+mod status;
 #[cfg(test)]
 mod tests;
 mod trust;
@@ -55,6 +46,8 @@ use debal_rebalance::node::Graph;
 use debal_rebalance::rebates::RebateNode;
 use debal_types::ChannelId;
 use group_state::SharedGroupState;
+use status::history::Books;
+use status::log::Log;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
@@ -98,14 +91,14 @@ struct State {
     unroutable: BTreeSet<NodeKey>,
     /// The rebates that the books do not know as such yet.
     rebate_hashes: BTreeSet<[u8; 32]>,
-    log: log::Log,
+    log: Log,
     calibration: Option<debal_joint::Calibration>,
     /// The error that stopped the service, if any.
     failure: Option<String>,
 }
 
 impl State {
-    fn new(member: Member, log: log::Log) -> Self {
+    fn new(member: Member, log: Log) -> Self {
         Self {
             member,
             held: BTreeMap::new(),
@@ -169,7 +162,7 @@ impl Handle {
         let (journal, member) =
             journal::Journal::open(store.directory.cycle_journal(), config.borrow().credit)
                 .map_err(invalid)?;
-        let books = books::Books::open(store.history.clone(), &member);
+        let books = Books::open(store.history.clone(), &member);
         let mut log = books.read(&member);
         log.resume(&member);
         let state = State::new(member, log);

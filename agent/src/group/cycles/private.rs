@@ -3,8 +3,8 @@
 use super::Handle;
 use super::group_service::GroupService;
 use super::groups::JoinedGroup;
-use super::news::member_name;
 use super::service::{Done, Service};
+use super::status::sentences::member_name;
 use crate::clock;
 use crate::group::assignment::Access;
 use crate::group::link::{GroupView, Topic};

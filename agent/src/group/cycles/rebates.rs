@@ -1,7 +1,7 @@
 //! The rebate accounts as the operator sees and settles them, in a group or after leaving it.
 
 use super::Handle;
-use super::news::name;
+use super::status::sentences::name;
 use crate::clock;
 use crate::error::ApiError;
 use debal_cycles::{Balance, Input, NodeKey};

@@ -1,6 +1,5 @@
 //! The service's loop: it feeds the member, journals what that decides, and then acts on it.
 
-use super::books::Books;
 use super::group_service::{GroupDone, GroupService, Reader};
 use super::groups::JoinedGroup;
 use super::journal::{self, Journal};
@@ -10,6 +9,7 @@ use super::outbox::{Outbox, is_billing};
 use super::planning::Planning;
 use super::private::OwnChannel;
 use super::refusals::Refusals;
+use super::status::history::Books;
 use super::{Command, Handle};
 use crate::clock;
 use crate::events::Feed;

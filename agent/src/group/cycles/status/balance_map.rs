@@ -1,7 +1,7 @@
 //! The balances of the channels among a group's members and listed nodes, from the members' loans
 //! and the cycles since.
 
-use super::groups::JoinedGroup;
+use crate::group::cycles::groups::JoinedGroup;
 use debal_cycles::lending::{Band, Lending, Loan};
 use debal_cycles::{Cycle, NodeKey, Summary};
 use debal_liquidity::status::{ImbalanceSample, NetworkChannel, NetworkNode, NetworkStatus};
@@ -72,14 +72,14 @@ impl Link {
 }
 
 #[derive(Default)]
-pub(super) struct NetworkMap {
+pub(crate) struct NetworkMap {
     members: BTreeMap<NodeKey, Published>,
     history: VecDeque<ImbalanceSample>,
     has_changed: bool,
 }
 
 impl NetworkMap {
-    pub(super) fn note_summary(&mut self, member: NodeKey, summary: &Summary) {
+    pub(crate) fn note_summary(&mut self, member: NodeKey, summary: &Summary) {
         let published = self.members.entry(member).or_default();
         published.first_parallel.clear();
         let mut first = ChannelId(0);
@@ -95,7 +95,7 @@ impl NetworkMap {
     }
 
     /// A peer without a loan keeps its last figure, which then shows its age.
-    pub(super) fn note_loans(&mut self, member: NodeKey, lending: &Lending, now_ms: u64) {
+    pub(crate) fn note_loans(&mut self, member: NodeKey, lending: &Lending, now_ms: u64) {
         let published = self.members.entry(member).or_default();
         // Loans precede their summary, and a member that sends only loans must not grow the map.
         published.figures.retain(|id, _| published.first_parallel.contains_key(id));
@@ -105,7 +105,7 @@ impl NetworkMap {
         self.has_changed = true;
     }
 
-    pub(super) fn note_peers(&mut self, member: NodeKey, peers: BTreeMap<ChannelId, NodeKey>) {
+    pub(crate) fn note_peers(&mut self, member: NodeKey, peers: BTreeMap<ChannelId, NodeKey>) {
         if let Some(published) = self.members.get_mut(&member) {
             self.has_changed |= published.peers != peers;
             published.peers = peers;
@@ -113,7 +113,7 @@ impl NetworkMap {
     }
 
     /// A cycle also moves the balances of a member that it passes as a paid hop.
-    pub(super) fn note_cycle(&mut self, cycle: &Cycle, now_ms: u64) {
+    pub(crate) fn note_cycle(&mut self, cycle: &Cycle, now_ms: u64) {
         for (into, out) in cycle.hops.iter().zip(cycle.hops.iter().cycle().skip(1)) {
             for Published { first_parallel, figures, .. } in self.members.values_mut() {
                 let Some(incoming) = first_parallel.get(&into.channel) else { continue };
@@ -154,7 +154,7 @@ impl NetworkMap {
     }
 
     /// Adds a sample to the history if anything has changed.
-    pub(super) fn sample(&mut self, group: &JoinedGroup, now_ms: u64) {
+    pub(in crate::group::cycles) fn sample(&mut self, group: &JoinedGroup, now_ms: u64) {
         if !std::mem::take(&mut self.has_changed) {
             return;
         }

@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 
 /// The bid for one peer, at the end of the group's turn.
 #[derive(Clone, Debug)]
-pub(super) struct BidResult {
+pub(crate) struct BidResult {
     epoch: u64,
-    pub(super) channels: Vec<ChannelId>,
+    pub(crate) channels: Vec<ChannelId>,
     amount_sat: u64,
     price_ppm: u32,
     /// By cycles that have settled or are in flight.
@@ -21,7 +21,7 @@ pub(super) struct BidResult {
 
 impl BidResult {
     /// The results of the bids among `offers`, without the needed prices.
-    pub(super) fn all(
+    pub(crate) fn all(
         group: GroupId,
         epoch: u64,
         offers: &BTreeMap<NodeKey, Offer>,
@@ -50,11 +50,11 @@ impl BidResult {
 
     /// Whether the rest waits for the next plans. It takes half, so that a leader cannot keep a
     /// need from the node's own payments with token cycles.
-    pub(super) const fn is_served(&self) -> bool {
+    pub(crate) const fn is_served(&self) -> bool {
         self.served_sat >= self.amount_sat.div_ceil(2)
     }
 
-    pub(super) fn set_needed(&mut self, needed_ppm: &BTreeMap<ChannelId, u32>) {
+    pub(crate) fn set_needed(&mut self, needed_ppm: &BTreeMap<ChannelId, u32>) {
         self.needed_ppm = self.channels.iter().filter_map(|id| needed_ppm.get(id)).min().copied();
     }
 

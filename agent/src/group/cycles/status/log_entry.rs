@@ -1,9 +1,9 @@
 //! One cycle as the log shows it and the history stores it.
 
-use super::news::{name, sat};
-use super::planning::Route;
+use super::sentences::{name, sat};
 use crate::clock;
 use crate::events::detail::{CycleReport, Detail};
+use crate::group::cycles::planning::Route;
 use debal_cycles::{Cycle, CycleId, HopFailure, NodeKey, Scorer};
 use debal_joint::HopSource;
 use debal_types::ChannelId;
@@ -73,7 +73,7 @@ pub(super) enum Role {
 
 /// A planned cycle and its outcome.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Entry {
+pub(crate) struct Entry {
     pub(super) id: String,
     /// The id of the group that planned it. Earlier releases stored none.
     #[serde(default)]
@@ -191,7 +191,7 @@ impl Entry {
         shown
     }
 
-    pub(super) fn detail(&self) -> Option<Detail> {
+    pub(crate) fn detail(&self) -> Option<Detail> {
         let [target, source] = self.own_channels?;
         Some(Detail::Cycle(CycleReport {
             id: self.id.clone(),
@@ -204,7 +204,7 @@ impl Entry {
     }
 
     /// The kind and text of the event for a cycle that has failed or is stuck.
-    pub(super) fn failure_news(&self) -> (&'static str, String) {
+    pub(crate) fn failure_news(&self) -> (&'static str, String) {
         let id = self.id.get(..SHORT_ID).unwrap_or(&self.id);
         let cycle = format!("Cycle {id} of {} sat", sat(self.amount_msat));
         if self.outcome != Stage::Stuck {
@@ -222,7 +222,7 @@ impl Entry {
         (!sender.node.is_empty()).then(|| name(&sender.alias, &sender.node))
     }
 
-    pub(super) fn failure(&self, hop: u8, failure: HopFailure) -> String {
+    pub(crate) fn failure(&self, hop: u8, failure: HopFailure) -> String {
         if debal_joint::UNREADABLE_FAILURE == (debal_cycles::Outcome::RolledBack { hop, failure }) {
             return "an unknown node on the route sent an unreadable failure".to_owned();
         }

@@ -6,12 +6,12 @@ use debal_joint::{EmptyPlan, Limit};
 use debal_liquidity::thousands;
 use debal_web::words;
 
-pub(super) fn name(alias: &str, key: &str) -> String {
+pub(crate) fn name(alias: &str, key: &str) -> String {
     if alias.trim().is_empty() { key.chars().take(8).collect() } else { words::plain(alias) }
 }
 
 /// A member's alias, or the start of its key.
-pub(super) fn member_name(view: Option<&GroupView>, member: NodeKey) -> String {
+pub(crate) fn member_name(view: Option<&GroupView>, member: NodeKey) -> String {
     let found = view.into_iter().flat_map(|view| &view.members).find(|it| it.key == member);
     name(found.map_or("", |it| &it.alias), &member.to_string())
 }

@@ -1,10 +1,10 @@
 //! The current epoch, for `debal group plan`, and the result of a channel's bid, for `debal why`.
 
-use super::Handle;
-use super::bids::BidResult;
-use super::entry::Entry;
-use super::news::{member_name, slow_correction};
+use super::bid_results::BidResult;
+use super::log_entry::Entry;
+use super::sentences::{member_name, slow_correction};
 use crate::error::ApiError;
+use crate::group::cycles::Handle;
 use crate::group::link::{GroupSlot, MemberView};
 use debal_cycles::{NodeKey, Summary, Tier};
 use debal_joint::EmptyPlan;
@@ -19,13 +19,13 @@ use std::time::Instant;
 
 /// The hidden balances as we estimated them for the first plan of the last epoch that we led.
 #[derive(Serialize)]
-pub(super) struct LeaderEstimates {
+pub(crate) struct LeaderEstimates {
     epoch: u64,
     channels: BTreeMap<Scid, BalanceEstimate>,
 }
 
 impl LeaderEstimates {
-    pub(super) fn new(epoch: u64, estimates: BTreeMap<ChannelId, BalanceEstimate>) -> Self {
+    pub(crate) fn new(epoch: u64, estimates: BTreeMap<ChannelId, BalanceEstimate>) -> Self {
         let channels = estimates.into_iter().map(|(id, estimate)| (Scid(id.0), estimate));
         Self { epoch, channels: channels.collect() }
     }

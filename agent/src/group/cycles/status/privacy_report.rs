@@ -1,7 +1,7 @@
 //! All that this node publishes to a group, for `debal privacy`.
 
-use super::Handle;
-use super::news::member_name;
+use super::sentences::member_name;
+use crate::group::cycles::Handle;
 use crate::group::link::GroupSlot;
 use debal_cycles::ChannelSummary;
 use debal_cycles::lending::{Lending, Loan};

@@ -1,11 +1,11 @@
 //! The service's answers on the control socket.
 
-use super::entry::Entry;
-use super::groups::{JoinedGroup, List};
-use super::news::{member_name, sat, suspended};
+use super::log_entry::Entry;
+use super::sentences::{member_name, sat, suspended};
 use super::situation::NO_NEED;
-use super::{Handle, private};
 use crate::clock;
+use crate::group::cycles::groups::{JoinedGroup, List};
+use crate::group::cycles::{Handle, private};
 use crate::group::link::GroupSlot;
 use debal_cycles::{Balance, Suspension};
 use debal_liquidity::Goal;

@@ -1,10 +1,10 @@
 //! Says what a group's cycles are doing, or why there are none, and what the operator can do.
 
-use super::Handle;
-use super::group_state::GroupState;
-use super::groups::{JoinedGroup, List};
-use super::network::OwnBalance;
-use super::news::{empty_plan, sat, slow_correction};
+use super::balance_map::OwnBalance;
+use super::sentences::{empty_plan, sat, slow_correction};
+use crate::group::cycles::Handle;
+use crate::group::cycles::group_state::GroupState;
+use crate::group::cycles::groups::{JoinedGroup, List};
 use debal_cycles::{ChannelSummary, NodeKey, Tier, Tiers};
 use debal_joint::EmptyPlan;
 use debal_liquidity::payback::{Level, Scope};
@@ -119,7 +119,7 @@ impl Handle {
 
     /// Why the last plan had no cycle. The planner sees only the loans from before that plan, and
     /// knows no list, so its reason is checked against the `network` as it is now.
-    pub(super) fn empty_reason(
+    pub(in crate::group::cycles) fn empty_reason(
         &self,
         group: &JoinedGroup,
         network: Option<&NetworkStatus>,
@@ -179,7 +179,7 @@ impl Handle {
     }
 
     /// Names the payback limit where it leaves a channel with a listed node short.
-    pub(super) fn payback_line(&self, list: &List) -> Option<String> {
+    pub(in crate::group::cycles) fn payback_line(&self, list: &List) -> Option<String> {
         let policy = self.desk.policy();
         if !policy.lends() || policy.payback.scope == Scope::Off {
             return None;

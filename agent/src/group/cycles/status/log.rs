@@ -1,9 +1,9 @@
 //! The log of cycles, for display. Nothing here is read to decide anything.
 
-use super::entry::{Entry, Stage};
-use super::news::{member_name, name, rebate_news, sat, suspended};
-use super::planning::Route;
+use super::log_entry::{Entry, Stage};
+use super::sentences::{member_name, name, rebate_news, sat, suspended};
 use crate::clock;
+use crate::group::cycles::planning::Route;
 use crate::group::link::GroupView;
 use debal_cycles::{Attempt, CycleId, Event, GroupId, Member, NodeKey, Outcome, Plan};
 use debal_liquidity::status::CycleTotals;
@@ -16,16 +16,16 @@ const ENTRIES: usize = 2_000;
 type ViewOf<'a, 'view> = &'a dyn Fn(NodeKey) -> Option<&'view GroupView>;
 
 #[derive(Debug, Default)]
-pub(super) struct Log {
+pub(crate) struct Log {
     pub(super) entries: VecDeque<Entry>,
     pub(super) totals: CycleTotals,
 }
 
 /// The history entry and notifications that result from an event.
 #[derive(Default)]
-pub(super) struct Noted {
-    pub(super) ended: Option<Entry>,
-    pub(super) news: Option<(&'static str, String)>,
+pub(crate) struct Noted {
+    pub(crate) ended: Option<Entry>,
+    pub(crate) news: Option<(&'static str, String)>,
 }
 
 fn add_to_totals(totals: &mut CycleTotals, entry: &Entry) {
@@ -81,7 +81,7 @@ impl Log {
         self.entries.iter_mut().rfind(|entry| entry.id == id)
     }
 
-    pub(super) fn planned(
+    pub(in crate::group::cycles) fn planned(
         &mut self,
         group: GroupId,
         plan: &Plan,
@@ -100,7 +100,7 @@ impl Log {
     }
 
     /// A member's name. A former member keeps the alias that it had in its last cycle.
-    pub(super) fn name_of(&self, view: Option<&GroupView>, node: NodeKey) -> String {
+    pub(crate) fn name_of(&self, view: Option<&GroupView>, node: NodeKey) -> String {
         if view.is_some_and(|view| view.members.iter().any(|member| member.key == node)) {
             return member_name(view, node);
         }
@@ -110,7 +110,7 @@ impl Log {
     }
 
     /// Lists the cycles that an earlier process has left open.
-    pub(super) fn resume(&mut self, member: &Member) {
+    pub(crate) fn resume(&mut self, member: &Member) {
         for attempt in member.in_flight() {
             if let Some(entry) = self.of(attempt) {
                 entry.unix_ms = attempt.started_ms;
@@ -144,7 +144,7 @@ impl Log {
 
     /// A cycle of an earlier epoch that has no report and holds nothing of ours was never sent.
     /// Returns the rolled-back cycles whose report has not come, to be stored without it.
-    pub(super) fn expire(&mut self, view: &GroupView, member: &Member) -> Vec<Entry> {
+    pub(crate) fn expire(&mut self, view: &GroupView, member: &Member) -> Vec<Entry> {
         let group = view.id.to_string();
         let open: Vec<String> = member.in_flight().map(|it| it.id.to_string()).collect();
         let old = |entry: &Entry| {
@@ -236,7 +236,7 @@ impl Log {
         Noted::default()
     }
 
-    pub(super) fn note(
+    pub(crate) fn note(
         &mut self,
         event: &Event,
         member: &Member,
@@ -267,7 +267,7 @@ impl Log {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::group::cycles::entry::SHORT_ID;
+    use crate::group::cycles::status::log_entry::SHORT_ID;
     use debal_cycles::{Cycle, Hop, HopFailure, Party, Scorer};
     use debal_types::ChannelId;
 

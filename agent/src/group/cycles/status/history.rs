@@ -1,10 +1,10 @@
 //! The cycles' rows of the agent's history. History may be lost, so nothing waits for it.
 
-use super::DAY_MS;
-use super::entry::Entry;
 use super::log::Log;
+use super::log_entry::Entry;
 use crate::books::group::CYCLE_EVENT;
 use crate::clock;
+use crate::group::cycles::DAY_MS;
 use crate::store::HistoryWriter;
 use crate::store::reader::REBATES;
 use debal_cycles::{Attempt, Event, Member};
@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 /// The totals begin this long before the agent started.
 const TOTALS_MS: u64 = 30 * DAY_MS;
 
-pub(super) struct Books(HistoryWriter);
+pub(crate) struct Books(HistoryWriter);
 
 /// Both amounts are net of rebates, so their difference is the cost.
 fn moved(attempt: &Attempt) -> MoveRow {
@@ -32,13 +32,13 @@ fn moved(attempt: &Attempt) -> MoveRow {
 
 impl Books {
     /// Also writes the moves that a crash kept from the history.
-    pub(super) fn open(history: HistoryWriter, member: &Member) -> Self {
+    pub(crate) fn open(history: HistoryWriter, member: &Member) -> Self {
         member.committed_since(0).for_each(|attempt| history.insert(&moved(attempt)));
         Self(history)
     }
 
     /// Also writes the entries of the commits that a crash kept from the history.
-    pub(super) fn read(&self, member: &Member) -> Log {
+    pub(crate) fn read(&self, member: &Member) -> Log {
         let (mut log, now_ms) = (Log::default(), clock::unix_ms());
         let since_ms = now_ms.saturating_sub(TOTALS_MS);
         let span = since_ms..now_ms.saturating_add(DAY_MS);
@@ -58,7 +58,7 @@ impl Books {
         log
     }
 
-    pub(super) fn write_entry(&self, entry: &Entry) {
+    pub(crate) fn write_entry(&self, entry: &Entry) {
         if let Ok(detail) = serde_json::to_value(entry) {
             self.0.insert(&EventRow {
                 at_ms: clock::unix_ms(),
@@ -68,7 +68,7 @@ impl Books {
         }
     }
 
-    pub(super) fn write(&self, event: &Event) {
+    pub(crate) fn write(&self, event: &Event) {
         let at_ms = clock::unix_ms();
         let (member, cost_msat) = match event {
             Event::Committed(attempt) => return self.0.insert(&moved(attempt)),

@@ -1,0 +1,12 @@
+//! Reports on the cycles for the commands, the dashboard and the history.
+
+pub(super) mod balance_map;
+pub(super) mod bid_results;
+pub(super) mod history;
+pub(super) mod log;
+mod log_entry;
+pub(super) mod plan_report;
+mod privacy_report;
+mod queries;
+pub(super) mod sentences;
+mod situation;

@@ -1,0 +1,282 @@
+//! One membership at work: the task that runs the protocol's state machine on the network.
+
+mod messages;
+mod roster;
+mod start;
+
+pub(super) use start::Parts;
+
+use super::alerts::{Alerts, PROBLEM};
+use super::connections::{LastDial, Peer};
+use super::direct::Subscription;
+use super::election::ElectionReporter;
+use super::frames::{FrameFilter, UNKNOWN_NODE_TIMEOUT};
+use super::joining::RosterCheck;
+use super::link::LinkEnd;
+use super::settings::TransportSettings;
+use crate::clock::Clock;
+use crate::store::StateFile;
+use crate::supervisor::{Supervisor, Task};
+use debal_crypto::NodeId;
+use debal_cycles::NodeKey;
+use debal_group::{Group, Invitation, MemberStatus, Standing};
+use debal_net::{NetEvent, NetHandle, PeerKey};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+use tokio::sync::{OwnedMutexGuard, mpsc, oneshot, watch};
+use tokio::task::JoinSet;
+
+/// Longest sleep; the wall clock may jump.
+const TICK: Duration = Duration::from_secs(1);
+/// Minimum interval between saves of data from peers. It can be fetched again.
+const SAVE_EVERY: Duration = Duration::from_secs(1);
+/// Network events handled before their results are processed.
+const BATCH: usize = 64;
+/// The longest wait for a departure to be acknowledged. A message fails sooner.
+const DEPARTURE_DEADLINE: Duration = Duration::from_secs(20);
+const DEPARTURE_POLL: Duration = Duration::from_millis(50);
+
+type Call = Box<dyn FnOnce(&mut Session) + Send>;
+
+/// Reaches a running session.
+#[derive(Clone)]
+pub(super) struct SessionHandle {
+    calls: mpsc::Sender<Call>,
+}
+
+impl SessionHandle {
+    /// Runs `call` in the session, and returns once its results are saved and sent. `None` if the
+    /// session has ended.
+    pub(super) async fn call<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&mut Session) -> T + Send + 'static,
+    ) -> Option<T> {
+        let (reply, answer) = oneshot::channel();
+        let call = move |session: &mut Session| {
+            let result = call(session);
+            session.flush(true);
+            // The caller may have stopped waiting.
+            let _ = reply.send(result);
+        };
+        self.calls.send(Box::new(call)).await.ok()?;
+        answer.await.ok()
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.calls.is_closed()
+    }
+
+    pub(super) async fn ended(&self) {
+        self.calls.closed().await;
+    }
+
+    /// Ends the session; the membership stays.
+    pub(super) async fn stop(&self) {
+        self.call(|session| session.stopping = true).await;
+        self.ended().await;
+    }
+}
+
+/// The part of the group's state that the rest of the agent must follow at once.
+#[derive(Default, PartialEq)]
+struct Observed {
+    epoch: u64,
+    leader: Option<NodeKey>,
+    members: Vec<MemberStatus>,
+}
+
+impl Observed {
+    fn of(group: &Group) -> Self {
+        let mut members = group.members();
+        // Only the status shows the votes, and it reads the group itself.
+        for member in &mut members {
+            member.promotion_votes = 0;
+            member.removal_votes = 0;
+        }
+        Self { epoch: group.epoch(), leader: group.leader(), members }
+    }
+
+    fn voters(&self) -> impl Iterator<Item = NodeId> {
+        self.members.iter().filter(|member| member.voter).map(|member| member.identity)
+    }
+}
+
+pub(super) struct Session {
+    pub(super) group: Group,
+    pub(super) net: NetHandle,
+    pub(super) clock: Clock,
+    pub(super) election: ElectionReporter,
+    /// `None` for a node without custom messages.
+    filter: Option<FrameFilter>,
+    _subscription: Subscription,
+    pub(super) alerts: Alerts,
+    /// Peers, members or not, and since when.
+    pub(super) connected: BTreeMap<NodeId, Instant>,
+    /// The invitation, until it has admitted this node and the roster has passed the check.
+    pub(super) invitation: Option<Invitation>,
+    pub(super) roster_check: RosterCheck,
+    alias: String,
+    node_addresses: Vec<String>,
+    transport: TransportSettings,
+    file: StateFile,
+    link: OwnedMutexGuard<LinkEnd>,
+    /// The peers that take part in gossip.
+    members: BTreeMap<NodeKey, NodeId>,
+    peers: watch::Sender<Vec<Peer>>,
+    recipients: mpsc::Sender<NodeId>,
+    pub(super) last_dial: watch::Receiver<LastDial>,
+    /// As of the last flush.
+    observed: Observed,
+    unsaved: bool,
+    saved_at: Instant,
+    /// The error of the last save, if it failed.
+    pub(super) save_error: Option<String>,
+    stopping: bool,
+}
+
+impl Session {
+    async fn run(
+        mut self,
+        mut events: mpsc::Receiver<NetEvent>,
+        mut calls: mpsc::Receiver<Call>,
+        _tasks: JoinSet<()>,
+        supervisor: Supervisor,
+    ) {
+        let (mut batch, mut tick_at) = (Vec::new(), Instant::now() + TICK);
+        self.tick();
+        while !self.stopping && self.group.standing() != Standing::Ended {
+            let now = self.clock.now();
+            let due = Duration::from_millis(self.group.next_tick_ms(now).saturating_add(1));
+            tick_at = tick_at.min(Instant::now() + due.min(TICK));
+            tokio::select! {
+                count = events.recv_many(&mut batch, BATCH) => {
+                    if count == 0 {
+                        supervisor.fail(Task::GroupSession, "its network task has ended");
+                        self.stopping = true;
+                    }
+                    self.on_events(&mut batch);
+                }
+                Some(message) = self.link.outbound.recv() => self.send(message),
+                call = calls.recv() => match call {
+                    Some(call) => call(&mut self),
+                    None => break,
+                },
+                () = tokio::time::sleep_until(tick_at.into()) => {
+                    self.tick();
+                    tick_at = Instant::now() + TICK;
+                }
+            }
+        }
+        self.finish().await;
+        // A caller that awaits the end may start the next session at once.
+        drop(self);
+        drop(calls);
+    }
+
+    async fn finish(&mut self) {
+        self.link.view.send_replace(None);
+        if self.group.standing() == Standing::Ended {
+            if !self.group.has_left() {
+                let name = debal_text::visible(&self.group.charter().name);
+                let text = if self.group.is_replaced() {
+                    format!("Another agent of this node has replaced this one in group {name}")
+                } else {
+                    format!("The voters of group {name} have removed this node")
+                };
+                self.alerts.report(PROBLEM, text);
+            }
+            if let Err(error) = self.file.remove() {
+                tracing::warn!(%error, "failed to delete the previous group's state");
+            }
+            let deadline = Instant::now() + DEPARTURE_DEADLINE;
+            while self.group.has_left() && !self.net.is_flushed() && Instant::now() < deadline {
+                tokio::time::sleep(DEPARTURE_POLL).await;
+            }
+        } else {
+            // The set of lapsed voters changes without triggering a save.
+            self.unsaved = true;
+            self.save();
+        }
+        self.net.shutdown().await;
+    }
+
+    fn tick(&mut self) {
+        self.group.tick(self.clock.now());
+        let overstays = |(peer, since): &(&NodeId, &Instant)| {
+            since.elapsed() > UNKNOWN_NODE_TIMEOUT
+                && self.group.standing() != Standing::Joining
+                && !self.members.values().any(|member| member == *peer)
+        };
+        self.connected
+            .iter()
+            .filter(overstays)
+            .for_each(|(peer, _)| self.net.disconnect(PeerKey(peer.0)));
+        self.flush(false);
+    }
+
+    /// The addresses at which other members can reach this one.
+    pub(super) fn addresses(&self) -> Vec<String> {
+        if !self.transport.announce.is_empty() {
+            return self.transport.announce.clone();
+        }
+        let is_local =
+            |text: &String| text.starts_with("/ip4/127.") || text.starts_with("/ip6/::1/");
+        let listening = self.net.addresses().into_iter().map(|address| address.to_string());
+        let listening = listening.filter(|text| self.transport.loopback || !is_local(text));
+        let room = debal_group::limits::ADDRESSES.saturating_sub(self.node_addresses.len()).max(2);
+        listening.take(room).chain(self.node_addresses.iter().cloned()).collect()
+    }
+
+    /// Saves, updates everything that follows from the state, and sends.
+    fn flush(&mut self, must_save: bool) {
+        let now = self.clock.now();
+        let is_member =
+            self.group.standing() == Standing::Member && self.roster_check.passes(&self.group);
+        if is_member {
+            self.group.set_contact(&self.alias, &self.addresses(), now);
+        }
+        self.unsaved |= self.group.take_unsaved();
+        let has_joined = is_member && self.invitation.take().is_some();
+        let observed = Observed::of(&self.group);
+        // Nobody accepts a second version of a sole voter's decision (G6), so a crash must not lose
+        // the first. It leaves two seats.
+        let is_final = self.group.majority() == 2 && observed.voters().ne(self.observed.voters());
+        if must_save || has_joined || is_final || self.saved_at.elapsed() >= SAVE_EVERY {
+            self.save();
+        }
+        self.update_network(&observed.members);
+        if is_member {
+            self.alerts.observe(&self.group, &observed.members, now);
+        }
+        let view = is_member.then(|| self.view(&observed.members));
+        self.link.view.send_if_modified(|shown| std::mem::replace(shown, view) != *shown);
+        self.observed = observed;
+        self.execute();
+    }
+
+    fn save(&mut self) {
+        if !self.unsaved || self.invitation.is_some() {
+            return;
+        }
+        let path = self.file.path().display();
+        let error = self.file.save(&self.group.snapshot()).err().map(|it| format!("{path}: {it}"));
+        if let Some(error) = error.as_ref().filter(|_| self.save_error.is_none()) {
+            self.alerts.report(PROBLEM, format!("The group's state cannot be saved: {error}"));
+        }
+        (self.unsaved, self.save_error, self.saved_at) = (error.is_some(), error, Instant::now());
+    }
+
+    /// The error that prevents receiving custom messages, if any.
+    pub(super) fn receive_error(&self) -> Option<String> {
+        self.link.direct.receive_error()
+    }
+
+    /// Whether this group has the agent's own port.
+    pub(super) fn listens(&self) -> bool {
+        !self.transport.listen.is_empty()
+    }
+
+    pub(super) fn is_dialling(&self, node: NodeKey) -> bool {
+        self.link.direct.node_dialer.is_dialling(debal_htlc::LightningKey(node.into()))
+    }
+}

@@ -1,0 +1,109 @@
+//! Passes the roster on to the network, the frame filter, the dialer and the rest of the agent.
+
+use super::{Session, TICK};
+use crate::group::connections::Peer;
+use crate::group::frames::Presence;
+use crate::group::link::{GroupView, MemberView};
+use crate::group::node_dial::KnownAddresses;
+use crate::group::status::name_of;
+use debal_group::{Capability, MemberStatus};
+use debal_net::PeerKey;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// The score that excludes a peer from gossip.
+const EXCLUDED: f64 = -1_000.0;
+
+impl Session {
+    /// Tells the network, the frame filter and the dialer who the members are.
+    pub(super) fn update_network(&mut self, members: &[MemberStatus]) {
+        let current: BTreeMap<_, _> =
+            members.iter().map(|member| (member.node, member.identity)).collect();
+        for (from, to, score) in
+            [(&self.members, &current, EXCLUDED), (&current, &self.members, 0.0)]
+        {
+            let differing = from.iter().filter(|(node, identity)| to.get(node) != Some(identity));
+            differing.for_each(|(_, identity)| self.net.set_app_score(PeerKey(identity.0), score));
+        }
+        self.members = current;
+
+        let peer = |identity, node, addresses: &[String], online| Peer {
+            identity,
+            node,
+            addresses: KnownAddresses {
+                invited: self.group.invitation_addresses(node).to_vec(),
+                announced: addresses.to_vec(),
+            },
+            online,
+            connected: self.connected.contains_key(&identity),
+        };
+        let others = members.iter().filter(|member| member.node != self.group.profile().node);
+        let peers: Vec<_> = match &self.invitation {
+            Some(invitation) => vec![peer(invitation.inviter, invitation.inviter_node, &[], true)],
+            None => others
+                .map(|member| peer(member.identity, member.node, &member.addresses, member.online))
+                .collect(),
+        };
+
+        self.update_filter(members);
+        self.peers.send_if_modified(|known| std::mem::replace(known, peers) != *known);
+    }
+
+    fn update_filter(&mut self, members: &[MemberStatus]) {
+        let Some(filter) = &self.filter else { return };
+        let presence = |member: &MemberStatus| {
+            let has_only_one_group =
+                member.capabilities.is_some_and(|theirs| !theirs.contains(Capability::Rings));
+            if member.online { Presence::Online { has_only_one_group } } else { Presence::Absent }
+        };
+        let invitations = self.group.open_invitations(self.clock.now());
+        let inviter = self.invitation.as_ref().map(|invitation| invitation.inviter_node);
+        let expected = invitations.nodes.into_iter().chain(inviter);
+
+        let mut known = BTreeMap::new();
+        known.extend(self.group.former_nodes().into_iter().map(|node| (node, Presence::Absent)));
+        if inviter.is_none() {
+            known.extend(members.iter().map(|member| (member.node, presence(member))));
+        }
+        known.extend(expected.map(|node| (node, Presence::Expected)));
+        filter.set(known, invitations.is_for_anybody);
+    }
+
+    pub(super) fn view(&self, members: &[MemberStatus]) -> GroupView {
+        let group = &self.group;
+        let epoch = group.epoch();
+
+        let ends =
+            Instant::now() + Duration::from_millis(group.epoch_remaining_ms(self.clock.now()));
+        // Rounding must not make every view differ from the last.
+        let shown = self
+            .link
+            .view
+            .borrow()
+            .as_ref()
+            .filter(|view| view.epoch == epoch)
+            .map(|view| view.epoch_ends);
+        let shown = shown.filter(|shown| ends.max(*shown) - ends.min(*shown) < TICK);
+
+        let member = |member: &MemberStatus| MemberView {
+            key: member.node,
+            alias: name_of(member),
+            online: member.online,
+            connected: self.connected.contains_key(&member.identity),
+            capabilities: member.capabilities.unwrap_or_default(),
+            profile: member.profile,
+            replaced_profile: member.replaced_profile,
+        };
+        GroupView {
+            id: group.group_id(),
+            name: debal_text::visible(&group.charter().name).into_owned(),
+            epoch,
+            epoch_ms: group.charter().epoch_ms,
+            epoch_ends: shown.unwrap_or(ends),
+            me: group.profile().node,
+            leader: group.leader(),
+            members: members.iter().map(member).collect(),
+            replaced_at_ms: group.replaced_at_ms(),
+        }
+    }
+}

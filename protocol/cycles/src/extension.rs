@@ -2,7 +2,8 @@
 //!
 //! The released messages never change, because a released agent drops a whole batch over one
 //! unknown field. To add something, add a [`Capability`] and, if it needs messages, one type that
-//! implements [`Extension`]. The group layer announces every capability of this build.
+//! implements [`Extension`], with its variant of `Payload`. The group layer announces every
+//! capability of this build.
 
 use debal_types::codec::{self, ENVELOPE_MAX_BYTES};
 use serde::de::DeserializeOwned;
@@ -10,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 /// The first byte of an extension's payload. A batch of messages begins with its length, and no
 /// encoded integer begins with this byte.
-const MARKER: u8 = 0xff;
+pub(crate) const MARKER: u8 = 0xff;
 
 /// An addition to the released protocol. Numbers are below 64, and are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -7,6 +7,7 @@
 //!
 //! Each member runs two state machines. [`Epoch`] decides when to publish, plan and accept a plan;
 //! [`Member`] decides on each cycle and rebate. Neither reads a clock, draws randomness or does IO.
+//! The internal module `participant` connects the two, and is the place to start reading.
 #![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 #![cfg_attr(
     test,
@@ -20,6 +21,7 @@
 )]
 
 mod account;
+mod announcements;
 mod conduct;
 mod cycle_limit;
 mod epoch;
@@ -36,7 +38,10 @@ mod node;
 mod observation;
 mod offers;
 #[doc(hidden)]
+pub mod participant;
+#[doc(hidden)]
 pub mod participation;
+mod payload;
 mod plan;
 #[doc(hidden)]
 pub mod private;

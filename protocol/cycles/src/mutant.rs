@@ -34,6 +34,15 @@ pub enum Mutant {
     /// G24: a replaced identity's approval counts beside its node's replacement.
     #[doc(hidden)]
     ReplacedIdentityVotes,
+    /// L10: no refresh follows a loan that was withheld for a cycle in flight.
+    #[doc(hidden)]
+    ForgetWithheldLoans,
+    /// U4: an offer is published although its private channel no longer counts.
+    #[doc(hidden)]
+    StalePrivateOffers,
+    /// M2: the cycles of other groups use up neither a loan nor the exposure.
+    #[doc(hidden)]
+    ExposurePerGroup,
 }
 
 /// Whether planted bugs are compiled in.

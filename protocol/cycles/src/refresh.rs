@@ -57,6 +57,12 @@ impl Refresh {
         self.lending.epoch()
     }
 
+    /// Whether the members that it trusts should refresh too.
+    #[must_use]
+    pub const fn asks_circle(&self) -> bool {
+        self.asks_circle
+    }
+
     /// The member's loans.
     #[must_use]
     pub const fn lending(&self) -> &Lending {

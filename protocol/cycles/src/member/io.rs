@@ -249,6 +249,22 @@ pub enum Event {
     DebtUnverified(NodeKey, u64),
 }
 
+impl Effect {
+    /// The one cycle that it is about, if any. Only that cycle's group may learn of it (M1).
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn cycle(&self) -> Option<CycleId> {
+        match self {
+            Self::Send(_, message) | Self::Publish(message) => message.cycle(),
+            Self::Pay(id, _) | Self::Event(Event::Reported(id, ..) | Event::Declined(id, _)) => {
+                Some(*id)
+            }
+            Self::Event(Event::Committed(attempt) | Event::Released(attempt)) => Some(attempt.id),
+            Self::Event(_) => None,
+        }
+    }
+}
+
 /// The result of one input.
 #[derive(Debug, Default)]
 #[non_exhaustive]

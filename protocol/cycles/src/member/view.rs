@@ -1,6 +1,7 @@
 //! Values derived from a member's state: offers, credit, costs and the node's work.
 
 use super::{Member, RebatePayment, Task};
+use crate::PaymentHash;
 use crate::account::{Balance, sum};
 use crate::conduct::{PartyRole, Suspension};
 use crate::key::NodeKey;
@@ -50,6 +51,25 @@ impl Member {
             let base_fee = base_fees.next().filter(|(booked_ms, _)| *booked_ms == at_ms);
             RebatePayment { at_ms, fee_msat, creditor: base_fee.map(|(_, fee)| fee.creditor) }
         })
+    }
+
+    /// The epoch of a cycle that is recent, open, or has committed in the last day.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn epoch_of(&self, id: CycleId) -> Option<u64> {
+        let mut own = self.in_flight().chain(self.committed_since(0));
+        let planned = self.planned.get(&id).map(|planned| planned.epoch);
+        planned.or_else(|| own.find(|attempt| attempt.id == id).map(|attempt| attempt.epoch))
+    }
+
+    /// The cycles whose rebates the open invoice with this hash would settle.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn billed_cycles(&self, hash: PaymentHash) -> Vec<CycleId> {
+        let mut bills = self.state.accounts.values().flat_map(|account| {
+            account.issued.iter().chain(account.paying.iter().map(|payment| &payment.bill))
+        });
+        bills.find(|bill| bill.hash == hash).map(|bill| bill.statement.cycles()).unwrap_or_default()
     }
 
     pub(super) fn knows(&self, id: CycleId) -> bool {

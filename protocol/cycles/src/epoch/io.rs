@@ -1,0 +1,145 @@
+//! The inputs and effects of an [`Epoch`](super::Epoch).
+
+use crate::key::NodeKey;
+use crate::lending::Lending;
+use crate::message::Message;
+use crate::participation::Participation;
+use crate::plan::{CycleId, Plan};
+use crate::refresh::{Lender, Refresh};
+use crate::report::Outcome;
+use crate::summary::Summary;
+use crate::urgency::Urgency;
+use debal_types::ChannelId;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The group and this member's offers at one moment.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct EpochView {
+    /// The current epoch, by the group's clock.
+    pub epoch: u64,
+    /// The length of an epoch.
+    pub length_ms: u64,
+    /// The remaining time of this epoch.
+    pub remaining_ms: u64,
+    /// The certified leader of this epoch.
+    pub leader: Option<NodeKey>,
+    /// All members, this one included.
+    pub members: BTreeSet<NodeKey>,
+    /// The members that are online.
+    pub online: BTreeSet<NodeKey>,
+    /// The members that this one has suspended as openers. As the leader it lets them open nothing.
+    pub suspended_openers: BTreeSet<NodeKey>,
+    /// The age of this member's newest offers; `None` if it has none that are valid.
+    pub offers_age_ms: Option<u64>,
+    /// The result of [`crate::Member::cycle_limits`].
+    #[doc(hidden)]
+    pub cycle_limits: BTreeMap<NodeKey, usize>,
+    /// The result of [`crate::Member::lender`], if the leader could plan with a refresh.
+    #[doc(hidden)]
+    pub lender: Option<Lender>,
+    /// Whether every member, online or not, has announced [`crate::Capability::Scarcity`] (L4).
+    #[doc(hidden)]
+    pub values_scarcity: bool,
+}
+
+/// An input of an [`Epoch`](crate::Epoch).
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum EpochInput {
+    /// Time has passed, or another input was handled. Most effects follow only from this one.
+    Tick(EpochView),
+    /// The result of [`EpochEffect::Summarize`].
+    Summarized(Summary),
+    /// The result of [`EpochEffect::Plan`].
+    Planned(Plan),
+    /// The member has handled the plan of an [`EpochEffect::Accept`].
+    Accepted(Plan),
+    /// Another member's summary.
+    Summary(NodeKey, Summary),
+    /// A member's urgency, which may be our own.
+    Urgency(NodeKey, Urgency),
+    /// Another member's plan. It need not be the leader.
+    Plan(NodeKey, Plan),
+    /// The member's [`crate::Event::Reported`].
+    Reported(CycleId, Outcome),
+    /// The member's [`crate::Event::Declined`].
+    Declined(CycleId, NodeKey),
+    /// A member's loans, which may be our own.
+    #[doc(hidden)]
+    Lending(NodeKey, Lending),
+    /// A lender's participation, which may be our own.
+    #[doc(hidden)]
+    Participation(NodeKey, Participation),
+    /// A lender's refresh, which may be our own.
+    #[doc(hidden)]
+    Refresh(NodeKey, Refresh),
+}
+
+/// The inputs of the planner for one round.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PlanRequest {
+    /// The epoch.
+    pub epoch: u64,
+    /// The round.
+    pub round: u8,
+    /// The members' summaries, less the amounts used in earlier rounds.
+    pub offers: BTreeMap<NodeKey, Summary>,
+    /// The channels of stuck cycles.
+    pub avoid: BTreeSet<ChannelId>,
+    /// The channels that each member has marked as urgent in this epoch.
+    pub urgent: BTreeMap<NodeKey, Urgency>,
+    /// The most cycles of the members that accept fewer than the default.
+    #[doc(hidden)]
+    pub cycle_limits: BTreeMap<NodeKey, usize>,
+    /// The members' loans, after the cycles of earlier rounds.
+    #[doc(hidden)]
+    pub lending: BTreeMap<NodeKey, Lending>,
+    /// All members, including those without a summary.
+    #[doc(hidden)]
+    pub members: BTreeSet<NodeKey>,
+    /// The lenders' open requests, and whether they forward.
+    #[doc(hidden)]
+    pub participation: BTreeMap<NodeKey, Participation>,
+    /// The members whose channels free cycles of earlier rounds have refilled, with those channels.
+    #[doc(hidden)]
+    pub refilled: BTreeSet<(NodeKey, ChannelId)>,
+    /// The members that have failed their own hop as forwarders in earlier rounds.
+    #[doc(hidden)]
+    pub failed_forwarders: BTreeSet<NodeKey>,
+    /// See [`EpochView::values_scarcity`].
+    #[doc(hidden)]
+    pub values_scarcity: bool,
+}
+
+/// An action for the caller of an [`Epoch`](crate::Epoch).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum EpochEffect {
+    /// Make fresh offers, because the next epoch is near.
+    PrepareOffers,
+    /// Give the member the newest offers, and return its summary in [`EpochInput::Summarized`].
+    Summarize,
+    /// Clear the member's offers, because no newer ones have replaced them.
+    WithdrawOffers,
+    /// Send this summary or plan to all other members.
+    Publish(Message),
+    /// Give the estimator a member's summary, which may be our own.
+    Learn(NodeKey, Summary),
+    /// Plan a round, and return it in [`EpochInput::Planned`].
+    Plan(PlanRequest),
+    /// Give the member this plan of a certified leader, and then send [`EpochInput::Accepted`].
+    Accept(Plan),
+    /// Release the needs that the plans have not served to the node's own circular payments.
+    EndTurn,
+    /// Publish the result of [`crate::Member::refresh`], and send it in [`EpochInput::Refresh`].
+    #[doc(hidden)]
+    Refresh {
+        /// Whether the members that we trust should refresh too.
+        asks_circle: bool,
+    },
+    /// Give the estimator a member's refresh, which may be our own.
+    #[doc(hidden)]
+    LearnRefresh(NodeKey, Refresh),
+}

@@ -1,0 +1,85 @@
+//! When the leader plans a round, and from which inputs (F8, L11).
+
+use super::size::{encoded_bytes, fitted};
+use super::{Epoch, EpochEffect, EpochView, Progress};
+use crate::key::NodeKey;
+use crate::leader::Leader;
+use crate::message::Message;
+use crate::plan::Plan;
+use crate::refresh::spacing_ms;
+use std::collections::BTreeSet;
+
+/// The size of one plan, within the limit of its gossip topic.
+const PLAN_BYTES: usize = 40 << 10;
+/// All plans of an epoch together, within the leader's limit on gossip. Later ones are empty.
+const EPOCH_PLAN_BYTES: usize = 280 << 10;
+const EMPTY_PLAN_BYTES: usize = 32;
+/// The leader waits at most this long for the summaries of members that are online.
+const SUMMARY_WAIT_MS: u64 = 20_000;
+/// The pause that lets an overloaded planner work off its queue.
+const RETRY_MS: u64 = 1_000;
+
+impl Epoch {
+    /// Requests the next round's plan, if one is due.
+    pub(super) fn lead(&mut self, view: &EpochView, now_ms: u64) {
+        let announcements = &self.announcements;
+        let has_lent = |member: &NodeKey| announcements.has_lent(*member, view.epoch);
+        let has_refreshes = self.refreshes.is_plan_due(view, has_lent, now_ms);
+
+        let Some(current) = &mut self.current else { return };
+        if current.is_planning || now_ms < current.retry_at_ms {
+            return;
+        }
+
+        if current.leader.is_none() {
+            let summaries = announcements.first_summaries(view.epoch);
+            let received: BTreeSet<NodeKey> = summaries.clone().map(|(key, _)| *key).collect();
+            let wait_ms = (view.length_ms / 4).min(SUMMARY_WAIT_MS);
+            let is_ready = (view.online.is_subset(&received) && !announcements.lacks_loans(view))
+                || now_ms.saturating_sub(current.began_ms) >= wait_ms;
+            // With one summary there is nothing that its member could not do alone.
+            let has_summaries = received.contains(&self.me) && received.len() >= 2;
+            if !is_ready || !(has_summaries || has_refreshes) {
+                return;
+            }
+
+            let leader = current.leader.insert(Leader::default());
+            summaries.for_each(|(member, summary)| leader.add(*member, summary.clone()));
+        }
+
+        let Some(leader) = &mut current.leader else { return };
+        if has_refreshes && leader.make_room_for_refreshes(spacing_ms(view.length_ms), now_ms) {
+            leader.take_refreshes(self.refreshes.take_for_plan(view));
+        }
+
+        let Some(round) = leader.next_round(now_ms) else { return };
+        current.is_planning = true;
+        self.effects.push(EpochEffect::Plan(announcements.round_request(view, leader, round)));
+    }
+
+    /// Requests the same round again after a pause. An empty plan would end the group's turn.
+    pub(crate) fn retry_plan(&mut self, epoch: u64, now_ms: u64) {
+        if let Some(current) = self.current.as_mut().filter(|current| current.epoch == epoch) {
+            current.is_planning = false;
+            current.retry_at_ms = now_ms.saturating_add(RETRY_MS);
+        }
+    }
+
+    pub(super) fn publish_plan(&mut self, plan: Plan, now_ms: u64) {
+        let current = self.current.as_mut().filter(|current| current.epoch == plan.epoch);
+        let Some(Progress { leader: Some(leader), is_planning, plan_bytes, .. }) = current else {
+            return;
+        };
+
+        let left_bytes = EPOCH_PLAN_BYTES.saturating_sub(*plan_bytes);
+        let message = fitted(Message::Plan(plan), left_bytes.clamp(EMPTY_PLAN_BYTES, PLAN_BYTES));
+        *plan_bytes = plan_bytes.saturating_add(encoded_bytes(&message));
+        let Message::Plan(plan) = message else { return };
+
+        *is_planning = false;
+        leader.planned(&plan, now_ms);
+        self.effects.push(EpochEffect::Publish(Message::Plan(plan.clone())));
+        self.park(self.me, plan, now_ms);
+        self.accept_plans(now_ms);
+    }
+}

@@ -1,0 +1,321 @@
+//! The protocol's driver: one member's part in one group, without IO.
+//!
+//! The daemon, the fault simulator, the benchmarks and the fuzzers all run a [`Participant`]. They
+//! give it payloads, readings and the time, and execute the [`Action`]s that it returns.
+//!
+//! | step | the caller calls | the participant returns |
+//! | --- | --- | --- |
+//! | an epoch begins | [`Participant::tick`] | [`Action::Announce`] |
+//! | we publish our summary | [`Participant::announce`] | [`Action::Publish`] |
+//! | the others' arrive | [`Participant::receive`] | [`Action::Learn`] |
+//! | the leader has them all | [`Participant::tick`] | [`Action::Plan`] |
+//! | its planner is done | [`Participant::planned`] | [`Action::Publish`] |
+//! | the plan has arrived | [`Participant::tick`] | [`Action::CheckPlan`] |
+//! | the parties reserve | [`Participant::accept`] | [`Action::Apply`] |
+//! | requests, consents, reports | [`Participant::receive`] | [`Action::Apply`] |
+//! | a cycle has ended | [`Participant::on_event`] | [`Action::Learn`] |
+//!
+//! A participant owns the group's [`Epoch`], and loses it in a restart. All that concerns funds is
+//! in the journaled [`Member`], which a node has only once, and lends to each participant (M2).
+
+mod announcing;
+mod io;
+mod sharing;
+
+pub use crate::announcements::Latest;
+pub use crate::payload::Payload;
+pub use io::{Action, CheckedRoutes, GroupReading, PassReading, Terms, Update};
+pub use sharing::SharedChannels;
+
+use crate::conduct::PartyRole;
+use crate::epoch::{Epoch, EpochEffect, EpochInput, EpochView, PlanRequest};
+use crate::extension::{Capabilities, Capability};
+use crate::key::NodeKey;
+use crate::member::{Event, GroupId, Input, Member};
+use crate::message::Message;
+use crate::offers::Offers;
+use crate::plan::Plan;
+use crate::private::{PrivateChannelBook, is_private_name};
+use crate::report::{Outcome, RefusedChannels};
+use crate::urgency::Urgency;
+use debal_types::Now;
+use std::collections::BTreeMap;
+
+/// One member's part in one group.
+#[derive(Clone, Debug)]
+pub struct Participant {
+    me: NodeKey,
+    group: Option<GroupId>,
+    epoch: Epoch,
+    /// The group and our offers as of the last tick.
+    view: EpochView,
+    capabilities: BTreeMap<NodeKey, Capabilities>,
+    book: PrivateChannelBook,
+    shared: SharedChannels,
+    /// The last change of the trusted members or the private channels, by the monotonic clock.
+    changed_ms: u64,
+    /// The actions of the call that is under way.
+    actions: Vec<Action>,
+}
+
+impl Participant {
+    /// The participant of the node `me`, from `tick_ms` of the monotonic clock on. A caller whose
+    /// members never have a second group may pass `None`, and then needs no [`Member::in_group`].
+    #[must_use]
+    pub fn new(me: NodeKey, group: Option<GroupId>, tick_ms: u64) -> Self {
+        Self {
+            me,
+            group,
+            epoch: Epoch::new(me),
+            view: EpochView::default(),
+            capabilities: BTreeMap::new(),
+            book: PrivateChannelBook::new(me),
+            shared: SharedChannels::default(),
+            changed_ms: tick_ms,
+            actions: Vec::new(),
+        }
+    }
+
+    /// Does what is due. Call it as time passes, and after each other input. `pass` is `None` while
+    /// the manager has no offers that the present settings allow.
+    #[must_use]
+    pub fn tick(
+        &mut self,
+        member: &mut Member,
+        group: GroupReading,
+        pass: Option<PassReading<'_>>,
+        now: Now,
+    ) -> Vec<Action> {
+        self.step(member, |this, member| {
+            let suspensions = member.suspensions(group.epoch);
+            let openers = suspensions.filter(|suspension| suspension.role == PartyRole::Opener);
+
+            this.capabilities = group.capabilities;
+            this.view = EpochView {
+                epoch: group.epoch,
+                length_ms: group.length_ms,
+                remaining_ms: group.remaining_ms,
+                leader: group.leader,
+                members: group.members,
+                online: group.online,
+                values_scarcity: group.values_scarcity,
+                suspended_openers: openers.map(|suspension| suspension.member).collect(),
+                cycle_limits: member.cycle_limits(group.epoch),
+                offers_age_ms: pass.map(|pass| now.wall_ms.saturating_sub(pass.made_ms)),
+                lender: None,
+            };
+            if !group.is_forming {
+                this.view.lender = pass.and_then(|pass| this.lender(member, pass, now));
+            }
+
+            for effect in this.epoch.handle_tick(&this.view, now.tick_ms) {
+                this.run_effect(member, effect);
+            }
+        })
+    }
+
+    /// Takes another member's payload, whose signature the group layer has verified.
+    #[must_use]
+    pub fn receive(
+        &mut self,
+        member: &mut Member,
+        from: NodeKey,
+        payload: Payload,
+        now: Now,
+    ) -> Vec<Action> {
+        self.step(member, |this, member| this.dispatch(member, from, payload, now))
+    }
+
+    /// Publishes the result of [`Action::Plan`].
+    #[must_use]
+    pub fn planned(&mut self, member: &mut Member, mut plan: Plan, now: Now) -> Vec<Action> {
+        // A guest may have joined while the planner was at work (U4).
+        plan.cycles.retain(|cycle| self.may_publish(cycle));
+        self.step(member, |this, member| this.drive(member, EpochInput::Planned(plan), now))
+    }
+
+    /// Notes that the planner has dropped an [`Action::Plan`] of `epoch`. A later tick repeats it.
+    pub fn planning_failed(&mut self, epoch: u64, now: Now) {
+        self.epoch.retry_plan(epoch, now.tick_ms);
+    }
+
+    /// Takes the result of [`Action::CheckPlan`], and has the member consider the plan.
+    #[must_use]
+    pub fn accept(
+        &mut self,
+        member: &mut Member,
+        plan: Plan,
+        routes: CheckedRoutes,
+        now: Now,
+    ) -> Vec<Action> {
+        self.step(member, |this, member| {
+            let public = routes.refused.into_iter().filter(|channel| !is_private_name(*channel));
+            if let Some(refused) = RefusedChannels::new(public) {
+                this.publish(member, Payload::RefusedChannels(refused), now);
+            }
+
+            if !plan.cycles.is_empty() {
+                member.set_leader(this.leader_of(plan.epoch));
+                this.actions.push(Action::Apply(Input::Plan(plan.clone(), routes.own)));
+            }
+            this.drive(member, EpochInput::Accepted(plan), now);
+        })
+    }
+
+    /// Takes the member's event about one of this group's cycles.
+    #[must_use]
+    pub fn on_event(&mut self, member: &mut Member, event: &Event, now: Now) -> Vec<Action> {
+        self.step(member, |this, member| match event {
+            Event::Reported(id, cycle, outcome) => {
+                this.drive(member, EpochInput::Reported(*id, *outcome), now);
+                this.learn(Update::Outcome { cycle: cycle.clone(), outcome: *outcome });
+
+                if *outcome == Outcome::Committed {
+                    this.epoch.announcements.use_up_loans(cycle, this.me);
+                    this.actions.extend(member.awaits_forward().then_some(Action::ReadForwards));
+                }
+            }
+            Event::Declined(id, forwarder) => {
+                this.drive(member, EpochInput::Declined(*id, *forwarder), now);
+            }
+            _ => {}
+        })
+    }
+
+    /// The certified leader of this epoch or the last.
+    #[must_use]
+    pub fn leader_of(&self, epoch: u64) -> Option<NodeKey> {
+        self.epoch.leader_of(epoch)
+    }
+
+    /// The members' newest announcements.
+    #[must_use]
+    pub const fn latest(&self) -> &Latest {
+        &self.epoch.announcements.latest
+    }
+
+    /// The urgency that we have published for `epoch`.
+    #[must_use]
+    pub fn own_urgency(&self, epoch: u64) -> Option<&Urgency> {
+        self.epoch.announcements.urgency(self.me, epoch)
+    }
+
+    /// The planner's inputs as we know them. A plan carries no reasons, so each member derives them
+    /// from this.
+    #[must_use]
+    pub fn known_request(&self, epoch: u64) -> PlanRequest {
+        self.epoch.announcements.latest_request(&self.view, epoch)
+    }
+
+    /// Runs `act` on the member's state for our group, and returns the actions that it has caused.
+    fn step(
+        &mut self,
+        member: &mut Member,
+        act: impl FnOnce(&mut Self, &mut Member),
+    ) -> Vec<Action> {
+        match self.group {
+            Some(group) => member.in_group(group, |member| act(self, member)),
+            None => act(self, member),
+        }
+        std::mem::take(&mut self.actions)
+    }
+
+    /// Gossip does not return to its author, so we also take the payload as the others will.
+    fn publish(&mut self, member: &mut Member, payload: Payload, now: Now) {
+        self.actions.push(Action::Publish(payload.clone()));
+        self.dispatch(member, self.me, payload, now);
+    }
+
+    fn dispatch(&mut self, member: &mut Member, from: NodeKey, payload: Payload, now: Now) {
+        match payload {
+            Payload::Messages(messages) => {
+                for message in messages {
+                    self.dispatch_message(member, from, message, now);
+                }
+            }
+            Payload::RefusedChannels(refused) => {
+                self.learn(Update::RefusedChannels { opener: from, refused });
+            }
+            Payload::Urgency(urgency) => {
+                self.drive(member, EpochInput::Urgency(from, urgency), now)
+            }
+            Payload::CycleLimit(limit) => member.set_cycle_limit(from, limit),
+            Payload::Lending(lending) => {
+                self.learn(Update::Loans { member: from, lending: lending.clone() });
+                self.drive(member, EpochInput::Lending(from, lending), now);
+            }
+            Payload::Participation(participation) => {
+                self.drive(member, EpochInput::Participation(from, participation), now);
+            }
+            Payload::Refresh(refresh) => {
+                self.drive(member, EpochInput::Refresh(from, *refresh), now)
+            }
+            Payload::PrivateChannels(channels) => self.book.receive(from, channels, now.wall_ms),
+            Payload::PartialLoans(notice) => {
+                self.epoch.announcements.add_partial_loans(from, notice)
+            }
+        }
+    }
+
+    fn dispatch_message(&mut self, member: &mut Member, from: NodeKey, message: Message, now: Now) {
+        match message {
+            Message::Summary(summary) => {
+                self.drive(member, EpochInput::Summary(from, summary), now)
+            }
+            Message::Plan(plan) => self.drive(member, EpochInput::Plan(from, plan), now),
+            Message::Statement(statement) => {
+                self.actions.push(Action::CheckStatement { from, statement });
+            }
+            Message::Request(_)
+            | Message::Consent(_)
+            | Message::Refuse(..)
+            | Message::Report(..)
+            | Message::Unpaid(..)
+            | Message::RequestStatement => {
+                self.actions.push(Action::Apply(Input::Message(from, message)));
+            }
+        }
+    }
+
+    fn drive(&mut self, member: &mut Member, input: EpochInput, now: Now) {
+        for effect in self.epoch.handle(input, now.tick_ms) {
+            self.run_effect(member, effect);
+        }
+    }
+
+    fn run_effect(&mut self, member: &mut Member, effect: EpochEffect) {
+        let action = match effect {
+            EpochEffect::PrepareOffers => Action::PrepareOffers,
+            EpochEffect::Summarize => Action::Announce,
+            EpochEffect::WithdrawOffers => {
+                member.set_offers(Offers::default());
+                Action::ForgetOffers
+            }
+            EpochEffect::Publish(message) => Action::Publish(message.into()),
+            EpochEffect::Learn(member, summary) => {
+                Action::Learn(Update::Summary { member, summary })
+            }
+            EpochEffect::Plan(request) => Action::Plan(Box::new(request)),
+            EpochEffect::Accept(plan) => Action::CheckPlan(plan),
+            EpochEffect::EndTurn => Action::EndTurn,
+            EpochEffect::Refresh { asks_circle } => Action::Refresh { asks_circle },
+            EpochEffect::LearnRefresh(member, refresh) => {
+                let summary = refresh.summary(self.latest().summaries.get(&member));
+                self.learn(Update::Loans { member, lending: refresh.lending });
+                Action::Learn(Update::Refresh { member, summary })
+            }
+        };
+        self.actions.push(action);
+    }
+
+    fn learn(&mut self, update: Update) {
+        self.actions.push(Action::Learn(update));
+    }
+
+    /// Whether a member has a capability. A newcomer has yet to receive the others' capabilities,
+    /// so a member without any gets the benefit of the doubt.
+    fn may_support(&self, node: NodeKey, capability: Capability) -> bool {
+        let known = self.capabilities.get(&node).filter(|known| **known != Capabilities::NONE);
+        self.view.members.contains(&node) && known.is_none_or(|known| known.contains(capability))
+    }
+}

@@ -118,15 +118,15 @@ impl Handle {
             let trusted = self.trust.trusted_members(group);
             let state = self.group_state(group.view.id);
             let state = state.lock();
-            for (member, lending) in &state.lending {
+            for (member, lending) in &state.latest().lending {
                 let is_recent = lending.epoch().abs_diff(group.view.epoch) <= LOANS_KEPT_EPOCHS;
                 if is_recent && trusted.contains(member) {
                     let known = partners.loans.entry(*member);
                     known
                         .and_modify(|known| known.merge(lending))
                         .or_insert_with(|| lending.clone());
-                    if state.has_partial_loans(*member)
-                        && let Some(summary) = state.summaries.get(member)
+                    if state.latest().has_partial_loans(*member)
+                        && let Some(summary) = state.latest().summaries.get(member)
                     {
                         let named = summary.channels.iter().map(|shared| shared.channel.0);
                         partners.partial_lenders.entry(*member).or_default().extend(named);
@@ -240,7 +240,7 @@ impl Method for Handle {
         let mut terms = group_terms(&config);
         let mut private = BTreeSet::<ChannelId>::new();
         for group in self.state().groups.values() {
-            private.extend(group.lock().private_names.keys());
+            private.extend(group.lock().private().own_names.keys());
         }
         // If the node does not say which channels are public, none is offered.
         if let Ok(public) = self.rebates.public_channels().await {

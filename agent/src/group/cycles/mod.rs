@@ -3,10 +3,13 @@
 //!
 //! The service has a thread of its own, because consent cannot wait for a route search. The
 //! liquidity manager gives it offers through the [`Handle`], and both spend from one book.
-//! All that concerns money exists once; a `GroupService` runs the epochs of each group.
+//! All that concerns money exists once; a `GroupService` runs the `Participant` of each group.
+//! This module has only the IO. `actions` executes the participants' actions, `effects` the
+//! member's, and `status` reports on both.
 
+mod actions;
 mod customers;
-mod epochs;
+mod effects;
 mod group_service;
 mod group_state;
 mod groups;
@@ -15,20 +18,23 @@ mod journal;
 mod link_events;
 mod method;
 mod node;
+mod node_calls;
 mod offers;
 mod outbox;
 mod planning;
+mod plans;
 mod private;
 mod rebate_channels;
 mod rebates;
-mod refreshes;
 mod refusals;
 mod service;
+mod spans;
 mod status;
 #[cfg(test)]
 mod tests;
 mod trust;
 mod turns;
+mod unserved;
 
 pub use interceptor::intercept_messages;
 

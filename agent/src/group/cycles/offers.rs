@@ -5,17 +5,13 @@ use super::group_state::GroupState;
 use super::private::is_withheld;
 use super::trust::Standing;
 use super::{Handle, Pass};
-use crate::clock;
 use crate::config::GroupConfig;
 use crate::group::assignment::Access;
-use crate::group::link::Topic;
-use debal_cycles::lending::{LendingLimits, PartialLoans};
-use debal_cycles::{
-    AmountTag, CreditLimits, CycleLimit, EpochInput, Extension as _, Member, NodeKey, Observation,
-    Offers, Tiers, Urgency,
-};
+use debal_cycles::lending::LendingLimits;
+use debal_cycles::participant::Terms;
+use debal_cycles::{AmountTag, CreditLimits, Member, NodeKey, Observation, Offers, Tiers};
 use debal_liquidity::{Mode, Policy};
-use debal_types::{Bounded, ChannelId};
+use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -60,7 +56,7 @@ pub(super) struct PassInputs {
 impl Pass {
     /// Whether it knew all the private channels that we now share with a group.
     pub(super) fn covers(&self, group: &GroupState) -> bool {
-        group.private_names.keys().all(|own| self.inputs.private.contains(own))
+        group.private().own_names.keys().all(|own| self.inputs.private.contains(own))
     }
 }
 
@@ -70,7 +66,6 @@ pub(super) struct OfferBasis {
     policy: Arc<Policy>,
     limits: OfferLimits,
     standings: BTreeMap<NodeKey, Standing>,
-    private_names: BTreeMap<ChannelId, ChannelId>,
     access: BTreeMap<NodeKey, Access>,
 }
 
@@ -124,7 +119,7 @@ impl GroupService<'_> {
     }
 
     /// This group's offers from a pass, without a tag. They are in force until their basis changes.
-    pub(super) fn make_offers(&mut self, pass: &Pass) -> Offers {
+    fn make_offers(&mut self, pass: &Pass) -> Offers {
         let config = self.handle.config();
         let mut offers = Offers::default();
         offers.made_ms = pass.started_ms;
@@ -133,27 +128,17 @@ impl GroupService<'_> {
         offers.max_cycles = config.cycles_per_plan;
         offers.opens = pass.offers.policy.group_mode != Mode::Observe;
         offers.opens_only = pass.offers.opens_only;
-        offers.roster = Some(self.group.roster());
-        offers.private_names = self.state.lock().private_names.clone();
 
         let access = self.shared_peers(pass);
         let policy = self.handle.desk.policy();
-        let public = self.handle.state().public.clone();
         for (peer, offer) in pass.offers.peers.iter().filter(|(peer, _)| access.contains_key(peer))
         {
-            // During the pass, the operator may have set `share = false`, and a private channel may
-            // have ceased to count (U4).
-            let is_shared = |id: &ChannelId| {
-                !is_withheld(&policy, *id, *peer)
-                    && (public.contains(&id.0) || offers.private_names.contains_key(id))
-            };
-            if !offer.channels.iter().all(is_shared) {
+            // During the pass, the operator may have set `share = false`.
+            if offer.channels.iter().any(|id| is_withheld(&policy, *id, *peer)) {
                 continue;
             }
 
             let mut offer = offer.clone();
-            // An earlier leader reads a peer's offer from its first channel.
-            offer.channels.sort_by_key(|id| !public.contains(&id.0));
             if access.get(peer) == Some(&Access::Loans) {
                 offer.receive = Tiers::default();
                 offer.send = Tiers::default();
@@ -165,7 +150,6 @@ impl GroupService<'_> {
             policy: Arc::clone(&pass.offers.policy),
             limits: pass.inputs.limits,
             standings: self.handle.trust.standings(&self.group),
-            private_names: offers.private_names.clone(),
             access,
         });
         offers
@@ -188,19 +172,25 @@ impl GroupService<'_> {
         Some(limits)
     }
 
-    /// Notifies the group if our loans omit a public channel that belongs to another (M7).
-    pub(super) fn publish_partial_loans(&self, pass: &Pass) {
-        let assignment = self.handle.assignment();
+    /// This group's part of a pass.
+    fn terms(&mut self, pass: &Pass) -> Terms {
+        let offers = self.make_offers(pass);
         let public = self.handle.state().public.clone();
-        let omits_channel = pass.offers.peers.iter().any(|(peer, offer)| {
+        let channels = offers.peers.values().flat_map(|offer| &offer.channels).copied();
+        let home = self.home_channels(pass);
+
+        let assignment = self.handle.assignment();
+        let is_partial = pass.offers.peers.iter().any(|(peer, offer)| {
             assignment.access(self.group.link.slot(), *peer) == Access::None
                 && offer.channels.iter().any(|id| public.contains(&id.0))
         });
 
-        if omits_channel {
-            let notice = PartialLoans { epoch: self.group.view.epoch };
-            self.group.link.publish(Topic::Summaries, notice.to_payload());
-            self.receive_partial_loans(self.group.view.me, notice);
+        Terms {
+            lending: self.lending_limits(pass),
+            private: channels.filter(|id| !public.contains(&id.0)).collect(),
+            urgent: pass.offers.urgent.intersection(&home).copied().map(ChannelId).collect(),
+            is_partial,
+            offers,
         }
     }
 
@@ -217,8 +207,7 @@ impl GroupService<'_> {
             without_members(&basis.policy) != without_members(&policy)
                 || standings.as_ref() != Some(&basis.standings)
         };
-        let has_other_channels = basis.private_names != self.state.lock().private_names;
-        if is_outdated || has_other_channels || basis.limits != self.handle.offer_limits() {
+        if is_outdated || basis.limits != self.handle.offer_limits() {
             return self.with_member(Member::withdraw_offers);
         }
 
@@ -246,70 +235,38 @@ impl GroupService<'_> {
         waiting
     }
 
-    /// The offers stay as they are published until the next summary, so that the plans fit them.
+    /// Announces the newest pass, after a reading of the node.
     pub(super) fn publish_summary(&mut self, observations: Vec<Observation>) {
         self.update_private_channels();
         let Some(pass) = self.handle.state().pass.clone() else { return };
         let Ok(entropy) = getrandom::u64() else {
             return tracing::error!("no summary is published: the system has no random numbers");
         };
-        let epoch = self.group.view.epoch;
-        let me = self.group.view.me;
-        let link = self.group.link.clone();
 
-        let mut offers = self.make_offers(&pass);
-        offers.tag = Some(AmountTag::draw(entropy));
-        let waiting = self.withhold_bids(&mut offers);
-
-        let home = self.home_channels(&pass);
-        let urgent = pass.offers.urgent.intersection(&home).copied().map(ChannelId);
-        let is_offered =
-            |id: &ChannelId| offers.peers.values().any(|offer| offer.channels.contains(id));
-        let urgency =
-            Urgency::new(epoch, urgent.filter(is_offered).map(|id| offers.published_id(id)));
-        let cycle_limit = CycleLimit::new(epoch, offers.max_cycles);
-
-        let mut lending = None;
-        let mut participation = None;
-        let limits = self.lending_limits(&pass);
-        let mut summary = self.with_budget(|member| {
-            member.set_offers(offers);
-            match limits {
-                Some(limits) => {
-                    lending = Some(member.lend(epoch, limits, clock::unix_ms()));
-                    participation = member.participation(epoch);
-                }
-                None => member.stop_lending(),
-            }
-            member.summary(epoch, clock::unix_ms() / 1_000)
+        let mut terms = self.terms(&pass);
+        let waiting = self.withhold_bids(&mut terms.offers);
+        self.drive_with_budget(|participant, member, now| {
+            participant.announce(member, terms, AmountTag::draw(entropy), observations, now)
         });
-        summary.observations = Bounded::first_of(observations);
 
         // The summary of a paused member has no bids, so the group has yet to see its needs.
-        let has_no_bids = self.handle.desk.is_paused() || link.is_forming();
-        self.bidding = if has_no_bids { BTreeSet::new() } else { &pass.offers.bidding & &home };
-        self.bidding.retain(|channel| !waiting.contains(&ChannelId(*channel)));
-        self.offered = Some(Arc::clone(&pass));
+        let has_bids = !self.handle.desk.is_paused() && !self.group.link.is_forming();
+        self.bidding = &pass.offers.bidding & &self.home_channels(&pass);
+        self.bidding.retain(|channel| has_bids && !waiting.contains(&ChannelId(*channel)));
+        self.offered = Some(pass);
+    }
 
-        // The leader may plan as soon as it has the summary.
-        if let Some(limit) = cycle_limit {
-            link.publish(Topic::Summaries, limit.to_payload());
-            self.with_member(|member| member.set_cycle_limit(me, limit));
-        }
-        if let Some(urgency) = &urgency {
-            link.publish(Topic::Summaries, urgency.to_payload());
-            self.drive_epoch(EpochInput::Urgency(me, urgency.clone()));
-        }
-        if let Some(participation) = participation {
-            link.publish(Topic::Summaries, participation.to_payload());
-            self.receive_participation(me, participation);
-        }
-        if let Some(lending) = lending {
-            self.publish_partial_loans(&pass);
-            link.publish(Topic::Summaries, lending.to_payload());
-            self.receive_lending(me, lending);
-        }
-        self.state.lock().urgency = urgency;
-        self.drive_epoch(EpochInput::Summarized(summary));
+    /// Publishes the newest pass as new loans within an epoch, after a reading of the node (L9).
+    pub(super) fn publish_refresh(&mut self, asks_circle: bool) {
+        self.update_private_channels();
+        self.withdraw_outdated_offers();
+        let pass = self.handle.state().pass.clone();
+        let Some(pass) = pass.filter(|pass| pass.offers.lending.is_some()) else { return };
+
+        let terms = self.terms(&pass);
+        self.drive_with_budget(|participant, member, now| {
+            participant.refresh(member, terms, asks_circle, now)
+        });
+        tracing::debug!(asks_circle, "refreshed the loans");
     }
 }

@@ -17,7 +17,7 @@ use debal_rebalance::map::{Edge, Hop};
 use debal_rebalance::node::Graph;
 use debal_types::ChannelId;
 use futures::stream::{self, StreamExt};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -123,7 +123,7 @@ impl Planning {
 
         // The supervisor reports a thread that has ended.
         let _ = self.workers.send(worker);
-        GroupPlanner { jobs, private }
+        GroupPlanner { jobs, private, is_overloaded: Cell::new(false) }
     }
 
     /// Takes the node's announced channels, and its graph if that was read anew.
@@ -149,12 +149,18 @@ impl Planning {
 pub(super) struct GroupPlanner {
     jobs: mpsc::Sender<Job>,
     private: watch::Sender<Arc<PrivateGraph>>,
+    is_overloaded: Cell<bool>,
 }
 
 impl GroupPlanner {
     fn submit(&self, job: impl FnOnce(&mut Worker, u64) + Send + 'static) {
-        if self.jobs.try_send(Box::new(job)).is_err() {
-            tracing::debug!("the planner is overloaded; skipping a job");
+        let span = tracing::Span::current();
+        let job = move |worker: &mut Worker, now_s| span.in_scope(|| job(worker, now_s));
+
+        // One warning stands for a whole burst of gossip.
+        let is_dropped = self.jobs.try_send(Box::new(job)).is_err();
+        if !self.is_overloaded.replace(is_dropped) && is_dropped {
+            tracing::warn!("the planner is overloaded, and drops jobs");
         }
     }
 
@@ -264,7 +270,11 @@ impl GroupPlanner {
 
     pub(super) fn routes(&self, plan: Plan) -> oneshot::Receiver<BTreeMap<CycleId, Route>> {
         self.query(move |worker, now_s| {
-            plan.identified().map(|(id, cycle)| (id, worker.route(cycle, now_s))).collect()
+            let checked = plan.identified().map(|(id, cycle)| {
+                let _span = tracing::error_span!("route", cycle = ?id).entered();
+                (id, worker.route(cycle, now_s))
+            });
+            checked.collect()
         })
     }
 }

@@ -7,21 +7,15 @@ use super::service::{Done, Service};
 use super::status::sentences::member_name;
 use crate::clock;
 use crate::group::assignment::Access;
-use crate::group::link::{GroupView, Topic};
-use debal_cycles::private::{
-    Description, Forwarding, Obstacle, PrivateChannelBook, PrivateView, is_private_name,
-    private_name,
-};
-use debal_cycles::{
-    Capabilities, Capability, Cycle, Extension as _, FeePolicy, Hop, NodeKey, Party,
-};
+use crate::group::link::GroupView;
+use debal_cycles::private::{Description, Forwarding, Obstacle, PrivateView, private_name};
+use debal_cycles::{FeePolicy, NodeKey};
 use debal_joint::PrivateGraph;
 use debal_liquidity::{Goal, Mode};
 use debal_rebalance::map::{Edge, Policy};
 use debal_rebalance::rebates::PrivateChannel;
 use debal_types::ChannelId;
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Instant;
+use std::collections::BTreeSet;
 
 /// No channel has this id, so its settings are those of the peer.
 const FUTURE_CHANNEL: ChannelId = ChannelId(0);
@@ -75,24 +69,11 @@ fn forwarding(channel: &PrivateChannel, own: Policy) -> Forwarding {
 }
 
 /// The service's state for one membership.
+#[derive(Default)]
 pub(super) struct Sharing {
-    pub(super) book: PrivateChannelBook,
     pub(super) own: Vec<OwnChannel>,
-    /// The channels that count now.
-    pub(super) graph: PrivateGraph,
-    /// Whether they have changed since they were stored for rebates.
+    /// Whether the channels that count have changed since they were stored for rebates.
     pub(super) is_unsaved: bool,
-}
-
-impl Sharing {
-    pub(super) fn new(me: NodeKey) -> Self {
-        Self {
-            book: PrivateChannelBook::new(me),
-            own: Vec::new(),
-            graph: PrivateGraph::default(),
-            is_unsaved: false,
-        }
-    }
 }
 
 impl Handle {
@@ -162,10 +143,11 @@ impl Service<'_> {
     /// Stores the channels that count in any group, and lets the others expire.
     pub(super) fn store_private_channels(&mut self) {
         let mut graph = PrivateGraph::default();
-        for GroupService { sharing, .. } in self.groups.values_mut() {
-            graph.channels.extend(&sharing.graph.channels);
-            graph.own_ids.extend(&sharing.graph.own_ids);
-            sharing.is_unsaved = false;
+        for group in self.groups.values_mut() {
+            let PrivateGraph { channels, own_ids } = group.private_graph();
+            graph.channels.extend(channels);
+            graph.own_ids.extend(own_ids);
+            group.sharing.is_unsaved = false;
         }
         self.handle.rebate_channels.remember(&graph, clock::unix_ms());
     }
@@ -185,65 +167,18 @@ impl GroupService<'_> {
         }
 
         let view = handle.private_view(&group, &sharing.own);
-        if let Some(message) = sharing.book.poll(&view, clock::unix_ms()) {
-            group.link.publish(Topic::Summaries, message.to_payload());
-        }
-
-        let channels = sharing.book.agreed(&view);
-        let is_shared = |own: &&OwnChannel| {
-            let agreed = channels.get(&own.name);
-            own.description.is_some_and(|description| view.own.contains(&description))
-                && agreed.is_some_and(|agreed| agreed.ends.contains(&group.view.me))
-        };
-        let shared = sharing.own.iter().filter(is_shared);
-        let own_ids = shared.map(|own| (own.name, own.id)).collect();
-        let graph = PrivateGraph { channels, own_ids };
-        self.state.lock().private_obstacles = sharing.book.obstacles(&view);
-        self.state.lock().disclosures = sharing.book.disclosures();
-        if graph == sharing.graph {
-            return;
-        }
-
-        if graph.own_ids != sharing.graph.own_ids {
-            let names = graph.own_ids.iter().map(|(name, own)| (*own, *name));
-            self.state.lock().private_names = names.collect::<BTreeMap<_, _>>();
-            // This outdates the group's offers, and a refresh follows the next pass.
-            handle.desk.wake();
-        }
-        self.planner.set_private_graph(graph.clone());
-        sharing.graph = graph;
-        sharing.is_unsaved = true;
-        self.changed_at = Instant::now();
+        let ids = sharing.own.iter().map(|channel| (channel.name, channel.id)).collect();
+        self.drive(|participant, member, now| {
+            participant.share_private_channels(member, &view, &ids, now)
+        });
     }
 
-    /// Whether a cycle's private channels count now, and for the parties that depend on them (U4).
-    pub(super) fn may_publish(&self, cycle: &Cycle) -> bool {
-        let is_private = |hop: &Hop| is_private_name(hop.channel);
-        let channels = cycle.hops.iter().filter(|hop| is_private(hop));
-        let channels = channels.map(|hop| self.sharing.graph.channels.get(&hop.channel));
-        let Some(channels) = channels.collect::<Option<Vec<_>>>() else { return false };
-        if channels.is_empty() {
-            return true;
-        }
-
+    /// The private channels that count now.
+    pub(super) fn private_graph(&self) -> PrivateGraph {
         let state = self.state.lock();
-        let knows_them = |node: NodeKey| {
-            let member = self.group.member(node);
-            // A newcomer's capabilities may not have arrived yet.
-            let is_able = member.map(|member| member.capabilities).is_some_and(|theirs| {
-                theirs == Capabilities::NONE || theirs.contains(Capability::PrivateChannels)
-            });
-            let trusts = |end: NodeKey| state.lending.get(&node).is_some_and(|own| own.trusts(end));
-            is_able
-                && channels.iter().flat_map(|one| one.ends).all(|end| end == node || trusts(end))
-        };
-        let has_public_way = |party: &Party| {
-            let sides = cycle.hops.split_at_checked(party.hop.into()).filter(|_| party.hop > 0);
-            sides.is_some_and(|(back, on)| {
-                !back.iter().any(is_private) || !on.iter().any(is_private)
-            })
-        };
-        cycle.parties.iter().all(|party| knows_them(party.node) || has_public_way(party))
+        let shared = state.private();
+        let own_ids = shared.own_names.iter().map(|(own, name)| (*name, *own)).collect();
+        PrivateGraph { channels: shared.agreed.clone(), own_ids }
     }
 }
 

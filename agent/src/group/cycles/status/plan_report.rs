@@ -86,7 +86,7 @@ impl Handle {
         let state = self.group_state(view.id);
         let state = state.lock();
         let member = |member: &MemberView| {
-            let summary = state.summaries.get(&member.key);
+            let summary = state.latest().summaries.get(&member.key);
             json!({
                 "key": member.key.to_string(),
                 "alias": member_name(Some(&view), member.key),

@@ -41,14 +41,14 @@ impl Handle {
         let channels = self.desk.picture(|it| it.channels.iter().map(|it| it.0.clone()).collect());
         let channels: Vec<debal_rebalance::node::Channel> = channels.unwrap_or_default();
         let summary = state.lock().published.clone().unwrap_or_default();
-        let urgency = state.lock().urgency.clone();
+        let urgency = state.lock().participant.own_urgency(summary.epoch).cloned();
         let urgent = urgency.as_ref().map_or(&[][..], |urgency| urgency.channels());
-        let participation = state.lock().participation.get(&view.me).cloned();
+        let participation = state.lock().latest().participation.get(&view.me).cloned();
         let participation = participation.filter(|own| own.epoch() == summary.epoch);
-        let has_partial_loans = state.lock().has_partial_loans(view.me);
+        let has_partial_loans = state.lock().latest().has_partial_loans(view.me);
         // The summary can still name a channel whose sharing has ended.
         let private_names = self.state().known_names.clone();
-        let disclosures = state.lock().disclosures.clone();
+        let disclosures = state.lock().private().disclosures.clone();
         let published_id = |own: &debal_rebalance::node::Channel| {
             private_names.get(&debal_types::ChannelId(own.id)).map_or(own.id, |name| name.0)
         };

@@ -129,10 +129,10 @@ impl Handle {
         let delisted = self.trust.delisted(group);
         let state = self.group_state(view.id);
         let state = state.lock();
-        let shared = state.private_names.len();
+        let shared = state.private().own_names.len();
         status.lines.extend(private::status_lines(
             shared,
-            &state.private_obstacles,
+            &state.private().obstacles,
             &delisted,
             view,
         ));

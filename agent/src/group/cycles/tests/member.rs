@@ -11,12 +11,10 @@ use crate::store::{DataDir, Store};
 use crate::supervisor::Supervisor;
 use debal_cln_fake::{Fake, OpenChannel, chan_id, sample};
 use debal_crypto::Digest;
-use debal_cycles::lending::{Lending, LendingLimits, PartialLoans};
+use debal_cycles::lending::{Lending, LendingLimits};
+use debal_cycles::participant::Payload;
 use debal_cycles::participation::Participation;
-use debal_cycles::private::{
-    Description, PrivateChannelBook, PrivateChannels, PrivateView, private_name,
-};
-use debal_cycles::refresh::Refresh;
+use debal_cycles::private::{Description, PrivateChannelBook, PrivateView, private_name};
 use debal_cycles::{
     Capabilities, CycleLimit, Extension, Member, Message, NodeKey, Offers, Summary,
 };
@@ -260,31 +258,30 @@ impl Agent {
     }
 
     fn receive(&mut self, group: &mut Group, payload: &[u8]) {
-        if let Some(message) = PrivateChannels::from_payload(payload) {
-            for book in &mut group.books {
-                book.receive(ME.into(), message.clone(), clock::unix_ms());
+        match Payload::decode(payload).unwrap() {
+            Payload::PrivateChannels(message) => {
+                for book in &mut group.books {
+                    book.receive(ME.into(), message.clone(), clock::unix_ms());
+                }
             }
-        } else if let Some(lending) = Lending::from_payload(payload) {
-            self.pending.lending = Some(lending);
-        } else if let Some(participation) = Participation::from_payload(payload) {
-            self.pending.participation = Some(participation);
-        } else if PartialLoans::from_payload(payload).is_some() {
-            self.pending.has_partial_loans = true;
-        } else if let Some(limit) = CycleLimit::from_payload(payload) {
-            self.pending.cycle_limit = Some(limit);
-        } else if let Some(refresh) = Refresh::from_payload(payload) {
-            self.published.push(Published {
+            Payload::Lending(lending) => self.pending.lending = Some(lending),
+            Payload::Participation(terms) => self.pending.participation = Some(terms),
+            Payload::PartialLoans(_) => self.pending.has_partial_loans = true,
+            Payload::CycleLimit(limit) => self.pending.cycle_limit = Some(limit),
+            Payload::Refresh(refresh) => self.published.push(Published {
                 summary: refresh.summary(None),
                 lending: Some(refresh.lending().clone()),
                 participation: refresh.participation().cloned(),
                 is_refresh: true,
                 has_partial_loans: std::mem::take(&mut self.pending.has_partial_loans),
                 ..Published::default()
-            });
-        } else if let Some(Message::Summary(summary)) =
-            Message::decode(payload).unwrap_or_default().pop()
-        {
-            self.published.push(Published { summary, ..std::mem::take(&mut self.pending) });
+            }),
+            Payload::Messages(mut messages) => {
+                if let Some(Message::Summary(summary)) = messages.pop() {
+                    self.published.push(Published { summary, ..std::mem::take(&mut self.pending) });
+                }
+            }
+            Payload::Urgency(_) | Payload::RefusedChannels(_) => {}
         }
     }
 
@@ -317,7 +314,7 @@ impl Agent {
     ) -> Vec<Published> {
         let is_settled = |agent: &Self, group: &Group| {
             let cycles = &agent.parts.cycles;
-            let shared = cycles.group_state(ID).lock().private_names.len();
+            let shared = cycles.group_state(ID).lock().private().own_names.len();
             group.descriptions() == 2 * private
                 && shared == private
                 && cycles

@@ -75,7 +75,7 @@ async fn a_new_ring_takes_only_its_own_peers_and_leaves_the_other_offers_in_forc
     assert_eq!(priced_peers(&agent, ID), priced);
 
     let me = operator.group.view().me;
-    let lending = agent.parts.cycles.group_state(SECOND).lock().lending[&me].clone();
+    let lending = agent.parts.cycles.group_state(SECOND).lock().latest().lending[&me].clone();
     assert_eq!(published_peers(&summary(&agent).unwrap()), [Peer::Bob, Peer::Shop]);
     assert_eq!(priced_peers(&agent, SECOND), [Peer::Shop]);
     assert_eq!(lent_peers(&lending), [Peer::Bob, Peer::Shop]);

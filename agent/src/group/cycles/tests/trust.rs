@@ -17,7 +17,7 @@ async fn a_revoked_members_channel_is_not_lent_until_the_stored_trust_is_lost() 
         let mut agent = Agent::start(&operator.sources, &operator.group);
         let me = agent.parts.cycles.view().unwrap().me;
         let lending = |agent: &Agent| {
-            agent.parts.cycles.group_state(member::ID).lock().lending.get(&me).cloned()
+            agent.parts.cycles.group_state(member::ID).lock().latest().lending.get(&me).cloned()
         };
         agent.run_until(&mut operator.group, "loans", |agent, _| lending(agent).is_some()).await;
         let lending = lending(&agent).unwrap();

@@ -35,8 +35,9 @@ impl Handle {
         let state = state.lock();
 
         let row = |member: &MemberView| {
-            let published_epoch = state.summaries.get(&member.key).map(|summary| summary.epoch);
-            let lending = (state.lending.get(&member.key))
+            let published_epoch =
+                state.latest().summaries.get(&member.key).map(|summary| summary.epoch);
+            let lending = (state.latest().lending.get(&member.key))
                 .filter(|lending| published_epoch.is_none_or(|epoch| lending.epoch() >= epoch));
             MemberTrust {
                 key: member.key.to_string(),

@@ -1,0 +1,161 @@
+//! Gives the member its inputs, journals its decisions, and then executes their effects.
+
+use super::outbox::{Outbox, is_billing};
+use super::service::{Done, Result, Service};
+use crate::clock;
+use crate::events::report_with;
+use debal_cycles::{
+    CycleId, Effect, Event, GroupId, Input, Member, Message, NodeKey, Outcome, PaymentHash,
+};
+use debal_rebalance::engine::{self, recovery};
+
+impl Service<'_> {
+    /// Gives the member an input that concerns the whole node.
+    pub(super) fn apply(&mut self, input: Input) -> Result {
+        self.apply_in(None, input)
+    }
+
+    /// Gives the member an input. Nothing follows from it before its records are on disk.
+    pub(super) fn apply_in(&mut self, source: Option<GroupId>, input: Input) -> Result {
+        self.log_rebate(&input);
+
+        let is_failed_rebate = matches!(input, Input::RebateFailed(_));
+        let step = self.handle.with_budget(|state| {
+            if let Input::InvoicePaid(hash) | Input::RebatePaid(hash, _) = input {
+                state.rebate_hashes.insert(hash);
+            }
+            let handle = |member: &mut Member| member.handle(input, clock::unix_ms());
+            let step = match source {
+                Some(group) => state.member.in_group(group, handle),
+                None => handle(&mut state.member),
+            };
+            state.failed.remember(&step.effects);
+            step
+        });
+        self.journal.write(&step.records, || self.handle.state().member.snapshot())?;
+
+        let mut outbox = Outbox::default();
+        for effect in step.effects {
+            let group = self.group_of(effect.cycle(), source);
+            let _span = effect.cycle().map(|id| self.handle.cycle_span(id).entered());
+            log_effect(&effect);
+
+            match effect {
+                Effect::Send(to, message) if is_billing(&message) => {
+                    if is_failed_rebate {
+                        self.handle.state().unroutable.insert(to);
+                    }
+                    self.send_billing(to, message);
+                }
+                Effect::Send(to, message) => outbox.push(group, Some(to), message),
+                Effect::Publish(message) => outbox.push(group, None, message),
+                Effect::Pay(id, deadline_ms) => self.pay(id, deadline_ms),
+                Effect::Event(event) => self.note(&event, group),
+                _ => {}
+            }
+        }
+        self.send(outbox);
+        Ok(())
+    }
+
+    /// The group that may hear of a cycle: its own, or else the one that has asked, or the oldest.
+    fn group_of(&self, cycle: Option<CycleId>, source: Option<GroupId>) -> Option<GroupId> {
+        let own = cycle.and_then(|cycle| self.handle.state().member.group_of(cycle));
+        own.or(source).or_else(|| self.group_at(self.handle.oldest_slot()?))
+    }
+
+    pub(super) fn me(&self) -> Option<NodeKey> {
+        self.groups.values().next().map(|service| service.group.view.me)
+    }
+
+    /// Sends a cycle that we open. Without its order, it is resolved as after a restart.
+    fn pay(&mut self, id: CycleId, deadline_ms: u64) {
+        let Some((order, me)) = self.orders.remove(&id).zip(self.me()) else { return };
+        self.paying.insert(id, order.preimage.hash());
+
+        let mut stop = self.handle.stop.subscribe();
+        let shutdown = async move { _ = stop.wait_for(|stop| *stop).await.is_ok() };
+        let policy = self.handle.desk.policy();
+        let label = (self.handle.state().member.in_flight())
+            .find(|attempt| attempt.id == id)
+            .map(|attempt| debal_keeper::payback::cycle_mark(attempt, &policy).to_string());
+
+        let paid = self.node.pay((id, me), order, label, deadline_ms, shutdown);
+        self.spawn(async move { Done::Paid { id, input: paid.await } });
+    }
+
+    /// Journals the end of a payment, and then deletes a failed one from the node.
+    pub(super) fn end_payment(&mut self, hash: PaymentHash, input: Input) -> Result {
+        let failed = matches!(
+            input,
+            Input::CycleEnded(_, Outcome::RolledBack { .. }) | Input::RebateFailed(_)
+        );
+        self.apply(input)?;
+
+        if failed {
+            let payer = self.node.payer;
+            self.spawn(async move {
+                recovery::delete_failed(payer, engine::PaymentHash(hash)).await;
+                Done::Nothing
+            });
+        }
+        Ok(())
+    }
+
+    /// Logs the end of a rebate for each of its cycles, while the member still has the statement.
+    fn log_rebate(&self, input: &Input) {
+        let (hash, result) = match *input {
+            Input::InvoicePaid(hash) => (hash, "received"),
+            Input::RebatePaid(hash, _) => (hash, "paid"),
+            Input::RebateFailed(hash) => (hash, "failed"),
+            _ => return,
+        };
+
+        let cycles = self.handle.state().member.billed_cycles(hash);
+        for id in cycles {
+            self.handle.cycle_span(id).in_scope(|| tracing::debug!("rebate {result}"));
+        }
+    }
+
+    /// Passes an event to its group's participant, the metrics, the books and the operator.
+    fn note(&mut self, event: &Event, group: Option<GroupId>) {
+        if let Some(group) = group.and_then(|id| self.groups.get_mut(&id)) {
+            group.drive(|participant, member, now| participant.on_event(member, event, now));
+        }
+
+        self.metrics.cycle_event(event);
+        let view_of = |node| {
+            let mut groups = self.groups.values().map(|service| &service.group);
+            groups.find(|group| group.member(node).is_some()).map(|group| &group.view)
+        };
+        let entry = {
+            let state = &mut *self.handle.state();
+            state.log.note(event, &state.member, &view_of)
+        };
+
+        entry.ended.iter().for_each(|ended| self.books.write_entry(ended));
+        self.books.write(event);
+        if let Some((kind, text)) = entry.news {
+            report_with(&self.feed, kind, text, entry.ended.and_then(|ended| ended.detail()));
+        }
+    }
+}
+
+/// Logs a step of a cycle, within the cycle's span.
+fn log_effect(effect: &Effect) {
+    match effect {
+        Effect::Send(to, Message::Request(_)) => tracing::debug!(?to, "consent requested"),
+        Effect::Send(to, Message::Consent(_)) => tracing::debug!(?to, "consent given"),
+        Effect::Send(_, Message::Refuse(_, reason))
+        | Effect::Publish(Message::Refuse(_, reason)) => {
+            tracing::debug!(?reason, "consent refused");
+        }
+        Effect::Pay(..) => tracing::debug!("sending the payment"),
+        Effect::Event(Event::Reported(_, _, outcome)) => {
+            tracing::debug!(?outcome, "cycle reported")
+        }
+        Effect::Event(Event::Committed(_)) => tracing::debug!("cycle booked"),
+        Effect::Event(Event::Released(_)) => tracing::debug!("cycle released"),
+        _ => {}
+    }
+}

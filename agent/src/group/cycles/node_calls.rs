@@ -1,0 +1,224 @@
+//! Schedules the calls to the node: its polls, the member's tasks, and the checks of invoices.
+
+use super::group_service::Reader;
+use super::node::CheckedStatement;
+use super::service::{Done, Result, Service};
+use super::spans;
+use crate::clock;
+use crate::events::report_with;
+use debal_cycles::{GroupId, Input, NodeKey, NodeState, Statement, Task};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::time::Instant;
+use tracing::Span;
+
+/// The pause between polls while a fresh consent is open.
+const POLL_FRESH: Duration = Duration::from_secs(2);
+/// The same once all open cycles are older than [`FRESH_MS`], and so probably stuck.
+const POLL_STUCK: Duration = Duration::from_secs(15);
+const FRESH_MS: u64 = 180_000;
+/// The pause before a task runs again doubles from this up to [`LONGEST_RETRY`].
+const FIRST_RETRY: Duration = Duration::from_millis(250);
+const LONGEST_RETRY: Duration = Duration::from_secs(60);
+
+/// A group's work that waits for the next poll of the node.
+pub(super) struct WaitingReader {
+    group: GroupId,
+    reader: Reader,
+}
+
+/// The schedule of one of the member's tasks.
+struct Retry {
+    /// `None` while the task runs.
+    next: Option<Instant>,
+    pause: Duration,
+}
+
+impl Retry {
+    const fn at(first: Instant) -> Self {
+        Self { next: Some(first), pause: FIRST_RETRY }
+    }
+}
+
+/// The calls that are under way or waiting.
+pub(super) struct NodeCalls {
+    readers: Vec<WaitingReader>,
+    /// When the last poll ended; `None` during one.
+    polled_at: Option<Instant>,
+    /// The creditors whose invoices the node is decoding, one at a time for each.
+    checking: BTreeSet<NodeKey>,
+    tasks: BTreeMap<Task, Retry>,
+}
+
+impl NodeCalls {
+    /// The journal's `tasks` count as begun, since an earlier process may have run them.
+    pub(super) fn resume(tasks: Vec<Task>) -> Self {
+        let now = Instant::now();
+        Self {
+            readers: Vec::new(),
+            polled_at: Some(now),
+            checking: BTreeSet::new(),
+            tasks: tasks.into_iter().map(|task| (task, Retry::at(now))).collect(),
+        }
+    }
+
+    pub(super) fn has_tasks(&self) -> bool {
+        !self.tasks.is_empty()
+    }
+
+    pub(super) fn after_reading(&mut self, group: GroupId, reader: Reader) {
+        self.readers.push(WaitingReader { group, reader });
+    }
+}
+
+impl Service<'_> {
+    /// Starts the calls that are due, and forgets the payments of cycles that have ended.
+    pub(super) fn drive_node(&mut self) {
+        self.start_poll();
+        self.start_tasks();
+
+        let state = self.handle.state();
+        self.orders.retain(|id, _| state.member.in_flight().any(|attempt| attempt.id == *id));
+    }
+
+    fn start_poll(&mut self) {
+        let Some(polled_at) = self.calls.polled_at else { return };
+        let now_ms = clock::unix_ms();
+        let state = self.handle.state();
+
+        let mut open = state.member.in_flight();
+        let is_fresh = open.any(|attempt| now_ms.saturating_sub(attempt.started_ms) < FRESH_MS);
+        let pause = if is_fresh { POLL_FRESH } else { POLL_STUCK };
+        let is_due = state.member.awaits_forward() && polled_at.elapsed() >= pause;
+        if !is_due && self.calls.readers.is_empty() {
+            return;
+        }
+
+        let read = self.node.read(state.member.forwards_since_ms(now_ms));
+        let readers = std::mem::take(&mut self.calls.readers);
+        self.calls.polled_at = None;
+        self.spawn(async move {
+            let log = |error| tracing::debug!(%error, "failed to poll the node for cycles");
+            Done::Read { node: read.await.map_err(log).ok(), readers }
+        });
+    }
+
+    pub(super) fn finish_reading(
+        &mut self,
+        node: Option<NodeState>,
+        readers: Vec<WaitingReader>,
+    ) -> Result {
+        self.calls.polled_at = Some(Instant::now());
+        let Some(node) = node else { return Ok(()) };
+        self.apply(Input::Node(node.clone()))?;
+
+        // Each reader must see the reservations of the one before it.
+        for reader in readers {
+            self.run_reader(reader, &node);
+            self.run_actions()?;
+        }
+        Ok(())
+    }
+
+    fn run_reader(&mut self, waiting: WaitingReader, node: &NodeState) {
+        let Some(service) = self.groups.get_mut(&waiting.group) else { return };
+        let _span = spans::epoch(waiting.group, service.group.view.epoch).entered();
+
+        match waiting.reader {
+            Reader::Summary(observations) => {
+                service.publish_summary(observations);
+
+                let unreported = {
+                    let state = &mut *self.handle.state();
+                    state.log.expire(&service.group.view, &state.member)
+                };
+                for entry in &unreported {
+                    self.books.write_entry(entry);
+                    let (kind, text) = entry.failure_news();
+                    report_with(&self.feed, kind, text, entry.detail());
+                }
+            }
+            Reader::Plan { plan, routes } => {
+                service.accept_plan(plan, routes, node, &mut self.orders)
+            }
+            Reader::Refresh { asks_circle } => service.publish_refresh(asks_circle),
+            Reader::Forwards => {}
+        }
+    }
+
+    fn start_tasks(&mut self) {
+        let mut tasks: BTreeSet<Task> = self.handle.state().member.tasks().into_iter().collect();
+        tasks.retain(
+            |task| !matches!(task, Task::ResolveCycle(id, _) if self.paying.contains_key(id)),
+        );
+        self.calls.tasks.retain(|task, retry| tasks.contains(task) || retry.next.is_none());
+
+        let now = Instant::now();
+        let node = self.node;
+        for task in tasks {
+            let is_first = !self.calls.tasks.contains_key(&task);
+            let retry = self.calls.tasks.entry(task.clone()).or_insert(Retry::at(now));
+            if retry.next.take_if(|next| *next <= now).is_none() {
+                continue;
+            }
+
+            let _span = self.task_span(&task).entered();
+            self.spawn(async move {
+                let log = |error| tracing::debug!(%error, "a node RPC for cycles failed");
+                let input = node.run(&task, is_first).await.map_err(log).ok().flatten();
+                Done::Task { task, input }
+            });
+        }
+    }
+
+    fn task_span(&self, task: &Task) -> Span {
+        match *task {
+            Task::ResolveCycle(id, _) => self.handle.cycle_span(id),
+            Task::WatchInvoice(hash)
+            | Task::CancelInvoice(hash)
+            | Task::PayInvoice { hash, .. } => self.handle.rebate_span(hash),
+            _ => Span::none(),
+        }
+    }
+
+    /// `input` is `None` while the node has no certain result; the task then runs again.
+    pub(super) fn finish_task(&mut self, task: &Task, input: Option<Input>) -> Result {
+        if let Some(retry) = self.calls.tasks.get_mut(task) {
+            retry.next = Some(Instant::now() + retry.pause);
+            retry.pause = (retry.pause * 2).min(LONGEST_RETRY);
+        }
+
+        let Some(input) = input else { return Ok(()) };
+        match *task {
+            Task::ResolveCycle(_, hash) | Task::PayInvoice { hash, .. } => {
+                self.end_payment(hash, input)
+            }
+            _ => self.apply(input),
+        }
+    }
+
+    /// A creditor repeats its statement, so one that arrives during its last check is dropped.
+    pub(super) fn check_statement(&mut self, creditor: NodeKey, statement: Statement) {
+        if !self.calls.checking.insert(creditor) {
+            return;
+        }
+
+        let checked = self.node.check(creditor, statement);
+        self.spawn(async move {
+            let log = |error| tracing::info!(%error, "cannot verify a rebate statement");
+            Done::Checked { creditor, statement: checked.await.map_err(log).ok() }
+        });
+    }
+
+    pub(super) fn finish_check(
+        &mut self,
+        creditor: NodeKey,
+        statement: Option<CheckedStatement>,
+    ) -> Result {
+        self.calls.checking.remove(&creditor);
+        let Some(CheckedStatement { input, own_key }) = statement else { return Ok(()) };
+
+        self.handle.state().member.set_key(own_key);
+        self.apply(input)
+    }
+}

@@ -1,0 +1,100 @@
+//! What the plans have left unserved: the reasons for the status, and the needs for the manager.
+
+use super::group_service::{GroupDone, GroupService};
+use super::status::bid_results::BidResult;
+use debal_cycles::{NodeKey, Plan, PlanRequest};
+use debal_types::ChannelId;
+
+impl GroupService<'_> {
+    /// A plan carries no reason, but every member has the offers from which it was made.
+    pub(super) fn explain(&mut self, plan: &Plan) {
+        let mut state = self.state.lock();
+        state.plan_was_empty = plan.cycles.is_empty();
+        state.empty_reason = None;
+        state.slowing_limits.clear();
+        drop(state);
+
+        let epoch = plan.epoch;
+        let Some(leader) = self.leader_of(epoch) else { return };
+        let state = self.state.clone();
+
+        if plan.cycles.is_empty() {
+            let reason = self.planner.explain_empty_plan(self.known_request(epoch), leader);
+            self.spawn(async move {
+                let reason = reason.await.ok();
+                let mut state = state.lock();
+                if state.plan_epoch == Some(epoch) {
+                    state.empty_reason = reason;
+                }
+                GroupDone::Nothing
+            });
+        } else if !self.with_member(|member| member.corrections()).is_empty() {
+            let limits = self.planner.slowing_limits(self.known_request(epoch), leader);
+            self.spawn(async move {
+                let limits = limits.await.unwrap_or_default();
+                let mut state = state.lock();
+                if state.plan_epoch == Some(epoch) {
+                    state.slowing_limits = limits;
+                }
+                GroupDone::Nothing
+            });
+        }
+    }
+
+    /// Leaves the needs that the plans have not served to the node's own payments (F8, L6).
+    pub(super) fn end_turn(&mut self) {
+        let handle = self.handle;
+        let id = self.id();
+        let epoch = self.state.lock().published.as_ref().map_or(0, |summary| summary.epoch);
+
+        let corrections = self.with_member(|member| member.corrections());
+        let mut unserved = std::mem::take(&mut self.bidding);
+        let mut bids = Vec::new();
+        if let Some(pass) = &self.offered {
+            let assignment = handle.assignment();
+            let mut offers = pass.offers.peers.clone();
+            offers.retain(|peer, _| assignment.home(*peer) == Some(self.group.link.slot()));
+
+            bids = BidResult::all(id, epoch, &offers, &handle.state().member);
+            // A surplus of another ring's channel waits for that ring's loans.
+            unserved = &unserved - &pass.offers.awaiting_cycles(&handle.corrections());
+        }
+        for channel in bids.iter().filter(|bid| bid.is_served()).flat_map(|bid| &bid.channels) {
+            unserved.remove(&channel.0);
+        }
+        handle.state().planned.extend(unserved);
+
+        let foreign = self.foreign_nodes();
+        let synced = self.planner.sync(foreign);
+        let leader = self.leader_of(epoch).unwrap_or(self.group.view.me);
+        let is_open = !corrections.is_empty() || !bids.iter().all(BidResult::is_served);
+        let needed = is_open.then(|| self.planner.needed_bids(self.known_request(epoch), leader));
+        let state = self.state.clone();
+        self.spawn(async move {
+            handle.state().calibration = synced.await.ok();
+            // Only now do the node's own payments know what this epoch's cycles have shown.
+            handle.desk.wake();
+
+            if let Some(needed) = needed {
+                let Ok(needed_ppm) = needed.await else { return GroupDone::Nothing };
+                let needed_ppm = handle.state().member.in_group(id, |member| {
+                    member.note_needed_prices(&needed_ppm);
+                    let by_own_id =
+                        |(id, ppm): (ChannelId, u32)| Some((member.offers().own_id(id)?, ppm));
+                    needed_ppm.into_iter().filter_map(by_own_id).collect()
+                });
+                bids.iter_mut().for_each(|bid| bid.set_needed(&needed_ppm));
+            }
+            state.lock().bids = bids;
+            GroupDone::Nothing
+        });
+    }
+
+    fn leader_of(&self, epoch: u64) -> Option<NodeKey> {
+        self.state.lock().participant.leader_of(epoch)
+    }
+
+    fn known_request(&self, epoch: u64) -> PlanRequest {
+        self.state.lock().participant.known_request(epoch)
+    }
+}

@@ -1,9 +1,10 @@
 //! Summaries, loans, refreshes, plans, consents, reports and statements, as a member receives them.
 #![no_main]
 
+use debal_cycles::participant::*;
 use debal_cycles::*;
 use debal_fuzz::{seed, step, steps};
-use debal_types::ChannelId;
+use debal_types::{ChannelId, Now};
 use std::collections::BTreeMap;
 
 const START_MS: u64 = 1_800_000_000_000;
@@ -47,8 +48,13 @@ fn member() -> Member {
     member
 }
 
+/// The next amount that the tested member forwards.
+fn tagged(msat: u64) -> u64 {
+    msat + AmountTag::draw(0).shortfall_msat(msat)
+}
+
 fn plan(opener: u8, forwarder: u8, channels: [u64; 4]) -> Plan {
-    let amounts = [1_000_100_000, 1_000_050_000, 1_000_050_000, 1_000_000_000];
+    let amounts = [1_000_100_000, 1_000_050_000, 1_000_050_000, 1_000_000_000].map(tagged);
     let hop = |(id, msat)| Hop::new(ChannelId(id), msat, 40);
     let party = |node, hop| Party::new(key(node), hop, 10_000, 60_000);
     let hops = channels.into_iter().zip(amounts).map(hop).collect();
@@ -56,41 +62,140 @@ fn plan(opener: u8, forwarder: u8, channels: [u64; 4]) -> Plan {
     Plan::new(START_MS / EPOCH_MS, 0, [Cycle::new(hops, parties, 900_000, Scorer::Model).unwrap()])
 }
 
-/// A lender's loans, participation and refresh, sent to node 1 as the leader.
-fn lending_seed() -> Vec<u8> {
+/// Terms that need every extension.
+fn terms() -> Terms {
     let band = lending::Band { floor_sat: 500_000, ceiling_sat: 1_500_000 };
+    let target = lending::RequestTarget { local_sat: 1_000_000, is_operators: false };
     let limits = lending::LendingLimits {
         trusted: [key(1), key(3)].into(),
         bands: [(key(2), band), (key(4), band)].into(),
-        has_request: true,
+        requests: [(key(4), target)].into(),
         ..Default::default()
     };
-    let refresh = member().refresh(START_MS / EPOCH_MS, offers(), limits, true, START_MS);
-    let participation = participation::Participation::new(refresh.epoch(), true, []).unwrap();
-    let payloads = [
-        refresh.lending().to_payload(),
-        participation.to_payload(),
-        Message::encode(&[Message::Summary(refresh.summary(None))]).unwrap(),
-        refresh.to_payload(),
-    ];
-    payloads.map(|payload| step(0x80, &payload)).concat()
+
+    let mut offers = offers();
+    offers.max_cycles = 8;
+    Terms {
+        offers,
+        lending: Some(limits),
+        urgent: [ChannelId(4)].into(),
+        is_partial: true,
+        ..Terms::default()
+    }
 }
 
-/// Answers the requests for a plan, so that the leader goes on to the rounds after a refresh.
-fn tick(epoch: &mut Epoch, view: &EpochView, now_ms: u64) {
-    for effect in epoch.handle(EpochInput::Tick(view.clone()), now_ms) {
-        if let EpochEffect::Plan(request) = effect {
-            let plan = Plan::new(request.epoch, request.round, []);
-            let _ = epoch.handle(EpochInput::Planned(plan), now_ms);
+/// The tested member, with a node and a planner that respond at once.
+struct Agent {
+    participant: Participant,
+    member: Member,
+    now: Now,
+    published: Vec<Payload>,
+}
+
+impl Agent {
+    fn new() -> Self {
+        Self {
+            participant: Participant::new(key(1), None, 0),
+            member: member(),
+            now: Now { tick_ms: START_MS, wall_ms: START_MS },
+            published: Vec::new(),
         }
     }
+
+    fn drive(&mut self, input: impl FnOnce(&mut Participant, &mut Member, Now) -> Vec<Action>) {
+        for action in input(&mut self.participant, &mut self.member, self.now) {
+            self.execute(action);
+        }
+    }
+
+    fn tick(&mut self, leader: NodeKey) {
+        let now_ms = self.now.wall_ms;
+        let group = GroupReading {
+            epoch: now_ms / EPOCH_MS,
+            length_ms: EPOCH_MS,
+            remaining_ms: EPOCH_MS - now_ms % EPOCH_MS,
+            leader: Some(leader),
+            members: [key(1), key(3)].into(),
+            online: [key(1), key(3)].into(),
+            ..GroupReading::default()
+        };
+
+        let Terms { offers, lending, .. } = terms();
+        let pass = PassReading { made_ms: now_ms, peers: &offers.peers, lending: lending.as_ref() };
+        self.drive(|participant, member, now| participant.tick(member, group, Some(pass), now));
+    }
+
+    fn execute(&mut self, action: Action) {
+        match action {
+            Action::Publish(payload) => self.published.push(payload),
+            Action::Announce => self.drive(|participant, member, now| {
+                participant.announce(member, terms(), AmountTag::draw(0), Vec::new(), now)
+            }),
+            Action::Refresh { asks_circle } => self.drive(|participant, member, now| {
+                participant.refresh(member, terms(), asks_circle, now)
+            }),
+            // With empty plans, the leader goes on to the rounds after a refresh.
+            Action::Plan(request) => self.drive(|participant, member, now| {
+                participant.planned(member, Plan::new(request.epoch, request.round, []), now)
+            }),
+            Action::CheckPlan(plan) => {
+                let route = || OwnCycle::new([2, 3, 4, 1].map(key).into(), [7; 32]);
+                let own = plan.identified().map(|(id, _)| (id, route())).collect();
+                let routes = CheckedRoutes { own, refused: vec![ChannelId(9)] };
+                self.drive(|participant, member, now| {
+                    participant.accept(member, plan, routes, now)
+                });
+            }
+            Action::Apply(input) => self.apply(input),
+            Action::CheckStatement { from, statement } => {
+                let amount_msat = statement.total_msat().unwrap_or(0);
+                let expires_s = self.now.wall_ms / 1_000 + 3_600;
+                let terms = InvoiceTerms::new(from, [5; 32], amount_msat, expires_s);
+                self.apply(Input::Statement(from, statement, terms));
+            }
+            Action::ReadForwards => self.apply(Input::Node(node_state())),
+            Action::EndTurn => _ = self.participant.known_request(self.now.wall_ms / EPOCH_MS),
+            Action::PrepareOffers | Action::ForgetOffers | Action::Learn(_) => {}
+        }
+    }
+
+    fn apply(&mut self, input: Input) {
+        for effect in self.member.handle(input, self.now.wall_ms).effects {
+            if let Effect::Event(event) = effect {
+                self.drive(|participant, member, now| participant.on_event(member, &event, now));
+            }
+        }
+    }
+}
+
+/// All that a lender publishes in an epoch, sent to node 1 as the leader.
+fn lender_seed() -> Vec<u8> {
+    let mut lender = Agent::new();
+    lender.tick(key(3));
+    lender.execute(Action::CheckPlan(plan(3, 1, [3, 4, 1, 2])));
+    lender.execute(Action::Refresh { asks_circle: true });
+
+    // A new payload needs a seed here, or a target of its own.
+    let seed = |payload: &Payload| match payload {
+        Payload::CycleLimit(_)
+        | Payload::Urgency(_)
+        | Payload::Participation(_)
+        | Payload::PartialLoans(_)
+        | Payload::Lending(_) => step(0, &payload.encode()),
+        // A minute passes after these, so that the leader plans.
+        Payload::Messages(_) | Payload::RefusedChannels(_) | Payload::Refresh(_) => {
+            step(0x80, &payload.encode())
+        }
+        // See `private_channels`.
+        Payload::PrivateChannels(_) => Vec::new(),
+    };
+    lender.published.iter().flat_map(seed).collect()
 }
 
 fn seeds() -> Vec<Vec<u8>> {
     let released = data_encoding::HEXLOWER.decode(RELEASED.trim().as_bytes()).unwrap();
     let examples = Message::decode(&released).unwrap();
-    let urgency = Urgency::new(START_MS / EPOCH_MS, [ChannelId(2)]).unwrap();
-    let mut seeds = vec![step(0, &urgency.to_payload()), lending_seed()];
+    let mut seeds = vec![lender_seed()];
     for plan in [plan(1, 3, [1, 2, 3, 4]), plan(3, 1, [3, 4, 1, 2])] {
         let (id, _) = plan.identified().next().unwrap();
         for mut example in examples.iter().cloned() {
@@ -99,7 +204,7 @@ fn seeds() -> Vec<Vec<u8>> {
                 Message::Consent(consent) => {
                     consent.cycle = id;
                     consent.peers = [key(2), key(4)];
-                    consent.amount_msat = 1_000_050_000;
+                    consent.amount_msat = tagged(1_000_050_000);
                     consent.fee_msat = 0;
                     consent.cost_msat = 50_000;
                     consent.start_within_ms = 30_000;
@@ -110,71 +215,30 @@ fn seeds() -> Vec<Vec<u8>> {
                 _ => {}
             }
             let messages = [Message::Plan(plan.clone()), Message::Request(id), example];
-            seeds.push(step(0, &Message::encode(&messages).unwrap()));
+            seeds.push(messages.map(|message| step(2, &Payload::from(message).encode())).concat());
         }
     }
     seeds
 }
 
-fn receive(member: &mut Member, epoch: &mut Epoch, message: Message, now_ms: u64) {
-    let input = match message {
-        Message::Summary(summary) => {
-            let _ = epoch.handle(EpochInput::Summary(key(3), summary), now_ms);
-            return;
-        }
-        Message::Plan(plan) => {
-            let _ = epoch.handle(EpochInput::Plan(key(3), plan.clone()), now_ms);
-            let _ = epoch.handle(EpochInput::Accepted(plan.clone()), now_ms);
-            let route = || OwnCycle::new([2, 3, 4, 1].map(key).into(), [7; 32]);
-            let routes = plan.identified().map(|(id, _)| (id, route())).collect();
-            Input::Plan(plan, routes)
-        }
-        Message::Statement(statement) => {
-            let amount_msat = statement.total_msat().unwrap_or(0);
-            let terms = InvoiceTerms::new(key(3), [5; 32], amount_msat, now_ms / 1_000 + 3_600);
-            Input::Statement(key(3), statement, terms)
-        }
-        message => Input::Message(key(3), message),
-    };
-    let _ = member.handle(input, now_ms);
-}
-
 fn run(input: &[u8]) {
-    let mut member = member();
-    let mut epoch = Epoch::new(key(1));
-    let mut view = EpochView::default();
-    view.length_ms = EPOCH_MS;
-    view.members = [key(1), key(3)].into();
-    view.online = view.members.clone();
-    view.offers_age_ms = Some(0);
-    view.lender = Some(refresh::Lender { trusted: view.members.clone(), cause: None });
-    let mut now_ms = START_MS;
+    let mut agent = Agent::new();
     for step in steps(input).take(20) {
-        view.leader = Some(key(RING[usize::from(step.choice & 2)]));
-        view.epoch = now_ms / EPOCH_MS;
-        view.remaining_ms = EPOCH_MS - now_ms % EPOCH_MS;
-        tick(&mut epoch, &view, now_ms);
-        let _ = RefusedChannels::from_payload(step.bytes);
-        let _ = lending::PartialLoans::from_payload(step.bytes);
-        if let Some(lending) = lending::Lending::from_payload(step.bytes) {
-            let _ = epoch.handle(EpochInput::Lending(key(3), lending), now_ms);
+        let leader = key(RING[usize::from(step.choice & 2)]);
+        agent.tick(leader);
+
+        if let Some(payload) = Payload::decode(step.bytes) {
+            assert_eq!(payload.encode(), step.bytes);
+            agent.drive(|participant, member, now| {
+                participant.receive(member, key(3), payload, now)
+            });
         }
-        if let Some(participation) = participation::Participation::from_payload(step.bytes) {
-            let _ = epoch.handle(EpochInput::Participation(key(3), participation), now_ms);
-        }
-        if let Some(refresh) = refresh::Refresh::from_payload(step.bytes) {
-            let _ = epoch.handle(EpochInput::Refresh(key(3), refresh), now_ms);
-        }
-        if let Some(urgency) = Urgency::from_payload(step.bytes) {
-            let _ = epoch.handle(EpochInput::Urgency(key(3), urgency), now_ms);
-        }
-        for message in Message::decode(step.bytes).unwrap_or_default() {
-            receive(&mut member, &mut epoch, message, now_ms);
-        }
-        now_ms += 1 << (step.choice >> 3);
-        let _ = member.handle(Input::Node(node_state()), now_ms);
-        let _ = member.handle(Input::Tick, now_ms);
-        tick(&mut epoch, &view, now_ms);
+
+        let now_ms = agent.now.wall_ms + (1 << (step.choice >> 3));
+        agent.now = Now { tick_ms: now_ms, wall_ms: now_ms };
+        agent.apply(Input::Node(node_state()));
+        agent.apply(Input::Tick);
+        agent.tick(leader);
     }
 }
 

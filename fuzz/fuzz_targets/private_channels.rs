@@ -1,11 +1,11 @@
 //! Agreements on private channels and their descriptions, as a member of a triangle receives them.
 #![no_main]
 
-use debal_cycles::private::{
-    Description, PrivateChannelBook, PrivateChannels, PrivateView, private_name,
-};
-use debal_cycles::{Extension, NodeKey};
+use debal_cycles::participant::{Participant, Payload};
+use debal_cycles::private::{Description, PrivateChannelBook, PrivateView, private_name};
+use debal_cycles::{Extension, Member, NodeKey};
 use debal_fuzz::{seed, step, steps};
+use debal_types::{ChannelId, Now};
 
 const START_MS: u64 = 1_800_000_000_000;
 const EPOCH_MS: u64 = 600_000;
@@ -53,19 +53,22 @@ fn seeds() -> [Vec<u8>; 1] {
 }
 
 fn run(input: &[u8]) {
-    let mut book = PrivateChannelBook::new(key(0));
+    let mut participant = Participant::new(key(0), None, 0);
+    let mut member = Member::new(key(0), Default::default(), []);
+    let at = |now_ms| Now { tick_ms: now_ms, wall_ms: now_ms };
+
     let mut now_ms = START_MS;
     for step in steps(input).take(20) {
-        if let Some(message) = PrivateChannels::from_payload(step.bytes) {
-            book.receive(key(1 + (step.choice & 1)), message, now_ms);
+        if let Some(payload) = Payload::decode(step.bytes) {
+            let _ =
+                participant.receive(&mut member, key(1 + (step.choice & 1)), payload, at(now_ms));
         }
         now_ms += 1 << (step.choice >> 3);
 
         let view = view(0, now_ms);
-        let _ = book.poll(&view, now_ms);
-        let _ = book.disclosures();
-        let _ = book.obstacles(&view);
-        for channel in book.agreed(&view).values() {
+        let ids = view.own.iter().map(|own| own.name).zip((1..).map(ChannelId)).collect();
+        let _ = participant.share_private_channels(&mut member, &view, &ids, at(now_ms));
+        for channel in participant.private_channels().agreed.values() {
             assert!(channel.ends.iter().all(|end| view.members.contains(end)));
             let is_described = view.own.iter().any(|own| own.name == channel.name);
             assert!(is_described || !channel.ends.contains(&key(0)));

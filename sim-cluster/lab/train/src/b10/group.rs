@@ -1,40 +1,32 @@
 //! The arms in which the members form a group: summaries, plans, consent, cycles and rebates.
 //!
-//! Each member has its own planner, which remembers its own failures and receives the gossip. Each
-//! epoch draws the member whose planner leads. No message is lost, so one [`Epoch`] serves for all.
+//! Each member has its own [`Participant`], and a planner that remembers its own failures. Each
+//! epoch draws the leader.
 
+mod actions;
 mod refreshes;
 
 use super::arm::{EPOCH_S, EPOCHS, Lone, START_S, Tally, blank};
 use super::rebates::Router;
 use super::world::{World, channel, key};
 use crate::Error;
-use debal_cycles::lending::LendingLimits;
-use debal_cycles::limits::{INVOICE_EXPIRY_S, OBSERVATIONS};
+use debal_cycles::participant::{Participant, PassReading, Terms};
 use debal_cycles::{
-    AmountTag, ChannelState, Conditions, CreditLimits, Cycle, CycleId, Effect, Epoch, EpochEffect,
-    EpochInput, EpochView, Event, Forward, Input, InvoiceTerms, LoneQuote, Member, Message,
-    NodeKey, NodeState, Observation, Offer, Offers, Outcome, OwnCycle, PaybackRoom, PaymentHash,
-    Plan, PlanRequest, Summary, Task,
+    AmountTag, ChannelState, Conditions, CreditLimits, Cycle, CycleId, Forward, Input, LoneQuote,
+    Member, NodeKey, NodeState, Observation, Offers, Outcome, PaybackRoom, PaymentHash, Plan,
+    PlanRequest, Summary, Task,
 };
-use debal_joint::{Planner, Prior};
+use debal_joint::{Planner, Prior, RouteError};
 use debal_topology::random::stream;
-use debal_types::Bounded;
+use debal_types::ChannelId;
 use rand::Rng;
 use refreshes::Timeline;
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 /// The time that a round of cycles takes over Tor.
 const ROUND_S: u64 = 30;
-
-/// The results of a manager's last pass, under the goal `balance`.
-pub(crate) struct LendingPass<'a> {
-    pub(crate) peers: &'a BTreeMap<NodeKey, Offer>,
-    pub(crate) made_ms: u64,
-    pub(crate) limits: &'a LendingLimits,
-}
 
 /// A member's liquidity manager, which owns its offers and its budget.
 pub(crate) trait Manager {
@@ -52,8 +44,13 @@ pub(crate) trait Manager {
         false
     }
 
+    /// The channels whose bids are urgent.
+    fn urgent_channels(&self) -> BTreeSet<ChannelId> {
+        BTreeSet::new()
+    }
+
     /// `None` if the member does not lend.
-    fn lending_pass(&self) -> Option<LendingPass<'_>> {
+    fn lending_pass(&self) -> Option<PassReading<'_>> {
         None
     }
 }
@@ -89,6 +86,7 @@ impl Cheating {
 pub(crate) struct Agent<M> {
     node: usize,
     pub(crate) member: Member,
+    participant: Participant,
     pub(crate) lone: M,
     pub(crate) planner: Planner,
     /// Whether policies may have changed since the planner read the graph.
@@ -123,8 +121,8 @@ impl<M: Manager> Agent<M> {
 
 pub(crate) struct Run<'a, M> {
     pub(crate) world: World<'a>,
-    /// It runs under the first member's key, whoever plans.
-    epoch: Epoch,
+    /// The present epoch.
+    epoch: u64,
     /// In the order of the world's members.
     pub(crate) agents: Vec<Agent<M>>,
     places: BTreeMap<NodeKey, usize>,
@@ -140,10 +138,16 @@ pub(crate) struct Run<'a, M> {
     hashes: u64,
     router: Router,
     is_turn_over: bool,
+    /// The first planned route that its opener has refused. All members have the same graph.
+    invalid_route: Option<RouteError>,
     /// `None` until [`Self::tick`] runs the clock. Until then, a round includes its rebates.
     timeline: Option<Timeline>,
     pub(crate) now_s: u64,
     pub(crate) tally: Tally,
+}
+
+fn tag(place: usize, epoch: u64) -> AmountTag {
+    AmountTag::draw(epoch * 389 + place as u64 * 97)
 }
 
 /// Runs the group until it is at rest.
@@ -171,6 +175,7 @@ impl<'a, M: Manager> Run<'a, M> {
         let agent = |(node, lone): (&usize, M)| Agent {
             node: *node,
             member: Member::new(key(*node), CreditLimits::default(), []),
+            participant: Participant::new(key(*node), None, 0),
             lone,
             planner: blank.fork(key(*node)),
             has_old_graph: false,
@@ -180,7 +185,7 @@ impl<'a, M: Manager> Run<'a, M> {
             forwards: Vec::new(),
         };
         Self {
-            epoch: Epoch::new(key(world.members[0])),
+            epoch: 0,
             agents: world.members.iter().zip(managers).map(agent).collect(),
             places: world.members.iter().map(|node| key(*node)).zip(0..).collect(),
             offline: BTreeSet::new(),
@@ -191,6 +196,7 @@ impl<'a, M: Manager> Run<'a, M> {
             hashes: 0,
             router: Router::default(),
             is_turn_over: false,
+            invalid_route: None,
             timeline: None,
             now_s: START_S,
             tally: Tally::new(&world),
@@ -204,7 +210,12 @@ impl<'a, M: Manager> Run<'a, M> {
         self.router = Router::default();
         for place in 0..self.agents.len() {
             self.agents[place].unpublished.clear();
-            let summary = self.summary(place, epoch);
+            let mut offers = self.terms(place).offers;
+            offers.tag = Some(tag(place, epoch));
+
+            let member = &mut self.agents[place].member;
+            member.set_offers(offers);
+            let summary = member.summary(epoch, self.now_s);
             self.gossip_summary(key(self.agents[place].node), &summary);
         }
     }
@@ -218,82 +229,19 @@ impl<'a, M: Manager> Run<'a, M> {
     /// Runs an epoch. Returns whether it has left the unserved needs to the members.
     pub(crate) fn epoch(&mut self, epoch: u64) -> Result<bool, Error> {
         self.now_s = START_S + epoch * EPOCH_S;
-        let view = self.view(epoch);
-        while self.drive(epoch, EpochInput::Tick(view.clone()))? {}
+        self.epoch = epoch;
+        self.tick_members(0..self.agents.len())?;
+        while self.tick_members([self.present_leader()])? {}
         Ok(std::mem::take(&mut self.is_turn_over))
     }
 
-    /// The group at the start of an epoch.
-    fn view(&self, epoch: u64) -> EpochView {
-        let members: BTreeSet<NodeKey> = self.places.keys().copied().collect();
-        let mut view = EpochView::default();
-        view.epoch = epoch;
-        view.length_ms = EPOCH_S * 1_000;
-        view.remaining_ms = view.length_ms;
-        view.leader = Some(key(self.agents[0].node));
-        view.members = &members | &self.offline;
-        view.online = members;
-        view.values_scarcity = self.outdated.is_empty();
-        view.offers_age_ms = Some(0);
-        view
+    fn present_leader(&self) -> usize {
+        self.leader(self.epoch)
     }
 
     /// The place of the member whose planner leads.
     pub(crate) fn leader(&self, epoch: u64) -> usize {
         stream(0, "leader", epoch).random_range(0..self.agents.len())
-    }
-
-    /// Gives the epoch an input, and runs its effects. Returns whether it had any.
-    fn drive(&mut self, epoch: u64, input: EpochInput) -> Result<bool, Error> {
-        let effects = self.epoch.handle(input, self.now_s * 1_000);
-        for effect in &effects {
-            match effect {
-                EpochEffect::Summarize => {
-                    for place in 0..self.agents.len() {
-                        let summary = self.summary(place, epoch);
-                        self.lend(place, epoch)?;
-                        let input = match place {
-                            0 => EpochInput::Summarized(summary),
-                            _ => EpochInput::Summary(key(self.agents[place].node), summary),
-                        };
-                        self.drive(epoch, input)?;
-                    }
-                }
-                EpochEffect::Learn(member, summary) => self.gossip_summary(*member, summary),
-                EpochEffect::Plan(request) => {
-                    let plan = self.plan(request);
-                    self.drive(epoch, EpochInput::Planned(plan))?;
-                }
-                EpochEffect::Accept(plan) if self.timeline.is_some() => {
-                    self.begin_round(plan)?;
-                    self.drive(epoch, EpochInput::Accepted(plan.clone()))?;
-                }
-                EpochEffect::Accept(plan) => {
-                    let parties = self.distribute(plan)?;
-                    parties.into_iter().for_each(|place| self.read_node(place));
-                    self.planned.clear();
-                    self.now_s += ROUND_S;
-                    self.settle();
-                    self.drive(epoch, EpochInput::Accepted(plan.clone()))?;
-                }
-                EpochEffect::EndTurn => self.is_turn_over = true,
-                other => self.run_timed_effect(epoch, other),
-            }
-        }
-        Ok(!effects.is_empty())
-    }
-
-    /// Publishes a member's loans, after [`Self::summary`] has given it its offers.
-    fn lend(&mut self, place: usize, epoch: u64) -> Result<(), Error> {
-        let agent = &mut self.agents[place];
-        let Some(pass) = agent.lone.lending_pass() else { return Ok(()) };
-        let member = key(agent.node);
-        let lending = agent.member.lend(epoch, pass.limits.clone(), self.now_s * 1_000);
-
-        if let Some(participation) = agent.member.participation(epoch) {
-            self.drive(epoch, EpochInput::Participation(member, participation))?;
-        }
-        self.drive(epoch, EpochInput::Lending(member, lending)).map(drop)
     }
 
     fn plan(&mut self, request: &PlanRequest) -> Plan {
@@ -303,9 +251,6 @@ impl<'a, M: Manager> Run<'a, M> {
         }
 
         let place = self.leader(*epoch);
-        let leader_key = key(self.agents[place].node);
-        self.agents.iter_mut().for_each(|agent| agent.member.set_leader(Some(leader_key)));
-
         let leader = &mut self.agents[place];
         leader.update_graph(&self.world, self.now_s);
         let began = Instant::now();
@@ -323,16 +268,17 @@ impl<'a, M: Manager> Run<'a, M> {
         Plan::new(*epoch, *round, cycles)
     }
 
-    fn summary(&mut self, place: usize, epoch: u64) -> Summary {
+    /// Reads a member's node, and returns its manager's offers.
+    fn terms(&mut self, place: usize) -> Terms {
         self.read_node(place);
-        let agent = &mut self.agents[place];
-        let mut offers = agent.lone.offers(&agent.cheating.view(&self.world), self.now_s);
-        offers.tag = Some(AmountTag::draw(epoch * 389 + place as u64 * 97));
-        agent.member.set_offers(offers);
-        let mut summary = agent.member.summary(epoch, 0);
-        let count = agent.unpublished.len().min(OBSERVATIONS);
-        summary.observations = Bounded::first_of(agent.unpublished.drain(..count));
-        summary
+
+        let agent = &self.agents[place];
+        Terms {
+            offers: agent.lone.offers(&agent.cheating.view(&self.world), self.now_s),
+            lending: agent.lone.lending_pass().and_then(|pass| pass.lending.cloned()),
+            urgent: agent.lone.urgent_channels(),
+            ..Terms::default()
+        }
     }
 
     /// Gives a member its node's state and its remaining budget.
@@ -363,89 +309,6 @@ impl<'a, M: Manager> Run<'a, M> {
         let mut hash = [0; 32];
         hash[..8].copy_from_slice(&self.hashes.to_be_bytes());
         hash
-    }
-
-    /// Gives each member its part of a plan. All have reserved their cycles before one is paid.
-    /// Returns the places of the parties.
-    fn distribute(&mut self, plan: &Plan) -> Result<Vec<usize>, Error> {
-        let mut parts: BTreeMap<usize, (Vec<Cycle>, BTreeMap<CycleId, OwnCycle>)> = BTreeMap::new();
-        for (id, cycle) in plan.identified() {
-            let Some(opener) = cycle.opener() else { continue };
-            let opener = &mut self.agents[self.places[&opener.node]];
-            opener.update_graph(&self.world, self.now_s);
-            let route = opener
-                .planner
-                .route(cycle)
-                .map_err(|error| Error::Usage(format!("a planned route is invalid: {error}")))?;
-            let own = OwnCycle::new(route.iter().map(|hop| hop.to.into()).collect(), self.hash());
-            for party in &cycle.parties {
-                let (cycles, opened) = parts.entry(self.places[&party.node]).or_default();
-                cycles.push(cycle.clone());
-                opened.extend((party.hop == 0).then(|| (id, own.clone())));
-            }
-            self.planned.insert(id, cycle.clone());
-        }
-        let places: Vec<usize> = parts.keys().copied().collect();
-        let plans = parts.into_iter().map(|(place, (cycles, opened))| {
-            (place, Input::Plan(Plan::new(plan.epoch, plan.round, cycles), opened))
-        });
-        self.deliver(plans.collect());
-        Ok(places)
-    }
-
-    fn give(&mut self, place: usize, input: Input) {
-        self.deliver(VecDeque::from([(place, input)]));
-    }
-
-    /// Handles inputs, and all that follow from them.
-    fn deliver(&mut self, mut inputs: VecDeque<(usize, Input)>) {
-        while let Some((place, input)) = inputs.pop_front() {
-            let from = key(self.agents[place].node);
-            for effect in self.agents[place].member.handle(input, self.now_s * 1_000).effects {
-                match effect {
-                    Effect::Send(to, Message::Statement(statement)) => {
-                        let hash = statement.invoice().parse::<u64>().unwrap_or(0).to_be_bytes();
-                        let hash = std::array::from_fn(|at| hash.get(at).copied().unwrap_or(0));
-                        let Some((_, msat)) = self.invoices.get(&hash) else { continue };
-                        let expires_s = self.now_s + u64::from(INVOICE_EXPIRY_S);
-                        let mut terms = InvoiceTerms::new(from, hash, *msat, expires_s);
-                        terms.unused = true;
-                        inputs.push_back((
-                            self.places[&to],
-                            Input::Statement(from, statement, terms),
-                        ));
-                    }
-                    Effect::Send(to, message) => {
-                        inputs.push_back((self.places[&to], Input::Message(from, message)))
-                    }
-                    Effect::Publish(Message::Report(id, outcome)) => {
-                        let cycle = &self.planned[&id];
-                        for agent in self.agents.iter_mut().filter(|agent| agent.follows_gossip) {
-                            agent.planner.learn_outcome(cycle, &outcome, self.now_s);
-                        }
-                        // A report has no effect before the next tick.
-                        let _ = self
-                            .epoch
-                            .handle(EpochInput::Reported(id, outcome), self.now_s * 1_000);
-                        self.tally.count_refusal(outcome);
-                        let report = || Input::Message(from, Message::Report(id, outcome));
-                        inputs
-                            .extend(cycle.forwarders().map(|it| (self.places[&it.node], report())));
-                    }
-                    Effect::Event(Event::Declined(id, forwarder)) if self.timeline.is_some() => {
-                        let declined = EpochInput::Declined(id, forwarder);
-                        let _ = self.epoch.handle(declined, self.now_s * 1_000);
-                    }
-                    Effect::Pay(id, _) => match &mut self.timeline {
-                        Some(timeline) => timeline.send_cycle(id, place),
-                        None => {
-                            inputs.push_back((place, Input::CycleEnded(id, self.pay(id, place))));
-                        }
-                    },
-                    _ => {}
-                }
-            }
-        }
     }
 
     fn pay(&mut self, id: CycleId, opener: usize) -> Outcome {

@@ -7,11 +7,12 @@ use super::history::{Histories, History};
 use super::{DAY_S, failure};
 use crate::Error;
 use crate::b10::arm::{EPOCH_S, PLANS, START_S};
-use crate::b10::group::{LendingPass, Manager};
+use crate::b10::group::Manager;
 use crate::b10::world::{World, channel, key};
 use crate::fees::{self, FeeManager};
 use crate::keeper::{TERMS, node_state};
 use async_trait::async_trait;
+use debal_cycles::participant::PassReading;
 use debal_cycles::{
     Attempt, ChannelSummary, Credit, Cycle, Member, Offers, Outcome, PaybackRoom, Summary, Tiers,
 };
@@ -472,9 +473,17 @@ impl Manager for LiquidityManager {
         offers
     }
 
-    fn lending_pass(&self) -> Option<LendingPass<'_>> {
+    fn urgent_channels(&self) -> BTreeSet<ChannelId> {
+        self.offers.urgent.iter().copied().map(ChannelId).collect()
+    }
+
+    fn lending_pass(&self) -> Option<PassReading<'_>> {
         let limits = self.offers.lending.as_ref()?;
-        Some(LendingPass { peers: &self.offers.peers, made_ms: self.passed_s * 1_000, limits })
+        Some(PassReading {
+            peers: &self.offers.peers,
+            made_ms: self.passed_s * 1_000,
+            lending: Some(limits),
+        })
     }
 
     fn cycle_budget_msat(&self, member: &Member, now_s: u64) -> u64 {

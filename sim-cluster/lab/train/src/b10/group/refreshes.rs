@@ -1,15 +1,10 @@
 //! A group that lends, tick by tick: refreshes (L9 to L11), and cycles and rebates in flight.
-//!
-//! The first member's [`Epoch`] leads. Every other member has one that only times its refreshes.
 
 use super::{Manager, ROUND_S, Run};
 use crate::Error;
 use crate::b10::arm::{EPOCH_S, START_S};
-use crate::b10::world::key;
-use debal_cycles::refresh::{Lender, Refresh, spacing_ms};
-use debal_cycles::{
-    CycleId, Epoch, EpochEffect, EpochInput, EpochView, Input, PaymentHash, Plan, Summary,
-};
+use debal_cycles::refresh::{Refresh, spacing_ms};
+use debal_cycles::{CycleId, Input, PaymentHash, Plan};
 use std::collections::{BTreeMap, VecDeque};
 
 /// The time between two ticks, and so the delay of gossip.
@@ -34,8 +29,6 @@ struct DueRefresh {
 
 #[derive(Default)]
 pub(super) struct Timeline {
-    /// By place, without the first member.
-    followers: BTreeMap<usize, Epoch>,
     /// Oldest first. One of the last epoch can overlap the first of this one.
     rounds: VecDeque<Round>,
     /// The cycles that were sent, with the places of their openers.
@@ -43,6 +36,8 @@ pub(super) struct Timeline {
     /// The times at which the rebates in flight end.
     rebates_s: BTreeMap<PaymentHash, u64>,
     due: Vec<DueRefresh>,
+    /// The number of those being published that have asked the circle.
+    askers: usize,
     /// By place: the time of the member's last refresh.
     refreshed_s: BTreeMap<usize, u64>,
     /// The last time at which a round ended, or a member refreshed or had a cause to.
@@ -78,32 +73,25 @@ pub(crate) struct Wakeup {
 
 impl<M: Manager> Run<'_, M> {
     fn timeline(&mut self) -> &mut Timeline {
-        self.timeline.get_or_insert_with(|| {
-            let follower = |place: usize| (place, Epoch::new(key(self.agents[place].node)));
-            let followers = (1..self.agents.len()).map(follower).collect();
-            Timeline { followers, ..Timeline::default() }
-        })
+        self.timeline.get_or_insert_default()
     }
 
     /// Does what is due at [`Self::now_s`]. It takes the place of [`Self::epoch`] for lenders.
     pub(crate) fn tick(&mut self) -> Result<Wakeup, Error> {
         self.settle();
+        self.timeline();
 
-        let now_s = self.now_s;
-        let epoch = (now_s - START_S) / EPOCH_S;
-        let mut view = self.view(epoch);
-        view.remaining_ms -= (now_s - START_S) % EPOCH_S * 1_000;
-        self.tick_followers(&view);
+        let epoch = (self.now_s - START_S) / EPOCH_S;
+        let is_new_epoch = std::mem::replace(&mut self.epoch, epoch) != epoch;
+        let leader = self.present_leader();
+
+        // The leader comes last, but must have begun the epoch before the summaries reach it.
+        self.tick_members((0..self.agents.len()).filter(|place| is_new_epoch || *place != leader))?;
         // An agent refreshes in the tick that finds it due, before it can accept another plan.
-        self.publish_refreshes(epoch)?;
+        self.publish_refreshes();
 
-        loop {
-            view.lender = self.lender(0, epoch);
-            if !self.drive(epoch, EpochInput::Tick(view.clone()))? {
-                break;
-            }
-        }
-        self.publish_refreshes(epoch)?;
+        while self.tick_members([leader])? {}
+        self.publish_refreshes();
 
         Ok(Wakeup {
             is_turn_over: std::mem::take(&mut self.is_turn_over),
@@ -123,126 +111,66 @@ impl<M: Manager> Run<'_, M> {
         self.now_s = next_s;
     }
 
-    fn lender(&mut self, place: usize, epoch: u64) -> Option<Lender> {
-        let now_s = self.now_s;
-        // Its epoch would not refresh again yet, and the answer takes long in a large group.
-        let refreshed_s = self.timeline().refreshed_s.get(&place).copied();
-        if refreshed_s.is_some_and(|at_s| (now_s - at_s) * 1_000 < spacing_ms(EPOCH_S * 1_000)) {
-            return None;
-        }
+    /// Spares a large group the search for a cause while a member could not refresh anyway.
+    pub(super) fn may_refresh(&self, place: usize) -> bool {
+        let Some(timeline) = &self.timeline else { return false };
+        let is_spaced = |at_s: &u64| (self.now_s - at_s) * 1_000 >= spacing_ms(EPOCH_S * 1_000);
+        timeline.refreshed_s.get(&place).is_none_or(is_spaced)
+    }
 
-        let agent = &self.agents[place];
-        let pass = agent.lone.lending_pass()?;
-        let lender =
-            agent.member.lender(epoch, pass.peers, pass.made_ms, pass.limits, now_s * 1_000)?;
-
+    /// Keeps the ticks close together while a member waits to refresh.
+    pub(super) fn note_wish_to_refresh(&mut self, place: usize) {
         // Before its summary, every lender has news.
-        let has_summary = !(now_s - START_S).is_multiple_of(EPOCH_S);
-        if has_summary && lender.cause.is_some() {
-            self.timeline().active_s = now_s;
-        }
-        Some(lender)
-    }
-
-    fn tick_followers(&mut self, group: &EpochView) {
-        let now_ms = self.now_s * 1_000;
-        let mut followers = std::mem::take(&mut self.timeline().followers);
-
-        for (&place, follower) in &mut followers {
-            let mut view = EpochView::default();
-            view.epoch = group.epoch;
-            view.length_ms = group.length_ms;
-            view.remaining_ms = group.remaining_ms;
-            view.offers_age_ms = group.offers_age_ms;
-            view.lender = self.lender(place, group.epoch);
-
-            for effect in follower.handle(EpochInput::Tick(view), now_ms) {
-                match effect {
-                    // The first member's epoch collects the real summaries in this tick.
-                    EpochEffect::Summarize => {
-                        let _ = follower.handle(EpochInput::Summarized(Summary::default()), now_ms);
-                    }
-                    EpochEffect::Refresh { asks_circle } => {
-                        self.timeline().due.push(DueRefresh { place, asks_circle });
-                    }
-                    _ => {}
-                }
-            }
-        }
-        self.timeline().followers = followers;
-    }
-
-    /// Runs an effect of the first member's epoch that only lenders act on.
-    pub(super) fn run_timed_effect(&mut self, epoch: u64, effect: &EpochEffect) {
-        let Some(timeline) = &mut self.timeline else { return };
-        match effect {
-            EpochEffect::PrepareOffers => timeline.needs_offers = true,
-            EpochEffect::Refresh { asks_circle } => {
-                timeline.due.push(DueRefresh { place: 0, asks_circle: *asks_circle });
-            }
-            // No other planner plans before the next summaries replace these balances.
-            EpochEffect::LearnRefresh(member, refresh) => {
-                let leader = self.leader(epoch);
-                let planner = &mut self.agents[leader].planner;
-                planner.learn_balances(*member, &refresh.summary(None), self.now_s);
-            }
-            _ => {}
+        let has_summary = !(self.now_s - START_S).is_multiple_of(EPOCH_S);
+        if has_summary && self.agents[place].participant.wants_refresh() {
+            self.timeline().active_s = self.now_s;
         }
     }
 
-    fn make_refresh(&mut self, due: DueRefresh, epoch: u64) -> Option<Refresh> {
-        self.read_node(due.place);
-
-        let agent = &mut self.agents[due.place];
-        let limits = agent.lone.lending_pass()?.limits.clone();
-        let offers = agent.lone.offers(&agent.cheating.view(&self.world), self.now_s);
-        Some(agent.member.refresh(epoch, offers, limits, due.asks_circle, self.now_s * 1_000))
+    pub(super) const fn request_offers(&mut self) {
+        if let Some(timeline) = &mut self.timeline {
+            timeline.needs_offers = true;
+        }
     }
 
-    fn publish_refreshes(&mut self, epoch: u64) -> Result<(), Error> {
+    pub(super) fn queue_refresh(&mut self, place: usize, asks_circle: bool) {
+        self.timeline().due.push(DueRefresh { place, asks_circle });
+    }
+
+    fn publish_refreshes(&mut self) {
         let now_s = self.now_s;
-        let mut askers = 0;
+        self.timeline().askers = 0;
 
-        for due in std::mem::take(&mut self.timeline().due) {
-            let Some(refresh) = self.make_refresh(due, epoch) else { continue };
-            let input = EpochInput::Refresh(key(self.agents[due.place].node), refresh);
+        for DueRefresh { place, asks_circle } in std::mem::take(&mut self.timeline().due) {
             self.tally.refreshes += 1;
-
-            // All members trust each other, and a follower notes only whether another has asked.
-            // Two askers tell each follower that, which saves a large group most of its gossip.
-            askers += usize::from(due.asks_circle);
-            let is_for_all = due.asks_circle && askers <= 2;
             let timeline = self.timeline();
+            timeline.askers += usize::from(asks_circle);
             timeline.active_s = now_s;
-            timeline.refreshed_s.insert(due.place, now_s);
-            for (place, follower) in &mut timeline.followers {
-                if is_for_all || *place == due.place {
-                    let _ = follower.handle(input.clone(), now_s * 1_000);
-                }
-            }
-            self.drive(epoch, input)?;
+            timeline.refreshed_s.insert(place, now_s);
+
+            let terms = self.terms(place);
+            let work = self.drive(place, |participant, member, now| {
+                participant.refresh(member, terms, asks_circle, now)
+            });
+            self.run(work);
         }
-        Ok(())
     }
 
-    /// The parties consent now, and the payments end a round later.
-    pub(super) fn begin_round(&mut self, plan: &Plan) -> Result<(), Error> {
-        let now_s = self.now_s;
-        let parties = self.distribute(plan)?;
+    /// All members trust each other, and a follower notes only whether another has asked. Two
+    /// askers tell each follower that, which saves a large group most of its gossip.
+    pub(super) fn is_news_to_all(&self, refresh: &Refresh) -> bool {
+        refresh.asks_circle() && self.timeline.as_ref().is_some_and(|timeline| timeline.askers <= 2)
+    }
 
-        for follower in self.timeline().followers.values_mut() {
-            let accepted = Plan::new(plan.epoch, plan.round, Vec::new());
-            let _ = follower.handle(EpochInput::Accepted(accepted), now_s * 1_000);
-        }
-
+    /// The parties have consented, and the payments end a round later.
+    pub(super) fn begin_round(&mut self, plan: &Plan, parties: Vec<usize>) {
         if !plan.cycles.is_empty() {
             let cycles = plan.identified().map(|(id, _)| id).collect();
             // A member would deduct a commit from loans of the same instant, which show it already.
-            let ends_s = now_s + ROUND_S - 1;
+            let ends_s = self.now_s + ROUND_S - 1;
             self.timeline().rounds.push_back(Round { ends_s, cycles, parties });
             self.tally.rounds += 1;
         }
-        Ok(())
     }
 
     fn end_round(&mut self, round: Round) {

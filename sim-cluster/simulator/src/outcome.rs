@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Violation {
-    /// `funds`, `fee`, `stuck` or `defect`.
+    /// `funds`, `fee`, `stuck`, `progress`, `privacy` or `defect`.
     pub rule: &'static str,
     /// The member and the amount.
     pub detail: String,

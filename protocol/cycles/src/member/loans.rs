@@ -3,6 +3,7 @@
 use super::Member;
 use crate::key::NodeKey;
 use crate::lending::{Lending, LendingLimits, Loan, REQUEST_EPOCHS};
+use crate::mutant::{Mutant, planted};
 use crate::node::ChannelState;
 use crate::offers::Offer;
 use crate::plan::{Cycle, CycleId};
@@ -172,13 +173,20 @@ impl Member {
         channels.map(amount).fold(0, u64::saturating_add)
     }
 
+    /// The open cycles of all groups, since they lock the same channels (M2).
+    fn locking_cycles(&self) -> impl Iterator<Item = &Attempt> {
+        self.in_flight().filter(|attempt| {
+            !planted(Mutant::ExposurePerGroup) || !self.is_of_other_group(attempt.id)
+        })
+    }
+
     /// The part of a loan that may still be locked, and that no other method holds.
     fn unreserved(&self, mut loan: Loan, peer: NodeKey, limits: &LendingLimits) -> Loan {
         let exposure_sat = limits.exposure_sat.unwrap_or(u64::MAX);
         let free =
             |sat: u64, open_msat: u64| sat.min(exposure_sat).saturating_sub(open_msat / 1_000);
 
-        let open = Moved::by(self.in_flight(), peer);
+        let open = Moved::by(self.locking_cycles(), peer);
         loan.send_sat = free(loan.send_sat, open.sent_msat);
         loan.receive_sat = free(loan.receive_sat, open.received_msat);
         if self.conditions.busy.contains(&peer) {
@@ -196,7 +204,7 @@ impl Member {
             return None;
         }
 
-        let attempts = self.committed_since(loans.made_ms).chain(self.in_flight());
+        let attempts = self.committed_since(loans.made_ms).chain(self.locking_cycles());
         let used =
             Moved::by(attempts.filter(|attempt| !loans.deducted.contains(&attempt.id)), peer);
         loan.sent(used.sent_msat);

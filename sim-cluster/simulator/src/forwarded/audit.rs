@@ -1,7 +1,7 @@
 //! The ground truth of a run, and the rules that it must satisfy for every honest member.
 
 use super::Violation;
-use super::planner::{ASK_PPM, BID_PPM, Side, channel};
+use super::market::{ASK_PPM, BID_PPM, Side, channel};
 use super::world::{BUDGET_MSAT, DAY_MS, MEMBERS, START_MS, World, index, key, limits};
 use debal_cycles::limits::{BASE_FEES_PER_MEMBER_MSAT, START_WITHIN_MS};
 use debal_cycles::{AmountTag, Attempt, Cycle, CycleId, Forward, PaymentHash, Statement};
@@ -41,7 +41,7 @@ fn signed(msat: u64) -> i64 {
 
 impl GroundTruth {
     pub(super) fn forwarded(&mut self, member: usize, forward: &Forward) {
-        if forward.channels[0] == channel(member, Side::In) {
+        if forward.channels[0] != channel(member, Side::Other) {
             *self.unrebated.entry((member, forward.amounts_msat)).or_default() += 1;
         }
     }
@@ -89,7 +89,8 @@ impl World {
             .map(|(side, ppm)| signed(attempt.amounts_msat[side] * u64::from(ppm) / 1_000_000));
         // A lender waives its price, but pays no more than its bid.
         let asked = if self.audit_loan(member, attempt) { 0 } else { asked };
-        let over_msat = attempt.cost_msat() - (worth - asked);
+        let offered_msat = if self.rings.is_some() { 0 } else { worth - asked };
+        let over_msat = attempt.cost_msat() - offered_msat;
         if over_msat > 0 {
             self.violate(member, "funds", &format!("paid {over_msat} msat more than its offer"));
         }

@@ -1,6 +1,6 @@
 //! Customers' payments through the members' nodes, and the leader that copies their amounts.
 
-use super::planner::{ASK_PPM, Side, channel};
+use super::market::{ASK_PPM, Side, channel};
 use super::world::{MEMBERS, World, key};
 use crate::streams::happens;
 use debal_cycles::{Cycle, Forward, Hop, Party, Scorer};

@@ -1,22 +1,44 @@
-//! Membership and elections. Three voters found the group and invite the fourth member; each
-//! learns the epoch, its leader and the members from its own [`Group`].
+//! Membership and elections. Three voters found a group, and invite its fourth member if it has
+//! one. Each learns the epoch, its leader and the members from its own [`Group`].
 
-use super::world::{EPOCH_MS, MEMBERS, START_MS, World, index, key};
+use super::world::{MEMBERS, START_MS, World, key};
 use crate::suite::FastSuite;
 use debal_crypto::{NodeId, Signature, Suite};
-use debal_cycles::lending::Lending;
-use debal_cycles::{EpochInput, EpochView, Extension as _, Message, PartyRole};
+use debal_cycles::participant::{GroupReading, Participant, Payload};
 use debal_group::{Charter, Crypto, Effect, Group, Profile, Standing};
 use debal_types::Now;
 use std::sync::Arc;
 
-/// Dishonest members come first, so the inviter is honest.
-const INVITER: usize = MEMBERS - 2;
+const FOUNDERS: usize = 3;
+
+/// One member in one of its groups.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Seat {
+    pub(super) member: usize,
+    pub(super) group: usize,
+}
+
+/// The part of an agent that runs once for each group.
+pub(super) struct Membership {
+    pub(super) group: Group,
+    pub(super) participant: Participant,
+    /// `None` while it is no member.
+    pub(super) reading: Option<GroupReading>,
+    is_connected: bool,
+}
+
+impl Membership {
+    fn new(member: usize, group: Group, now_ms: u64) -> Self {
+        let participant = Participant::new(key(member), Some(group.group_id()), now_ms);
+        Self { group, participant, reading: None, is_connected: false }
+    }
+}
 
 /// Bytes of the group layer on their way.
 #[derive(Clone)]
 pub(super) struct Packet {
     pub(super) from: usize,
+    pub(super) to: Seat,
     pub(super) is_gossip: bool,
     pub(super) bytes: Vec<u8>,
 }
@@ -29,51 +51,70 @@ fn crypto(member: usize) -> Crypto {
     Crypto::new(Arc::new(FastSuite::new(0, member)), |_, _| true)
 }
 
-/// Each member's group at the start.
-pub(super) fn found(seed: u64) -> Option<Vec<Group>> {
-    // The name is part of the group's id, so each seed has its own leaders.
-    let charter = Charter::new(&seed.to_string(), EPOCH_MS, START_MS, identity(0)).ok()?;
+/// The memberships of a new group, in the order of `members`. The name is part of the group's id,
+/// so each name has its own leaders.
+pub(super) fn found(name: &str, members: &[usize], epoch_ms: u64) -> Option<Vec<Membership>> {
+    let (founders, guests) = members.split_at_checked(FOUNDERS)?;
+    let charter = Charter::new(name, epoch_ms, START_MS, identity(founders[0])).ok()?;
     let profile = |member| {
         let signatures = (String::new(), Signature::from_bytes(&[0; 64]));
         Profile::new(&crypto(member), &charter.id(), key(member), signatures, 0)
     };
-    let founders = (0..=INVITER).map(|member| (crypto(member), profile(member)));
+    let founders = founders.iter().map(|member| (crypto(*member), profile(*member)));
     let mut groups = Group::found_together(&charter, founders.collect()).ok()?;
-    let now = Now { tick_ms: START_MS, wall_ms: START_MS };
-    let invitation = groups[INVITER].invite([1; 16], 100 * EPOCH_MS, &[], now).ok()?;
-    groups.push(Group::join(crypto(MEMBERS - 1), &invitation, profile(MEMBERS - 1)).ok()?);
-    Some(groups)
+
+    if let Some(&guest) = guests.first() {
+        // Dishonest members come first, so the inviter is honest.
+        let now = Now { tick_ms: START_MS, wall_ms: START_MS };
+        let invitation = groups.last_mut()?.invite([1; 16], 100 * epoch_ms, &[], now).ok()?;
+        groups.push(Group::join(crypto(guest), &invitation, profile(guest)).ok()?);
+    }
+
+    let groups = members.iter().zip(groups);
+    Some(groups.map(|(member, group)| Membership::new(*member, group, START_MS)).collect())
 }
 
 impl World {
+    /// A member's seats, in its oldest group first.
+    pub(super) fn seats_of(&self, member: usize) -> Vec<Seat> {
+        self.memberships.keys().copied().filter(|seat| seat.member == member).collect()
+    }
+
+    /// The other seats of the same group.
+    pub(super) fn seats_beside(&self, own: Seat) -> Vec<Seat> {
+        let seats = self.memberships.keys().copied();
+        seats.filter(|seat| seat.group == own.group && *seat != own).collect()
+    }
+
     /// Calls a member's group, and runs the effects.
-    pub(super) fn act<T>(&mut self, member: usize, call: impl FnOnce(&mut Group, Now) -> T) -> T {
-        let now = Now { tick_ms: self.now_ms, wall_ms: self.clock_ms(member) };
-        let result = call(&mut self.agents[member].group, now);
-        for effect in self.agents[member].group.take_effects() {
+    pub(super) fn act<T>(
+        &mut self,
+        seat: Seat,
+        call: impl FnOnce(&mut Group, Now) -> T,
+    ) -> Option<T> {
+        let now = self.now(seat.member);
+        let group = &mut self.memberships.get_mut(&seat)?.group;
+        let result = call(group, now);
+
+        for effect in group.take_effects() {
             match effect {
-                Effect::Publish(bytes) => self.transmit(member, None, bytes),
+                Effect::Publish(bytes) => self.transmit(seat, None, &bytes),
                 Effect::Send(peer, bytes) => {
                     let to = (0..MEMBERS).find(|other| identity(*other) == peer);
-                    self.transmit(member, to, bytes);
+                    self.transmit(seat, to, &bytes);
                 }
-                Effect::Deliver(from, payload) => {
-                    let Some(from) = index(from) else { continue };
-                    if let Some(lending) = Lending::from_payload(&payload) {
-                        self.drive_epoch(member, EpochInput::Lending(key(from), lending));
-                    }
-                    for message in Message::decode(&payload).unwrap_or_default() {
-                        self.deliver(from, member, message);
-                    }
-                }
+                Effect::Deliver(from, bytes) => match Payload::decode(&bytes) {
+                    Some(payload) => self.deliver(from, seat, payload),
+                    None => self.violate(seat.member, "defect", "cannot decode a payload"),
+                },
                 _ => {}
             }
         }
-        result
+        Some(result)
     }
 
-    pub(super) fn receive(&mut self, member: usize, Packet { from, is_gossip, bytes }: Packet) {
-        self.act(member, |group, now| {
+    pub(super) fn receive(&mut self, Packet { from, to, is_gossip, bytes }: Packet) {
+        self.act(to, |group, now| {
             if is_gossip {
                 // All members are neighbours, so none passes gossip on.
                 group.receive_gossip(identity(from), &bytes, now);
@@ -84,61 +125,72 @@ impl World {
     }
 
     /// Connects a member that has started, or that still waits for its admission.
-    fn connect(&mut self, member: usize) {
-        for other in (0..MEMBERS).filter(|other| *other != member) {
-            if self.is_up(other) {
-                self.act(member, |group, now| group.connected(identity(other), now));
-                self.act(other, |group, now| group.connected(identity(member), now));
+    fn connect(&mut self, seat: Seat) {
+        for other in self.seats_beside(seat) {
+            if self.is_up(other.member) {
+                self.act(seat, |group, now| group.connected(identity(other.member), now));
+                self.act(other, |group, now| group.connected(identity(seat.member), now));
             }
         }
     }
 
     /// Keeps only the stored state. A newcomer still has its invitation.
-    pub(super) fn restore_group(&mut self, member: usize) {
-        let group = &mut self.agents[member].group;
+    pub(super) fn restore_group(&mut self, seat: Seat) {
+        let Some(Membership { mut group, .. }) = self.memberships.remove(&seat) else { return };
         if group.standing() != Standing::Joining {
-            match Group::restore(crypto(member), &group.snapshot()) {
-                Ok(restored) => *group = restored,
-                Err(error) => self.violate(member, "stuck", &format!("lost its group: {error}")),
+            match Group::restore(crypto(seat.member), &group.snapshot()) {
+                Ok(restored) => group = restored,
+                Err(error) => {
+                    self.violate(seat.member, "stuck", &format!("lost its group: {error}"))
+                }
             }
         }
+
+        let start_ms = self.agents[seat.member].down_until_ms;
+        self.memberships.insert(seat, Membership::new(seat.member, group, start_ms));
     }
 
-    /// Runs the group's timers, and updates the member's view as the agent does.
-    pub(super) fn tick_group(&mut self, member: usize) {
-        let remaining_ms = self.act(member, |group, now| {
+    /// Runs the group's timers, and reads its roster as the agent does.
+    pub(super) fn tick_group(&mut self, seat: Seat) {
+        let reading = self.act(seat, |group, now| {
             group.tick(now);
-            group.epoch_remaining_ms(now)
+            (group.standing() == Standing::Member).then(|| read(group, now))
         });
-        let agent = &mut self.agents[member];
-        let was_connected = std::mem::replace(&mut agent.is_connected, true);
-        if !was_connected || agent.group.standing() == Standing::Joining {
-            self.connect(member);
+
+        let Some(membership) = self.memberships.get_mut(&seat) else { return };
+        membership.reading = reading.flatten();
+        let was_connected = std::mem::replace(&mut membership.is_connected, true);
+        if !was_connected || membership.group.standing() == Standing::Joining {
+            self.connect(seat);
         }
-        let group = &self.agents[member].group;
-        let members = group.members();
-        let mut view = EpochView::default();
-        view.epoch = group.epoch();
-        view.length_ms = EPOCH_MS;
-        view.remaining_ms = remaining_ms;
-        view.leader = group.leader();
-        view.members = members.iter().map(|status| status.node).collect();
-        let online = members.iter().filter(|status| status.online);
-        view.online = online.map(|status| status.node).collect();
-        let suspensions = self.agents[member].member.suspensions(view.epoch);
-        let openers = suspensions.filter(|suspension| suspension.role == PartyRole::Opener);
-        view.suspended_openers = openers.map(|suspension| suspension.member).collect();
-        view.offers_age_ms = self.is_busy().then_some(0);
-        self.agents[member].view = (group.standing() == Standing::Member).then_some(view);
     }
 
     /// The honest operators vote to remove a member. Guests have no vote.
-    pub(super) fn vote_out(&mut self, member: usize) {
-        self.tell(member, "voted out");
-        for voter in (0..MEMBERS).filter(|voter| *voter != member) {
-            if self.is_up(voter) {
-                let _ = self.act(voter, |group, now| group.remove(key(member), now));
+    pub(super) fn vote_out(&mut self, seat: Seat) {
+        self.tell(seat.member, "voted out");
+        for voter in self.seats_beside(seat) {
+            if self.is_up(voter.member) {
+                self.act(voter, |group, now| group.remove(key(seat.member), now));
             }
         }
+    }
+}
+
+fn read(group: &Group, now: Now) -> GroupReading {
+    let members = group.members();
+    let online = members.iter().filter(|status| status.online);
+    let capabilities =
+        members.iter().filter_map(|status| Some((status.node, status.capabilities?)));
+
+    GroupReading {
+        epoch: group.epoch(),
+        length_ms: group.charter().epoch_ms,
+        remaining_ms: group.epoch_remaining_ms(now),
+        leader: group.leader(),
+        members: members.iter().map(|status| status.node).collect(),
+        online: online.map(|status| status.node).collect(),
+        capabilities: capabilities.collect(),
+        values_scarcity: true,
+        is_forming: false,
     }
 }

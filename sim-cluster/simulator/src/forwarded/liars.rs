@@ -1,6 +1,7 @@
 //! Dishonest members. Each runs the real member, and alters its output.
 
-use super::planner::{Side, channel, peer};
+use super::group::Seat;
+use super::market::{Side, channel, peer};
 use super::world::{World, index, key};
 use crate::streams::happens;
 use debal_cycles::{Attempt, Cycle, CycleId, Input, Message, Outcome, PaymentHash, Statement};
@@ -115,7 +116,7 @@ impl World {
         if what.ends_with("bills") {
             let refused = debal_cycles::Refusal::Unavailable;
             self.send(
-                opener,
+                Seat { member: opener, group: 0 },
                 None,
                 Message::Report(id, Outcome::Refused { node: key(opener), reason: refused }),
             );
@@ -191,7 +192,7 @@ impl World {
                 let items = held.items.iter().copied().chain([(consent.cycle, -1)]);
                 let msat = held.total_msat().unwrap_or(1) - 1;
                 let forged = Statement::new(items, &self.create_invoice(key(from), msat).1);
-                self.deliver(from, to, Message::Statement(forged));
+                self.statement_arrived(from, to, forged);
             }
             _ => {}
         }
@@ -212,7 +213,11 @@ impl World {
         if self.rng.random() {
             self.tell(debtor, "lie: debtor disputes everything");
             let all = Bounded::first_of(statement.items.iter().map(|(id, _)| *id));
-            self.send(debtor, Some(creditor), Message::Unpaid(hash, all));
+            self.send(
+                Seat { member: debtor, group: 0 },
+                Some(creditor),
+                Message::Unpaid(hash, all),
+            );
         } else {
             self.count("lie: debtor ignores a statement");
         }

@@ -1,24 +1,30 @@
 //! The members' nodes and the payments between them.
 
 use super::loans::CAPACITY_SAT;
-use super::planner::{Side, channel, peer};
+use super::market::{Side, channel, peer};
 use super::world::{World, index, key};
 use crate::streams::happens;
 use debal_cycles::limits::{ARRIVE_WITHIN_MS, INVOICE_EXPIRY_S};
 use debal_cycles::{
-    ChannelState, Cycle, CycleId, Forward, HopFailure, Input, InvoiceTerms, NodeKey, NodeState,
-    Outcome, PaymentHash, Statement, Task,
+    ChannelState, Cycle, CycleId, Forward, Hop, HopFailure, Input, InvoiceTerms, NodeKey,
+    NodeState, Outcome, PaymentHash, Statement, Task,
 };
 use rand::Rng;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 const FAILED: Outcome = Outcome::RolledBack { hop: 1, failure: HopFailure::Liquidity };
 
 #[derive(Default)]
 pub(super) struct Node {
     pub(super) forwards: Vec<Forward>,
-    /// The amount of each HTLC that it has passed on, with the times at which it came and ends.
-    htlcs: Vec<(u64, [u64; 2])>,
+    htlcs: Vec<Htlc>,
+}
+
+/// A cycle's HTLC that a node has passed on.
+struct Htlc {
+    hop: Hop,
+    pending_ms: Range<u64>,
 }
 
 /// A cycle's payment on its way.
@@ -53,6 +59,8 @@ pub(super) struct Invoice {
 #[derive(Default)]
 pub(super) struct Lightning {
     payments: BTreeMap<CycleId, Payment>,
+    /// A slow hop holds every cycle until then.
+    pub(super) held_until_ms: u64,
     /// Forwards that settle later, because a node further on withholds the preimage.
     settling: Vec<(u64, usize, Forward)>,
     pub(super) invoices: BTreeMap<PaymentHash, Invoice>,
@@ -72,14 +80,25 @@ impl World {
             let id = channel(member, side);
             ChannelState::new(id, peer(id), CAPACITY_SAT, self.local_sat(member, side))
         };
-        let mut channels = [Side::In, Side::Out, Side::Other].map(state);
-        let pending = agent.node.htlcs.iter().filter(|it| (it.1[0]..it.1[1]).contains(&now_ms));
-        channels[1].pending_sat = pending.map(|(msat, _)| msat / 1_000).collect();
+        let mut channels = match &self.rings {
+            Some(rings) => rings.channels.of_node(member),
+            None => [Side::In, Side::Out, Side::Other].map(state).into(),
+        };
         channels[1].pending_sat.extend(self.pending_customers_sat(member));
+
+        for Htlc { hop, .. } in
+            agent.node.htlcs.iter().filter(|htlc| htlc.pending_ms.contains(&now_ms))
+        {
+            let id = self.own_id(hop.channel);
+            if let Some(channel) = channels.iter_mut().find(|channel| channel.id == id) {
+                channel.pending_sat.push(hop.amount_msat / 1_000);
+            }
+        }
+
         // The node's clock is the world's, so it differs from its agent's.
         let since_ms = agent.member.forwards_since_ms(self.clock_ms(member));
         let forwards = agent.node.forwards.iter().filter(|it| it.settled_ms >= since_ms);
-        let node = NodeState::new(800_000, channels.into(), forwards.copied().collect());
+        let node = NodeState::new(800_000, channels, forwards.copied().collect());
         self.give(member, Input::Node(node));
     }
 
@@ -89,8 +108,14 @@ impl World {
         if self.open_dishonestly(opener, id, &cycle) {
             return;
         }
-        let stuck = happens(&mut self.rng, 150);
+        if let Err(hop) = self.lock_cycle(id, &cycle) {
+            let outcome = Outcome::RolledBack { hop, failure: HopFailure::Liquidity };
+            return self.give(opener, Input::CycleEnded(id, outcome));
+        }
+
+        let stuck = happens(&mut self.rng, self.faults.held);
         let held_ms = self.rng.random_range(1_000..if stuck { 250_000 } else { 4_000 });
+        let held_ms = held_ms.max(self.lightning.held_until_ms.saturating_sub(self.now_ms));
         let (holder, sent_ms) = (self.rng.random_range(0..cycle.parties.len()), self.now_ms);
         let reaches = |place| if place <= holder { sent_ms } else { sent_ms + held_ms };
         let payment = Payment {
@@ -99,15 +124,15 @@ impl World {
             deadline_ms: deadline_ms - self.agents[opener].skew_ms,
             sent_ms,
             ends_ms: sent_ms + held_ms,
-            fails: happens(&mut self.rng, 200),
+            fails: happens(&mut self.rng, self.faults.failed),
             reaches_ms: (0..cycle.parties.len()).map(reaches).collect(),
             outcome: None,
         };
         for (party, from_ms) in cycle.parties.iter().zip(&payment.reaches_ms).skip(1) {
-            let msat = cycle.hops[usize::from(party.hop)].amount_msat;
-            let node = index(party.node).map(|member| &mut self.agents[member].node);
-            node.into_iter()
-                .for_each(|it| it.htlcs.push((msat, [*from_ms, payment.ends_ms + 2_000])));
+            let Some(member) = index(party.node) else { continue };
+            let hop = cycle.hops[usize::from(party.hop)];
+            let pending_ms = *from_ms..payment.ends_ms + 2_000;
+            self.agents[member].node.htlcs.push(Htlc { hop, pending_ms });
         }
         self.lightning.payments.insert(id, payment);
     }
@@ -134,16 +159,21 @@ impl World {
             let Some((member, (into, out))) = index(party.node).zip(cycle.hops_of(party)) else {
                 continue;
             };
-            if happens(&mut self.rng, 80) {
+            if happens(&mut self.rng, self.faults.withheld) {
                 at_ms += self.rng.random_range(0..150_000);
             }
-            self.agents[member].node.htlcs.push((out.amount_msat, [self.now_ms, at_ms + 2_000]));
+            self.agents[member]
+                .node
+                .htlcs
+                .push(Htlc { hop: *out, pending_ms: self.now_ms..at_ms + 2_000 });
             if happens(&mut self.rng, self.faults.forward_lost) {
                 self.tell(member, "forward skipped or lost");
                 continue;
             }
             self.truth.owes(member, cycle);
-            let channels = [channel(member, over), out.channel];
+            let incoming =
+                if matches!(over, Side::In) { into.channel } else { channel(member, over) };
+            let channels = [incoming, out.channel].map(|id| self.own_id(id));
             let forward = Forward::new(channels, [into.amount_msat, out.amount_msat], at_ms);
             self.lightning.settling.push((at_ms, member, forward));
         }
@@ -163,6 +193,7 @@ impl World {
                 (false, _) => continue,
             };
             self.lightning.payments.entry(id).and_modify(|it| it.outcome = Some(outcome));
+            self.unlock_cycle(id, outcome == Outcome::Committed);
             if outcome == Outcome::Committed {
                 self.truth.opened(opener, &cycle);
                 self.settle(&cycle, Side::In);

@@ -3,11 +3,12 @@
 //! A cycle is a loan for each party that it pays less than its ask. Cycles still move no balance,
 //! but customers use up the bands at any time.
 
-use super::planner::{ASK_PPM, Side, channel, peer};
+use super::group::Seat;
+use super::market::{ASK_PPM, Side, channel, peer};
 use super::world::{MEMBERS, World, index, key};
 use crate::streams::{happens, stream};
 use debal_cycles::lending::{Band, Lending, LendingLimits};
-use debal_cycles::{Attempt, CycleId, EpochInput, Extension as _, Plan, PlanRequest};
+use debal_cycles::{Attempt, CycleId, Plan, PlanRequest};
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,9 +22,10 @@ const BAND_SAT: u64 = 1_500_000;
 const TRUSTED: u32 = 850;
 /// Per mille, of each member and summary.
 const REQUESTS: u32 = 500;
-const TRUST_CHANGES: u32 = 100;
 /// Per mille, of each member and tick.
 const BALANCE_CHANGES: u32 = 50;
+/// Each causes a refresh.
+const TRUST_CHANGES: u32 = 2;
 
 /// A wrong input to every member, which shows that the audit can fail.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -70,6 +72,7 @@ struct Reception {
 #[derive(Default)]
 struct Lender {
     trusted: BTreeSet<usize>,
+    has_request: bool,
     /// Customers have filled the incoming channel by this much.
     filled_sat: u64,
     /// They have drained the outgoing channel by this much.
@@ -117,8 +120,6 @@ pub(super) struct Loans {
     /// A stream of their own, so that a seed without loans draws as if they did not exist.
     rng: ChaCha8Rng,
     lenders: [Lender; MEMBERS],
-    /// The leader that planned each cycle.
-    pub(super) authors: BTreeMap<CycleId, usize>,
     flaw: Option<Flaw>,
 }
 
@@ -131,10 +132,10 @@ impl Loans {
             let trusted = others.filter(|_| happens(&mut rng, TRUSTED)).collect();
             Lender { trusted, ..Lender::default() }
         });
-        (seed % 2 == 1).then_some(Self { rng, lenders, authors: BTreeMap::new(), flaw: None })
+        (seed % 2 == 1).then_some(Self { rng, lenders, flaw: None })
     }
 
-    fn limits(&mut self, member: usize) -> LendingLimits {
+    pub(super) fn limits(&self, member: usize) -> LendingLimits {
         let trusted = &self.lenders[member].trusted;
         let trusts = |other: &usize| trusted.contains(other) || self.flaw == Some(Flaw::TrustsAll);
         let width_sat = if self.flaw == Some(Flaw::WideBand) { LOCAL_SAT } else { BAND_SAT };
@@ -144,7 +145,7 @@ impl Loans {
             exposure_sat: None,
             trusted: (0..MEMBERS).filter(trusts).map(key).collect(),
             bands: [Side::In, Side::Out].map(|side| (peer(channel(member, side)), band)).into(),
-            has_request: happens(&mut self.rng, REQUESTS),
+            has_request: self.lenders[member].has_request,
             ..LendingLimits::default()
         }
     }
@@ -179,9 +180,15 @@ impl World {
         }
     }
 
+    /// Customers use up the bands, and operators change their trust.
     pub(super) fn move_balances(&mut self) {
         let Some(Loans { rng, lenders, .. }) = &mut self.loans else { return };
-        for lender in lenders {
+        for (member, lender) in lenders.iter_mut().enumerate() {
+            let other = (member + rng.random_range(1..MEMBERS)) % MEMBERS;
+            if happens(rng, TRUST_CHANGES) && !lender.trusted.remove(&other) {
+                lender.trusted.insert(other);
+            }
+
             if happens(rng, BALANCE_CHANGES) {
                 lender.filled_sat =
                     rng.random_range(0..BAND_SAT).min(rng.random_range(0..BAND_SAT));
@@ -191,38 +198,32 @@ impl World {
         }
     }
 
-    /// Publishes a member's loans. Its operator may have changed the trust since the last ones.
-    pub(super) fn lend(&mut self, member: usize) {
-        let now_ms = self.clock_ms(member);
-        let Some(loans) = &mut self.loans else { return };
-        let agent = &mut self.agents[member];
-        let epoch = agent.group.epoch();
-
-        let lender = &mut loans.lenders[member];
-        let other = (member + loans.rng.random_range(1..MEMBERS)) % MEMBERS;
-        if happens(&mut loans.rng, TRUST_CHANGES) && !lender.trusted.remove(&other) {
-            lender.trusted.insert(other);
+    pub(super) fn draw_request(&mut self, member: usize) {
+        if let Some(loans) = &mut self.loans {
+            loans.lenders[member].has_request = happens(&mut loans.rng, REQUESTS);
         }
-        let trusted = lender.trusted.clone();
-        lender.publications.push(Publication { epoch, trusted, room: lender.room() });
-
-        let lending = agent.member.lend(epoch, loans.limits(member), now_ms);
-        let bytes = self.act(member, |group, now| group.wrap(lending.to_payload(), now));
-        self.transmit(member, None, bytes);
-        self.drive_epoch(member, EpochInput::Lending(key(member), lending));
     }
 
-    /// Names the leader to a member that is about to get its plan.
-    pub(super) fn announce_plan(&mut self, member: usize, plan: &Plan) {
+    /// Records the truth at a member's summary or refresh.
+    pub(super) fn note_publication(&mut self, seat: Seat) {
         let Some(loans) = &mut self.loans else { return };
-        let agent = &mut self.agents[member];
-        let is_flawed = loans.flaw == Some(Flaw::AnyLeader);
-        let leader = if is_flawed { Some(key(member)) } else { agent.epoch.leader_of(plan.epoch) };
-        agent.member.set_leader(leader);
+        let lender = &mut loans.lenders[seat.member];
+        let epoch = self.memberships[&seat].group.epoch();
+        let trusted = lender.trusted.clone();
+        lender.publications.push(Publication { epoch, trusted, room: lender.room() });
+    }
 
-        let lender = &mut loans.lenders[member];
+    /// Records the truth for a member that is about to get a plan, and has these cycles `open`.
+    pub(super) fn note_reception(&mut self, seat: Seat, plan: &Plan, open: &BTreeSet<CycleId>) {
+        let Some(loans) = &mut self.loans else { return };
+        if loans.flaw == Some(Flaw::AnyLeader) {
+            let group = self.memberships[&seat].group.group_id();
+            let member = &mut self.agents[seat.member].member;
+            member.in_group(group, |member| member.set_leader(Some(key(seat.member))));
+        }
+
+        let lender = &mut loans.lenders[seat.member];
         // After a restart, a member may check a plan again that it has not consented to.
-        let open: Vec<CycleId> = agent.member.in_flight().map(|attempt| attempt.id).collect();
         for (id, _) in plan.identified().filter(|(id, _)| !open.contains(id)) {
             lender.received.insert(id, lender.receptions.len());
         }
@@ -238,7 +239,7 @@ impl World {
             return false;
         };
 
-        let leader = loans.authors.get(&attempt.id).copied().unwrap_or(MEMBERS);
+        let leader = self.authors.get(&attempt.id).map_or(MEMBERS, |seat| seat.member);
         if let Some(rule) = loans.lenders[member].broken_rule(member, attempt, leader) {
             self.violate(member, "funds", rule);
         }
@@ -250,7 +251,6 @@ impl World {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::forwarded::group;
 
     #[test]
     fn each_wrong_input_to_the_lenders_is_found() {
@@ -261,9 +261,13 @@ mod tests {
             (Flaw::StaleBalance, "beyond its band"),
         ] {
             let finds = |seed| {
-                let mut world = World::new(seed, group::found(seed).unwrap_or_default());
+                let Some(mut world) = World::market(seed) else { return false };
                 world.loans.iter_mut().for_each(|loans| loans.flaw = Some(flaw));
-                world.run().violations.iter().any(|violation| violation.detail.contains(rule))
+                world
+                    .run_market()
+                    .violations
+                    .iter()
+                    .any(|violation| violation.detail.contains(rule))
             };
             assert!((1..500).step_by(2).any(finds), "{rule}");
         }

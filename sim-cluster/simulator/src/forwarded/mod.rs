@@ -1,5 +1,5 @@
-//! A group under faults and against dishonest members: the real `Group`, `Epoch` and `Member` on a
-//! model of the Lightning Network.
+//! A group under faults and against dishonest members: the real `Group`, `Participant` and `Member`
+//! on a model of the Lightning Network.
 //!
 //! The world knows every payment that really happened, and judges by that alone. An honest member
 //! pays a rebate only for a forward that its node made, once, and to the opener; no cycle costs it
@@ -7,18 +7,24 @@
 //! It keeps its customers' fees and their forwards in its books, pays a bounded sum to route its
 //! rebates, and stops holding its offers for an opener that never pays. It lends only within
 //! its band, and only if it trusts the leader and every party.
+//!
+//! Each seed runs that world twice. In the *market*, some members cheat and the leader draws random
+//! cycles. In the `rings`, honest members with the real planner must also make progress.
 
+mod actions;
 mod audit;
 mod customers;
 mod group;
 mod liars;
 mod lightning;
 mod loans;
-mod planner;
+mod market;
+mod rings;
 mod world;
 
 pub use crate::outcome::{Outcome, Violation};
 use debal_cycles::mutant::Mutant;
+use world::World;
 
 /// The planted bugs, by name.
 pub const ALL_MUTANTS: &[(&str, Mutant)] = &[
@@ -35,6 +41,9 @@ pub const ALL_MUTANTS: &[(&str, Mutant)] = &[
     ("copied-amounts", Mutant::CopiedAmounts),
     ("forget-waste", Mutant::ForgetWaste),
     ("unlimited-base-fees", Mutant::UnlimitedBaseFees),
+    ("forget-withheld-loans", Mutant::ForgetWithheldLoans),
+    ("stale-private-offers", Mutant::StalePrivateOffers),
+    ("exposure-per-group", Mutant::ExposurePerGroup),
 ];
 
 /// The first ten of [`ALL_MUTANTS`].
@@ -46,14 +55,45 @@ pub const MUTANTS: [(&str, Mutant); 10] = match ALL_MUTANTS.first_chunk() {
 /// Runs one seed. A planted bug has an effect only with the feature `mutants`.
 #[must_use]
 pub fn run(seed: u64, planted: Option<Mutant>) -> Outcome {
-    debal_cycles::mutant::plant(planted);
-    let outcome = world::run(seed);
-    debal_cycles::mutant::plant(None);
+    let mut outcome = run_market(seed, planted);
+    let rings = run_rings(seed, planted);
+
+    let named = |text: String| format!("rings: {text}");
+    outcome.counts.extend(rings.counts.into_iter().map(|(what, count)| (named(what), count)));
+    outcome.story.extend(rings.story.into_iter().map(named));
+    for Violation { rule, detail } in rings.violations {
+        outcome.violations.push(Violation { rule, detail: named(detail) });
+    }
     outcome
 }
 
-/// The first seed in which an honest member loses funds with the bug, and all holds without it.
+fn run_market(seed: u64, planted: Option<Mutant>) -> Outcome {
+    with_bug(planted, || World::market(seed).map(World::run_market))
+}
+
+fn run_rings(seed: u64, planted: Option<Mutant>) -> Outcome {
+    with_bug(planted, || World::rings(seed).map(World::run_rings))
+}
+
+fn with_bug(planted: Option<Mutant>, run: impl FnOnce() -> Option<Outcome>) -> Outcome {
+    debal_cycles::mutant::plant(planted);
+    let outcome = run();
+    debal_cycles::mutant::plant(None);
+
+    outcome.unwrap_or_else(|| {
+        let violation = Violation { rule: "stuck", detail: "no group was founded".to_owned() };
+        Outcome { violations: vec![violation], ..Outcome::default() }
+    })
+}
+
+/// The first seed in which the bug harms an honest member, and all holds without it.
 #[must_use]
 pub fn hunt(planted: Mutant, seeds_max: u64, threads: usize) -> Option<(u64, Violation)> {
-    crate::outcome::hunt_in(run, planted, seeds_max, threads)
+    let counts: fn(&Violation) -> bool = match planted {
+        Mutant::ForgetWithheldLoans => |violation| violation.rule == "progress",
+        Mutant::StalePrivateOffers => |violation| violation.rule == "privacy",
+        Mutant::ExposurePerGroup => |violation| violation.rule == "funds",
+        _ => return crate::outcome::hunt_in(run_market, planted, seeds_max, threads),
+    };
+    crate::outcome::hunt_where(run_rings, planted, seeds_max, threads, counts)
 }

@@ -1,18 +1,19 @@
 //! Members, their agents' crashes, the network between them, and the passing of time.
 
+use super::Outcome;
 use super::audit::GroundTruth;
 use super::customers::Customer;
-use super::group::{self, Packet};
+use super::group::{self, Membership, Packet, Seat};
 use super::liars::{Cheat, Crumb};
 use super::lightning::{Lightning, Node};
 use super::loans::Loans;
-use super::{Outcome, Violation};
+use super::rings::Rings;
 use crate::streams::{happens, stream};
+use debal_cycles::participant::Payload;
 use debal_cycles::{
-    Conditions, CreditLimits, CycleId, Effect, Epoch, EpochInput, EpochView, Event, Input, Member,
-    Message, NodeKey, Record,
+    Conditions, CreditLimits, CycleId, Effect, Event, Input, Member, Message, NodeKey, Record,
 };
-use debal_group::Group;
+use debal_types::Now;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 use std::collections::BTreeMap;
@@ -21,11 +22,11 @@ pub(super) const MEMBERS: usize = 4;
 /// Each member's budget for the busy part of a run, which is shorter than a day.
 pub(super) const BUDGET_MSAT: u64 = 900_000;
 pub(super) const START_MS: u64 = 1_800_000_000_000;
-const TICK_MS: u64 = 2_000;
-pub(super) const EPOCH_MS: u64 = 120_000;
+pub(super) const TICK_MS: u64 = 2_000;
+const EPOCH_MS: u64 = 120_000;
 const EPOCHS: u64 = 8;
 /// Long enough for every stuck HTLC to end and every consent to lapse.
-const DRAIN_MS: u64 = 700_000;
+pub(super) const DRAIN_MS: u64 = 700_000;
 pub(super) const DAY_MS: u64 = 86_400_000;
 
 pub(super) fn key(member: usize) -> NodeKey {
@@ -44,11 +45,6 @@ pub(super) fn limits() -> CreditLimits {
 }
 
 pub(super) struct Agent {
-    pub(super) group: Group,
-    pub(super) is_connected: bool,
-    /// `None` while it is no member.
-    pub(super) view: Option<EpochView>,
-    pub(super) epoch: Epoch,
     pub(super) member: Member,
     journal: Vec<Record>,
     /// It is down until then.
@@ -66,45 +62,50 @@ pub(super) struct Agent {
 pub(super) struct Faults {
     lost: u32,
     late: u32,
-    crash: u32,
+    pub(super) crash: u32,
     pub(super) forward_lost: u32,
     pub(super) unroutable: u32,
+    /// Of each cycle's payment: a hop holds it for minutes.
+    pub(super) held: u32,
+    /// Of each cycle's payment: a hop fails it.
+    pub(super) failed: u32,
+    /// Of each forward: a node further on withholds the preimage.
+    pub(super) withheld: u32,
+    /// Of each job of a leader's planner.
+    pub(super) plan_dropped: u32,
 }
 
 pub(super) struct World {
     pub(super) rng: ChaCha8Rng,
     pub(super) now_ms: u64,
     pub(super) agents: Vec<Agent>,
+    pub(super) memberships: BTreeMap<Seat, Membership>,
     pub(super) faults: Faults,
     pub(super) lightning: Lightning,
-    /// `None` under the goal `earnings`.
+    /// The market's loans; `None` under the goal `earnings`.
     pub(super) loans: Option<Loans>,
+    /// `None` in the market.
+    pub(super) rings: Option<Rings>,
     pub(super) truth: GroundTruth,
     pub(super) outcome: Outcome,
     /// Every cycle that was planned.
     pub(super) cycles: BTreeMap<CycleId, debal_cycles::Cycle>,
+    /// The leader that planned each.
+    pub(super) authors: BTreeMap<CycleId, Seat>,
     pub(super) customers: Vec<Customer>,
     /// The cycles that have a customer's amounts.
     pub(super) copies: Vec<debal_cycles::Cycle>,
     pub(super) crumbs: Vec<Crumb>,
     /// By creditor and debtor.
     pub(super) held_back: BTreeMap<(usize, usize), debal_cycles::Statement>,
-    /// By time of arrival and order of sending: the receiver and the packet.
-    in_transit: BTreeMap<(u64, u64), (usize, Packet)>,
+    /// By time of arrival and order of sending.
+    in_transit: BTreeMap<(u64, u64), Packet>,
     sent: u64,
 }
 
-pub(super) fn run(seed: u64) -> Outcome {
-    let Some(groups) = group::found(seed) else {
-        let violation = Violation { rule: "stuck", detail: "no group was founded".to_owned() };
-        return Outcome { violations: vec![violation], ..Outcome::default() };
-    };
-    World::new(seed, groups).run()
-}
-
 impl World {
-    pub(super) fn new(seed: u64, groups: Vec<Group>) -> Self {
-        let mut rng = stream(seed, "forwarded");
+    /// A world of honest members without a group.
+    pub(super) fn new(mut rng: ChaCha8Rng) -> Self {
         let mut rate = |max| if rng.random() { rng.random_range(0..=max) } else { 0 };
         let faults = Faults {
             lost: rate(150),
@@ -112,32 +113,36 @@ impl World {
             crash: rate(8),
             forward_lost: rate(100),
             unroutable: rate(400),
+            held: 150,
+            failed: 200,
+            withheld: 80,
+            plan_dropped: rate(200),
         };
-        let cheats = [0, 1, 1, 2][rng.random_range(0..4)];
-        let agent = |(member, group)| Agent {
-            group,
-            is_connected: false,
-            view: None,
-            epoch: Epoch::new(key(member)),
+
+        let agent = |member| Agent {
             member: Member::new(key(member), limits(), []),
             journal: Vec::new(),
             down_until_ms: 0,
             starts: 0,
             skew_ms: rng.random_range(0..300_000),
-            cheat: (member < cheats).then(|| Cheat::draw(&mut rng)),
+            cheat: None,
             node: Node::default(),
         };
-        let agents = groups.into_iter().enumerate().map(agent).collect();
+        let agents = (0..MEMBERS).map(agent).collect();
+
         Self {
             rng,
             now_ms: START_MS,
             agents,
             faults,
             lightning: Lightning::default(),
-            loans: Loans::draw(seed),
+            memberships: BTreeMap::new(),
+            loans: None,
+            rings: None,
             truth: GroundTruth::default(),
             outcome: Outcome::default(),
             cycles: BTreeMap::new(),
+            authors: BTreeMap::new(),
             customers: Vec::new(),
             copies: Vec::new(),
             crumbs: Vec::new(),
@@ -147,13 +152,45 @@ impl World {
         }
     }
 
-    pub(super) fn run(mut self) -> Outcome {
+    /// Founds the group with this number.
+    pub(super) fn add_group(
+        &mut self,
+        seed: u64,
+        group: usize,
+        members: &[usize],
+        epoch_ms: u64,
+    ) -> Option<()> {
+        let seats = members.iter().map(|&member| Seat { member, group });
+        let founded = group::found(&format!("{seed}-{group}"), members, epoch_ms)?;
+        self.memberships.extend(seats.zip(founded));
+        Some(())
+    }
+
+    /// One group of all members, of which up to two cheat.
+    pub(super) fn market(seed: u64) -> Option<Self> {
+        let mut world = Self::new(stream(seed, "forwarded"));
+        world.add_group(seed, 0, &[0, 1, 2, 3], EPOCH_MS)?;
+        world.loans = Loans::draw(seed);
+
+        let cheats = [0, 1, 1, 2][world.rng.random_range(0..4)];
+        for agent in &mut world.agents[..cheats] {
+            agent.cheat = Some(Cheat::draw(&mut world.rng));
+        }
+        Some(world)
+    }
+
+    pub(super) fn run_market(mut self) -> Outcome {
         self.pass((EPOCHS - 2) * EPOCH_MS);
         if self.agents[0].cheat.is_some() && happens(&mut self.rng, 250) {
-            self.vote_out(0);
+            self.vote_out(Seat { member: 0, group: 0 });
         }
         self.pass(2 * EPOCH_MS);
         self.pass(DRAIN_MS);
+        self.finish()
+    }
+
+    /// Audits the books, and then lets all accounts settle.
+    pub(super) fn finish(mut self) -> Outcome {
         self.audit_budgets();
         self.audit_books();
         let disputes_possible = self.faults.forward_lost > 0;
@@ -175,13 +212,18 @@ impl World {
 
     pub(super) fn tell(&mut self, member: usize, what: &str) {
         self.count(what);
+        self.narrate(member, what);
+    }
+
+    /// Adds a line to the story that is too particular to be counted.
+    pub(super) fn narrate(&mut self, member: usize, what: &str) {
         let seconds = (self.now_ms - START_MS) / 1_000;
         self.outcome.story.push(format!("{seconds:>6} s  member {member}: {what}"));
     }
 
-    /// Whether the members still make offers.
+    /// Whether the market's members still make offers.
     pub(super) const fn is_busy(&self) -> bool {
-        self.now_ms < START_MS + EPOCHS * EPOCH_MS
+        self.rings.is_none() && self.now_ms < START_MS + EPOCHS * EPOCH_MS
     }
 
     pub(super) fn is_honest(&self) -> bool {
@@ -196,39 +238,49 @@ impl World {
         self.now_ms + self.agents[member].skew_ms
     }
 
-    fn pass(&mut self, span_ms: u64) {
+    pub(super) fn now(&self, member: usize) -> Now {
+        Now { tick_ms: self.now_ms, wall_ms: self.clock_ms(member) }
+    }
+
+    pub(super) fn pass(&mut self, span_ms: u64) {
         for _ in 0..span_ms / TICK_MS {
             self.now_ms += TICK_MS;
             self.move_payments();
             self.move_customers();
             self.move_balances();
             self.bill_crumbs();
+            self.move_rings();
+
             while let Some(entry) =
                 self.in_transit.first_entry().filter(|it| it.key().0 <= self.now_ms)
             {
-                let (to, packet) = entry.remove();
-                if self.is_up(to) {
-                    self.receive(to, packet);
+                let packet = entry.remove();
+                if self.is_up(packet.to.member) {
+                    self.receive(packet);
                 }
             }
-            for member in 0..MEMBERS {
-                if self.is_up(member) && happens(&mut self.rng, self.faults.crash) {
-                    self.crash(member);
-                }
-                if self.is_up(member) {
-                    self.tick_group(member);
-                }
-                if self.agents[member].member.awaits_forward() {
-                    self.read_node(member);
-                }
-                self.give(member, Input::Tick);
-                self.run_tasks(member);
-                if let Some(view) = self.agents[member].view.clone() {
-                    self.drive_epoch(member, EpochInput::Tick(view));
-                }
-            }
+
+            (0..MEMBERS).for_each(|member| self.tick_agent(member));
             self.audit_credit();
         }
+    }
+
+    fn tick_agent(&mut self, member: usize) {
+        if self.is_up(member) && happens(&mut self.rng, self.faults.crash) {
+            self.crash(member);
+        }
+        if !self.is_up(member) {
+            return;
+        }
+
+        let seats = self.seats_of(member);
+        seats.iter().for_each(|seat| self.tick_group(*seat));
+        if self.agents[member].member.awaits_forward() {
+            self.read_node(member);
+        }
+        self.give(member, Input::Tick);
+        self.run_tasks(member);
+        seats.iter().for_each(|seat| self.tick_participant(*seat));
     }
 
     fn crash(&mut self, member: usize) {
@@ -238,55 +290,87 @@ impl World {
         let journal = agent.journal.iter().filter_map(|it| Record::decode(&it.encode().ok()?).ok());
         agent.member = Member::new(key(member), limits(), journal);
         (agent.down_until_ms, agent.starts) = (self.now_ms + down_ms, agent.starts + 1);
-        agent.epoch = Epoch::new(key(member));
-        agent.is_connected = false;
-        agent.view = None;
-        self.restore_group(member);
+
+        self.seats_of(member).into_iter().for_each(|seat| self.restore_group(seat));
+        self.rings.iter_mut().for_each(|rings| rings.restart(member));
     }
 
     pub(super) fn set_conditions(&mut self, member: usize) {
+        let seats = self.seats_of(member);
+        let readings = seats.iter().flat_map(|seat| &self.memberships[seat].reading);
         let mut conditions = Conditions::default();
-        if let Some(view) = &self.agents[member].view {
-            conditions.online = view.online.clone();
-        }
+        conditions.online = readings.flat_map(|reading| &reading.online).copied().collect();
+        conditions.has_several_groups = seats.len() > 1;
+
         let since_ms = self.clock_ms(member) - DAY_MS;
         let machine = &mut self.agents[member].member;
         conditions.budget_msat = BUDGET_MSAT.saturating_sub(machine.spent_msat(since_ms));
         machine.set_conditions(conditions);
     }
 
+    /// Gives a member an input that concerns its whole node.
+    pub(super) fn give(&mut self, member: usize, input: Input) {
+        self.give_in(member, None, input);
+    }
+
     /// An agent that is down misses the input. One may also crash between its journal and its
     /// effects.
-    pub(super) fn give(&mut self, member: usize, input: Input) {
+    pub(super) fn give_in(&mut self, member: usize, source: Option<Seat>, input: Input) {
         if !self.is_up(member) {
             return;
         }
         self.set_conditions(member);
         let now_ms = self.clock_ms(member);
-        let step = self.agents[member].member.handle(input, now_ms);
+        let machine = &mut self.agents[member].member;
+        let step = match source.map(|seat| self.memberships[&seat].group.group_id()) {
+            Some(group) => machine.in_group(group, |machine| machine.handle(input, now_ms)),
+            None => machine.handle(input, now_ms),
+        };
+
         let crashes = !step.records.is_empty() && happens(&mut self.rng, self.faults.crash * 4);
         self.agents[member].journal.extend(step.records);
         if crashes {
             return self.crash(member);
         }
+
         for effect in step.effects {
+            let Some(seat) = self.seat_for(member, &effect, source) else { continue };
             match effect {
-                Effect::Send(to, message) => self.send(member, index(to), message),
-                Effect::Publish(message) => self.send(member, None, message),
+                Effect::Send(to, message) => self.send(seat, index(to), message),
+                Effect::Publish(message) => self.send(seat, None, message),
                 Effect::Pay(id, deadline_ms) => self.open(member, id, deadline_ms),
-                Effect::Event(event) => self.note(member, &event),
+                Effect::Event(event) => {
+                    self.note(member, &event);
+                    self.drive(seat, |participant, member, now| {
+                        participant.on_event(member, &event, now)
+                    });
+                }
                 _ => {}
             }
         }
     }
 
+    /// The group that an effect goes to: its cycle's, or else the one that has asked, or the oldest
+    /// that has its recipient (M1).
+    fn seat_for(&self, member: usize, effect: &Effect, source: Option<Seat>) -> Option<Seat> {
+        let mut seats = self.seats_of(member);
+        if let Effect::Send(to, _) = effect {
+            let recipient = index(*to)?;
+            seats
+                .retain(|seat| self.memberships.contains_key(&Seat { member: recipient, ..*seat }));
+        }
+
+        let group = effect.cycle().and_then(|cycle| self.agents[member].member.group_of(cycle));
+        let own = seats.iter().find(|seat| Some(self.memberships[seat].group.group_id()) == group);
+        own.copied().or(source.filter(|seat| seats.contains(seat))).or(seats.first().copied())
+    }
+
     fn note(&mut self, member: usize, event: &Event) {
         let what = match event {
-            Event::Reported(id, _, outcome) => {
-                return self.drive_epoch(member, EpochInput::Reported(*id, *outcome));
-            }
-            Event::Declined(id, forwarder) => {
-                return self.drive_epoch(member, EpochInput::Declined(*id, *forwarder));
+            Event::Reported(_, cycle, outcome @ debal_cycles::Outcome::Refused { .. })
+                if cycle.parties[0].node == key(member) =>
+            {
+                return self.narrate(member, &format!("reports {outcome:?}"));
             }
             Event::Suspended(_) if self.is_honest() => "member suspended in an honest group",
             Event::Suspended(_) => "member suspended",
@@ -313,19 +397,29 @@ impl World {
     }
 
     /// To one member, or to all others.
-    pub(super) fn send(&mut self, from: usize, to: Option<usize>, message: Message) {
-        for message in self.tamper(from, to, message) {
-            let payload = Message::encode(&[message]).unwrap_or_default();
-            let bytes = self.act(from, |group, now| group.wrap(payload, now));
-            self.transmit(from, to, bytes);
+    pub(super) fn send(&mut self, from: Seat, to: Option<usize>, message: Message) {
+        for message in self.tamper(from.member, to, message) {
+            self.send_payload(from, to, &message.into());
+        }
+    }
+
+    pub(super) fn send_payload(&mut self, from: Seat, to: Option<usize>, payload: &Payload) {
+        self.audit_privacy(from, payload);
+        if let Some(bytes) = self.act(from, |group, now| group.wrap(payload.encode(), now)) {
+            self.transmit(from, to, &bytes);
         }
     }
 
     /// The same for bytes of the group layer, which may be lost, late or repeated.
-    pub(super) fn transmit(&mut self, from: usize, to: Option<usize>, bytes: Vec<u8>) {
-        let packet = Packet { from, is_gossip: to.is_none(), bytes };
-        let receives = |other: &usize| *other != from && to.is_none_or(|to| to == *other);
-        for receiver in (0..MEMBERS).filter(receives) {
+    pub(super) fn transmit(&mut self, from: Seat, to: Option<usize>, bytes: &[u8]) {
+        let receives = |other: &Seat| to.is_none_or(|to| to == other.member);
+        for receiver in self.seats_beside(from).into_iter().filter(receives) {
+            let packet = Packet {
+                from: from.member,
+                to: receiver,
+                is_gossip: to.is_none(),
+                bytes: bytes.to_vec(),
+            };
             let copies = 1 + u32::from(happens(&mut self.rng, self.faults.late));
             for _ in 0..copies {
                 let late = happens(&mut self.rng, self.faults.late);
@@ -333,20 +427,9 @@ impl World {
                 self.sent += 1;
                 if !happens(&mut self.rng, self.faults.lost) {
                     let order = (self.now_ms + delay_ms, self.sent);
-                    self.in_transit.insert(order, (receiver, packet.clone()));
+                    self.in_transit.insert(order, packet.clone());
                 }
             }
-        }
-    }
-
-    pub(super) fn deliver(&mut self, from: usize, to: usize, message: Message) {
-        match message {
-            Message::Plan(plan) => self.drive_epoch(to, EpochInput::Plan(key(from), plan)),
-            Message::Summary(summary) => {
-                self.drive_epoch(to, EpochInput::Summary(key(from), summary));
-            }
-            Message::Statement(statement) => self.statement_arrived(from, to, statement),
-            message => self.give(to, Input::Message(key(from), message)),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Offers, and a leader that draws cycles at random. Pathfinding is not tested here.
+//! The market's offers, and its leader, which draws cycles at random.
 //!
 //! Each member has three peers that are not members: one that it wants to receive from, one that it
 //! would send to, and one that it offers nothing for.
@@ -7,9 +7,9 @@ use super::liars::Cheat;
 use super::loans::circle;
 use super::world::{World, index, key};
 use crate::streams::happens;
+use debal_cycles::participant::{CheckedRoutes, Terms};
 use debal_cycles::{
-    AmountTag, Cycle, EpochEffect, EpochInput, Hop, Input, NodeKey, Offer, Offers, OwnCycle, Party,
-    Plan, PlanRequest, Scorer, Summary, Tier,
+    Cycle, Hop, NodeKey, Offer, Offers, OwnCycle, Party, Plan, PlanRequest, Scorer, Summary, Tier,
 };
 use debal_protocol::ChannelId;
 use rand::Rng;
@@ -19,6 +19,8 @@ use std::cmp::Reverse;
 pub(super) const BID_PPM: u32 = 300;
 pub(super) const ASK_PPM: u32 = 40;
 const OFFER_SAT: u64 = 2_000_000;
+/// Per mille, of each route: the opener's graph differs from the leader's.
+const OUTDATED_GRAPHS: u32 = 20;
 
 #[derive(Clone, Copy)]
 pub(super) enum Side {
@@ -42,40 +44,14 @@ fn top_bid_ppm(summary: &Summary) -> u32 {
 }
 
 impl World {
-    /// Gives a member's epoch an input, and runs the effects as the agent does.
-    pub(super) fn drive_epoch(&mut self, member: usize, input: EpochInput) {
-        if !self.is_up(member) {
-            return;
+    /// `None` once the members have stopped making offers.
+    pub(super) fn market_terms(&self, member: usize) -> Option<Terms> {
+        if !self.is_busy() {
+            return None;
         }
-        for effect in self.agents[member].epoch.handle(input, self.now_ms) {
-            match effect {
-                EpochEffect::Summarize => {
-                    let summary = self.summarize(member);
-                    self.drive_epoch(member, EpochInput::Summarized(summary));
-                }
-                EpochEffect::WithdrawOffers => {
-                    self.agents[member].member.set_offers(Offers::default());
-                }
-                EpochEffect::Publish(message) => self.send(member, None, message),
-                EpochEffect::Plan(request) => {
-                    let plan = self.plan(member, &request);
-                    self.drive_epoch(member, EpochInput::Planned(plan));
-                }
-                EpochEffect::Accept(plan) => {
-                    self.consider(member, plan.clone());
-                    self.drive_epoch(member, EpochInput::Accepted(plan));
-                }
-                _ => {}
-            }
-        }
-    }
 
-    fn summarize(&mut self, member: usize) -> Summary {
         let mut offers = Offers::default();
         offers.made_ms = self.clock_ms(member);
-        let tag = AmountTag::draw(self.rng.random());
-        offers.tag = Some(tag);
-        self.truth.tags[member].push(tag);
         let bid_ppm = if self.outbids(member) { 10 * BID_PPM } else { BID_PPM };
         for (side, ppm) in [(Side::In, bid_ppm), (Side::Out, ASK_PPM)] {
             let mut offer = Offer::default();
@@ -85,18 +61,16 @@ impl World {
             *tiers = [Tier::new(OFFER_SAT, ppm, true)].into_iter().collect();
             offers.peers.insert(peer(channel(member, side)), offer);
         }
-        self.agents[member].member.set_offers(offers);
-        self.read_node(member);
-        self.set_conditions(member);
-        self.lend(member);
-        let agent = &self.agents[member];
-        agent.member.summary(agent.group.epoch(), 0)
+
+        Some(Terms {
+            offers,
+            lending: self.loans.as_ref().map(|loans| loans.limits(member)),
+            urgent: self.outbids(member).then_some(channel(member, Side::In)).into_iter().collect(),
+            ..Terms::default()
+        })
     }
 
-    fn plan(&mut self, leader: usize, request: &PlanRequest) -> Plan {
-        if request.round == 0 {
-            self.tell(leader, "leads an epoch");
-        }
+    pub(super) fn draw_cycles(&mut self, leader: usize, request: &PlanRequest) -> Vec<Cycle> {
         let mut cycles = Vec::new();
         for _ in 0..self.rng.random_range(1..4) {
             let unfair = self.cheats(leader, Cheat::LEADER);
@@ -112,12 +86,7 @@ impl World {
         if self.cheats(leader, Cheat::COPIER) {
             cycles.extend(self.copy_customer(leader));
         }
-        let plan = Plan::new(request.epoch, request.round, cycles);
-        self.cycles.extend(plan.identified().map(|(id, cycle)| (id, cycle.clone())));
-        if let Some(loans) = &mut self.loans {
-            loans.authors.extend(plan.identified().map(|(id, _)| (id, leader)));
-        }
-        plan
+        cycles
     }
 
     /// A cycle through some of the members. An unfair one overcharges or underpays one of them, and
@@ -181,20 +150,25 @@ impl World {
         cycle.ok()
     }
 
-    /// A plan reaches a member, which reads its node and draws preimages.
-    fn consider(&mut self, member: usize, plan: Plan) {
-        let mut own = std::collections::BTreeMap::new();
-        for (id, cycle) in plan.identified().filter(|it| it.1.parties[0].node == key(member)) {
+    /// An opener's routes in a plan of drawn cycles, each with a new preimage.
+    pub(super) fn drawn_routes(&mut self, member: usize, plan: &Plan) -> CheckedRoutes {
+        let mut routes = CheckedRoutes::default();
+        for (id, cycle) in
+            plan.identified().filter(|(_, cycle)| cycle.parties[0].node == key(member))
+        {
+            if happens(&mut self.rng, OUTDATED_GRAPHS) {
+                routes.refused.push(cycle.hops[1].channel);
+                continue;
+            }
+
             let receiver = |(place, hop): (usize, &Hop)| match place % 3 {
                 0 => peer(hop.channel),
                 1 => peer(cycle.hops[place + 1].channel),
                 _ => cycle.parties[(place / 3 + 1) % cycle.parties.len()].node,
             };
             let nodes = cycle.hops.iter().enumerate().map(receiver).collect();
-            own.insert(id, OwnCycle::new(nodes, self.rng.random()));
+            routes.own.insert(id, OwnCycle::new(nodes, self.rng.random()));
         }
-        self.read_node(member);
-        self.announce_plan(member, &plan);
-        self.give(member, Input::Plan(plan, own));
+        routes
     }
 }

@@ -1,0 +1,166 @@
+//! Gives the members' participants their inputs, and executes their actions.
+
+use super::group::Seat;
+use super::world::{World, index};
+use crate::streams::happens;
+use debal_cycles::participant::{Action, Participant, PassReading, Payload, Terms};
+use debal_cycles::{AmountTag, Member, NodeKey, Plan, PlanRequest};
+use debal_types::Now;
+use rand::Rng;
+
+impl World {
+    /// Gives a participant an input, and returns its actions. An agent that is down misses it.
+    fn call(
+        &mut self,
+        seat: Seat,
+        input: impl FnOnce(&mut Participant, &mut Member, Now) -> Vec<Action>,
+    ) -> Vec<Action> {
+        let now = self.now(seat.member);
+        let is_up = self.is_up(seat.member);
+        let Some(membership) = self.memberships.get_mut(&seat).filter(|_| is_up) else {
+            return Vec::new();
+        };
+        input(&mut membership.participant, &mut self.agents[seat.member].member, now)
+    }
+
+    pub(super) fn drive(
+        &mut self,
+        seat: Seat,
+        input: impl FnOnce(&mut Participant, &mut Member, Now) -> Vec<Action>,
+    ) {
+        let actions = self.call(seat, input);
+        self.run_actions(seat, actions);
+    }
+
+    pub(super) fn tick_participant(&mut self, seat: Seat) {
+        let Some(group) = self.memberships[&seat].reading.clone() else { return };
+        self.share_private_channels(seat, &group);
+
+        let terms = self.terms(seat);
+        let pass = terms.as_ref().map(|terms| PassReading {
+            made_ms: terms.offers.made_ms,
+            peers: &terms.offers.peers,
+            lending: terms.lending.as_ref(),
+        });
+        self.drive(seat, |participant, member, now| participant.tick(member, group, pass, now));
+    }
+
+    pub(super) fn deliver(&mut self, from: NodeKey, seat: Seat, payload: Payload) {
+        self.count(match payload {
+            Payload::Messages(_) => "payload: messages",
+            Payload::RefusedChannels(_) => "payload: refused channels",
+            Payload::Urgency(_) => "payload: urgency",
+            Payload::CycleLimit(_) => "payload: cycle limit",
+            Payload::Lending(_) => "payload: lending",
+            Payload::Participation(_) => "payload: participation",
+            Payload::Refresh(_) => "payload: refresh",
+            Payload::PrivateChannels(_) => "payload: private channels",
+            Payload::PartialLoans(_) => "payload: partial loans",
+        });
+        self.drive(seat, |participant, member, now| {
+            participant.receive(member, from, payload, now)
+        });
+    }
+
+    fn run_actions(&mut self, seat: Seat, actions: Vec<Action>) {
+        for action in actions {
+            // A crash loses the remaining ones.
+            if !self.is_up(seat.member) {
+                return;
+            }
+
+            match action {
+                Action::PrepareOffers | Action::EndTurn => self.wake_manager(seat.member),
+                Action::Announce => self.announce(seat),
+                Action::Refresh { asks_circle } => self.refresh(seat, asks_circle),
+                // These managers keep no published offers.
+                Action::ForgetOffers => {}
+                Action::Publish(payload) => self.send_payload(seat, None, &payload),
+                Action::Learn(update) => self.learn(seat, update),
+                Action::Plan(request) => self.plan(seat, &request),
+                Action::CheckPlan(plan) => self.check_plan(seat, &plan),
+                Action::Apply(input) => self.give_in(seat.member, Some(seat), input),
+                Action::CheckStatement { from, statement } => {
+                    if let Some(creditor) = index(from) {
+                        self.statement_arrived(creditor, seat.member, statement);
+                    }
+                }
+                Action::ReadForwards => self.read_node(seat.member),
+            }
+        }
+    }
+
+    /// The newest pass of a member's manager, as far as it concerns one group.
+    fn terms(&self, seat: Seat) -> Option<Terms> {
+        match &self.rings {
+            Some(rings) => rings.terms(seat, self.memberships[&seat].reading.as_ref()?),
+            None => self.market_terms(seat.member),
+        }
+    }
+
+    /// Reads the node for a summary or a refresh, and returns the terms to publish.
+    fn prepare_publication(&mut self, seat: Seat) -> Option<Terms> {
+        self.read_node(seat.member);
+        self.set_conditions(seat.member);
+        self.note_publication(seat);
+        self.terms(seat)
+    }
+
+    fn announce(&mut self, seat: Seat) {
+        self.draw_request(seat.member);
+        let Some(terms) = self.prepare_publication(seat) else { return };
+        let tag = AmountTag::draw(self.rng.random());
+        self.truth.tags[seat.member].push(tag);
+
+        self.drive(seat, |participant, member, now| {
+            participant.announce(member, terms, tag, Vec::new(), now)
+        });
+    }
+
+    fn refresh(&mut self, seat: Seat, asks_circle: bool) {
+        let Some(terms) = self.prepare_publication(seat) else { return };
+        self.tell(seat.member, "refreshes its loans");
+        self.note_activity();
+
+        self.drive(seat, |participant, member, now| {
+            participant.refresh(member, terms, asks_circle, now)
+        });
+    }
+
+    fn plan(&mut self, seat: Seat, request: &PlanRequest) {
+        if happens(&mut self.rng, self.faults.plan_dropped) {
+            self.tell(seat.member, "planning job dropped");
+            return self.drive(seat, |participant, _, now| {
+                participant.planning_failed(request.epoch, now);
+                Vec::new()
+            });
+        }
+        if request.round == 0 {
+            self.tell(seat.member, "leads an epoch");
+        }
+
+        let planned = self.plan_with_planner(seat, request);
+        let cycles = planned.unwrap_or_else(|| self.draw_cycles(seat.member, request));
+        let plan = Plan::new(request.epoch, request.round, cycles);
+        for (id, cycle) in plan.identified() {
+            self.cycles.insert(id, cycle.clone());
+            self.authors.insert(id, seat);
+        }
+
+        self.drive(seat, |participant, member, now| participant.planned(member, plan, now));
+    }
+
+    fn check_plan(&mut self, seat: Seat, plan: &Plan) {
+        let checked = self.check_with_planner(seat, plan);
+        let routes = checked.unwrap_or_else(|| self.drawn_routes(seat.member, plan));
+        self.read_node(seat.member);
+
+        let open = self.agents[seat.member].member.in_flight().map(|attempt| attempt.id).collect();
+        let actions = self.call(seat, |participant, member, now| {
+            participant.accept(member, plan.clone(), routes, now)
+        });
+        self.note_reception(seat, plan, &open);
+        self.run_actions(seat, actions);
+        self.audit_reservations(seat, &open);
+    }
+}

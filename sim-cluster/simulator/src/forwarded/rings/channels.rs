@@ -1,0 +1,208 @@
+//! The channels between the members: their balances, and the amounts that HTLCs lock.
+
+use crate::forwarded::world::{World, index, key};
+use crate::streams::happens;
+use debal_cycles::private::private_name;
+use debal_cycles::{ChannelState, Cycle, CycleId};
+use debal_types::ChannelId;
+use rand::Rng;
+use rand_chacha::ChaCha8Rng;
+use std::collections::BTreeMap;
+use std::fmt;
+
+pub(super) const CAPACITY_SAT: u64 = 5_000_000;
+/// The default threshold of a request.
+pub(super) const THETA_SAT: u64 = CAPACITY_SAT / 5;
+/// An id as long as a real one, so that a search of a payload's bytes finds nothing else.
+const FIRST_ID: u64 = 800_000 << 40 | 1_234 << 16;
+
+pub(super) struct Channel {
+    /// The id by which its nodes know it.
+    pub(super) id: ChannelId,
+    /// Its name in the groups, if it is private.
+    pub(super) name: Option<ChannelId>,
+    /// The smaller one first.
+    pub(super) ends: [usize; 2],
+    pub(super) fee_ppm: u64,
+    /// Each end's balance, without its pending HTLCs.
+    local_msat: [u64; 2],
+}
+
+impl Channel {
+    pub(super) fn peer_of(&self, member: usize) -> Option<usize> {
+        self.ends.contains(&member).then(|| self.ends[0] + self.ends[1] - member)
+    }
+}
+
+/// An amount on its way between two peers.
+#[derive(Clone, Copy)]
+pub(super) struct Transfer {
+    pub(super) from: usize,
+    pub(super) to: usize,
+    pub(super) msat: u64,
+}
+
+pub(in crate::forwarded) struct Channels {
+    pub(super) all: Vec<Channel>,
+    /// The HTLCs of the cycles in flight.
+    locked: BTreeMap<CycleId, Vec<Transfer>>,
+}
+
+/// The same amount over each channel of a ring.
+pub(super) fn around(ring: &[usize], msat: u64) -> impl Iterator<Item = Transfer> {
+    let next = ring.iter().cycle().skip(1);
+    ring.iter().zip(next).map(move |(&from, &to)| Transfer { from, to, msat })
+}
+
+impl Channels {
+    /// Balanced channels around each ring. None, some or all are private.
+    pub(super) fn draw(layout: &[&[usize]], rng: &mut ChaCha8Rng) -> Self {
+        let private_per_mille = [0, 400, 1_000][rng.random_range(0..3)];
+        let mut all: Vec<Channel> = Vec::new();
+
+        for Transfer { from, to, .. } in layout.iter().flat_map(|ring| around(ring, 0)) {
+            if all.iter().all(|channel| channel.peer_of(from) != Some(to)) {
+                all.push(Channel {
+                    id: ChannelId(FIRST_ID + all.len() as u64),
+                    name: happens(rng, private_per_mille)
+                        .then(|| private_name(&format!("{from}:{to}"))),
+                    ends: [from.min(to), from.max(to)],
+                    fee_ppm: rng.random_range(0..500),
+                    local_msat: [CAPACITY_SAT * 500; 2],
+                });
+            }
+        }
+        Self { all, locked: BTreeMap::new() }
+    }
+
+    pub(super) fn between(&self, member: usize, peer: usize) -> Option<&Channel> {
+        self.all.iter().find(|channel| channel.peer_of(member) == Some(peer))
+    }
+
+    pub(super) fn local_sat(&self, member: usize, peer: usize) -> u64 {
+        let channel = self.between(member, peer);
+        channel.map_or(0, |channel| channel.local_msat[usize::from(member > peer)] / 1_000)
+    }
+
+    fn local_msat(&mut self, member: usize, peer: usize) -> Option<&mut u64> {
+        let channel = self.all.iter_mut().find(|channel| channel.peer_of(member) == Some(peer))?;
+        Some(&mut channel.local_msat[usize::from(member > peer)])
+    }
+
+    pub(in crate::forwarded) fn of_node(&self, member: usize) -> Vec<ChannelState> {
+        let state = |channel: &Channel| {
+            let peer = channel.peer_of(member)?;
+            Some(ChannelState::new(
+                channel.id,
+                key(peer),
+                CAPACITY_SAT,
+                self.local_sat(member, peer),
+            ))
+        };
+        self.all.iter().filter_map(state).collect()
+    }
+
+    pub(super) fn has_shortage(&self) -> bool {
+        self.all.iter().flat_map(|channel| channel.local_msat).any(|msat| msat / 1_000 < THETA_SAT)
+    }
+
+    /// Takes a payment's amounts from their senders, or returns the hop that lacks the balance.
+    pub(super) fn lock(&mut self, route: &[Transfer]) -> Result<(), usize> {
+        let is_short = |hop: &Transfer| self.local_sat(hop.from, hop.to) * 1_000 < hop.msat;
+        if let Some(hop) = route.iter().position(is_short) {
+            return Err(hop);
+        }
+
+        for hop in route {
+            self.local_msat(hop.from, hop.to).into_iter().for_each(|msat| *msat -= hop.msat);
+        }
+        Ok(())
+    }
+
+    /// Gives the locked amounts to their receivers, or back to their senders.
+    pub(super) fn unlock(&mut self, route: &[Transfer], is_settled: bool) {
+        for &Transfer { from, to, msat } in route {
+            let balance =
+                if is_settled { self.local_msat(to, from) } else { self.local_msat(from, to) };
+            balance.into_iter().for_each(|local_msat| *local_msat += msat);
+        }
+    }
+
+    /// Sends payments around the rings in turn, until each has a channel with only `percent` left.
+    pub(super) fn drain(&mut self, layout: &[&[usize]], percent: u64) {
+        let step_sat = CAPACITY_SAT / 100;
+        for ring in layout.iter().cycle().take(100 * layout.len()) {
+            let route: Vec<Transfer> = around(ring, step_sat * 1_000).collect();
+            let has_room =
+                |hop: &Transfer| self.local_sat(hop.from, hop.to) >= (percent + 1) * step_sat;
+            if route.iter().all(has_room) && self.lock(&route).is_ok() {
+                self.unlock(&route, true);
+            }
+        }
+    }
+
+    fn named(&self, published: ChannelId) -> Option<&Channel> {
+        self.all.iter().find(|channel| channel.name.unwrap_or(channel.id) == published)
+    }
+
+    /// `None` if the cycle's channels do not connect.
+    fn route(&self, cycle: &Cycle) -> Option<Vec<Transfer>> {
+        let mut sender = index(cycle.opener()?.node)?;
+        let transfers = cycle.hops.iter().map(|hop| {
+            let to = self.named(hop.channel)?.peer_of(sender)?;
+            Some(Transfer { from: std::mem::replace(&mut sender, to), to, msat: hop.amount_msat })
+        });
+        transfers.collect()
+    }
+}
+
+impl fmt::Display for Channels {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let shares =
+            self.all.iter().map(|Channel { ends: [first, second], local_msat, .. }| {
+                format!("{first}>{second} has {} %", local_msat[0] / (10 * CAPACITY_SAT))
+            });
+        f.write_str(&shares.collect::<Vec<_>>().join(", "))
+    }
+}
+
+impl World {
+    /// The nodes' id for a channel of a plan.
+    pub(in crate::forwarded) fn own_id(&self, published: ChannelId) -> ChannelId {
+        let channel = self.rings.as_ref().and_then(|rings| rings.channels.named(published));
+        channel.map_or(published, |channel| channel.id)
+    }
+
+    /// Locks a cycle's amounts, or returns the hop that fails. The market has no balances.
+    pub(in crate::forwarded) fn lock_cycle(
+        &mut self,
+        id: CycleId,
+        cycle: &Cycle,
+    ) -> Result<(), u8> {
+        self.note_activity();
+        let Some(rings) = &mut self.rings else { return Ok(()) };
+
+        let route = rings.channels.route(cycle).ok_or(0)?;
+        rings.channels.lock(&route).map_err(|hop| u8::try_from(hop).unwrap_or(0))?;
+        rings.channels.locked.insert(id, route);
+
+        if cycle.hops.iter().any(|hop| self.own_id(hop.channel) != hop.channel) {
+            self.count("cycle over a private channel");
+        }
+        if self.authors[&id].group > 0 {
+            self.count("cycle in a second group");
+        }
+        Ok(())
+    }
+
+    pub(in crate::forwarded) fn unlock_cycle(&mut self, id: CycleId, is_settled: bool) {
+        let Some(rings) = &mut self.rings else { return };
+        let route = rings.channels.locked.remove(&id).unwrap_or_default();
+        rings.channels.unlock(&route, is_settled);
+
+        if is_settled {
+            rings.settled_ms = self.now_ms;
+            self.outcome.story.push(format!("{:10}{}", "", rings.channels));
+        }
+    }
+}

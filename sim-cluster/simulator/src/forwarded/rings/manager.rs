@@ -1,0 +1,164 @@
+//! A model of a lender's liquidity manager and operator, with the default thresholds and band.
+
+use super::Rings;
+use super::channels::{CAPACITY_SAT, Channel, THETA_SAT};
+use super::planning::forwarding;
+use crate::forwarded::group::Seat;
+use crate::forwarded::world::{World, key};
+use crate::streams::happens;
+use debal_cycles::lending::{Band, LendingLimits, RequestTarget};
+use debal_cycles::participant::{GroupReading, Terms};
+use debal_cycles::private::{Description, PrivateView};
+use debal_cycles::{ChannelState, CycleLimit, NodeKey, Offer};
+use rand::Rng;
+use rand_chacha::ChaCha8Rng;
+use std::collections::BTreeSet;
+
+pub(super) const BAND: Band =
+    Band { floor_sat: CAPACITY_SAT * 3 / 10, ceiling_sat: CAPACITY_SAT * 7 / 10 };
+/// Per mille, of each operator and tick: it stops sharing private channels for a while.
+const WITHDRAWALS: u32 = 1;
+
+/// The balances that a pass has read.
+struct Pass {
+    made_ms: u64,
+    channels: Vec<ChannelState>,
+}
+
+pub(super) struct Manager {
+    pub(super) exposure_sat: u64,
+    max_cycles: usize,
+    /// Until then its operator shares no private channel.
+    pub(super) withholds_until_ms: u64,
+    pass: Option<Pass>,
+    /// The peers that had a request at the last poll.
+    requests: BTreeSet<NodeKey>,
+    is_woken: bool,
+}
+
+impl Manager {
+    pub(super) fn draw(rng: &mut ChaCha8Rng) -> Self {
+        Self {
+            // The small ones make a correction take several turns.
+            exposure_sat: [400_000, 1_000_000, 20_000_000, 20_000_000][rng.random_range(0..4)],
+            max_cycles: [1, CycleLimit::DEFAULT, CycleLimit::DEFAULT][rng.random_range(0..3)],
+            withholds_until_ms: 0,
+            pass: None,
+            requests: BTreeSet::new(),
+            is_woken: true,
+        }
+    }
+
+    pub(super) fn restart(&mut self) {
+        self.pass = None;
+        self.is_woken = true;
+    }
+}
+
+fn has_request(channel: &ChannelState) -> bool {
+    !(THETA_SAT..=CAPACITY_SAT - THETA_SAT).contains(&channel.local_sat)
+}
+
+fn others(seat: Seat, group: &GroupReading) -> BTreeSet<NodeKey> {
+    group.members.iter().copied().filter(|member| *member != key(seat.member)).collect()
+}
+
+impl Rings {
+    /// A group gets the channels with its own nodes (M3). They include private ones that do not
+    /// count, as those of an outdated pass can.
+    pub(in crate::forwarded) fn terms(&self, seat: Seat, group: &GroupReading) -> Option<Terms> {
+        let manager = &self.managers[seat.member];
+        let pass = manager.pass.as_ref()?;
+        let private = self.channels.all.iter().filter(|channel| channel.name.is_some());
+
+        let mut terms =
+            Terms { private: private.map(|channel| channel.id).collect(), ..Terms::default() };
+        terms.offers.made_ms = pass.made_ms;
+        terms.offers.max_cycles = manager.max_cycles;
+        let limits = terms.lending.insert(LendingLimits {
+            trusted: others(seat, group),
+            exposure_sat: Some(manager.exposure_sat),
+            ..LendingLimits::default()
+        });
+
+        for channel in &pass.channels {
+            if !self.layout[seat.group].iter().any(|listed| key(*listed) == channel.peer) {
+                terms.is_partial |= !terms.private.contains(&channel.id);
+                continue;
+            }
+
+            let mut offer = Offer::default();
+            offer.channels = vec![channel.id];
+            offer.local_sat = channel.local_sat;
+            terms.offers.peers.insert(channel.peer, offer);
+
+            limits.bands.insert(channel.peer, BAND);
+            if has_request(channel) {
+                let target = RequestTarget { local_sat: CAPACITY_SAT / 2, is_operators: false };
+                limits.requests.insert(channel.peer, target);
+                terms.urgent.insert(channel.id);
+            }
+        }
+        Some(terms)
+    }
+}
+
+impl World {
+    pub(in crate::forwarded) const fn wake_manager(&mut self, member: usize) {
+        if let Some(rings) = &mut self.rings {
+            rings.managers[member].is_woken = true;
+        }
+    }
+
+    /// Polls the node, and makes a pass if the manager was woken or finds a new request.
+    pub(super) fn run_manager(&mut self, member: usize) {
+        let made_ms = self.clock_ms(member);
+        let is_up = self.is_up(member);
+        let may_withdraw = self.is_faulty_period();
+        let Some(rings) = self.rings.as_mut().filter(|_| is_up) else { return };
+        let manager = &mut rings.managers[member];
+
+        let channels = rings.channels.of_node(member);
+        let requested = channels.iter().filter(|channel| has_request(channel));
+        let requests: BTreeSet<NodeKey> = requested.map(|channel| channel.peer).collect();
+        if std::mem::take(&mut manager.is_woken) || !requests.is_subset(&manager.requests) {
+            manager.pass = Some(Pass { made_ms, channels });
+        }
+        manager.requests = requests;
+
+        if may_withdraw && happens(&mut self.rng, WITHDRAWALS) {
+            manager.withholds_until_ms = self.now_ms + self.rng.random_range(0..200_000);
+            self.tell(member, "stops sharing private channels");
+        }
+    }
+
+    pub(in crate::forwarded) fn share_private_channels(
+        &mut self,
+        seat: Seat,
+        group: &GroupReading,
+    ) {
+        let Some(rings) = &self.rings else { return };
+        let shares = rings.managers[seat.member].withholds_until_ms <= self.now_ms;
+        let describe = |channel: &Channel| {
+            Some(Description {
+                name: channel.name.filter(|_| shares)?,
+                peer: key(channel.peer_of(seat.member)?),
+                capacity_sat: CAPACITY_SAT,
+                forwarding: forwarding(channel),
+            })
+        };
+
+        let view = PrivateView {
+            epoch: group.epoch,
+            members: group.members.clone(),
+            trusted: others(seat, group),
+            own: rings.channels.all.iter().filter_map(describe).collect(),
+            ..PrivateView::default()
+        };
+        let ids = rings.channels.all.iter().filter_map(|channel| Some((channel.name?, channel.id)));
+        let ids = ids.collect();
+        self.drive(seat, |participant, member, now| {
+            participant.share_private_channels(member, &view, &ids, now)
+        });
+    }
+}

@@ -1,0 +1,206 @@
+//! Rings of honest lenders with real balances and the real planner. Some channels are private, some
+//! nodes are in two groups, and customers pay during the cycles.
+//!
+//! Customers' payments add up to circles, so every shortage can be removed. Once the faults and the
+//! suspensions have ended, it must be, and the network must then rest.
+
+mod audit;
+mod channels;
+mod customers;
+mod manager;
+mod planning;
+
+use super::Outcome;
+use super::group::Seat;
+use super::world::{DRAIN_MS, Faults, MEMBERS, START_MS, TICK_MS, World};
+use crate::streams::stream;
+use channels::Channels;
+use customers::Trade;
+use debal_cycles::lending::{REQUEST_EPOCHS, WAIT_EPOCHS};
+use debal_cycles::limits::SUSPENSION_EPOCHS_MAX;
+use debal_cycles::refresh::spacing_ms;
+use debal_joint::Planner;
+use manager::Manager;
+use rand::Rng;
+use std::collections::BTreeMap;
+
+const EPOCH_MS: u64 = 300_000;
+const FAULTY_EPOCHS: u64 = 4;
+/// A slow hop holds cycles for this long on either side of an epoch's start. That is too short for
+/// them to count as stuck.
+const SLOW_HOP_MS: u64 = 14_000;
+
+/// The members of each group, in the order of its ring.
+const LAYOUTS: [&[&[usize]]; 3] = [
+    &[&[0, 1, 2, 3]],
+    // They have one channel in common.
+    &[&[0, 1, 2], &[1, 2, 3]],
+    // Both leaders can plan the triangle.
+    &[&[0, 1, 2, 3], &[0, 1, 2]],
+];
+
+pub(super) struct Rings {
+    layout: &'static [&'static [usize]],
+    pub(super) channels: Channels,
+    managers: [Manager; MEMBERS],
+    /// Each is made at its first use after a start.
+    planners: BTreeMap<Seat, Planner>,
+    /// One for each ring.
+    trades: Vec<Trade>,
+    /// The time of the last cycle or refresh.
+    active_ms: u64,
+    /// The time of the last cycle that has settled.
+    settled_ms: u64,
+}
+
+impl Rings {
+    pub(super) fn restart(&mut self, member: usize) {
+        self.planners.retain(|seat, _| seat.member != member);
+        self.managers[member].restart();
+    }
+}
+
+impl World {
+    pub(super) fn rings(seed: u64) -> Option<Self> {
+        let mut world = Self::new(stream(seed, "rings"));
+        // A disputed rebate uses credit until an operator clears it. The market has those.
+        world.faults.forward_lost = 0;
+
+        let layout = LAYOUTS[world.rng.random_range(0..LAYOUTS.len())];
+        for (group, members) in layout.iter().enumerate() {
+            world.add_group(seed, group, members, EPOCH_MS)?;
+        }
+
+        let mut channels = Channels::draw(layout, &mut world.rng);
+        channels.drain(layout, 5);
+        world.rings = Some(Rings {
+            layout,
+            channels,
+            managers: std::array::from_fn(|_| Manager::draw(&mut world.rng)),
+            planners: BTreeMap::new(),
+            trades: layout.iter().map(|ring| Trade::new(ring)).collect(),
+            active_ms: START_MS,
+            settled_ms: START_MS,
+        });
+        Some(world)
+    }
+
+    pub(super) fn run_rings(mut self) -> Outcome {
+        self.pass(FAULTY_EPOCHS * EPOCH_MS);
+        self.faults = Faults::default();
+        self.pass(DRAIN_MS);
+
+        // Its longest suspension ends after that, and a leader's memory of failed hops before.
+        self.pass_until(SUSPENSION_EPOCHS_MAX * EPOCH_MS, |world| !world.has_suspension());
+        if !self.pass_until(WAIT_EPOCHS * EPOCH_MS, Self::is_supplied) {
+            self.violate_progress("a shortage outlasts the faults");
+        }
+
+        self.check_correction();
+        self.check_rest();
+        self.finish()
+    }
+
+    /// Whether operators and customers still cause changes.
+    const fn is_faulty_period(&self) -> bool {
+        self.now_ms < START_MS + FAULTY_EPOCHS * EPOCH_MS
+    }
+
+    pub(super) fn move_rings(&mut self) {
+        self.move_trades();
+        (0..MEMBERS).for_each(|member| self.run_manager(member));
+    }
+
+    pub(super) const fn note_activity(&mut self) {
+        if let Some(rings) = &mut self.rings {
+            rings.active_ms = self.now_ms;
+        }
+    }
+
+    /// Returns whether the condition has come to hold within `limit_ms`.
+    fn pass_until(&mut self, limit_ms: u64, holds: impl Fn(&mut Self) -> bool) -> bool {
+        let deadline_ms = self.now_ms + limit_ms;
+        while !holds(self) {
+            if self.now_ms >= deadline_ms {
+                return false;
+            }
+            self.pass(TICK_MS);
+        }
+        true
+    }
+
+    fn has_suspension(&mut self) -> bool {
+        self.memberships.iter().any(|(seat, membership)| {
+            self.agents[seat.member].member.in_group(membership.group.group_id(), |member| {
+                member.suspensions(membership.group.epoch()).next().is_some()
+            })
+        })
+    }
+
+    /// Whether all customers have paid, and no channel is below theta.
+    fn is_supplied(&mut self) -> bool {
+        self.rings.as_ref().is_some_and(|rings| {
+            rings.trades.iter().all(Trade::is_over) && !rings.channels.has_shortage()
+        })
+    }
+
+    fn epoch_remaining_ms(&self) -> u64 {
+        let mut readings = self.memberships.values().flat_map(|membership| &membership.reading);
+        readings.next().map_or(0, |reading| reading.remaining_ms)
+    }
+
+    /// Drains the rings at any time of an epoch. The correction must not wait for the next one,
+    /// even if a cycle is in flight at a summary (L10).
+    fn check_correction(&mut self) {
+        let is_late = self.rng.random();
+        let lead_ms = self.rng.random_range(20_000..if is_late { 70_000 } else { EPOCH_MS });
+        self.pass((self.epoch_remaining_ms() + EPOCH_MS - lead_ms) % EPOCH_MS);
+        self.pass_until(EPOCH_MS, |world| {
+            world.agents.iter().all(|agent| agent.member.in_flight().next().is_none())
+        });
+
+        self.tell(0, "customers drain the rings");
+        let Some(rings) = &mut self.rings else { return };
+        rings.channels.drain(rings.layout, 3);
+        rings.settled_ms = self.now_ms;
+
+        // One spacing for the refresh, one for the leader's turn, and two around a summary.
+        let patience_ms = 4 * spacing_ms(EPOCH_MS);
+        let deadline_ms = self.now_ms + WAIT_EPOCHS * EPOCH_MS;
+        while !self.is_supplied() {
+            let settled_ms = self.rings.as_ref().map_or(0, |rings| rings.settled_ms);
+            if self.now_ms > deadline_ms.min(settled_ms + patience_ms) {
+                return self.violate_progress("a correction has stalled without a fault");
+            }
+
+            if self.epoch_remaining_ms() <= SLOW_HOP_MS {
+                self.lightning.held_until_ms =
+                    self.now_ms + self.epoch_remaining_ms() + SLOW_HOP_MS;
+            }
+            self.pass(TICK_MS);
+        }
+        self.count("shortage removed");
+    }
+
+    /// Cycles and refreshes must end with the requests (L2), and stay away for two epochs.
+    fn check_rest(&mut self) {
+        let rests = |world: &mut Self| {
+            world.rings.as_ref().is_some_and(|rings| world.now_ms >= rings.active_ms + 2 * EPOCH_MS)
+        };
+        if !self.pass_until((REQUEST_EPOCHS + WAIT_EPOCHS + 2) * EPOCH_MS, rests) {
+            self.violate_progress("the network does not rest");
+        } else if !self.is_supplied() {
+            self.violate_progress("the network rests with a shortage");
+        }
+    }
+
+    fn violate_progress(&mut self, what: &str) {
+        let balances = self.rings.as_ref().map(|rings| rings.channels.to_string());
+        self.tell(0, what);
+        self.violate(
+            0,
+            "progress",
+            &format!("finds that {what}: {}", balances.unwrap_or_default()),
+        );
+    }
+}

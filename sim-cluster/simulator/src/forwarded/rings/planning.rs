@@ -1,0 +1,125 @@
+//! The real planner of each member in each group, on the channels that it may know.
+
+use super::channels::{CAPACITY_SAT, Channel, Channels};
+use crate::forwarded::group::Seat;
+use crate::forwarded::world::{World, key};
+use debal_cycles::participant::{CheckedRoutes, Participant, Update};
+use debal_cycles::private::{AgreedChannel, Forwarding};
+use debal_cycles::{Cycle, FeePolicy, OwnCycle, Plan, PlanRequest};
+use debal_joint::{Planner, PrivateGraph};
+use debal_rebalance::node::Graph;
+use rand::Rng;
+
+/// The terms of either end.
+pub(super) fn forwarding(channel: &Channel) -> Forwarding {
+    let mut policy = FeePolicy::default();
+    policy.ppm = channel.fee_ppm;
+    policy.cltv_delta = 80;
+    policy.max_msat = CAPACITY_SAT * 1_000;
+    Forwarding { id: channel.id.0, policy, ..Forwarding::default() }
+}
+
+/// The public channels, and the private ones that count for a participant.
+fn graph(channels: &Channels, participant: &Participant) -> Graph {
+    let mut known = participant.private_channels().agreed.clone();
+    for channel in channels.all.iter().filter(|channel| channel.name.is_none()) {
+        let public = AgreedChannel {
+            name: channel.id,
+            capacity_sat: CAPACITY_SAT,
+            ends: channel.ends.map(key),
+            forwarding: [forwarding(channel); 2],
+        };
+        known.insert(channel.id, public);
+    }
+
+    let edges = PrivateGraph { channels: known, ..PrivateGraph::default() }.edges().collect();
+    Graph { edges, ..Graph::default() }
+}
+
+impl World {
+    /// `None` in the market.
+    fn planner(&mut self, seat: Seat) -> Option<&mut Planner> {
+        let now_ms = self.clock_ms(seat.member);
+        let rings = self.rings.as_mut()?;
+        let planner = rings.planners.entry(seat).or_insert_with(|| {
+            let mut planner = Planner::new(key(seat.member), None);
+            let graph = graph(&rings.channels, &self.memberships[&seat].participant);
+            planner.set_graph(&graph, now_ms / 1_000);
+            planner
+        });
+
+        planner.set_stuck_cycles(self.agents[seat.member].member.stuck_cycles(now_ms));
+        Some(planner)
+    }
+
+    pub(in crate::forwarded) fn learn(&mut self, seat: Seat, update: Update) {
+        let now_s = self.clock_ms(seat.member) / 1_000;
+        let Some(planner) = self.planner(seat) else { return };
+
+        match update {
+            Update::Summary { member, summary } => planner.learn_summary(member, &summary, now_s),
+            Update::Refresh { member, summary } => planner.learn_balances(member, &summary, now_s),
+            Update::Outcome { cycle, outcome } => planner.learn_outcome(&cycle, &outcome, now_s),
+            Update::RefusedChannels { opener, refused } => {
+                for channel in refused.channels() {
+                    planner.learn_refused_channel(opener, *channel, now_s);
+                }
+            }
+            Update::PrivateChannels => {
+                let Some(rings) = &mut self.rings else { return };
+                let graph = graph(&rings.channels, &self.memberships[&seat].participant);
+                rings.planners.entry(seat).and_modify(|planner| planner.set_graph(&graph, now_s));
+            }
+            // They serve only the status.
+            Update::Loans { .. } => {}
+        }
+    }
+
+    pub(in crate::forwarded) fn plan_with_planner(
+        &mut self,
+        seat: Seat,
+        request: &PlanRequest,
+    ) -> Option<Vec<Cycle>> {
+        let now_s = self.clock_ms(seat.member) / 1_000;
+        let entropy = self.rng.random();
+        let cycles = self.planner(seat)?.plan_request(request, entropy, now_s);
+
+        let PlanRequest { epoch, round, lending, .. } = request;
+        self.narrate(
+            seat.member,
+            &format!(
+                "group {}, epoch {epoch}, round {round}: {} cycles for {} lenders",
+                seat.group,
+                cycles.len(),
+                lending.len()
+            ),
+        );
+        Some(cycles)
+    }
+
+    pub(in crate::forwarded) fn check_with_planner(
+        &mut self,
+        seat: Seat,
+        plan: &Plan,
+    ) -> Option<CheckedRoutes> {
+        let mut routes = CheckedRoutes::default();
+        for (id, cycle) in plan.identified() {
+            if cycle.parties[0].node != key(seat.member) {
+                continue;
+            }
+
+            let hash = self.rng.random();
+            let planner = self.planner(seat)?;
+            match planner.route(cycle) {
+                Ok(hops) => {
+                    let mut own =
+                        OwnCycle::new(hops.iter().map(|hop| hop.to.into()).collect(), hash);
+                    own.is_blocked = planner.stuck_hop(cycle).is_some();
+                    routes.own.insert(id, own);
+                }
+                Err(error) => routes.refused.extend(error.channel()),
+            }
+        }
+        Some(routes)
+    }
+}

@@ -108,7 +108,7 @@ impl Extension for Refresh {
 pub enum RefreshCause {
     /// Its request, goal or trust is newer than its loans.
     News,
-    /// Cycles have begun a correction, and have not finished it.
+    /// Cycles have left a correction unfinished, or were still in flight at its last loans.
     Unfinished,
 }
 

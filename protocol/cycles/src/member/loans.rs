@@ -23,6 +23,8 @@ pub(super) struct Loans {
     by_peer: BTreeMap<NodeKey, Loan>,
     /// The cycles that were open already. The published amounts leave room for them.
     deducted: BTreeSet<CycleId>,
+    /// The trusted peers that got no loan because of those cycles.
+    withheld: BTreeSet<NodeKey>,
 }
 
 /// The amounts that cycles move on the channels with one peer.
@@ -72,7 +74,10 @@ impl Member {
 
         let lending = Lending::new(epoch, has_request, &limits.trusted, by_peer.values().copied());
         let deducted = self.in_flight().map(|attempt| attempt.id).collect();
-        self.group.loans = Some(Loans { epoch, made_ms: now_ms, limits, by_peer, deducted });
+        let partners = limits.bands.keys().copied().filter(|peer| limits.trusted.contains(peer));
+        let withheld = partners.filter(|peer| self.has_unsettled_cycle(epoch, *peer)).collect();
+        self.group.loans =
+            Some(Loans { epoch, made_ms: now_ms, limits, by_peer, deducted, withheld });
         lending
     }
 
@@ -136,6 +141,14 @@ impl Member {
         })
     }
 
+    /// Whether a loan was withheld for cycles that have ended since. The request that needs it can
+    /// be another member's, which cannot know why the plan has left it out.
+    pub(super) fn can_make_withheld_loan(&self) -> bool {
+        let Some(loans) = &self.group.loans else { return false };
+        loans.withheld.iter().any(|peer| !self.has_unsettled_cycle(loans.epoch, *peer))
+            && !planted(Mutant::ForgetWithheldLoans)
+    }
+
     fn refresh_sat(&self, peer: NodeKey) -> u64 {
         self.point_sat(peer).saturating_mul(REFRESH_POINTS)
     }
@@ -146,18 +159,21 @@ impl Member {
         self.group.leader = leader;
     }
 
-    fn new_loan(&self, epoch: u64, peer: NodeKey, limits: &LendingLimits) -> Option<Loan> {
-        // The balance may or may not show a cycle of the last epoch yet, so the leader could plan
-        // the same correction again.
-        let is_unsettled = |attempt: &Attempt| {
+    /// The balance with a peer may or may not show a recent open cycle yet. With a loan from it,
+    /// the leader could plan the same correction again.
+    fn has_unsettled_cycle(&self, epoch: u64, peer: NodeKey) -> bool {
+        self.in_flight().any(|attempt| {
             let is_recent = if self.is_of_other_group(attempt.id) {
                 self.latest_ms < attempt.deadline_ms()
             } else {
                 attempt.epoch.saturating_add(1) >= epoch
             };
             is_recent && attempt.peers.contains(&peer)
-        };
-        if self.in_flight().any(is_unsettled) {
+        })
+    }
+
+    fn new_loan(&self, epoch: u64, peer: NodeKey, limits: &LendingLimits) -> Option<Loan> {
+        if self.has_unsettled_cycle(epoch, peer) {
             return None;
         }
 

@@ -40,7 +40,8 @@ impl Member {
         let cause = if self.has_outdated_loans(epoch, offers, made_ms, limits) {
             Some(RefreshCause::News)
         } else {
-            self.has_unfinished_correction().then_some(RefreshCause::Unfinished)
+            let is_unfinished = self.has_unfinished_correction() || self.can_make_withheld_loan();
+            is_unfinished.then_some(RefreshCause::Unfinished)
         };
         Some(Lender { trusted: limits.trusted.clone(), cause })
     }

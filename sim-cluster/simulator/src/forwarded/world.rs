@@ -104,8 +104,8 @@ pub(super) struct World {
 }
 
 impl World {
-    /// A world of honest members without a group.
-    pub(super) fn new(mut rng: ChaCha8Rng) -> Self {
+    /// A world without a group. If `has_cheats`, up to two members cheat.
+    pub(super) fn new(mut rng: ChaCha8Rng, has_cheats: bool) -> Self {
         let mut rate = |max| if rng.random() { rng.random_range(0..=max) } else { 0 };
         let faults = Faults {
             lost: rate(150),
@@ -116,16 +116,17 @@ impl World {
             held: 150,
             failed: 200,
             withheld: 80,
-            plan_dropped: rate(200),
+            plan_dropped: 50,
         };
 
+        let cheats = if has_cheats { [0, 1, 1, 2][rng.random_range(0..4)] } else { 0 };
         let agent = |member| Agent {
             member: Member::new(key(member), limits(), []),
             journal: Vec::new(),
             down_until_ms: 0,
             starts: 0,
             skew_ms: rng.random_range(0..300_000),
-            cheat: None,
+            cheat: (member < cheats).then(|| Cheat::draw(&mut rng)),
             node: Node::default(),
         };
         let agents = (0..MEMBERS).map(agent).collect();
@@ -155,27 +156,22 @@ impl World {
     /// Founds the group with this number.
     pub(super) fn add_group(
         &mut self,
-        seed: u64,
+        name: &str,
         group: usize,
         members: &[usize],
         epoch_ms: u64,
     ) -> Option<()> {
         let seats = members.iter().map(|&member| Seat { member, group });
-        let founded = group::found(&format!("{seed}-{group}"), members, epoch_ms)?;
+        let founded = group::found(name, members, epoch_ms)?;
         self.memberships.extend(seats.zip(founded));
         Some(())
     }
 
-    /// One group of all members, of which up to two cheat.
+    /// One group of all members.
     pub(super) fn market(seed: u64) -> Option<Self> {
-        let mut world = Self::new(stream(seed, "forwarded"));
-        world.add_group(seed, 0, &[0, 1, 2, 3], EPOCH_MS)?;
+        let mut world = Self::new(stream(seed, "forwarded"), true);
+        world.add_group(&seed.to_string(), 0, &[0, 1, 2, 3], EPOCH_MS)?;
         world.loans = Loans::draw(seed);
-
-        let cheats = [0, 1, 1, 2][world.rng.random_range(0..4)];
-        for agent in &mut world.agents[..cheats] {
-            agent.cheat = Some(Cheat::draw(&mut world.rng));
-        }
         Some(world)
     }
 

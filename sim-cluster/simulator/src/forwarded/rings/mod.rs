@@ -62,13 +62,13 @@ impl Rings {
 
 impl World {
     pub(super) fn rings(seed: u64) -> Option<Self> {
-        let mut world = Self::new(stream(seed, "rings"));
+        let mut world = Self::new(stream(seed, "rings"), false);
         // A disputed rebate uses credit until an operator clears it. The market has those.
         world.faults.forward_lost = 0;
 
         let layout = LAYOUTS[world.rng.random_range(0..LAYOUTS.len())];
         for (group, members) in layout.iter().enumerate() {
-            world.add_group(seed, group, members, EPOCH_MS)?;
+            world.add_group(&format!("{seed}-{group}"), group, members, EPOCH_MS)?;
         }
 
         let mut channels = Channels::draw(layout, &mut world.rng);
@@ -90,7 +90,6 @@ impl World {
         self.faults = Faults::default();
         self.pass(DRAIN_MS);
 
-        // Its longest suspension ends after that, and a leader's memory of failed hops before.
         self.pass_until(SUSPENSION_EPOCHS_MAX * EPOCH_MS, |world| !world.has_suspension());
         if !self.pass_until(WAIT_EPOCHS * EPOCH_MS, Self::is_supplied) {
             self.violate_progress("a shortage outlasts the faults");

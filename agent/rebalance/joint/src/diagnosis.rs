@@ -4,12 +4,14 @@
 
 use crate::Planner;
 use crate::circle::{self, Circle};
+use crate::circulation::Circulation;
+use crate::cut::CycleFlow;
 use crate::empty::{EmptyPlan, hop_limit};
 use crate::explain::needed_bids;
-use crate::flow::Circulation;
 use crate::limit::{Limit, LimitKind};
 use crate::market::Market;
-use crate::relax::{IdealCycle, Relaxation};
+use crate::relax::Relaxation;
+use crate::score::loans::LoanArcs;
 use debal_cycles::lending::{Lending, Loan};
 use debal_cycles::limits::ROUNDS;
 use debal_cycles::{NodeKey, PlanRequest, Summary};
@@ -69,12 +71,12 @@ impl<'a> Diagnosis<'a> {
     }
 
     /// The cycles that a circle would want if nothing limited them, ours first.
-    fn ideal_cycles(&self, circle: &Circle<'_>) -> Result<Vec<IdealCycle>, EmptyPlan> {
+    fn ideal_cycles(&self, circle: &Circle<'_>) -> Result<Vec<CycleFlow>, EmptyPlan> {
         let offers = circle.offers(&self.request.offers);
         let mut market = self.market(circle, &offers);
         market.ignore_limits();
 
-        let circulation = Circulation::of_loans(&market);
+        let circulation = Circulation::solve(&market, &LoanArcs::new(&market).score());
         if let Some(reason) = hop_limit(&circulation) {
             return Err(reason);
         }

@@ -1,13 +1,14 @@
 //! The reason for a plan without a cycle. No decision depends on it.
 
 use crate::Planner;
+use crate::circulation::Circulation;
 use crate::diagnosis::Diagnosis;
 use crate::explain::needed_bids;
-use crate::flow::Circulation;
 use crate::limit::Limit;
 use crate::market::Market;
-use crate::round::CAUTION_PPM;
-use crate::search::{Risks, Search};
+use crate::plan::CAUTION_PPM;
+use crate::score::bids;
+use crate::score::search::{Risks, Search};
 use crate::stuck::StuckPayments;
 use debal_cycles::lending::WAIT_EPOCHS;
 use debal_cycles::limits::HOPS;
@@ -144,7 +145,8 @@ pub(crate) fn hop_limit(circulation: &Circulation) -> Option<EmptyPlan> {
 fn exceeded_limit(market: &Market<'_>) -> EmptyPlan {
     let [.., caution_ppm] = CAUTION_PPM;
     let subgraph = Search::new(market, Risks::default()).subgraph(market, caution_ppm);
-    hop_limit(&Circulation::solve(market, &subgraph, caution_ppm)).unwrap_or(EmptyPlan::Limits)
+    let scored = bids::score(market, &subgraph, caution_ppm);
+    hop_limit(&Circulation::solve(market, &scored)).unwrap_or(EmptyPlan::Limits)
 }
 
 impl Planner {

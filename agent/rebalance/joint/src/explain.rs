@@ -4,7 +4,7 @@ use crate::Planner;
 use crate::diagnosis::Diagnosis;
 use crate::market::Market;
 use crate::network::fee_ppm;
-use crate::search::steps;
+use crate::score::search::risk_steps;
 use debal_cycles::{Cycle, NodeKey, PlanRequest, Summary, Tiers};
 use debal_types::ChannelId;
 use std::cmp::Reverse;
@@ -42,7 +42,7 @@ fn cost_ppm(market: &Market<'_>, number: u32) -> Option<f64> {
     let is_usable = if market.is_member[arc.from as usize] || market.is_member[arc.to as usize] {
         market.offered.contains(&number)
     } else {
-        steps(market, number).next().is_some()
+        risk_steps(market, number).next().is_some()
     };
     let [sender, _] = market.offers(number);
     is_usable.then(|| sender.map_or_else(|| fee_ppm(arc), |offer| first_price_ppm(&offer.send)))

@@ -4,20 +4,26 @@
 //! and an opener to check its route. It reads no clock, and only [`Planner::sync`] touches the
 //! disk.
 //!
-//! | module | step |
+//! Start reading at `plan`, which runs these steps:
+//!
+//! | step | module | result |
+//! | --- | --- | --- |
+//! | 1. score | `score` | the cost of each further sat on each arc, for loans or for bids |
+//! | 2. circulate | `circulation` | the cheapest flow that changes no node's total balance |
+//! | 3. cut into cycles | `cut` | routes that one payment each can carry, the best first |
+//! | 4. share the costs | `terms` | each cycle's opener, amounts, fees and cost shares |
+//!
+//! The other modules supply their inputs, and explain their results:
+//!
+//! | module | job |
 //! | --- | --- |
 //! | `learn` | summaries and outcomes into the estimator, and our observations out of it |
-//! | `round` | the order of a plan: each circle's loans, and then the ordinary offers |
 //! | `circle`, `worth` | the members that lend to each other, and what their cycles improve |
 //! | `market` | the offers, less the amounts used by earlier cycles of the plan |
 //! | `lenders` | the loans and open requests in a market, and the members that only stand by |
-//! | `search` | the part of the graph that cheap and likely routes between offers pass |
-//! | `flow` | a minimum-cost circulation on that part, cut into cycles; loans by their gain |
-//! | `terms` | each cycle's opener, amount, fees and cost shares |
 //! | `rebates` | the route of a rebate |
 //! | `private` | the members' private channels as edges, and their ids in an onion |
 //! | `shared` | one graph for the planners of several groups, and what they keep apart |
-//! | `amounts` | the last digits that its forwarders require |
 //! | `check` | the opener's check of a route |
 //! | `refusals` | the routes that failed an opener's check |
 //! | `stuck` | the routes on which a payment or a cycle is stuck |
@@ -29,26 +35,26 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
-mod amounts;
 mod check;
 mod circle;
+mod circulation;
+mod cut;
 mod diagnosis;
 mod empty;
 mod estimates;
 mod explain;
 mod failures;
-mod flow;
 mod learn;
 mod lenders;
 mod limit;
 mod market;
 mod network;
+mod plan;
 mod private;
 mod rebates;
 mod refusals;
 mod relax;
-mod round;
-mod search;
+mod score;
 mod shared;
 mod source;
 mod stuck;
@@ -86,6 +92,7 @@ use debal_rebalance::node::Graph;
 use debal_types::ChannelId;
 use failures::FailureHistory;
 use network::Network;
+use score::search::Risks;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -100,7 +107,7 @@ pub struct Planner {
     prior: Prior,
     /// The number of channels with bounds when the GNN last ran.
     estimated: usize,
-    risks: search::Risks,
+    risks: Risks,
     /// Our channels and their balances, by our last summary.
     own: Vec<(Way, u64)>,
     /// By member: the epoch and sequence of its last summary, and that summary's observations.
@@ -125,7 +132,7 @@ impl Planner {
             beliefs: Beliefs::default(),
             prior: Prior::default(),
             estimated: 0,
-            risks: search::Risks::default(),
+            risks: Risks::default(),
             own: Vec::new(),
             heard: BTreeMap::new(),
             published: BTreeMap::new(),
@@ -165,7 +172,7 @@ impl Planner {
     fn estimate(&mut self, now_s: u64) {
         self.beliefs.estimate(&self.network.model, self.prior, &self.own, now_s);
         self.estimated = self.beliefs.known_channels().len();
-        self.risks = search::Risks::default();
+        self.risks = Risks::default();
     }
 
     /// The GNN runs for each new graph, and whenever the number of known channels has tripled.
@@ -181,7 +188,7 @@ impl Planner {
     /// An I/O error. The planner then continues with its current state.
     pub fn sync(&mut self, now_s: u64) -> Result<(), JournalError> {
         let Some(directory) = &self.directory else { return Ok(()) };
-        self.risks = search::Risks::default();
+        self.risks = Risks::default();
         self.stuck.payments = journal::stuck_routes(directory);
         journal::share(directory, &mut self.beliefs, now_s)?;
         if !std::mem::replace(&mut self.synced, true) {

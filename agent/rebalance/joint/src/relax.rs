@@ -5,6 +5,7 @@
 
 use crate::Planner;
 use crate::circle::Circle;
+use crate::cut::CycleFlow;
 use crate::limit::{Limit, LimitKind};
 use crate::market::Market;
 use crate::network::Network;
@@ -20,19 +21,13 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A rebate may pay 1 % for all of its hops, so a fee above this is the cause, and not the credit.
 const USUAL_FEE_PPM: u64 = 10_000;
 
-/// A cycle that would add worth if nothing but the balances limited it.
-pub(crate) struct IdealCycle {
-    pub(crate) arcs: Vec<u32>,
-    pub(crate) sat: u64,
-}
-
 /// A route, and a copy of the graph in which its policies can be changed.
 pub(crate) struct Relaxation<'a> {
     planner: &'a Planner,
     request: &'a PlanRequest,
     /// The loans on which the route was found. They may be wider than the published ones.
     wide: &'a Circle<'a>,
-    cycle: &'a IdealCycle,
+    cycle: &'a CycleFlow,
     network: Network,
     now_s: u64,
 }
@@ -85,7 +80,7 @@ impl<'a> Relaxation<'a> {
         planner: &'a Planner,
         request: &'a PlanRequest,
         wide: &'a Circle<'a>,
-        cycle: &'a IdealCycle,
+        cycle: &'a CycleFlow,
         now_s: u64,
     ) -> Self {
         Self { planner, request, wide, cycle, network: Network::clone(&planner.network), now_s }
@@ -239,7 +234,7 @@ impl<'a> Relaxation<'a> {
 
         // A member whose loans are empty would be paid like a non-member.
         let are_parties = self.cycle.arcs.iter().all(|arc| market.is_between_members(*arc));
-        let best = terms::best(&market, &self.cycle.arcs, self.cycle.sat);
-        are_parties && best.is_ok_and(|(_, cycle)| cycle.amount_msat() / 1_000 >= least_sat)
+        let best = terms::best(&market, self.cycle);
+        are_parties && best.is_ok_and(|priced| priced.cycle.amount_msat() / 1_000 >= least_sat)
     }
 }

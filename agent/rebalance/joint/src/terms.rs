@@ -1,15 +1,19 @@
-//! Turns a route into a cycle that every party's offer admits: opener, amount, fees and shares.
+//! Step 4 of a plan: the opener, amount, fees and cost shares with which every party's offer admits
+//! a cycle.
 
+mod amounts;
 mod rebates;
+mod shares;
 
-use crate::amounts::{Amounts, Forwarder};
+use crate::cut::CycleFlow;
 use crate::market::{Market, Member};
 use crate::network::Side;
-use crate::search::ONLINE;
+use crate::score::search::ONLINE;
 use crate::worth;
+use amounts::Forwarder;
 use debal_cycles::limits::HOP_MSAT;
-use debal_cycles::{Cycle, Hop, NodeKey, Party, Tiers};
-use debal_types::ChannelId;
+use debal_cycles::{Cycle, NodeKey, Party, Tiers};
+use shares::SharedCosts;
 
 /// No cycle is tried that is less likely to succeed.
 const HOPELESS: f64 = 0.01;
@@ -17,8 +21,10 @@ const HOPELESS: f64 = 0.01;
 const SURPLUS_PER_FAILURE_MSAT: f64 = 1_000.0;
 /// A cycle with less surplus must be at least this likely to succeed.
 const UNLIKELY: f64 = 0.08;
-/// For each failed HTLC it must also be expected to move this much, or else this part of a need.
-const WORTH_A_FAILURE: (f64, f64) = (200_000.0, 0.2);
+/// Such a cycle must also be expected to move this much for each failed HTLC.
+const MOVED_PER_FAILURE_SAT: f64 = 200_000.0;
+/// For a small need, this share of it is enough.
+const NEED_SHARE_PER_FAILURE: f64 = 0.2;
 /// Each amount that is tried is this part of the one before.
 const SMALLER: f64 = 0.7;
 /// An opener that needs less credit is preferred if its cycle keeps this part of the value.
@@ -57,22 +63,29 @@ struct Route<'a> {
     harmless_sat: u64,
 }
 
-struct Priced {
+/// The cycle that one of the possible openers would send.
+struct Proposal {
     cycle: Cycle,
     /// The surplus times the probability.
     value: f64,
     rebates_msat: u64,
 }
 
-/// The most valuable cycle of at most `most_sat` over `arcs`, with its arcs from the opener on.
-pub(crate) fn best(
-    market: &Market<'_>,
-    arcs: &[u32],
-    most_sat: u64,
-) -> Result<(Vec<u32>, Cycle), SkipReason> {
+/// A cycle that is ready for the plan.
+pub(crate) struct PricedCycle {
+    /// Its hops, from the opener on.
+    pub(crate) arcs: Vec<u32>,
+    pub(crate) cycle: Cycle,
+}
+
+/// The most valuable cycle that carries all or part of `flow`. Each member is tried as the opener.
+pub(crate) fn best(market: &Market<'_>, flow: &CycleFlow) -> Result<PricedCycle, SkipReason> {
+    let arcs = &flow.arcs;
+    let most_sat = flow.sat;
     if arcs.iter().any(|arc| market.room_sat(*arc) < market.least_sat) {
         return Err(SkipReason::Taken);
     }
+
     let sides: Vec<_> = arcs.iter().map(|arc| market.network.side(*arc)).collect();
     let mut refused = None;
     let mut options = Vec::new();
@@ -88,7 +101,7 @@ pub(crate) fn best(
     while let Some(index) = preferred(&options) {
         let (priced, route) = options.remove(index);
         if route.unroutable(&priced.cycle).next().is_none() {
-            return Ok((route.arcs, priced.cycle));
+            return Ok(PricedCycle { arcs: route.arcs, cycle: priced.cycle });
         }
         if let Some(raised) = route.with_raised_rebates(&priced.cycle) {
             options.extend(raised.sized(most_sat).map(|priced| (priced, raised)));
@@ -101,7 +114,7 @@ pub(crate) fn best(
 }
 
 /// The option whose opener needs the least credit, of those that are nearly the most valuable.
-fn preferred(options: &[(Priced, Route<'_>)]) -> Option<usize> {
+fn preferred(options: &[(Proposal, Route<'_>)]) -> Option<usize> {
     // A member that has failed to forward may still be able to send (L8).
     let has_failed = |route: &Route<'_>| route.market.has_failed_as_forwarder(route.sender(0));
     let any_failed = options.iter().any(|(_, route)| has_failed(route));
@@ -124,18 +137,20 @@ fn blame_refused(market: &Market<'_>, part: &[Side], sat: u64) -> SkipReason {
     blame(market, if others.is_empty() { &offered } else { &others }, sat)
 }
 
-/// Applies the factors that the circulation ignores: risk, base fees, credit, HTLC and CLTV limits.
+/// Picks the arc to ban: the worst by risk, base fee, credit, and HTLC and CLTV limits, which the
+/// circulation ignores or approximates.
 fn blame(market: &Market<'_>, arcs: &[u32], sat: u64) -> SkipReason {
     let weight = |number: &u32| {
         let arc = market.network.arc(*number);
-        let (policy, member) = (arc.policy, market.members.get(&arc.from));
+        let policy = arc.policy;
+        let member = market.members.get(&arc.from);
         let fee = match member {
             Some(_) if market.members.len() == 1 => 0.0,
             Some(_) => policy.ppm as f64 / 5_000.0,
             None => policy.base_msat as f64 / sat as f64 * 10.0 + policy.ppm as f64 / 1_000.0,
         };
         let least_sat =
-            member.map_or(0, |it| it.summary.min_amount_sat).max(policy.min_msat / 1_000);
+            member.map_or(0, |member| member.summary.min_amount_sat).max(policy.min_msat / 1_000);
         let limits = f64::from(policy.delta) / 1_000.0 + 10.0 * f64::from(least_sat > sat);
         let is_bystander = market.has_requests() && market.is_bystander(arc.from);
         let limits = limits + 2.0 * f64::from(is_bystander || market.needs_opener(*number));
@@ -144,27 +159,6 @@ fn blame(market: &Market<'_>, arcs: &[u32], sat: u64) -> SkipReason {
     };
     let worst = arcs.iter().max_by(|a, b| weight(a).total_cmp(&weight(b)));
     worst.map_or(SkipReason::Taken, |arc| SkipReason::Because(*arc))
-}
-
-/// Splits the surplus: bids fall and asks rise by the same fraction until the shares equal the
-/// cost. Returns each party's price and share, and the surplus.
-fn split(offers: &[(u64, u64)], external_msat: u64) -> Option<(Vec<(u64, u64)>, u64)> {
-    let scaled = |msat: u64, by: u64, of: u64| {
-        let scaled = (u128::from(msat) * u128::from(by)).checked_div(of.into());
-        u64::try_from(scaled.unwrap_or(0)).unwrap_or(u64::MAX)
-    };
-    let (asks, bids) = offers.iter().fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1));
-    let surplus = u64::checked_sub(bids, asks + external_msat)?;
-    let price = |ask: u64| ask + scaled(ask, surplus, asks + bids);
-    let cost = external_msat + offers.iter().map(|(ask, _)| price(*ask)).sum::<u64>();
-    let mut terms: Vec<_> =
-        offers.iter().map(|it| (price(it.0), scaled(it.1, cost, bids))).collect();
-    let mut left = cost - terms.iter().map(|(_, share)| share).sum::<u64>();
-    for ((_, share), (_, bid)) in terms.iter_mut().zip(offers) {
-        let more = left.min(bid - *share);
-        (*share, left) = (*share + more, left - more);
-    }
-    Some((terms, surplus))
 }
 
 impl<'a> Route<'a> {
@@ -182,7 +176,8 @@ impl<'a> Route<'a> {
         for (hop, arc) in arcs.iter().enumerate() {
             let Some(member) = sender(*arc) else { continue };
             let into = arcs[(hop + arcs.len() - 1) % arcs.len()];
-            let (receive, send) = (&market.offers(into)[1]?.receive, &market.offers(*arc)[0]?.send);
+            let receive = &market.offers(into)[1]?.receive;
+            let send = &market.offers(*arc)[0]?.send;
             seats.push(Participant {
                 hop,
                 member,
@@ -232,7 +227,11 @@ impl<'a> Route<'a> {
     fn largest_msat(&self, most_sat: u64) -> f64 {
         let maxima = self.seats.iter().map(|seat| seat.member.summary.max_amount_sat);
         let cap_sat = maxima.fold(HOP_MSAT / 1_000, u64::min).min(self.harmless_sat);
-        let (mut largest, mut factor, mut fixed) = (most_sat as f64 * 1e3, 1.0, 0.0);
+        let mut largest = most_sat as f64 * 1e3;
+
+        // Each hop carries at most `factor` times the arriving amount, plus `fixed` msat.
+        let mut factor = 1.0;
+        let mut fixed = 0.0;
         for (hop, number) in self.arcs.iter().enumerate().rev() {
             let room_msat = self.market.room_sat(*number).min(cap_sat) as f64 * 1e3;
             largest = largest.min((room_msat - fixed) / factor);
@@ -243,23 +242,26 @@ impl<'a> Route<'a> {
             let policy = self.market.network.arc(*number).policy;
             // A member's fee is raised to its price, which is at most twice its ask.
             let asks =
-                self.seats.iter().filter(|seat| seat.hop == hop).flat_map(|it| it.send.iter());
+                self.seats.iter().filter(|seat| seat.hop == hop).flat_map(|seat| seat.send.iter());
             let ask_ppm = asks.map(|tier| 2.1 * f64::from(tier.price_ppm)).fold(0.0, f64::max);
             let rate = (1.0 + ask_ppm.max(policy.ppm as f64) / 1e6)
                 * (1.0 + into.counted.1.max(0) as f64 / 1e6);
             let base_msat = policy.base_msat as f64 + into.counted.0.max(0) as f64 + 10.0;
             let seat = self.seats.iter().find(|seat| seat.hop == hop);
             let raised_msat = seat.map_or(0.0, |seat| seat.least_rebate_msat as f64 * 1.02);
-            (factor, fixed) = (factor * rate, (fixed + base_msat + raised_msat) * rate);
+            factor *= rate;
+            fixed = (fixed + base_msat + raised_msat) * rate;
         }
         largest
     }
 
     /// The amount with the highest expected surplus that the opener's credit allows.
-    fn sized(&self, most_sat: u64) -> Option<Priced> {
+    fn sized(&self, most_sat: u64) -> Option<Proposal> {
         let minima = self.seats.iter().map(|seat| seat.member.summary.min_amount_sat);
         let least_msat = minima.fold(1, u64::max).saturating_mul(1_000);
-        let (mut msat, mut best) = (self.largest_msat(most_sat), None::<Priced>);
+        let mut msat = self.largest_msat(most_sat);
+        let mut best: Option<Proposal> = None;
+
         while msat >= least_msat as f64 {
             let priced = self.priced(self.varied_msat(msat as u64 / 1_000 * 1_000, least_msat));
             let covered = priced.as_ref().map_or(1.0, |priced| self.covered(&priced.cycle));
@@ -315,29 +317,32 @@ impl<'a> Route<'a> {
     }
 
     /// The cycle on which `msat` arrive, if the bids pay for it and it is worth an HTLC.
-    fn priced(&self, msat: u64) -> Option<Priced> {
-        let (hops, parties, surplus_msat) = self.shared(msat)?;
+    fn priced(&self, msat: u64) -> Option<Proposal> {
+        let SharedCosts { hops, parties, surplus_msat } = self.share_costs(msat)?;
+
         let market = self.market;
         let sent =
             self.arcs.iter().zip(&hops).map(|(arc, hop)| (*arc, hop.amount_msat.div_ceil(1_000)));
         let outsiders = (self.arcs.len() - self.seats.len()) as i32;
         let chance = sent.clone().map(|(arc, sat)| market.chance(arc, sat)).product::<f64>()
             * ONLINE.powi(outsiders);
+
         let wanted = |tiers: &Tiers| {
             tiers
                 .iter()
-                .filter(|it| it.wanted || it.price_ppm > 0)
-                .map(|it| it.amount_sat as f64)
+                .filter(|tier| tier.wanted || tier.price_ppm > 0)
+                .map(|tier| tier.amount_sat as f64)
                 .sum()
         };
         let need_sat =
             self.seats.iter().map(|seat| wanted(seat.receive)).fold(msat as f64 / 1e3, f64::max);
-        let failure_msat = 1e3 * WORTH_A_FAILURE.0.min(WORTH_A_FAILURE.1 * need_sat);
+        let failure_msat = 1e3 * MOVED_PER_FAILURE_SAT.min(NEED_SHARE_PER_FAILURE * need_sat);
         let moves_enough =
             chance >= UNLIKELY && chance * msat as f64 >= (1.0 - chance) * failure_msat;
         let earns_enough = chance >= HOPELESS
             && chance * surplus_msat as f64 >= (1.0 - chance) * SURPLUS_PER_FAILURE_MSAT;
         let worth_it = moves_enough || earns_enough;
+
         let first = hops.first()?;
         let within = |seat: &Participant<'_>| {
             first.amount_msat.div_ceil(1_000) <= seat.member.summary.max_amount_sat
@@ -348,10 +353,11 @@ impl<'a> Route<'a> {
         let cycle = cycle.filter(|cycle| {
             worth_it && fits && self.suits_lenders(cycle) && self.is_unique(cycle)
         })?;
+
         // One ppm stands for the worth of a free move.
         let value = chance * (surplus_msat as f64 + msat as f64 / 1e6);
         let rebates_msat = cycle.forwarders().map(|party| cycle.rebate_msat(party)).sum();
-        Some(Priced { cycle, value, rebates_msat })
+        Some(Proposal { cycle, value, rebates_msat })
     }
 
     /// Loans must add worth, and members of one circle do not buy from each other (L3, L4).
@@ -372,54 +378,9 @@ impl<'a> Route<'a> {
             |cycle: &Cycle, party: &Party| cycle.hops_of(party).map(|(_, out)| out.amount_msat);
         self.market.cycles.iter().all(|other| {
             let same = |party: &Party| {
-                other.party(party.node).is_some_and(|it| sent(other, it) == sent(cycle, party))
+                other.party(party.node).is_some_and(|same| sent(other, same) == sent(cycle, party))
             };
             !cycle.parties.iter().any(same)
         })
-    }
-
-    /// The hops, the parties and the surplus. A member whose price exceeds its fee and its share
-    /// gets the difference as an extra fee, which changes the amounts of the hops before it.
-    fn shared(&self, msat: u64) -> Option<(Vec<Hop>, Vec<Party>, u64)> {
-        let count = self.arcs.len();
-        let forwarders: Vec<Forwarder> = self.forwarders().collect();
-        let discounts = self.market.refusals.accepts_discounts(self.opener());
-        let mut route = Amounts::new(&self.market.network.map, &self.arcs, msat, discounts);
-        for _ in 0..4 {
-            let hops = route.tagged_hops(&forwarders)?;
-            let amounts = |seat: &Participant<'_>| {
-                (hops[(seat.hop + count - 1) % count].amount_msat, hops[seat.hop].amount_msat)
-            };
-            let fee_msat = |seat: &Participant<'_>| amounts(seat).0.saturating_sub(amounts(seat).1);
-            let offer = |seat: &Participant<'_>| {
-                let ask = seat.send.price_msat(amounts(seat).1).filter(|ask| *ask <= HOP_MSAT)?;
-                let bid = seat.receive.price_msat(amounts(seat).0)?.min(HOP_MSAT);
-                let bid = if seat.pays { bid } else { 0 };
-                Some((ask, bid.min(ask.saturating_add(seat.member.budget_msat))))
-            };
-            let offers: Vec<(u64, u64)> = self.seats.iter().map(offer).collect::<Option<_>>()?;
-            let all_fees_msat = hops.first().filter(|hop| hop.amount_msat <= HOP_MSAT)?.amount_msat
-                - hops.last()?.amount_msat;
-            let internal_msat: u64 = self.seats.iter().skip(1).map(fee_msat).sum();
-            let (terms, surplus_msat) = split(&offers, all_fees_msat - internal_msat)?;
-            let mut settled = true;
-            for (seat, (price, share)) in self.seats.iter().zip(&terms).skip(1) {
-                let short_msat =
-                    (price + seat.least_rebate_msat).saturating_sub(fee_msat(seat) + share);
-                if short_msat > 0 {
-                    route.extras_msat[seat.hop] += short_msat + short_msat / 100 + 2;
-                    settled = false;
-                }
-            }
-            if settled {
-                let hops =
-                    hops.iter().map(|it| Hop::new(ChannelId(it.id), it.amount_msat, it.delta));
-                let parties = self.seats.iter().zip(terms).map(|(seat, (price, share))| {
-                    Party::new(seat.member.key, seat.hop as u8, price, share)
-                });
-                return Some((hops.collect(), parties.collect(), surplus_msat));
-            }
-        }
-        None
     }
 }

@@ -80,6 +80,7 @@ impl GroupService<'_> {
     /// Checks the routes against our graph. A dropped check is repeated, because leaders avoid a
     /// route for an hour once we have refused it (F3).
     pub(super) fn check_routes(&mut self, plan: Plan, failures: u32) {
+        self.share_stuck_cycles();
         let routes = self.planner.routes(plan.clone());
 
         self.spawn(async move {

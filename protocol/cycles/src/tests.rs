@@ -7,6 +7,7 @@ mod epoch;
 mod exposure;
 mod groups;
 mod lending;
+mod participant;
 mod unverified;
 
 use crate::limits::{ARRIVE_WITHIN_MS, DUE_AFTER_MS, QUIET_MS, START_WITHIN_MS};

@@ -81,7 +81,7 @@ fn every_planted_bug_of_swaps_costs_an_honest_member_funds_within_500_seeds() {
 }
 
 #[test]
-fn every_planted_bug_of_rebates_costs_an_honest_member_funds_within_500_seeds() {
+fn every_planted_bug_of_cycles_harms_an_honest_member_within_500_seeds() {
     let hunt = |(name, mutant)| {
         let found = debal_simulator::forwarded::hunt(mutant, SEEDS, default_threads());
         println!("{name:<26} {found:?}");

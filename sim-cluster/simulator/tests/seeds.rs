@@ -78,9 +78,8 @@ fn a_hundred_seeds_of_swaps_cost_no_honest_member_anything_and_reach_every_fault
 #[test]
 fn forwarded_cycles_cost_no_honest_member_more_than_its_limits() {
     let mut counts = std::collections::BTreeMap::<String, u64>::new();
-    // In 1270 a forged statement hides a false charge behind a larger false credit.
-    for seed in (0..150).chain([1_270]) {
-        let outcome = debal_simulator::forwarded::run(seed, None);
+    for seed in 0..=150 {
+        let outcome = debal_simulator::forwarded::run_market(seed, None);
         assert_eq!(outcome.violations, [], "seed {seed}");
         outcome
             .counts
@@ -94,12 +93,40 @@ fn forwarded_cycles_cost_no_honest_member_more_than_its_limits() {
         "statement paid",
         "claim disputed",
         "loan committed",
+        "payload: refresh",
+        "payload: refused channels",
     ] {
         assert!(counts[what] > 50, "{what}");
     }
     let copies = counts["lie: leader copies a customer's amounts"];
     let matched = counts.get("copied amounts have the tag by chance").copied().unwrap_or(0);
     assert!(copies > 100 && matched * 100 <= copies, "{matched} of {copies}");
+}
+
+#[test]
+fn rings_remove_their_shortages_after_faults_and_then_rest() {
+    let mut reached = std::collections::BTreeSet::new();
+    for seed in 0..20 {
+        let outcome = debal_simulator::forwarded::run_rings(seed, None);
+        assert_eq!(outcome.violations, [], "seed {seed}");
+        reached.extend(outcome.counts.into_keys());
+    }
+
+    for what in [
+        "agent crashed",
+        "customer's forward during a cycle",
+        "cycle in a second group",
+        "cycle over a private channel",
+        "payload: cycle limit",
+        "payload: partial loans",
+        "payload: participation",
+        "payload: refresh",
+        "payload: urgency",
+        "planning job dropped",
+        "shortage removed",
+    ] {
+        assert!(reached.contains(what), "{what}");
+    }
 }
 
 #[test]

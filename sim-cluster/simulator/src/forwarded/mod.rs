@@ -67,11 +67,17 @@ pub fn run(seed: u64, planted: Option<Mutant>) -> Outcome {
     outcome
 }
 
-fn run_market(seed: u64, planted: Option<Mutant>) -> Outcome {
+/// The first half of [`run`].
+#[doc(hidden)]
+#[must_use]
+pub fn run_market(seed: u64, planted: Option<Mutant>) -> Outcome {
     with_bug(planted, || World::market(seed).map(World::run_market))
 }
 
-fn run_rings(seed: u64, planted: Option<Mutant>) -> Outcome {
+/// The second half of [`run`].
+#[doc(hidden)]
+#[must_use]
+pub fn run_rings(seed: u64, planted: Option<Mutant>) -> Outcome {
     with_bug(planted, || World::rings(seed).map(World::run_rings))
 }
 

@@ -1,0 +1,151 @@
+//! Member b leads a group with a, and trusts its peers x and y too.
+
+use super::*;
+use crate::lending::{Band, Lending, LendingLimits, RequestTarget};
+use crate::participant::{Action, GroupReading, Participant, PassReading, Payload, Terms};
+use debal_types::Now;
+
+const EPOCH_MS: u64 = 600_000;
+
+struct Driver {
+    participant: Participant,
+    member: Member,
+    terms: Terms,
+    now: Now,
+}
+
+impl Driver {
+    /// Its terms need every extension.
+    fn new(member: Member) -> Self {
+        let band = Band { floor_sat: 600_000, ceiling_sat: 1_400_000 };
+        let limits = LendingLimits {
+            trusted: [A, X, Y].map(key).into(),
+            bands: [(key(X), band), (key(Y), band)].into(),
+            requests: [(key(X), RequestTarget { local_sat: 1_000_000, is_operators: false })]
+                .into(),
+            ..LendingLimits::default()
+        };
+        let terms = Terms {
+            offers: Offers { max_cycles: 2, ..member.offers().clone() },
+            lending: Some(limits),
+            urgent: [ChannelId(2)].into(),
+            is_partial: true,
+            ..Terms::default()
+        };
+
+        let now = Now { tick_ms: NOW, wall_ms: NOW };
+        Self { participant: Participant::new(key(B), None, 0), member, terms, now }
+    }
+
+    fn tick_after(&mut self, pause_ms: u64) -> Vec<Action> {
+        self.now.tick_ms += pause_ms;
+        self.now.wall_ms += pause_ms;
+        let group = GroupReading {
+            epoch: 2,
+            length_ms: EPOCH_MS,
+            remaining_ms: NOW + EPOCH_MS - self.now.tick_ms,
+            leader: Some(key(B)),
+            members: [A, B].map(key).into(),
+            ..GroupReading::default()
+        };
+
+        let Terms { offers, lending, .. } = &self.terms;
+        let pass = PassReading { made_ms: NOW, peers: &offers.peers, lending: lending.as_ref() };
+        self.participant.tick(&mut self.member, group, Some(pass), self.now)
+    }
+
+    fn announce(&mut self) -> Vec<Action> {
+        assert!(matches!(self.tick_after(0)[..], [Action::Announce]));
+        let terms = self.terms.clone();
+        self.participant.announce(&mut self.member, terms, AmountTag::draw(1), vec![], self.now)
+    }
+
+    fn receive(&mut self, payload: Payload) {
+        let _ = self.participant.receive(&mut self.member, key(A), payload, self.now);
+    }
+
+    fn first_request(&mut self) -> PlanRequest {
+        self.receive(Message::Summary(Summary { epoch: 2, ..Summary::default() }).into());
+        match &self.tick_after(0)[..] {
+            [Action::Plan(request)] => *request.clone(),
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+/// The first two bytes of each published payload, which must decode to itself.
+fn headers(actions: Vec<Action>) -> Vec<[u8; 2]> {
+    let header = |action| {
+        let Action::Publish(payload) = action else { return None };
+        let bytes = payload.encode();
+        assert_eq!(Payload::decode(&bytes), Some(payload));
+        bytes.first_chunk().copied()
+    };
+    actions.into_iter().filter_map(header).collect()
+}
+
+#[test]
+fn extensions_precede_their_summary_or_refresh_in_the_released_order() {
+    let mut driver = Driver::new(Pair::new().b);
+    let summary = [[0xff, 5], [0xff, 3], [0xff, 7], [0xff, 11], [0xff, 6], [1, 0]];
+    assert_eq!(headers(driver.announce()), summary);
+
+    let refresh = driver.participant.refresh(&mut driver.member, driver.terms, true, driver.now);
+    assert_eq!(headers(refresh), [[0xff, 11], [0xff, 8]]);
+}
+
+#[test]
+fn an_unknown_or_truncated_payload_is_ignored() {
+    for bytes in [&[0xff, 63, 1][..], &[0xff, 6], &[0xff], &[]] {
+        assert_eq!(Payload::decode(bytes), None);
+    }
+}
+
+#[test]
+fn a_plan_is_explained_from_its_own_request() {
+    let mut driver = Driver::new(Pair::new().b);
+    driver.announce();
+
+    let request = driver.first_request();
+    assert_eq!(request.cycle_limits, [(key(B), 2)].into());
+    assert_eq!(driver.participant.known_request(2), request);
+}
+
+#[test]
+fn plans_use_a_members_first_loans_and_the_status_its_latest() {
+    let mut driver = Driver::new(Pair::new().b);
+    driver.announce();
+    for has_request in [true, false] {
+        driver.receive(Payload::Lending(Lending::new(2, has_request, &BTreeSet::new(), [])));
+    }
+
+    assert!(driver.first_request().lending[&key(A)].has_request());
+    assert!(!driver.participant.latest().lending[&key(A)].has_request());
+}
+
+#[test]
+fn a_dropped_planning_job_is_repeated_after_a_pause() {
+    let mut driver = Driver::new(Pair::new().b);
+    driver.announce();
+    let request = driver.first_request();
+
+    driver.participant.planning_failed(2, driver.now);
+    assert!(driver.tick_after(999).is_empty());
+    assert!(matches!(&driver.tick_after(1)[..], [Action::Plan(again)] if **again == request));
+}
+
+#[test]
+fn a_loan_withheld_for_an_open_cycle_is_refreshed_once_that_has_ended() {
+    let mut pair = Pair::new();
+    pair.plan(&[cycle(500_000, 950, 60)]);
+    let id = pair.paid[0];
+
+    let mut driver = Driver::new(pair.b);
+    driver.announce();
+    assert_eq!(driver.participant.latest().lending[&key(B)].loans(), []);
+    assert!(driver.tick_after(60_000).is_empty());
+
+    let report = Message::Report(id, Outcome::RolledBack { hop: 0, failure: HopFailure::Other });
+    let _ = driver.member.handle(Input::Message(key(A), report), driver.now.wall_ms);
+    assert!(matches!(driver.tick_after(0)[..], [Action::Refresh { asks_circle: true }]));
+}

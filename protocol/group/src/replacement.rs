@@ -79,6 +79,10 @@ impl Replacement {
         self.request.terms.successor.id(self.node())
     }
 
+    pub(crate) const fn successor_identity(&self) -> NodeId {
+        self.request.terms.successor.identity
+    }
+
     pub(crate) fn verify(&self, crypto: &Crypto, group: &Digest) -> bool {
         let signed = (group, &self.request);
         crypto.verify(&self.inviter, Purpose::Replacement, &signed, &self.signature)

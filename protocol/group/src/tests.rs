@@ -5,6 +5,7 @@ mod capabilities;
 mod dishonest;
 mod forks;
 mod formation;
+mod introductions;
 mod list;
 mod promotions;
 mod released;
@@ -53,6 +54,8 @@ struct World {
     secrets: u8,
     /// Motions that were gossiped.
     motions: usize,
+    /// Whether gossip reaches only the members on its author's roster (G1).
+    has_closed_gossip: bool,
 }
 
 impl World {
@@ -112,6 +115,9 @@ impl World {
                 }
                 let sender = self.id(from);
                 for to in online.iter().filter(|to| **to != from && online.contains(&from)) {
+                    if matches!(effect, Effect::Publish(_)) && !self.gossips_to(from, *to) {
+                        continue;
+                    }
                     self.at(*to, |group, now| match &effect {
                         Effect::Publish(bytes) => drop(group.receive_gossip(sender, bytes, now)),
                         Effect::Send(peer, bytes) if *peer == group.profile().identity => {
@@ -122,6 +128,11 @@ impl World {
                 }
             }
         }
+    }
+
+    fn gossips_to(&self, from: u8, to: u8) -> bool {
+        !self.has_closed_gossip
+            || self.groups[&from].members().iter().any(|member| member.identity == self.id(to))
     }
 
     fn effects(&mut self) -> Vec<(u8, Effect)> {

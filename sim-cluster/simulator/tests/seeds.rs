@@ -122,6 +122,13 @@ fn a_listed_node_returns_after_losing_its_seat_to_its_abandoned_identity() {
 }
 
 #[test]
+fn a_listed_node_returns_although_only_its_vanished_inviter_knew_its_identity() {
+    for seed in [95_000_138, 95_001_527, 96_000_788] {
+        assert_eq!(debal_simulator::groups::run(seed).violations, [], "seed {seed}");
+    }
+}
+
+#[test]
 fn a_member_of_twelve_sends_under_20_mb_a_day() {
     let bytes = debal_simulator::groups::traffic_per_day(12);
     assert!(bytes.is_some_and(|bytes| (5_000_000..20_000_000).contains(&bytes)), "{bytes:?}");

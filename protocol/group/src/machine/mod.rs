@@ -2,6 +2,7 @@
 
 pub(crate) mod ballots;
 mod capabilities;
+mod introductions;
 mod list_votes;
 mod listed;
 mod membership;
@@ -27,6 +28,7 @@ use crate::roster::{Member, Roster};
 use debal_crypto::{Digest, NodeId};
 use debal_cycles::{Capabilities, Capability, NodeKey};
 use debal_types::Now;
+use introductions::Introduction;
 use list_votes::ListState;
 use membership::{Issued, OwnInvitation};
 use replacing::Rejoining;
@@ -144,6 +146,8 @@ pub struct Group {
     rejoining: Option<Rejoining>,
     own_invitation: Option<OwnInvitation>,
     neighbours: BTreeSet<NodeId>,
+    /// For each node, the proof of a neighbour that was not on the roster.
+    introductions: BTreeMap<NodeKey, Introduction>,
     budgets: Budgets,
     /// Cached; see `sync`.
     inventory: Option<Arc<[Digest]>>,
@@ -157,6 +161,7 @@ pub struct Group {
     hello_at: Option<u64>,
     change_notice: Option<ChangeNotice>,
     ticket_at: Option<u64>,
+    introduction_at: Option<u64>,
     nonce: u64,
     unsaved: bool,
     effects: Vec<Effect>,
@@ -184,6 +189,7 @@ impl Group {
             rejoining: None,
             own_invitation: None,
             neighbours: BTreeSet::new(),
+            introductions: BTreeMap::new(),
             budgets: Budgets::default(),
             inventory: None,
             former: None,
@@ -193,6 +199,7 @@ impl Group {
             hello_at: None,
             change_notice: None,
             ticket_at: None,
+            introduction_at: None,
             nonce: 0,
             unsaved: false,
             effects: Vec::new(),
@@ -207,6 +214,9 @@ impl Group {
         self.advance(now);
         if self.ticket_at.take_if(|at| *at <= now.tick_ms).is_some() {
             self.publish_ticket(now);
+        }
+        if self.introduction_at.take_if(|at| *at <= now.tick_ms).is_some() {
+            self.introduce(now);
         }
         if self.greeting_at().is_some_and(|at| at <= now.tick_ms) {
             self.hello_at = None;
@@ -223,8 +233,8 @@ impl Group {
         let round =
             (self.rounds_passed < ROUNDS).then(|| round.saturating_sub(self.elapsed_ms(now)));
         let timers =
-            [self.greeting_at(), self.ticket_at, self.promotion_timer.due_at].into_iter().flatten();
-        let timers = timers.map(|at| at.saturating_sub(now.tick_ms));
+            [self.greeting_at(), self.ticket_at, self.introduction_at, self.promotion_timer.due_at];
+        let timers = timers.into_iter().flatten().map(|at| at.saturating_sub(now.tick_ms));
         timers.chain(round).fold(self.epoch_remaining_ms(now), u64::min)
     }
 
@@ -282,6 +292,7 @@ impl Group {
         let passed = u8::try_from(passed).unwrap_or(ROUNDS).min(ROUNDS);
         if passed > self.rounds_passed {
             self.rounds_passed = passed;
+            self.introduce_soon(now);
             // Gossip may have been lost; the neighbours have the missing records.
             if self.election.leader().is_none() {
                 self.hello_at = Some(now.tick_ms);

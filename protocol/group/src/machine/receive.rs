@@ -31,11 +31,13 @@ impl Group {
         self.motions_changed = true;
         self.advance(now);
         self.greet(peer, now);
+        self.introduce_soon(now);
     }
 
     /// The last connection to a peer is gone.
     pub fn disconnected(&mut self, peer: &NodeId) {
         self.neighbours.remove(peer);
+        self.introductions.retain(|_, introduction| introduction.identity() != *peer);
     }
 
     /// A simulated agent without a capability cannot read its messages, as a real one cannot.
@@ -149,7 +151,7 @@ impl Group {
                 self.answer_join(from, JoinRequest { secret, profile, replacement }, now);
             }
             Message::Hello { decisions, .. } if !trusted => self.notify_former(from, decisions),
-            _ if !trusted => {}
+            _ if !trusted => self.receive_from_stranger(from, message, bytes.len(), now),
             Message::Refused(why) if is_inviter => self.refusal = Some(why),
             Message::SignReplacement { replaced } if is_inviter => {
                 self.take_replacement_request(replaced, now);

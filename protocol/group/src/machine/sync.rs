@@ -61,7 +61,8 @@ fn first_page<'a>(
 impl Group {
     pub(super) fn send(&mut self, to: NodeId, message: &Message) {
         let bytes = message.encode();
-        if self.budgets.of(to, self.epoch(), Delivery::Direct).spend(bytes.len()) {
+        let member = self.predecessor_of(to).or_else(|| self.former_inviter_of(to)).unwrap_or(to);
+        if self.budgets.of(member, self.epoch(), Delivery::Direct).spend(bytes.len()) {
             self.effects.push(Effect::Send(to, bytes));
         }
     }
@@ -135,7 +136,7 @@ impl Group {
         messages.iter().for_each(|message| self.send(peer, message));
     }
 
-    fn send_inventory(&mut self, peer: NodeId, wants_inventory: bool) {
+    pub(super) fn send_inventory(&mut self, peer: NodeId, wants_inventory: bool) {
         let [word, ..] = self.epoch().to_le_bytes();
         let ids = Bounded::first_of(self.inventory().iter().map(|id| short(id, word)));
         self.send(peer, &Message::Inventory { word, ids, wants_inventory });
@@ -266,7 +267,8 @@ impl Group {
         if let Some(node) = self.roster.node_with_other_identity(&peer) {
             return self.notify_superseded(peer, node, known);
         }
-        let Some(&(_, height)) = self.former().get(&peer) else { return };
+        let former = self.former_inviter_of(peer).unwrap_or(peer);
+        let Some(&(_, height)) = self.former().get(&former) else { return };
         // Its last decision may be one that was rolled back.
         let known = usize::try_from(known.saturating_sub(1)).unwrap_or(usize::MAX);
         let missing = self.roster.council.decisions.iter().take(height).skip(known).cloned();

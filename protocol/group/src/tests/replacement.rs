@@ -15,7 +15,13 @@ fn proof(identity: u8, owner: u8, subject: &Digest) -> Profile {
 }
 
 /// The terms, signed by `identity` and the node `owner`, and countersigned by `inviter`.
-fn countersigned(world: &World, terms: Terms, identity: u8, owner: u8, inviter: u8) -> Replacement {
+pub(super) fn countersigned(
+    world: &World,
+    terms: Terms,
+    identity: u8,
+    owner: u8,
+    inviter: u8,
+) -> Replacement {
     let group = world.groups[&0].group_id();
     let proof = proof(identity, owner, &terms.digest(&group));
     Replacement::new(&crypto(inviter), &group, SignedTerms { terms, proof })

@@ -146,8 +146,6 @@ impl<'a> Agents<'a> {
             return;
         };
         let groups = || self.agents.iter().filter_map(|other| Some(&self.world.hosts[other.host?]));
-        // For a voter that has yet to learn of a replacement, that seat is still lost (G24).
-        let rosters: BTreeSet<_> = groups().map(|host| host.group.roster_digest()).collect();
         let is_settled = groups().all(|host| {
             let voters = nodes_of(&host.group, true);
             host.group.standing() == Standing::Member
@@ -155,7 +153,7 @@ impl<'a> Agents<'a> {
                 && voters == nodes_of(&host.group, false)
         });
 
-        if (is_settled && rosters.len() <= 1) || self.agents[agent].host.is_none() {
+        if is_settled || self.agents[agent].host.is_none() {
             self.forget_membership(agent);
             self.start(agent, list.keys().clone());
         }

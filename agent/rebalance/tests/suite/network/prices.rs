@@ -19,8 +19,6 @@ async fn failures_on_cheap_routes_do_not_divert_the_amount_to_expensive_ones() {
 
     let first_paid = report.payments.iter().find(|payment| payment.outcome == "paid");
     assert_eq!(first_paid.map(|payment| payment.ppm), Some(25), "{report:?}");
-    // The order of concurrent attempts moves one network's fee by several percent, so this is the
-    // bound that B7 measures over many.
-    assert!(report.ppm as f64 <= 1.2 * best.ppm, "{best:?}: {report:?}");
+    assert!(report.ppm as f64 <= 1.1 * best.ppm, "{best:?}: {report:?}");
     assert!(report.moved_sat as f64 >= 0.93 * best.sat, "{best:?}: {report:?}");
 }

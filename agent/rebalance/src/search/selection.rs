@@ -5,6 +5,8 @@
 //! gain, net of its opportunity cost to other routes. The choice is only advice: each payment must
 //! be priced and checked before it is sent.
 
+mod cheaper;
+
 use crate::search::amounts::{Beginning, Limits, begin};
 use crate::search::estimator::Beliefs;
 use crate::search::fee_limits::FeeLimits;
@@ -134,6 +136,8 @@ pub struct Board<'a> {
     minimum: Vec<u64>,
     /// By target channel: the largest payment in sat, if a maximum HTLC on our channels limits it.
     largest: BTreeMap<u32, u64>,
+    /// Whether a payment may yield to a less likely one over a cheaper route.
+    tries_cheaper: bool,
 }
 
 /// The node's view of the network when it chooses a payment.
@@ -227,6 +231,7 @@ impl<'a> Board<'a> {
             smallest,
             minimum,
             largest: BTreeMap::new(),
+            tries_cheaper: false,
         }
     }
 
@@ -273,11 +278,13 @@ impl<'a> Board<'a> {
         };
         // If routes compete for liquidity, opportunity costs can cancel every gain. Lower their
         // weight gradually, because ignoring them would rank routes by amount regardless of fees.
-        STRICTNESS
+        let choice = STRICTNESS
             .into_iter()
             .find_map(|share| pick(self.weights.spoiled * share))
             // As a last resort, with no HTLC in flight, ignore the liquidity other routes need.
-            .or_else(|| if self.busy.is_empty() { pick(0.0) } else { None })
+            .or_else(|| if self.busy.is_empty() { pick(0.0) } else { None })?;
+
+        self.cheaper_attempt(&choice, past, &solver, &best, &prices).or(Some(choice))
     }
 
     /// The most promising routes, each with the amount to try first. `care` is the weight of the
@@ -432,27 +439,38 @@ impl<'a> Board<'a> {
     ) -> Choice {
         let Beginning { sat, brings } = one;
         let value = self.packing.values.get(route).copied().unwrap_or(1.0).max(1.0);
-        let uses = self.packing.uses.get(route).map_or(&[][..], Vec::as_slice);
         let (mut passes, mut error) = (0usize, 0.0);
         for ((limits, best), most) in self.drawn.iter().zip(best).zip(self.liquidity(route)) {
             if most < sat {
                 continue;
             }
             passes += 1;
-            let mut limits = limits.clone();
-            for (row, part) in uses {
-                if let Some(limit) = limits.get_mut(*row as usize) {
-                    *limit -= part * sat;
-                }
-            }
-            let after = solver.solve(&limits).worth;
-            let spoiled = (best.worth - after - value * sat).max(0.0) / value;
+            let spoiled = self.lost_value(solver, route, sat, limits, best) / value;
             error += sat * (1.0 - self.net_value_share(route, best, care)) - care * spoiled;
         }
         let ways = self.routes.get(route).map(|route| route.ways.clone()).unwrap_or_default();
         let count = self.drawn.len().max(1) as f64;
         let (chance, yields_sat) = (passes as f64 / count, (brings + error) / count);
         Choice { ways, sat: sat as u64, chance, yields_sat }
+    }
+
+    /// The value that one sample's best allocation loses if `sat` is paid over a route.
+    fn lost_value(
+        &self,
+        solver: &Solver<'_>,
+        route: usize,
+        sat: f64,
+        limits: &[f64],
+        best: &Best,
+    ) -> f64 {
+        let value = self.packing.values.get(route).copied().unwrap_or(1.0).max(1.0);
+        let mut limits = limits.to_vec();
+        for (row, part) in self.packing.uses.get(route).into_iter().flatten() {
+            if let Some(limit) = limits.get_mut(*row as usize) {
+                *limit -= part * sat;
+            }
+        }
+        (best.worth - solver.solve(&limits).worth - value * sat).max(0.0)
     }
 }
 

@@ -311,9 +311,11 @@ impl<'a> Session<'a> {
 
     /// The next payment to attempt; `None` if no route is worth an HTLC or the budget is exhausted.
     pub fn next_payment(&mut self) -> Option<Ready> {
+        let has_failures =
+            self.tries.iter().any(|attempt| matches!(attempt.outcome, Outcome::Failed { .. }));
         loop {
             self.refresh_routes();
-            let informed = self.choose(&self.now.beliefs, &self.routes);
+            let informed = self.choose(&self.now.beliefs, &self.routes, has_failures);
             let unaided = self.unaided_choice(informed.as_ref());
             self.verifying = informed.is_some() && unaided.is_some();
             let Some(choice) = unaided.or(informed) else {
@@ -339,11 +341,11 @@ impl<'a> Session<'a> {
         }
     }
 
-    fn choose(&self, beliefs: &Beliefs, routes: &[Route]) -> Option<Choice> {
+    fn choose(&self, beliefs: &Beliefs, routes: &[Route], tries_cheaper: bool) -> Option<Choice> {
         let Start { map, wish, weights, .. } = &self.now;
         let sight = Sight { map, beliefs, held: &self.held, now_s: self.now_s() };
         let lowest_sat = self.rules.lowest_sat.unwrap_or(wish.least_sat);
-        let board = Board::new(sight, wish, routes, *weights);
+        let board = Board::new(sight, wish, routes, *weights).trying_cheaper(tries_cheaper);
         board.limited(map, &self.rules.fees, lowest_sat).choose(&self.past)
     }
 

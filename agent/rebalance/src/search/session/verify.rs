@@ -20,7 +20,7 @@ impl Session<'_> {
         let same_target =
             |route: &&Route| informed.is_none_or(|choice| choice.ways.last() == route.ways.last());
         let routes: Vec<Route> = self.unaided_routes.iter().filter(same_target).cloned().collect();
-        let choice = self.choose(&beliefs, &routes)?;
+        let choice = self.choose(&beliefs, &routes, false)?;
         let rate = |choice: &Choice| Some(ppm(self.price(choice)?.fee_msat, choice.sat));
         if let (Some(informed), Some(alone_ppm)) = (informed, rate(&choice))
             && rate(informed)? <= alone_ppm + alone_ppm / 4 + TOLERANCE_PPM

@@ -1,0 +1,106 @@
+//! Tries the remaining liquidity of cheap routes before a payment over an expensive one.
+//!
+//! Payments are ranked by the amount that they should move, so a cheap route on which a large HTLC
+//! has failed comes last. By then, expensive payments have used up its source or its target.
+
+use super::{Board, Choice, FINALISTS, Past};
+use crate::search::packing::{Best, Solver};
+use crate::search::routes::Route;
+use std::collections::BTreeMap;
+
+/// A target's first attempts follow the ranking, as small HTLCs save no fees that early.
+const RANKED_ATTEMPTS: usize = 4;
+/// The least expected saving, as a fraction of the fee limit on an attempt's virtual cost.
+const MIN_SAVING: f64 = 0.25;
+/// The weight of the value that other routes lose, so that savings do not lower the amount moved.
+const LOSS_WEIGHT: f64 = 20.0;
+
+struct Attempt {
+    route: usize,
+    sat: f64,
+    chance: f64,
+    /// The expected saving, in millionths of a sat.
+    saving: f64,
+}
+
+impl Board<'_> {
+    /// Enables these attempts. A dry run must not, as it takes every payment for successful.
+    pub(crate) fn trying_cheaper(self, tries_cheaper: bool) -> Self {
+        Self { tries_cheaper, ..self }
+    }
+
+    /// A cheaper payment to the target of `choice`, if its expected saving is worth an HTLC.
+    pub(super) fn cheaper_attempt(
+        &self,
+        choice: &Choice,
+        past: &BTreeMap<u32, Past>,
+        solver: &Solver<'_>,
+        allocations: &[Best],
+        prices: &BTreeMap<u32, f64>,
+    ) -> Option<Choice> {
+        let target = choice.ways.last()?;
+        if !self.tries_cheaper || past.get(target)?.tries < RANKED_ATTEMPTS {
+            return None;
+        }
+
+        let chosen = self.routes.iter().find(|route| route.ways == choice.ways)?;
+        let min_saving = MIN_SAVING * prices.get(target)? * self.wish.max_ppm as f64;
+        let mut attempts: Vec<Attempt> = (0..self.routes.len())
+            .filter_map(|route| self.attempt_instead(route, chosen, choice.sat, prices))
+            .filter(|attempt| attempt.saving > min_saving)
+            .collect();
+        attempts.sort_by(|one, other| other.saving.total_cmp(&one.saving));
+        attempts.truncate(FINALISTS);
+
+        for attempt in &mut attempts {
+            attempt.saving -= LOSS_WEIGHT * self.expected_loss(attempt, solver, allocations);
+        }
+        attempts.retain(|attempt| attempt.saving > min_saving);
+        let best = attempts.iter().max_by(|one, other| one.saving.total_cmp(&other.saving))?;
+
+        Some(Choice {
+            ways: self.routes.get(best.route)?.ways.clone(),
+            sat: best.sat as u64,
+            chance: best.chance,
+            yields_sat: best.chance * best.sat,
+        })
+    }
+
+    /// The amount over `route` that is expected to save most, compared with the chosen payment.
+    fn attempt_instead(
+        &self,
+        route: usize,
+        chosen: &Route,
+        chosen_sat: u64,
+        prices: &BTreeMap<u32, f64>,
+    ) -> Option<Attempt> {
+        let candidate = self.routes.get(route)?;
+        if candidate.ways.last() != chosen.ways.last() || !self.is_clear(route) {
+            return None;
+        }
+
+        let saved_ppm = chosen.milli_ppm.checked_sub(candidate.milli_ppm)? as f64 / 1_000.0;
+        let limits = self.limits(route, prices)?;
+        let max_sat = limits.least.max(chosen_sat as f64);
+        let samples = self.drawn.len() as f64;
+
+        let attempt = |(rank, liquidity_sat): (usize, f64)| {
+            let sat = liquidity_sat.min(max_sat);
+            let chance = 1.0 - rank as f64 / samples;
+            let strands_remainder = (1.0..limits.least).contains(&(limits.whole - sat));
+            let attempt = Attempt { route, sat, chance, saving: chance * sat * saved_ppm };
+            (sat >= limits.least && !strands_remainder).then_some(attempt)
+        };
+        let attempts = self.liquidity_quantiles(route).into_iter().enumerate().filter_map(attempt);
+        attempts.max_by(|one, other| one.saving.total_cmp(&other.saving))
+    }
+
+    fn expected_loss(&self, attempt: &Attempt, solver: &Solver<'_>, allocations: &[Best]) -> f64 {
+        let Attempt { route, sat, .. } = *attempt;
+        let samples = self.drawn.iter().zip(allocations).zip(self.liquidity(route));
+        let losses = samples
+            .filter(|(_, liquidity_sat)| *liquidity_sat >= sat)
+            .map(|((limits, best), _)| self.lost_value(solver, route, sat, limits, best));
+        losses.sum::<f64>() / self.drawn.len() as f64
+    }
+}

@@ -129,6 +129,11 @@ fn a_listed_node_returns_although_only_its_vanished_inviter_knew_its_identity() 
 }
 
 #[test]
+fn two_lost_identities_with_unknown_capabilities_are_both_replaced() {
+    assert_eq!(debal_simulator::groups::run(98_000_826).violations, []);
+}
+
+#[test]
 fn a_member_of_twelve_sends_under_20_mb_a_day() {
     let bytes = debal_simulator::groups::traffic_per_day(12);
     assert!(bytes.is_some_and(|bytes| (5_000_000..20_000_000).contains(&bytes)), "{bytes:?}");

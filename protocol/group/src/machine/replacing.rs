@@ -177,7 +177,18 @@ impl Group {
             member.node() != replaced
                 && !self.election.has_lapsed(&member.identity())
                 && !self.knows_replacement(&member.identity())
+                && !self.has_shown_replacement(member.identity())
         })
+    }
+
+    /// Whether a member that has announced nothing has signed a replacement, which shows the
+    /// capability. Two lost identities would otherwise block each other's return until they lapse.
+    fn has_shown_replacement(&self, member: NodeId) -> bool {
+        let has_signed = |replacement: &Replacement| {
+            replacement.inviter == member || replacement.successor_identity() == member
+        };
+        self.announcements.capabilities(&member).is_none()
+            && self.roster.replacements().any(has_signed)
     }
 
     pub(super) fn knows_replacement(&self, member: &NodeId) -> bool {

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 /// A target's first attempts follow the ranking, as small HTLCs save no fees that early.
 const RANKED_ATTEMPTS: usize = 4;
 /// The least expected saving, as a fraction of the fee limit on an attempt's virtual cost.
-const MIN_SAVING: f64 = 0.25;
+const MIN_SAVING: f64 = 1.0;
 /// The weight of the value that other routes lose, so that savings do not lower the amount moved.
 const LOSS_WEIGHT: f64 = 20.0;
 

@@ -36,6 +36,7 @@ pub(crate) enum Task {
     GroupMarker,
     DirectLink,
     MemberList,
+    RingMonitor,
     ControlSocket,
     Dashboard,
     Notifications,
@@ -63,6 +64,7 @@ impl Task {
             Self::GroupMarker => "group's node marker",
             Self::DirectLink => "rebate link",
             Self::MemberList => "member list",
+            Self::RingMonitor => "ring monitor",
             Self::ControlSocket => "control socket",
             Self::Dashboard => "dashboard",
             Self::Notifications => "notification service",
@@ -78,7 +80,7 @@ impl Task {
 
     /// Whether the agent can neither work nor be controlled safely without it.
     pub(crate) const fn is_core(self) -> bool {
-        !matches!(self, Self::Pruning | Self::Metrics | Self::Discovery)
+        !matches!(self, Self::Pruning | Self::Metrics | Self::Discovery | Self::RingMonitor)
     }
 
     /// Whether it ends with its job, or on a node that does not support it.

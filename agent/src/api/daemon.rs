@@ -87,6 +87,10 @@ impl DaemonApi {
         if let Some(cycles) = &self.cycles {
             explained.in_group = !cycles.groups().is_empty();
             explained.bid = cycles.bid_result(id);
+            explained.has_untrusted_members = cycles.has_untrusted_members();
+            for verdict in cycles.verdicts() {
+                verdict.apply_to(&mut explained.channel, explained.request.as_mut_slice());
+            }
         }
         if self.manager.approvals().is_paused() {
             explained.explanation = PAUSED.to_owned();
@@ -117,6 +121,11 @@ impl DaemonApi {
     /// The whole status, given those of the groups, the oldest first.
     pub(crate) fn status_in(&self, groups: Vec<GroupStatus>) -> Status {
         let mut status = Status { group: groups.first().cloned(), groups, ..self.node_status() };
+        for verdict in status.groups.iter().filter_map(|group| group.verdict.as_ref()) {
+            for channel in &mut status.channels {
+                verdict.apply_to(channel, &mut status.requests);
+            }
+        }
         status.build_todo(&self.manager.findings());
         status
     }

@@ -30,6 +30,7 @@ pub(super) enum DashboardRequest {
     ChannelSettings { channel: String },
     SetChannelSettings { channel: String, changes: Changes },
     RunRebalance(Order),
+    BalanceRing { ring: String, max_fee_sat: u64 },
     Returns { days: u32 },
     GroupStatement { days: u32 },
     ChannelTimeline { channel: String, days: u32 },
@@ -66,13 +67,21 @@ impl DashboardRequest {
                 settings(manual?, &channel, Some(changes)).await
             }
             Self::RunRebalance(order) => Ok(json!(manual?.order(order).await?)),
+            Self::BalanceRing { ring, max_fee_sat } => {
+                admin?.balance_ring(&ring, max_fee_sat).await
+            }
             Self::Returns { days } => history::returns(directory, days).await,
             Self::GroupStatement { days } => history::recent_group_statement(directory, days).await,
             Self::ChannelTimeline { channel, days } => {
                 let id = channel_id(&channel)?;
-                let why =
-                    admin?.manager.explain(id).ok_or_else(|| ApiError::unknown_channel(id))?;
-                history::timeline(directory, id, why.channel.local_msat, days).await
+                // The books end at the last pass, so a newer balance would shift the whole chart.
+                let local_msat = admin?.manager.approvals().picture(|pass| {
+                    let (own, _) = pass.channels.iter().find(|(own, _)| own.id == id.0)?;
+                    Some(own.local_sat.saturating_mul(1_000))
+                });
+                let local_msat =
+                    local_msat.flatten().ok_or_else(|| ApiError::unknown_channel(id))?;
+                history::timeline(directory, id, local_msat, days).await
             }
             Self::HeldBack {} => Ok(held_back(&admin?.manager)),
             Self::Settings {} => history::blocking(move || admin?.settings()).await,

@@ -12,6 +12,7 @@ pub(crate) mod payback;
 pub(crate) mod peers;
 mod rebalances;
 pub(crate) mod returns;
+pub(crate) mod ring;
 pub(crate) mod swaps;
 mod timeline;
 pub(crate) mod totals;

@@ -87,7 +87,8 @@ pub(super) fn privacy(privacy: &Value) -> String {
             tiers(list(channel, "send")),
         ]);
     }
-    let group = words::plain(privacy["label"].as_str().unwrap_or(text(privacy, "group")));
+    let label = privacy["label"].as_str().or(privacy["ring"].as_str());
+    let group = words::plain(label.unwrap_or(text(privacy, "group")));
     let epoch = number(privacy, "epoch");
     let mut out = format!("Published to the members of {group} in epoch {epoch}:\n{shared}\n");
     out += "Each further line of a bid or ask is an additional amount at its own price.\n";

@@ -13,17 +13,18 @@ const CAUSES_NAMED: usize = 6;
 const ALIAS_CHARS: usize = 14;
 const BAR_CELLS: u64 = 10;
 
+/// Rounded down, as in `debal status`.
 fn percent(local_sat: u64, capacity_sat: u64) -> u64 {
-    let rounded_sat = local_sat.saturating_mul(100).saturating_add(capacity_sat / 2);
-    rounded_sat.checked_div(capacity_sat).unwrap_or(0).min(100)
+    local_sat.saturating_mul(100).checked_div(capacity_sat).unwrap_or(0).min(100)
 }
 
 pub(super) fn text(network: &NetworkStatus) -> String {
     let [imbalance, irreducible] = [network.imbalance_ppm, network.irreducible_ppm]
         .map(|ppm| ppm.saturating_add(5_000) / 10_000);
     let mut head = format!(
-        "Imbalance: {imbalance} % (0 % if every channel is at half). The next plan is in {}, or \
-         sooner on a request.",
+        "Imbalance: {imbalance} % (0 % if every channel is at half), from balances up to {} old. \
+         The next plan is in {}, or sooner on a request.",
+        span(network.channels.iter().map(|channel| channel.age_s).max().unwrap_or(0)),
         span(network.next_plan_s)
     );
 

@@ -85,9 +85,18 @@ fn text(statement: &GroupStatement) -> String {
 }
 
 fn totals(statement: &GroupStatement) -> String {
-    let mut rows = table(&["liquidity", "amount sat", "ppm", "net sat"]);
+    let has_prices = statement.bought.amount_msat > 0 || statement.sold.amount_msat > 0;
+    let mut heads = vec!["liquidity", "amount sat", "ppm", "net sat"];
+    heads.retain(|head| has_prices || *head != "ppm");
+
+    let mut rows = table(&heads);
     let mut add = |label: &str, amount: String, ppm: String, net: String| {
-        rows.add_row([Cell::new(label), right(amount), right(ppm), right(net)]);
+        // A kind of trade that has not occurred gets no row.
+        if amount != "0" {
+            let ppm = has_prices.then(|| right(ppm));
+            let cells = [Some(Cell::new(label)), Some(right(amount)), ppm, Some(right(net))];
+            rows.add_row(cells.into_iter().flatten());
+        }
     };
     let rate = |trade: &Trade| match trade.amount_msat {
         0 => String::new(),
@@ -120,7 +129,16 @@ fn fees(statement: &GroupStatement) -> String {
 }
 
 fn purchases(all: &[Purchase]) -> String {
-    let mut rows = table(&["day", "into", "amount sat", "ppm", "own quote", "own last price"]);
+    let has_comparison = all.iter().take(PURCHASES_SHOWN).any(|purchase| {
+        let has_own_price = purchase.own_quote_ppm.is_some() || purchase.own_last_price.is_some();
+        purchase.trade.price_msat > 0 && has_own_price
+    });
+    let mut heads = vec!["day", "into", "amount sat", "ppm"];
+    if has_comparison {
+        heads.extend(["own quote", "own last price"]);
+    }
+
+    let mut rows = table(&heads);
     for purchase in all.iter().take(PURCHASES_SHOWN) {
         let alias = purchase.alias.as_deref().map(plain).filter(|alias| !alias.is_empty());
         let name = alias.map(|alias| alias.chars().take(ALIAS_CHARS).collect());
@@ -129,20 +147,25 @@ fn purchases(all: &[Purchase]) -> String {
             format!("{} on {}", thousands(last.price_ppm), clock::date(last.at_unix_ms))
         });
         let or_dash = |text: Option<String>| right(text.unwrap_or_else(|| "-".to_owned()));
-        rows.add_row([
+        let cells = [
             Cell::new(clock::date(purchase.at_unix_ms)),
             Cell::new(name.unwrap_or_else(|| purchase.channel.clone())),
             right(sat(amount_msat)),
             right(if price_msat == 0 { "free".to_owned() } else { thousands(price_ppm) }),
             or_dash(purchase.own_quote_ppm.map(thousands)),
             or_dash(last),
-        ]);
+        ];
+        rows.add_row(cells.into_iter().take(heads.len()));
     }
-    let mut note = "Own prices are in ppm, for a circular payment without the group.".to_owned();
+
+    let mut text = format!("{}\n", rows.trim_fmt());
+    if has_comparison {
+        text += "Own prices are in ppm, for a circular payment without the group.\n";
+    }
     if let earlier @ 1.. = all.len().saturating_sub(PURCHASES_SHOWN) {
-        note += &format!("\n--json also lists the {earlier} earlier cycles.");
+        text += &format!("--json also lists the {earlier} earlier cycles.\n");
     }
-    format!("{}\n{note}\n", rows.trim_fmt())
+    text
 }
 
 #[cfg(test)]

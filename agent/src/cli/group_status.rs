@@ -29,22 +29,38 @@ pub(crate) fn text(answer: &Value) -> String {
         Ok(status) => status,
         Err(failure) => return line("problem", &failure.message),
     };
+    status.verdict.iter().map(super::verdict::text).chain([details(&status)]).collect()
+}
+
+/// The lines on cycles that the verdict does not have already.
+pub(super) fn cycle_lines(status: &GroupStatus) -> Vec<&String> {
+    let reason = status.verdict.as_ref().map(|verdict| verdict.reason.to_lowercase());
+    let is_new = |line: &&String| {
+        let text = line.trim_start_matches("Cycles: ").to_lowercase();
+        reason.as_ref().is_none_or(|reason| !reason.contains(&text))
+    };
+    status.cycles.iter().flat_map(|cycles| &cycles.lines).filter(is_new).collect()
+}
+
+fn details(status: &GroupStatus) -> String {
     let problems: String = status.problems.iter().map(|problem| line("problem", problem)).collect();
     match status.state {
         GroupState::None => {
-            return "Not in a group; see `debal group create` and `debal group join`.\n".into();
+            return "Not in a group. `debal ring keep` starts one for a ring; see also\n\
+                    `debal group create` and `debal group join`.\n"
+                .into();
         }
         GroupState::Joining => {
-            return format!("Joining {}: waiting for the inviter.\n", status.name);
+            return format!("Joining {}: waiting for the inviter.\n", status.shown_name());
         }
         GroupState::Waiting => {
-            let lines = status.cycles.iter().flat_map(|cycles| &cycles.lines);
+            let lines = cycle_lines(status).into_iter();
             return problems + &lines.map(|line| wrapped(line, 2)).collect::<String>();
         }
         GroupState::Member => {}
     }
     let id: String = status.id.chars().take(16).collect();
-    let mut text = line("group", &format!("{} ({id})", status.name));
+    let mut text = line("group", &format!("{} ({id})", status.shown_name()));
     let [length, remaining] = [status.epoch_ms, status.epoch_remaining_ms].map(duration);
     text += &line("epoch", &format!("{}, ends in {remaining} of {length}", status.epoch));
     let leader = status.leader_alias.as_deref().or(status.no_leader.as_deref());
@@ -57,10 +73,10 @@ pub(crate) fn text(answer: &Value) -> String {
         text += &line("connect", error);
     }
     text += &upgrades(&status.members);
-    let mut sections = vec![text + &problems, members(&status)];
+    let mut sections = vec![text + &problems, members(status)];
     if let Some(cycles) = &status.cycles {
         sections.extend(cycles.network.as_ref().map(super::group_network::text));
-        sections.push(cycles.lines.iter().map(|line| wrapped(line, 2)).collect());
+        sections.push(cycle_lines(status).iter().map(|line| wrapped(line, 2)).collect());
     }
     sections.join("\n")
 }
@@ -87,7 +103,7 @@ fn lending_note(status: &GroupStatus, member: &GroupMember) -> &'static str {
         Some(MemberTrust { has_goal: Some(false), .. }) => "lacks the goal",
         Some(MemberTrust { trusted: false, .. }) => "not trusted",
         Some(MemberTrust { trusts_us: Some(false), .. }) => "does not trust you",
-        Some(MemberTrust { trusts_us: Some(true), .. }) => "lends to you",
+        Some(MemberTrust { trusts_us: Some(true), .. }) if member.online => "lends to you",
         _ => "",
     }
 }

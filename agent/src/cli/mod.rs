@@ -45,6 +45,7 @@ mod routes;
 mod set;
 pub(crate) mod show;
 mod status;
+mod verdict;
 pub(crate) mod why;
 
 use crate::api::Op;

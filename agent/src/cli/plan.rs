@@ -154,7 +154,12 @@ pub(super) fn epoch(target: &Target, group: &Selection) -> Result<Shown, Failure
     let mut out = plan["label"].as_str().map(|label| labelled("group", label)).unwrap_or_default();
     out += &labelled("epoch", &format!("{}, ends in {remaining}", number(&plan, "epoch")));
     out += &labelled("leader", &plan["leader_alias"].as_str().map_or("none yet".to_owned(), plain));
-    out += &format!("\n{}\n\n", offer_table(list(&plan, "members")));
+    let members = list(&plan, "members");
+    let has_bids = members.iter().any(|member| number(&member["offers"], "bid_sat") > 0);
+    out += "\n";
+    if has_bids || plan["lends"] != true {
+        out += &format!("{}\n\n", offer_table(members));
+    }
     let cycles: String = list(&plan, "cycles").iter().map(describe).collect();
     out += match (cycles.is_empty(), plan["planned"] == true) {
         (false, _) => "Cycles (* only forwards; `debal cycles ID` shows one):\n",

@@ -2,6 +2,7 @@
 
 mod end;
 mod keep;
+mod outlook;
 mod terms;
 
 use super::agent_node::{FoundAgent, data_dir_option, named_data_dir};
@@ -51,7 +52,7 @@ pub(super) fn run(words: &[String]) -> ExitCode {
         };
     };
 
-    // The set-up uses a node only to suggest the key behind an alias.
+    // The set-up uses this node only to suggest the key behind an alias.
     let selection = refusal.is_none().then_some(&selection);
     let members = match ring::listed_members(&args, selection, &mut out, &mut err) {
         Ok(members) => members,

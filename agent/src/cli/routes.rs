@@ -148,7 +148,10 @@ pub(super) fn outcome(cycle: &Value) -> String {
     let costs_msat = cycle["lone_cost_msat"].as_i64().zip(cycle["cost_msat"].as_i64());
     match (show::text(cycle, "outcome"), costs_msat) {
         ("committed", Some((lone, cost))) => {
-            format!("settled, saved {} sat", super::books::exact_sat(lone.saturating_sub(cost)))
+            format!(
+                "settled, {} sat below quote",
+                super::books::exact_sat(lone.saturating_sub(cost))
+            )
         }
         ("committed", None) => "settled".to_owned(),
         ("rolled_back", _) => "failed".to_owned(),
@@ -196,7 +199,7 @@ mod tests {
                 "probability_ppm": 826_000, "outcome": "committed", "cost_msat": 4_100, "lone_cost_msat": 31_100 }),
             json!({ "id": "c2", "route": [], "outcome": "rolled_back", "reason": "no liquidity" }),
         ]);
-        let settled = "1970-01-01 00:00:00  90,000 sat, probability 83 %, settled, saved 27.000 sat\n  \
+        let settled = "1970-01-01 00:00:00  90,000 sat, probability 83 %, settled, 27.000 sat below\n  quote\n  \
                        c1  ada -> hub* -> bob -> ada\n";
         let text = cycles.text();
         assert!(

@@ -5,8 +5,8 @@ use super::show::{fee, indented, percent, sat, thousands};
 use crate::books::commands::folded;
 use debal_liquidity::Mode;
 use debal_liquidity::status::todo::Priority;
-use debal_liquidity::status::{ChannelStatus, PaybackStatus, Status, TodoItem};
-use debal_web::words::{group_lines, line, plain};
+use debal_liquidity::status::{ChannelStatus, PaybackStatus, Status};
+use debal_web::words::{group_lines, line, plain, ring};
 
 /// The length of the to-do list without `--verbose`.
 const ITEMS_SHOWN: usize = 10;
@@ -17,7 +17,8 @@ fn row(label: &str, text: &str) -> String {
 }
 
 pub(super) fn text(status: &Status, verbose: bool) -> String {
-    let mut out = row("node", status.node.as_deref().unwrap_or("-"));
+    let mut out: String = status.verdicts().map(super::verdict::text).collect();
+    out += &row("node", status.node.as_deref().unwrap_or("-"));
     if let Some(alias) = &status.alias {
         out += &row("alias", &plain(alias));
     }
@@ -29,7 +30,7 @@ pub(super) fn text(status: &Status, verbose: bool) -> String {
     for (label, text) in group_lines(status, verbose) {
         out += &row(label, &text);
     }
-    format!("{out}\n{}\n{}", todo_list(&status.todo, verbose), channel_table(&status.channels))
+    format!("{out}\n{}\n{}", todo_list(status, verbose), channel_table(&status.channels))
 }
 
 pub(super) fn mode_line(status: &Status) -> String {
@@ -47,8 +48,10 @@ pub(super) fn mode_line(status: &Status) -> String {
 }
 
 pub(super) fn stale_line(status: &Status) -> String {
-    let Some(read_ms) = status.looked_unix_ms.filter(|_| status.stale) else {
-        return String::new();
+    let Some(read_ms) = status.balances_unix_ms.or(status.looked_unix_ms).filter(|_| status.stale)
+    else {
+        let age = ring::age(status.balances_unix_ms);
+        return age.map(|age| row("balances", &format!("read {age}"))).unwrap_or_default();
     };
     row("stale", &format!("the channels are shown as of {} UTC", crate::clock::date_time(read_ms)))
 }
@@ -110,6 +113,7 @@ fn request_lines(status: &Status, verbose: bool) -> String {
         if request.stake_msat >= 1_000 {
             sentence += &format!(" (up to {} sat a week at stake)", sat(request.stake_msat));
         }
+        sentence.extend(ring::age(status.looked_unix_ms).map(|age| format!(" (as of {age})")));
         out += &row("request", &sentence);
     }
     if status.requests.len() > shown.len() {
@@ -118,14 +122,21 @@ fn request_lines(status: &Status, verbose: bool) -> String {
     out
 }
 
-fn todo_list(items: &[TodoItem], verbose: bool) -> String {
+fn todo_list(status: &Status, verbose: bool) -> String {
+    let items = &status.todo;
     if items.is_empty() {
-        return "Nothing to do.\n".to_owned();
+        let has_remedy = status.verdicts().any(|verdict| verdict.remedy.is_some());
+        return format!("Nothing {}to do.\n", if has_remedy { "else " } else { "" });
     }
     let mut out = "To do:\n".to_owned();
     let shown = if verbose { items.len() } else { items.len().min(ITEMS_SHOWN) };
     for item in items.iter().take(shown) {
         let mark = if item.priority == Priority::Normal { "-" } else { "!" };
+        if status.verdicts().any(|verdict| verdict.title == item.title) {
+            out += &indented(1, mark, &format!("{}; see above", line(&item.title)));
+            continue;
+        }
+
         out += &indented(1, mark, &line(&item.title));
         for text in [item.detail.as_str(), if verbose { &item.reason } else { "" }] {
             if !text.is_empty() {

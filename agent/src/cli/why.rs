@@ -3,7 +3,9 @@
 use super::show::{indented, percent, sat};
 use super::status::payback;
 use debal_liquidity::status::{Explanation, PolicyAdvice, PolicyRequest};
-use debal_web::words::{channel_outlook, line, own_payments, percentiles, plain};
+use debal_web::words::{channel_outlook, line, own_payments, percentiles, plain, ring};
+
+const AT_USUAL_TRAFFIC: &str = "at its average traffic; a new drain shows after 10 min";
 
 fn row(label: &str, text: &str) -> String {
     indented(10, label, text)
@@ -16,6 +18,7 @@ pub(super) fn text(why: &Explanation, verbose: bool) -> String {
     let share = percent(channel.local_msat, channel.capacity_msat);
     let local = sat(channel.local_msat);
     out += &row("outbound", &format!("{local} of {} sat ({share})", sat(channel.capacity_msat)));
+    out.extend(ring::age(why.balances_unix_ms).map(|age| row("", &format!("read {age}"))));
     if let Some(ppm) = channel.fee_ppm {
         let learned = why.learned_fee.as_ref().map(|note| format!("; {}", line(note)));
         out += &row("fee", &format!("{ppm} ppm now{}", learned.unwrap_or_default()));
@@ -45,21 +48,27 @@ pub(super) fn text(why: &Explanation, verbose: bool) -> String {
     if let Some(payback) = payback(&why.payback) {
         out += &row("payback", &payback);
     }
-    if let Some(ppm) = why.ask_ppm.filter(|_| why.in_group) {
-        out += &row("group", &format!("members pay {ppm} ppm for local balance"));
+    let has_buyers = why.in_group && (!why.lends || why.has_untrusted_members);
+    if let Some(ppm) = why.ask_ppm.filter(|_| has_buyers) {
+        let buyers = if why.lends { "members that you do not trust" } else { "members" };
+        out += &row("group", &format!("{buyers} would pay {ppm} ppm for local balance"));
     }
     if let Some(bid) = &why.bid {
         out += &row("group", &bid.text);
     }
-    out + &verdict(why, verbose)
+    out += &verdict(why, verbose);
+    let age = ring::age(why.looked_unix_ms);
+    out.extend(age.map(|age| row("as of", &format!("{age}, except for the outbound balance"))));
+    out
 }
 
 /// The forecast as `debal top` and the dashboard show it.
 pub(crate) fn forecast_lines(why: &Explanation, verbose: bool) -> String {
     let text = match (channel_outlook(&why.channel), &why.forecast) {
+        _ if why.channel.kept_by_ring => "The ring rebalances it as it drains or fills".to_owned(),
         (Some((0, text)), _) => text,
-        (Some((_, text)), _) => format!("{text} if recent traffic continues"),
-        (None, Some(_)) => "Lasts over a week if recent traffic continues".to_owned(),
+        (Some((_, text)), _) => format!("{text} {AT_USUAL_TRAFFIC}"),
+        (None, Some(_)) => format!("Lasts over a week {AT_USUAL_TRAFFIC}"),
         (None, None) => return String::new(),
     };
     let mut out = row("forecast", &text);

@@ -23,6 +23,8 @@ pub use debal_liquidity::status::todo::{Priority, Remedy, TodoItem, TodoKind, To
 pub use debal_liquidity::{Mode, Request};
 // The estimates in the answer to `group_plan`, which `sim-cluster` reads.
 pub use crate::events::detail::CycleReport;
+#[doc(inline)]
+pub use debal_liquidity::status::RingState;
 #[doc(hidden)]
 pub use debal_rebalance::belief::{BalanceEstimate, Prediction};
 pub use debal_types::ChannelId;
@@ -30,7 +32,9 @@ pub use error::{Error, ErrorKind};
 pub use events::{Event, EventKind, Events};
 pub use groups::Group;
 pub use operations::{Rebalanced, Vote};
-pub use status::{ChannelStatus, GroupStatus, MemberChannel, MemberStatus, Network, Status};
+pub use status::{
+    ChannelStatus, GroupStatus, MemberChannel, MemberStatus, Network, RingStatus, Status,
+};
 pub use todo::Earnings;
 
 use crate::api::{self, Admin, DaemonApi};
@@ -110,6 +114,8 @@ impl Daemon {
         let paused = starts_paused(&config, &context);
         let Rebalancing { manager, cycles } =
             Rebalancing::start(&context, &config, liquidity, links, cycle_config)?;
+        let monitor = Arc::clone(&cycles).monitor_rings(context.store.directory.clone());
+        services.spawn(Task::RingMonitor, monitor);
 
         let api = Arc::new(DaemonApi {
             admin: Some(Admin::new(&manager, &group, &cycles, &context)),

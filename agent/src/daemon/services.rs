@@ -162,12 +162,15 @@ pub(super) async fn serve_metrics(
 }
 
 fn ring_samples(api: &DaemonApi) -> Vec<RingSample> {
+    // A verdict takes the lock that a manager that hangs may hold.
+    let is_responsive = api.manager.overdue().is_none();
     let sample = |membership: Arc<Membership>| {
         let link = membership.link();
         let view = link.view().borrow().clone();
         let members = || view.iter().flat_map(|view| &view.members);
         RingSample {
             label: membership.label(),
+            state: is_responsive.then(|| link.verdict()).flatten().map(|verdict| verdict.state),
             members: members().count(),
             members_online: members().filter(|member| member.online).count(),
             has_leader: view.as_ref().is_some_and(|view| view.leader.is_some()),

@@ -1,13 +1,15 @@
 //! The daemon's state, as typed values.
 
-use super::{ChannelId, Daemon, NodeKey, Request};
+use super::{ChannelId, Daemon, NodeKey, Request, RingState};
 use crate::group::Membership;
 use crate::group::cycles::Handle;
 use debal_htlc::LightningKey;
-use debal_liquidity::status::{NetworkChannel, NetworkStatus};
+use debal_liquidity::status::{NetworkChannel, NetworkStatus, RingVerdict};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The node as of the liquidity manager's last pass, and its groups as of now.
+/// The node's balances as read every few seconds, the decisions of the liquidity manager's last
+/// pass, and the groups as of now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Status {
@@ -29,8 +31,26 @@ pub struct Status {
     pub budget_day_msat: u64,
     /// The oldest group; `None` outside any, and while a member is connecting to its node.
     pub group: Option<GroupStatus>,
-    /// All running groups, the oldest first. [`Daemon::todo`] reports a ring that has none yet.
+    /// All running groups, the oldest first.
     pub groups: Vec<GroupStatus>,
+    /// Every ring, also one that has no group yet. Under the goal `balance`, so is an invited group.
+    pub rings: Vec<RingStatus>,
+}
+
+/// Whether a ring works, as `debal status` and the dashboard show it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RingStatus {
+    /// See [`GroupStatus::label`].
+    pub label: String,
+    /// The verdict.
+    pub state: RingState,
+    /// Its cause, for people.
+    pub reason: String,
+    /// The operator's action, for people.
+    pub remedy: Option<String>,
+    /// A complete command for that action.
+    pub command: Option<String>,
 }
 
 /// A channel of the node.
@@ -138,20 +158,24 @@ impl Daemon {
             let parts = node.unusable.iter().filter(|part| part.channel.0 == id);
             parts.map(|part| part.text.clone()).collect()
         };
-        let channels = approvals.picture(|picture| picture.channels.clone()).unwrap_or_default();
-        let channels = channels.into_iter().map(|(channel, verdict)| ChannelStatus {
-            id: ChannelId(channel.id),
-            peer: channel.peer.into(),
-            alias: channel.name,
-            capacity_sat: channel.capacity_sat,
-            local_sat: channel.local_sat,
-            active: channel.usable,
-            time_to_depletion: manager.time_to_depletion(ChannelId(channel.id)),
-            sent_sat_per_day: manager.own_flows(ChannelId(channel.id)).sent_sat_per_day,
-            received_sat_per_day: manager.own_flows(ChannelId(channel.id)).received_sat_per_day,
-            unusable: unusable(channel.id),
-            explanation: verdict.text,
+        let explanations = approvals.picture(|picture| {
+            picture.channels.iter().map(|(own, verdict)| (own.id, verdict.text.clone())).collect()
         });
+        let mut explanations: BTreeMap<u64, String> = explanations.unwrap_or_default();
+        let channels =
+            approvals.current_channels(|_| true).into_iter().map(|channel| ChannelStatus {
+                id: ChannelId(channel.id),
+                peer: channel.peer.into(),
+                alias: channel.name,
+                capacity_sat: channel.capacity_sat,
+                local_sat: channel.local_sat,
+                active: channel.usable,
+                time_to_depletion: manager.time_to_depletion(ChannelId(channel.id)),
+                sent_sat_per_day: manager.own_flows(ChannelId(channel.id)).sent_sat_per_day,
+                received_sat_per_day: manager.own_flows(ChannelId(channel.id)).received_sat_per_day,
+                unusable: unusable(channel.id),
+                explanation: explanations.remove(&channel.id).unwrap_or_default(),
+            });
         let cycles = self.api.cycles.as_deref();
         Status {
             node: approvals.picture(|picture| picture.info.key.into()),
@@ -163,6 +187,12 @@ impl Daemon {
             spent_day_msat: node.fees_day_msat,
             budget_day_msat: node.budget_day_msat,
             group: cycles.and_then(|cycles| group_status(cycles, &self.group.oldest())),
+            rings: self
+                .group
+                .all()
+                .iter()
+                .filter_map(|membership| ring_status(membership))
+                .collect(),
             groups: self
                 .group
                 .all()
@@ -171,6 +201,11 @@ impl Daemon {
                 .collect(),
         }
     }
+}
+
+fn ring_status(membership: &Membership) -> Option<RingStatus> {
+    let RingVerdict { state, reason, remedy, command, .. } = membership.link().verdict()?;
+    Some(RingStatus { label: membership.label(), state, reason, remedy, command })
 }
 
 fn group_status(cycles: &Handle, membership: &Membership) -> Option<GroupStatus> {

@@ -26,6 +26,8 @@ pub(crate) const AGENT_FAILED: &str = "agent_failed";
 pub(crate) const TASK_FAILED: &str = "task_failed";
 pub(crate) const PASS_OVERDUE: &str = "pass_overdue";
 pub(crate) const PASSES_RESUMED: &str = "passes_resumed";
+pub(crate) const RING_BLOCKED: &str = "ring_blocked";
+pub(crate) const RING_WORKING: &str = "ring_working";
 /// Events in one response.
 const POLL_PAGE: usize = 4_096;
 const POLL_WAIT: Duration = Duration::from_secs(1);
@@ -110,10 +112,10 @@ fn weight(kind: &str) -> Option<&'static str> {
         "htlc_hangs" | "node_away" | "permission_missing" | "settings_problem" => "warning",
         "peers_offline" | "peers_online" | "provider_swap_failed" | "node_setup" => "warning",
         // The all-clear must reach everyone who received the warning.
-        "node_back" | "other_agent" | "fee_changed_elsewhere" => "warning",
+        RING_WORKING | "node_back" | "other_agent" | "fee_changed_elsewhere" => "warning",
         // Warnings are sent by default, and no on-chain spend may go unnoticed.
         "swap_onchain" => "warning",
-        CLOCK_SKEW | "group_no_leader" | "group_problem" => "warning",
+        CLOCK_SKEW | RING_BLOCKED | "group_no_leader" | "group_problem" => "warning",
         "dismissed" | "refill_failed" | "listening" | "warning" => "info",
         _ => return None,
     })

@@ -5,7 +5,7 @@ use crate::config::{ListedNode, RingName};
 use crate::events::{Feed, report};
 use debal_crypto::Digest;
 use debal_cycles::{Capabilities, NodeKey};
-use debal_liquidity::status::CycleStatus;
+use debal_liquidity::status::{CycleStatus, RingVerdict};
 pub(crate) use debal_net::Topic;
 use futures::future::BoxFuture;
 use std::collections::BTreeSet;
@@ -62,6 +62,7 @@ pub(super) enum Outbound {
     Send(NodeKey, Vec<u8>),
 }
 
+type Verdict = Box<dyn Fn(&GroupLink) -> Option<RingVerdict> + Send + Sync>;
 type CyclesStatus = Box<dyn Fn(GroupSlot) -> Option<CycleStatus> + Send + Sync>;
 type Settlement = Box<dyn Fn(GroupSlot) -> BoxFuture<'static, ()> + Send + Sync>;
 
@@ -100,10 +101,14 @@ impl Role {
 
     /// The command `debal group WORDS` for this group on this host, quoted.
     pub(super) fn command(&self, words: &str) -> String {
+        format!("`{}`", self.bare_command(words))
+    }
+
+    pub(super) fn bare_command(&self, words: &str) -> String {
         if self.is_one_of_several {
-            format!("`debal group {words} --group {}`", self.label)
+            format!("debal group {words} --group {}", self.label)
         } else {
-            format!("`debal group {words}`")
+            format!("debal group {words}")
         }
     }
 }
@@ -112,6 +117,7 @@ impl Role {
 #[derive(Default)]
 struct Callbacks {
     cycles_status: OnceLock<CyclesStatus>,
+    verdict: OnceLock<Verdict>,
     settlement: OnceLock<Settlement>,
 }
 
@@ -145,6 +151,7 @@ impl GroupLinks {
             inbound: Mutex::new(Some(inbound_receiver)),
             is_forming: watch::Sender::default(),
             reports: watch::Sender::default(),
+            progress: watch::Sender::default(),
         };
 
         let end = LinkEnd {
@@ -198,6 +205,13 @@ impl GroupLinks {
         let _ = self.callbacks.cycles_status.set(Box::new(status));
     }
 
+    pub(crate) fn provide_verdict(
+        &self,
+        verdict: impl Fn(&GroupLink) -> Option<RingVerdict> + Send + Sync + 'static,
+    ) {
+        let _ = self.callbacks.verdict.set(Box::new(verdict));
+    }
+
     /// Supplies the callback that settles this member's debts before it leaves a group.
     pub(crate) fn provide_settlement(
         &self,
@@ -214,12 +228,28 @@ pub(super) struct ListReports {
     pub(super) groups: BTreeSet<Digest>,
 }
 
+/// The difference between a ring's group and its list.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ListProgress {
+    /// The status lines on what an operator must correct.
+    pub(super) problems: Vec<String>,
+    /// The listed nodes from which no agent has reported. That is no fault.
+    pub(super) silent: Vec<NodeKey>,
+    /// Why our node cannot reach one of them.
+    pub(super) dial_error: Option<String>,
+    /// The agents that could found the group; none if one exists.
+    pub(super) founders: usize,
+    /// Since the list last changed.
+    pub(super) waited_ms: u64,
+}
+
 struct Shared {
     role: watch::Sender<Role>,
     has_state: AtomicBool,
     inbound: Mutex<Option<mpsc::Receiver<Inbound>>>,
     is_forming: watch::Sender<bool>,
     reports: watch::Sender<ListReports>,
+    progress: watch::Sender<ListProgress>,
 }
 
 /// The link of one membership. It also exists while that has no group.
@@ -314,6 +344,14 @@ impl GroupLink {
         self.shared.role.borrow().is_withdrawn
     }
 
+    pub(super) fn progress(&self) -> ListProgress {
+        self.shared.progress.borrow().clone()
+    }
+
+    pub(super) fn set_progress(&self, progress: ListProgress) {
+        self.shared.progress.send_replace(progress);
+    }
+
     pub(super) fn set_reports(&self, reports: ListReports) {
         self.shared.reports.send_replace(reports);
     }
@@ -354,6 +392,10 @@ impl GroupLink {
         if let Some(settle) = self.callbacks.settlement.get() {
             settle(self.slot).await;
         }
+    }
+
+    pub(crate) fn verdict(&self) -> Option<RingVerdict> {
+        self.callbacks.verdict.get().and_then(|verdict| verdict(self))
     }
 
     pub(super) fn cycles_status(&self) -> Option<CycleStatus> {

@@ -2,9 +2,9 @@
 
 use super::alerts::{NEWS, PROBLEM};
 use super::joining::{JoinError, RosterCheck};
-use super::link::{Inbound, ListReports, Role};
+use super::link::{Inbound, ListProgress, ListReports, Role};
 use super::list_link::{ListLink, member_list};
-use super::list_status::{ListStatus, join_failure, setting, short_key};
+use super::list_status::{ListStatus, join_failure, short_key};
 use super::membership::Membership;
 use super::node::{self, Node};
 use super::requests::DEFAULT_EPOCH_MS;
@@ -116,18 +116,20 @@ impl Follower {
                 else => return,
             }
 
-            let problems = match &self.active {
+            let progress = match &self.active {
                 Some(_) => self.step(received).await,
-                None if self.role.ring.is_none() => Vec::new(),
+                None if self.role.ring.is_none() => ListProgress::default(),
                 None => match self.begin().await {
                     Ok(()) => {
                         roles.mark_changed();
                         continue;
                     }
-                    Err(problem) => vec![problem],
+                    Err(problem) => {
+                        ListProgress { problems: vec![problem], ..ListProgress::default() }
+                    }
                 },
             };
-            self.membership.set_list_problems(problems);
+            self.membership.link.set_progress(progress);
         }
     }
 
@@ -154,7 +156,7 @@ impl Follower {
 
         let settings = self.membership.settings.clone();
         let unusable = |reason: &dyn std::fmt::Display| {
-            format!("The group of {} cannot be formed: {reason}", setting(&self.role))
+            format!("Ring {} cannot be formed: {reason}", self.role.label)
         };
         settings.node.wait_for_baking().await;
         node::check_permissions(&settings).map_err(|error| unusable(&error))?;
@@ -183,12 +185,11 @@ impl Follower {
         Ok(())
     }
 
-    /// Returns the lines for the status.
-    async fn step(&mut self, received: Option<Inbound>) -> Vec<String> {
+    async fn step(&mut self, received: Option<Inbound>) -> ListProgress {
         let Observation { situation, roster, majority } = self.observe().await;
         let now_ms = self.now_ms();
         let Some(ActiveList { formation, link, .. }) = &mut self.active else {
-            return Vec::new();
+            return ListProgress::default();
         };
         let effects = match received {
             Some(Inbound { from, payload }) => {
@@ -204,20 +205,24 @@ impl Follower {
         self.membership.link.set_forming(is_forming);
 
         let absences = formation.absences(&situation, now_ms);
-        let mut silent = absences.iter().filter(|(_, absence)| **absence == Absence::Silent);
-        let can_found = !formation.is_group_reported(now_ms);
-        let mut lines = ListStatus {
+        let silent = absences.iter().filter(|(_, absence)| **absence == Absence::Silent);
+        let silent: Vec<NodeKey> = silent.map(|(node, _)| *node).collect();
+        let can_found =
+            situation.position == Position::Outside && !formation.is_group_reported(now_ms);
+        let status = ListStatus {
             role: &self.role,
             situation: &situation,
             roster: &roster,
             majority,
-            dial_error: silent.find_map(|(node, _)| link.error(*node)),
             absences: &absences,
+        };
+        let mut progress = ListProgress {
+            problems: status.lines(),
+            dial_error: silent.iter().find_map(|node| link.error(*node)),
+            silent,
             founders: if can_found { formation.outsiders(now_ms).len() } else { 0 },
-            is_forming,
             waited_ms: now_ms.saturating_sub(self.listed_ms),
-        }
-        .lines();
+        };
 
         let is_complete = formation.list().keys().is_subset(&situation.members);
         if is_complete || situation.position == Position::Withdrawn {
@@ -226,8 +231,8 @@ impl Follower {
         for effect in effects {
             self.run_effect(effect, &situation).await;
         }
-        lines.extend(self.failure.clone());
-        lines
+        progress.problems.extend(self.failure.clone());
+        progress
     }
 
     /// Also casts the list's votes.

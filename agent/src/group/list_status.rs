@@ -5,14 +5,12 @@ use super::link::Role;
 use super::status::{list, name_of};
 use crate::error::ApiError;
 use debal_cycles::NodeKey;
-use debal_group::list::{Absence, FORMING_MS, Position, Situation};
+use debal_group::list::{Absence, Position, Situation};
 use debal_group::{Capability, MemberStatus};
 use std::collections::BTreeMap;
 
 /// The digits by which the status names a listed node. Nobody can find another key that has them.
 const KEY_DIGITS: usize = 20;
-/// A member gives the others this long to answer, before it calls them silent.
-const ANSWER_MS: u64 = 20_000;
 
 /// For other hosts, whose names for the ring are unknown here.
 const LEAVE_AND_REJOIN: &str = "`debal group leave` and `debal group rejoin`";
@@ -22,7 +20,7 @@ pub(super) fn short_key(node: NodeKey) -> String {
 }
 
 /// The configuration key of the list.
-pub(super) fn setting(role: &Role) -> String {
+fn setting(role: &Role) -> String {
     role.ring.clone().unwrap_or_default().key()
 }
 
@@ -44,47 +42,25 @@ pub(super) struct ListStatus<'a> {
     /// The votes that a removal needs.
     pub(super) majority: usize,
     pub(super) absences: &'a BTreeMap<NodeKey, Absence>,
-    /// Why our node cannot reach one of the silent nodes.
-    pub(super) dial_error: Option<String>,
-    /// The agents that could found the group; none if one is reported.
-    pub(super) founders: usize,
-    pub(super) is_forming: bool,
-    /// Since the list last changed.
-    pub(super) waited_ms: u64,
 }
 
 impl ListStatus<'_> {
     pub(super) fn lines(&self) -> Vec<String> {
-        let setting = setting(self.role);
         if self.situation.position == Position::Withdrawn {
             return vec![format!(
-                "This node has left the group of {setting}, or was removed. {} lets the list apply \
-                 again",
+                "This node has left ring {}, or was removed. {} lets the list apply again",
+                self.role.label,
                 self.role.command("rejoin")
             )];
         }
 
         let mut lines = Vec::new();
-        let is_member = self.situation.position.group().is_some();
-        if self.is_forming && !is_member {
-            let minutes = FORMING_MS.saturating_sub(self.waited_ms).div_ceil(60_000);
-            lines.push(format!(
-                "The group of {setting} is forming. Rebalancing waits for it, {minutes} more \
-                 minutes at most"
-            ));
-        }
-
         let mut by_absence = BTreeMap::<Absence, Vec<NodeKey>>::new();
         for (node, absence) in self.absences {
-            if *absence != Absence::Silent || !is_member || self.waited_ms >= ANSWER_MS {
-                by_absence.entry(*absence).or_default().push(*node);
-            }
+            by_absence.entry(*absence).or_default().push(*node);
         }
         for (absence, nodes) in &by_absence {
-            lines.push(self.absence(*absence, &self.names(nodes.iter().copied())));
-            if *absence == Absence::Silent {
-                lines.extend(self.without_agents(nodes.len()));
-            }
+            lines.extend(self.absence(*absence, &self.names(nodes.iter().copied())));
         }
 
         if by_absence.keys().any(|absence| matches!(absence, Absence::Split(_))) {
@@ -108,13 +84,11 @@ impl ListStatus<'_> {
         }))
     }
 
-    fn absence(&self, absence: Absence, nodes: &str) -> String {
+    fn absence(&self, absence: Absence, nodes: &str) -> Option<String> {
         let setting = setting(self.role);
-        match absence {
-            Absence::Silent => format!(
-                "No report from the listed {nodes}. A node needs no agent to be in the ring; with \
-                 one and this list, it takes part in the group"
-            ),
+        Some(match absence {
+            // A listed node needs no agent. The ring's verdict names those without one.
+            Absence::Silent => return None,
             Absence::OtherList => {
                 format!("{setting} has other keys at {nodes}. It must be equal on every host")
             }
@@ -148,42 +122,7 @@ impl ListStatus<'_> {
                  {LEAVE_AND_REJOIN} there, or form a group without it by {} on one other host",
                 self.role.command("create ring")
             ),
-        }
-    }
-
-    /// The advice for a ring in which `silent` nodes may have no agent.
-    fn without_agents(&self, silent: usize) -> Vec<String> {
-        let mut lines = Vec::from_iter(self.dial_error.iter().map(|error| {
-            format!(
-                "Your {error}. If it has an agent, write its address as KEY@HOST:PORT, or connect \
-                 the two nodes"
-            )
-        }));
-
-        let listed = self.role.listed.len();
-        if self.situation.position == Position::Outside {
-            let agents = self.founders;
-            let create = self.role.command("create ring");
-            let outlook = match agents {
-                0 => None,
-                _ if agents > listed / 2 => Some("so it forms when the wait ends"),
-                _ => Some("too few for it to form by itself"),
-            };
-            lines.extend(outlook.map(|outlook| {
-                format!(
-                    "Agents ready for the group: {agents} of {listed}, {outlook}. To form it now, \
-                     run {create} on one host; the others join"
-                )
-            }));
-        }
-        if silent >= listed.div_ceil(2) {
-            lines.push(
-                "With so few agents, rebalancing pays the other nodes' fees, within your limits. \
-                 `debal ring balance FILE` balances the ring once, from this node alone"
-                    .to_owned(),
-            );
-        }
-        lines
+        })
     }
 
     fn start_afresh(&self) -> String {
@@ -283,7 +222,7 @@ pub(super) fn join_failure(role: &Role, error: JoinError) -> String {
         JoinError::Other(_) => "It is tried again".to_owned(),
     };
     let reason = ApiError::from(error).message;
-    format!("This node has not entered the group of {}: {reason}. {remedy}", setting(role))
+    format!("This node has not entered ring {}: {reason}. {remedy}", role.label)
 }
 
 #[cfg(test)]
@@ -305,24 +244,14 @@ mod tests {
             roster,
             majority: 3,
             absences: &silent.iter().map(|number| (node(*number), Absence::Silent)).collect(),
-            dial_error: None,
-            founders: 3 - silent.len(),
-            is_forming: false,
-            waited_ms: 0,
         };
         status.lines().join("\n")
     }
 
     #[test]
-    fn few_agents_are_told_how_to_form_their_group_and_how_to_balance_alone() {
+    fn a_listed_node_without_an_agent_is_no_problem() {
         let outside = Situation { position: Position::Outside, ..Situation::default() };
-        let few = text(&outside, &[], &[1, 2]);
-        for words in ["1 of 3, too few", "`debal group create ring --group east`", "ring balance"] {
-            assert!(few.contains(words), "{few}");
-        }
-
-        let most = text(&outside, &[], &[2]);
-        assert!(most.contains("2 of 3, so it forms") && !most.contains("ring balance"), "{most}");
+        assert_eq!(text(&outside, &[], &[1, 2]), "");
     }
 
     #[test]

@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
@@ -82,8 +82,6 @@ pub(crate) struct Membership {
     /// The number of [`Reservation`]s.
     reservations: AtomicUsize,
     state: Mutex<State>,
-    /// What keeps the ring's group from being complete.
-    list_problems: watch::Sender<Vec<String>>,
     /// Held while a session is being started or ended.
     changing: tokio::sync::Mutex<()>,
 }
@@ -120,7 +118,6 @@ impl Membership {
             files,
             reservations: AtomicUsize::new(0),
             state: Mutex::default(),
-            list_problems: watch::Sender::default(),
             changing: tokio::sync::Mutex::default(),
         })
     }
@@ -137,6 +134,14 @@ impl Membership {
     /// Unique among the node's memberships.
     pub(crate) fn label(&self) -> String {
         self.link.role().borrow().label.clone()
+    }
+
+    /// A ring goes by the operator's name for it, and any other group by its founder's.
+    fn subject(&self, founders_name: &str) -> String {
+        match self.ring() {
+            Some(ring) => format!("ring {ring}"),
+            None => format!("group {}", debal_text::visible(founders_name)),
+        }
     }
 
     pub(super) fn report(&self, kind: &'static str, text: String) {
@@ -176,10 +181,6 @@ impl Membership {
         self.files.state.exists() || self.session().is_some()
     }
 
-    pub(super) fn set_list_problems(&self, problems: Vec<String>) {
-        self.list_problems.send_replace(problems);
-    }
-
     /// Runs `call` in the session, and fails if its result could not be saved.
     pub(super) async fn call<T: Send + 'static>(
         &self,
@@ -197,7 +198,8 @@ impl Membership {
         if self.files.state.exists() {
             return ApiError::new("unavailable", self.problem());
         }
-        let text = "this agent is not in a group; see `debal group create` and `debal group join`";
+        let text = "this agent is not in a group; see `debal ring keep`, `debal group \
+                    create` and `debal group join`";
         ApiError::new("unsupported", text)
     }
 
@@ -214,7 +216,7 @@ impl Membership {
             Some(session) => session.call(|session| session.status()).await,
             None => None,
         };
-        let list_problems = self.list_problems.borrow().clone();
+        let list_problems = self.link.progress().problems;
         let mut status = match running {
             Some(status) => status,
             None if !self.files.state.exists() && self.ring().is_none() => return None,
@@ -232,6 +234,7 @@ impl Membership {
         status.ring = self.ring().map(|ring| ring.to_string());
         status.label = self.label();
         status.cycles = self.link.cycles_status();
+        status.verdict = self.link.verdict();
         Some(status)
     }
 
@@ -388,7 +391,7 @@ impl Membership {
         self.start(node, keys, group, None, RosterCheck::Passed).await?;
         let saved = self.call(|_| Ok(())).await;
         match &saved {
-            Ok(()) => self.report(NEWS, format!("Created group {}", debal_text::visible(name))),
+            Ok(()) => self.report(NEWS, format!("Created {}", self.subject(name))),
             Err(_) => self.stop().await,
         }
         saved
@@ -423,7 +426,7 @@ impl Membership {
             return Err(error);
         }
         let name = debal_text::visible(&invitation.charter.name);
-        self.report(NEWS, format!("Joined group {name}"));
+        self.report(NEWS, format!("Joined {}", self.subject(&name)));
         Ok(self.call(|_| Ok(())).await?)
     }
 

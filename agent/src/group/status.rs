@@ -197,6 +197,7 @@ impl Session {
             problems: self.problems(),
             members: members.iter().map(row).collect(),
             cycles: None,
+            verdict: None,
         }
     }
 }

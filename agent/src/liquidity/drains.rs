@@ -34,6 +34,10 @@ impl RecentForwards {
         self.0.retain(|forward| now_s.abs_diff(forward.at_ns / 1_000_000_000) < WINDOW_S);
     }
 
+    pub(super) fn forget_before(&mut self, start_s: u64) {
+        self.0.retain(|forward| forward.at_ns / 1_000_000_000 >= start_s);
+    }
+
     /// The net outflow of each channel that is being drained, in sat an hour.
     pub(super) fn drains_sat_per_hour(&self, now_s: u64) -> BTreeMap<u64, u64> {
         // By channel, and by the interval's distance from now.
@@ -71,6 +75,10 @@ mod tests {
 
     /// The drain of channel 2. Each forward has its age in minutes, and leaves by 2 if positive.
     fn drain_of(forwards: &[(u64, i64)]) -> Option<u64> {
+        drain_since(0, forwards)
+    }
+
+    fn drain_since(installed_s: u64, forwards: &[(u64, i64)]) -> Option<u64> {
         let row = |(minutes, sat): &(u64, i64)| ForwardRow {
             timestamp_ns: (NOW_S - minutes * 60).cast_signed() * 1_000_000_000,
             channel_in: if *sat > 0 { 1 } else { 2 },
@@ -83,6 +91,7 @@ mod tests {
         let mut recent = RecentForwards::default();
         recent.add(&rows, NOW_S);
         recent.add(&rows, NOW_S);
+        recent.forget_before(installed_s);
         recent.drains_sat_per_hour(NOW_S).get(&2).copied()
     }
 
@@ -91,6 +100,11 @@ mod tests {
         assert_eq!(drain_of(&[(10, 300_000), (0, 300_000)]), None);
         assert_eq!(drain_of(&[(20, 300_000), (10, 300_000), (0, 300_000)]), Some(1_800_000));
         assert_eq!(drain_of(&[(80, 300_000), (70, 300_000), (0, 300_000)]), None);
+    }
+
+    #[test]
+    fn the_cycles_of_an_earlier_installation_are_no_drain() {
+        assert_eq!(drain_since(NOW_S - 60, &[(25, 900_000), (15, 900_000), (5, 900_000)]), None);
     }
 
     #[test]

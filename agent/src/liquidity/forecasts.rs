@@ -87,6 +87,7 @@ struct ChannelForecast {
 pub struct Forecasts {
     channels: BTreeMap<u64, Arc<ChannelForecast>>,
     recent: RecentForwards,
+    installed_s: Option<u64>,
     /// The seconds that the recent drain of a channel leaves it.
     drained_in_s: BTreeMap<u64, u64>,
     /// The channels whose drain is shown, and raises no request.
@@ -126,6 +127,11 @@ impl Forecasts {
         self.channels = channels.iter().filter_map(forecast).collect();
     }
 
+    /// Earlier forwards make no drain, as no record says which of them were a ring's cycles.
+    pub(super) const fn set_installed(&mut self, installed_s: Option<u64>) {
+        self.installed_s = installed_s;
+    }
+
     /// Takes the newest forwards, and shortens the forecasts of the `channels` that they drain.
     pub(super) fn note_drains(
         &mut self,
@@ -135,6 +141,9 @@ impl Forecasts {
         now_s: u64,
     ) {
         self.recent.add(forwards, now_s);
+        if let Some(installed_s) = self.installed_s.filter(|installed_s| *installed_s <= now_s) {
+            self.recent.forget_before(installed_s);
+        }
         let drains = self.recent.drains_sat_per_hour(now_s);
         let left_s = |channel: &Channel| {
             let left_s =

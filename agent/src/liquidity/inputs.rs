@@ -148,6 +148,7 @@ impl StateSource for Inputs<'_> {
 
     fn times_to_depletion(&mut self, channels: &[Channel]) -> BTreeMap<u64, Duration> {
         self.forwards = self.fees.as_mut().map(FeeRules::forwards).unwrap_or_default();
+        self.shared.approvals.note_balances(channels, self.started_ms, crate::clock::unix_ms());
         self.shared.htlcs.update(channels);
         self.shared.outage.observe_channels(channels);
         // The views need not wait for the simulation.
@@ -160,6 +161,9 @@ impl StateSource for Inputs<'_> {
             effects.serves_requests && !effects.finishes_requests
         };
         let only_shown = channels.iter().filter(would_buy).map(|channel| channel.id).collect();
+        if policy.lends() {
+            forecasts.set_installed(self.shared.context.store.directory.installed_s());
+        }
         forecasts.note_drains(&self.forwards, channels, only_shown, super::now_s());
         let times = forecasts.times_to_depletion();
         *self.shared.forecasts() = forecasts;

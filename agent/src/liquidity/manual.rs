@@ -22,6 +22,7 @@ use debal_rebalance::moves;
 use debal_rebalance::names::Names;
 use debal_rebalance::node::ChannelAliases;
 use debal_rebalance::report::Report;
+use debal_rebalance::ring::{RingPaid, RingQuote};
 use debal_rebalance::search::RunNode;
 use debal_rebalance::search::run::{self, execute_ask, usual_state};
 use debal_rebalance::session::{Budget, Try};
@@ -302,6 +303,33 @@ impl Manual {
             this.run(grant, &ask, grant.settings.min_payment_sat, dry_run).await
         };
         Ok(OrderReport { report: self.complete(grant, work).await?, max_fee_msat, limited_by })
+    }
+
+    /// Sends one payment around a ring, for at most `max_fee_sat`.
+    pub(crate) async fn balance_ring(
+        self: &Arc<Self>,
+        quote: RingQuote,
+        max_fee_sat: u64,
+    ) -> Result<RingPaid, ApiError> {
+        let accepted_msat = max_fee_sat.saturating_mul(1_000);
+        let grant = self.begin(accepted_msat, false).await?;
+        let work = async move |this: &Self, grant: &Grant| {
+            let allowed_sat = grant.max_fee_msat / 1_000;
+            if grant.max_fee_msat < accepted_msat.min(quote.fee_msat) {
+                let text = format!(
+                    "nothing was sent: the budget has {allowed_sat} sat left ({}). Raise it, or \
+                     run the command that `debal status` shows",
+                    grant.limited_by
+                );
+                return Err(ApiError::new("refused", text));
+            }
+
+            let node = this.node.payer().map_err(ApiError::failed)?;
+            let stop = this.approvals.stop_signal();
+            let paid = quote.pay(&*node, allowed_sat, this.directory.clone(), stop).await;
+            paid.map_err(|failure| ApiError::failed(failure.message))
+        };
+        self.complete(grant, work).await
     }
 
     /// Runs `work` and frees the reservation. The search's future is not `Send`, and must run to

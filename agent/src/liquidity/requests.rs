@@ -3,6 +3,7 @@
 //! It only reads balances and events, so no customer's HTLC ever waits for it.
 
 use super::{LiquidityManager, Shared};
+use crate::clock;
 use debal_fees_manager::Heard;
 use debal_keeper::judge::channel_state;
 use debal_liquidity::{ChannelState, PassCause, PassTrigger, Request};
@@ -74,6 +75,36 @@ impl<'a> RequestWatcher<'a> {
         }
     }
 
+    /// Reads the channels, and gives them to the views.
+    async fn read_channels(&self) -> Option<Vec<Channel>> {
+        let approvals = &self.shared.approvals;
+        let read_ms = clock::unix_ms();
+        let read = self.node.channels().await;
+        let channels = read.inspect_err(|_| approvals.note_failed_reading()).ok()?;
+
+        approvals.note_balances(&channels, read_ms, clock::unix_ms());
+        self.shared.htlcs.update(&channels);
+        Some(channels)
+    }
+
+    /// Keeps the views current during a round, whose payments can take minutes.
+    pub(super) async fn read_during<T>(&self, round: impl Future<Output = T>) -> T {
+        let read = async {
+            let channels = self.shared.approvals.picture(|picture| picture.channels.len());
+            let mut latency = Duration::ZERO;
+            loop {
+                tokio::time::sleep(read_pause(channels.unwrap_or(0), latency)).await;
+                let asked = Instant::now();
+                self.read_channels().await;
+                latency = asked.elapsed();
+            }
+        };
+        tokio::select! {
+            outcome = round => outcome,
+            never = read, if self.shared.config.watches_requests => never,
+        }
+    }
+
     /// Call this after a pass. It returns when the next one should start.
     pub(super) async fn next_cause(&self) -> PassCause {
         if !self.shared.config.watches_requests {
@@ -95,14 +126,13 @@ impl<'a> RequestWatcher<'a> {
             tokio::time::sleep_until(next_read.min(Instant::now() + READ_EVERY)).await;
             let asked = Instant::now();
             if asked >= next_read {
-                let read = self.node.channels().await;
-                if let Ok(channels) = &read {
+                let read = self.read_channels().await;
+                if let Some(channels) = &read {
                     pause = read_pause(channels.len(), asked.elapsed());
                 }
                 next_read = Instant::now() + pause;
                 // The next pass reports a node that does not respond.
-                let Ok(channels) = read else { continue };
-                self.shared.htlcs.update(&channels);
+                let Some(channels) = read else { continue };
                 self.shared.outage.observe_channels(&channels);
                 requests = self.requests(&channels);
                 has_total_moved =

@@ -94,7 +94,7 @@ impl<'a> Rounds<'a> {
         while !self.is_stopping() {
             let started = Instant::now();
             self.shared.heartbeat.next_pass_in(Duration::ZERO);
-            let outcome = self.round().await;
+            let outcome = watcher.read_during(Box::pin(self.round())).await;
             if let Err(error) = &outcome {
                 let why = error.to_string();
                 if matches!(error, KeeperError::Node(_)) {

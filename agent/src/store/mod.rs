@@ -53,6 +53,25 @@ impl DataDir {
         self.0.join(SeedFile::NAME).exists()
     }
 
+    /// The Unix second at which the identity was written.
+    pub(crate) fn installed_s(&self) -> Option<u64> {
+        let written = self.0.join(SeedFile::NAME).metadata().ok()?.modified().ok()?;
+        Some(written.duration_since(std::time::UNIX_EPOCH).ok()?.as_secs())
+    }
+
+    /// Writes a ring's keys in the order of its channels, for `debal ring balance`.
+    pub(crate) fn store_ring_route(&self, ring: &str, keys: &[String]) -> io::Result<PathBuf> {
+        let directory = self.0.join("ring-routes");
+        let path = directory.join(format!("{ring}.txt"));
+        let text = keys.join("\n") + "\n";
+
+        if std::fs::read_to_string(&path).ok().as_ref() != Some(&text) {
+            std::fs::create_dir_all(directory)?;
+            debal_text::replace(&path, text.as_bytes())?;
+        }
+        Ok(path)
+    }
+
     pub(crate) fn history(&self) -> PathBuf {
         self.0.join("history.sqlite")
     }

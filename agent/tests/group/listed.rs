@@ -44,6 +44,13 @@ fn wait_for_voters(harness: &Harness, node: usize, count: usize) -> Value {
     })
 }
 
+fn wait_for_verdict(harness: &Harness, node: usize, words: &str) -> String {
+    harness.until(words, || {
+        let verdict = harness.group_status(node)["verdict"].to_string();
+        if verdict.contains(words) { Ok(verdict) } else { Err(verdict) }
+    })
+}
+
 fn wait_for_problem(harness: &Harness, node: usize, words: &str) -> String {
     harness.until(words, || {
         let problems = harness.group_status(node)["problems"].to_string();
@@ -65,14 +72,17 @@ fn one_command_on_each_agent_balances_a_ring_and_only_the_operator_ends_a_member
     for node in [0, 1] {
         harness.text(node, &write);
     }
-    let problems = wait_for_problem(&harness, 0, &format!("the listed {:.20}.", harness.key(2)));
-    assert!(problems.contains("debal group create"), "{problems}");
+    let verdict = wait_for_verdict(&harness, 0, "2 of 3 agents");
+    let alias = harness.lncli(2, &["getinfo"])["alias"].as_str().unwrap().to_owned();
+    assert!(verdict.contains(&format!("Waiting for {alias} to")), "{verdict}");
+    assert!(verdict.contains("debal group create"), "{verdict}");
     assert_eq!(harness.group_status(1)["state"], "waiting");
 
     harness.text(2, &write);
     wait_for_balance(&harness, 3);
     let group = wait_for_voters(&harness, 0, 3);
     assert_eq!(group["epoch"], 0);
+    wait_for_verdict(&harness, 0, "is working");
     harness.until("the map", || {
         let network = &harness.group_status(0)["cycles"]["network"];
         let is_shown =
@@ -173,7 +183,7 @@ fn two_agents_without_a_group_end_a_shortage_with_one_payment_at_zero_fees() {
         harness.start(node);
     }
     for node in AGENTS {
-        wait_for_problem(&harness, node, "2 of 4");
+        wait_for_verdict(&harness, node, "2 of 4");
         // A jump during the first pass would time out its reading of the node's payments.
         harness.agents[node].until("status", |status| status["looked_unix_ms"].is_u64());
     }

@@ -6,7 +6,7 @@ use debal_lnd_fake::{Fake, lopsided};
 use debal_settle::permission::Task;
 use serde_json::{Value, json};
 
-/// A mode needs a node, but these commands never call it.
+/// A mode needs a node, but these commands work while it is offline.
 const NODE: &str = "[lightning]\ncln_rpc = \"rpc\"\n";
 
 fn key(node: u8) -> String {
@@ -64,6 +64,21 @@ fn a_file_adds_a_ring_replaces_one_or_writes_nothing() {
     assert_eq!(agent.json(&*format!("{doubtful} --ring east"))["replaced"], false);
     agent.text("ring end east");
     assert_eq!(agent.read("debal.toml"), before);
+}
+
+#[test]
+fn a_dry_run_shows_the_terms_and_writes_nothing() {
+    let agent = Agent::new();
+    agent.write("debal.toml", NODE);
+    let members = list(&key(0), &[1, 2]);
+    let write = keep(&agent, "ring", &members);
+
+    for dry_run in [write.replace("--write", "--dry-run"), format!("{write} --dry-run")] {
+        let text = agent.text(&*dry_run).split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(text.contains("down to 20 %") && text.contains("500 sat for one peer"), "{text}");
+        assert_eq!(agent.read("debal.toml"), NODE);
+    }
+    assert!(agent.text(&*write).contains(&members));
 }
 
 #[test]

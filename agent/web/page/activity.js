@@ -42,7 +42,7 @@ function groupCycle(one) {
     cycle.state(one),
     `probability ${Math.round(probability_ppm / 10_000)} %`,
     !role && "without this node",
-    settled && lone_cost_msat != null && cost_msat != null && `saved ${sat(lone_cost_msat - cost_msat)}`,
+    settled && lone_cost_msat != null && cost_msat != null && `${sat(lone_cost_msat - cost_msat)} below own quote`,
   ];
   const details = route.length ? el("button", { type: "button", onclick: () => cycle.open(one) }, "Details") : null;
   return el("tr", {}, time(unix_ms),

@@ -17,8 +17,9 @@ import * as panels from "./panels.js";
 import * as rings from "./rings.js";
 import * as settings from "./settings.js";
 import * as tasks from "./tasks.js";
+import * as verdict from "./verdict.js";
 import * as views from "./views.js";
-import { byId, el, put, short } from "./words.js";
+import { age, byId, el, put, short } from "./words.js";
 
 const EVENTS_MAX = 500;
 const ASIDE_MS = 15_000;
@@ -119,7 +120,8 @@ function render() {
   map.map(status, [...all.values()], known.network, names);
   fees.show(known.settings, all, names);
   settings.show(known.settings, status, known.month);
-  tasks.showAlerts(status, networkAlerts());
+  const shownTitle = verdict.show(selected, views.current().view);
+  tasks.showAlerts(status, networkAlerts(), shownTitle);
   tasks.show(status, all);
   const { channel: id } = views.current();
   if (!id) return;
@@ -206,6 +208,11 @@ function live(text, good) {
   byId("live").classList.toggle("lost", !good);
 }
 
+function showConnected() {
+  const read = age(status?.balances_unix_ms);
+  live(read ? `Connected; balances read ${read}` : "Live", true);
+}
+
 /** Cycles that ended just now; the next status says which balances they moved. */
 let ended = [];
 
@@ -229,7 +236,7 @@ const hear = {
     render();
     byId("rows").getBoundingClientRect();
     performance.measure("channels shown", { start: began });
-    live("Live", true);
+    showConnected();
     aside();
   },
   changes({ fields, channels: changed, gone }) {
@@ -243,7 +250,7 @@ const hear = {
     for (const cycle of ended) map.cycle(cycle, moved, status.node);
     ended = [];
     if (["waiting", "mode", "looked_unix_ms"].some(field => field in fields)) soon();
-    live("Live", true);
+    showConnected();
   },
   events(told) {
     const done = told.filter(event => ["cycle_ended", "cycle_passed"].includes(event.kind) && event.outcome === "committed");
@@ -253,7 +260,7 @@ const hear = {
     if (told.length) soon();
   },
   beat() {
-    live("Live", true);
+    showConnected();
   },
   lost({ message }) {
     live(`The agent is not responding: ${message}`, false);

@@ -4,7 +4,7 @@ import { tryAsk } from "./agent.js";
 import { standing } from "./channels.js";
 import { chart, dayName } from "./chart.js";
 import { costs, income } from "./earnings.js";
-import { byId, capitalized, el, keep, number, percent, ppm, put, sat, span, spaced } from "./words.js";
+import { age, byId, capitalized, el, keep, number, percent, ppm, put, sat, span, spaced } from "./words.js";
 
 const part = name => byId("channel").querySelector(name);
 /** The answers for the channel that was loaded last. */
@@ -15,7 +15,8 @@ const share = value => `${Math.round(value / 10_000)} %`;
 
 /** Everything that is known of a channel, as pairs. */
 function facts(channel, why, earned) {
-  const { forecast, decision, fees, carries, own } = why;
+  const { decision, fees, carries, own } = why;
+  const forecast = channel.kept_by_ring ? null : why.forecast;
   const pairs = [
     ["Local balance", `${sat(channel.local_msat)} (${percent(channel.local_msat, channel.capacity_msat)} %)`],
     ["Capacity", sat(channel.capacity_msat)],
@@ -75,7 +76,8 @@ export async function load(id, days) {
 export function show(id, channel, { name, actions, earned }) {
   const { why, steps } = loaded.id === id && channel ? loaded : {};
   keep(part("h1"), [channel ? name : "No such channel", " ", el("small", {}, [id, channel && standing(channel)].filter(Boolean).join(" · "))], JSON.stringify([id, name, channel && standing(channel)]));
-  put(part(".reason"), why?.request?.text ?? capitalized(why?.explanation ?? ""));
+  const decided = age(why?.looked_unix_ms);
+  put(part(".reason"), `${why?.request?.text ?? capitalized(why?.explanation ?? "")}${decided && ` (as of ${decided})`}`);
   keep(part(".buttons"), actions.map(([label, onclick]) => el("button", { type: "button", onclick }, label)), id + actions.map(([label]) => label));
   part(".details").hidden = !channel;
   const pairs = channel ? facts(channel, why ?? {}, earned) : [];

@@ -40,9 +40,10 @@ const watcher = new IntersectionObserver(entries => {
 }, { rootMargin: "200px" });
 
 /** When a channel will be depleted or full, as `debal why` and `debal top` say it. */
-function outlook({ depletion_ms, saturation_ms }) {
+function outlook({ depletion_ms, saturation_ms, kept_by_ring }) {
   const seconds = Math.min(depletion_ms ?? Infinity, saturation_ms ?? Infinity) / 1000;
   if (seconds === Infinity) return { seconds, text: "" };
+  if (kept_by_ring) return { seconds: Infinity, text: "Ring rebalances" };
   const end = (depletion_ms ?? Infinity) <= (saturation_ms ?? Infinity) ? "Depleted" : "Full";
   return { seconds, text: seconds < 1 ? end : `${end} in ${span(seconds)}` };
 }
@@ -92,7 +93,7 @@ function show(row, channel) {
   put(net.firstChild, earned ? `Net ${sat(netOf(earned))}` : "");
   const yieldPpm = yields.get(channel.channel);
   put(net.lastChild, earned && yieldPpm != null ? `${yearly(yieldPpm)} a year` : "");
-  put(would, plan(whys.get(channel.channel)?.value));
+  put(would, channel.kept_by_ring ? "" : plan(whys.get(channel.channel)?.value));
 }
 
 function make(channel) {

@@ -24,7 +24,7 @@ function result({ claims, quorum, leader, round }, nameOf) {
   const votes = claims.filter(claim => claim.voted_for === leader).length;
   const inRound = round ? ` in round ${round + 1}` : "";
   const passedOver = claims[0]?.key === leader ? "" : " Lower draws came from recent leaders, or too late.";
-  return `${nameOf(leader)} won${inRound} with ${votes} of ${counted(claims.length, "vote")}; it takes ${quorum}.${passedOver}`;
+  return `${nameOf(leader)} won${inRound} with ${votes} of ${counted(claims.length, "vote")}; it takes ${quorum}.${passedOver} Voters that are new in this epoch, or absent, are not counted.`;
 }
 
 /** @param {Certificate} certificate */

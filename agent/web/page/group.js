@@ -104,6 +104,8 @@ byId("invitation").addEventListener("close", () => { byId("invitation").querySel
 function showPlan(plan) {
   byId("plan").hidden = !plan;
   if (!plan) return;
+  const hasMarket = !plan.lends || plan.members.some(member => member.offers?.bid_sat);
+  for (const place of byId("plan").querySelectorAll(":scope > :is(.market, table)")) place.hidden = !hasMarket;
   const offer = (amount, rate, bound) => (amount ? `${number(amount)} ${bound} ${number(rate)} ppm` : "–");
   fillTable(byId("plan").querySelector("table"), ["Member", "Bids, sat", "Asks, sat"], plan.members.map(({ offers, ...member }) =>
     [nameOf(member), offer(offers?.bid_sat, offers?.highest_bid_ppm, "up to"), offer(offers?.ask_sat, offers?.lowest_ask_ppm, "from")]));
@@ -160,7 +162,7 @@ export function show({ group, groups, cycles, read_only, todo }, { rebates, plan
   const members = group?.members ?? [];
   const online = `${members.filter(member => member.online).length} of ${counted(members.length, "member")} online.`;
   const states = { member: () => `${online} ${leadership(group)}`, joining: () => "Joining: waiting for the inviter." };
-  put(byId("group-head"), label || group?.name ? `Group: ${label ?? group.name}` : "Group");
+  put(byId("group-head"), label || ring || group?.name ? `Group: ${label ?? ring ?? group.name}` : "Group");
   put(byId("members-head"), isWaiting ? "Waiting for the group" : group ? "Members" : "Rebates");
   put(part(".who"), states[group?.state]?.() ?? "");
   showProblems(group);

@@ -173,7 +173,7 @@ function showList(members, channels) {
 function showFigures({ imbalance_ppm, irreducible_ppm, next_plan_s }) {
   const figures = [
     ["Imbalance", percentText(imbalance_ppm), "0 % if every channel is at half"],
-    ["No cycle can remove", percentText(irreducible_ppm), "due to the nodes' totals"],
+    ["Lowest reachable", percentText(irreducible_ppm), "cycles change no node's total"],
     ["Next plan", `in ${span(next_plan_s)}`, "or sooner on a request"],
   ];
   update(part(".figures"), figures.map(([name, value, note]) => el("div", {}, el("dt", {}, name), el("dd", {}, value, el("small", {}, note)))));
@@ -223,7 +223,7 @@ export function show(network, roster = [], label) {
   const members = inWalkOrder(network).map(member => ({ ...member, isOutside: !member.me && roster.every(({ key }) => key !== member.key) }));
   const channels = channelsBetween(network, members);
   const hasMap = fitsMap(members, channels);
-  put(part("h1"), `${label ? `${label}: network` : "Network"} of ${counted(members.length, "member")}`);
+  put(part("h1"), `${label ? `${label}: network` : "Network"} of ${counted(members.length, members.some(member => member.isOutside) ? "node" : "member")}`);
   part(".legend .no-agent").hidden = !members.some(member => member.isOutside);
   showFigures(network);
   showCauses(network);

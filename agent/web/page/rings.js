@@ -8,6 +8,7 @@ import { counted, el, keep, percent, put } from "./words.js";
  * @property {string} label
  * @property {string} state
  * @property {{ key: string, online: boolean }[]} [members]
+ * @property {{ state: string } | null} [verdict]
  * @property {string[]} [problems]
  * @property {string | null} [no_leader]
  * @property {{ network?: import("./network.js").Network | null } | null} [cycles]
@@ -31,13 +32,14 @@ export function select(label) {
 }
 
 /** @param {Group} group */
-function tileContent({ label, state, members = [], problems = [], no_leader, cycles }) {
+function tileContent({ label, state, members = [], problems = [], no_leader, cycles, verdict }) {
   const network = cycles?.network?.channels.length ? cycles.network : null;
   const online = `${members.filter(member => member.online).length} of ${members.length} online`;
   const parts = [
     el("b", { title: label }, label),
+    verdict && el("span", { class: verdict.state === "blocked" && "alarm" }, verdict.state),
     network && el("span", {}, `Imbalance ${percent(network.imbalance_ppm, MILLION)}\u00a0%`),
-    el("span", { class: "soft" }, state === "member" ? online : state),
+    (state === "member" || !verdict) && el("span", { class: "soft" }, state === "member" ? online : state),
     (problems.length > 0 || no_leader) && el("span", { class: "soft alarm" }, "needs attention"),
     network && drawOutline(network),
   ];

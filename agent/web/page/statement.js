@@ -58,7 +58,7 @@ function purchaseItem({ at_unix_ms, channel, alias, amount_msat, price_msat, pri
     own_quote_ppm !== null && `quote ${number(own_quote_ppm)} ppm`,
     last && `last paid ${number(last.price_ppm)} ppm on ${dayName(last.at_unix_ms)}`,
   ].filter(Boolean);
-  const comparison = own.length ? ` · Without the group: ${own.join(", ")}` : "";
+  const comparison = own.length && price_msat ? ` · Without the group: ${own.join(", ")}` : "";
   return el("li", {},
     el("div", {}, `${sat(amount_msat)} into `, el("a", { href: `#/channels/${channel}` }, alias || channel),
       el("span", { class: "soft" }, `${dayName(at_unix_ms)}${comparison}`)),
@@ -85,7 +85,8 @@ export function show(statement, isMember) {
   const { cycles, purchases } = statement;
   put(part(".count"), `${counted(cycles, "settled cycle")} in this period.`);
   part(".details").hidden = isEmpty;
-  fillTable(part("table"), ["Liquidity", "Amount, sat", "ppm", "Net, sat"], totals(statement));
+  const hasPrices = statement.bought.amount_msat > 0 || statement.sold.amount_msat > 0;
+  fillTable(part("table"), ["Liquidity", "Amount, sat", hasPrices ? "ppm" : "", "Net, sat"], totals(statement).filter(([, moved]) => moved !== "0"));
   put(part(".fees"), fees(statement));
   keep(part(".items"), purchases.map(purchaseItem), JSON.stringify(purchases));
   const omitted = cycles - purchases.length;

@@ -103,15 +103,15 @@ function fold() {
 function headline(status, count, channels) {
   if (count) return `${counted(count, "thing")} to do`;
   if (!channels.length) return status.trouble ? "Waiting for the Lightning node" : "No channels yet";
-  if (status.todo?.some(isAlert)) return "Nothing else to do";
+  if (status.todo?.some(isAlert) || status.groups?.some(group => group.verdict?.remedy)) return "Nothing else to do";
   return `Nothing to do: ${number(channels.filter(channel => !standing(channel)).length)} of ${counted(channels.length, "channel")} active`;
 }
 
 const tasksOf = status => (status.read_only ? [] : (status.todo ?? []).filter(item => !isAlert(item)));
 
-/** The alerts stand above every view. `texts` are those of version 1. */
-export function showAlerts(status, texts) {
-  const items = (status.todo ?? []).filter(isAlert);
+/** The alerts stand above every view. `texts` are those of version 1. The verdict with `shownTitle` has its own card. */
+export function showAlerts(status, texts, shownTitle) {
+  const items = (status.todo ?? []).filter(item => isAlert(item) && item.title !== shownTitle);
   const alert = ({ id, title, detail, peer }) =>
     el("li", { "data-id": id }, el("b", {}, title), ...withCode(detail ? `: ${detail} ` : " "), peer && peerLink(peer));
   keep(byId("alerts"), [...items.map(alert), ...texts.map(text => el("li", {}, ...withCode(text)))], JSON.stringify([items, texts]));

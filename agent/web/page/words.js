@@ -36,6 +36,9 @@ export function ago(unixMs) {
   return seconds < 5 ? "just now" : `${span(seconds)} ago`;
 }
 
+/** The age of a figure, or nothing while it counts as current. */
+export const age = unixMs => (unixMs && Date.now() - unixMs >= 15_000 ? ago(unixMs) : "");
+
 export const short = hex => (hex && hex.length > 16 ? `${hex.slice(0, 8)}…${hex.slice(-4)}` : hex || "–");
 
 /** `no_leader` as `no leader`. */

@@ -58,6 +58,7 @@ const TABLE: &[(&str, Access)] = &[
     ("run_rebalance", Access::PasswordToLoosen),
     ("save_settings", Access::PasswordToLoosen),
     ("set_channel_settings", Access::PasswordToLoosen),
+    ("balance_ring", Access::Password),
     ("bound_learned_fees", Access::Password),
     ("create_group", Access::Password),
     ("end_ring", Access::Password),

@@ -138,6 +138,13 @@ pub enum AdminAction {
         /// Only find routes and their price.
         dry_run: bool,
     },
+    /// See [`crate::Request::BalanceRing`].
+    BalanceRing {
+        /// The ring's name.
+        ring: String,
+        /// The fee that the operator has accepted.
+        max_fee_sat: u64,
+    },
     /// See [`crate::Request::GroupInvite`].
     GroupInvite {
         /// The group, if the node has several.

@@ -127,6 +127,14 @@ pub enum Request {
         /// The group.
         group: String,
     },
+    /// The manual payment in a ring's verdict: `{"moved_sat","fee_msat"}`.
+    #[doc(hidden)]
+    BalanceRing {
+        /// The ring's name.
+        ring: String,
+        /// The fee that the operator has accepted.
+        max_fee_sat: u64,
+    },
     /// [`Self::GroupInvite`] for one of several groups. A released variant cannot gain a field.
     #[doc(hidden)]
     #[serde(rename = "group_invite", skip_deserializing)]
@@ -153,6 +161,7 @@ impl Request {
             self,
             Self::SetChannelSettings { .. }
                 | Self::RunRebalance { .. }
+                | Self::BalanceRing { .. }
                 | Self::GroupInvite {}
                 | Self::GroupPromote { .. }
                 | Self::InviteTo { .. }

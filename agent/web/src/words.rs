@@ -3,6 +3,8 @@
 //! Names come from other nodes: here they are text and nothing else.
 
 mod group;
+#[doc(hidden)]
+pub mod ring;
 
 #[doc(hidden)]
 pub use group::group_lines;
@@ -173,6 +175,11 @@ pub fn channel_outlook(channel: &ChannelStatus) -> Option<(u64, String)> {
     let ends = [(channel.depletion_ms, "Depleted"), (channel.saturation_ms, "Full")].into_iter();
     let times = ends.filter_map(|(time_ms, end)| Some((time_ms? / 1_000, end)));
     let (seconds, end) = times.min()?;
+    if channel.kept_by_ring {
+        // It sorts after every channel that will run out.
+        return Some((u64::MAX, "Ring rebalances".to_owned()));
+    }
+
     Some((
         seconds,
         if seconds == 0 { end.to_owned() } else { format!("{end} in {}", span(seconds)) },

@@ -245,6 +245,11 @@ impl Agent {
         self.call("status", (), READ_LIMIT).await
     }
 
+    /// The status as every view gets it.
+    pub(crate) async fn shown_status(&self) -> Result<debal_liquidity::status::Status> {
+        self.call("status", (), READ_LIMIT).await
+    }
+
     pub(crate) async fn explain(&self, channel: Scid) -> Result<Explanation> {
         self.call("why", json!({ "channel": channel }), READ_LIMIT).await
     }

@@ -232,7 +232,11 @@ impl fmt::Display for UnusableCause {
             Self::CltvDelta { blocks } => write!(f, "the peer's CLTV delta is {blocks} blocks"),
             Self::DeadEnd { onward_sat: 0 } => f.write_str("the peer has no other public channel"),
             Self::DeadEnd { onward_sat } => {
-                write!(f, "the peer's other channels hold only {} sat", thousands(onward_sat))
+                write!(
+                    f,
+                    "the peer can pass on an estimated {} sat, half of its other channels' capacity",
+                    thousands(onward_sat / 2)
+                )
             }
         }
     }

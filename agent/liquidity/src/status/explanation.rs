@@ -44,6 +44,14 @@ pub struct Explanation {
     pub ask_ppm: Option<u64>,
     /// Whether the node is in a group.
     pub in_group: bool,
+    /// Whether trusted members borrow free of charge, so that only others pay `ask_ppm`.
+    pub lends: bool,
+    /// Whether any member is not trusted.
+    pub has_untrusted_members: bool,
+    /// The time of the pass that made the decision and the forecast.
+    pub looked_unix_ms: Option<u64>,
+    /// The time at which the balance was read.
+    pub balances_unix_ms: Option<u64>,
     /// The result of its last bid.
     pub bid: Option<BidSummary>,
     /// The peer's payback account.

@@ -81,9 +81,17 @@ pub struct GroupStatus {
     pub members: Vec<GroupMember>,
     /// The node's cycles.
     pub cycles: Option<CycleStatus>,
+    /// `None` for an invited group under the goal `earnings`.
+    pub verdict: Option<super::RingVerdict>,
 }
 
 impl GroupStatus {
+    /// The one name in all texts: the operator's for a ring, and otherwise the founder's.
+    #[must_use]
+    pub fn shown_name(&self) -> &str {
+        self.ring.as_deref().unwrap_or(&self.name)
+    }
+
     /// The members' channels, under the goal `balance`.
     #[must_use]
     pub fn network(&self) -> Option<&super::NetworkStatus> {

@@ -11,6 +11,7 @@ mod network;
 mod proposals;
 mod scid;
 pub mod todo;
+mod verdict;
 
 pub use capacity::{Shortage, Unusable};
 pub use election::{CertificateCheck, Claim, ElectionStatus};
@@ -23,13 +24,16 @@ pub use network::{ImbalanceSample, NetworkChannel, NetworkNode, NetworkStatus};
 pub use proposals::{Change, FeePolicy, FeeProposal, Proposals, Proposed, RebalanceProposal};
 pub use scid::Scid;
 pub use todo::TodoItem;
+pub use verdict::{
+    RingCause, RingCorrection, RingPayment, RingState, RingVerdict, RingWeek, partner_message,
+};
 
 use crate::Mode;
 use crate::capacity::CapacityQuestion;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The node as of the last pass, and the agent as of now.
+/// The balances as last read, the decisions of the last pass, and the agent as of now.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Status {
@@ -43,6 +47,9 @@ pub struct Status {
     /// The time of the last pass.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub looked_unix_ms: Option<u64>,
+    /// The time at which the balances were read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub balances_unix_ms: Option<u64>,
     /// `None` for a member that has set none, and so runs only its cycles.
     pub mode: Option<Mode>,
     /// `Some(false)` during a pause.
@@ -128,6 +135,11 @@ impl Status {
         if self.groups.is_empty() { self.group.as_slice() } else { &self.groups }
     }
 
+    /// The verdict of each ring.
+    pub fn verdicts(&self) -> impl Iterator<Item = &RingVerdict> {
+        self.all_groups().iter().filter_map(|group| group.verdict.as_ref())
+    }
+
     /// Whether automatic rebalancing is paused.
     #[must_use]
     pub fn is_paused(&self) -> bool {
@@ -173,6 +185,8 @@ pub struct ChannelStatus {
     pub frozen: bool,
     /// Whether the agent lets it deplete on purpose.
     pub left_alone: bool,
+    /// Whether a ring keeps rebalancing it, so that its forecast is no cause for alarm.
+    pub kept_by_ring: bool,
     /// Whether it can carry payments now.
     pub peer_up: bool,
     /// The median time until it is depleted.

@@ -4,6 +4,7 @@
 //! for a payment.
 
 use crate::advice::Advisor;
+use crate::balances::Balances;
 use crate::book::{Book, BookError, Pending};
 use crate::capacity::CapacityReport;
 use crate::config::Terms;
@@ -53,7 +54,8 @@ pub(crate) struct State {
     capacity: Option<Arc<CapacityReport>>,
     offer_preview: Option<OfferPreview>,
     pub(crate) details: BTreeMap<u64, VerdictDetails>,
-    requests: Vec<AnsweredRequest>,
+    pub(crate) requests: Vec<AnsweredRequest>,
+    pub(crate) balances: Balances,
     pub(crate) last_error: Option<String>,
     stuck_cycles: Vec<debal_cycles::Attempt>,
 }

@@ -44,6 +44,8 @@ pub struct CapacityReport {
     pending_sat: u64,
     /// The largest change in liquidity that does not trigger another pass.
     tolerance_sat: u64,
+    /// The inputs of `totals`.
+    reading: Reading,
 }
 
 fn sum(amounts: impl Iterator<Item = u64>) -> u64 {
@@ -64,6 +66,23 @@ fn sending_sat(pending: impl Iterator<Item = ByDirection<u64>> + Clone) -> u64 {
 }
 
 impl CapacityReport {
+    /// The totals with newer balances, by channel id.
+    pub(crate) fn totals_at(&self, channels: &BTreeMap<u64, Channel>) -> NodeCapacity {
+        let mut reading = self.reading.clone();
+        for access in &mut reading.channels {
+            // Only a pass judges an outage.
+            let newer = channels.get(&access.channel.id).filter(|channel| channel.usable);
+            let Some(newer) = newer else { continue };
+
+            access.pending_sat = pending_sat(newer);
+            access.channel.pending_sat = sum(newer.open.iter().map(|htlc| htlc.sat));
+            access.channel.local_sat = newer.local_sat;
+            access.channel.can_send_sat = newer.can_send_sat;
+            access.channel.can_receive_sat = newer.can_receive_sat;
+        }
+        NodeCapacity::new(&reading)
+    }
+
     /// Whether this report is outdated: the total local balance has changed, a peer has
     /// reconnected, or own payments in flight have changed while a capacity warning is open.
     #[must_use]
@@ -135,6 +154,7 @@ impl CapacityReading {
             local_sat: total(|channel| channel.local_sat),
             pending_sat: total(|channel| channel.pending_sat),
             tolerance_sat: distance_sat.clamp(capacity_sat / 100, capacity_sat / 20).max(DUST_SAT),
+            reading: self.reading,
         }
     }
 

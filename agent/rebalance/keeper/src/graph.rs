@@ -104,6 +104,15 @@ impl GraphCache {
         names.iter().find(|(key, _)| key == node).map(|(_, alias)| alias.clone())
     }
 
+    /// The cached channels that have both ends among `nodes`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn edges_among(&self, nodes: &BTreeSet<Key>) -> Vec<Edge> {
+        let state = self.state();
+        let edges = state.cached.iter().flat_map(|cached| &cached.graph.edges);
+        edges.filter(|edge| edge.ends.iter().all(|end| nodes.contains(end))).copied().collect()
+    }
+
     pub(crate) fn set_max_age(&self, max_age_s: u64) {
         self.state().max_age_s = max_age_s;
     }

@@ -20,6 +20,7 @@
 
 mod advice;
 mod approvals;
+mod balances;
 pub mod book;
 #[doc(hidden)]
 pub mod capacity;

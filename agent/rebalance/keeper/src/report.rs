@@ -12,7 +12,7 @@ use debal_liquidity::status::{
     ChannelStatus, Explanation, FeeValue, Htlc, PaybackStatus, Proposals, Proposed, RequestStatus,
     Scid, Side, Status, StuckHtlc,
 };
-use debal_liquidity::{Origin, Policy, Proposal};
+use debal_liquidity::{Origin, Policy, Proposal, Reason};
 use debal_rebalance::engine::node::Channel;
 use debal_rebalance::search::names::hex;
 use debal_types::ChannelId;
@@ -53,6 +53,7 @@ impl ApprovalQueue {
             status.alias = Some(pass.info.name.clone());
             status.height = Some(pass.info.height);
             status.looked_unix_ms = Some(pass.at_s.saturating_mul(1_000));
+            status.balances_unix_ms = state.balances.read_ms;
             status.hanging = pass.hanging.iter().map(|htlc| stuck_htlc(pass, htlc)).collect();
         }
         status
@@ -109,6 +110,28 @@ impl ApprovalQueue {
         oldest.into_values().map(Scid).collect()
     }
 
+    /// Corrects the report on a channel whose payments were reduced to `remaining` after the pass.
+    #[doc(hidden)]
+    pub fn revise_decision(&self, channel: u64, remaining: &[Proposal], cause: &str) {
+        let state = &mut *self.state();
+        let remaining = remaining.iter().filter(|proposal| proposal.need.channel == channel);
+        state.chosen.retain(|proposal| proposal.need.channel != channel);
+        state.chosen.extend(remaining.clone().cloned());
+
+        let mut channels = state.last_pass.iter_mut().flat_map(|pass| &mut pass.channels);
+        let Some((_, verdict)) = channels.find(|(own, _)| own.id == channel) else { return };
+        let mut parts: Vec<String> = remaining.map(Proposal::summary).collect();
+        if parts.is_empty() {
+            verdict.code = Reason::Deferred.code();
+        }
+        parts.push(cause.to_owned());
+        verdict.text = parts.join("; ");
+
+        for request in &mut state.requests {
+            request.follow(ChannelId(channel), verdict);
+        }
+    }
+
     /// The last pass's decision for a channel, and its reasons.
     #[doc(hidden)]
     #[must_use]
@@ -131,7 +154,10 @@ impl ApprovalQueue {
         let account =
             state.book.read().peer_payback(&hex(&channel.peer), &policy.payback, pass.at_s);
         let mut explained = Explanation {
-            channel: channel_status(channel, verdict, policy),
+            channel: channel_status(&state.current(channel), verdict, policy),
+            looked_unix_ms: Some(pass.at_s.saturating_mul(1_000)),
+            balances_unix_ms: state.balances.read_ms,
+            lends: policy.lends(),
             want: if verdict.wish.is_some() { "receive" } else { "nothing" }.to_owned(),
             send_msat: msat(verdict.spare_sat),
             receive_msat: msat(planned_sat.fold(0, u64::saturating_add)),
@@ -164,7 +190,9 @@ impl State {
     pub(crate) fn channel_statuses(&self) -> Vec<ChannelStatus> {
         let Some(pass) = &self.last_pass else { return Vec::new() };
         let channels = pass.channels.iter();
-        channels.map(|(channel, verdict)| channel_status(channel, verdict, &self.policy)).collect()
+        channels
+            .map(|(channel, verdict)| channel_status(&self.current(channel), verdict, &self.policy))
+            .collect()
     }
 }
 

@@ -35,6 +35,13 @@ impl AnsweredRequest {
         format!("{}: {}", self.statement, self.answer)
     }
 
+    /// Takes a revised decision on the local balance of a channel.
+    pub(crate) fn follow(&mut self, channel: ChannelId, verdict: &Verdict) {
+        if [Request::Outbound(channel), Request::Depletion(channel)].contains(&self.request) {
+            self.answer = outcome(verdict);
+        }
+    }
+
     pub(crate) fn paused(&self) -> Self {
         match self.request {
             Request::NodeOutbound => self.clone(),
@@ -309,8 +316,12 @@ impl Survey<'_> {
     ) -> Option<AnsweredRequest> {
         let state = self.state_of(channel);
         let verdict = decisions.verdict(channel.id)?;
+        let awaits_drain = verdict.code == "balanced" && self.effects(channel.id).finishes_requests;
         let (condition, mut answer) = match request {
             Request::Inbound(_) => ("is nearly full", self.answer_full(&state, decisions)),
+            Request::Depletion(_) if awaits_drain => {
+                ("is draining", "it is still too near its target for a rebalance".to_owned())
+            }
             Request::Depletion(_) => ("will soon be depleted", outcome(verdict)),
             _ => ("is nearly empty", outcome(verdict)),
         };
@@ -354,6 +365,9 @@ impl Survey<'_> {
             return no_rebalance_helps("no other channel is below its target", REMEDIES);
         }
         match decisions.asks_ppm.get(&channel.id) {
+            Some(_) if self.effects(channel.id).keeps_surplus => {
+                "its surplus is offered to the group, free of charge for trusted members".to_owned()
+            }
             Some(ask_ppm) => format!("its surplus is offered to the group at {ask_ppm} ppm"),
             None => format!("no rebalance uses it as a source now; {REMEDIES} would help"),
         }

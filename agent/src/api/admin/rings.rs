@@ -21,6 +21,15 @@ fn parse_name(name: &str) -> Result<RingName> {
 }
 
 impl Admin {
+    /// Sends the payment that a ring's verdict offers, as a manual rebalance.
+    pub(crate) async fn balance_ring(&self, ring: &str, max_fee_sat: u64) -> Result {
+        let quote = self.cycles.ring_quote(ring)?;
+        self.log(&format!(
+            "a payment around ring {ring} was ordered, for at most {max_fee_sat} sat"
+        ));
+        Ok(json!(self.manager.manual().balance_ring(quote, max_fee_sat).await?))
+    }
+
     fn own_key(&self) -> Option<NodeKey> {
         self.manager.approvals().picture(|picture| picture.info.key.into())
     }

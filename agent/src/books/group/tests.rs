@@ -131,3 +131,31 @@ fn a_purchase_stands_beside_the_last_recent_price_for_its_peer() {
     let later = node.books().group_statement(&(40 * DAY_MS..60 * DAY_MS)).unwrap();
     assert_eq!(later.purchases[0].own_last_price, parallel);
 }
+
+#[test]
+fn a_rings_week_has_only_its_own_channels_and_rebates() {
+    let node = Node::new();
+    let [partner, stranger] = [[2; 33], [3; 33]].map(debal_cycles::NodeKey::from);
+    let peer = ChannelPeerRow::new(TARGET.to_owned(), partner.to_string(), "ada".to_owned(), 0);
+    node.history.insert(&peer).unwrap();
+    node.moved(MoveKind::Cycle, 3, TARGET, 70_000);
+    node.moved(MoveKind::Cycle, 4, TARGET, 0);
+    node.moved(MoveKind::Rebalance, 5, TARGET, 9_000);
+    node.moved(MoveKind::Rebalance, 6, "9x0x0", 50_000);
+    for member in [partner, stranger] {
+        let rebate = MoveRow {
+            transfer_id: crate::books::ring::rebate_id(7 * DAY_MS, member),
+            kind: MoveKind::Cycle,
+            channel_in: REBATES.to_owned(),
+            in_msat: 0,
+            channel_out: REBATES.to_owned(),
+            out_msat: 1_000,
+            done_ms: 7 * DAY_MS,
+        };
+        node.history.insert(&rebate).unwrap();
+    }
+
+    let week = node.books().ring_week(&[partner].into(), 10 * DAY_MS).unwrap();
+    assert_eq!((week.moved_msat, week.cost_msat), (2 * AMOUNT_MSAT, 10_000));
+    assert_eq!(week.last_correction.unwrap().unix_ms, 5 * DAY_MS);
+}

@@ -1,8 +1,8 @@
 //! `debal group status` of a node with several groups.
 
-use crate::cli::group_network;
-use crate::cli::group_status::line;
+use crate::cli::group_status::{cycle_lines, line};
 use crate::cli::show::table;
+use crate::cli::{group_network, verdict};
 use debal_liquidity::status::{GroupState, GroupStatus};
 use debal_text::wrapped;
 use debal_web::words::plain;
@@ -20,7 +20,8 @@ pub(in crate::cli) fn text(groups: &[GroupStatus]) -> String {
     let common: Vec<&String> =
         joined.iter().take(1).flat_map(|group| cycle_lines(group)).filter(is_common).collect();
 
-    let mut sections = vec![summary(groups)];
+    let verdicts = groups.iter().filter_map(|group| group.verdict.as_ref()).map(verdict::text);
+    let mut sections = vec![verdicts.collect::<String>() + &summary(groups)];
     sections.extend(groups.iter().filter_map(|group| details(group, &common)));
     if !common.is_empty() {
         let lines: String = common.iter().map(|line| wrapped(line, 2)).collect();
@@ -28,10 +29,6 @@ pub(in crate::cli) fn text(groups: &[GroupStatus]) -> String {
     }
     sections.push("`debal group status --group NAME` shows the members of one.\n".to_owned());
     sections.join("\n")
-}
-
-fn cycle_lines(group: &GroupStatus) -> &[String] {
-    group.cycles.as_ref().map_or(&[], |cycles| &cycles.lines)
 }
 
 fn summary(groups: &[GroupStatus]) -> String {
@@ -61,7 +58,7 @@ fn details(group: &GroupStatus, common: &[&String]) -> Option<String> {
     text.extend(group.no_leader.iter().map(|reason| line("leader", reason)));
     text.extend(group.network().map(group_network::text));
 
-    let own_lines = cycle_lines(group).iter().filter(|line| !common.contains(line));
+    let own_lines = cycle_lines(group).into_iter().filter(|line| !common.contains(line));
     text.extend(own_lines.map(|line| wrapped(line, 2)));
     (!text.is_empty()).then(|| format!("== {}\n{text}", group.label))
 }

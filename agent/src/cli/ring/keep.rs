@@ -1,5 +1,6 @@
 //! `debal ring keep --write`: adds or replaces a list, with the settings that keep it balanced.
 
+use super::outlook::Outlook;
 use super::terms::{Limits, Terms};
 use super::{AgentState, Host, parse_name};
 use crate::cli::group::{confirm, print_stderr};
@@ -49,7 +50,9 @@ pub(super) fn run(
     }
 
     let effects = host.ring_state()?.plan(RingChange { settings: &changes, leaves: None })?.lines();
+    let outlook = Outlook::read(host, members);
     let terms = Terms {
+        outlook: &outlook,
         effects: &effects,
         settings: &settings,
         shares_private_channels: changes.contains_key(PRIVATE_CHANNELS)
@@ -62,13 +65,27 @@ pub(super) fn run(
         old_limits,
         limits,
     };
+    if options.dry_run {
+        let json = json!({
+            "dry_run": true,
+            "ring": placement.ring,
+            "would_save": changes,
+            "effects": effects,
+            "first_correction": outlook.to_json(),
+        });
+        let next = "Nothing was written. To accept, use --write in place of --dry-run.\n";
+        return Ok(Shown::new(json, terms.text() + next));
+    }
+
     print_stderr(&terms.text());
     if !options.yes && !confirm("Write this set-up?") {
         return Err(Failure::failed("nothing was written"));
     }
 
     host.file.set(&changes)?;
-    report(host, &placement, &changes, &effects)
+    let mut shown = report(host, &placement, &changes, &effects)?;
+    shown.text += &outlook.next_steps(host, &placement.ring, members);
+    Ok(shown)
 }
 
 /// The ring's name that a file suggests, unless every ring's file could be called so.
@@ -170,7 +187,6 @@ fn report(
         AgentState::WithoutRings => "The running agent is of an older release; restart it.\n",
         AgentState::Running => "",
     };
-    text += "Run the same command on every member; `debal group status` shows the progress.\n";
 
     let json = json!({
         "config": host.path,

@@ -1,9 +1,11 @@
 //! The consequences of `debal ring keep --write`, which are shown before anything is written.
 
+use super::outlook::Outlook;
 use super::{AgentState, Host, bullets};
 use crate::config::{GroupConfig, LiquidityConfig, Placement};
-use debal_liquidity::status::Status;
-use debal_liquidity::{Mode, Thresholds, thousands};
+use debal_liquidity::payback::Scope;
+use debal_liquidity::{Mode, Policy, Thresholds, thousands};
+use debal_rebalance::node::Channel;
 use debal_rebalance::ring::ListedMember;
 use debal_text::wrapped;
 use debal_web::words::plain;
@@ -45,6 +47,7 @@ impl Limits {
 
 pub(super) struct Terms<'a> {
     pub(super) host: &'a Host,
+    pub(super) outlook: &'a Outlook,
     pub(super) liquidity: &'a LiquidityConfig,
     pub(super) members: &'a [ListedMember],
     pub(super) placement: &'a Placement,
@@ -62,17 +65,16 @@ impl Terms<'_> {
     pub(super) fn text(&self) -> String {
         let config = &self.host.config;
         let keeping = self.liquidity.of_member(config, Duration::MAX);
-        let thresholds = self.liquidity.policy(&keeping, self.mode).thresholds;
-        let takings =
-            self.host.status.as_ref().map(|status| takings(status, self.members, &thresholds));
-        let budget_day_msat = self.liquidity.group(config).budget_day_msat;
+        let policy = self.liquidity.policy(&keeping, self.mode);
+        let group = self.liquidity.group(config);
 
         let sections = [
             self.heading() + &bullets(self.effects),
             self.changed_keys(),
-            trust(takings, self.mode, self.limits, budget_day_msat, self.shares_private_channels),
+            self.trust(&policy.thresholds, &group) + &self.spending(&policy, &group),
             self.changed_settings(),
             self.raised_limits(),
+            self.outlook.first_correction(&policy.thresholds),
         ];
         sections.into_iter().filter(|text| !text.is_empty()).map(|text| text + "\n").collect()
     }
@@ -128,6 +130,51 @@ impl Terms<'_> {
         }
     }
 
+    fn trust(&self, thresholds: &Thresholds, group: &GroupConfig) -> String {
+        let amounts = self.outlook.channels().map(|channels| takings(channels, thresholds));
+        let private = if self.shares_private_channels { "even" } else { "but not" };
+        bullets(&[
+            format!(
+                "Trusted nodes may move your channels with them free of charge, at most down to \
+                 {} % on either side (policy.theta).{} No cycle changes your total.",
+                thresholds.theta_sat(100),
+                amounts.unwrap_or_default()
+            ),
+            format!(
+                "They see the balances of those channels, {private} of private ones. They may move \
+                 any other channel that their group sees by up to {} % of its capacity from its \
+                 target (policy.lend_band).",
+                group.lend_band_ppm.div_ceil(10_000)
+            ),
+            format!(
+                "One that does not repay your routing fees costs you at most {} sat, and all \
+                 together {} sat.",
+                thousands(self.limits.member_credit_sat),
+                thousands(self.limits.total_credit_sat)
+            ),
+        ])
+    }
+
+    fn spending(&self, policy: &Policy, group: &GroupConfig) -> String {
+        let approval =
+            if self.mode == Mode::Act { "without approval" } else { "after your approval" };
+        let mut items = vec![format!(
+            "The mode is {}: where no free cycle helps, the agent spends up to {} sat a day, \
+             {approval}. The same mode applies to your fee rules.",
+            self.mode.name(),
+            thousands(group.budget_day_msat / 1_000)
+        )];
+        if policy.payback.scope != Scope::Off {
+            items.push(format!(
+                "It also stops paying at the payback limit, until forwards have earned the fees \
+                 back. That limit starts at {} sat for one peer, and {} sat in all.",
+                thousands(policy.payback.peer_msat / 1_000),
+                thousands(policy.payback.node_msat / 1_000)
+            ));
+        }
+        bullets(&items)
+    }
+
     fn raised_limits(&self) -> String {
         if self.limits == self.old_limits {
             return String::new();
@@ -150,64 +197,18 @@ impl Terms<'_> {
 }
 
 /// What the members could move at today's balances.
-#[derive(Default)]
-struct Takings {
-    local_sat: u64,
-    inbound_sat: u64,
-}
-
-fn takings(status: &Status, members: &[ListedMember], thresholds: &Thresholds) -> Takings {
-    let mut takings = Takings::default();
-    for channel in &status.channels {
-        if members.iter().any(|member| member.key == channel.peer) {
-            let capacity_sat = channel.capacity_msat / 1_000;
-            let local_sat = channel.local_msat / 1_000;
-            let theta_sat = thresholds.theta_sat(capacity_sat);
-            takings.local_sat += local_sat.saturating_sub(theta_sat);
-            takings.inbound_sat += capacity_sat.saturating_sub(local_sat).saturating_sub(theta_sat);
-        }
+fn takings(channels: &[Channel], thresholds: &Thresholds) -> String {
+    let mut local_sat = 0;
+    let mut inbound_sat = 0;
+    for channel in channels {
+        let theta_sat = thresholds.theta_sat(channel.capacity_sat);
+        let remote_sat = channel.capacity_sat.saturating_sub(channel.local_sat);
+        local_sat += channel.local_sat.saturating_sub(theta_sat);
+        inbound_sat += remote_sat.saturating_sub(theta_sat);
     }
-    takings
-}
-
-fn trust(
-    takings: Option<Takings>,
-    mode: Mode,
-    limits: Limits,
-    budget_day_msat: u64,
-    shares_private_channels: bool,
-) -> String {
-    let amounts = takings.map(|Takings { local_sat, inbound_sat }| {
-        format!(
-            " Today that is up to {} sat of local balance and {} sat of inbound capacity.",
-            thousands(local_sat),
-            thousands(inbound_sat)
-        )
-    });
-    let approval = if mode == Mode::Act { "without approval" } else { "after your approval" };
-    let private = if shares_private_channels { "even" } else { "but not" };
-    let items = [
-        format!(
-            "Trusted nodes may move your channels with them free of charge, at most down to \
-             policy.theta on either side.{} No cycle changes your total.",
-            amounts.unwrap_or_default()
-        ),
-        format!(
-            "They see the balances of those channels, {private} of private ones. They may move \
-             any other channel that their group sees within policy.lend_band."
-        ),
-        format!(
-            "One that does not repay your routing fees costs you at most {} sat, and all together \
-             {} sat.",
-            thousands(limits.member_credit_sat),
-            thousands(limits.total_credit_sat)
-        ),
-        format!(
-            "The mode is {}: where no free cycle helps, the agent spends up to {} sat a day, \
-             {approval}. The same mode applies to your fee rules.",
-            mode.name(),
-            thousands(budget_day_msat / 1_000)
-        ),
-    ];
-    bullets(&items)
+    format!(
+        " Today that is up to {} sat of local balance and {} sat of inbound capacity.",
+        thousands(local_sat),
+        thousands(inbound_sat)
+    )
 }

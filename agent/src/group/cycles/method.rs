@@ -27,6 +27,7 @@ const AGREEMENT_TIME: Duration = Duration::from_secs(60);
 const LIST_START_TIME: Duration = Duration::from_secs(5);
 /// A member's last loans guide our own payments for this many epochs, as while its agent restarts.
 const LOANS_KEPT_EPOCHS: u64 = 12;
+const AWAITS_MEMBERS: &str = "the members are forming their group, or agreeing on a channel";
 
 /// The nodes on the lists that a reload has added or edited.
 pub(super) struct ListChange {
@@ -283,6 +284,12 @@ impl Method for Handle {
 
     fn limit_payments(&self, proposals: &mut Vec<Proposal>) {
         self.take_turns(proposals);
+
+        // `hold` will refuse these, so no view may announce them.
+        let channels = proposals.iter().map(|proposal| proposal.need.channel);
+        for channel in channels.filter(|channel| self.awaits_members(*channel)) {
+            self.desk.revise_decision(channel, &[], AWAITS_MEMBERS);
+        }
     }
 
     fn observe_payment(&self, proposal: &Proposal, moved_sat: u64) {
@@ -294,7 +301,7 @@ impl Method for Handle {
     async fn hold(&self, channel: Option<u64>) -> Result<(), Reason> {
         let Some(channel) = channel else { return Ok(()) };
         if self.awaits_members(channel) {
-            let text = "the members are forming their group, or agreeing on a channel".to_owned();
+            let text = AWAITS_MEMBERS.to_owned();
             return Err(Reason::Unavailable { method: MethodKind::Cycle, text });
         }
         if self.has_left_scope(channel) {

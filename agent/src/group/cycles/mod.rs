@@ -142,6 +142,7 @@ pub(crate) struct Handle {
     feed: Feed,
     graph: GraphCache,
     started_at: Instant,
+    monitor: status::monitor::Monitor,
     supervisor: Supervisor,
     config: watch::Sender<GroupConfig>,
     rebates: Arc<dyn RebateNode>,
@@ -184,6 +185,7 @@ impl Handle {
             feed: feed.clone(),
             graph: node.graph.clone(),
             started_at: Instant::now(),
+            monitor: status::monitor::Monitor::default(),
             supervisor: supervisor.clone(),
             config,
             rebates,
@@ -197,6 +199,8 @@ impl Handle {
         handle.with_budget(|_| ());
         let status = Arc::downgrade(&handle);
         links.provide_cycles_status(move |slot| status.upgrade()?.status_of(slot));
+        let judge = Arc::downgrade(&handle);
+        links.provide_verdict(move |link| judge.upgrade()?.verdict(link));
         let debtor = Arc::downgrade(&handle);
         links.provide_settlement(move |_| {
             let debtor = debtor.upgrade();

@@ -50,6 +50,31 @@ enum Turn {
     Paused,
 }
 
+/// The most that a proposal may move now.
+struct Allowance {
+    sat: u64,
+    /// Why it is not more, for `debal why`.
+    cause: &'static str,
+}
+
+impl Allowance {
+    /// `turns` are those of the proposal's channels that are short.
+    fn of(turns: &[Turn]) -> Self {
+        const REDUCED: &str =
+            "without a group, the ring's agents move only enough to end a request";
+        const WAITING: &str = "the ring's agents pay in turns, and this one awaits its turn";
+        const PAUSED: &str = "the last rebalance was reversed, so payments for it are paused; \
+                              `debal group status` shows for how long";
+
+        let each = turns.iter().map(|turn| match *turn {
+            Turn::Pay { sat } => Self { sat, cause: REDUCED },
+            Turn::Wait { .. } => Self { sat: 0, cause: WAITING },
+            Turn::Reversed { .. } | Turn::Paused => Self { sat: 0, cause: PAUSED },
+        });
+        each.max_by_key(|allowance| allowance.sat).unwrap_or(Self { sat: 0, cause: REDUCED })
+    }
+}
+
 /// The payments for one channel.
 #[derive(Default)]
 struct Record {
@@ -182,15 +207,22 @@ impl Handle {
             return;
         }
 
+        let mut causes = BTreeMap::new();
         proposals.retain_mut(|proposal| {
-            let Some(sat) = self.allowed_sat(proposal) else { return true };
+            let Some(Allowance { sat, cause }) = self.allowance(proposal) else { return true };
+            if sat < proposal.quote.amount_sat {
+                causes.insert(proposal.need.channel, cause);
+            }
             reduce(proposal, sat);
             sat > 0
         });
+        for (channel, cause) in causes {
+            self.desk.revise_decision(channel, proposals, cause);
+        }
     }
 
     /// `None` for a proposal that concerns no such ring.
-    fn allowed_sat(&self, proposal: &Proposal) -> Option<u64> {
+    fn allowance(&self, proposal: &Proposal) -> Option<Allowance> {
         if proposal.quote.method != Method::Circular || proposal.need.origin != Origin::Target {
             return None;
         }
@@ -200,21 +232,21 @@ impl Handle {
         let policy = self.desk.policy();
         let now_s = self.started_at.elapsed().as_secs();
 
-        let mut allowed_sat = 0;
+        let mut turns = Vec::new();
         for channel in &channels {
             let Some(missing_sat) = needed_sat(channel, proposal, &policy) else { continue };
             let shortage = Shortage { channel: channel.id, missing_sat, rank };
             let turn = self.state().turns.turn(shortage, policy.min_payment_sat(), now_s);
             match turn {
-                Turn::Pay { sat } => allowed_sat = allowed_sat.max(sat),
                 Turn::Wait { seconds } => self.wake_after(seconds),
                 Turn::Reversed { pause_s } => {
                     link.report(&self.feed, PROBLEM, self.pause_text(&link, channel, pause_s));
                 }
-                Turn::Paused => {}
+                Turn::Pay { .. } | Turn::Paused => {}
             }
+            turns.push(turn);
         }
-        Some(allowed_sat)
+        Some(Allowance::of(&turns))
     }
 
     pub(super) fn note_turn(&self, proposal: &Proposal, moved_sat: u64) {

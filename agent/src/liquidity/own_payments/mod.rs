@@ -294,7 +294,7 @@ fn unknown_fees_msat(
 impl LiquidityManager {
     /// The amounts that the node could send and receive at the last pass.
     pub(crate) fn capacity(&self) -> Option<NodeCapacity> {
-        Some(self.approvals().capacity()?.totals.clone())
+        self.approvals().current_capacity()
     }
 
     /// A sentence on why the last pass could not read the node's own payments.

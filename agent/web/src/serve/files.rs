@@ -46,6 +46,7 @@ pub fn file(name: &str) -> Option<File> {
         "settings.js" => (SCRIPT, include_str!("../../page/settings.js")),
         "tasks.js" => (SCRIPT, include_str!("../../page/tasks.js")),
         "typed.js" => (SCRIPT, include_str!("../../page/typed.js")),
+        "verdict.js" => (SCRIPT, include_str!("../../page/verdict.js")),
         "views.js" => (SCRIPT, include_str!("../../page/views.js")),
         "map.js" => (SCRIPT, include_str!("../../page/map.js")),
         "balances.js" => (SCRIPT, include_str!("../../page/balances.js")),

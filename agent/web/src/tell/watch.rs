@@ -28,6 +28,8 @@ const BUDGET_REST: u64 = 20;
 
 const CLOSE_KEY: &str = "close ";
 const DRY_KEY: &str = "dry ";
+/// Marks a channel whose warning is held back while a ring rebalances it.
+const KEPT_KEY: &str = "dry kept ";
 
 /// Remembers what was told.
 #[derive(Debug, Default)]
@@ -62,6 +64,8 @@ impl Watch {
         found.extend(capacity::questions(&status));
         found.extend(status.todo.iter().filter_map(announcement));
         let mut keys: BTreeSet<String> = found.iter().map(|(key, _)| key.clone()).collect();
+        let kept = status.channels.iter().filter(|channel| channel.kept_by_ring);
+        keys.extend(kept.map(|channel| format!("{KEPT_KEY}{}", channel.channel)));
         // A status from before the first poll of the node does not show that a channel is well,
         // and advice takes longer still, so a close is announced only once.
         let is_unknown = |key: &&String| {
@@ -104,18 +108,23 @@ impl Watch {
             let key = format!("{DRY_KEY}{id}");
             let warned = self.told.contains(&key);
             let limit_ms = if warned { RECOVERED_MS } else { DRY_MS };
+            let was_kept = self.told.contains(&format!("{KEPT_KEY}{id}"));
             // A channel that has been empty for long would be reported after every restart.
-            if lasts_ms >= limit_ms || (lasts_ms == 0 && !warned) {
+            if lasts_ms >= limit_ms || (lasts_ms == 0 && !warned && !was_kept) {
                 continue;
             }
-            if (channel.left_alone || is_total_low) && !warned {
+            if (channel.left_alone || channel.kept_by_ring || is_total_low) && !warned {
                 continue;
             }
             let with = channel.alias.as_ref().map(|alias| format!(" with {}", plain(alias)));
+            let state = match lasts_ms {
+                0 => "is depleted".to_owned(),
+                _ => format!("will be depleted in about {}", span(lasts_ms / 1_000)),
+            };
+            let cause = if was_kept { " The ring has stopped rebalancing it." } else { "" };
             let text = format!(
-                "Channel {id}{} will be depleted in about {}: {} left. See `debal why {id}`",
+                "Channel {id}{} {state}: {} left.{cause} See `debal why {id}`",
                 with.unwrap_or_default(),
-                span(lasts_ms / 1_000),
                 sat(channel.local_msat)
             );
             found.push((key, Said { weight: Weight::Warning, text }));
@@ -224,6 +233,19 @@ mod tests {
                     See `debal why 1x2x3`";
         assert_eq!(lasting(5), [text]);
         assert_eq!([7, 5, 30, 5].map(|hours| lasting(hours).len()), [0, 0, 0, 1]);
+    }
+
+    #[test]
+    fn a_channel_that_a_ring_rebalances_is_reported_when_that_stops_even_if_empty() {
+        let mut watch = Watch::default();
+        let told = [(240_000, true), (0, true), (0, false), (0, false)].map(|(ms, is_kept)| {
+            let channel =
+                json!({ "channel": "1x2x3", "depletion_ms": ms, "kept_by_ring": is_kept });
+            texts(watch.look(&Ok(json!({ "channels": [channel] })))).concat()
+        });
+        let text = "Channel 1x2x3 is depleted: 0 sat left. The ring has stopped rebalancing it. \
+                    See `debal why 1x2x3`";
+        assert_eq!(told, ["", "", text, ""]);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use super::model::{COLUMNS, MENU, Model, Row as ChannelRow, View};
 use crate::money::Sums;
-use crate::words::{Weight, group_lines, line, plain, sat, span, thousands};
+use crate::words::{Weight, group_lines, line, plain, ring, sat, span, thousands};
 use debal_liquidity::status::Status;
 use debal_liquidity::status::todo::Priority;
 use ratatui::Frame;
@@ -48,12 +48,7 @@ pub fn draw(frame: &mut Frame<'_>, model: &mut Model) {
         View::Channels => channels(frame, body, model),
         View::Channel => pairs(frame, body, &model.channel()),
         View::Members if model.status.group.is_some() => {
-            let lines = group_lines(&model.status, true).into_iter();
-            pairs(
-                frame,
-                body,
-                &lines.map(|(label, text)| (label.to_owned(), text)).collect::<Vec<_>>(),
-            );
+            pairs(frame, body, &group_pairs(&model.status));
         }
         View::Help => {
             let help = HELP.map(|(key, does)| (key.to_owned(), does.to_owned()));
@@ -105,10 +100,28 @@ fn header(model: &Model) -> Vec<Line<'static>> {
             if status.capacity_warnings.is_empty() { Style::new() } else { BAD },
         ));
     }
+    lines.extend(
+        ring::age(status.balances_unix_ms).map(|age| format!("balances read {age}").into()),
+    );
     lines
 }
 
+fn group_pairs(status: &Status) -> Vec<(String, String)> {
+    let mut lines = Vec::new();
+    for verdict in status.verdicts() {
+        lines.push(("ring", ring::headline(verdict)));
+        lines.extend(verdict.remedy.iter().chain(&verdict.command).map(|text| ("", line(text))));
+        lines.extend(verdict.week.iter().flat_map(ring::results).map(|text| ("", text)));
+    }
+    lines.extend(group_lines(status, true));
+    lines.into_iter().map(|(label, text)| (label.to_owned(), text)).collect()
+}
+
 fn group_line(status: &Status) -> Line<'static> {
+    let titles: Vec<String> = status.verdicts().map(|verdict| line(&verdict.title)).collect();
+    if !titles.is_empty() {
+        return Line::from(titles.join("   "));
+    }
     if status.groups.len() > 1 {
         let labels: Vec<String> = status.groups.iter().map(|group| plain(&group.label)).collect();
         return Line::from(format!("{} groups: {}", labels.len(), labels.join(", ")));

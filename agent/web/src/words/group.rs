@@ -48,7 +48,7 @@ fn moved(totals: &CycleTotals) -> Option<String> {
         format!(" since {year:04}-{month:02}-{day:02}")
     });
     Some(format!(
-        "{} in {}{}, which {result} {}",
+        "{} in {}{}, which {result} {} before rebate fees",
         sat(totals.moved_msat),
         counted(totals.committed, "cycle"),
         since.unwrap_or_default(),
@@ -85,11 +85,12 @@ pub fn group_lines(status: &Status, verbose: bool) -> Vec<(&'static str, String)
             }
         }
     } else if let Some(group) = &status.group {
-        let name = plain(&group.name);
+        let name = plain(group.shown_name());
         if group.state == GroupState::Member {
             lines.push(("group", format!("{name}, {}", members(group))));
             lines.push(("leader", leader(group)));
-            if let Some(state) = status.cycles.as_ref().and_then(|cycles| cycles.state.as_ref()) {
+            let state = status.cycles.as_ref().and_then(|cycles| cycles.state.as_ref());
+            if let Some(state) = state.filter(|_| verbose || group.verdict.is_none()) {
                 lines.push(("cycles", line(state)));
             }
         } else if group.state == GroupState::Joining {
@@ -118,7 +119,8 @@ pub fn group_lines(status: &Status, verbose: bool) -> Vec<(&'static str, String)
     let optional = [
         ("last failed", failed.and_then(last_failure)),
         ("estimator", cycles.estimator.as_ref().filter(|_| verbose).and_then(estimator)),
-        ("moved", moved(&cycles.totals)),
+        // A verdict has the books' figures.
+        ("moved", moved(&cycles.totals).filter(|_| status.verdicts().next().is_none())),
         ("rebates", rebates(cycles)),
     ];
     lines.extend(optional.into_iter().filter_map(|(label, text)| Some((label, text?))));
@@ -196,7 +198,7 @@ mod tests {
             "estimator the rule that the dearer side is empty; over 40 uncertain hops the GNN \
              typically gave the actual result 50 %, the rule that the dearer side is empty 61 %, \
              and a fixed prior 58 %",
-            "moved 1,980,000 sat in 22 cycles, which earned 2 sat",
+            "moved 1,980,000 sat in 22 cycles, which earned 2 sat before rebate fees",
             "rebates 5 sat disputed",
         ];
         assert_eq!(lines.collect::<Vec<_>>(), expected);

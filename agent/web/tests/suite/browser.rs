@@ -354,7 +354,7 @@ fn lists(browser: &mut Browser, page: &Page, fake: &Fake) {
     browser.shows(page, "#activity", "on-chain → alice");
     browser.click(page, "[value=cycles]");
     browser.shows(page, "#activity", "example → alice → grace → erin → dave → example");
-    browser.shows(page, "#activity", "Settled · probability 83 % · saved 27 sat");
+    browser.shows(page, "#activity", "Settled · probability 83 % · 27 sat below own quote");
     browser.shows(page, "#activity", "Failed: insufficient liquidity from grace to erin");
     browser.shoot(page, "member");
     cycle_picture(browser, page, "cycle");

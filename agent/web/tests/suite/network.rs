@@ -24,7 +24,7 @@ const PARTS_OVERLAP: &str = "[...document.querySelectorAll('#group-network > :no
 #[needs(chromium)]
 #[test]
 fn every_member_sees_the_network() {
-    in_browser(&[figures, any_size, lending, several_rings]);
+    in_browser(&[figures, any_size, lending, several_rings, verdict]);
 }
 
 #[needs(chromium)]
@@ -36,6 +36,23 @@ fn an_operator_edits_the_list_and_waits_for_its_group() {
 fn count(browser: &mut Browser, page: &Page, selector: &str) -> Value {
     let matches = format!("[...document.querySelectorAll({selector:?})]");
     browser.eval(page, &format!("{matches}.filter(element => element.checkVisibility()).length"))
+}
+
+fn verdict(browser: &mut Browser, runtime: &Runtime) {
+    let fake = Arc::new(Fake::ring(3));
+    let verdict = json!({ "state": "blocked", "title": "Ring north is blocked",
+        "reason": "DEBAL does not run at <b>bob</b>", "remedy": "Run", "command": "debal resume",
+        "payment": { "amount_sat": 1_250_000, "max_fee_sat": 504 },
+        "week": { "forwards": 31, "earned_msat": 9_000, "moved_msat": 0, "cost_msat": 0 } });
+    fake.set("group", json!({ "state": "waiting", "ring": "north", "verdict": verdict }));
+
+    let door = serve(runtime, &fake);
+    let page = enter(browser, &door, PHONE, false);
+    for text in ["north is blocked", "<b>bob</b>", "debal resume", "504 sat", "forwarded\n31"] {
+        browser.shows(&page, "#ring-verdict", text);
+    }
+    fits(browser, &page, "phone-verdict");
+    is_clean(browser, &page, &door);
 }
 
 fn figures(browser: &mut Browser, runtime: &Runtime) {

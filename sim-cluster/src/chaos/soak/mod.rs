@@ -26,6 +26,7 @@ use crate::nodes::{Nodes as _, audit_at_rest};
 use crate::random;
 use crate::run::{ClusterAudit, Progress};
 use crate::topology::Graph;
+use audit::screens::Screen;
 use audit::{Audit, Finding, Rule, Tested};
 use calendar::{Agenda, Step};
 use operators::Operators;
@@ -60,6 +61,8 @@ const SHORT_PATIENCE_EPOCHS: usize = 8;
 const RING_WAIT: Duration = Duration::from_secs(60);
 /// The days after a loss of data on which operators write off the rebates that it has left open.
 const WRITE_OFF_DAYS: usize = 3;
+/// An agent reads its balances every three seconds. The rest is for a busy machine.
+const SCREEN_LIMIT: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(100);
 /// A consent whose opener was killed lapses after two minutes, which pass in such steps.
 const LAPSE_STEP: Duration = Duration::from_secs(30);
@@ -175,6 +178,7 @@ impl Soak<'_> {
         }
         if agenda.has_traffic {
             self.pay(number).await?;
+            self.audit_screens(number, true).await?;
         }
 
         let day = Day {
@@ -194,6 +198,9 @@ impl Soak<'_> {
         group::set_rebalancing(&self.agents, true).await?;
         let mut watch = Watch::start(self.epoch(), self.recorder()).await?;
         let ending = self.await_rest(&day, &mut watch).await?;
+        if ending == Ending::AtRest {
+            self.audit_screens(number, false).await?;
+        }
         self.pause().await?;
 
         let hours = day.hours + started.elapsed().as_secs() / HOUR.as_secs();
@@ -277,6 +284,28 @@ impl Soak<'_> {
             sleep(POLL).await;
         }
         Err(ClusterError::Failed("a cycle or an HTLC did not end".to_owned()))
+    }
+
+    async fn audit_screens(&mut self, day: usize, is_paused: bool) -> Result<(), ClusterError> {
+        let keys: Vec<String> =
+            self.faults.network.keys().iter().map(ToString::to_string).collect();
+        let mut screens = ClusterAudit::default();
+        for (agent, &member) in self.agents.iter().zip(self.group.members) {
+            let deadline = Instant::now() + SCREEN_LIMIT;
+            let fault = loop {
+                let status = &agent.shown_status().await.map_err(group::failed(agent))?;
+                let liquidity = &self.recorder().liquidity().await?;
+                let screen = Screen { member, status, keys: &keys, liquidity, is_paused };
+                match self.audit.wrong_screen(&screen) {
+                    Some(_) if Instant::now() < deadline => sleep(POLL).await,
+                    fault => break fault,
+                }
+            };
+            screens.invariants_checked += 1;
+            screens.violations.extend(fault);
+        }
+        self.audit.adopt(day, Rule::Screens, &screens);
+        Ok(())
     }
 
     /// The audit of every chaos run. The agents' books cannot be compared once one has lost data.

@@ -18,6 +18,15 @@ fn group_problem(group: &GroupStatus, failure: Option<&String>) -> Option<TodoIt
     })
 }
 
+fn blocked_ring(group: &GroupStatus) -> Option<TodoItem> {
+    let verdict = group.verdict.as_ref().filter(|verdict| verdict.cause.needs_alert())?;
+    let id = format!("ring-{}", group.label);
+    Some(TodoItem {
+        command: verdict.command.clone(),
+        ..alert(TodoKind::GroupProblem, &id, &verdict.title, verdict.reason.clone())
+    })
+}
+
 fn refusal(service: &str, http_status: u16, new_telegram_chat: Option<i64>) -> TodoItem {
     let title = format!("The notification service {service} refuses messages");
     let remedy = match new_telegram_chat.filter(|_| service == "telegram") {
@@ -57,6 +66,7 @@ impl Rules<'_> {
             alerts.extend(self.node_problems());
             // Without the node there are no messages, elections or cycles either.
             alerts.extend(self.group_problems());
+            alerts.extend(status.all_groups().iter().filter_map(blocked_ring));
         }
         // One new macaroon ends all of them.
         if let Some((first, others)) = status.missing_permissions.split_first() {

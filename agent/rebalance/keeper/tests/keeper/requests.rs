@@ -56,3 +56,28 @@ async fn under_thresholds_requests_are_paid_for_within_the_limits() {
     let [_, day_msat] = keeper.desk.book(|book| book.spent_msat(NOW + 2_400));
     assert!((50_000..=60_000).contains(&day_msat), "{day_msat}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn reports_follow_newer_balances_and_a_payment_that_is_put_off() {
+    let world = World::new(&[]);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    set_thresholds(&keeper, 0, true);
+    let id = pass(&mut keeper, &world, NOW).await[0].to;
+    let why = || keeper.desk.explain(ChannelId(id)).unwrap();
+    assert!(why().receive_msat > 0);
+
+    keeper.desk.revise_decision(id, &[], "it awaits its turn");
+    assert_eq!((why().receive_msat, why().explanation.as_str()), (0, "it awaits its turn"));
+    assert!(why().request.is_none_or(|request| request.text.ends_with(": it awaits its turn")));
+
+    let of_pass = keeper.desk.current_channels(|channel| channel.id == id);
+    let mut newer = of_pass.clone();
+    newer[0].local_sat = 123;
+    keeper.desk.note_balances(&newer, 2_000, 2_000);
+    keeper.desk.note_balances(&of_pass, 1_000, 3_000);
+    assert_eq!((why().channel.local_msat, why().balances_unix_ms), (123_000, Some(2_000)));
+    let is_kept =
+        keeper.desk.picture(|pass| pass.channels.iter().any(|(own, _)| *own == of_pass[0]));
+    assert_eq!(is_kept, Some(true));
+}

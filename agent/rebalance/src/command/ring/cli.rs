@@ -7,18 +7,25 @@ use super::commands::{balance, check, kept, read_node};
 use super::limits::Limits;
 use super::listed::{ListedMember, MemberList};
 use super::pasted::Form;
+use super::quote::RingSnapshot;
 use super::{file, keep, show};
 use crate::command::connection::{Access, Connection, connect, hold_invoice_warning};
+use crate::engine::stop::Stop;
 use crate::failure::Failure;
+use crate::search::graph::Key;
 use clap::{CommandFactory, Parser, Subcommand};
 use debal_access::selection::{Inputs, Precedence, Selection, select};
 use debal_text::Parsed;
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// The size limit of an input file.
 const MAX_BYTES: u64 = 1 << 20;
+/// The set-up goes on without a node that takes longer to list its graph.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Balance a ring of fire: members whose channels form a circle.
 ///
@@ -44,11 +51,11 @@ pub struct Args {
 }
 
 impl Args {
-    /// The options of `keep --write`, if that is the command.
+    /// The options of `keep --write` or `keep --dry-run`, if that is the command.
     #[must_use]
     pub const fn setup(&self) -> Option<&SetupOptions> {
         match &self.command {
-            Command::Keep { write: true, setup, .. } => Some(setup),
+            Command::Keep { setup, .. } if setup.write || setup.dry_run => Some(setup),
             _ => None,
         }
     }
@@ -72,18 +79,26 @@ impl Args {
 
 /// The options of `debal ring keep --write`.
 #[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("set_up").multiple(true))]
 #[doc(hidden)]
 pub struct SetupOptions {
+    /// Show the terms, the first correction and its likely cost. Nothing is written or sent.
+    #[arg(long, group = "set_up", conflicts_with_all = ["name", "genesis_unix_ms"])]
+    pub dry_run: bool,
+    /// Make this node's agent form a group with the listed nodes, trust them, and balance the
+    /// channels with them. FILE must have the full key of every member, as KEY or KEY@HOST:PORT.
+    #[arg(long, group = "set_up", conflicts_with_all = ["name", "genesis_unix_ms"])]
+    write: bool,
     /// The ring that --write adds or replaces [default: the one with these partners, or a new one
     /// if none has any of them].
-    #[arg(long = "ring", value_name = "NAME", requires = "write")]
+    #[arg(long = "ring", value_name = "NAME", requires = "set_up")]
     pub ring_name: Option<String>,
     /// All listed nodes are yours: raise this node's limits on credit and exposure, so that large
     /// channels are balanced at once. The limits also apply to your other rings.
-    #[arg(long, requires = "write")]
+    #[arg(long, requires = "set_up")]
     pub one_owner: bool,
     /// Skip the confirmation prompt of --write, which is shown only on a terminal.
-    #[arg(long, short, requires = "write")]
+    #[arg(long, short, requires = "set_up")]
     pub yes: bool,
 }
 
@@ -121,16 +136,18 @@ enum Command {
         state_dir: Option<PathBuf>,
     },
     /// Keep the ring balanced with the members' agents: show the steps, or write the set-up.
+    #[command(mut_arg("max_ppm", |arg| arg.help(
+        "Fee limit of the suggested cron job, in ppm. --write refuses it; the agent's limit is \
+         caps.fee_max_ppm"
+    )))]
+    #[command(mut_arg("max_fee", |arg| arg.help(
+        "The same in sat. --write refuses it; the agent's limit is rebalancing.budget_day_sat"
+    )))]
     Keep {
         #[command(flatten)]
-        ring: Ring,
-        /// Make this node's agent form a group with the listed nodes, trust them, and balance the
-        /// channels with them. FILE must have the full key of every member, as KEY or
-        /// KEY@HOST:PORT. The agent's fee limits apply, so --max-ppm and --max-fee are refused.
-        #[arg(long, display_order = 0, conflicts_with_all = ["name", "genesis_unix_ms"])]
-        write: bool,
-        #[command(flatten)]
         setup: SetupOptions,
+        #[command(flatten)]
+        ring: Ring,
         /// The group's name.
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
@@ -177,6 +194,8 @@ pub(super) struct Shown {
 pub(super) struct Paying {
     /// SIGINT and SIGTERM end the payment cleanly instead of ending the process.
     pub(super) handles_signals: bool,
+    /// Ends it otherwise.
+    pub(super) stop: Stop,
     pub(super) dry_run: bool,
     pub(super) state: Option<PathBuf>,
 }
@@ -237,10 +256,12 @@ fn work(mut args: Args, selection: &Selection, err: &mut dyn Write) -> Result<Sh
                 Ok(shown)
             }
             Command::Balance { ring, dry_run, state_dir } => {
-                let paying = Paying { handles_signals: true, dry_run, state: state_dir };
+                let paying =
+                    Paying { handles_signals: true, dry_run, state: state_dir, stop: Stop::new() };
                 balance(node, (&ring, &listed), paying).await
             }
-            Command::Keep { write: true, .. } | Command::End(_) => Err(needs_agent()),
+            Command::Keep { setup, .. } if setup.write || setup.dry_run => Err(needs_agent()),
+            Command::End(_) => Err(needs_agent()),
             Command::Keep { ring, name, genesis_unix_ms, lines, .. } => {
                 let lines = lines.map(|path| keep::lines(&text_of(&path)?)).transpose()?;
                 let founding = (name, genesis_unix_ms);
@@ -313,6 +334,23 @@ pub fn listed_members(
         read_members(ring, selection).map_err(|failure| report(&failure, args.json, out, err))?;
     print_notes(list.notes, err);
     Ok(list.members)
+}
+
+/// Reads the selected node's view of the listed `nodes`, and sends no probe. `None` if it does not
+/// respond.
+#[must_use]
+pub fn read_ring(selection: &Selection, nodes: BTreeSet<Key>) -> Option<RingSnapshot> {
+    let read = async {
+        let Connection { node, .. } = connect(selection, &mut std::io::sink()).await.ok()?;
+        let (info, mut channels, mut graph) =
+            tokio::try_join!(node.info(), node.channels(), node.graph()).ok()?;
+
+        channels.retain(|channel| nodes.contains(&channel.peer));
+        graph.edges.retain(|edge| edge.ends.iter().all(|end| nodes.contains(end)));
+        graph.names.retain(|(key, _)| nodes.contains(key));
+        Some(RingSnapshot { info, channels, graph, nodes })
+    };
+    runtime().ok()?.block_on(async { tokio::time::timeout(READ_TIMEOUT, read).await.ok()? })
 }
 
 /// Runs one command line, without the words `debal ring`; returns the exit code.

@@ -244,7 +244,7 @@ pub(super) async fn balance(
         let json = json!({"dry_run": true, "would_move_sat": sat, "fee_msat": price.fee_msat});
         return Ok(Shown { code: 0, text: seen.head() + &text, json });
     };
-    let stop = if paying.handles_signals { Stop::on_signals() } else { Ok(Stop::new()) };
+    let stop = if paying.handles_signals { Stop::on_signals() } else { Ok(paying.stop) };
     let stop = stop.map_err(|error| Failure::failed("failed", error.to_string()))?;
     let options = Options { stop: Some(stop.clone()), records_moves: true, ..Options::default() };
     let around = (&mut seen.read, &seen.circle);

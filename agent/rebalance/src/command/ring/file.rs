@@ -9,7 +9,7 @@ use debal_text::amount;
 use debal_types::ChannelId;
 
 /// The largest ring, because a route has at most 20 hops.
-const MOST: usize = 20;
+pub(super) const MOST: usize = 20;
 
 /// A ring member, as written in the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -111,7 +111,8 @@ pub(super) fn group_text(plan: &Plan, own: &str, file: &Path, cron: &str) -> Str
         "If the members run DEBAL in a group, their agents keep the ring balanced.\n\n\
          1. Each member starts `debal agent` beside its node (docs/guide/groups.md).\n\n   \
          With the same list of all node keys, one command on each does the rest:\n\n     debal \
-         ring keep {file} --write\n\n\
+         ring keep {file} --write\n\n   \
+         With --dry-run instead, it only shows the terms.\n\n\
          2. Or you create the group, and send each member its own invitation:\n\n     debal group \
          create {}\n\
          {invitations}\n\

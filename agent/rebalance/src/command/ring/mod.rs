@@ -20,6 +20,7 @@ pub mod keep;
 pub(crate) mod limits;
 mod listed;
 mod pasted;
+mod quote;
 mod show;
 pub mod step;
 #[cfg(test)]
@@ -28,6 +29,8 @@ mod titles;
 
 pub use cli::run;
 #[doc(hidden)]
-pub use cli::{Args, EndOptions, SetupOptions, listed_members, run_on};
+pub use cli::{Args, EndOptions, SetupOptions, listed_members, read_ring, run_on};
 #[doc(hidden)]
 pub use listed::{ListedMember, MemberList};
+#[doc(hidden)]
+pub use quote::{RingPaid, RingQuote, RingSnapshot};

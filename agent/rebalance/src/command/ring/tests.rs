@@ -277,3 +277,26 @@ async fn every_suggested_command_pays() {
     let paid = follow(&network, &listed, &less.text).await;
     assert_eq!(paid.json["moved_sat"], less.json["carries_sat"], "{}", less.text);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_unordered_list_is_quoted_and_paid_once_within_the_accepted_fee() {
+    let network = ring([500, 100, 100, 100]);
+    let graph = network.graph().await.unwrap();
+    let mut snapshot = super::RingSnapshot {
+        info: network.info().await.unwrap(),
+        channels: network.channels().await.unwrap(),
+        nodes: graph.edges.iter().flat_map(|edge| edge.ends).collect(),
+        graph,
+    };
+    let quote = snapshot.quote(0).unwrap();
+    assert_eq!([quote.amount_sat, quote.fee_msat / 1_000], [980_000, 294]);
+
+    let state = tempfile::tempdir().unwrap();
+    let pay = |sat| quote.pay(&network, sat, state.path().to_owned(), crate::Stop::new());
+    assert!(pay(293).await.is_err());
+    assert_eq!(pay(295).await.unwrap().fee_msat, quote.fee_msat);
+    assert_eq!(pay(295).await.unwrap().moved_sat, 0);
+
+    snapshot.graph.edges.remove(1);
+    assert_eq!(snapshot.quote(0), None);
+}

@@ -15,6 +15,8 @@ const SAMPLES: usize = 288;
 const SAMPLE_MS: u64 = 10_000;
 /// A node can show a cycle this much later than its opener reports it.
 const SETTLING_MS: u64 = 2_000;
+/// The members' loans for one plan arrive within this time of each other.
+const ANSWER_MS: u64 = 20_000;
 /// A node is named as a cause of the imbalance from this share of its capacity on, in percent.
 const CAUSE_PERCENT: u64 = 5;
 
@@ -25,16 +27,19 @@ struct Figure {
     at_ms: u64,
     /// The later of that and its last cycle.
     updated_ms: u64,
+    /// Known only for our own channels.
+    exact_sat: Option<u64>,
 }
 
 impl Figure {
     /// A loan's balance is rounded down.
     fn local_sat(&self) -> u64 {
-        self.loan.local_sat.midpoint(self.loan.highest_local_sat()).min(self.loan.capacity_sat)
+        let estimate_sat = self.loan.local_sat.midpoint(self.loan.highest_local_sat());
+        self.exact_sat.unwrap_or(estimate_sat).min(self.loan.capacity_sat)
     }
 }
 
-/// All our channels with one node of the group, as the last pass has read them.
+/// All our channels with one node of the group, as they were last read.
 #[derive(Clone, Copy)]
 pub(super) struct OwnBalance {
     pub(super) peer: NodeKey,
@@ -53,6 +58,8 @@ struct Published {
     figures: BTreeMap<ChannelId, Figure>,
     /// The other end of each channel, by our graph.
     peers: BTreeMap<ChannelId, NodeKey>,
+    /// When its last loans arrived.
+    loans_ms: Option<u64>,
 }
 
 /// The channels between a member and one peer.
@@ -62,6 +69,8 @@ struct Link {
     /// `None` for a peer that is neither a member nor listed.
     peer: Option<NodeKey>,
     figure: Figure,
+    /// Whether the member's figures add up to its total.
+    is_total_known: bool,
 }
 
 impl Link {
@@ -76,6 +85,9 @@ pub(crate) struct NetworkMap {
     members: BTreeMap<NodeKey, Published>,
     history: VecDeque<ImbalanceSample>,
     has_changed: bool,
+    /// The nodes that have a channel with each other, by our graph.
+    graph: BTreeSet<[NodeKey; 2]>,
+    pub(super) last_cycle_ms: Option<u64>,
 }
 
 impl NetworkMap {
@@ -97,10 +109,15 @@ impl NetworkMap {
     /// A peer without a loan keeps its last figure, which then shows its age.
     pub(crate) fn note_loans(&mut self, member: NodeKey, lending: &Lending, now_ms: u64) {
         let published = self.members.entry(member).or_default();
+        published.loans_ms = Some(now_ms);
         // Loans precede their summary, and a member that sends only loans must not grow the map.
         published.figures.retain(|id, _| published.first_parallel.contains_key(id));
-        let figure =
-            |loan: &Loan| (loan.channel, Figure { loan: *loan, at_ms: now_ms, updated_ms: now_ms });
+        let figure = |loan: &Loan| {
+            (
+                loan.channel,
+                Figure { loan: *loan, at_ms: now_ms, updated_ms: now_ms, exact_sat: None },
+            )
+        };
         published.figures.extend(lending.loans().iter().map(figure));
         self.has_changed = true;
     }
@@ -112,8 +129,22 @@ impl NetworkMap {
         }
     }
 
+    /// Whether a lender has left the last loans of `me` without an answer.
+    pub(super) fn is_silent(&self, member: NodeKey, me: NodeKey, now_ms: u64) -> bool {
+        let loans_ms = |node| self.members.get(&node)?.loans_ms;
+        loans_ms(member).zip(loans_ms(me)).is_some_and(|(their_ms, own_ms)| {
+            // Our loans can follow each other faster than an answer is awaited.
+            their_ms + ANSWER_MS < own_ms && own_ms + SETTLING_MS < now_ms
+        })
+    }
+
+    pub(super) fn note_graph(&mut self, pairs: impl Iterator<Item = [NodeKey; 2]>) {
+        self.graph = pairs.collect();
+    }
+
     /// A cycle also moves the balances of a member that it passes as a paid hop.
     pub(crate) fn note_cycle(&mut self, cycle: &Cycle, now_ms: u64) {
+        self.last_cycle_ms = Some(now_ms);
         for (into, out) in cycle.hops.iter().zip(cycle.hops.iter().cycle().skip(1)) {
             for Published { first_parallel, figures, .. } in self.members.values_mut() {
                 let Some(incoming) = first_parallel.get(&into.channel) else { continue };
@@ -147,10 +178,29 @@ impl NetworkMap {
                 let mut ends = listed_by.get(channel).into_iter().flatten();
                 let peer = published.peers.get(channel).or_else(|| ends.find(|end| *end != member));
                 let peer = peer.copied().filter(|peer| nodes.contains(peer));
-                links.push(Link { member: *member, peer, figure: *figure });
+                links.push(Link { member: *member, peer, figure: *figure, is_total_known: true });
             }
         }
+
+        let doubtful = self.doubtful_totals(&links);
+        links.iter_mut().for_each(|link| link.is_total_known = !doubtful.contains(&link.member));
         links
+    }
+
+    /// The nodes whose figures omit a channel or a large pending amount, as held HTLCs make them.
+    fn doubtful_totals(&self, links: &[Link]) -> BTreeSet<NodeKey> {
+        let by_ends: BTreeMap<[NodeKey; 2], &Link> =
+            links.iter().filter_map(|link| Some(([link.member, link.peer?], link))).collect();
+        let pairs = self.graph.iter().chain(by_ends.keys());
+
+        let is_doubtful = |&[node, peer]: &[NodeKey; 2]| {
+            let Some(own) = by_ends.get(&[node, peer]) else { return true };
+            let tolerance_sat = i128::from(own.figure.loan.capacity_sat / 100 * CAUSE_PERCENT);
+            let theirs = by_ends.get(&[peer, node]);
+            theirs.is_some_and(|theirs| own.surplus_sat() + theirs.surplus_sat() < -tolerance_sat)
+        };
+        let ends = pairs.flat_map(|&[one, other]| [[one, other], [other, one]]);
+        ends.filter(is_doubtful).map(|[node, _]| node).collect()
     }
 
     /// Adds a sample to the history if anything has changed.
@@ -202,13 +252,26 @@ impl NetworkMap {
                 balance.local_sat,
                 Band::default(),
             );
-            let figure = Figure { loan, at_ms: balance.read_ms, updated_ms: balance.read_ms };
+            let figure = Figure {
+                loan,
+                at_ms: balance.read_ms,
+                updated_ms: balance.read_ms,
+                exact_sat: Some(balance.local_sat),
+            };
             let pair = pair(view.me, balance.peer);
             if pairs
                 .get(&pair)
                 .is_none_or(|known| known.figure.updated_ms + SETTLING_MS < balance.read_ms)
             {
-                pairs.insert(pair, Link { member: view.me, peer: Some(balance.peer), figure });
+                pairs.insert(
+                    pair,
+                    Link {
+                        member: view.me,
+                        peer: Some(balance.peer),
+                        figure,
+                        is_total_known: false,
+                    },
+                );
             }
         }
         if pairs.is_empty() || self.members.is_empty() {
@@ -290,7 +353,7 @@ fn node(key: NodeKey, pairs: &Pairs, published: &[Link], group: &JoinedGroup) ->
 /// It takes only the member's own figures: those of its peers are from other moments, and a cycle
 /// between two of them would look like a change of the total.
 fn fixed_surplus_sat(member: NodeKey, published: &[Link]) -> i128 {
-    let own = || published.iter().filter(|link| link.member == member);
+    let own = || published.iter().filter(|link| link.member == member && link.is_total_known);
     let total_sat: i128 = own().map(Link::surplus_sat).sum();
     let inside_sat: i128 = own().filter(|link| link.peer.is_some()).map(Link::surplus_sat).sum();
     inside_sat.clamp(total_sat.min(0), total_sat.max(0))
@@ -361,6 +424,33 @@ mod tests {
 
         // Member 0 holds 89 % of both of its channels.
         assert_eq!(percent(&triangle([89, 49, 10])), [53, 52]);
+    }
+
+    #[test]
+    fn a_lender_that_does_not_answer_new_loans_is_silent() {
+        let mut map = triangle([50; 3]);
+        assert!(!map.is_silent(key(2), key(0), 500_000));
+
+        let lending = Lending::new(1, true, &BTreeSet::new(), []);
+        map.note_loans(key(1), &lending, 99_000);
+        map.note_loans(key(0), &lending, 100_000);
+        assert!(!map.is_silent(key(2), key(0), 101_000));
+        assert_eq!([1, 2].map(|member| map.is_silent(key(member), key(0), 130_000)), [false, true]);
+    }
+
+    #[test]
+    fn a_held_htlc_is_not_blamed_on_the_totals() {
+        let mut pending = triangle([89, 89, 89]);
+        let figures = &mut pending.members.get_mut(&key(0)).unwrap().figures;
+        figures.get_mut(&ChannelId(0)).unwrap().loan.sent(600_000_000);
+        assert_eq!(percent(&pending)[1], 0);
+
+        let mut unlent = triangle([89, 89, 89]);
+        unlent.note_graph([[key(0), key(1)]].into_iter());
+        for member in unlent.members.values_mut() {
+            member.figures.remove(&ChannelId(0));
+        }
+        assert_eq!(percent(&unlent)[1], 0);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use super::log::Log;
 use super::log_entry::Entry;
 use crate::books::group::CYCLE_EVENT;
+use crate::books::ring::rebate_id;
 use crate::clock;
 use crate::group::cycles::DAY_MS;
 use crate::store::HistoryWriter;
@@ -78,7 +79,7 @@ impl Books {
         };
         if cost_msat > 0 {
             self.0.insert(&MoveRow {
-                transfer_id: format!("rebate-{at_ms}-{member:?}"),
+                transfer_id: rebate_id(at_ms, *member),
                 kind: MoveKind::Cycle,
                 channel_in: REBATES.to_owned(),
                 in_msat: 0,

@@ -8,7 +8,7 @@ use crate::group::link::GroupView;
 use debal_cycles::{Attempt, CycleId, Event, GroupId, Member, NodeKey, Outcome, Plan};
 use debal_liquidity::status::CycleTotals;
 use debal_liquidity::thousands;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 const ENTRIES: usize = 2_000;
 
@@ -130,6 +130,22 @@ impl Log {
     pub(super) fn failures(&self) -> impl Iterator<Item = &Entry> {
         let newest_first = self.entries.iter().rev();
         newest_first.filter(|entry| entry.outcome == Stage::RolledBack && entry.role.is_some())
+    }
+
+    /// Why a group's last cycle since a time was refused or has failed, if it was or has.
+    pub(super) fn last_setback(&self, group: GroupId, since_ms: u64) -> Option<String> {
+        let group = group.to_string();
+        let has_ended = |entry: &&Entry| entry.is_in(&group) && entry.outcome != Stage::Pending;
+        let last = self.entries.iter().rfind(has_ended)?;
+        last.reason.clone().filter(|_| last.unix_ms >= since_ms)
+    }
+
+    /// The keys of the peers whose channels our cycles have moved since a time.
+    pub(super) fn cycled_peers(&self, since_ms: u64) -> BTreeSet<String> {
+        let recent = self.entries.iter().filter(|entry| entry.unix_ms >= since_ms);
+        let committed = recent.filter(|entry| entry.cost_msat.is_some());
+        let peers: BTreeSet<&str> = committed.filter_map(Entry::own_peers).flatten().collect();
+        peers.into_iter().map(str::to_owned).collect()
     }
 
     /// A cycle of an earlier process has no entry yet.

@@ -109,7 +109,7 @@ pub(crate) struct Entry {
     pub(super) to: Option<String>,
     /// About the block at which its first HTLC expires.
     #[serde(default)]
-    expiry_height: Option<u32>,
+    pub(super) expiry_height: Option<u32>,
     /// It was open when the agent started.
     #[serde(skip)]
     pub(super) is_resumed: bool,
@@ -182,6 +182,13 @@ impl Entry {
     pub(super) fn alias_of(&self, key: &str) -> Option<&str> {
         let sender = self.route.iter().find(|sender| sender.node == key)?;
         Some(sender.alias.as_str()).filter(|alias| !alias.is_empty())
+    }
+
+    /// The keys of the two nodes next to ours.
+    pub(super) fn own_peers(&self) -> Option<[&str; 2]> {
+        let own = self.route.iter().position(|hop| Some(&hop.channel) == self.from.as_ref())?;
+        let hops = self.route.len();
+        Some([own + 1, own + hops - 1].map(|hop| self.route[hop % hops].node.as_str()))
     }
 
     /// The entry as a status has it, with its age.

@@ -2,11 +2,14 @@
 
 pub(super) mod balance_map;
 pub(super) mod bid_results;
+mod findings;
 pub(super) mod history;
 pub(super) mod log;
 mod log_entry;
+pub(super) mod monitor;
 pub(super) mod plan_report;
 mod privacy_report;
 mod queries;
 pub(super) mod sentences;
 mod situation;
+mod verdict;

@@ -112,6 +112,7 @@ impl Handle {
             "remaining_s": view.epoch_ends.saturating_duration_since(Instant::now()).as_secs(),
             "leader_alias": view.leader.map(|leader| member_name(Some(&view), leader)),
             "planned": planned,
+            "lends": lends,
             "empty_reason": state.empty_reason.as_ref().zip(reason).filter(|_| is_current).map(explained),
             "slowed_by": slow_correction(&state.slowing_limits, &view).filter(|_| planned),
             "estimates": state.estimates,

@@ -85,6 +85,7 @@ impl Handle {
         });
         Some(json!({
             "group": view.name,
+            "ring": self.link(slot).and_then(|link| link.ring()),
             "epoch": summary.epoch,
             "shared": summary.channels.iter().map(shared).collect::<Vec<_>>(),
             "not_shared": kept.collect::<Vec<_>>(),

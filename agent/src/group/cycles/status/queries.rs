@@ -172,6 +172,12 @@ impl Handle {
         )
     }
 
+    /// Whether any member pays for this node's liquidity under the goal `balance`.
+    pub(crate) fn has_untrusted_members(&self) -> bool {
+        let groups = self.groups();
+        groups.iter().flat_map(|group| self.member_trust(group)).any(|member| !member.trusted)
+    }
+
     /// The newest cycles of all groups, oldest first.
     pub(crate) fn cycles(&self, last: usize) -> Value {
         let state = self.state();

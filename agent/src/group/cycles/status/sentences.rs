@@ -28,6 +28,11 @@ pub(super) fn slow_correction(limits: &[Limit], view: &GroupView) -> Option<Stri
     (!limits.is_empty()).then(text)
 }
 
+pub(super) fn capitalized(text: &str) -> String {
+    let mut letters = text.chars();
+    letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).collect()
+}
+
 pub(super) fn sat(msat: u64) -> String {
     thousands(msat / 1_000)
 }

@@ -1,6 +1,7 @@
 //! Says what a group's cycles are doing, or why there are none, and what the operator can do.
 
 use super::balance_map::OwnBalance;
+use super::log_entry::SHORT_ID;
 use super::sentences::{empty_plan, sat, slow_correction};
 use crate::group::cycles::Handle;
 use crate::group::cycles::group_state::GroupState;
@@ -11,12 +12,13 @@ use debal_liquidity::payback::{Level, Scope};
 use debal_liquidity::status::{CycleStatus, NetworkChannel, NetworkStatus};
 use debal_liquidity::{Goal, Mode};
 use debal_types::ChannelId;
-use std::collections::BTreeMap;
+use debal_web::words::span;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 pub(super) const NO_NEED: &str = "no public channel needs a rebalance";
 const NO_LEADER: &str = "waiting for a leader";
 const NEXT_EPOCH: &str = "waiting for the next epoch";
-const RING_BALANCE: &str = "`debal ring balance FILE` balances the ring from this node alone";
 
 /// The imbalance of a network whose channels are ten points from half.
 const BALANCED_PPM: u32 = 200_000;
@@ -68,7 +70,6 @@ impl Handle {
         let mode = self.desk.policy().group_mode;
         let lends = self.config().goal == Goal::Balance;
         let reason = self.empty_reason(group, status.network.as_ref());
-        let corrections = self.state().member.in_group(view.id, |member| member.corrections());
         let state = self.group_state(view.id);
         let state = state.lock();
 
@@ -82,10 +83,8 @@ impl Handle {
             NO_LEADER
         } else if let Some(text) = reason.or_else(|| slow_correction(&state.slowing_limits, view)) {
             return text;
-        } else if corrections.is_empty() {
-            NEXT_EPOCH
         } else {
-            "waiting for the next plan"
+            "no cycle is open; the next request or epoch starts a plan"
         };
         text.to_owned()
     }
@@ -125,6 +124,19 @@ impl Handle {
         network: Option<&NetworkStatus>,
     ) -> Option<String> {
         let reason = self.group_state(group.view.id).lock().empty_reason.clone()?;
+        // Both withhold loans, which the planner takes for a lack of trust or of offers.
+        let pending = self.open_cycle(group, Duration::ZERO);
+        if let Some(pending) = pending.or_else(|| self.held_channel(&group.nodes())) {
+            return Some(pending);
+        }
+
+        // Its last loans would look like a band that is too narrow.
+        if let EmptyPlan::Blocked(limits) = &reason
+            && let Some(limit) = limits.iter().find(|limit| self.is_silent(group, limit.member))
+        {
+            return Some(format!("the agent of {} does not respond", self.alias(limit.member)));
+        }
+
         let is_at_rest = matches!(reason, EmptyPlan::NoRequest | EmptyPlan::Balanced);
         let lacks_agents = group.list.keys().any(|node| group.member(node).is_none());
         let drained = network.and_then(|network| self.drained_channel(network));
@@ -132,16 +144,56 @@ impl Handle {
 
         Some(match drained {
             None if is_at_rest && is_near_half => empty_plan(&reason, &group.view),
-            _ if lacks_agents && (is_at_rest || reason == EmptyPlan::NoImprovement) => format!(
+            _ if lacks_agents && (is_at_rest || reason == EmptyPlan::NoImprovement) => {
                 "no free cycle passes the listed nodes without an agent. The agents pay them for \
-                 a channel beyond its threshold, within their limits; {RING_BALANCE}"
-            ),
+                 a channel beyond its threshold, within their limits"
+                    .to_owned()
+            }
             Some(channel) if is_at_rest => format!(
                 "{channel}, and the last plan had no request for it; if that lasts, `debal why` at \
                  either end has the cause"
             ),
             _ => empty_plan(&reason, &group.view),
         })
+    }
+
+    /// Whether a member's agent has stopped. The roster has it online for an epoch longer.
+    pub(super) fn is_silent(&self, group: &JoinedGroup, node: NodeKey) -> bool {
+        let state = self.group_state(group.view.id);
+        group.member(node).is_some_and(|member| member.online && !member.connected)
+            && state.lock().network.is_silent(node, group.view.me, crate::clock::unix_ms())
+    }
+
+    /// Describes our oldest cycle in a group that has been open for at least `min_age`.
+    pub(super) fn open_cycle(&self, group: &JoinedGroup, min_age: Duration) -> Option<String> {
+        let id = group.view.id.to_string();
+        let state = self.state();
+        let oldest = state.log.open(&state.member).find(|entry| entry.is_in(&id))?;
+        let age = Duration::from_millis(crate::clock::unix_ms().saturating_sub(oldest.unix_ms));
+
+        let expiry =
+            oldest.expiry_height.map(|block| format!("; it expires at about block {block}"));
+        (age >= min_age).then(|| {
+            format!(
+                "cycle {:.SHORT_ID$} of {} sat has been pending for {}, and holds up its channels{}",
+                oldest.id,
+                sat(oldest.amount_msat),
+                span(age.as_secs()),
+                expiry.unwrap_or_default()
+            )
+        })
+    }
+
+    /// Describes one of our channels with `nodes` that its pending HTLCs keep from cycles.
+    pub(super) fn held_channel(&self, nodes: &BTreeSet<NodeKey>) -> Option<String> {
+        let channels = self.desk.current_channels(|channel| nodes.contains(&channel.peer.into()));
+        let held = self.desk.held_among(&channels);
+        let channel = channels.iter().find(|channel| held.contains(&channel.id))?;
+        let expiry = channel.open.iter().map(|htlc| htlc.expiry).min()?;
+        Some(format!(
+            "a stuck HTLC keeps cycles from the channel with {}; it expires at block {expiry}",
+            self.alias(channel.peer.into())
+        ))
     }
 
     /// Describes a channel of the network that has a side below theta.
@@ -161,20 +213,18 @@ impl Handle {
     /// Our balance with each of the selected peers.
     pub(super) fn own_balances(&self, is_selected: impl Fn(NodeKey) -> bool) -> Vec<OwnBalance> {
         let mut by_peer = BTreeMap::new();
-        self.desk.picture(|pass| {
-            let channels = pass.channels.iter().map(|(channel, _)| channel);
-            for channel in channels.filter(|channel| is_selected(channel.peer.into())) {
-                let sum = by_peer.entry(channel.peer).or_insert(OwnBalance {
-                    peer: channel.peer.into(),
-                    channel: ChannelId(channel.id),
-                    capacity_sat: 0,
-                    local_sat: 0,
-                    read_ms: pass.at_s.saturating_mul(1_000),
-                });
-                sum.capacity_sat = sum.capacity_sat.saturating_add(channel.capacity_sat);
-                sum.local_sat = sum.local_sat.saturating_add(channel.local_sat);
-            }
-        });
+        let read_ms = self.desk.balances_read_ms().unwrap_or(0);
+        for channel in self.desk.current_channels(|channel| is_selected(channel.peer.into())) {
+            let sum = by_peer.entry(channel.peer).or_insert(OwnBalance {
+                peer: channel.peer.into(),
+                channel: ChannelId(channel.id),
+                capacity_sat: 0,
+                local_sat: 0,
+                read_ms,
+            });
+            sum.capacity_sat = sum.capacity_sat.saturating_add(channel.capacity_sat);
+            sum.local_sat = sum.local_sat.saturating_add(channel.local_sat);
+        }
         by_peer.into_values().collect()
     }
 
@@ -205,7 +255,7 @@ impl Handle {
             let level = if binding.level == Level::Peer { "peer" } else { "node" };
             Some(format!(
                 "The payback limit of {} sat (rebalancing.payback_{level}_sat) stops purchases for \
-                 your channel with {} until forwards earn them back. {RING_BALANCE}",
+                 your channel with {} until forwards earn them back",
                 sat(binding.limit_msat),
                 self.alias(own.peer)
             ))

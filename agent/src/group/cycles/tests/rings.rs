@@ -169,7 +169,7 @@ async fn a_drained_channel_that_is_not_shared_is_never_called_balanced() {
     let group = &cycles.groups()[0];
     let network = cycles.network_of(group.link.slot()).unwrap();
     // 90, 90 and 50 %; the channels with the two non-members do not count.
-    assert_eq!([network.channels.len(), network.imbalance_ppm as usize / 10_000], [3, 54]);
+    assert_eq!([network.channels.len(), network.imbalance_ppm as usize / 10_000], [3, 53]);
 
     cycles.group_state(ID).lock().empty_reason = Some(EmptyPlan::Balanced);
     let reason = cycles.empty_reason(group, Some(&network)).unwrap_or_default();
@@ -193,7 +193,7 @@ async fn the_status_names_a_payback_limit_that_leaves_a_listed_channel_short() {
     agent.parts.cycles.desk.update(|book| book.mirror_cycles(vec![cycle], now_s)).unwrap();
 
     let text = line(&agent).unwrap();
-    assert!(text.contains("payback_peer_sat") && text.contains("ring balance"), "{text}");
+    assert!(text.contains("payback_peer_sat"), "{text}");
     agent.stop().await;
 }
 

@@ -121,8 +121,8 @@ impl Handle {
             return Err(if self.membership_count() > 0 {
                 ApiError::new("unavailable", "the group is not running; see `debal group status`")
             } else {
-                let text =
-                    "this agent is not in a group; see `debal group create` and `debal group join`";
+                let text = "this agent is not in a group; see `debal ring keep`, `debal group \
+                    create` and `debal group join`";
                 ApiError::new("unsupported", text)
             });
         }

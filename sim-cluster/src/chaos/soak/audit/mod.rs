@@ -2,6 +2,7 @@
 //! agent: its limits stand here as the guide states them.
 
 mod costs;
+pub(super) mod screens;
 mod shortage;
 #[cfg(test)]
 mod tests;
@@ -40,6 +41,8 @@ pub(crate) enum Rule {
     Group,
     Rest,
     Shortage,
+    /// The agents show their nodes' balances, and verdicts that fit them.
+    Screens,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -284,3 +284,32 @@ fn loans_remove_a_shortage_only_within_one_complete_ring() {
     drained.trust.set_absent(0, Some(2));
     assert!(!audit.has_free_remedy(&drained));
 }
+
+#[test]
+fn a_stale_balance_and_a_false_verdict_are_findings() {
+    use serde_json::json;
+
+    let graph = graph();
+    let audit = Audit::new(&graph, &MEMBERS, Goal::Balance);
+    let keys = ["0", "1", "2", "3", "4"].map(str::to_owned);
+    let fault = |shown_percent, percent, state: &str| {
+        let shown = day(1, &TRIANGLE, shown_percent).evening;
+        let channels = [1, 2, 3].map(
+            |peer| json!({ "peer": keys[peer], "local_msat": shown.msat(Direction::new(0, peer)) }),
+        );
+        let members = MEMBERS.map(|member| json!({ "key": keys[member] }));
+        let group = json!({ "state": "member", "members": members, "verdict": { "state": state } });
+        let status =
+            &serde_json::from_value(json!({ "channels": channels, "group": group })).unwrap();
+        let liquidity = &day(1, &TRIANGLE, percent).evening;
+        let screen =
+            screens::Screen { member: 0, status, keys: &keys, liquidity, is_paused: false };
+        audit.wrong_screen(&screen).unwrap_or_default()
+    };
+
+    assert_eq!([fault(70, 70, "working"), fault(90, 90, "blocked")], ["", ""]);
+    assert!(fault(50, 70, "working").contains("50 % with bob, and its node has 70 %"));
+    assert!(fault(90, 90, "working").ends_with("stays short"));
+    assert!(fault(70, 70, "blocked").ends_with("within their thresholds"));
+    assert!(fault(70, 70, "forming").ends_with("all have joined"));
+}

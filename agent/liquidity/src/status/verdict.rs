@@ -1,0 +1,176 @@
+//! Whether a ring works, and what it has achieved.
+
+use super::{ChannelStatus, RequestStatus};
+use serde::{Deserialize, Serialize};
+
+/// Whether a ring works.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum RingState {
+    /// The agents are still finding each other.
+    #[default]
+    Forming,
+    /// No channel needs a correction, or one is under way.
+    Working,
+    /// It cannot make a correction, or has not made one in time.
+    Blocked,
+}
+
+impl RingState {
+    /// Its name in texts, JSON and metrics.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Forming => "forming",
+            Self::Working => "working",
+            Self::Blocked => "blocked",
+        }
+    }
+}
+
+/// The reason for a ring's state.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RingCause {
+    /// Other agents have yet to join or to connect.
+    #[default]
+    AwaitingMembers,
+    /// No channel is beyond its threshold.
+    Balanced,
+    /// One is, and its correction is not yet late.
+    Correcting,
+    /// The goal is `earnings`, so the balances are not judged.
+    Trading,
+    /// The operator has paused rebalancing.
+    Paused,
+    /// The mode is `observe`.
+    Observing,
+    /// The node or the cycle service does not work.
+    Outage,
+    /// The node cannot take part in the group.
+    Membership,
+    /// Members or channels are offline.
+    Offline,
+    /// An HTLC or a cycle does not end.
+    Stuck,
+    /// Listed nodes run no agent, and this node does not pay their fees.
+    MissingAgents,
+    /// The leader finds no cycle, or its cycles fail. Also any cause of a later release.
+    #[serde(other)]
+    NoCycle,
+}
+
+impl RingCause {
+    /// The state that it leads to.
+    #[must_use]
+    pub const fn state(self) -> RingState {
+        match self {
+            Self::AwaitingMembers => RingState::Forming,
+            Self::Balanced | Self::Correcting | Self::Trading => RingState::Working,
+            _ => RingState::Blocked,
+        }
+    }
+
+    /// Whether it blocks the ring, and is neither the operator's choice nor has its own alert.
+    #[must_use]
+    pub const fn needs_alert(self) -> bool {
+        matches!(self, Self::Offline | Self::Stuck | Self::MissingAgents | Self::NoCycle)
+    }
+}
+
+/// The one judgement of a ring, which every view presents.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RingVerdict {
+    /// Whether it works.
+    pub state: RingState,
+    /// Why.
+    pub cause: RingCause,
+    /// The ring's name and its state.
+    pub title: String,
+    /// The cause in words, without the last full stop.
+    pub reason: String,
+    /// The operator's action, in the same form. It introduces `command`.
+    pub remedy: Option<String>,
+    /// A complete command.
+    pub command: Option<String>,
+    /// The instructions for the operators of the listed nodes without an agent.
+    pub partner_message: Option<String>,
+    /// The keys of the peers whose channels it keeps rebalancing.
+    pub kept_peers: Vec<String>,
+    /// A manual payment that would do without the missing agents.
+    pub payment: Option<RingPayment>,
+    /// `None` until the books have been read.
+    pub week: Option<RingWeek>,
+}
+
+impl RingVerdict {
+    /// Marks a channel that the ring keeps rebalancing, and answers its request. A pass knows only
+    /// the node's own means.
+    pub fn apply_to(&self, channel: &mut ChannelStatus, requests: &mut [RequestStatus]) {
+        if !self.kept_peers.contains(&channel.peer) || !channel.peer_up {
+            return;
+        }
+
+        channel.kept_by_ring = true;
+        for request in requests.iter_mut().filter(|open| open.channel == Some(channel.channel)) {
+            let peer = channel.peer_name();
+            request.text = format!("The channel with {peer} is in use: the ring rebalances it");
+            request.needs_action = false;
+        }
+    }
+}
+
+/// One payment around the whole ring that takes the node's two channels towards half.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RingPayment {
+    /// The amount.
+    pub amount_sat: u64,
+    /// The other nodes' fees, rounded up.
+    pub max_fee_sat: u64,
+    /// The command that sends it.
+    pub command: String,
+}
+
+/// The books of the node's channels in a ring, for today and the six UTC days before.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RingWeek {
+    /// The payments that were forwarded out through them, as of the last pass.
+    pub forwards: u64,
+    /// Their fees.
+    pub earned_msat: u64,
+    /// The time of that pass.
+    pub forwards_unix_ms: u64,
+    /// The amount that cycles and circular payments have moved into them.
+    pub moved_msat: u64,
+    /// Its cost after rebates, with the fees of paying those.
+    pub cost_msat: i64,
+    /// The last such rebalance.
+    pub last_correction: Option<RingCorrection>,
+}
+
+/// A settled rebalance in a ring.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RingCorrection {
+    /// Its time.
+    pub unix_ms: u64,
+    /// Its amount.
+    pub amount_msat: u64,
+}
+
+/// The message that asks other operators to keep the ring of these list entries.
+#[must_use]
+pub fn partner_message(entries: &[String]) -> String {
+    format!(
+        "Let's keep our ring balanced with DEBAL. Check these keys, and save them as\n\
+         ring.txt:\n\n{}\n\n\
+         Install DEBAL and start `debal agent` beside your node. Then read the terms,\n\
+         and accept them:\n\n\
+         debal ring keep ring.txt --dry-run\n\
+         debal ring keep ring.txt --write\n",
+        entries.join("\n")
+    )
+}

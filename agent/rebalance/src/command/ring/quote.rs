@@ -1,0 +1,143 @@
+//! The payment of `debal ring balance` for an agent's list, which is in no particular order.
+
+use super::circle::Circle;
+use super::cli::{Paying, Ring};
+use super::commands::balance;
+use super::file::{Listed, MOST, RingFile};
+use super::limits::{Limits, UNUSUAL_PPM};
+use super::{around, step};
+use crate::engine::Payer;
+use crate::engine::node::{Channel, Graph, Info};
+use crate::engine::stop::Stop;
+use crate::failure::Failure;
+use crate::search::estimator::Beliefs;
+use crate::search::graph::Key;
+use crate::search::names::hex;
+use crate::search::targets::Read;
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+/// A mesh has too many routes to try them all.
+const ROUTES_PER_PEER: usize = 500;
+/// A smaller share of our smaller channel is not worth a suggestion, in percent.
+const MIN_PERCENT: u64 = 5;
+
+/// A node's view of a ring.
+#[derive(Debug)]
+pub struct RingSnapshot {
+    /// The node.
+    pub info: Info,
+    /// Its channels with listed nodes.
+    pub channels: Vec<Channel>,
+    /// The channels among the listed nodes.
+    pub graph: Graph,
+    /// The listed nodes.
+    pub nodes: BTreeSet<Key>,
+}
+
+/// The price of one payment around a ring. The other nodes' balances are not probed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RingQuote {
+    /// The nodes' keys in hex, in the payment's order. The first is our own.
+    pub route: Vec<String>,
+    /// The amount that takes our two channels towards half.
+    pub amount_sat: u64,
+    /// The other nodes' fees.
+    pub fee_msat: u64,
+}
+
+/// The result of [`RingQuote::pay`]. Nothing moves in a ring that is balanced by now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct RingPaid {
+    /// The amount.
+    pub moved_sat: u64,
+    /// The fee.
+    pub fee_msat: u64,
+}
+
+fn ring_file(route: impl Iterator<Item = String>) -> RingFile {
+    let members = route.zip(1..).map(|(word, line)| Listed { word, line }).collect();
+    RingFile { members, ..RingFile::default() }
+}
+
+impl RingSnapshot {
+    /// `None` if no payment through all listed nodes would help at a usual fee.
+    #[must_use]
+    pub fn quote(&self, now_s: u64) -> Option<RingQuote> {
+        let node = (self.info.clone(), self.channels.clone(), &self.graph);
+        let read = Read::new(node, (Beliefs::default(), &[]), now_s);
+        let quotes = self.routes().into_values().filter_map(|route| quote(&read, &route));
+        quotes.max_by_key(|quote| quote.amount_sat)
+    }
+
+    /// One route through all nodes for each first and last peer.
+    fn routes(&self) -> BTreeMap<[Key; 2], Vec<Key>> {
+        let me = self.info.key;
+        let ends = self.graph.edges.iter().map(|edge| edge.ends);
+        let hops: BTreeSet<[Key; 2]> =
+            ends.flat_map(|[one, other]| [[one, other], [other, one]]).collect();
+        let hops = &hops;
+        let peers_of = |node| self.nodes.iter().filter(move |peer| hops.contains(&[node, **peer]));
+
+        let mut routes = BTreeMap::new();
+        for first in peers_of(me).filter(|_| self.nodes.len() <= MOST) {
+            let mut partial = vec![vec![me, *first]];
+            for _ in 0..ROUTES_PER_PEER {
+                let Some(route) = partial.pop() else { break };
+                let Some(&last) = route.last() else { break };
+
+                let onward = peers_of(last).filter(|peer| !route.contains(peer));
+                partial.extend(onward.map(|peer| [route.as_slice(), &[*peer]].concat()));
+                if route.len() == self.nodes.len() && hops.contains(&[last, me]) {
+                    routes.entry([*first, last]).or_insert(route);
+                }
+            }
+        }
+        routes
+    }
+}
+
+fn quote(read: &Read, route: &[Key]) -> Option<RingQuote> {
+    let circle = Circle::new(read, &ring_file(route.iter().map(|key| hex(key))), false).ok()?;
+    let amount_sat = circle.middle_sat;
+    let (outgoing, incoming) = circle.ends(read)?;
+    let min_sat = outgoing.capacity_sat.min(incoming.capacity_sat) / 100 * MIN_PERCENT;
+    let price = around::price(read, &circle, amount_sat).ok()?;
+
+    let members = step::members(read, &circle, amount_sat);
+    let is_ready = members.iter().all(|member| member.step.is_none())
+        && step::timelock(read, &circle, Limits::default().cltv()).is_none();
+    (is_ready && amount_sat > min_sat && price.ppm <= UNUSUAL_PPM).then(|| RingQuote {
+        route: members.into_iter().map(|member| member.key).collect(),
+        amount_sat,
+        fee_msat: price.fee_msat,
+    })
+}
+
+impl RingQuote {
+    /// Pays along the route. The amount is computed anew, since a partner may have paid meanwhile.
+    ///
+    /// # Errors
+    /// The fee exceeds `max_fee_sat`, or the payment has failed.
+    pub async fn pay(
+        &self,
+        node: &dyn Payer,
+        max_fee_sat: u64,
+        state: PathBuf,
+        stop: Stop,
+    ) -> Result<RingPaid, Failure> {
+        let limits = Limits { max_fee: Some(max_fee_sat), ..Limits::default() };
+        let ring = Ring { limits, ..Ring::default() };
+        let paying = Paying { stop, state: Some(state), ..Paying::default() };
+        let shown = balance(node, (&ring, &ring_file(self.route.iter().cloned())), paying).await?;
+        if shown.code != 0 {
+            let text =
+                "nothing moved: a channel of the ring is offline, or cannot carry the amount";
+            return Err(Failure::failed("not_ready", text));
+        }
+
+        let number = |field| shown.json.get(field).and_then(serde_json::Value::as_u64).unwrap_or(0);
+        Ok(RingPaid { moved_sat: number("moved_sat"), fee_msat: number("fee_msat") })
+    }
+}

@@ -1,0 +1,57 @@
+//! The week's result of the node's channels in one ring.
+//!
+//! As in `debal profit`, a forward earns for its outgoing channel, and a rebalance costs its target.
+
+use super::{Books, DAY_MS, Result};
+use crate::store::reader::{ON_CHAIN, REBATES, Selection, net_msat, signed};
+use debal_cycles::NodeKey;
+use debal_liquidity::status::{RingCorrection, RingWeek};
+use debal_types::ChannelId;
+use std::collections::BTreeSet;
+
+const WEEK_DAYS: u64 = 7;
+
+/// The id of the row with the cost of a rebate.
+pub(crate) fn rebate_id(at_ms: u64, member: NodeKey) -> String {
+    format!("rebate-{at_ms}-{member:?}")
+}
+
+impl Books {
+    /// It covers whole UTC days, whose sums are stored, so a busy node can call it often.
+    pub(crate) fn ring_week(&self, nodes: &BTreeSet<NodeKey>, now_ms: u64) -> Result<RingWeek> {
+        let keys: BTreeSet<String> = nodes.iter().map(ToString::to_string).collect();
+        let mut channels = self.reader.peers();
+        channels.retain(|_, row| keys.contains(&row.peer));
+
+        let end_day = now_ms / DAY_MS + 1;
+        let first_day = end_day.saturating_sub(WEEK_DAYS);
+        let mut week = RingWeek::default();
+        if let Some(history) = self.reader.fee_history() {
+            for earning in history.earnings(signed(first_day), signed(end_day))? {
+                let channel = self.reader.current_id(ChannelId(earning.channel));
+                if channels.contains_key(&channel.to_string()) {
+                    week.forwards = week.forwards.saturating_add_signed(earning.out_count);
+                    week.earned_msat = week.earned_msat.saturating_add_signed(earning.fee_msat);
+                }
+            }
+        }
+
+        let time_ms = first_day * DAY_MS..u64::MAX;
+        let selection = Selection { time_ms, limit: usize::MAX, ..Selection::default() };
+        for row in self.reader.rebalances(&selection, |row| row.channel_out != ON_CHAIN)? {
+            let is_correction = channels.contains_key(&row.channel_in);
+            let is_rebate = row.channel_in == REBATES
+                && nodes.iter().any(|node| row.transfer_id == rebate_id(row.done_ms, *node));
+
+            if is_correction || is_rebate {
+                week.cost_msat = week.cost_msat.saturating_sub(net_msat(&row));
+            }
+            if is_correction {
+                week.moved_msat = week.moved_msat.saturating_add(row.in_msat);
+                week.last_correction =
+                    Some(RingCorrection { unix_ms: row.done_ms, amount_msat: row.in_msat });
+            }
+        }
+        Ok(week)
+    }
+}

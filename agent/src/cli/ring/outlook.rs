@@ -1,0 +1,136 @@
+//! What `debal ring keep` can say about a ring from the agent's node: its first correction, and
+//! the partners that it waits for.
+
+use super::Host;
+use crate::cli::agent_node::running_node;
+use crate::config::RingName;
+use crate::daemon::configured_node;
+use crate::store::StoredKey;
+use debal_access::selection::{Inputs, Precedence, Source, select};
+use debal_liquidity::status::partner_message;
+use debal_liquidity::{Thresholds, thousands};
+use debal_rebalance::names::hex;
+use debal_rebalance::node::Channel;
+use debal_rebalance::ring::{ListedMember, RingQuote, RingSnapshot, read_ring};
+use debal_text::wrapped;
+use debal_web::words::plain;
+use serde_json::{Value, json};
+
+pub(super) struct Outlook {
+    /// `None` if the node does not respond.
+    snapshot: Option<RingSnapshot>,
+    quote: Option<RingQuote>,
+}
+
+/// Reads the agent's own node. Any other on this machine may be another member.
+fn read_snapshot(host: &Host, members: &[ListedMember]) -> Option<RingSnapshot> {
+    let configured =
+        || debal_access::options::of_agent(&configured_node(&host.config).ok()?.options()?);
+    let access = running_node(&host.target).or_else(configured)?;
+    let inputs = Inputs::new(debal_access::Access::default(), Some(Source::NamedAgent));
+    let selection = select(&inputs, Precedence::RING, || Some(access));
+    if selection.source != Source::NamedAgent {
+        return None;
+    }
+
+    let keys = members.iter().filter_map(|member| StoredKey::try_from(member.key.clone()).ok());
+    read_ring(&selection, keys.map(|key| key.0.into()).collect())
+}
+
+impl Outlook {
+    pub(super) fn read(host: &Host, members: &[ListedMember]) -> Self {
+        let snapshot = read_snapshot(host, members);
+        let quote = snapshot.as_ref().and_then(|ring| ring.quote(crate::liquidity::now_s()));
+        Self { snapshot, quote }
+    }
+
+    /// The node's channels with listed nodes.
+    pub(super) fn channels(&self) -> Option<&[Channel]> {
+        Some(&self.snapshot.as_ref()?.channels)
+    }
+
+    fn alias(&self, key: &str) -> String {
+        let mut names = self.snapshot.iter().flat_map(|ring| &ring.graph.names);
+        let alias = names.find(|(node, _)| hex(node) == key).map(|(_, alias)| plain(alias));
+        alias.filter(|alias| !alias.is_empty()).unwrap_or_else(|| format!("{key:.8}"))
+    }
+
+    pub(super) fn first_correction(&self, thresholds: &Thresholds) -> String {
+        let Some(channels) = self.channels() else {
+            return "The first correction is unknown, as the node does not respond.\n".to_owned();
+        };
+        let is_due = channels.iter().any(|channel| {
+            let remote_sat = channel.capacity_sat.saturating_sub(channel.local_sat);
+            channel.local_sat.min(remote_sat) < thresholds.theta_sat(channel.capacity_sat)
+        });
+
+        let mut text = if is_due {
+            "The first correction is due once the ring has formed.".to_owned()
+        } else {
+            let percent = thresholds.theta_sat(100);
+            format!("The first correction is due when a channel falls below {percent} %.")
+        };
+        if let Some(RingQuote { route, amount_sat, fee_msat }) = &self.quote
+            && let [_, first, .., last] = route.as_slice()
+        {
+            text += &format!(
+                " Today it would move about {} sat from your channel with {} to that with {}. If \
+                 all run DEBAL, they refund each other's fees, and it costs a few sat. If only you \
+                 do, it costs {} sat.",
+                thousands(*amount_sat),
+                self.alias(first),
+                self.alias(last),
+                thousands(fee_msat.div_ceil(1_000))
+            );
+        } else if is_due {
+            text += " No single payment through all listed nodes would help, so its amount depends \
+                     on the leader's plan.";
+        }
+        wrapped(&text, 0)
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        json!(self.quote.as_ref().map(|quote| {
+            json!({ "route": quote.route, "amount_sat": quote.amount_sat, "fee_msat": quote.fee_msat })
+        }))
+    }
+
+    /// The message for the partners, and those that have not joined.
+    pub(super) fn next_steps(
+        &self,
+        host: &Host,
+        ring: &RingName,
+        members: &[ListedMember],
+    ) -> String {
+        let entries: Vec<String> = members.iter().map(ToString::to_string).collect();
+        let mut text = format!(
+            "\nSend this to each partner that does not have the list yet:\n---\n{}---\n\n",
+            partner_message(&entries)
+        );
+
+        let groups = host.status.iter().flat_map(|status| status.all_groups());
+        let group = groups.filter(|group| group.ring.as_deref() == Some(ring.as_str()));
+        let joined: Vec<&String> =
+            group.flat_map(|group| &group.members).map(|member| &member.key).collect();
+        let own_key = self.snapshot.as_ref().map(|ring| hex(&ring.info.key));
+        let awaited: Vec<String> = (members.iter().map(|member| &member.key))
+            .filter(|key| own_key.as_ref().is_some_and(|own| own != *key) && !joined.contains(key))
+            .map(|key| self.alias(key))
+            .collect();
+
+        if !awaited.is_empty() {
+            text += &wrapped(&format!("Ring {ring} waits for {} to join.", awaited.join(", ")), 2);
+        }
+        let offer = self.quote.as_ref().filter(|_| !awaited.is_empty()).map(|quote| {
+            format!(
+                " If few join, it also has the command that balances the ring with one payment, \
+                 today for {} sat.",
+                thousands(quote.fee_msat.div_ceil(1_000))
+            )
+        });
+        text + &wrapped(
+            &format!("`debal status` shows the progress.{}", offer.unwrap_or_default()),
+            0,
+        )
+    }
+}

@@ -1,0 +1,361 @@
+//! Collects the conditions of one ring for its verdict, and words them.
+
+use super::sentences::capitalized;
+use super::verdict::{Finding, Findings, Shortage};
+use crate::clock;
+use crate::group::DEFAULT_EPOCH_MS;
+use crate::group::cycles::Handle;
+use crate::group::cycles::groups::{JoinedGroup, List};
+use crate::group::link::{GroupLink, ListProgress, Role};
+use crate::group::status::list;
+use debal_cycles::NodeKey;
+use debal_group::list::FORMING_MS;
+use debal_joint::EmptyPlan;
+use debal_liquidity::status::{NetworkStatus, RingCause};
+use debal_liquidity::{Goal, Mode};
+use debal_rebalance::node::Channel;
+use debal_types::ChannelId;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// A cycle that is open for longer is stuck: a consent without a payment lapses before.
+const STUCK_AFTER: Duration = Duration::from_secs(150);
+/// Another member's balance is not judged once it is this many epochs old.
+const CURRENT_EPOCHS: u32 = 2;
+
+/// A ring, or an invited group, as this node sees it now.
+pub(super) struct RingView<'a> {
+    handle: &'a Handle,
+    link: &'a GroupLink,
+    pub(super) role: Role,
+    pub(super) list: List,
+    pub(super) group: Option<JoinedGroup>,
+    pub(super) progress: ListProgress,
+    /// The members and the listed nodes.
+    pub(super) nodes: BTreeSet<NodeKey>,
+    /// Ours with them.
+    pub(super) channels: Vec<Channel>,
+    /// `None` before the first pass.
+    pub(super) me: Option<NodeKey>,
+    lends: bool,
+}
+
+impl<'a> RingView<'a> {
+    /// `None` for a membership that gets no verdict.
+    pub(super) fn new(handle: &'a Handle, link: &'a GroupLink) -> Option<Self> {
+        let role = link.role().borrow().clone();
+        let lends = handle.config().goal == Goal::Balance;
+        if role.ring.is_none() && !(lends && link.is_member()) {
+            return None;
+        }
+
+        let list = List::of(link, &handle.rings());
+        let group = handle.group(link.slot());
+        let nodes = group.as_ref().map_or_else(|| list.keys().collect(), JoinedGroup::nodes);
+        let channels = handle.desk.current_channels(|own| nodes.contains(&own.peer.into()));
+        let me = handle.desk.picture(|pass| pass.info.key.into());
+        let progress = link.progress();
+        Some(Self { handle, link, role, list, group, progress, nodes, channels, me, lends })
+    }
+
+    pub(super) fn name(&self) -> String {
+        match (&self.role.ring, &self.group) {
+            (Some(ring), _) => format!("Ring \"{ring}\""),
+            (None, Some(group)) => format!("Group \"{}\"", group.view.name),
+            (None, None) => "The group".to_owned(),
+        }
+    }
+
+    /// Whether so few nodes run an agent that a correction costs most of the routing fees.
+    pub(super) fn has_few_agents(&self) -> bool {
+        self.lends && self.progress.silent.len() >= self.nodes.len().div_ceil(2).max(1)
+    }
+
+    pub(super) fn findings(&self) -> Findings {
+        let network = self.handle.network_of(self.link.slot());
+        let mut findings = Findings {
+            halt: self.halt(),
+            fault: self.fault(),
+            formation: self.formation(),
+            shortages: self.shortages(network.as_ref()),
+            at_rest: self.at_rest(),
+            epoch: self.epoch(),
+            last_cycle_ms: self.group.as_ref().and_then(|group| {
+                self.handle.group_state(group.view.id).lock().network.last_cycle_ms
+            }),
+            ..Findings::default()
+        };
+        if !findings.shortages.is_empty() {
+            findings.obstacle = self.obstacle(network.as_ref());
+            findings.delay = self.delay();
+        }
+        findings
+    }
+
+    fn epoch(&self) -> Duration {
+        let epoch_ms = self.group.as_ref().map(|group| group.view.epoch_ms);
+        Duration::from_millis(epoch_ms.unwrap_or(DEFAULT_EPOCH_MS))
+    }
+
+    /// `None` without any.
+    fn names(&self, nodes: impl Iterator<Item = NodeKey>) -> Option<String> {
+        let mut names: Vec<String> = nodes.map(|node| self.handle.alias(node)).collect();
+        names.sort();
+        (!names.is_empty()).then(|| list(names.into_iter()))
+    }
+
+    fn silent_names(&self) -> Option<String> {
+        self.names(self.progress.silent.iter().copied())
+    }
+
+    fn halt(&self) -> Option<Finding> {
+        let handle = self.handle;
+        if let Some(failure) = &handle.state().failure {
+            return Some(Finding::new(RingCause::Outage, capitalized(failure)));
+        }
+        if self.role.is_withdrawn {
+            let left = Finding::new(RingCause::Membership, "This node has left, or was removed");
+            return Some(left.with_command("To return", self.role.bare_command("rejoin")));
+        }
+        if handle.desk.is_paused() {
+            let paused = Finding::new(RingCause::Paused, "Rebalancing is paused on this node");
+            return Some(paused.with_command("To take part again", "debal resume"));
+        }
+        if handle.config().cycle_mode() == Mode::Observe {
+            let observing = Finding::new(RingCause::Observing, "This node is in observe mode");
+            return Some(observing.with_command("To take part", "debal set mode act"));
+        }
+
+        let cycle = handle.open_cycle(self.group.as_ref()?, STUCK_AFTER.min(self.epoch() * 2))?;
+        Some(stuck(&cycle))
+    }
+
+    fn fault(&self) -> Option<Finding> {
+        if self.handle.desk.is_node_failing() || self.me.is_none() {
+            let outage = Finding::new(RingCause::Outage, "The agent cannot manage its node");
+            return Some(outage.with_command("To find the cause", "debal doctor"));
+        }
+
+        let Some(group) = &self.group else {
+            if self.link.is_member() {
+                let cause = Finding::new(RingCause::Membership, "This node cannot take part");
+                return Some(cause.with_command("For the cause", self.role.bare_command("status")));
+            }
+            let is_waiting = self.link.is_forming() && !self.progress.silent.is_empty();
+            let problem = self.progress.problems.first().filter(|_| !is_waiting)?;
+            return Some(Finding::new(RingCause::Membership, problem));
+        };
+
+        if group.view.leader.is_none() {
+            let leaderless = || Finding::new(RingCause::Membership, "No leader has been elected");
+            return Some(self.offline_members().unwrap_or_else(leaderless));
+        }
+        self.offline_members().filter(|_| group.other_members().all(|member| !member.online))
+    }
+
+    fn formation(&self) -> Option<Finding> {
+        let waiting = |reason: &str| Finding::new(RingCause::AwaitingMembers, reason);
+        if self.me.is_none() || (self.link.is_member() && self.group.is_none()) {
+            return Some(waiting("The agent is connecting to its node"));
+        }
+        if self.role.ring.is_none() && self.nodes.len() < 2 {
+            let invite = self.role.bare_command("invite");
+            return Some(waiting("It has no other member").with_command("To add one", invite));
+        }
+        if !self.link.is_forming() {
+            return None;
+        }
+
+        let Some(names) = self.silent_names().filter(|_| self.group.is_none()) else {
+            return Some(waiting("The agents are joining each other"));
+        };
+        let minutes = FORMING_MS.saturating_sub(self.progress.waited_ms).div_ceil(60_000);
+        let mut reason = format!(
+            "Waiting for {names} to join with DEBAL. Rebalancing starts when they have, \
+             or without them in {minutes} min"
+        );
+        reason.extend(self.dial_advice());
+        Some(self.with_founding(waiting(&reason)))
+    }
+
+    fn dial_advice(&self) -> Option<String> {
+        self.progress.dial_error.as_ref().map(|error| {
+            format!(
+                ". Your {error}. If it has an agent, write its address as KEY@HOST:PORT, or \
+                 connect the two nodes"
+            )
+        })
+    }
+
+    /// Adds the command that forms a group of the agents that are present.
+    fn with_founding(&self, finding: Finding) -> Finding {
+        let agents @ 1.. = self.progress.founders else { return finding };
+        let remedy = format!(
+            "Ask the other operators to join. To start now with {agents} of {} agents, run this on \
+             one host; the others can join later",
+            self.nodes.len()
+        );
+        finding.with_command(&remedy, self.role.bare_command("create ring"))
+    }
+
+    /// Both ends of our own channels, and of those that other members have recently published.
+    fn shortages(&self, network: Option<&NetworkStatus>) -> Vec<Shortage> {
+        let Some(me) = self.me.filter(|_| self.lends) else { return Vec::new() };
+        let thresholds = self.handle.desk.policy().thresholds;
+        let mut shortages = Vec::new();
+        let mut check = |ends: [NodeKey; 2], sat: u64, capacity_sat: u64, doubt_sat: u64| {
+            if sat.saturating_add(doubt_sat) < thresholds.theta_sat(capacity_sat) {
+                // An upper bound agrees with the views that round, and with those that truncate.
+                let percent = sat.saturating_mul(100) / capacity_sat.max(1) + 1;
+                shortages.push(Shortage { ends, percent, text: self.describe(ends, percent) });
+            }
+        };
+
+        for own in self.handle.own_balances(|peer| self.nodes.contains(&peer)) {
+            let remote_sat = own.capacity_sat.saturating_sub(own.local_sat);
+            check([me, own.peer], own.local_sat, own.capacity_sat, 0);
+            check([own.peer, me], remote_sat, own.capacity_sat, 0);
+        }
+
+        let others = self.nodes.iter().filter(|node| **node != me);
+        let others: BTreeMap<_, _> = others.map(|node| (node.to_string(), *node)).collect();
+        for channel in network.iter().flat_map(|network| &network.channels) {
+            if let Some((&from, &to)) = others.get(&channel.from).zip(others.get(&channel.to))
+                && Duration::from_secs(channel.age_s) <= self.epoch() * CURRENT_EPOCHS
+            {
+                let capacity_sat = channel.capacity_sat;
+                let remote_sat = capacity_sat.saturating_sub(channel.local_sat);
+                // Published balances are rounded to 1 %.
+                check([from, to], channel.local_sat, capacity_sat, capacity_sat / 100);
+                check([to, from], remote_sat, capacity_sat, capacity_sat / 100);
+            }
+        }
+
+        shortages.sort_by_key(|short| (short.ends.map(|end| end != me), short.percent));
+        shortages
+    }
+
+    fn describe(&self, ends: [NodeKey; 2], percent: u64) -> String {
+        match ends.map(|end| (Some(end) != self.me).then(|| self.handle.alias(end))) {
+            [Some(end), Some(peer)] => {
+                format!("{end} holds under {percent} % of its channel with {peer}")
+            }
+            [Some(peer), None] => {
+                format!("Your channel with {peer} has under {percent} % inbound capacity")
+            }
+            [None, peer] => {
+                let peer = peer.unwrap_or_default();
+                format!("Your channel with {peer} has under {percent} % local balance")
+            }
+        }
+    }
+
+    fn obstacle(&self, network: Option<&NetworkStatus>) -> Option<Finding> {
+        let held = self.handle.held_channel(&self.nodes).map(|held| stuck(&held));
+        held.or_else(|| self.offline_channel())
+            .or_else(|| self.offline_members())
+            .or_else(|| self.payback_limit())
+            .or_else(|| self.empty_plan(network))
+    }
+
+    fn offline_channel(&self) -> Option<Finding> {
+        let channel = self.channels.iter().find(|channel| !channel.usable)?;
+        let peer = self.handle.alias(channel.peer.into());
+        let offline =
+            Finding::new(RingCause::Offline, format!("The channel with {peer} is offline"));
+        Some(offline.with_remedy(format!("Ask the operator of {peer} to check the node")))
+    }
+
+    fn offline_members(&self) -> Option<Finding> {
+        let group = self.group.as_ref()?;
+        let members = group.other_members();
+        let offline =
+            members.filter(|member| !member.online || self.handle.is_silent(group, member.key));
+        let names = self.names(offline.map(|member| member.key))?;
+
+        let reason = format!("DEBAL does not respond at {names}, so no free cycle passes there");
+        let remedy = format!("Ask {names} to check that `debal agent` is running");
+        Some(Finding::new(RingCause::Offline, reason).with_remedy(remedy))
+    }
+
+    fn missing_agents(&self) -> Option<String> {
+        let names = self.silent_names()?;
+        Some(format!("No agent has joined from {names}, so corrections pay routing fees there"))
+    }
+
+    fn payback_limit(&self) -> Option<Finding> {
+        let reason =
+            format!("{}. {}", self.missing_agents()?, self.handle.payback_line(&self.list)?);
+        let remedy = "Ask the other operators to join, which makes corrections free";
+        Some(Finding::new(RingCause::MissingAgents, reason).with_remedy(remedy))
+    }
+
+    /// Paid cycles wait for the next epoch, so with missing agents an empty plan proves nothing.
+    fn empty_plan(&self, network: Option<&NetworkStatus>) -> Option<Finding> {
+        let group = self.group.as_ref().filter(|_| self.progress.silent.is_empty())?;
+        let reason = self.handle.group_state(group.view.id).lock().empty_reason.clone()?;
+        if matches!(reason, EmptyPlan::NoRequest | EmptyPlan::Balanced) {
+            return None;
+        }
+
+        let text = self.handle.empty_reason(group, network)?;
+        let finding = Finding::new(RingCause::NoCycle, capitalized(&text));
+        let EmptyPlan::Blocked(limits) = reason else { return Some(finding) };
+
+        let members = limits.iter().map(|limit| limit.member);
+        let others: BTreeSet<NodeKey> = members.filter(|node| Some(*node) != self.me).collect();
+        let remedy = self.names(others.into_iter()).map(|names| format!("Pass this on to {names}"));
+        Some(Finding { remedy, ..finding })
+    }
+
+    fn delay(&self) -> Finding {
+        let share = |own: &&Channel| own.local_sat.saturating_mul(100) / own.capacity_sat.max(1);
+        let emptiest = self.channels.iter().min_by_key(share);
+        if let Some((reason, channel)) = self.missing_agents().zip(emptiest) {
+            let why = format!("debal why {}", ChannelId(channel.id));
+            let unpaid = Finding::new(RingCause::MissingAgents, reason);
+            return unpaid.with_command("To see why this node does not pay them", why);
+        }
+
+        let since_ms = clock::unix_ms().saturating_sub(self.epoch().as_secs() * 2_000);
+        let failure = self
+            .group
+            .as_ref()
+            .and_then(|group| self.handle.state().log.last_setback(group.view.id, since_ms));
+        let reason = match failure {
+            Some(failure) => format!("The last cycle failed: {failure}"),
+            None => "No cycle has corrected that in time".to_owned(),
+        };
+        Finding::new(RingCause::NoCycle, reason)
+            .with_command("For the leader's plan", self.role.bare_command("plan"))
+    }
+
+    fn at_rest(&self) -> Finding {
+        if !self.lends {
+            let reason = "The goal is earnings, so cycles run only where they pay";
+            return Finding::new(RingCause::Trading, reason);
+        }
+        if let Some(limit) = self.payback_limit().filter(|_| self.has_few_agents()) {
+            return limit;
+        }
+
+        let theta_percent = self.handle.desk.policy().thresholds.theta_sat(100);
+        let mut reason = format!(
+            "No correction is due. The next starts when a channel of the ring falls below \
+             {theta_percent} % on either side"
+        );
+        let offline = self.offline_channel().or_else(|| self.offline_members());
+        let caveats = offline.iter().map(|offline| offline.reason.clone());
+        reason.extend(caveats.chain(self.missing_agents()).map(|caveat| format!(". {caveat}")));
+        reason.extend(self.dial_advice());
+
+        let remedy = offline.and_then(|offline| offline.remedy);
+        let balanced = Finding { remedy, ..Finding::new(RingCause::Balanced, reason) };
+        if self.progress.founders > 1 { self.with_founding(balanced) } else { balanced }
+    }
+}
+
+fn stuck(reason: &str) -> Finding {
+    Finding::new(RingCause::Stuck, capitalized(reason))
+        .with_remedy("Keep the node online. The ring continues when the HTLC settles or fails")
+}

@@ -1,0 +1,265 @@
+//! Gives each ring its verdict, and reports when that changes.
+//!
+//! The books and the graph are read in the background, so that no view waits for them.
+
+use super::findings::RingView;
+use super::verdict::{Finding, Judge};
+use crate::books::Books;
+use crate::config::ListedNode;
+use crate::error::ApiError;
+use crate::events::{RING_BLOCKED, RING_WORKING, report};
+use crate::group::cycles::{DAY_MS, Handle};
+use crate::group::link::{GroupLink, GroupSlot};
+use crate::store::DataDir;
+use crate::{clock, task};
+use debal_liquidity::status::{
+    RingCause, RingPayment, RingState, RingVerdict, RingWeek, partner_message,
+};
+use debal_rebalance::node::Graph;
+use debal_rebalance::ring::{RingQuote, RingSnapshot};
+use debal_text::shell_word;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+const TICK: Duration = Duration::from_secs(2);
+/// The pause is at least this many times as long as a tick took, up to [`MAX_PAUSE`].
+const PAUSE_PER_TICK: u32 = 50;
+const MAX_PAUSE: Duration = Duration::from_secs(15);
+/// A cycle within this time shows that the ring can rebalance a channel.
+const KEPT_MS: u64 = 7 * DAY_MS;
+/// A ring that alternates between working and blocked is reported once in this time.
+const ALERT_GAP: Duration = Duration::from_secs(3_600);
+
+/// The books and the quote change only with these.
+#[derive(PartialEq, Eq)]
+struct Inputs {
+    pass_s: Option<u64>,
+    local_sat: Vec<u64>,
+    needs_quote: bool,
+}
+
+#[derive(Default)]
+struct Record {
+    judge: Judge,
+    inputs: Option<Inputs>,
+    /// The history is written a moment after a balance changes, so it is read once more.
+    has_changed: bool,
+    week: Option<RingWeek>,
+    quote: Option<RingQuote>,
+    payment: Option<RingPayment>,
+    /// The causes that were reported within [`ALERT_GAP`].
+    recent_alerts: Vec<(RingCause, Instant)>,
+    /// Those that were reported since the last all-clear.
+    open_alerts: Vec<RingCause>,
+}
+
+/// No other lock is taken while this one is held.
+#[derive(Default)]
+pub(crate) struct Monitor(Mutex<BTreeMap<GroupSlot, Record>>);
+
+impl Monitor {
+    fn records(&self) -> MutexGuard<'_, BTreeMap<GroupSlot, Record>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn with<T>(&self, link: &GroupLink, change: impl FnOnce(&mut Record) -> T) -> T {
+        change(self.records().entry(link.slot()).or_default())
+    }
+}
+
+impl Record {
+    /// The kind of the event that this verdict calls for.
+    fn event(&mut self, cause: RingCause, now: Instant) -> Option<&'static str> {
+        if matches!(cause, RingCause::Balanced | RingCause::Trading) {
+            return (!std::mem::take(&mut self.open_alerts).is_empty()).then_some(RING_WORKING);
+        }
+
+        self.recent_alerts.retain(|(_, at)| now.duration_since(*at) < ALERT_GAP);
+        let is_known = self.open_alerts.contains(&cause)
+            || self.recent_alerts.iter().any(|(recent, _)| *recent == cause);
+        (cause.needs_alert() && !is_known).then(|| {
+            self.recent_alerts.push((cause, now));
+            self.open_alerts.push(cause);
+            RING_BLOCKED
+        })
+    }
+}
+
+/// Whether a manual payment would do what absent agents leave undone.
+fn needs_quote(ring: &RingView<'_>, cause: RingCause) -> bool {
+    let is_agent_absent = matches!(cause, RingCause::MissingAgents | RingCause::Offline);
+    ring.role.ring.is_some()
+        && (is_agent_absent || (ring.has_few_agents() && cause.state() != RingState::Blocked))
+}
+
+fn list_entry(ListedNode { key, address }: &ListedNode) -> String {
+    address.as_ref().map_or_else(|| key.to_string(), |address| format!("{key}@{address}"))
+}
+
+/// `None` if the route's file cannot be written.
+fn payment(directory: &DataDir, ring: &str, quote: &RingQuote) -> Option<RingPayment> {
+    let directory = DataDir::new(std::path::absolute(directory.path()).ok()?);
+    let file = directory.store_ring_route(ring, &quote.route).ok()?;
+    let max_fee_sat = quote.fee_msat.div_ceil(1_000);
+    let command = format!(
+        "debal ring balance {} --data-dir {} --max-fee {max_fee_sat}",
+        shell_word(file.to_str()?),
+        shell_word(directory.path().to_str()?)
+    );
+    Some(RingPayment { amount_sat: quote.amount_sat, max_fee_sat, command })
+}
+
+impl Handle {
+    /// The verdict that every view, the metrics and the library show.
+    pub(crate) fn verdict(&self, link: &GroupLink) -> Option<RingVerdict> {
+        let ring = RingView::new(self, link)?;
+        let findings = ring.findings();
+        let cycled = self.state().log.cycled_peers(clock::unix_ms().saturating_sub(KEPT_MS));
+        let trusted = ring.nodes.iter().filter(|node| self.trust.is_trusted_anywhere(**node));
+        let mut kept_peers: Vec<String> = trusted.map(ToString::to_string).collect();
+        let entries: Vec<String> = ring.list.0.iter().map(list_entry).collect();
+
+        self.monitor.with(link, |record| {
+            let Finding { cause, reason, remedy, command } =
+                record.judge.verdict(&findings, Instant::now());
+            let state = cause.state();
+            let serves_us = cause != RingCause::Trading
+                && (state != RingState::Blocked
+                    || ring.me.is_some_and(|me| record.judge.spares(me)));
+            kept_peers.retain(|peer| serves_us && cycled.contains(peer));
+
+            Some(RingVerdict {
+                state,
+                cause,
+                title: format!("{} is {}", ring.name(), state.name()),
+                reason,
+                remedy,
+                command,
+                partner_message: ring.progress.silent.first().map(|_| partner_message(&entries)),
+                kept_peers,
+                payment: record.payment.clone().filter(|_| needs_quote(&ring, cause)),
+                week: record.week,
+            })
+        })
+    }
+
+    /// Those of all rings, the oldest first.
+    pub(crate) fn verdicts(&self) -> Vec<RingVerdict> {
+        self.links.all().iter().filter_map(|link| self.verdict(link)).collect()
+    }
+
+    /// The quote behind the payment in a ring's verdict.
+    pub(crate) fn ring_quote(&self, ring: &str) -> Result<RingQuote, ApiError> {
+        let is_named = |link: &GroupLink| link.ring().is_some_and(|name| name.as_str() == ring);
+        let link = self.links.all().into_iter().find(is_named);
+        let quote = link.and_then(|link| self.monitor.with(&link, |record| record.quote.clone()));
+        quote.ok_or_else(|| ApiError::new("refused", "no payment is offered for this ring now"))
+    }
+
+    /// Judges the rings until the task is dropped, also while nobody looks at them.
+    pub(crate) async fn monitor_rings(self: Arc<Self>, directory: DataDir) {
+        let mut pause = TICK;
+        loop {
+            tokio::time::sleep(pause).await;
+            let links = self.links.all();
+            self.monitor.records().retain(|slot, _| links.iter().any(|link| link.slot() == *slot));
+            // A thread that waits for a manager that hangs would delay the agent's exit.
+            let has_group = links.iter().any(|link| link.is_member() || link.ring().is_some());
+            if !has_group || self.desk.is_locked() {
+                continue;
+            }
+
+            let started = Instant::now();
+            let handle = Arc::clone(&self);
+            let directory = directory.clone();
+            let tick = move || links.iter().for_each(|link| handle.monitor_ring(link, &directory));
+            if task::spawn_blocking(tick).await.is_err() {
+                // The supervisor reports the end of this task.
+                return;
+            }
+            pause = started.elapsed().saturating_mul(PAUSE_PER_TICK).clamp(TICK, MAX_PAUSE);
+        }
+    }
+
+    fn monitor_ring(&self, link: &GroupLink, directory: &DataDir) {
+        let Some((ring, verdict)) = RingView::new(self, link).zip(self.verdict(link)) else {
+            return;
+        };
+        let RingVerdict { cause, title, reason, remedy, command, .. } = verdict;
+        if let Some(kind) = self.monitor.with(link, |record| record.event(cause, Instant::now())) {
+            let mut text = format!("{title}. {reason}");
+            text.extend(remedy.map(|remedy| format!(". {remedy}")));
+            text.extend(command.map(|command| format!(": `{command}`")));
+            report(&self.feed, kind, text);
+        }
+
+        let needs_quote = needs_quote(&ring, cause);
+        let inputs = Inputs {
+            pass_s: self.desk.picture(|pass| pass.at_s),
+            local_sat: ring.channels.iter().map(|channel| channel.local_sat).collect(),
+            needs_quote,
+        };
+        let is_due = self.monitor.with(link, |record| {
+            let has_changed = record.inputs.replace(inputs) != record.inputs;
+            std::mem::replace(&mut record.has_changed, has_changed) || has_changed
+        });
+        if is_due {
+            self.read_records(link, ring, needs_quote, directory);
+        }
+    }
+
+    fn read_records(
+        &self,
+        link: &GroupLink,
+        ring: RingView<'_>,
+        needs_quote: bool,
+        directory: &DataDir,
+    ) {
+        let Some((info, pass_s)) = self.desk.picture(|pass| (pass.info.clone(), pass.at_s)) else {
+            return;
+        };
+        let now_ms = clock::unix_ms();
+        // An agent works without its history.
+        let books = Books::open(directory.path());
+        let week = books.and_then(|books| books.ring_week(&ring.nodes, now_ms)).ok();
+        let forwards_unix_ms = pass_s.saturating_mul(1_000);
+
+        let nodes = ring.nodes.iter().map(|node| (*node).into()).collect();
+        let edges = self.graph.edges_among(&nodes);
+        if let Some(group) = &ring.group {
+            let pairs = edges.iter().map(|edge| edge.ends.map(Into::into));
+            self.group_state(group.view.id).lock().network.note_graph(pairs);
+        }
+
+        let graph = Graph { edges, names: Vec::new() };
+        let snapshot = RingSnapshot { info, channels: ring.channels, graph, nodes };
+        let quote = needs_quote.then(|| snapshot.quote(now_ms / 1_000)).flatten();
+        let payment = quote.as_ref().and_then(|quote| payment(directory, &ring.role.label, quote));
+        self.monitor.with(link, |record| {
+            record.week = week.map(|week| RingWeek { forwards_unix_ms, ..week });
+            record.quote = quote;
+            record.payment = payment;
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use RingCause::{Balanced, Offline, Paused};
+
+    #[test]
+    fn a_ring_that_blocks_again_and_again_is_reported_hourly() {
+        let start = Instant::now();
+        let mut record = Record::default();
+        let events =
+            [(0, Paused), (1, Offline), (2, Offline), (3, Balanced), (4, Offline), (61, Offline)]
+                .map(|(minute, cause)| {
+                    record.event(cause, start + Duration::from_secs(60 * minute))
+                });
+
+        let blocked = Some(RING_BLOCKED);
+        assert_eq!(events, [None, blocked, None, Some(RING_WORKING), None, blocked]);
+    }
+}

@@ -1,0 +1,85 @@
+// Presents a ring's verdict: whether it works, why, what to do, and the week's result. The agent decides and words it.
+
+import { order } from "./admin.js";
+import { confirmed, say } from "./panels.js";
+import { age, ago, el, keep, number, put, sat, withCode } from "./words.js";
+
+/**
+ * @typedef {{ amount_sat: number, max_fee_sat: number }} Payment
+ * @typedef {object} Week
+ * @property {number} forwards
+ * @property {number} earned_msat
+ * @property {number} forwards_unix_ms
+ * @property {number} moved_msat
+ * @property {number} cost_msat
+ * @property {{ unix_ms: number, amount_msat: number } | null} last_correction
+ * @typedef {object} Verdict
+ * @property {string} state
+ * @property {string} title
+ * @property {string} reason
+ * @property {string | null} remedy
+ * @property {string | null} command
+ * @property {string | null} partner_message
+ * @property {Payment | null} payment
+ * @property {Week | null} week
+ */
+
+/** @param {string} selector */
+const part = selector => /** @type {HTMLElement} */ (document.querySelector(`#ring-verdict ${selector}`));
+
+/** @param {Week} week */
+function figures({ last_correction: last, forwards, earned_msat, forwards_unix_ms, moved_msat, cost_msat }) {
+  const asOf = age(forwards_unix_ms);
+  return [
+    ["Last correction", last ? ago(last.unix_ms) : "None", last ? sat(last.amount_msat) : "in 7 days"],
+    ["Payments forwarded", number(forwards), asOf ? `in 7 days, as of ${asOf}` : "in 7 days"],
+    ["Fees earned", sat(earned_msat), "by those payments"],
+    ["Rebalanced", sat(moved_msat), "in 7 days"],
+    [cost_msat < 0 ? "Rebalancing gain" : "Rebalancing cost", sat(Math.abs(cost_msat)), "after partners' rebates"],
+  ];
+}
+
+/** @param {EventTarget | null} button @param {string | undefined} ring @param {Payment} payment */
+async function pay(button, ring, { amount_sat, max_fee_sat }) {
+  const what = `Send about ${number(amount_sat)} sat around ring ${ring} and back to this node, for at most ${number(max_fee_sat)} sat in fees`;
+  const question = `${what}? This manual payment counts towards the budget, but not towards the payback limit.`;
+  const paid = await confirmed(button, question, "Pay", () => order({ op: "balance_ring", ring, max_fee_sat }, `${what}.`));
+  if (paid) say(paid.moved_sat ? `Moved ${number(paid.moved_sat)} sat for ${sat(paid.fee_msat)}.` : "Nothing was sent: the ring is balanced by now.");
+}
+
+/** @param {string | undefined} ring @param {Payment | null} payment */
+function showPayment(ring, payment) {
+  part(".payment").hidden = !payment;
+  if (!payment) return;
+
+  put(part(".payment span"), `Or balance it now at your own cost: one payment of ${number(payment.amount_sat)} sat around the ring.`);
+  put(part(".payment button"), `Balance for at most ${number(payment.max_fee_sat)} sat…`);
+  part(".payment button").onclick = event => pay(event.target, ring, payment);
+}
+
+/**
+ * Returns the title if the verdict is on the screen.
+ * @param {{ group?: { ring?: string, verdict?: Verdict | null } | null, read_only?: boolean }} status
+ * @param {string} view
+ */
+export function show({ group, read_only }, view) {
+  const verdict = ["overview", "group"].includes(view) ? group?.verdict : null;
+  part("").hidden = !verdict;
+  if (!verdict) return null;
+
+  const { state, title, reason, remedy, command, partner_message, payment, week } = verdict;
+  part("").dataset.state = state;
+  put(part("h2"), title);
+  keep(part(".cause"), withCode(`${reason}.`), reason);
+
+  const action = remedy ? [el("b", {}, "What to do: "), ...withCode(command ? `${remedy}: ` : `${remedy}.`)] : [];
+  keep(part(".remedy"), command ? [...action, el("code", {}, command)] : action, `${remedy} ${command}`);
+  part("details").hidden = !partner_message;
+  put(part("pre"), partner_message ?? "");
+  showPayment(group?.ring, read_only ? null : payment);
+
+  const shown = week && state !== "forming" ? figures(week) : [];
+  const items = shown.map(([name, value, note]) => el("div", {}, el("dt", {}, name), el("dd", {}, value, el("small", {}, note))));
+  keep(part(".figures"), items, JSON.stringify(shown));
+  return title;
+}

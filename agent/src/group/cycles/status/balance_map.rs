@@ -13,8 +13,8 @@ use std::time::Instant;
 const SAMPLES: usize = 288;
 /// The changes within this time make one sample.
 const SAMPLE_MS: u64 = 10_000;
-/// A node can show a cycle this much later than its opener reports it.
-const SETTLING_MS: u64 = 2_000;
+/// No answer to our loans is expected sooner.
+const ROUND_TRIP_MS: u64 = 2_000;
 /// The members' loans for one plan arrive within this time of each other.
 const ANSWER_MS: u64 = 20_000;
 /// A node is named as a cause of the imbalance from this share of its capacity on, in percent.
@@ -25,8 +25,6 @@ const CAUSE_PERCENT: u64 = 5;
 struct Figure {
     loan: Loan,
     at_ms: u64,
-    /// The later of that and its last cycle.
-    updated_ms: u64,
     /// Known only for our own channels.
     exact_sat: Option<u64>,
 }
@@ -112,12 +110,8 @@ impl NetworkMap {
         published.loans_ms = Some(now_ms);
         // Loans precede their summary, and a member that sends only loans must not grow the map.
         published.figures.retain(|id, _| published.first_parallel.contains_key(id));
-        let figure = |loan: &Loan| {
-            (
-                loan.channel,
-                Figure { loan: *loan, at_ms: now_ms, updated_ms: now_ms, exact_sat: None },
-            )
-        };
+        let figure =
+            |loan: &Loan| (loan.channel, Figure { loan: *loan, at_ms: now_ms, exact_sat: None });
         published.figures.extend(lending.loans().iter().map(figure));
         self.has_changed = true;
     }
@@ -134,7 +128,7 @@ impl NetworkMap {
         let loans_ms = |node| self.members.get(&node)?.loans_ms;
         loans_ms(member).zip(loans_ms(me)).is_some_and(|(their_ms, own_ms)| {
             // Our loans can follow each other faster than an answer is awaited.
-            their_ms + ANSWER_MS < own_ms && own_ms + SETTLING_MS < now_ms
+            their_ms + ANSWER_MS < own_ms && own_ms + ROUND_TRIP_MS < now_ms
         })
     }
 
@@ -152,11 +146,9 @@ impl NetworkMap {
 
                 if let Some(figure) = figures.get_mut(incoming) {
                     figure.loan.received(into.amount_msat);
-                    figure.updated_ms = now_ms;
                 }
                 if let Some(figure) = figures.get_mut(outgoing) {
                     figure.loan.sent(out.amount_msat);
-                    figure.updated_ms = now_ms;
                 }
             }
         }
@@ -252,27 +244,11 @@ impl NetworkMap {
                 balance.local_sat,
                 Band::default(),
             );
-            let figure = Figure {
-                loan,
-                at_ms: balance.read_ms,
-                updated_ms: balance.read_ms,
-                exact_sat: Some(balance.local_sat),
-            };
-            let pair = pair(view.me, balance.peer);
-            if pairs
-                .get(&pair)
-                .is_none_or(|known| known.figure.updated_ms + SETTLING_MS < balance.read_ms)
-            {
-                pairs.insert(
-                    pair,
-                    Link {
-                        member: view.me,
-                        peer: Some(balance.peer),
-                        figure,
-                        is_total_known: false,
-                    },
-                );
-            }
+            let figure =
+                Figure { loan, at_ms: balance.read_ms, exact_sat: Some(balance.local_sat) };
+            let link =
+                Link { member: view.me, peer: Some(balance.peer), figure, is_total_known: false };
+            pairs.insert(pair(view.me, balance.peer), link);
         }
         if pairs.is_empty() || self.members.is_empty() {
             return None;

@@ -298,6 +298,11 @@ impl<'a> RingView<'a> {
             return None;
         }
 
+        // Our graph may lack the limit that the leader knows. It is read again in the next epoch.
+        if reason == EmptyPlan::Missed {
+            return self.failed_cycle();
+        }
+
         let text = self.handle.empty_reason(group, network)?;
         let finding = Finding::new(RingCause::NoCycle, capitalized(&text));
         let EmptyPlan::Blocked(limits) = reason else { return Some(finding) };
@@ -317,17 +322,18 @@ impl<'a> RingView<'a> {
             return unpaid.with_command("To see why this node does not pay them", why);
         }
 
+        self.failed_cycle().unwrap_or_else(|| {
+            Finding::new(RingCause::NoCycle, "No cycle has corrected that in time")
+                .with_command("For the leader's plan", self.role.bare_command("plan"))
+        })
+    }
+
+    fn failed_cycle(&self) -> Option<Finding> {
         let since_ms = clock::unix_ms().saturating_sub(self.epoch().as_secs() * 2_000);
-        let failure = self
-            .group
-            .as_ref()
-            .and_then(|group| self.handle.state().log.last_setback(group.view.id, since_ms));
-        let reason = match failure {
-            Some(failure) => format!("The last cycle failed: {failure}"),
-            None => "No cycle has corrected that in time".to_owned(),
-        };
-        Finding::new(RingCause::NoCycle, reason)
-            .with_command("For the leader's plan", self.role.bare_command("plan"))
+        let failure =
+            self.handle.state().log.last_setback(self.group.as_ref()?.view.id, since_ms)?;
+        let finding = Finding::new(RingCause::NoCycle, format!("The last cycle failed: {failure}"));
+        Some(finding.with_command("For its route", "debal cycles"))
     }
 
     fn at_rest(&self) -> Finding {

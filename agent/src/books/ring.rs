@@ -1,6 +1,7 @@
 //! The week's result of the node's channels in one ring.
 //!
-//! As in `debal profit`, a forward earns for its outgoing channel, and a rebalance costs its target.
+//! As in `debal profit`, a forward earns for its outgoing channel, and a rebalance costs its
+//! target.
 
 use super::{Books, DAY_MS, Result};
 use crate::store::reader::{ON_CHAIN, REBATES, Selection, net_msat, signed};

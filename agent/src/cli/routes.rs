@@ -199,7 +199,8 @@ mod tests {
                 "probability_ppm": 826_000, "outcome": "committed", "cost_msat": 4_100, "lone_cost_msat": 31_100 }),
             json!({ "id": "c2", "route": [], "outcome": "rolled_back", "reason": "no liquidity" }),
         ]);
-        let settled = "1970-01-01 00:00:00  90,000 sat, probability 83 %, settled, 27.000 sat below\n  quote\n  \
+        let settled = "1970-01-01 00:00:00  90,000 sat, probability 83 %, settled, \
+                       27.000 sat below\n  quote\n  \
                        c1  ada -> hub* -> bob -> ada\n";
         let text = cycles.text();
         assert!(

@@ -33,7 +33,7 @@ pub struct Status {
     pub group: Option<GroupStatus>,
     /// All running groups, the oldest first.
     pub groups: Vec<GroupStatus>,
-    /// Every ring, also one that has no group yet. Under the goal `balance`, so is an invited group.
+    /// Every ring, with or without a group; under the goal `balance`, also an invited group.
     pub rings: Vec<RingStatus>,
 }
 

@@ -142,7 +142,7 @@ impl Assessment {
     }
 
     pub(crate) fn left_to_cycles(&mut self) {
-        self.set("members", "the group's next cycles can rebalance it".to_owned(), None);
+        self.set("members", "it waits for the group's cycles".to_owned(), None);
     }
 
     fn accept(&mut self, proposal: &Proposal, policy: &Policy, is_shared: bool) {

@@ -90,8 +90,8 @@ impl Outlook {
     }
 
     pub(super) fn to_json(&self) -> Value {
-        json!(self.quote.as_ref().map(|quote| {
-            json!({ "route": quote.route, "amount_sat": quote.amount_sat, "fee_msat": quote.fee_msat })
+        json!(self.quote.as_ref().map(|RingQuote { route, amount_sat, fee_msat }| {
+            json!({ "route": route, "amount_sat": amount_sat, "fee_msat": fee_msat })
         }))
     }
 

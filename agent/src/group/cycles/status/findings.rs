@@ -203,31 +203,33 @@ impl<'a> RingView<'a> {
         let Some(me) = self.me.filter(|_| self.lends) else { return Vec::new() };
         let thresholds = self.handle.desk.policy().thresholds;
         let mut shortages = Vec::new();
-        let mut check = |ends: [NodeKey; 2], sat: u64, capacity_sat: u64, doubt_sat: u64| {
+        let mut check = |ends: [NodeKey; 2], sat: u64, capacity_sat: u64, age: Option<Duration>| {
+            // Published balances are rounded to 1 %.
+            let doubt_sat = age.map_or(0, |_| capacity_sat / 100);
             if sat.saturating_add(doubt_sat) < thresholds.theta_sat(capacity_sat) {
                 // An upper bound agrees with the views that round, and with those that truncate.
                 let percent = sat.saturating_mul(100) / capacity_sat.max(1) + 1;
-                shortages.push(Shortage { ends, percent, text: self.describe(ends, percent) });
+                shortages.push(Shortage { ends, percent, text: self.describe(ends, percent), age });
             }
         };
 
         for own in self.handle.own_balances(|peer| self.nodes.contains(&peer)) {
             let remote_sat = own.capacity_sat.saturating_sub(own.local_sat);
-            check([me, own.peer], own.local_sat, own.capacity_sat, 0);
-            check([own.peer, me], remote_sat, own.capacity_sat, 0);
+            check([me, own.peer], own.local_sat, own.capacity_sat, None);
+            check([own.peer, me], remote_sat, own.capacity_sat, None);
         }
 
         let others = self.nodes.iter().filter(|node| **node != me);
         let others: BTreeMap<_, _> = others.map(|node| (node.to_string(), *node)).collect();
         for channel in network.iter().flat_map(|network| &network.channels) {
+            let age = Duration::from_secs(channel.age_s);
             if let Some((&from, &to)) = others.get(&channel.from).zip(others.get(&channel.to))
-                && Duration::from_secs(channel.age_s) <= self.epoch() * CURRENT_EPOCHS
+                && age <= self.epoch() * CURRENT_EPOCHS
             {
                 let capacity_sat = channel.capacity_sat;
                 let remote_sat = capacity_sat.saturating_sub(channel.local_sat);
-                // Published balances are rounded to 1 %.
-                check([from, to], channel.local_sat, capacity_sat, capacity_sat / 100);
-                check([to, from], remote_sat, capacity_sat, capacity_sat / 100);
+                check([from, to], channel.local_sat, capacity_sat, Some(age));
+                check([to, from], remote_sat, capacity_sat, Some(age));
             }
         }
 
@@ -273,7 +275,12 @@ impl<'a> RingView<'a> {
             members.filter(|member| !member.online || self.handle.is_silent(group, member.key));
         let names = self.names(offline.map(|member| member.key))?;
 
-        let reason = format!("DEBAL does not respond at {names}, so no free cycle passes there");
+        let mut reason =
+            format!("DEBAL does not respond at {names}, so no free cycle passes there");
+        if group.other_members().all(|member| member.online) {
+            reason += ". The member list takes an epoch or two to show that";
+        }
+
         let remedy = format!("Ask {names} to check that `debal agent` is running");
         Some(Finding::new(RingCause::Offline, reason).with_remedy(remedy))
     }

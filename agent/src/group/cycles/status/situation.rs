@@ -175,7 +175,8 @@ impl Handle {
             oldest.expiry_height.map(|block| format!("; it expires at about block {block}"));
         (age >= min_age).then(|| {
             format!(
-                "cycle {:.SHORT_ID$} of {} sat has been pending for {}, and holds up its channels{}",
+                "cycle {:.SHORT_ID$} of {} sat has been pending for {}, and holds up its \
+                 channels{}",
                 oldest.id,
                 sat(oldest.amount_msat),
                 span(age.as_secs()),

@@ -42,6 +42,8 @@ pub(super) struct Shortage {
     pub(super) ends: [NodeKey; 2],
     pub(super) percent: u64,
     pub(super) text: String,
+    /// The age of another member's figure; `None` for our own channel.
+    pub(super) age: Option<Duration>,
 }
 
 /// A ring at one moment, in the order of precedence.
@@ -72,12 +74,16 @@ struct Wait {
     last_cycle_ms: Option<u64>,
     /// It outlasts the obstacle, which each new plan withdraws for a moment.
     is_late: bool,
+    is_own: bool,
 }
 
 /// The duration of a ring's conditions.
 #[derive(Default)]
 pub(super) struct Judge {
     fault_since: Option<Instant>,
+    /// When a late shortage of our own last ended. A payment around the ring does that, and the
+    /// other members' earlier figures do not show it.
+    relieved_at: Option<Instant>,
     waits: BTreeMap<[NodeKey; 2], Wait>,
 }
 
@@ -99,7 +105,8 @@ impl Judge {
             return Finding { reason: format!("{}. {}", late.text, cause.reason), ..cause.clone() };
         }
 
-        let Some(shortage) = findings.shortages.first() else { return findings.at_rest.clone() };
+        let open = findings.shortages.iter().find(|short| self.waits.contains_key(&short.ends));
+        let Some(shortage) = open else { return findings.at_rest.clone() };
         Finding::new(RingCause::Correcting, format!("{}; a correction is due", shortage.text))
     }
 
@@ -109,12 +116,27 @@ impl Judge {
         let patience = if findings.obstacle.is_some() { grace } else { epoch + grace };
 
         let mut earlier = std::mem::take(&mut self.waits);
-        for &Shortage { ends, percent, .. } in &findings.shortages {
+        let has_ended = |ends| findings.shortages.iter().all(|shortage| shortage.ends != ends);
+        if earlier.iter().any(|(ends, wait)| wait.is_own && wait.is_late && has_ended(*ends)) {
+            self.relieved_at = Some(now);
+        }
+
+        for &Shortage { ends, percent, age, .. } in &findings.shortages {
+            if age.zip(self.relieved_at).is_some_and(|(age, at)| age > now.duration_since(at)) {
+                continue;
+            }
+
             let has_stalled = |wait: &Wait| {
                 wait.last_cycle_ms == last_cycle_ms
                     || percent < wait.lowest_percent + PROGRESS_POINTS
             };
-            let fresh = Wait { since: now, lowest_percent: percent, last_cycle_ms, is_late: false };
+            let fresh = Wait {
+                since: now,
+                lowest_percent: percent,
+                last_cycle_ms,
+                is_late: false,
+                is_own: age.is_none(),
+            };
             let mut wait = earlier.remove(&ends).filter(has_stalled).unwrap_or(fresh);
 
             wait.lowest_percent = wait.lowest_percent.min(percent);
@@ -137,7 +159,7 @@ mod tests {
 
     fn ring(short_percent: Option<u64>) -> Findings {
         let ends = [[2; 33].into(), [3; 33].into()];
-        let shortage = |percent| Shortage { ends, percent, text: String::new() };
+        let shortage = |percent| Shortage { ends, percent, text: String::new(), age: None };
         Findings {
             shortages: short_percent.map(shortage).into_iter().collect(),
             delay: Finding::new(NoCycle, ""),
@@ -170,6 +192,24 @@ mod tests {
         assert_eq!(
             causes([(0, &offline), (90, &offline), (95, &short)]),
             [Correcting, Offline, NoCycle]
+        );
+    }
+
+    #[test]
+    fn figures_from_before_a_manual_payment_do_not_keep_a_ring_blocked() {
+        let with_remote = |own_percent, age_s| {
+            let mut findings = ring(own_percent);
+            let ends = [[4; 33].into(), [5; 33].into()];
+            let age = Some(Duration::from_secs(age_s));
+            findings.shortages.push(Shortage { ends, percent: 9, text: String::new(), age });
+            findings
+        };
+        let short = with_remote(Some(9), 60);
+        let paid = with_remote(None, 70);
+        let confirmed = with_remote(None, 5);
+        assert_eq!(
+            causes([(0, &short), (700, &short), (710, &paid), (900, &confirmed)]),
+            [Correcting, NoCycle, Balanced, Correcting]
         );
     }
 

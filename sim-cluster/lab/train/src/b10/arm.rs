@@ -53,6 +53,8 @@ pub(crate) struct Tally {
     pub(crate) refreshes: u64,
     /// One for each hop that a cycle or a rebate has passed, whether or not it has settled.
     pub(crate) htlcs: u64,
+    /// The rebates' part of those.
+    pub(crate) rebate_htlcs: u64,
     /// The payments of rebates that have arrived, and those that have not.
     pub(crate) paid_rebates: u64,
     pub(crate) undelivered_rebates: u64,

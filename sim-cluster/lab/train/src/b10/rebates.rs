@@ -34,11 +34,13 @@ impl Router {
             }
             let Some(failed) = world.send(&hops) else {
                 tally.htlcs += hops.len() as u64;
+                tally.rebate_htlcs += hops.len() as u64;
                 tally.paid_rebates += 1;
                 tally.rebate_fees_msat += paid_msat;
                 return Some(paid_msat);
             };
             tally.htlcs += failed as u64;
+            tally.rebate_htlcs += failed as u64;
             self.failures.insert((ends[0], hops[failed].0), msat);
             (tally.failed, tally.failed_rebates) = (tally.failed + 1.0, tally.failed_rebates + 1.0);
         }

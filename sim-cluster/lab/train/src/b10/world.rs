@@ -33,7 +33,7 @@ pub(crate) struct Arc {
 }
 
 impl Arc {
-    pub(super) const fn fee_msat(&self, msat: u64) -> u64 {
+    pub(crate) const fn fee_msat(&self, msat: u64) -> u64 {
         self.policy.base_msat + msat * self.policy.ppm / 1_000_000
     }
 }

@@ -1,6 +1,6 @@
 //! The payments of B12's customers. Every method gets the same ones.
 
-use super::routes::Routes;
+use super::routes::{Preference, Routes};
 use crate::Error;
 use crate::b10::arm::{EPOCH_S, START_S};
 use crate::b10::world::{Network, World};
@@ -9,7 +9,9 @@ use crate::b11::{demand, failure};
 use clap::ValueEnum;
 use debal_topology::random::{Weighted, normal, stream};
 use rand::Rng;
+use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 /// The customers begin with the second epoch, so that every method has rebalanced once.
 pub(super) const FIRST_PAYMENT_S: u64 = START_S + 2 * EPOCH_S;
@@ -20,6 +22,10 @@ const TRIPLES_PER_NODE: usize = 2;
 const MEDIAN_SAT: f64 = 200_000.0;
 const SIGMA: f64 = 1.2;
 const LARGEST_SAT: f64 = 5_000_000.0;
+/// The fee rate that an informed sender pays to save a hop.
+const HOP_PPM: u64 = 500;
+/// The time for which it remembers a failure.
+const MEMORY_S: u64 = 3_600;
 
 /// Who pays whom.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
@@ -31,6 +37,29 @@ pub(super) enum Demand {
     Triples,
     /// The real amounts of b11, a fifth of them one-way, so the nodes' totals drift
     Drifting,
+    /// Like triples, but each amount goes around a new triple
+    Strangers,
+    /// Half triples and half strangers
+    Mixed,
+}
+
+/// The knowledge with which customers choose their routes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Senders {
+    /// They see no balance, and take the fewest hops
+    Blind,
+    /// They know their own balances, weigh fees against hops, and remember failures for an hour
+    Informed,
+}
+
+impl Senders {
+    const fn preference(self) -> Preference {
+        match self {
+            Self::Blind => Preference::FewestHops,
+            Self::Informed => Preference::Cheapest { hop_ppm: HOP_PPM },
+        }
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -41,22 +70,30 @@ struct Payment {
 }
 
 /// A node is drawn by the root of its capacity. At least three nodes have a channel.
-fn around_triples(network: &Network, count: usize, seed: u64) -> Vec<Payment> {
+fn around_triples(network: &Network, demand: Demand, count: usize, seed: u64) -> Vec<Payment> {
     let rng = &mut stream(seed, "b12 triples", 0);
     let popularity = |arcs: &Vec<usize>| {
         arcs.iter().map(|arc| network.arcs[*arc].capacity_sat as f64).sum::<f64>().sqrt()
     };
     let nodes = Weighted::new(network.leaving.iter().map(popularity));
 
-    let mut triples = vec![Vec::new(); TRIPLES_PER_NODE * network.leaving.len()];
-    for triple in &mut triples {
+    let draw_triple = |rng: &mut ChaCha8Rng| {
+        let mut triple = Vec::new();
         while triple.len() < 3 {
             triple.extend(nodes.draw(rng).filter(|node| !triple.contains(node)));
         }
-    }
+        triple
+    };
+    let recurring: Vec<_> =
+        (0..TRIPLES_PER_NODE * network.leaving.len()).map(|_| draw_triple(rng)).collect();
 
     let around_one = || {
-        let triple = &triples[rng.random_range(0..triples.len())];
+        let recurs = demand == Demand::Triples || (demand == Demand::Mixed && rng.random());
+        let triple = if recurs {
+            &recurring[rng.random_range(0..recurring.len())]
+        } else {
+            &draw_triple(rng)
+        };
         let amount_sat = (MEDIAN_SAT * (SIGMA * normal(rng)).exp()).min(LARGEST_SAT) as u64;
         [0, 1, 2].map(|leg| Payment {
             sender: triple[leg],
@@ -82,6 +119,23 @@ pub(super) struct Workload {
     pub(super) demand: Demand,
     /// The most routes that a payment tries.
     pub(super) routes: u8,
+    pub(super) senders: Senders,
+}
+
+/// The payments so far.
+#[derive(Clone, Copy, Default)]
+pub(super) struct PaymentTotals {
+    pub(super) sent: usize,
+    /// A payment without any route counts here too.
+    pub(super) failed_first_attempts: usize,
+    pub(super) failed: usize,
+}
+
+/// A sender's last failure on an arc.
+#[derive(Clone, Copy)]
+struct Failure {
+    msat: u64,
+    at_s: u64,
 }
 
 /// Payments at equal intervals.
@@ -89,9 +143,10 @@ pub(super) struct Workload {
 pub(super) struct Customers {
     payments: Vec<Payment>,
     per_epoch: usize,
-    routes: u8,
-    sent: usize,
-    failed: usize,
+    workload: Workload,
+    /// By sender and arc.
+    failures: Vec<BTreeMap<usize, Failure>>,
+    pub(super) totals: PaymentTotals,
 }
 
 impl Customers {
@@ -111,10 +166,13 @@ impl Customers {
         let count = per_epoch * usize::from(epochs);
         let payments = match workload.demand {
             Demand::None => Vec::new(),
-            Demand::Triples => around_triples(network, count, seed),
+            Demand::Triples | Demand::Strangers | Demand::Mixed => {
+                around_triples(network, workload.demand, count, seed)
+            }
             Demand::Drifting => drifting(network, count, seed),
         };
-        Ok(Self { payments, per_epoch, routes: workload.routes, sent: 0, failed: 0 })
+        let failures = vec![BTreeMap::new(); network.leaving.len()];
+        Ok(Self { payments, per_epoch, workload, failures, totals: PaymentTotals::default() })
     }
 
     /// Sends the payments that are due at `now_s`.
@@ -122,46 +180,82 @@ impl Customers {
         let due = now_s.saturating_sub(FIRST_PAYMENT_S) * self.per_epoch as u64 / EPOCH_S;
         let mut attempts = Vec::new();
 
-        while self.sent < self.payments.len().min(due as usize) {
-            let own = self.pay(world, self.payments[self.sent]);
-            self.sent += 1;
-            self.failed += usize::from(own.iter().all(|attempt| attempt.failed_hop.is_some()));
+        while self.totals.sent < self.payments.len().min(due as usize) {
+            let own = self.pay(world, self.payments[self.totals.sent]);
+            let has_failed = |attempt: &PaymentAttempt| attempt.failed_hop.is_some();
+            self.totals.sent += 1;
+            self.totals.failed_first_attempts += usize::from(own.first().is_none_or(has_failed));
+            self.totals.failed += usize::from(own.iter().all(has_failed));
             attempts.extend(own);
         }
         attempts
     }
 
+    /// The time of the next payment, from the first on. It is the same under every method.
+    const fn clock_s(&self) -> u64 {
+        self.totals.sent as u64 * EPOCH_S / self.per_epoch as u64
+    }
+
     /// Each further route avoids the arcs at which this payment has failed.
-    fn pay(&self, world: &mut World<'_>, payment: Payment) -> Vec<PaymentAttempt> {
+    fn pay(&mut self, world: &mut World<'_>, payment: Payment) -> Vec<PaymentAttempt> {
         let msat = payment.amount_sat * 1_000;
+        let at_s = self.clock_s();
         let mut avoided = Vec::new();
         let mut attempts = Vec::new();
 
-        for _ in 0..self.routes {
-            let routes = Routes::new(&world.network, payment.sender, msat, &avoided);
-            let Some(arcs) = routes.to(payment.recipient) else { break };
+        for _ in 0..self.workload.routes {
+            let Some(arcs) = self.route(world, payment, &avoided) else { break };
             let hops = world.network.hops(&arcs, msat);
             let failed_hop = world.send(&hops);
             attempts.push(PaymentAttempt { hops, failed_hop });
 
             let Some(hop) = failed_hop else { break };
             avoided.push(arcs[hop]);
+            if hop > 0 {
+                self.failures[payment.sender].insert(arcs[hop], Failure { msat, at_s });
+            }
         }
         attempts
     }
 
-    pub(super) fn failed_share(&self) -> f64 {
-        self.failed as f64 / self.sent as f64
+    fn route(&self, world: &World<'_>, payment: Payment, avoided: &[usize]) -> Option<Vec<usize>> {
+        let msat = payment.amount_sat * 1_000;
+        let senders = self.workload.senders;
+        let best_without = |arcs: &[usize]| {
+            Routes::new(&world.network, payment.sender, msat, senders.preference(), arcs)
+                .to(payment.recipient)
+        };
+        if senders == Senders::Blind {
+            return best_without(avoided);
+        }
+
+        let mut unusable = world.network.leaving[payment.sender].clone();
+        unusable.retain(|arc| world.spendable_msat(*arc) < msat);
+        unusable.extend(avoided);
+
+        // An arc at which as much has failed recently is the last resort.
+        let recent = self.failures[payment.sender].iter().filter(|(_, failure)| {
+            failure.msat <= msat && self.clock_s() < failure.at_s + MEMORY_S
+        });
+        let doubtful: Vec<usize> = recent.map(|(arc, _)| arc).chain(&unusable).copied().collect();
+        best_without(&doubtful).or_else(|| best_without(&unusable))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::b12::{Cut, world};
+    use crate::b12::{Cut, Start, world};
 
     fn hubs() -> Network {
         world::piece(&world::shipped_graph().unwrap(), Cut::Hubs, 12).unwrap()
+    }
+
+    /// The same payment once in each epoch.
+    fn repeating(payment: Payment, routes: u8, senders: Senders) -> Customers {
+        let workload = Workload { demand: Demand::None, routes, senders };
+        let idle = Customers::new(&hubs(), workload, 0, 1).unwrap();
+        Customers { payments: vec![payment; 7], per_epoch: 1, ..idle }
     }
 
     #[test]
@@ -176,7 +270,9 @@ mod tests {
             net_sat == [0; 12]
         };
 
-        assert!(keeps_totals(around_triples(&network, 60, 1)));
+        for demand in [Demand::Triples, Demand::Strangers, Demand::Mixed] {
+            assert!(keeps_totals(around_triples(&network, demand, 60, 1)));
+        }
         assert!(!keeps_totals(drifting(&network, 60, 1)));
     }
 
@@ -187,15 +283,32 @@ mod tests {
         let payment = Payment { sender: direct.from, recipient: direct.to, amount_sat: 10_000 };
 
         for (routes, failed) in [(1, 1), (3, 0)] {
-            let mut world = world::start(&network, 1);
+            let mut world = Start::Depleted.world(&network, 1);
             world.local_msat[0] = 0;
-            let mut customers =
-                Customers { payments: vec![payment], per_epoch: 1, routes, sent: 0, failed: 0 };
+            let mut customers = repeating(payment, routes, Senders::Blind);
             assert!(customers.pay_until(&mut world, FIRST_PAYMENT_S).is_empty());
 
             let attempts = customers.pay_until(&mut world, FIRST_PAYMENT_S + EPOCH_S);
             assert_eq!(attempts[0].failed_hop, Some(0));
-            assert_eq!(customers.failed, failed);
+            assert_eq!(customers.totals.failed, failed);
+            assert_eq!(customers.totals.failed_first_attempts, 1);
         }
+    }
+
+    #[test]
+    fn an_informed_sender_avoids_its_own_empty_channel_and_for_an_hour_a_failed_one() {
+        let network = hubs();
+        let direct = network.arcs[0];
+        let payment = Payment { sender: direct.from, recipient: direct.to, amount_sat: 10_000 };
+        let mut customers = repeating(payment, 1, Senders::Informed);
+
+        let mut world = Start::Balanced.world(&network, 1);
+        world.local_msat[0] = 0;
+        let detour = customers.route(&world, payment, &[]).unwrap();
+        world.local_msat[detour[1]] = 0;
+
+        let attempts = customers.pay_until(&mut world, FIRST_PAYMENT_S + 7 * EPOCH_S);
+        let failed_hops: Vec<_> = attempts.iter().map(|attempt| attempt.failed_hop).collect();
+        assert_eq!(failed_hops, [Some(1), None, None, None, None, None, Some(1)]);
     }
 }

@@ -1,6 +1,6 @@
 //! What B12 reads from the balances and from a group's books.
 
-use super::routes::Routes;
+use super::routes::{Preference, Routes};
 use crate::b10::arm::Tally;
 use crate::b10::world::World;
 use crate::b11::balancing::Lenders;
@@ -104,7 +104,7 @@ pub(super) fn removed_sat(start: &World<'_>, end: &World<'_>) -> f64 {
 /// For each node that a payment of `sender` can reach: whether its route has the liquidity.
 fn payments_from(world: &World<'_>, sender: usize) -> Vec<bool> {
     let msat = PAYMENT_SAT * 1_000;
-    let routes = Routes::new(&world.network, sender, msat, &[]);
+    let routes = Routes::new(&world.network, sender, msat, Preference::FewestHops, &[]);
     let found = (0..world.network.leaving.len()).filter_map(|recipient| routes.to(recipient));
     found.map(|arcs| arcs.iter().all(|arc| world.spendable_msat(*arc) >= msat)).collect()
 }

@@ -20,7 +20,7 @@ use crate::b11::failure;
 use crate::world::State;
 use crate::{Error, Progress, Watch, pool};
 use clap::{Args, ValueEnum, value_parser};
-use customers::{Customers, Demand, Workload};
+use customers::{Customers, Demand, Senders, Workload};
 use debal_joint::Prior;
 use measures::{Effort, GroupRun, Sample};
 use std::path::PathBuf;
@@ -99,7 +99,7 @@ impl Arm {
         options: &Options,
         seed: u64,
     ) -> Result<Lenders<'a>, Error> {
-        let mut start = world::start(network, seed);
+        let mut start = options.start.world(network, seed);
         if self.has_non_members() {
             world::keep_third_of_members(&mut start, seed);
         }
@@ -116,6 +116,16 @@ enum Cut {
     Walk,
 }
 
+/// The balances with which a run begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, ValueEnum)]
+#[serde(rename_all = "snake_case")]
+enum Start {
+    /// Every channel is nearly empty at one end
+    Depleted,
+    /// Every channel is at half
+    Balanced,
+}
+
 /// Options of `bench b12`.
 #[derive(Clone, Debug, Args)]
 pub struct Options {
@@ -129,17 +139,26 @@ pub struct Options {
     /// Selection of a piece's nodes
     #[arg(long, value_enum, default_value = "hubs")]
     cut: Cut,
+    /// The channels' first balances
+    #[arg(long, value_enum, default_value = "depleted")]
+    start: Start,
     /// Runs of DEBAL
     #[arg(long, value_enum, value_delimiter = ',')]
     #[arg(default_value = "default,credit,gnn,rule,fixed")]
     arms: Vec<Arm>,
-    /// The customers' payments [default: all kinds up to 50 nodes, and none above]
+    /// The customers' payments [default: none, and up to 50 nodes also triples and drifting]
     #[arg(long, value_enum, value_delimiter = ',')]
     demands: Vec<Demand>,
     /// The most routes that a customer's payment tries (separated by commas)
     #[arg(long, value_name = "N", value_delimiter = ',', default_value = "1,3")]
     #[arg(value_parser = value_parser!(u8).range(1..=10))]
     routes: Vec<u8>,
+    /// The customers' choice of routes
+    #[arg(long, value_enum, default_value = "blind")]
+    senders: Senders,
+    /// Skip the models of other methods
+    #[arg(long)]
+    no_rivals: bool,
     /// Let the members send their own circular payments for the needs that cycles leave
     #[arg(long)]
     own_payments: bool,
@@ -165,16 +184,26 @@ pub struct Options {
 impl Options {
     fn has_demand(&self, demand: Demand, network: &Network) -> bool {
         if self.demands.is_empty() {
-            demand == Demand::None || network.leaving.len() <= TRAFFIC_NODES
+            match demand {
+                Demand::None => self.start == Start::Depleted,
+                Demand::Triples | Demand::Drifting => network.leaving.len() <= TRAFFIC_NODES,
+                Demand::Strangers | Demand::Mixed => false,
+            }
         } else {
             self.demands.contains(&demand)
         }
     }
 
     fn workloads(&self, network: &Network) -> Vec<Workload> {
-        let demands = [Demand::Triples, Demand::Drifting].into_iter();
-        let with_routes =
-            |demand| self.routes.iter().map(move |&routes| Workload { demand, routes });
+        let demands =
+            [Demand::Triples, Demand::Drifting, Demand::Strangers, Demand::Mixed].into_iter();
+        let with_routes = |demand| {
+            self.routes.iter().map(move |&routes| Workload {
+                demand,
+                routes,
+                senders: self.senders,
+            })
+        };
         demands.filter(|demand| self.has_demand(*demand, network)).flat_map(with_routes).collect()
     }
 }
@@ -200,8 +229,13 @@ pub struct RivalResult {
 }
 
 /// The methods that need no simulation, on one seed.
-fn references(network: &Network, rivals: &[Rival], seed: u64) -> Result<Vec<Sample>, Error> {
-    let start = world::start(network, seed);
+fn references(
+    network: &Network,
+    options: &Options,
+    rivals: &[Rival],
+    seed: u64,
+) -> Result<Vec<Sample>, Error> {
+    let start = options.start.world(network, seed);
     let mut samples = vec![Sample::new(NOTHING, &start, &start)];
 
     for (name, objective) in [
@@ -283,6 +317,7 @@ pub fn run(options: &Options, rivals: &[Rival], watch: &mut Watch<'_>) -> Result
         options.nodes.iter().map(|nodes| world::piece(&graph, options.cut, (*nodes).into()));
     let pieces = pieces.collect::<Result<Vec<Network>, Error>>()?;
 
+    let rivals = if options.no_rivals { &[] } else { rivals };
     let threads = options.threads.map_or_else(pool::threads, usize::from);
     let seeds: Vec<u64> = (options.first_seed.into()..).take(options.seeds as usize).collect();
     let arms = Arm::value_variants().iter().filter(|arm| options.arms.contains(arm));
@@ -297,7 +332,7 @@ pub fn run(options: &Options, rivals: &[Rival], watch: &mut Watch<'_>) -> Result
     for network in pieces.iter().filter(|network| options.has_demand(Demand::None, network)) {
         let mut by_seed = Vec::new();
         for seed in seeds.iter().copied() {
-            let mut samples = references(network, rivals, seed)?;
+            let mut samples = references(network, options, rivals, seed)?;
             samples.extend(
                 runner.run_arms(network, seed, |arm| run_arm(network, arm, options, seed))?,
             );

@@ -5,7 +5,7 @@ mod traffic;
 use super::customers::Workload;
 use super::measures::{GroupRun, PAYMENT_SAT, Sample};
 use super::traffic::TrafficSample;
-use super::{Arm, IDEAL_REVIVE, OBJECTIVE, OPTIMUM, Options};
+use super::{Arm, IDEAL_REVIVE, OBJECTIVE, OPTIMUM, Options, Start};
 use crate::b10::report::{number, ratio, table};
 use crate::b10::world::Network;
 use crate::stats::interval;
@@ -24,6 +24,7 @@ pub struct Report {
     seeds: u32,
     first_seed: u32,
     epochs: u16,
+    start: Start,
     /// At rest.
     pieces: Vec<Piece>,
     traffic: Vec<Traffic>,
@@ -260,12 +261,13 @@ impl PriorRow {
 
 impl Report {
     pub(super) const fn new(options: &Options) -> Self {
-        let Options { seeds, first_seed, epochs, .. } = *options;
+        let Options { seeds, first_seed, epochs, start, .. } = *options;
         Self {
             experiment: "b12",
             seeds,
             first_seed,
             epochs,
+            start,
             pieces: Vec::new(),
             traffic: Vec::new(),
         }

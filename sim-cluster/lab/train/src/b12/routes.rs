@@ -1,13 +1,22 @@
-//! A customer's choice of a route: the fewest hops, then the lowest fee rates. It sees no balance.
+//! A customer's choice of a route, by the public graph.
 
 use crate::b10::world::Network;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
+/// The measure by which a sender compares routes.
+#[derive(Clone, Copy)]
+pub(super) enum Preference {
+    /// The fewest hops, and then the lowest fee rates.
+    FewestHops,
+    /// The lowest fees, with this rate added for each hop.
+    Cheapest { hop_ppm: u64 },
+}
+
 /// A route from the sender, in the order of preference.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Candidate {
-    hops: u32,
+    cost: u64,
     ppm: u64,
     to: usize,
     last_arc: Option<usize>,
@@ -21,11 +30,17 @@ pub(super) struct Routes<'a> {
 }
 
 impl<'a> Routes<'a> {
-    pub(super) fn new(network: &'a Network, sender: usize, msat: u64, avoided: &[usize]) -> Self {
+    pub(super) fn new(
+        network: &'a Network,
+        sender: usize,
+        msat: u64,
+        preference: Preference,
+        avoided: &[usize],
+    ) -> Self {
         let mut is_reached = vec![false; network.leaving.len()];
         let mut last_arcs = vec![None; network.leaving.len()];
 
-        let empty = Candidate { hops: 0, ppm: 0, to: sender, last_arc: None };
+        let empty = Candidate { cost: 0, ppm: 0, to: sender, last_arc: None };
         let mut candidates = BinaryHeap::from([Reverse(empty)]);
         while let Some(Reverse(route)) = candidates.pop() {
             if std::mem::replace(&mut is_reached[route.to], true) {
@@ -37,8 +52,13 @@ impl<'a> Routes<'a> {
                 let arc = &network.arcs[*number];
                 let fits = (arc.policy.min_msat..=arc.policy.max_msat).contains(&msat);
                 if fits && !is_reached[arc.to] && !avoided.contains(number) {
+                    let fee_msat = if route.to == sender { 0 } else { arc.fee_msat(msat) };
+                    let hop_cost = match preference {
+                        Preference::FewestHops => 1,
+                        Preference::Cheapest { hop_ppm } => fee_msat + msat * hop_ppm / 1_000_000,
+                    };
                     candidates.push(Reverse(Candidate {
-                        hops: route.hops + 1,
+                        cost: route.cost + hop_cost,
                         ppm: route.ppm + if route.to == sender { 0 } else { arc.policy.ppm },
                         to: arc.to,
                         last_arc: Some(*number),

@@ -1,21 +1,75 @@
 //! The methods of B12 while customers keep paying.
 
-use super::customers::{Customers, FIRST_PAYMENT_S};
+use super::customers::{Customers, FIRST_PAYMENT_S, PaymentTotals};
 use super::{Arm, IDEAL_REVIVE, NOTHING, Options, Rival, world};
 use crate::Error;
 use crate::b10::arm::EPOCH_S;
 use crate::b10::world::{Network, World};
 use crate::b11::balancing::exact::{self, Objective};
 
+/// The totals of a run up to the end of an epoch.
+#[derive(Clone, Copy, Default)]
+struct Totals {
+    payments: PaymentTotals,
+    /// Those of rebalancing; `None` for an exact solution, which is not cut into cycles.
+    htlcs: Option<u64>,
+    /// The rebates' part of those; `None` for all methods but DEBAL.
+    rebate_htlcs: Option<u64>,
+}
+
+/// Figures for each customer's payment.
+pub(super) struct Rates {
+    pub(super) failed_first_attempts: f64,
+    pub(super) failed: f64,
+    pub(super) htlcs: Option<f64>,
+    pub(super) rebate_htlcs: Option<f64>,
+}
+
+impl Totals {
+    fn rates_since(self, earlier: Self) -> Rates {
+        let sent = (self.payments.sent - earlier.payments.sent) as f64;
+        let share = |now: usize, before: usize| (now - before) as f64 / sent;
+        let rate = |now: Option<u64>, before: Option<u64>| {
+            Some((now? - before.unwrap_or(0)) as f64 / sent)
+        };
+
+        Rates {
+            failed_first_attempts: share(
+                self.payments.failed_first_attempts,
+                earlier.payments.failed_first_attempts,
+            ),
+            failed: share(self.payments.failed, earlier.payments.failed),
+            htlcs: rate(self.htlcs, earlier.htlcs),
+            rebate_htlcs: rate(self.rebate_htlcs, earlier.rebate_htlcs),
+        }
+    }
+}
+
 /// One method on one seed.
 pub(super) struct TrafficSample {
     pub(super) name: &'static str,
     /// A share of the customers' payments.
     pub(super) failed: f64,
-    /// Those of rebalancing; `None` for an exact solution, which is not cut into cycles.
     pub(super) htlcs: Option<u64>,
     /// `None` for all methods but DEBAL.
     pub(super) fees_msat: Option<u64>,
+    /// In a long run, this omits the first correction of the network.
+    pub(super) second_half: Rates,
+}
+
+impl TrafficSample {
+    /// `totals` has those before the first payment, and after each epoch of payments.
+    fn new(name: &'static str, totals: &[Totals], fees_msat: Option<u64>) -> Self {
+        let epochs = totals.len() - 1;
+        let end = totals[epochs];
+        Self {
+            name,
+            failed: end.rates_since(totals[0]).failed,
+            htlcs: end.htlcs,
+            fees_msat,
+            second_half: end.rates_since(totals[epochs / 2]),
+        }
+    }
 }
 
 /// The start and the payments of one seed.
@@ -30,8 +84,11 @@ impl<'a> Trial<'a> {
     /// The methods that need no simulation.
     pub(super) fn references(&self, rivals: &[Rival]) -> Result<Vec<TrafficSample>, Error> {
         let mut samples = vec![
-            self.run_instant(NOTHING, |world| Ok(world.clone()))?,
-            self.run_instant(IDEAL_REVIVE, |world| exact::best(world, Objective::TowardsHalf))?,
+            self.run_instant(NOTHING, |_| Ok(None))?,
+            self.run_instant(IDEAL_REVIVE, |world| {
+                *world = exact::best(world, Objective::TowardsHalf)?;
+                Ok(None)
+            })?,
         ];
 
         for rival in rivals {
@@ -39,27 +96,30 @@ impl<'a> Trial<'a> {
             let sample = self.run_instant(rival.name, |world| {
                 let result = (rival.rebalance)(&world::state(world), self.seed)?;
                 htlcs += result.htlcs;
-                Ok(world::with_balances(world, &result.held_msat))
+                *world = world::with_balances(world, &result.held_msat);
+                Ok(Some(htlcs))
             })?;
-            samples.push(TrafficSample { htlcs: Some(htlcs), ..sample });
+            samples.push(sample);
         }
         Ok(samples)
     }
 
-    /// A method that moves at once, before each epoch's payments.
+    /// A method that moves at once, before each epoch's payments. It returns its HTLCs so far.
     fn run_instant(
         &self,
         name: &'static str,
-        mut rebalance: impl FnMut(&World<'a>) -> Result<World<'a>, Error>,
+        mut rebalance: impl FnMut(&mut World<'a>) -> Result<Option<u64>, Error>,
     ) -> Result<TrafficSample, Error> {
-        let mut world = world::start(self.network, self.seed);
+        let mut world = self.options.start.world(self.network, self.seed);
         let mut customers = self.customers.clone();
 
+        let mut totals = vec![Totals::default()];
         for epoch in 1..=u64::from(self.options.epochs) {
-            world = rebalance(&world)?;
+            let htlcs = rebalance(&mut world)?;
             customers.pay_until(&mut world, FIRST_PAYMENT_S + epoch * EPOCH_S);
+            totals.push(Totals { payments: customers.totals, htlcs, rebate_htlcs: None });
         }
-        Ok(TrafficSample { name, failed: customers.failed_share(), htlcs: None, fees_msat: None })
+        Ok(TrafficSample::new(name, &totals, None))
     }
 
     pub(super) fn run_arm(&self, arm: Arm) -> Result<TrafficSample, Error> {
@@ -68,14 +128,15 @@ impl<'a> Trial<'a> {
         let mut lenders = arm.lenders(self.network, self.options, self.seed)?;
         lenders.mute_idle_planners(epochs);
 
+        let mut totals = Vec::new();
         for _ in 0..epochs {
             lenders.step_with(|world, now_s| customers.pay_until(world, now_s))?;
+            totals.push(Totals {
+                payments: customers.totals,
+                htlcs: Some(lenders.run.tally.htlcs),
+                rebate_htlcs: Some(lenders.run.tally.rebate_htlcs),
+            });
         }
-        Ok(TrafficSample {
-            name: arm.name(),
-            failed: customers.failed_share(),
-            htlcs: Some(lenders.run.tally.htlcs),
-            fees_msat: Some(lenders.fees_msat()),
-        })
+        Ok(TrafficSample::new(arm.name(), &totals, Some(lenders.fees_msat())))
     }
 }

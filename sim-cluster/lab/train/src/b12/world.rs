@@ -1,6 +1,6 @@
-//! The start of B12: a piece of a public graph in which every channel is nearly empty at one end.
+//! The start of B12: a piece of a public graph, and its balances.
 
-use super::Cut;
+use super::{Cut, Start};
 use crate::Error;
 use crate::b10::world::{Network, World};
 use crate::b11::failure;
@@ -66,22 +66,28 @@ pub(super) fn piece(graph: &Graph, cut: Cut, nodes: usize) -> Result<Network, Er
     Ok(network)
 }
 
-/// Every node is a member.
-pub(super) fn start(network: &Network, seed: u64) -> World<'_> {
-    let rng = &mut stream(seed, "b12 balances", 0);
-    let mut local_msat = Vec::new();
+impl Start {
+    /// Every node is a member.
+    pub(super) fn world(self, network: &Network, seed: u64) -> World<'_> {
+        let rng = &mut stream(seed, "b12 balances", 0);
+        let mut local_msat = Vec::new();
 
-    for [there, back] in network.arcs.as_chunks::<2>().0 {
-        let is_first_cheaper = there.policy.ppm < back.policy.ppm;
-        let is_first_full = rng.random_bool(CHEAPER_END_FULL) == is_first_cheaper;
-        let percent = if is_first_full { FULL_PERCENT } else { 100 - FULL_PERCENT };
+        for [there, back] in network.arcs.as_chunks::<2>().0 {
+            let is_first_cheaper = there.policy.ppm < back.policy.ppm;
+            let is_first_full = rng.random_bool(CHEAPER_END_FULL) == is_first_cheaper;
+            let percent = match self {
+                Self::Balanced => 50,
+                Self::Depleted if is_first_full => FULL_PERCENT,
+                Self::Depleted => 100 - FULL_PERCENT,
+            };
 
-        let first_sat = there.capacity_sat * percent / 100;
-        local_msat.extend([first_sat * 1_000, (there.capacity_sat - first_sat) * 1_000]);
+            let first_sat = there.capacity_sat * percent / 100;
+            local_msat.extend([first_sat * 1_000, (there.capacity_sat - first_sat) * 1_000]);
+        }
+
+        let members = (0..network.leaving.len()).collect();
+        World { network: Cow::Borrowed(network), members, local_msat }
     }
-
-    let members = (0..network.leaving.len()).collect();
-    World { network: Cow::Borrowed(network), members, local_msat }
 }
 
 pub(super) fn keep_third_of_members(world: &mut World<'_>, seed: u64) {

@@ -28,6 +28,54 @@ struct Method {
     /// For paired comparisons between builds.
     failed_by_seed: Vec<f64>,
     fees_sat_by_seed: Vec<f64>,
+    second_half: SecondHalf,
+}
+
+/// Figures for each payment of the run's second half.
+#[derive(Clone, Debug, Serialize)]
+struct SecondHalf {
+    failed_first_attempts: Compared,
+    failed: Compared,
+    htlcs: Compared,
+    /// The rebates' part of the HTLCs.
+    rebate_htlcs: Compared,
+}
+
+/// One figure of one method.
+#[derive(Clone, Debug, Serialize)]
+struct Compared {
+    /// `None` if the method has no such figure.
+    value: Option<Figure>,
+    /// The difference on the same seeds, if the default arm was run.
+    less_debal: Option<Figure>,
+    by_seed: Vec<f64>,
+}
+
+impl Compared {
+    fn new(
+        name: &str,
+        samples: &[Vec<TrafficSample>],
+        value: fn(&TrafficSample) -> Option<f64>,
+    ) -> Self {
+        let values = |name: &str| -> Vec<f64> {
+            samples
+                .iter()
+                .flatten()
+                .filter(|sample| sample.name == name)
+                .filter_map(value)
+                .collect()
+        };
+        let by_seed = values(name);
+        let differences =
+            by_seed.iter().zip(values(Arm::Default.name())).map(|(own, debals)| own - debals);
+        let is_compared = name != Arm::Default.name() && differences.len() > 0;
+
+        Self {
+            value: (!by_seed.is_empty()).then(|| Figure::mean(by_seed.iter().copied())),
+            less_debal: is_compared.then(|| Figure::mean(differences)),
+            by_seed,
+        }
+    }
 }
 
 /// `None` without a value.
@@ -37,26 +85,39 @@ fn mean(values: &[f64]) -> Option<f64> {
 
 impl Method {
     fn new(name: &'static str, by_seed: &[Vec<TrafficSample>]) -> Self {
-        let values = |name: &str, value: fn(&TrafficSample) -> Option<f64>| -> Vec<f64> {
-            let samples = by_seed.iter().flatten().filter(|sample| sample.name == name);
-            samples.filter_map(value).collect()
-        };
-        let failed = values(name, |sample| Some(sample.failed));
-        let fees_sat = values(name, |sample| Some(sample.fees_msat? as f64 / 1e3));
-
-        let debal = values(Arm::Default.name(), |sample| Some(sample.failed));
-        let differences = failed.iter().zip(&debal).map(|(own, debals)| own - debals);
-        let is_compared = name != Arm::Default.name() && !debal.is_empty();
+        let compared = |value| Compared::new(name, by_seed, value);
+        let failed = compared(|sample| Some(sample.failed));
+        let fees_sat = compared(|sample| Some(sample.fees_msat? as f64 / 1e3)).by_seed;
 
         Self {
             name,
-            failed: Figure::mean(failed.iter().copied()),
-            failed_less_debal: is_compared.then(|| Figure::mean(differences)),
-            htlcs: mean(&values(name, |sample| Some(sample.htlcs? as f64))),
+            failed: Figure::mean(failed.by_seed.iter().copied()),
+            failed_less_debal: failed.less_debal,
+            htlcs: mean(&compared(|sample| Some(sample.htlcs? as f64)).by_seed),
             fees_sat: mean(&fees_sat),
-            failed_by_seed: failed,
+            failed_by_seed: failed.by_seed,
             fees_sat_by_seed: fees_sat,
+            second_half: SecondHalf {
+                failed_first_attempts: compared(|sample| {
+                    Some(sample.second_half.failed_first_attempts)
+                }),
+                failed: compared(|sample| Some(sample.second_half.failed)),
+                htlcs: compared(|sample| sample.second_half.htlcs),
+                rebate_htlcs: compared(|sample| sample.second_half.rebate_htlcs),
+            },
         }
+    }
+
+    fn second_half_row(&self) -> Vec<String> {
+        let half = &self.second_half;
+        let figures = [
+            half.failed_first_attempts.value,
+            half.failed_first_attempts.less_debal,
+            half.failed.value,
+            half.htlcs.value,
+            half.rebate_htlcs.value,
+        ];
+        row(self.name, figures.map(|figure| figure.map(Figure::percent).unwrap_or_default()))
     }
 }
 
@@ -88,6 +149,11 @@ impl fmt::Display for Traffic {
         };
         let title = format!("{} nodes under traffic ({demand}), {routes} a payment:", self.nodes);
         let head = ["method", "failed, %", "less DEBAL", "HTLCs", "fees, sat"];
-        table(f, &title, &head, self.methods.iter().map(cells).collect())
+        table(f, &title, &head, self.methods.iter().map(cells).collect())?;
+
+        let senders = word(&self.workload.senders);
+        let title = format!("The second half of that run, for 100 payments of {senders} senders:");
+        let head = ["method", "first fails", "less DEBAL", "all fail", "HTLCs", "of rebates"];
+        table(f, &title, &head, self.methods.iter().map(Method::second_half_row).collect())
     }
 }

@@ -175,12 +175,19 @@ fn lender_seed() -> Vec<u8> {
     lender.execute(Action::CheckPlan(plan(3, 1, [3, 4, 1, 2])));
     lender.execute(Action::Refresh { asks_circle: true });
 
+    // The ring's members are no peers, so this lender has no counts of its own.
+    let count = demand::ForwardCount { channel: ChannelId(2), count: demand::RoughCount::new(9) };
+    let counts = debal_types::Bounded::first_of([count]);
+    let counts = demand::ForwardCounts { epoch: START_MS / EPOCH_MS, counts };
+    lender.execute(Action::Publish(Payload::Demand(demand::Demand::Counts(counts))));
+
     // A new payload needs a seed here, or a target of its own.
     let seed = |payload: &Payload| match payload {
         Payload::CycleLimit(_)
         | Payload::Urgency(_)
         | Payload::Participation(_)
         | Payload::PartialLoans(_)
+        | Payload::Demand(_)
         | Payload::Lending(_) => step(0, &payload.encode()),
         // A minute passes after these, so that the leader plans.
         Payload::Messages(_) | Payload::RefusedChannels(_) | Payload::Refresh(_) => {

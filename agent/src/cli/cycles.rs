@@ -123,7 +123,9 @@ pub(super) fn privacy(privacy: &Value) -> String {
         let [min, max] = ["min_sat", "max_sat"].map(|field| thousands(number(it, field)));
         out += &format!("  {}: {min} to {max} sat on one side\n", text(it, "channel"));
     }
-    out += "Members also see every planned cycle, its outcome and the reason for a refusal,\nand may see your rebate statements. Your customers' payments are never published,\nbut a refusal can confirm a leader's guess at the amount of a pending one.\n";
+    out += "Members also see every planned cycle, its outcome and the reason for a refusal,\n\
+            and may see your rebate statements. No single payment is ever published,\n\
+            but a refusal can confirm a leader's guess at the amount of a pending one.\n";
     out += &debal_text::wrapped(
         "Bids and asks reveal what liquidity is worth to you, and so your fee rates and roughly \
          your demand. A bid can also reveal the price of your best circular payment. That price \
@@ -131,7 +133,19 @@ pub(super) fn privacy(privacy: &Value) -> String {
          or Core Lightning's askrene layers), which is read where permitted but never published.",
         0,
     );
-    out + &channel_disclosure(privacy)
+    out + &forward_counts(privacy) + &channel_disclosure(privacy)
+}
+
+fn forward_counts(privacy: &Value) -> String {
+    let counts = list(privacy, "forward_counts");
+    let mut out = String::new();
+    if !counts.is_empty() {
+        out += "\nForwards to members, rounded down to a power of two (group.share_demand):\n";
+    }
+    for count in counts {
+        out += &format!("  {}: {}\n", text(count, "channel"), thousands(number(count, "payments")));
+    }
+    out
 }
 
 /// The private channels that the group knows, and the channels that this node keeps to itself.

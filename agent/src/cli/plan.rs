@@ -73,6 +73,18 @@ fn score_source(cycle: &Value) -> &'static str {
     }
 }
 
+/// The leader's score of a cycle of loans, and the channel that it helps most.
+pub(super) fn loan_score(cycle: &Value) -> Option<String> {
+    let score = &cycle["loan_score"];
+    let value = score["percent"].as_f64()? / 100.0;
+    let forecast = match text(score, "forecast") {
+        "gnn" => "by the GNN's forecast",
+        "counts" => "by the members' counts",
+        _ => "without a forecast",
+    };
+    Some(format!("{value:.1} {forecast}; helps {} most", text(score, "best_channel")))
+}
+
 /// A hop's probability with its source.
 fn hop_probability(hop: &Value) -> Option<String> {
     let source = match text(hop, "source") {
@@ -93,6 +105,7 @@ fn details(cycle: &Value) -> String {
     out += &labelled("planned", &format!("{time} UTC, in epoch {}", number(cycle, "epoch")));
     out += &labelled("amount", &format!("{} sat", sat(number(cycle, "amount_msat"))));
     out += &labelled("scored", &format!("probability {probability}, by {source}"));
+    out.extend(loan_score(cycle).map(|score| labelled("loan score", &score)));
     out += &labelled("outcome", &(outcome(cycle) + &reason.unwrap_or_default()));
     let hops = list(cycle, "route");
     if !hops.is_empty() {
@@ -201,6 +214,16 @@ fn offer_table(members: &[Value]) -> String {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn a_cycle_of_loans_shows_its_score_and_its_best_channel() {
+        let score = json!({ "percent": 320, "forecast": "gnn", "best_channel": "1x2x3" });
+        let cycle = json!({ "loan_score": score });
+        for shown in [details(&cycle), describe(&cycle)] {
+            assert!(shown.contains("score 3.2 by the GNN's forecast; helps 1x2x3 most"), "{shown}");
+        }
+        assert_eq!(loan_score(&json!({ "loan_score": null })), None);
+    }
 
     #[test]
     fn a_cycle_shows_each_hop_and_each_party_within_eighty_columns() {

@@ -176,6 +176,9 @@ pub(super) fn describe(cycle: &Value) -> String {
     let id: String = show::text(cycle, "id").chars().take(8).collect();
     let mut out = debal_text::wrapped(&head, 2);
     out += &debal_text::wrapped(format!("  {id}  {}", route.join(" -> ")).trim_end(), 12);
+    if let Some(score) = super::plan::loan_score(cycle) {
+        out += &debal_text::wrapped(&format!("  score {score}"), 2);
+    }
     if let Some(reason) = cycle["reason"].as_str() {
         out += &debal_text::wrapped(&format!("  {}", line(reason)), 2);
     }

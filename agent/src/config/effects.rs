@@ -120,7 +120,7 @@ fn missing_condition(read: &Reader, key: &str) -> Option<String> {
         {
             "has no effect while rebalancing.payback is off"
         }
-        "group.trusted_band" | "group.private_channels"
+        "group.trusted_band" | "group.private_channels" | "group.share_demand"
             if Goal::named(&read.text(GOAL)) != Some(Goal::Balance) =>
         {
             "has no effect unless the goal is balance"

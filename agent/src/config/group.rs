@@ -75,6 +75,8 @@ pub(crate) struct GroupConfig {
     /// Every list of the node.
     pub(crate) rings: Arc<[Ring]>,
     pub(crate) shares_private_channels: bool,
+    /// Whether counts of forwards are published (L13).
+    pub(crate) shares_demand: bool,
     /// `rebalancing.mode`, if the operator has set it.
     pub(crate) mode: Option<Mode>,
     pub(crate) goal: Goal,
@@ -128,6 +130,7 @@ impl GroupConfig {
             mode: Mode::named(&read.text("rebalancing.mode")),
             rings,
             shares_private_channels: read.switch("group.private_channels"),
+            shares_demand: read.switch("group.share_demand"),
             trusted_band_ppm: read.share("group.trusted_band"),
             goal,
             budget_day_msat: caps.fees_day_msat.0.min(total_msat),

@@ -232,6 +232,7 @@ const RELOADED_KEYS: &[&str] = &[
     rings::TABLE,
     "group.trusted_band",
     "group.private_channels",
+    "group.share_demand",
     "group.rebate_fees_sat",
     "group.credit_member_sat",
     "group.credit_total_sat",

@@ -25,6 +25,14 @@ export function scoreSource({ route, scorer, hidden_hops }) {
   return `the members' summaries${route.every(hop => hop.member) ? "" : ", and a fixed chance that other nodes are online"}`;
 }
 
+const FORECASTS = { gnn: "by the GNN's forecast", counts: "by the members' counts", uniform: "without a forecast" };
+
+/** The leader's score of a cycle of loans. `names` has the sender of each hop. */
+export function loanScore({ percent, forecast, best_hop }, names) {
+  const receiver = names[(best_hop + 1) % names.length];
+  return `loan score ${(percent / 100).toFixed(1)} ${FORECASTS[forecast]}; it most helps ${receiver}'s channel with ${names[best_hop]}`;
+}
+
 export const nameOf = ({ alias, node }) => alias || (node ? short(node) : "?");
 const chance = ppm => `${Math.round(ppm / 10_000)} %`;
 const point = (angle, radius) => [WIDTH / 2 + radius * Math.sin(angle), HEIGHT / 2 - radius * Math.cos(angle)];
@@ -72,7 +80,8 @@ function hopItem(hop, index) {
 export function open(cycle) {
   const dialog = byId("cycle");
   put(byId("cycle-head"), `Cycle ${(cycle.id ?? "").slice(0, 8)}`);
-  put(dialog.querySelector(".outcome"), `${state(cycle)}. Its probability was ${chance(cycle.probability_ppm)}, by ${scoreSource(cycle)}.`);
+  const score = cycle.loan_score ? ` It had the ${loanScore(cycle.loan_score, cycle.route.map(nameOf))}.` : "";
+  put(dialog.querySelector(".outcome"), `${state(cycle)}. Its probability was ${chance(cycle.probability_ppm)}, by ${scoreSource(cycle)}.${score}`);
   dialog.querySelector(".drawing").replaceChildren(picture(cycle));
   dialog.querySelector(".items").replaceChildren(...cycle.route.map(hopItem));
   dialog.showModal();

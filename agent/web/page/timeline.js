@@ -1,7 +1,7 @@
 // A test network's group, epoch by epoch: requests, the election, the plans and their outcomes.
 // The types are those of `run/timeline.rs` in sim-cluster; nodes go by their numbers.
 
-import { picture } from "./cycle.js";
+import { loanScore, picture } from "./cycle.js";
 import { drawElection } from "./election.js";
 import { showEstimates } from "./estimates.js";
 import { capitalized, counted, el, keep, number, sat, span } from "./words.js";
@@ -11,6 +11,7 @@ import { capitalized, counted, el, keep, number, sat, span } from "./words.js";
  * @typedef {{ from: number, to: number, probability_ppm: number | null, before_msat: number | null, after_msat: number | null }} Hop
  * @typedef {{ round: number, amount_msat: number, probability_ppm: number, scorer: string, route: Hop[], outcome: string,
  *   reason: string | null, failed_hop: number | null, injected: boolean,
+ *   loan_score?: { percent: number, forecast: string, best_hop: number } | null,
  *   factors?: { liquidity_ppm: number, online_ppm: number } | null }} Cycle
  * @typedef {{ node: number, peer: number | null, cause: string }} Request
  * @typedef {{ epoch: number, requests: Request[], election: Election | null, minority_election: Election | null,
@@ -53,6 +54,7 @@ const hasHiddenHop = cycle => cycle.route.some(hop => hop.probability_ppm != nul
 
 /** A cycle's probability is an estimate only if a balance on its route is hidden. @param {Cycle} cycle */
 function score(cycle) {
+  if (cycle.loan_score) return `all balances known, ${loanScore(cycle.loan_score, cycle.route.map(hop => alias(hop.from)))}`;
   if (!hasHiddenHop(cycle)) return "all balances known";
   const { factors, probability_ppm, scorer } = cycle;
   const value = `score\u00a0${chance(factors?.liquidity_ppm ?? probability_ppm)}`;

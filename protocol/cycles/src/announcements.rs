@@ -4,6 +4,7 @@
 //! or may not show the cycles that are planned already. The status and the node's own payments use
 //! the *latest*.
 
+use crate::demand::{Demand, ForwardCounts, PlanScores};
 use crate::epoch::{EpochView, PlanRequest};
 use crate::key::NodeKey;
 use crate::leader::Leader;
@@ -43,6 +44,10 @@ pub struct Latest {
     pub lending: BTreeMap<NodeKey, Lending>,
     /// The lenders' open requests.
     pub participation: BTreeMap<NodeKey, Participation>,
+    /// The counts of the lenders that share them.
+    pub forward_counts: BTreeMap<NodeKey, ForwardCounts>,
+    /// Any member's are kept, because they can arrive before its election is certified.
+    pub(crate) scores: BTreeMap<NodeKey, PlanScores>,
     partial_loans: BTreeMap<NodeKey, PartialLoans>,
 }
 
@@ -79,6 +84,8 @@ impl Announcements {
                 summaries: BTreeMap::new(),
                 lending: BTreeMap::new(),
                 participation: BTreeMap::new(),
+                forward_counts: BTreeMap::new(),
+                scores: BTreeMap::new(),
                 partial_loans: BTreeMap::new(),
             },
         }
@@ -97,6 +104,8 @@ impl Announcements {
         latest.summaries.retain(|_, summary| summary.epoch.saturating_add(1) >= view.epoch);
         latest.participation.retain(|_, terms| terms.epoch().abs_diff(view.epoch) <= 1);
         latest.lending.retain(|member, _| view.members.contains(member));
+        latest.forward_counts.retain(|_, counts| counts.epoch.abs_diff(view.epoch) <= 1);
+        latest.scores.retain(|_, scores| scores.epoch.abs_diff(view.epoch) <= 1);
         latest.partial_loans.retain(|member, _| view.members.contains(member));
     }
 
@@ -143,6 +152,13 @@ impl Announcements {
 
     pub(crate) fn add_urgency(&mut self, member: NodeKey, urgency: Urgency) {
         self.urgent.insert(member, urgency);
+    }
+
+    pub(crate) fn add_demand(&mut self, member: NodeKey, demand: Demand) {
+        match demand {
+            Demand::Counts(counts) => _ = self.latest.forward_counts.insert(member, counts),
+            Demand::Scores(scores) => _ = self.latest.scores.insert(member, scores),
+        }
     }
 
     pub(crate) fn add_partial_loans(&mut self, member: NodeKey, notice: PartialLoans) {
@@ -255,6 +271,8 @@ impl Announcements {
             cycle_limits: view.cycle_limits.clone(),
             members: view.members.clone(),
             values_scarcity: view.values_scarcity,
+            values_payments: view.values_payments,
+            forward_counts: self.latest.forward_counts.clone(),
             ..PlanRequest::default()
         }
     }

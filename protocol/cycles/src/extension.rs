@@ -50,6 +50,10 @@ pub enum Capability {
     /// Votes as its list changes, and can be in several groups.
     #[doc(hidden)]
     Rings = 11,
+    /// As the leader, values a sat by the payments that it enables while every member does. Reads
+    /// counts of forwards, and the scores of plans.
+    #[doc(hidden)]
+    Demand = 12,
 }
 
 impl Capability {
@@ -67,6 +71,7 @@ impl Capability {
         Self::PrivateChannels,
         Self::Scarcity,
         Self::Rings,
+        Self::Demand,
     ];
 
     /// Its number on the wire.
@@ -91,6 +96,7 @@ impl Capability {
             Self::PrivateChannels => "private_channels",
             Self::Scarcity => "scarcity",
             Self::Rings => "rings",
+            Self::Demand => "demand",
         }
     }
 

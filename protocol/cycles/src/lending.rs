@@ -49,7 +49,7 @@ pub struct CorrectionState {
     pub needed_ppm: Option<u32>,
 }
 
-/// The liquidity manager's limits for lending. They are never published.
+/// The liquidity manager's limits for lending. No exact value is published.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LendingLimits {
     /// The other members that the operator trusts.
@@ -62,6 +62,8 @@ pub struct LendingLimits {
     pub has_request: bool,
     /// The most that open cycles may lock with one peer, in each direction.
     pub exposure_sat: Option<u64>,
+    /// By peer: the recent payments to forward to it. Empty to publish no counts (L13).
+    pub forward_counts: BTreeMap<NodeKey, u32>,
 }
 
 /// A member's offer to lend on all channels with one peer.

@@ -24,6 +24,8 @@ mod account;
 mod announcements;
 mod conduct;
 mod cycle_limit;
+#[doc(hidden)]
+pub mod demand;
 mod epoch;
 mod extension;
 mod key;

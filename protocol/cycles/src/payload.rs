@@ -1,6 +1,7 @@
 //! Everything that the members of a group send each other about cycles.
 
 use crate::cycle_limit::CycleLimit;
+use crate::demand::Demand;
 use crate::extension::{Capability, Extension, MARKER};
 use crate::lending::{Lending, PartialLoans};
 use crate::message::Message;
@@ -34,6 +35,8 @@ pub enum Payload {
     PrivateChannels(PrivateChannels),
     /// A lender's notice that its loans omit the channels of its other groups (M7).
     PartialLoans(PartialLoans),
+    /// A lender's counts of forwards, or the leader's scores of a plan (L13, L14).
+    Demand(Demand),
 }
 
 impl Payload {
@@ -51,6 +54,7 @@ impl Payload {
             Self::Refresh(refresh) => refresh.to_payload(),
             Self::PrivateChannels(channels) => channels.to_payload(),
             Self::PartialLoans(notice) => notice.to_payload(),
+            Self::Demand(demand) => demand.to_payload(),
         }
     }
 
@@ -75,6 +79,7 @@ impl Payload {
                 Extension::from_payload(bytes).map(Self::PrivateChannels)
             }
             Capability::Rings => Extension::from_payload(bytes).map(Self::PartialLoans),
+            Capability::Demand => Extension::from_payload(bytes).map(Self::Demand),
             // These have no payload, or one that the group layer consumes.
             Capability::Announcements
             | Capability::Elections

@@ -80,6 +80,16 @@ pub(crate) enum Outcome {
     Stuck,
 }
 
+/// The leader's score of a cycle of loans.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, Deserialize)]
+pub(crate) struct LoanScore {
+    /// Of the price of its HTLCs.
+    pub(crate) percent: u32,
+    pub(crate) forecast: debal_cycles::demand::Forecaster,
+    /// The index in the route of the hop that gains most.
+    pub(crate) best_hop: usize,
+}
+
 /// A cycle as one member knows it.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct CycleRow {
@@ -95,6 +105,7 @@ pub(crate) struct CycleRow {
     pub(crate) members: u64,
     pub(crate) through_non_members: bool,
     pub(crate) scorer: Scorer,
+    pub(crate) loan_score: Option<LoanScore>,
     pub(crate) probability_ppm: u32,
     pub(crate) outcome: Outcome,
     pub(crate) failed_hop: Option<usize>,

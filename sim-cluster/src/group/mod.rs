@@ -12,7 +12,7 @@ mod settings;
 mod setup;
 
 pub(crate) use accounts::{Accounts, LAPSE_LIMIT, RebalancingFigures, SettledCycle};
-pub(crate) use control::{CycleRow, Outcome};
+pub(crate) use control::{CycleRow, LoanScore, Outcome};
 pub(crate) use lists::Lists;
 pub(crate) use members::{default_count, draw_members};
 pub(crate) use membership::Membership;

@@ -121,6 +121,7 @@ impl Preset {
             Self::Ring => toml::toml! {
                 trusted_band = 0.5
                 private_channels = true
+                share_demand = true
             },
         }
     }

@@ -6,6 +6,7 @@ use super::table::{number, sat};
 use crate::group::Outcome;
 use crate::run::timeline::{CycleRecord, EpochRecord, RequestRecord, Rollback, Timeline};
 use debal_cycles::Scorer;
+use debal_cycles::demand::Forecaster;
 use debal_liquidity::status::ElectionStatus;
 use std::fmt::{Result, Write as _};
 
@@ -65,6 +66,22 @@ impl TimelineWriter<'_> {
 
     fn alias(&self, node: usize) -> String {
         self.report.detail.nodes.get(node).map_or_else(String::new, |node| escape(&node.alias))
+    }
+
+    fn loan_score(&self, cycle: &CycleRecord) -> Option<String> {
+        let score = cycle.loan_score?;
+        let best = cycle.route.get(score.best_hop)?.hop;
+        let forecast = match score.forecast {
+            Forecaster::Gnn => "by the GNN's forecast",
+            Forecaster::Counts => "by the members' counts",
+            Forecaster::Uniform => "without a forecast",
+        };
+        Some(format!(
+            ", loan score {:.1} {forecast}; it most helps {}'s channel with {}",
+            f64::from(score.percent) / 100.0,
+            self.alias(best.to),
+            self.alias(best.from)
+        ))
     }
 
     fn rollback(&mut self, Rollback { epoch, cycle, next_plan }: &Rollback<'_>) -> Result {
@@ -168,7 +185,7 @@ impl TimelineWriter<'_> {
             cause.map(|cause| format!(" ({})", escape(cause))).unwrap_or_default(),
             sat(cycle.amount_msat),
             u32::from(cycle.round) + 1,
-            score(cycle),
+            score(cycle) + &self.loan_score(cycle).unwrap_or_default(),
         )?;
         if cycle.outcome == Outcome::RolledBack { self.balances(cycle) } else { Ok(()) }
     }

@@ -2,7 +2,7 @@
 
 use super::estimates::HiddenBalance;
 use crate::fault::Fault;
-use crate::group::{CycleRow, Outcome};
+use crate::group::{CycleRow, LoanScore, Outcome};
 use crate::nodes::{Balances, Hop};
 use debal_cycles::Scorer;
 use debal_liquidity::status::ElectionStatus;
@@ -75,6 +75,7 @@ pub(crate) struct CycleRecord {
     #[serde(default)]
     pub(crate) factors: Option<ScoreFactors>,
     pub(crate) scorer: Scorer,
+    pub(crate) loan_score: Option<LoanScore>,
     pub(crate) route: Vec<HopRecord>,
     pub(crate) outcome: Outcome,
     pub(crate) reason: Option<String>,
@@ -145,6 +146,7 @@ impl CycleRecord {
             probability_ppm: row.probability_ppm,
             factors: Some(ScoreFactors::of(row)),
             scorer: row.scorer,
+            loan_score: row.loan_score,
             route: route.collect(),
             outcome: Outcome::Pending,
             reason: None,
@@ -156,6 +158,7 @@ impl CycleRecord {
     /// A member that missed the opener's report takes the cycle for refused, so it cannot undo an
     /// outcome that another has reported.
     fn update(&mut self, row: &CycleRow) {
+        self.loan_score = self.loan_score.or(row.loan_score);
         let is_final = self.outcome == Outcome::Committed || self.failed_hop.is_some();
         if row.outcome != Outcome::Pending && !is_final {
             self.outcome = row.outcome;

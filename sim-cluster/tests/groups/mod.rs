@@ -92,6 +92,9 @@ fn assert_the_stored_report_shows_the_run(run: &Run) {
     assert!(page.contains("all balances known") && page.contains("The goal is balance"));
 
     assert_eq!(run.number("/cycles/scored_by_model"), 0);
+    // No balance is hidden, so the GNN may only have forecast the demand.
+    assert!(page.contains("loan score"), "{page}");
+    let page = page.replace("by the GNN's forecast", "");
     for text in [page, table] {
         assert!(text.contains("imbalance no cycle can remove"), "{text}");
         assert!(text.contains("imbalance under traffic"), "{text}");

@@ -32,10 +32,10 @@ pub struct Features {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Position {
     /// How many shortest ways from landmarks use a channel, logarithm.
-    load: Vec<f64>,
+    pub(super) load: Vec<f64>,
     /// The same of a node.
-    passes: Vec<f64>,
-    capacity_msat: Vec<f64>,
+    pub(super) passes: Vec<f64>,
+    pub(super) capacity_msat: Vec<f64>,
 }
 
 impl Position {

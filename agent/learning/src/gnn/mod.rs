@@ -8,6 +8,8 @@
 
 pub mod balances;
 mod curve;
+#[doc(hidden)]
+pub mod demand;
 mod features;
 mod graph;
 pub mod math;
@@ -90,8 +92,10 @@ fn read(bytes: &[u8]) -> Result<(ModelFile, Network), Refused> {
         let (found, wanted) = (file.kind.name(), Kind::Arcs.name());
         return Err(Refused::OtherKind { found, wanted });
     }
-    if file.name.starts_with(balances::NAME) {
-        return Err(Refused::OtherKind { found: balances::NAME, wanted: Kind::Arcs.name() });
+    for found in [balances::NAME, demand::NAME] {
+        if file.name.starts_with(found) {
+            return Err(Refused::OtherKind { found, wanted: Kind::Arcs.name() });
+        }
     }
     let network = Network::from_tensors(&file.tensors)?;
     Ok((file, network))

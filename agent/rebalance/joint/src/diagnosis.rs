@@ -8,8 +8,10 @@ use crate::circulation::Circulation;
 use crate::cut::CycleFlow;
 use crate::empty::{EmptyPlan, hop_limit};
 use crate::explain::needed_bids;
+use crate::forecast::Forecast;
 use crate::limit::{Limit, LimitKind};
 use crate::market::Market;
+use crate::price;
 use crate::relax::Relaxation;
 use crate::score::loans::LoanArcs;
 use debal_cycles::lending::{Lending, Loan};
@@ -17,6 +19,7 @@ use debal_cycles::limits::ROUNDS;
 use debal_cycles::{NodeKey, PlanRequest, Summary};
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 /// A network is balanced if each channel is within this many points of half.
 const BALANCED_POINTS: u64 = 10;
@@ -30,6 +33,8 @@ pub(crate) struct Diagnosis<'a> {
     leader: NodeKey,
     /// The leader's circles that have this member.
     circles: Vec<Circle<'a>>,
+    /// Our own, which is the leader's if both have the same counts and settings.
+    forecast: Rc<Forecast>,
     now_s: u64,
 }
 
@@ -54,7 +59,14 @@ impl<'a> Diagnosis<'a> {
     ) -> Self {
         let mut circles = Circle::all(&request.lending, leader, &planner.network);
         circles.retain(|circle| circle.members.contains_key(&planner.me));
-        Self { planner, request, leader, circles, now_s }
+        Self {
+            planner,
+            request,
+            leader,
+            circles,
+            forecast: planner.forecast(request).into(),
+            now_s,
+        }
     }
 
     fn market<'m>(
@@ -65,18 +77,20 @@ impl<'a> Diagnosis<'a> {
         let network = &self.planner.network;
         let mut market =
             Market::new(self.planner, network, offers, &BTreeSet::new(), 0, self.now_s);
+        market.forecast = &self.forecast;
         market.follow_lenders(self.request);
         market.lend_within(circle);
         market
     }
 
-    /// The cycles that a circle would want if nothing limited them, ours first.
+    /// The cycles that a circle would want if nothing limited them. Those that meet the price come
+    /// first, and among them ours.
     fn ideal_cycles(&self, circle: &Circle<'_>) -> Result<Vec<CycleFlow>, EmptyPlan> {
         let offers = circle.offers(&self.request.offers);
         let mut market = self.market(circle, &offers);
         market.ignore_limits();
 
-        let circulation = Circulation::solve(&market, &LoanArcs::new(&market).score());
+        let circulation = Circulation::solve(&market, &LoanArcs::new(&market).by_worth());
         if let Some(reason) = hop_limit(&circulation) {
             return Err(reason);
         }
@@ -84,7 +98,9 @@ impl<'a> Diagnosis<'a> {
         let me = self.planner.network.node(self.planner.me);
         let is_ours = |arc: &u32| Some(self.planner.network.arc(*arc).from) == me;
         let mut cycles = circulation.worthwhile_cycles(&market);
-        cycles.sort_by_key(|cycle| !cycle.arcs.iter().any(is_ours));
+        cycles.sort_by_cached_key(|cycle| {
+            (price::least_sat(&market, cycle).is_none(), !cycle.arcs.iter().any(is_ours))
+        });
         cycles.truncate(EXAMINED);
         Ok(cycles)
     }
@@ -95,9 +111,16 @@ impl<'a> Diagnosis<'a> {
             Ok(cycles) => cycles,
             Err(reason) => return Some(reason),
         };
-        let limits = cycles.iter().find_map(|cycle| {
+        let offers = circle.offers(&self.request.offers);
+        let market = self.market(circle, &offers);
+        let cycles: Vec<_> = cycles
+            .iter()
+            .filter_map(|cycle| Some((cycle, price::least_sat(&market, cycle)?)))
+            .collect();
+
+        let limits = cycles.iter().find_map(|(cycle, least_sat)| {
             let relaxation = Relaxation::new(self.planner, self.request, circle, cycle, self.now_s);
-            relaxation.binding_limits(1).filter(|limits| !limits.is_empty())
+            relaxation.binding_limits(*least_sat).filter(|limits| !limits.is_empty())
         });
         limits.map(EmptyPlan::Blocked).or((!cycles.is_empty()).then_some(EmptyPlan::Missed))
     }
@@ -154,7 +177,12 @@ impl<'a> Diagnosis<'a> {
             Bands::Lifted => circle::unbounded(&Circle::of(&request.lending), network),
         };
         let group = Circle::of(&lending);
-        let diagnosis = Diagnosis { request: &request, circles: Vec::new(), ..*self };
+        let diagnosis = Diagnosis {
+            request: &request,
+            circles: Vec::new(),
+            forecast: Rc::clone(&self.forecast),
+            ..*self
+        };
         let is_outside = |member: &NodeKey| !circle.members.contains_key(member);
 
         diagnosis.ideal_cycles(&group).ok()?.iter().find_map(|cycle| {
@@ -236,9 +264,11 @@ impl<'a> Diagnosis<'a> {
             let unbounded = circle::unbounded(circle, &self.planner.network);
             self.blocked(&Circle::of(&unbounded))
         };
+        let below_price = || self.ideal_cycles(circle).ok()?.first().map(|_| EmptyPlan::BelowPrice);
         let unlent = || Some(EmptyPlan::Unlent { channel: self.unlent_channel(circle)? });
         let reason = (self.unpaid_route(circle))
             .or_else(|| self.unpaid_bystanders(circle, Bands::Kept))
+            .or_else(below_price)
             .or_else(beyond_bands)
             .or_else(unlent)
             .or_else(|| self.unpaid_bystanders(circle, Bands::Lifted));

@@ -109,6 +109,12 @@ pub enum EmptyPlan {
          another route; the rest takes a swap or a channel"
     )]
     NoImprovement,
+    /// Cycles of loans would add worth, but none scores the price of its HTLCs.
+    #[error(
+        "the remaining cycles would enable too few payments for their HTLCs; a channel with a \
+         target is rebalanced regardless"
+    )]
+    BelowPrice,
     /// The reason would differ if the routes of stuck payments were not left out.
     #[error("a payment is stuck on the best route, which is not used until that has ended")]
     Stuck,

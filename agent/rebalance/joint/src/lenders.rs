@@ -17,6 +17,8 @@ pub(crate) struct Lenders {
     pub(crate) loans: BTreeMap<(u32, u32), Loan>,
     /// By member and peer.
     requests: BTreeMap<(u32, u32), OpenRequest>,
+    /// The members that have a request but name no channel, as for a surplus.
+    unnamed_requests: BTreeSet<u32>,
     /// The members that would be a hop of a cycle without being a party.
     bystanders: BTreeSet<u32>,
     /// Whether the cycles of a circle may pass them.
@@ -31,12 +33,19 @@ impl Market<'_> {
         let network = self.network;
         let node_of = |member: &NodeKey| network.node(*member);
 
-        self.lenders.worth = if request.values_scarcity { Worth::Scarcity } else { Worth::Share };
+        self.lenders.worth = Worth::of(request);
 
         let roster = request.members.iter().filter_map(node_of);
         self.lenders.bystanders = roster.filter(|node| !self.is_member[*node as usize]).collect();
         self.lenders.failed_forwarders =
             request.failed_forwarders.iter().filter_map(node_of).collect();
+
+        for (member, lending) in &request.lending {
+            let named = request.participation.get(member);
+            if lending.has_request() && named.is_none_or(|named| named.requests().is_empty()) {
+                self.lenders.unnamed_requests.extend(node_of(member));
+            }
+        }
 
         for (member, participation) in &request.participation {
             let Some(node) = node_of(member) else { continue };
@@ -91,6 +100,14 @@ impl Market<'_> {
     pub(crate) fn request(&self, number: u32) -> Option<&OpenRequest> {
         let arc = self.network.arc(number);
         self.lenders.requests.get(&(arc.to, arc.from))
+    }
+
+    /// Whether an arc serves its receiver's request, or may serve its sender's for a surplus.
+    pub(crate) fn is_requested(&self, number: u32) -> bool {
+        let [sender, _] = self.loans(number);
+        let has_surplus = sender.is_some_and(|loan| loan.local_sat > loan.capacity_sat / 2)
+            && self.lenders.unnamed_requests.contains(&self.network.arc(number).from);
+        has_surplus || self.request(number).is_some()
     }
 
     pub(crate) fn has_requests(&self) -> bool {

@@ -19,6 +19,7 @@
 //! | --- | --- |
 //! | `learn` | summaries and outcomes into the estimator, and our observations out of it |
 //! | `circle`, `worth` | the members that lend to each other, and what their cycles improve |
+//! | `forecast`, `price` | the demand that weights a cycle's score, and the score that it needs |
 //! | `market` | the offers, less the amounts used by earlier cycles of the plan |
 //! | `lenders` | the loans and open requests in a market, and the members that only stand by |
 //! | `rebates` | the route of a rebate |
@@ -44,12 +45,14 @@ mod empty;
 mod estimates;
 mod explain;
 mod failures;
+mod forecast;
 mod learn;
 mod lenders;
 mod limit;
 mod market;
 mod network;
 mod plan;
+mod price;
 mod private;
 mod rebates;
 mod refusals;
@@ -84,6 +87,7 @@ pub use stuck::StuckHop;
 #[doc(hidden)]
 pub use worth::Worth;
 
+use debal_cycles::demand::Forecaster;
 use debal_cycles::{Cycle, NodeKey, Observation, PlanRequest, Summary, Urgency};
 use debal_rebalance::belief::{Beliefs, Way};
 use debal_rebalance::journal::{self, JournalError};
@@ -105,6 +109,8 @@ pub struct Planner {
     network: Arc<Network>,
     beliefs: Beliefs,
     prior: Prior,
+    /// `None` uses the GNN if the prior does, and otherwise the counts.
+    forecaster: Option<Forecaster>,
     /// The number of channels with bounds when the GNN last ran.
     estimated: usize,
     risks: Risks,
@@ -131,6 +137,7 @@ impl Planner {
             network: Arc::new(Network::new(&Graph::default())),
             beliefs: Beliefs::default(),
             prior: Prior::default(),
+            forecaster: None,
             estimated: 0,
             risks: Risks::default(),
             own: Vec::new(),

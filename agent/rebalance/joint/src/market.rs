@@ -2,6 +2,7 @@
 
 use crate::Planner;
 use crate::circle::Circle;
+use crate::forecast::{self, Forecast};
 use crate::lenders::Lenders;
 use crate::network::Network;
 use crate::rebates::RebateRoutes;
@@ -98,6 +99,7 @@ pub(crate) struct Market<'a> {
     /// Arcs that no further cycle of this plan uses.
     pub(crate) banned: BTreeSet<u32>,
     pub(crate) lenders: Lenders,
+    pub(crate) forecast: &'a Forecast,
     pub(crate) rebate_routes: RebateRoutes,
     /// The circles whose cycles among themselves are not planned in this market.
     pub(crate) circles: &'a [Circle<'a>],
@@ -142,6 +144,7 @@ impl<'a> Market<'a> {
                 .chain(planner.stuck_arcs(now_s))
                 .collect(),
             lenders: Lenders::default(),
+            forecast: &forecast::UNIFORM,
             rebate_routes: RebateRoutes::default(),
             circles: &[],
             max_cycles: PLAN_CYCLES,

@@ -5,6 +5,7 @@ use crate::circle::Circle;
 use crate::circulation::Circulation;
 use crate::cut::{CycleFlow, PRICING_ATTEMPTS, PlannedGains, Ranking};
 use crate::failures::Source;
+use crate::forecast::Forecast;
 use crate::market::Market;
 use crate::network::Network;
 use crate::score::bids;
@@ -30,6 +31,7 @@ struct Round<'a> {
     planner: &'a Planner,
     network: &'a Network,
     request: &'a PlanRequest,
+    forecast: &'a Forecast,
     entropy: u64,
     now_s: u64,
 }
@@ -39,8 +41,8 @@ impl Planner {
     ///
     /// # Steps
     ///
-    /// 1. **Score.** Each direction of a channel gets a cost for each further sat: from the worth
-    ///    of its balance for loans, and from prices, fees and the risk of failure for bids.
+    /// 1. **Score.** Each direction of a channel gets a cost for each further sat: for loans from
+    ///    its balance's worth and its forecast demand, and for bids from prices, fees and risk.
     /// 2. **Circulate.** The solver finds the cheapest flow that changes no node's total balance.
     /// 3. **Cut into cycles.** That flow is split into routes that one payment each can carry.
     /// 4. **Share the costs.** Each route gets an opener, exact amounts, and each party's share.
@@ -68,7 +70,8 @@ impl Planner {
         }
 
         let mut risks = std::mem::take(&mut self.risks);
-        let round = Round { planner: self, network: &network, request, entropy, now_s };
+        let forecast = &self.forecast(request);
+        let round = Round { planner: self, network: &network, request, forecast, entropy, now_s };
         let cycles = round.plan(&mut risks);
 
         // The cached risks hold only for the graph without those policies.
@@ -141,8 +144,9 @@ impl Round<'_> {
         circle: Option<&Circle<'_>>,
         planned: Vec<Cycle>,
     ) -> Market<'a> {
-        let Self { planner, network, request, entropy, now_s } = *self;
+        let Self { planner, network, request, forecast, entropy, now_s } = *self;
         let mut market = Market::new(planner, network, offers, &request.avoid, entropy, now_s);
+        market.forecast = forecast;
         market.follow_lenders(request);
         if let Some(circle) = circle {
             market.lend_within(circle);
@@ -182,12 +186,12 @@ fn plan_loans(market: &mut Market<'_>) {
     for _ in 0..LOAN_CIRCULATIONS {
         // 1. Score.
         let loans = LoanArcs::new(market);
-        let scored = loans.score_with_effort();
+        let scored = loans.by_forecast_and_effort();
 
-        // 2. Circulate. The effort only chooses the arcs, and the worth alone sets their amounts.
-        // Smaller amounts would leave a remainder that takes further cycles.
+        // 2. Circulate. The forecast and the effort only choose the arcs. The worth alone sets
+        // their amounts, so that all leaders aim at the same balances, and no remainder is left.
         let chosen = Circulation::solve(market, &scored).arcs();
-        let circulation = Circulation::solve(market, &loans.restricted_to(chosen).score());
+        let circulation = Circulation::solve(market, &loans.restricted_to(chosen).by_worth());
 
         if !add_loan_cycles(market, circulation, &mut gains) || market.is_full() {
             break;
@@ -223,13 +227,13 @@ fn plan_loans_at_any_effort(market: &mut Market<'_>, gains: &mut PlannedGains) {
     let earlier_cycles = market.cycles.len();
 
     for _ in 0..BLOCKED_CIRCULATIONS {
-        let circulation = Circulation::solve(market, &LoanArcs::new(market).score());
+        let circulation = Circulation::solve(market, &LoanArcs::new(market).by_worth());
         let unit_sat = circulation.unsplit_unit_sat(market.least_sat);
         let mut has_changed = add_loan_cycles(market, circulation, gains);
 
         // The optimum may spread a flow over routes that each get less than the smallest cycle.
         if !has_changed {
-            let scored = LoanArcs::new(market).in_units(unit_sat).score();
+            let scored = LoanArcs::new(market).in_units(unit_sat).by_worth();
             let circulation = Circulation::solve(market, &scored);
             has_changed = add_loan_cycles(market, circulation, gains);
         }

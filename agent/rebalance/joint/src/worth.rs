@@ -3,7 +3,9 @@
 //! A sat is worth less the more its end holds. The sum over both ends is highest at half, and is
 //! concave. So every part of the best circulation improves it, whichever of the other cycles fail.
 
+use crate::forecast::HIGHEST_WEIGHT;
 use crate::market::Market;
+use debal_cycles::PlanRequest;
 use debal_cycles::lending::Loan;
 use debal_cycles::limits::HOPS;
 
@@ -23,6 +25,12 @@ const DEPLETED_SHARE: f64 = 0.22;
 const DEPLETED_WORTH: f64 = 2.0;
 /// The capacity at which that is halved, since ending a larger channel's request takes more sats.
 const TYPICAL_CAPACITY_SAT: f64 = 10_000_000.0;
+/// The worth of an end that can carry every payment of an average demand.
+const PAYMENTS_WORTH: f64 = 20_000_000.0;
+/// The spendable balance that earns half of that.
+const HALF_CARRIED_SAT: f64 = 500_000.0;
+/// The scale of the worth that is about the same for a channel of any size.
+const CHANNEL_WORTH: f64 = 10_000_000.0;
 
 /// The rule by which a leader values a sat at one end of a channel.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -33,9 +41,29 @@ pub enum Worth {
     Share,
     /// The same, and more where the end can pay little or is depleted.
     Scarcity,
+    /// The share, and the payments that the end can carry. A cycle must also score its HTLCs.
+    Payments,
+}
+
+/// The worth of the payments that an end with an average demand can carry.
+fn payments_worth(held_sat: f64, capacity_sat: f64) -> f64 {
+    // The reserve counts like the first spendable sat, which keeps the worth concave.
+    let reserve_sat = held_sat.min(RESERVE_SHARE * capacity_sat);
+    let spendable_sat = held_sat - reserve_sat;
+    let carried_share = spendable_sat / (spendable_sat + HALF_CARRIED_SAT);
+    PAYMENTS_WORTH * (reserve_sat / HALF_CARRIED_SAT + carried_share)
 }
 
 impl Worth {
+    /// The newest rule that all members know.
+    pub(crate) const fn of(request: &PlanRequest) -> Self {
+        match (request.values_scarcity, request.values_payments) {
+            (true, true) => Self::Payments,
+            (true, false) => Self::Scarcity,
+            (false, _) => Self::Share,
+        }
+    }
+
     /// The worth of both ends' balances, if one of them holds `held_sat`.
     #[must_use]
     pub fn of_channel(self, held_sat: f64, capacity_sat: f64) -> f64 {
@@ -49,11 +77,17 @@ impl Worth {
             return by_share;
         }
 
+        let depleted_sat = held_sat.min(DEPLETED_SHARE * capacity_sat);
+        if self == Self::Payments {
+            let per_channel =
+                CHANNEL_WORTH * (by_share + depleted_sat) / (capacity_sat + HALF_CARRIED_SAT);
+            return by_share + per_channel + payments_worth(held_sat, capacity_sat);
+        }
+
         let reserve_sat = held_sat.min(RESERVE_SHARE * capacity_sat);
         let spendable_sat = held_sat - reserve_sat;
         let scarcity = reserve_sat / PAYMENT_SAT + (spendable_sat / PAYMENT_SAT).ln_1p();
 
-        let depleted_sat = held_sat.min(DEPLETED_SHARE * capacity_sat);
         let depleted_worth = DEPLETED_WORTH / (1.0 + capacity_sat / TYPICAL_CAPACITY_SAT);
         by_share + SCARCE_SAT * scarcity + depleted_worth * depleted_sat
     }
@@ -63,12 +97,14 @@ impl Worth {
         match self {
             Self::Share => 1.0,
             Self::Scarcity => 1.0 + SCARCE_SAT / PAYMENT_SAT + DEPLETED_WORTH,
+            Self::Payments => 1.0 + (PAYMENTS_WORTH + 2.0 * CHANNEL_WORTH) / HALF_CARRIED_SAT,
         }
     }
 
     /// The added worth below an operator's target. It outweighs all other hops of a cycle.
     fn below_target(self) -> f64 {
-        HOPS as f64 * self.highest()
+        let weight = if self == Self::Payments { HIGHEST_WEIGHT } else { 1.0 };
+        HOPS as f64 * self.highest() * weight
     }
 }
 
@@ -77,10 +113,14 @@ impl Worth {
 pub(crate) struct Ends {
     worth: Worth,
     /// The most that the receiver holds, by either end's loan.
-    held_sat: f64,
+    pub(crate) held_sat: f64,
     /// The amount by which the receiver is below its operator's target.
     shortfall_sat: u64,
-    capacity_sat: f64,
+    pub(crate) capacity_sat: f64,
+    /// The forecast's weights of the payments that each end sends to the other.
+    sender_weight: f64,
+    receiver_weight: f64,
+    pub(crate) is_requested: bool,
 }
 
 impl Ends {
@@ -98,8 +138,20 @@ impl Ends {
         let shortfall_sat =
             receiver.map_or(0, |loan| target_sat.saturating_sub(loan.highest_local_sat()));
 
-        let worth = market.lenders.worth;
-        Some(Self { worth, held_sat: held_share * capacity_sat, shortfall_sat, capacity_sat })
+        let direction = market.network.arc(arc);
+        Some(Self {
+            worth: market.lenders.worth,
+            held_sat: held_share * capacity_sat,
+            shortfall_sat,
+            capacity_sat,
+            sender_weight: market.forecast.weight(direction.from, direction.to),
+            receiver_weight: market.forecast.weight(direction.to, direction.from),
+            is_requested: market.is_requested(arc),
+        })
+    }
+
+    pub(crate) const fn is_below_target(&self) -> bool {
+        self.shortfall_sat > 0
     }
 
     /// The mean gain of each sat that is moved after the first `start_sat`, up to `end_sat`.
@@ -109,6 +161,18 @@ impl Ends {
                 + self.worth.below_target() * sat.min(self.shortfall_sat) as f64
         };
         (after(end_sat) - after(start_sat)) / end_sat.saturating_sub(start_sat).max(1) as f64
+    }
+
+    /// The same with each end's payments weighted by the forecast.
+    pub(crate) fn score(&self, start_sat: u64, end_sat: u64) -> f64 {
+        let Self { capacity_sat, .. } = *self;
+        let correction = |sat: u64| {
+            let held_sat = self.held_sat + sat as f64;
+            (self.receiver_weight - 1.0) * payments_worth(held_sat, capacity_sat)
+                + (self.sender_weight - 1.0) * payments_worth(capacity_sat - held_sat, capacity_sat)
+        };
+        let moved_sat = end_sat.saturating_sub(start_sat).max(1) as f64;
+        self.gain(start_sat, end_sat) + (correction(end_sat) - correction(start_sat)) / moved_sat
     }
 
     /// The amounts between which the gain is nearly constant, in no order.

@@ -2,12 +2,14 @@
 //! forwards that it enables are not.
 
 use crate::survey::Survey;
+use debal_cycles::demand::SMALLEST_COUNTED_SAT;
 use debal_fees::NodeState;
 use debal_fees::worth::{Activity, Demand};
 use debal_fees_learn::traffic::{ChannelDemand, Expectation};
 use debal_learn::needs::{ExpectedFlow, Flow, Observation, RECENT_DAYS};
 use debal_liquidity::ChannelState;
-use std::collections::BTreeMap;
+use debal_types::ChannelId;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Failed forwards within one interval of this many seconds count as retries of one payment.
 const RETRY_S: i64 = 60;
@@ -28,6 +30,20 @@ fn is_established(demand: &ChannelDemand) -> bool {
 /// The standard error of the mean daily volume, in sat a day.
 fn standard_error_sat(payments: &Expectation) -> f64 {
     payments.uncertainty * payments.sat_per_day()
+}
+
+/// The settled and failed outgoing forwards, with retries merged and without small amounts (L13).
+fn count_forwards(channels: impl IntoIterator<Item = Activity>) -> u32 {
+    let is_counted = |msat: &u64| msat / 1_000 >= SMALLEST_COUNTED_SAT;
+    let mut settled = 0;
+    let mut failed_intervals = BTreeSet::new();
+
+    for activity in channels {
+        settled += activity.sent_msat.into_iter().filter(is_counted).count();
+        let failed = activity.failed.iter().filter(|(_, msat)| is_counted(msat));
+        failed_intervals.extend(failed.map(|(at_s, _)| at_s / RETRY_S));
+    }
+    u32::try_from(settled + failed_intervals.len()).unwrap_or(u32::MAX)
 }
 
 /// By outgoing channel: the mean inbound fee discount that its forwards get on their incoming
@@ -167,6 +183,12 @@ impl Survey<'_> {
         seen
     }
 
+    /// The payments to forward over a peer's `channels` in the demand period.
+    pub(crate) fn forward_count(&self, channels: &[ChannelId]) -> u32 {
+        let days = self.terms.demand_days;
+        count_forwards(channels.iter().map(|channel| self.valuation.activity(channel.0, days)))
+    }
+
     /// The channel's raw settled and failed forwards of the last [`RECENT_DAYS`], retries merged.
     fn recent_flow(&self, id: u64) -> Flow {
         let Activity { sent_msat, received_msat, failed, .. } =
@@ -180,5 +202,24 @@ impl Survey<'_> {
         }
         received_msat.into_iter().for_each(|msat| flow.add_incoming(sat(msat)));
         flow
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_count_omits_retries_small_amounts_and_incoming_forwards() {
+        let msat = SMALLEST_COUNTED_SAT * 1_000;
+        let channel = || {
+            let mut activity = Activity::default();
+            activity.sent_msat.extend([msat, msat - 1]);
+            activity.received_msat.push(msat);
+            activity.failed.extend([(0, msat), (59, msat), (60, msat), (600, msat - 1)]);
+            activity
+        };
+        assert_eq!(count_forwards([channel()]), 3);
+        assert_eq!(count_forwards([channel(), channel()]), 4);
     }
 }

@@ -120,6 +120,11 @@ impl Survey<'_> {
         {
             let Some(band) = self.peer_band(terms, peer, needs) else { continue };
             limits.bands.insert(peer, band);
+            if limits.trusted.contains(&peer)
+                && let Some(offer) = offers.peers.get(&peer)
+            {
+                limits.forward_counts.insert(peer, self.forward_count(&offer.channels));
+            }
 
             if band != CLOSED && self.policy.effects(&peer.into()).finishes_requests {
                 let request = self.peer_request(peer.into(), band, needs);

@@ -19,6 +19,7 @@ use std::path::Path;
 /// The factor by which `--one-owner` raises the default limits.
 const ONE_OWNER_FACTOR: u64 = 25;
 const PRIVATE_CHANNELS: &str = "group.private_channels";
+const SHARE_DEMAND: &str = "group.share_demand";
 
 pub(super) fn run(
     host: &Host,
@@ -54,6 +55,8 @@ pub(super) fn run(
         settings: &settings,
         shares_private_channels: changes.contains_key(PRIVATE_CHANNELS)
             || liquidity.group(&host.config).shares_private_channels,
+        shares_demand: changes.contains_key(SHARE_DEMAND)
+            || liquidity.group(&host.config).shares_demand,
         host,
         liquidity: &liquidity,
         members,
@@ -113,6 +116,8 @@ fn node_settings(
     let mut changes: Changes =
         values.map(|(key, value)| (key.to_owned(), Some(value.to_owned()))).into();
     if host.rings.is_empty() {
+        // With an earlier ring, this would publish more to members that are not on this list.
+        changes.insert(SHARE_DEMAND.to_owned(), Some("true".to_owned()));
         return Ok(changes);
     }
 

@@ -53,6 +53,7 @@ pub(super) struct Terms<'a> {
     /// The node-wide settings that change.
     pub(super) settings: &'a [String],
     pub(super) shares_private_channels: bool,
+    pub(super) shares_demand: bool,
     pub(super) mode: Mode,
     pub(super) old_limits: Limits,
     pub(super) limits: Limits,
@@ -70,11 +71,18 @@ impl Terms<'_> {
         let sections = [
             self.heading() + &bullets(self.effects),
             self.changed_keys(),
-            trust(takings, self.mode, self.limits, budget_day_msat, self.shares_private_channels),
+            trust(takings, self.mode, self.limits, budget_day_msat, self.shares_private_channels)
+                + &self.shared_counts(),
             self.changed_settings(),
             self.raised_limits(),
         ];
         sections.into_iter().filter(|text| !text.is_empty()).map(|text| text + "\n").collect()
+    }
+
+    fn shared_counts(&self) -> String {
+        let text = "This ring and any later one see roughly how many payments you forward to each \
+                    of its members. `debal set group.share_demand false` ends that.";
+        if self.shares_demand { bullets(&[text.to_owned()]) } else { String::new() }
     }
 
     fn heading(&self) -> String {

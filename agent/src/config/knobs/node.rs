@@ -154,6 +154,14 @@ pub(super) const KNOBS: &[Knob] = &[
          both ends trust every member.",
     ),
     knob(
+        "group.share_demand",
+        Kind::Switch,
+        "",
+        "false",
+        "Under the goal balance, publish rough counts of the forwards to each member, in groups \
+         whose members are all trusted. Leaders then prefer the busy channels.",
+    ),
+    knob(
         "group.credit_member_sat",
         SAT,
         "sat",
@@ -176,7 +184,7 @@ pub(super) const KNOBS: &[Knob] = &[
         "",
         "true",
         "Score the routes of cycles with the GNN. If false, one fixed prior is used for all \
-         channels, for comparison.",
+         channels, and the members' counts alone forecast the demand, for comparison.",
     ),
     knob(
         "swaps.enabled",

@@ -5,6 +5,7 @@ use super::service::{Result, Service};
 use super::spans;
 use crate::clock;
 use crate::group::link::Topic;
+use debal_cycles::demand::Demand;
 use debal_cycles::participant::{Action, Payload, Update};
 use debal_cycles::{Cycle, GroupId, Message, NodeKey, Outcome, Party, Summary};
 
@@ -52,6 +53,8 @@ fn topic(payload: &Payload) -> Topic {
             Some(Message::Plan(_)) => Topic::Plans,
             _ => Topic::Receipts,
         },
+        // They must not use up the plans' rate limit.
+        Payload::Demand(Demand::Scores(_)) => Topic::Receipts,
         Payload::RefusedChannels(_) => Topic::Receipts,
         Payload::Urgency(_)
         | Payload::CycleLimit(_)
@@ -59,6 +62,7 @@ fn topic(payload: &Payload) -> Topic {
         | Payload::Participation(_)
         | Payload::Refresh(_)
         | Payload::PrivateChannels(_)
+        | Payload::Demand(Demand::Counts(_))
         | Payload::PartialLoans(_) => Topic::Summaries,
     }
 }

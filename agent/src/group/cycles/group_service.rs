@@ -8,8 +8,9 @@ use super::private::Sharing;
 use super::{Handle, Pass};
 use crate::clock::{self, Clock};
 use crate::group::link::Inbound;
+use debal_cycles::demand::PlanScores;
 use debal_cycles::participant::{Action, GroupReading, Participant, PassReading, Payload};
-use debal_cycles::{CycleId, GroupId, Member, NodeKey, Observation, Plan};
+use debal_cycles::{Capability, CycleId, GroupId, Member, NodeKey, Observation, Plan};
 use debal_rebalance::belief::FADE_S;
 use debal_types::Now;
 use futures::future::LocalBoxFuture;
@@ -29,7 +30,10 @@ pub(super) enum Reader {
 /// The result of a group's asynchronous task.
 pub(super) enum GroupDone {
     Ready(Reader),
-    Planned(Plan),
+    Planned {
+        plan: Plan,
+        scores: Option<PlanScores>,
+    },
     PlanningFailed {
         epoch: u64,
     },
@@ -49,6 +53,7 @@ pub(super) struct GroupService<'a> {
     pub(super) sharing: Sharing,
     pub(super) clock: Clock,
     values_scarcity: bool,
+    values_payments: bool,
     /// The pass that the member's offers come from.
     pub(super) offered: Option<Arc<Pass>>,
     /// `None` without offers or loans. A refresh renews it.
@@ -80,6 +85,7 @@ impl<'a> GroupService<'a> {
             sharing: Sharing::default(),
             clock: Clock::start(),
             values_scarcity: false,
+            values_payments: false,
             offered: None,
             basis: None,
             bidding: BTreeSet::new(),
@@ -144,7 +150,8 @@ impl<'a> GroupService<'a> {
             state.regrouped_at = Some(Instant::now());
         }
 
-        self.values_scarcity = group.values_scarcity(all);
+        self.values_scarcity = group.agrees_on(Capability::Scarcity, all);
+        self.values_payments = group.agrees_on(Capability::Demand, all);
         self.group = group;
         self.update_private_channels();
     }
@@ -195,6 +202,7 @@ impl<'a> GroupService<'a> {
             online: online.map(|member| member.key).collect(),
             capabilities: capabilities.collect(),
             values_scarcity: self.values_scarcity,
+            values_payments: self.values_payments,
             is_forming: self.group.link.is_forming(),
         }
     }

@@ -66,15 +66,15 @@ impl JoinedGroup {
             .any(|member| member.online && !member.capabilities.contains(Capability::Participation))
     }
 
-    /// Whether no leader with the earlier worth could undo our cycles (L4). Offline members count,
+    /// Whether every leader that could undo our cycles has a worth (L4). Offline members count,
     /// and so do those among `all` of the node's groups that can plan the same cycle.
-    pub(super) fn values_scarcity(&self, all: &[Self]) -> bool {
+    pub(super) fn agrees_on(&self, worth: Capability, all: &[Self]) -> bool {
         let roster = self.roster();
         let overlapping =
             all.iter().filter(|other| (&other.roster() & &roster).len() >= SHORTEST_CYCLE);
 
         let mut members = overlapping.chain([self]).flat_map(Self::other_members);
-        members.all(|member| member.capabilities.contains(Capability::Scarcity))
+        members.all(|member| member.capabilities.contains(worth))
     }
 
     /// The members, and the listed nodes that run no agent.

@@ -169,6 +169,9 @@ impl GroupService<'_> {
         }
         limits.bands.retain(|peer, _| lent.contains_key(peer));
         limits.requests.retain(|peer, _| lent.contains_key(peer));
+        if !self.handle.config().shares_demand {
+            limits.forward_counts.clear();
+        }
         Some(limits)
     }
 

@@ -5,6 +5,7 @@
 
 use crate::clock;
 use crate::supervisor::{Supervisor, Task};
+use debal_cycles::demand::PlanScores;
 use debal_cycles::{
     Attempt, Cycle, CycleId, NodeKey, Observation, Outcome, Plan, PlanRequest, RefusedChannels,
     Summary,
@@ -83,6 +84,7 @@ pub(super) struct Route {
 #[derive(Default)]
 pub(super) struct Planned {
     pub(super) cycles: Vec<Cycle>,
+    pub(super) scores: Option<PlanScores>,
     /// The balances between non-members, as the plan assumed them.
     pub(super) estimates: BTreeMap<ChannelId, BalanceEstimate>,
 }
@@ -239,7 +241,8 @@ impl GroupPlanner {
             let entropy = getrandom::u64().unwrap_or(now_s);
             let cycles = worker.planner.plan_request(&request, entropy, now_s);
             let members = request.offers.keys().copied().collect();
-            Planned { cycles, estimates: worker.planner.hidden_balances(&members, now_s) }
+            let scores = worker.planner.scores(&request, &cycles, now_s);
+            Planned { cycles, scores, estimates: worker.planner.hidden_balances(&members, now_s) }
         })
     }
 

@@ -5,6 +5,7 @@ use super::planning::{Planned, Route};
 use super::status::plan_report::LeaderEstimates;
 use super::{interceptor, spans};
 use crate::clock;
+use debal_cycles::demand::PlanScores;
 use debal_cycles::limits::ROUNDS;
 use debal_cycles::participant::CheckedRoutes;
 use debal_cycles::{CycleId, Message, NodeKey, NodeState, OwnCycle, Plan, PlanRequest};
@@ -28,7 +29,7 @@ impl GroupService<'_> {
         let state = self.state.clone();
 
         self.spawn(async move {
-            let Ok(Planned { cycles, estimates }) = planned.await else {
+            let Ok(Planned { cycles, scores, estimates }) = planned.await else {
                 tracing::warn!(round, "the planner dropped a plan; retrying");
                 return GroupDone::PlanningFailed { epoch };
             };
@@ -36,16 +37,21 @@ impl GroupService<'_> {
             if round == 0 {
                 state.lock().estimates = Some(LeaderEstimates::new(epoch, estimates));
             }
-            GroupDone::Planned(Plan::new(epoch, round, cycles))
+            GroupDone::Planned { plan: Plan::new(epoch, round, cycles), scores }
         });
     }
 
-    pub(super) fn publish_plan(&mut self, plan: Plan) {
+    pub(super) fn publish_plan(&mut self, plan: Plan, scores: Option<PlanScores>) {
         self.update_private_channels();
 
         let mut sent = interceptor::outgoing(Some(self.group.view.me), None, Message::Plan(plan));
         if let Some(Message::Plan(plan)) = sent.pop() {
             tracing::debug!(plan.epoch, plan.round, cycles = plan.cycles.len(), "planned a round");
+            if let Some(scores) = scores {
+                self.drive(|participant, member, now| {
+                    participant.scored(member, &plan, scores, now)
+                });
+            }
             self.drive(|participant, member, now| participant.planned(member, plan, now));
         }
     }
@@ -138,6 +144,11 @@ impl GroupService<'_> {
             alias.extend(self.group.member(*key).map(|member| &*member.alias));
         }
         self.handle.state().log.planned(self.id(), plan, routes, me, height);
+
+        let scores = self.state.lock().participant.scores_of(plan).cloned();
+        if let Some(scores) = scores {
+            self.handle.state().log.scored(plan, &scores);
+        }
     }
 
     fn share_stuck_cycles(&self) {

@@ -326,7 +326,7 @@ impl<'a> Service<'a> {
 
         match done {
             GroupDone::Ready(reader) => self.calls.after_reading(id, reader),
-            GroupDone::Planned(plan) => group.publish_plan(plan),
+            GroupDone::Planned { plan, scores } => group.publish_plan(plan, scores),
             GroupDone::PlanningFailed { epoch } => {
                 group.state.lock().participant.planning_failed(epoch, group.clock.now());
             }

@@ -1,5 +1,6 @@
 //! The inputs and effects of an [`Epoch`](super::Epoch).
 
+use crate::demand::ForwardCounts;
 use crate::key::NodeKey;
 use crate::lending::Lending;
 use crate::message::Message;
@@ -41,6 +42,9 @@ pub struct EpochView {
     /// Whether every member, online or not, has announced [`crate::Capability::Scarcity`] (L4).
     #[doc(hidden)]
     pub values_scarcity: bool,
+    /// The same for [`crate::Capability::Demand`].
+    #[doc(hidden)]
+    pub values_payments: bool,
 }
 
 /// An input of an [`Epoch`](crate::Epoch).
@@ -111,6 +115,12 @@ pub struct PlanRequest {
     /// See [`EpochView::values_scarcity`].
     #[doc(hidden)]
     pub values_scarcity: bool,
+    /// See [`EpochView::values_payments`].
+    #[doc(hidden)]
+    pub values_payments: bool,
+    /// The counts of the members that share them (L13).
+    #[doc(hidden)]
+    pub forward_counts: BTreeMap<NodeKey, ForwardCounts>,
 }
 
 /// An action for the caller of an [`Epoch`](crate::Epoch).

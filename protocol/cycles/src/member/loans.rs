@@ -1,6 +1,7 @@
 //! The loans that a member has published, and its check of a cycle against them (L1, L2, L5).
 
 use super::Member;
+use crate::demand::{ForwardCount, ForwardCounts, RoughCount};
 use crate::key::NodeKey;
 use crate::lending::{Lending, LendingLimits, Loan, REQUEST_EPOCHS};
 use crate::mutant::{Mutant, planted};
@@ -9,6 +10,7 @@ use crate::offers::Offer;
 use crate::plan::{Cycle, CycleId};
 use crate::report::Refusal;
 use crate::state::Attempt;
+use debal_types::Bounded;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A balance that is this many points of the capacity from another differs enough for a refresh.
@@ -79,6 +81,23 @@ impl Member {
         self.group.loans =
             Some(Loans { epoch, made_ms: now_ms, limits, by_peer, deducted, withheld });
         lending
+    }
+
+    /// The counts to publish with the loans of [`Self::lend`]. Gossip reaches all of `roster`, so
+    /// there are none unless the operator trusts every member (L13).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn forward_counts(&self, epoch: u64, roster: &BTreeSet<NodeKey>) -> Option<ForwardCounts> {
+        let loans = self.group.loans.as_ref().filter(|loans| loans.epoch == epoch)?;
+        if roster.difference(&loans.limits.trusted).any(|member| *member != self.me) {
+            return None;
+        }
+
+        let counts = Bounded::first_of(roster.iter().filter_map(|peer| {
+            let count = RoughCount::new(*loans.limits.forward_counts.get(peer)?);
+            Some(ForwardCount { channel: loans.by_peer.get(peer)?.channel, count })
+        }));
+        (!counts.is_empty()).then_some(ForwardCounts { epoch, counts })
     }
 
     /// Takes the place of [`Self::lend`] in an epoch without loans. A need that is offered again

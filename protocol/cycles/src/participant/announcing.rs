@@ -2,6 +2,7 @@
 
 use super::{Action, Participant, PassReading, Payload, Terms};
 use crate::cycle_limit::CycleLimit;
+use crate::demand::Demand;
 use crate::epoch::EpochInput;
 use crate::extension::Capability;
 use crate::lending::PartialLoans;
@@ -46,6 +47,8 @@ impl Participant {
                     let lending = member.lend(epoch, limits, now.wall_ms);
                     extensions.extend(member.participation(epoch).map(Payload::Participation));
                     extensions.extend(terms.is_partial.then(|| this.partial_loans()));
+                    let counts = member.forward_counts(epoch, &this.view.members);
+                    extensions.extend(counts.map(Demand::Counts).map(Payload::Demand));
                     extensions.push(Payload::Lending(lending));
                 }
                 None => member.stop_lending(),

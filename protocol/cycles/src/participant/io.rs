@@ -33,6 +33,8 @@ pub struct GroupReading {
     pub capabilities: BTreeMap<NodeKey, Capabilities>,
     /// Whether every leader that could undo our cycles values a sat by its scarcity (L4).
     pub values_scarcity: bool,
+    /// Whether they all value it by the payments that it enables (L4).
+    pub values_payments: bool,
     /// Whether listed nodes are still joining (G33).
     pub is_forming: bool,
 }

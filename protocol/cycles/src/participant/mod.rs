@@ -28,6 +28,7 @@ pub use io::{Action, CheckedRoutes, GroupReading, PassReading, Terms, Update};
 pub use sharing::SharedChannels;
 
 use crate::conduct::PartyRole;
+use crate::demand::{Demand, PlanScores};
 use crate::epoch::{Epoch, EpochEffect, EpochInput, EpochView, PlanRequest};
 use crate::extension::{Capabilities, Capability};
 use crate::key::NodeKey;
@@ -99,6 +100,7 @@ impl Participant {
                 members: group.members,
                 online: group.online,
                 values_scarcity: group.values_scarcity,
+                values_payments: group.values_payments,
                 suspended_openers: openers.map(|suspension| suspension.member).collect(),
                 cycle_limits: member.cycle_limits(group.epoch),
                 offers_age_ms: pass.map(|pass| now.wall_ms.saturating_sub(pass.made_ms)),
@@ -124,6 +126,31 @@ impl Participant {
         now: Now,
     ) -> Vec<Action> {
         self.step(member, |this, member| this.dispatch(member, from, payload, now))
+    }
+
+    /// Publishes the scores of `plan`, before [`Self::planned`] (L14).
+    #[must_use]
+    pub fn scored(
+        &mut self,
+        member: &mut Member,
+        plan: &Plan,
+        scores: PlanScores,
+        now: Now,
+    ) -> Vec<Action> {
+        // Scores go by position, so they would not match a plan that loses a cycle (U4).
+        if !plan.cycles.iter().all(|cycle| self.may_publish(cycle)) {
+            return Vec::new();
+        }
+        self.step(member, |this, member| {
+            this.publish(member, Payload::Demand(Demand::Scores(scores)), now)
+        })
+    }
+
+    /// The leader's scores of `plan`, if they have arrived.
+    #[must_use]
+    pub fn scores_of(&self, plan: &Plan) -> Option<&PlanScores> {
+        let scores = self.latest().scores.get(&self.leader_of(plan.epoch)?)?;
+        (scores.epoch == plan.epoch && scores.round == plan.round).then_some(scores)
     }
 
     /// Publishes the result of [`Action::Plan`].
@@ -251,6 +278,7 @@ impl Participant {
                 self.drive(member, EpochInput::Refresh(from, *refresh), now)
             }
             Payload::PrivateChannels(channels) => self.book.receive(from, channels, now.wall_ms),
+            Payload::Demand(demand) => self.epoch.announcements.add_demand(from, demand),
             Payload::PartialLoans(notice) => {
                 self.epoch.announcements.add_partial_loans(from, notice)
             }

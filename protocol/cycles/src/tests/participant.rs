@@ -1,6 +1,7 @@
 //! Member b leads a group with a, and trusts its peers x and y too.
 
 use super::*;
+use crate::demand::{Demand, Forecaster, PlanScores};
 use crate::lending::{Band, Lending, LendingLimits, RequestTarget};
 use crate::participant::{Action, GroupReading, Participant, PassReading, Payload, Terms};
 use debal_types::Now;
@@ -148,4 +149,36 @@ fn a_loan_withheld_for_an_open_cycle_is_refreshed_once_that_has_ended() {
     let report = Message::Report(id, Outcome::RolledBack { hop: 0, failure: HopFailure::Other });
     let _ = driver.member.handle(Input::Message(key(A), report), driver.now.wall_ms);
     assert!(matches!(driver.tick_after(0)[..], [Action::Refresh { asks_circle: true }]));
+}
+
+#[test]
+fn counts_are_rounded_cover_only_members_and_need_a_trusted_roster() {
+    let mut driver = Driver::new(Pair::new().b);
+    driver.terms.lending.as_mut().unwrap().forward_counts = [(key(X), 13), (key(Y), 2)].into();
+    driver.announce();
+
+    let published = |roster: &[u8]| -> Option<Vec<u32>> {
+        let own = driver.member.forward_counts(2, &roster.iter().copied().map(key).collect())?;
+        Some(own.counts.iter().map(|forward| forward.count.payments()).collect())
+    };
+    assert_eq!(published(&[A, B, X]), Some(vec![8]));
+    assert_eq!(published(&[A, B]), None);
+    assert_eq!(published(&[A, B, X, 99]), None);
+}
+
+#[test]
+fn only_the_leaders_scores_of_the_same_round_are_shown() {
+    let mut driver = Driver::new(Pair::new().b);
+    driver.announce();
+    let plan = Plan::new(2, 0, Vec::new());
+    let none = debal_types::Bounded::default();
+    let scores = PlanScores { epoch: 2, round: 0, forecaster: Forecaster::Gnn, scores: none };
+
+    driver.receive(Payload::Demand(Demand::Scores(scores.clone())));
+    assert_eq!(driver.participant.scores_of(&plan), None);
+
+    let actions = driver.participant.scored(&mut driver.member, &plan, scores.clone(), driver.now);
+    assert_eq!(headers(actions), [[0xff, 12]]);
+    assert_eq!(driver.participant.scores_of(&plan), Some(&scores));
+    assert_eq!(driver.participant.scores_of(&Plan::new(2, 1, Vec::new())), None);
 }

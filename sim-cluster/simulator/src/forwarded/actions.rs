@@ -56,6 +56,7 @@ impl World {
             Payload::Refresh(_) => "payload: refresh",
             Payload::PrivateChannels(_) => "payload: private channels",
             Payload::PartialLoans(_) => "payload: partial loans",
+            Payload::Demand(_) => "payload: demand",
         });
         self.drive(seat, |participant, member, now| {
             participant.receive(member, from, payload, now)

@@ -191,6 +191,7 @@ fn read(group: &Group, now: Now) -> GroupReading {
         online: online.map(|status| status.node).collect(),
         capabilities: capabilities.collect(),
         values_scarcity: true,
+        values_payments: true,
         is_forming: false,
     }
 }

@@ -3,9 +3,10 @@
 use super::{CycleFlow, PRICING_ATTEMPTS};
 use crate::circulation::{Circulation, Edge};
 use crate::market::Market;
+use crate::price;
 use crate::score::loans::credit_room_sat;
 use crate::terms::{PricedCycle, SkipReason};
-use crate::worth::Ends;
+use crate::worth::{Ends, Worth};
 use debal_cycles::limits::HOPS;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -28,7 +29,7 @@ struct Hop {
 /// A cycle in the flow, before it is priced.
 struct Candidate {
     edges: Vec<usize>,
-    /// The worth that it adds for each HTLC, in sat.
+    /// Its score for each HTLC.
     gain: u64,
 }
 
@@ -37,6 +38,7 @@ struct Remainder {
     flow: Circulation,
     /// By edge.
     hops: Vec<Hop>,
+    worth: Worth,
 }
 
 impl Hop {
@@ -55,14 +57,14 @@ impl Hop {
 impl Remainder {
     fn new(flow: Circulation, market: &Market<'_>) -> Self {
         let hops = flow.edges.iter().map(|edge| Hop::new(market, edge)).collect();
-        Self { flow, hops }
+        Self { flow, hops, worth: market.lenders.worth }
     }
 
-    /// The worth that a cycle of `sat` adds for each HTLC; zero if it loses.
-    fn gain(&self, edges: &[usize], sat: u64) -> u64 {
-        let ends = edges.iter().filter_map(|edge| self.hops[*edge].ends);
-        let per_sat: f64 = ends.map(|ends| ends.gain(0, sat)).sum();
-        (per_sat * sat as f64 / edges.len() as f64) as u64
+    /// The score of a cycle of `sat` for each HTLC, or zero if that is negative; `None` if it
+    /// does not meet the price.
+    fn gain(&self, edges: &[usize], sat: u64) -> Option<u64> {
+        let hops: Vec<Ends> = edges.iter().filter_map(|edge| self.hops[*edge].ends).collect();
+        price::is_met(self.worth, &hops, sat).then(|| price::score_per_htlc(&hops, sat) as u64)
     }
 
     /// The best cycle that begins with the edge `first`. A longer cycle may carry more, so the
@@ -78,8 +80,9 @@ impl Remainder {
             let widths = edges[1..].iter().map(|edge| self.hops[*edge].forwarded_sat);
             let sat = widths.fold(most_sat, u64::min);
 
-            let gain = self.gain(&edges, sat);
-            if best.as_ref().is_none_or(|best| gain > best.gain) {
+            if let Some(gain) = self.gain(&edges, sat)
+                && best.as_ref().is_none_or(|best| gain > best.gain)
+            {
                 best = Some(Candidate { edges, gain });
             }
             width_sat = sat + sat / 4 + 1;
@@ -175,7 +178,7 @@ impl<'a> Ranking<'a> {
         match terms {
             Ok(PricedCycle { arcs, cycle }) => {
                 taken_sat = cycle.amount_msat() / 1_000;
-                let gain = self.remainder.gain(&ranked.edges, taken_sat);
+                let Some(gain) = self.remainder.gain(&ranked.edges, taken_sat) else { return };
 
                 // The rank assumed unused credit. If earlier cycles have left the openers so little
                 // that this one shrinks, it is ranked again by its real gain.

@@ -62,16 +62,19 @@ impl<'a> LoanArcs<'a> {
     }
 
     /// Scores each arc by the worth that it adds.
-    pub(crate) fn score(&self) -> Vec<ScoredArc> {
-        self.arcs.iter().map(|arc| self.score_arc(*arc, LEAST_HOP_COST)).collect()
+    pub(crate) fn by_worth(&self) -> Vec<ScoredArc> {
+        self.arcs.iter().map(|arc| self.score_arc(*arc, Ends::gain, LEAST_HOP_COST)).collect()
     }
 
-    /// Scores each arc by the worth that it adds, less the HTLCs and the credit that it takes.
-    pub(crate) fn score_with_effort(&self) -> Vec<ScoredArc> {
-        self.arcs.iter().map(|arc| self.score_arc(*arc, effort(self.market, *arc))).collect()
+    /// Scores each arc by its forecast gain, less the HTLCs and the credit that it takes.
+    pub(crate) fn by_forecast_and_effort(&self) -> Vec<ScoredArc> {
+        self.arcs
+            .iter()
+            .map(|arc| self.score_arc(*arc, Ends::score, effort(self.market, *arc)))
+            .collect()
     }
 
-    fn score_arc(&self, arc: u32, hop_cost: f64) -> ScoredArc {
+    fn score_arc(&self, arc: u32, gain: fn(&Ends, u64, u64) -> f64, hop_cost: f64) -> ScoredArc {
         let market = self.market;
         let rounded = |sat: u64| sat / self.unit_sat * self.unit_sat;
         let room_sat = rounded(market.room_sat(arc));
@@ -87,7 +90,7 @@ impl<'a> LoanArcs<'a> {
 
         let segments = amounts.iter().zip(&amounts[1..]).map(|(&start_sat, &end_sat)| Segment {
             end_sat,
-            cost: hop_cost - ends.gain(start_sat, end_sat),
+            cost: hop_cost - gain(&ends, start_sat, end_sat),
         });
         ScoredArc { arc, segments: segments.collect() }
     }

@@ -1,5 +1,6 @@
 //! Plans for members with the goal `balance`.
 
+mod demand;
 mod scarcity;
 
 use super::*;
@@ -38,6 +39,7 @@ impl World {
     fn request(&self, guests: &[u8]) -> PlanRequest {
         let mut request = PlanRequest::default();
         request.values_scarcity = true;
+        request.values_payments = true;
         request.offers = self.offers(1);
         request.members = request.offers.keys().copied().collect();
 
@@ -401,13 +403,16 @@ fn check_cycle(before: &World, after: &World, cycle: &Cycle, worth: Worth) {
 fn every_cycle_adds_worth_keeps_the_totals_and_stays_within_the_bands() {
     let mut rng = SmallRng::seed_from_u64(debal_test_support::seed());
     let mut checked = 0;
-    for worth in [Worth::Share, Worth::Scarcity].repeat(20) {
+    for worth in [Worth::Share, Worth::Scarcity, Worth::Payments].repeat(20) {
         let mut world = random_world(&mut rng);
         let mut planner = world.planner(1, None);
         for round in 0.. {
             assert!(round < 20, "not at rest: {:?}", world.local_sat);
             let mut request = world.request(&[]);
-            request.values_scarcity = worth == Worth::Scarcity;
+            request.values_scarcity = worth != Worth::Share;
+            request.values_payments = worth == Worth::Payments;
+            // Each leader has another forecast, and the network must rest all the same.
+            demand::publish_counts(&mut request, |_, _| rng.random_range(0..6_u32).pow(5));
             let cycles = planner.plan_request(&request, round, NOW_S);
             if cycles.is_empty() {
                 break;

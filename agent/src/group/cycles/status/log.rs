@@ -5,6 +5,7 @@ use super::sentences::{member_name, name, rebate_news, sat, suspended};
 use crate::clock;
 use crate::group::cycles::planning::Route;
 use crate::group::link::GroupView;
+use debal_cycles::demand::PlanScores;
 use debal_cycles::{Attempt, CycleId, Event, GroupId, Member, NodeKey, Outcome, Plan};
 use debal_liquidity::status::CycleTotals;
 use debal_liquidity::thousands;
@@ -95,6 +96,15 @@ impl Log {
                 entry.group = Some(group.to_string());
                 entry.round = Some(plan.round);
                 self.push(entry.with_route(cycle, routes.get(&id), height));
+            }
+        }
+    }
+
+    /// Adds the leader's scores to the cycles of a logged plan.
+    pub(in crate::group::cycles) fn scored(&mut self, plan: &Plan, scores: &PlanScores) {
+        for ((id, cycle), score) in plan.identified().zip(scores.scores.iter()) {
+            if let Some((entry, score)) = self.find(id).zip(*score) {
+                entry.set_score(cycle, score, scores.forecaster);
             }
         }
     }

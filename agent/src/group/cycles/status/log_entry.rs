@@ -4,6 +4,7 @@ use super::sentences::{name, sat};
 use crate::clock;
 use crate::events::detail::{CycleReport, Detail};
 use crate::group::cycles::planning::Route;
+use debal_cycles::demand::{CycleScore, Forecaster};
 use debal_cycles::{Cycle, CycleId, HopFailure, NodeKey, Scorer};
 use debal_joint::HopSource;
 use debal_types::ChannelId;
@@ -71,6 +72,17 @@ pub(super) enum Role {
     Forwarder,
 }
 
+/// The leader's score of a cycle of loans.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct LoanScore {
+    /// Of the price of its HTLCs.
+    percent: u32,
+    forecast: Forecaster,
+    /// The index in the route of the hop that gains most, and its channel.
+    best_hop: u8,
+    best_channel: String,
+}
+
 /// A planned cycle and its outcome.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Entry {
@@ -93,6 +105,8 @@ pub(crate) struct Entry {
     hidden_hops: usize,
     probability_ppm: u32,
     scorer: Scorer,
+    #[serde(default)]
+    loan_score: Option<LoanScore>,
     pub(super) outcome: Stage,
     pub(super) reason: Option<String>,
     /// The index in `route` of the hop that could not be sent.
@@ -139,6 +153,7 @@ impl Entry {
             hidden_hops: 0,
             probability_ppm: cycle.probability_ppm.min(1_000_000),
             scorer: cycle.scorer,
+            loan_score: None,
             outcome: Stage::Pending,
             reason: None,
             failed_hop: None,
@@ -155,6 +170,17 @@ impl Entry {
             awaits_report: false,
         }
         .with_true_scorer()
+    }
+
+    /// A score that names no hop of the cycle is ignored.
+    pub(super) fn set_score(&mut self, cycle: &Cycle, score: CycleScore, forecast: Forecaster) {
+        let CycleScore { percent, best_hop } = score;
+        self.loan_score = cycle.hops.get(usize::from(best_hop)).map(|hop| LoanScore {
+            percent,
+            forecast,
+            best_hop,
+            best_channel: hop.channel.to_string(),
+        });
     }
 
     /// An entry that names no group is shown in every one.

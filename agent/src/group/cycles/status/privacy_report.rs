@@ -4,6 +4,7 @@ use super::sentences::member_name;
 use crate::group::cycles::Handle;
 use crate::group::link::GroupSlot;
 use debal_cycles::ChannelSummary;
+use debal_cycles::demand::{ForwardCount, ForwardCounts};
 use debal_cycles::lending::{Lending, Loan};
 use debal_cycles::limits::BUCKETS;
 use debal_cycles::participation::{OpenRequest, Participation};
@@ -16,6 +17,14 @@ fn loan_rows(lending: &Lending) -> Vec<Value> {
         row
     };
     lending.loans().iter().map(row).collect()
+}
+
+fn count_rows(published: ForwardCounts) -> Vec<Value> {
+    let row = |forward: &ForwardCount| {
+        let channel = forward.channel.to_string();
+        json!({ "channel": channel, "payments": forward.count.payments() })
+    };
+    published.counts.iter().map(row).collect()
 }
 
 fn participation_rows(participation: Participation) -> Value {
@@ -45,6 +54,7 @@ impl Handle {
         let urgent = urgency.as_ref().map_or(&[][..], |urgency| urgency.channels());
         let participation = state.lock().latest().participation.get(&view.me).cloned();
         let participation = participation.filter(|own| own.epoch() == summary.epoch);
+        let counts = state.lock().latest().forward_counts.get(&view.me).cloned();
         let has_partial_loans = state.lock().latest().has_partial_loans(view.me);
         // The summary can still name a channel whose sharing has ended.
         let private_names = self.state().known_names.clone();
@@ -93,6 +103,7 @@ impl Handle {
             "tag": summary.tag().map(|tag| tag.to_string()),
             "urgent": urgent.iter().map(ToString::to_string).collect::<Vec<_>>(),
             "loans": state.lock().own_lending(&view).map(loan_rows),
+            "forward_counts": counts.filter(|own| own.epoch == summary.epoch).map(count_rows),
             "partial_loans": has_partial_loans,
             "participation": participation.map(participation_rows),
             "budget_sat": summary.budget_sat,

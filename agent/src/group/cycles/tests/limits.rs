@@ -16,10 +16,11 @@ pub(super) enum Limit {
     /// The price of the last sat that is offered.
     LeastAskPpm(Peer, u32),
     BidPpm(u32),
-    /// Neither a balance nor a loan.
+    /// No balance, loan or count.
     Unpublished(Peer),
     NoPrivateChannels,
     NoLoans,
+    NoCounts,
     NoOffers,
     Untrusted(Peer),
     OpensOnly,
@@ -61,7 +62,12 @@ impl Published {
             BidPpm(ppm) => self
                 .channel(Sink)
                 .is_none_or(|offer| offer.receive.iter().all(|bid| bid.price_ppm <= ppm)),
-            Unpublished(peer) => self.channel(peer).is_none() && self.loan(peer).is_none(),
+            Unpublished(peer) => {
+                self.channel(peer).is_none()
+                    && self.loan(peer).is_none()
+                    && self.counts.iter().all(|count| count.channel != peer.published_id())
+            }
+            NoCounts => self.counts.is_empty(),
             NoPrivateChannels => {
                 self.descriptions == 0
                     && self.keeps(Unpublished(Carol))
@@ -139,9 +145,14 @@ fn node_rows() -> Vec<Row> {
         row("caps.cycle_min_sat", "200000", &[LeastCycle(200_000)]),
         row("caps.cycle_max_sat", "200000", &[Cycle(200_000)]),
         row("caps.cycles_per_plan", "2", &[CyclesPerPlan(2)]),
-        row("group.members", &member_list(&[Bob, Carol]), &[Untrusted(Dave), NoPrivateChannels]),
+        row(
+            "group.members",
+            &member_list(&[Bob, Carol]),
+            &[Untrusted(Dave), NoCounts, NoPrivateChannels],
+        ),
         row("group.trusted_band", "0", &[LendsOut(Bob, 6_000_000), LendsIn(Dave, 2_000_000)]),
         row("group.private_channels", "false", &[NoPrivateChannels]),
+        row("group.share_demand", "false", &[NoCounts]),
         row("group.rebate_fees_sat", "5", &[OpensOnly]),
         row("group.credit_member_sat", "100", &[MemberCredit(100)]),
         row("group.credit_total_sat", "100", &[TotalCredit(100)]),

@@ -11,6 +11,7 @@ use crate::store::{DataDir, Store};
 use crate::supervisor::Supervisor;
 use debal_cln_fake::{Fake, OpenChannel, chan_id, sample};
 use debal_crypto::Digest;
+use debal_cycles::demand::{Demand, ForwardCount};
 use debal_cycles::lending::{Lending, LendingLimits};
 use debal_cycles::participant::Payload;
 use debal_cycles::participation::Participation;
@@ -109,6 +110,7 @@ pub(super) struct Published {
     pub(super) cycle_limit: Option<CycleLimit>,
     pub(super) is_refresh: bool,
     pub(super) has_partial_loans: bool,
+    pub(super) counts: Vec<ForwardCount>,
     /// The descriptions of our private channels, by either end.
     pub(super) descriptions: usize,
 }
@@ -281,7 +283,10 @@ impl Agent {
                     self.published.push(Published { summary, ..std::mem::take(&mut self.pending) });
                 }
             }
-            Payload::Urgency(_) | Payload::RefusedChannels(_) => {}
+            Payload::Demand(Demand::Counts(own)) => self.pending.counts = own.counts.to_vec(),
+            Payload::Demand(Demand::Scores(_))
+            | Payload::Urgency(_)
+            | Payload::RefusedChannels(_) => {}
         }
     }
 

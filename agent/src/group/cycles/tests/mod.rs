@@ -46,6 +46,7 @@ impl Operator {
         operator.set("group.members", &member_list(&Peer::MEMBERS));
         operator.set("group.trusted_band", "0.5");
         operator.set("group.private_channels", "true");
+        operator.set("group.share_demand", "true");
         operator
     }
 

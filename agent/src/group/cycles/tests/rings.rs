@@ -229,11 +229,11 @@ fn an_old_member_keeps_the_earlier_worth_in_groups_that_can_plan_the_same_cycle(
     mixed.view.members[0].key = Peer::Shop.key();
     mixed.view.members[0].capabilities = Capabilities::NONE;
     mixed.view.members[0].online = false;
-    assert!(!mixed.values_scarcity(&[]));
-    assert!(!new.values_scarcity(&[mixed.clone()]));
+    assert!(!mixed.agrees_on(debal_cycles::Capability::Scarcity, &[]));
+    assert!(!new.agrees_on(debal_cycles::Capability::Scarcity, &[mixed.clone()]));
 
     mixed.view.members.remove(1);
-    assert!(new.values_scarcity(&[mixed]));
+    assert!(new.agrees_on(debal_cycles::Capability::Scarcity, &[mixed]));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

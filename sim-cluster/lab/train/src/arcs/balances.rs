@@ -45,16 +45,16 @@ struct Case {
     shares: Vec<f64>,
 }
 
-fn log_uniform(rng: &mut ChaCha8Rng, low: f64, high: f64) -> f64 {
+pub(super) fn log_uniform(rng: &mut ChaCha8Rng, low: f64, high: f64) -> f64 {
     rng.random_range(low.ln()..high.ln()).exp()
 }
 
 /// Zero, or with probability `often` a value of the range.
-fn sometimes(rng: &mut ChaCha8Rng, often: f64, range: std::ops::Range<f64>) -> f64 {
+pub(super) fn sometimes(rng: &mut ChaCha8Rng, often: f64, range: std::ops::Range<f64>) -> f64 {
     if rng.random_bool(often) { rng.random_range(range) } else { 0.0 }
 }
 
-fn usage(error: impl std::fmt::Display) -> Error {
+pub(super) fn usage(error: impl std::fmt::Display) -> Error {
     Error::Usage(error.to_string())
 }
 

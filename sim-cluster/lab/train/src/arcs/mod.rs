@@ -6,6 +6,7 @@
 
 pub(crate) mod announced;
 pub(crate) mod balances;
+pub(crate) mod demand;
 pub mod history;
 pub mod module;
 pub(crate) mod pieces;

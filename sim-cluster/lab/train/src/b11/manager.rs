@@ -14,7 +14,8 @@ use crate::keeper::{TERMS, node_state};
 use async_trait::async_trait;
 use debal_cycles::participant::PassReading;
 use debal_cycles::{
-    Attempt, ChannelSummary, Credit, Cycle, Member, Offers, Outcome, PaybackRoom, Summary, Tiers,
+    Attempt, ChannelSummary, Credit, Cycle, Member, NodeKey, Offers, Outcome, PaybackRoom, Summary,
+    Tiers,
 };
 use debal_fees::learned::RefillCosts;
 use debal_fees::state::{Alternative, Peer};
@@ -113,13 +114,15 @@ impl LoneOffers {
 }
 
 pub(crate) struct LiquidityManager {
-    pub(super) node: usize,
+    pub(crate) node: usize,
     /// The other members, under the goal `balance`.
     pub(super) partners: Partners,
     /// `group.trusted_band`.
     pub(super) trusted_band_ppm: u32,
     /// The most that one pass offers in each direction of a peer.
     pub(super) exposure_sat: u64,
+    /// By peer: the forwards that it has counted before the run.
+    pub(crate) earlier_forwards: BTreeMap<NodeKey, u32>,
     queue: ApprovalQueue,
     memory: Memory,
     rules: Rules,
@@ -161,6 +164,7 @@ impl LiquidityManager {
             partners: Partners::default(),
             trusted_band_ppm: 0,
             exposure_sat: GroupTerms::with_default_limits().exposure_sat,
+            earlier_forwards: BTreeMap::new(),
             queue,
             memory: Memory::default(),
             rules: fees::compile(rules).map_err(failure)?,
@@ -283,6 +287,11 @@ impl LiquidityManager {
         let decision = decision.map_err(failure)?;
         self.needs = advisers.needs;
         self.offers = decision.offers.unwrap_or_default();
+        for (peer, count) in
+            self.offers.lending.iter_mut().flat_map(|limits| &mut limits.forward_counts)
+        {
+            *count += self.earlier_forwards.get(peer).copied().unwrap_or(0);
+        }
         let corrections = member.map(Member::corrections).unwrap_or_default();
         self.awaiting_cycles = self.offers.awaiting_cycles(&corrections);
         self.passed_s = now_s;

@@ -7,6 +7,7 @@ use crate::b10::world::{Network, World};
 use crate::b11::balancing::PaymentAttempt;
 use crate::b11::{demand, failure};
 use clap::ValueEnum;
+use debal_cycles::demand::SMALLEST_COUNTED_SAT;
 use debal_topology::random::{Weighted, normal, stream};
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -113,6 +114,18 @@ fn drifting(network: &Network, count: usize, seed: u64) -> Vec<Payment> {
     demand::basic_payments(network, count, seed).into_iter().map(untimed).collect()
 }
 
+impl Demand {
+    fn payments(self, network: &Network, count: usize, seed: u64) -> Vec<Payment> {
+        match self {
+            Self::None => Vec::new(),
+            Self::Triples | Self::Strangers | Self::Mixed => {
+                around_triples(network, self, count, seed)
+            }
+            Self::Drifting => drifting(network, count, seed),
+        }
+    }
+}
+
 /// One kind of traffic.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(super) struct Workload {
@@ -164,15 +177,31 @@ impl Customers {
 
         let per_epoch = PAYMENTS_PER_NODE * network.leaving.len();
         let count = per_epoch * usize::from(epochs);
-        let payments = match workload.demand {
-            Demand::None => Vec::new(),
-            Demand::Triples | Demand::Strangers | Demand::Mixed => {
-                around_triples(network, workload.demand, count, seed)
-            }
-            Demand::Drifting => drifting(network, count, seed),
-        };
+        let payments = workload.demand.payments(network, count, seed);
         let failures = vec![BTreeMap::new(); network.leaving.len()];
         Ok(Self { payments, per_epoch, workload, failures, totals: PaymentTotals::default() })
+    }
+
+    /// By arc: the counted forwards of `epochs` of other payments between the same partners.
+    pub(super) fn forwards_in(&self, network: &Network, epochs: u16, seed: u64) -> Vec<u32> {
+        let count = self.payments.len() + self.per_epoch * usize::from(epochs);
+        let others = self
+            .workload
+            .demand
+            .payments(network, count, seed)
+            .into_iter()
+            .skip(self.payments.len());
+        let preference = self.workload.senders.preference();
+
+        let mut forwards = vec![0; network.arcs.len()];
+        for payment in others.filter(|payment| payment.amount_sat >= SMALLEST_COUNTED_SAT) {
+            let routes =
+                Routes::new(network, payment.sender, payment.amount_sat * 1_000, preference, &[]);
+            for arc in routes.to(payment.recipient).into_iter().flatten().skip(1) {
+                forwards[arc] += 1;
+            }
+        }
+        forwards
     }
 
     /// Sends the payments that are due at `now_s`.

@@ -6,7 +6,7 @@
 mod customers;
 mod measures;
 mod report;
-mod routes;
+pub(crate) mod routes;
 mod traffic;
 mod world;
 
@@ -21,6 +21,7 @@ use crate::world::State;
 use crate::{Error, Progress, Watch, pool};
 use clap::{Args, ValueEnum, value_parser};
 use customers::{Customers, Demand, Senders, Workload};
+use debal_cycles::demand::Forecaster;
 use debal_joint::Prior;
 use measures::{Effort, GroupRun, Sample};
 use std::path::PathBuf;
@@ -49,12 +50,20 @@ enum Arm {
     Exposure,
     /// The default limits, and the wider band of `debal ring keep`
     Band,
+    /// The defaults, with the planner of a group that has a member on release 0.1.6
+    Scarcity,
+    /// The defaults, without a forecast of the demand
+    Uniform,
+    /// The defaults, with the members' counts as the forecast
+    Counts,
     /// A third of the nodes are members, and the GNN estimates the others' balances
     Gnn,
     /// The same with the rule "the dearer side is empty"
     Rule,
     /// The same with the fixed prior
     Fixed,
+    /// The same with the planner of the arm scarcity
+    FixedScarcity,
 }
 
 impl Arm {
@@ -67,11 +76,15 @@ impl Arm {
             Self::Gnn => "GNN",
             Self::Rule => "one-line rule",
             Self::Fixed => "fixed prior",
+            Self::FixedScarcity => "fixed prior, as 0.1.6",
+            Self::Scarcity => "DEBAL, as 0.1.6",
+            Self::Uniform => "DEBAL, no forecast",
+            Self::Counts => "DEBAL, counts alone",
         }
     }
 
     const fn has_non_members(self) -> bool {
-        matches!(self, Self::Gnn | Self::Rule | Self::Fixed)
+        matches!(self, Self::Gnn | Self::Rule | Self::Fixed | Self::FixedScarcity)
     }
 
     fn settings(self) -> Settings {
@@ -87,6 +100,9 @@ impl Arm {
                 settings.exposure_sat *= RAISED;
             }
             Self::Band => settings.trusted_band_ppm = WIDE_BAND_PPM,
+            Self::Scarcity | Self::FixedScarcity => settings.values_payments = false,
+            Self::Uniform => settings.forecaster = Forecaster::Uniform,
+            Self::Counts => settings.forecaster = Forecaster::Counts,
             Self::Gnn => settings.prior = Prior::Model,
             Self::Rule => settings.prior = Prior::DearerSideEmpty,
         }
@@ -156,6 +172,10 @@ pub struct Options {
     /// The customers' choice of routes
     #[arg(long, value_enum, default_value = "blind")]
     senders: Senders,
+    /// Epochs of payments that the members have counted before the run, all on their first routes
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    #[arg(value_parser = value_parser!(u16).range(..=1_008))]
+    history: u16,
     /// Skip the models of other methods
     #[arg(long)]
     no_rivals: bool,
@@ -346,7 +366,8 @@ pub fn run(options: &Options, rivals: &[Rival], watch: &mut Watch<'_>) -> Result
             let mut by_seed = Vec::new();
             for seed in seeds.iter().copied() {
                 let customers = Customers::new(network, workload, options.epochs, seed)?;
-                let trial = Trial { network, options, customers, seed };
+                let earlier_forwards = customers.forwards_in(network, options.history, seed);
+                let trial = Trial { network, options, customers, earlier_forwards, seed };
 
                 let mut samples = trial.references(rivals)?;
                 samples.extend(runner.run_arms(network, seed, |arm| trial.run_arm(arm))?);

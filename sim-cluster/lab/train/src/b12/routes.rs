@@ -6,7 +6,7 @@ use std::collections::BinaryHeap;
 
 /// The measure by which a sender compares routes.
 #[derive(Clone, Copy)]
-pub(super) enum Preference {
+pub(crate) enum Preference {
     /// The fewest hops, and then the lowest fee rates.
     FewestHops,
     /// The lowest fees, with this rate added for each hop.
@@ -23,14 +23,14 @@ struct Candidate {
 }
 
 /// The best routes from one sender for one amount.
-pub(super) struct Routes<'a> {
+pub(crate) struct Routes<'a> {
     network: &'a Network,
     /// By node.
     last_arcs: Vec<Option<usize>>,
 }
 
 impl<'a> Routes<'a> {
-    pub(super) fn new(
+    pub(crate) fn new(
         network: &'a Network,
         sender: usize,
         msat: u64,
@@ -70,7 +70,7 @@ impl<'a> Routes<'a> {
     }
 
     /// The arcs from the sender on; `None` for the sender, and for a node without a route.
-    pub(super) fn to(&self, recipient: usize) -> Option<Vec<usize>> {
+    pub(crate) fn to(&self, recipient: usize) -> Option<Vec<usize>> {
         let last = self.last_arcs[recipient]?;
         let previous = |arc: &usize| self.last_arcs[self.network.arcs[*arc].from];
 

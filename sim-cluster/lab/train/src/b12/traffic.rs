@@ -4,7 +4,7 @@ use super::customers::{Customers, FIRST_PAYMENT_S, PaymentTotals};
 use super::{Arm, IDEAL_REVIVE, NOTHING, Options, Rival, world};
 use crate::Error;
 use crate::b10::arm::EPOCH_S;
-use crate::b10::world::{Network, World};
+use crate::b10::world::{Network, World, key};
 use crate::b11::balancing::exact::{self, Objective};
 
 /// The totals of a run up to the end of an epoch.
@@ -77,6 +77,8 @@ pub(super) struct Trial<'a> {
     pub(super) network: &'a Network,
     pub(super) options: &'a Options,
     pub(super) customers: Customers,
+    /// By arc: the forwards that its sender has counted before the run.
+    pub(super) earlier_forwards: Vec<u32>,
     pub(super) seed: u64,
 }
 
@@ -127,6 +129,12 @@ impl<'a> Trial<'a> {
         let mut customers = self.customers.clone();
         let mut lenders = arm.lenders(self.network, self.options, self.seed)?;
         lenders.mute_idle_planners(epochs);
+        for manager in lenders.run.agents.iter_mut().map(|agent| &mut agent.lone) {
+            let count =
+                |arc: &usize| (key(self.network.arcs[*arc].to), self.earlier_forwards[*arc]);
+            manager.earlier_forwards =
+                self.network.leaving[manager.node].iter().map(count).collect();
+        }
 
         let mut totals = Vec::new();
         for _ in 0..epochs {

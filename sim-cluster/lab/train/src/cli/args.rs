@@ -55,6 +55,8 @@ pub enum What {
     Rounds,
     /// Timing and size of a channel's liquidity requests.
     Needs,
+    /// Demand for each direction of the channels between a group's members.
+    Demand,
 }
 
 /// Training time profile.
@@ -78,7 +80,7 @@ pub struct Train {
     /// Training time profile.
     #[arg(long, value_enum, default_value = "full")]
     pub profile: Profile,
-    /// Maximum generations (for `arcs` and `balances`, steps), instead of the profile's.
+    /// Maximum generations (for `arcs`, `balances` and `demand`, steps), instead of the profile's.
     #[arg(long, value_name = "N")]
     pub generations: Option<usize>,
     /// Rounds of the schedule (`--what rounds`).

@@ -3,50 +3,74 @@
 use super::args::{Evaluate, Profile, Train, What};
 use super::files::{self, Made};
 use super::{Shown, show, teller};
-use crate::Error;
 use crate::arcs::announced;
 use crate::arcs::balances::{self, LAYERS, STEPS};
 use crate::arcs::module;
 use crate::arcs::pieces::{self, Law};
-use crate::arcs::training::{CI, Effort, FULL};
+use crate::arcs::training::{CI, Effort, FULL, State};
 use crate::stats::Row;
+use crate::{Error, Watch};
 use debal_learn::arcs::balances::{BalanceModel, MODEL, NAME};
 use debal_learn::model::{Kind, ModelFile};
 use serde_json::json;
 use std::io::Write;
 use std::time::Instant;
 
-pub fn train(given: &Train, command: &str, err: &mut dyn Write) -> Result<Shown, Error> {
-    if given.checkpoint.is_some() || given.local {
-        return Err(Error::Usage(
-            "--what balances takes neither --checkpoint nor --local".to_owned(),
-        ));
+/// The training of a GNN that draws its own networks.
+pub struct Recipe {
+    pub name: &'static str,
+    pub steps: usize,
+    pub fit: fn(u64, &Effort, &mut Watch<'_>) -> Result<State, Error>,
+    /// For the model's record: the training data, and the value that the loss is of.
+    pub data: &'static str,
+    pub label: &'static str,
+}
+
+pub const BALANCES: Recipe = Recipe {
+    name: NAME,
+    steps: STEPS,
+    fit: balances::train,
+    data: "new generated graphs of 5 to 300 nodes, balance laws and known bounds in each step",
+    label: "a balance's bin",
+};
+
+impl Recipe {
+    pub fn train(&self, given: &Train, command: &str, err: &mut dyn Write) -> Result<Shown, Error> {
+        let Self { name, data, label, .. } = *self;
+        if given.checkpoint.is_some() || given.local {
+            return Err(Error::Usage(format!(
+                "--what {name} takes neither --checkpoint nor --local"
+            )));
+        }
+        let effort = match given.profile {
+            Profile::Full => Effort { steps: self.steps, ..FULL },
+            Profile::Ci => CI,
+        };
+        let (seed, steps) = (given.seed, given.generations.unwrap_or(effort.steps));
+        let begun = Instant::now();
+        let found = (self.fit)(seed, &Effort { steps, ..effort }, &mut teller(err))?;
+        let seconds = begun.elapsed().as_secs_f64();
+        let tensors = module::tensors(LAYERS, false, &found.best);
+        let file =
+            ModelFile { kind: Kind::Arcs, name: format!("{name}-{seed}"), version: 1, tensors };
+        let (first, best) =
+            (found.first_loss.unwrap_or(f64::NAN), found.best_loss.unwrap_or(f64::NAN));
+        let figures = format!(
+            "steps = {steps}\nloss_first = {first:.5} # cross-entropy of {label}, on \
+             networks not trained on\nloss_best = {best:.5}\n"
+        );
+        files::write_made(&given.out, &file, &Made { command, seed, data, seconds }, &figures)?;
+        let out = given.out.display().to_string();
+        let text = format!(
+            "{name}: {steps} steps, loss {first:.4} -> {best:.4}, {seconds:.0} s\n\
+             written to {out}\n"
+        );
+        let json = json!({
+            "kind": name, "seed": seed, "steps": steps, "loss_first": first, "loss_best": best,
+            "seconds": seconds, "out": out, "learned": best < first,
+        });
+        Ok(Shown { json, text })
     }
-    let effort = match given.profile {
-        Profile::Full => Effort { steps: STEPS, ..FULL },
-        Profile::Ci => CI,
-    };
-    let (seed, steps) = (given.seed, given.generations.unwrap_or(effort.steps));
-    let begun = Instant::now();
-    let found = balances::train(seed, &Effort { steps, ..effort }, &mut teller(err))?;
-    let seconds = begun.elapsed().as_secs_f64();
-    let tensors = module::tensors(LAYERS, false, &found.best);
-    let file = ModelFile { kind: Kind::Arcs, name: format!("{NAME}-{seed}"), version: 1, tensors };
-    let (first, best) = (found.first_loss.unwrap_or(f64::NAN), found.best_loss.unwrap_or(f64::NAN));
-    let data = "new generated graphs of 5 to 300 nodes, balance laws and known bounds in each step";
-    let figures = format!(
-        "steps = {steps}\nloss_first = {first:.5} # cross-entropy of a balance's bin, on networks not trained on\nloss_best = {best:.5}\n"
-    );
-    files::write_made(&given.out, &file, &Made { command, seed, data, seconds }, &figures)?;
-    let out = given.out.display().to_string();
-    let text = format!(
-        "{NAME}: {steps} steps, loss {first:.4} -> {best:.4}, {seconds:.0} s\nwritten to {out}\n"
-    );
-    let json = json!({
-        "kind": NAME, "seed": seed, "steps": steps, "loss_first": first, "loss_best": best,
-        "seconds": seconds, "out": out, "learned": best < first,
-    });
-    Ok(Shown { json, text })
 }
 
 fn model(given: &Evaluate) -> Result<BalanceModel, Error> {

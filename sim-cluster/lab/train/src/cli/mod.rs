@@ -6,6 +6,7 @@
 mod arcs;
 mod args;
 mod balances;
+mod demand;
 mod files;
 mod show;
 mod unused;
@@ -91,7 +92,7 @@ const fn kind(what: What) -> Kind {
     match what {
         What::Policy | What::Needs => Kind::Policy,
         What::Forecast => Kind::Forecast,
-        What::Arcs | What::Balances => Kind::Arcs,
+        What::Arcs | What::Balances | What::Demand => Kind::Arcs,
         What::Rounds => Kind::Rounds,
     }
 }
@@ -99,7 +100,8 @@ const fn kind(what: What) -> Kind {
 fn train(given: &Train, command: &str, err: &mut dyn Write) -> Result<Shown, Error> {
     let start = match given.what {
         What::Arcs => return arcs::train(given, command, err),
-        What::Balances => return balances::train(given, command, err),
+        What::Balances => return balances::BALANCES.train(given, command, err),
+        What::Demand => return demand::DEMAND.train(given, command, err),
         What::Policy => training::start(given.seed),
         What::Needs => needs::start(given.seed),
         What::Forecast => ttd::training::start(given.seed),
@@ -252,6 +254,7 @@ fn evaluate(given: &Evaluate, err: &mut dyn Write) -> Result<Shown, Error> {
         What::Rounds => evaluate_rounds(given, &mut watch)?,
         What::Needs => evaluate_needs(given)?,
         What::Balances => return balances::evaluate(given),
+        What::Demand => return demand::evaluate(given),
         What::Arcs => {
             drop(watch);
             let rows = arcs::evaluate(given, err)?;

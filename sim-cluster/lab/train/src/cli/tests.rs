@@ -167,3 +167,15 @@ fn a_training_of_arcs_is_kept_and_exported_and_says_how_it_was_made() {
     let wrong = format!("{base} 40 --local --out {exported} --checkpoint {kept} --resume");
     assert_eq!(learn(&wrong).0, 3);
 }
+
+#[test]
+fn the_demand_model_trains_and_the_shipped_one_beats_the_counts() {
+    let directory = tempfile::tempdir().unwrap();
+    let out = directory.path().join("demand.model").display().to_string();
+    assert_eq!(learn(&format!("train --what demand --generations 12 --out {out}")).0, 0);
+    assert_eq!(learn(&format!("evaluate --what demand --seeds 1 --model {out}")).0, 0);
+
+    let shipped = debal_learn::gnn::demand::DemandGnn::shipped().unwrap();
+    let scores = crate::arcs::demand::evaluate(&shipped, 0.3, 0).unwrap();
+    assert!(scores.gnn < scores.counts && scores.counts < scores.uniform, "{scores:?}");
+}

@@ -39,8 +39,8 @@ pub(super) fn warnings(command: &Command) -> Vec<&'static str> {
                 "--rounds has no effect without --what rounds",
             ),
             (
-                // `--what balances` refuses it.
-                given.local && !matches!(given.what, What::Arcs | What::Balances),
+                // `--what balances` and `--what demand` refuse it.
+                given.local && !matches!(given.what, What::Arcs | What::Balances | What::Demand),
                 "--local has no effect without --what arcs",
             ),
             (

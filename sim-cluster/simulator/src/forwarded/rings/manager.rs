@@ -93,6 +93,8 @@ impl Rings {
             terms.offers.peers.insert(channel.peer, offer);
 
             limits.bands.insert(channel.peer, BAND);
+            // Counts that change with the balance are the hardest case for coming to rest.
+            limits.forward_counts.insert(channel.peer, 1 << (channel.local_sat % 8));
             if has_request(channel) {
                 let target = RequestTarget { local_sat: CAPACITY_SAT / 2, is_operators: false };
                 limits.requests.insert(channel.peer, target);

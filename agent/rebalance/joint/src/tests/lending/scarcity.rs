@@ -3,7 +3,7 @@
 use super::*;
 
 /// Changes the loans of `members` on one channel.
-fn change_loans(
+pub(super) fn change_loans(
     request: &mut PlanRequest,
     members: &[u8],
     channel: u64,
@@ -24,7 +24,7 @@ fn scaled(loan: Loan, capacity_sat: u64) -> Loan {
 }
 
 /// Channel 0 lends 200,000 sat, which return over member 3 or member 4.
-fn two_routes(percents: [u64; 2], ppm: [u64; 2]) -> World {
+pub(super) fn two_routes(percents: [u64; 2], ppm: [u64; 2]) -> World {
     let channels = [
         (1, 2, 36, 100, 100),
         (2, 3, percents[0], ppm[0], 100),
@@ -36,13 +36,13 @@ fn two_routes(percents: [u64; 2], ppm: [u64; 2]) -> World {
 }
 
 /// For each cycle: its party with the highest number.
-fn last_parties(cycles: &[Cycle]) -> Vec<NodeKey> {
+pub(super) fn last_parties(cycles: &[Cycle]) -> Vec<NodeKey> {
     cycles.iter().filter_map(|cycle| cycle.parties.iter().map(|party| party.node).max()).collect()
 }
 
 #[test]
 fn worth_is_concave_highest_at_half_and_bounded() {
-    for worth in [Worth::Share, Worth::Scarcity] {
+    for worth in [Worth::Share, Worth::Scarcity, Worth::Payments] {
         for capacity_sat in [2e4, 1e6, 5e7, 5e9] {
             let step_sat = capacity_sat / 400.0;
             let at = |step: u32| worth.of_channel(f64::from(step) * step_sat, capacity_sat);
@@ -65,6 +65,9 @@ fn a_small_channel_comes_first_only_if_all_members_value_scarcity() {
         world.edges[channel].capacity_sat = large_sat;
         change_loans(&mut request, &[1, 2, 3], channel as u64, |loan| scaled(loan, large_sat));
     }
+    assert_eq!(last_parties(&world.plan_loans(&request)), [key(4)]);
+
+    request.values_payments = false;
     assert_eq!(last_parties(&world.plan_loans(&request)), [key(4)]);
 
     request.values_scarcity = false;
@@ -126,6 +129,10 @@ fn a_target_outweighs_eleven_hops_that_lose_scarce_sats() {
     let target_sat = Some(CAPACITY_SAT * 65 / 100);
     let open = OpenRequest { channel: ChannelId(11), is_overdue: false, target_sat };
     request.participation.insert(key(1), Participation::new(1, false, [open]).unwrap());
+    // Nor may the highest demand for those sats outweigh it.
+    demand::publish_counts(&mut request, |member, channel| {
+        if member == key(channel as u8 + 1) { u32::MAX } else { 0 }
+    });
     let [cycle] = world.plan_loans(&request).try_into().unwrap();
     assert!(cycle.hops[0].amount_msat > 299_000_000, "{cycle:?}");
 }
@@ -134,7 +141,14 @@ fn a_target_outweighs_eleven_hops_that_lose_scarce_sats() {
 fn of_two_routes_that_gain_as_much_the_cheaper_is_taken() {
     for (ppm, cheaper) in [([3_000, 100], 4), ([100, 3_000], 3)] {
         let world = two_routes([70; 2], ppm);
-        assert_eq!(last_parties(&world.plan_loans(&world.request(&[]))), [key(cheaper)]);
+        let mut request = world.request(&[]);
+        request.values_payments = false;
+        assert_eq!(last_parties(&world.plan_loans(&request)), [key(cheaper)]);
+
+        // That cycle would not score the price of its HTLCs. Between emptier channels both routes
+        // do, and the cheaper comes first.
+        let world = two_routes([85; 2], ppm);
+        assert_eq!(last_parties(&world.plan_loans(&world.request(&[])))[0], key(cheaper));
     }
 }
 

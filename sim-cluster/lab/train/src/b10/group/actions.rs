@@ -85,6 +85,7 @@ impl<M: Manager> Run<'_, M> {
             members: &online | &self.offline,
             online,
             values_scarcity: self.outdated.is_empty(),
+            values_payments: self.values_payments && self.outdated.is_empty(),
             ..GroupReading::default()
         }
     }
@@ -154,6 +155,7 @@ impl<M: Manager> Run<'_, M> {
             | Payload::CycleLimit(_)
             | Payload::Lending(_)
             | Payload::Participation(_)
+            | Payload::Demand(_)
             | Payload::PartialLoans(_) => Vec::new(),
         };
         if !recipients.contains(&self.present_leader()) {

@@ -38,7 +38,7 @@ fn pieces_of_worth(world: &World<'_>, number: usize) -> Vec<Piece> {
     let piece_sat = arc.capacity_sat.div_ceil(PIECES);
 
     let worth = |sent_sat: u64| {
-        Worth::Scarcity.of_channel((local_sat - sent_sat) as f64, arc.capacity_sat as f64)
+        Worth::Payments.of_channel((local_sat - sent_sat) as f64, arc.capacity_sat as f64)
     };
     let piece = |start_sat: u64| {
         let sat = piece_sat.min(room_sat - start_sat);

@@ -21,6 +21,7 @@ use crate::b10::arm::{EPOCH_S, START_S};
 use crate::b10::group::Run;
 use crate::b10::world::{World, key};
 use crate::keeper::FIXED_FEES;
+use debal_cycles::demand::Forecaster;
 use debal_cycles::{CreditLimits, Member, NodeKey};
 use debal_fees_learn::pricing::Tuning;
 use debal_joint::Prior;
@@ -33,6 +34,9 @@ use std::collections::BTreeSet;
 pub(crate) struct Settings {
     pub(crate) policy: Policy,
     pub(crate) prior: Prior,
+    pub(crate) forecaster: Forecaster,
+    /// Whether all members have the capability `demand`, which those of release 0.1.6 lack.
+    pub(crate) values_payments: bool,
     pub(crate) credit: CreditLimits,
     pub(crate) trusted_band_ppm: u32,
     pub(crate) exposure_sat: u64,
@@ -43,13 +47,16 @@ pub(crate) struct Settings {
 }
 
 impl Default for Settings {
-    /// Those of `debal init` with the goal `balance`. A network of members needs no GNN.
+    /// Those of `debal init` with the goal `balance` and shared counts. A network of members has
+    /// no balance to estimate.
     fn default() -> Self {
         let mut policy = Terms::default_policy();
         policy.set_goal(Goal::Balance);
         Self {
             policy,
             prior: Prior::Fixed,
+            forecaster: Forecaster::Gnn,
+            values_payments: true,
             credit: CreditLimits::default(),
             trusted_band_ppm: 0,
             exposure_sat: GroupTerms::with_default_limits().exposure_sat,
@@ -101,9 +108,11 @@ impl<'a> Lenders<'a> {
 
         let mut run = Run::new(world, settings.prior, managers);
         run.offline = &roster - &online;
+        run.values_payments = settings.values_payments;
         run.now_s = START_S + EPOCH_S;
         for agent in &mut run.agents {
             agent.member = Member::new(key(agent.lone.node), settings.credit, []);
+            agent.planner = agent.planner.clone().with_forecaster(settings.forecaster);
         }
 
         let mut histories = Histories::new(&run.world.network);

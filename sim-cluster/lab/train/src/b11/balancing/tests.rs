@@ -62,7 +62,7 @@ fn run_networks(seeds: Range<u64>) -> Endings {
         assert!(run_to_rest(&mut lenders), "network {seed} does not come to rest");
 
         let gain = |end: &World<'_>| {
-            total_worth(end, Worth::Scarcity) - total_worth(&start, Worth::Scarcity)
+            total_worth(end, Worth::Payments) - total_worth(&start, Worth::Payments)
         };
         let best = exact::best(&start, Objective::Worth).unwrap();
         if gain(&lenders.run.world) >= 0.9 * gain(&best) {
@@ -91,9 +91,14 @@ fn a_network_comes_to_rest_near_the_exact_solution_or_names_its_limits() {
     assert!(endings.reached >= 11 && endings.unexplained == 0);
 }
 
-/// The two worths rest at different balances, so leaders that differed would never stop.
+/// The worths rest at different balances, so leaders that differed would never stop.
 #[test]
 fn every_leader_uses_the_old_worth_once_a_member_lacks_the_new_one() {
+    check_older_worth(Worth::Share, |lenders| _ = lenders.run.outdated.insert(key(1)));
+    check_older_worth(Worth::Scarcity, |lenders| lenders.run.values_payments = false);
+}
+
+fn check_older_worth(worth: Worth, downgrade: fn(&mut Lenders<'_>)) {
     let channels = networks::mainnet_channels();
     let mut moved_again = 0;
 
@@ -102,11 +107,11 @@ fn every_leader_uses_the_old_worth_once_a_member_lacks_the_new_one() {
         let mut lenders = Lenders::new(start, &Settings::default()).unwrap();
         assert!(run_to_rest(&mut lenders));
 
-        lenders.run.outdated.insert(key(1));
+        downgrade(&mut lenders);
         for _ in 0..QUIET_EPOCHS {
-            let before = total_worth(&lenders.run.world, Worth::Share);
+            let before = total_worth(&lenders.run.world, worth);
             if lenders.step().unwrap() {
-                assert!(total_worth(&lenders.run.world, Worth::Share) > before, "network {seed}");
+                assert!(total_worth(&lenders.run.world, worth) > before, "network {seed}");
                 moved_again += 1;
             }
         }
@@ -115,7 +120,7 @@ fn every_leader_uses_the_old_worth_once_a_member_lacks_the_new_one() {
     assert!(moved_again > 0);
 }
 
-/// It takes two minutes. The bounds are for any seed; 2000 gives 446 and 0.
+/// It takes two minutes. The bounds are for any seed; 2000 gives 440 and 4.
 #[debal_test_support::needs(DEBAL_ALL_NETWORKS)]
 #[test]
 fn five_hundred_networks_come_to_rest() {

@@ -1,0 +1,106 @@
+//! The price of an HTLC, which the score of a free cycle of loans must cover (L12).
+//!
+//! It is in units of worth, and nobody pays it. It only leaves cycles out, so leaders that differ
+//! in the price or in their forecasts cannot undo each other's work.
+
+use crate::Planner;
+use crate::circle::Circle;
+use crate::cut::CycleFlow;
+use crate::market::Market;
+use crate::worth::{Ends, Worth};
+use debal_cycles::demand::{CycleScore, PlanScores};
+use debal_cycles::{Cycle, PlanRequest};
+use debal_types::Bounded;
+
+const HTLC_PRICE: f64 = 400_000.0;
+/// The default of `policy.theta`.
+const SHORTAGE_SHARE: f64 = 0.2;
+/// Below that, this share of the capacity is enough for an exemption. It is L2's progress.
+const PROGRESS_SHARE: f64 = 0.01;
+/// The same above it. Most requests there have been served, and only stay open for some epochs.
+const LARGE_STEP_SHARE: f64 = 0.05;
+
+impl Worth {
+    /// The older worths have no price, as in the releases that introduced them.
+    pub(crate) fn htlc_price(self) -> Option<f64> {
+        (self == Self::Payments).then_some(HTLC_PRICE)
+    }
+}
+
+/// The score of a cycle of `sat`, for each of its HTLCs.
+pub(crate) fn score_per_htlc(hops: &[Ends], sat: u64) -> f64 {
+    hops.iter().map(|hop| hop.score(0, sat)).sum::<f64>() * sat as f64 / hops.len() as f64
+}
+
+/// Whether a cycle of `sat` scores its price, or is exempt from it.
+pub(crate) fn is_met(worth: Worth, hops: &[Ends], sat: u64) -> bool {
+    worth
+        .htlc_price()
+        .is_none_or(|price| is_waived(hops, sat) || score_per_htlc(hops, sat) >= price)
+}
+
+/// For explanations: about the least part of `flow` that meets the price; `None` if the whole does
+/// not.
+pub(crate) fn least_sat(market: &Market<'_>, flow: &CycleFlow) -> Option<u64> {
+    let hops: Vec<Ends> = flow.arcs.iter().filter_map(|arc| Ends::of(market, *arc)).collect();
+    let smaller = |sat: &u64| (*sat > 1).then(|| sat - sat.div_ceil(10));
+    let amounts = std::iter::successors(Some(flow.sat), smaller);
+    amounts.take_while(|sat| is_met(market.lenders.worth, &hops, *sat)).last()
+}
+
+/// A request that free cycles leave without progress makes its member pay alone (L6), so the price
+/// must not hold it up.
+fn is_waived(hops: &[Ends], sat: u64) -> bool {
+    let makes_progress = |hop: &Ends| {
+        let is_short = hop.held_sat <= SHORTAGE_SHARE * hop.capacity_sat;
+        sat as f64 >= hop.capacity_sat * if is_short { PROGRESS_SHARE } else { LARGE_STEP_SHARE }
+    };
+    // A member's own payment could take such a route, at the others' fees.
+    let improves_every_hop = || hops.iter().all(|hop| hop.gain(0, sat) > 0.0);
+
+    let mut requested = hops.iter().filter(|hop| hop.is_requested);
+    requested.any(|hop| hop.is_below_target() || makes_progress(hop) || improves_every_hop())
+}
+
+impl Planner {
+    /// The scores of the `cycles` that were planned for `request`; `None` if none has a score.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn scores(
+        &self,
+        request: &PlanRequest,
+        cycles: &[Cycle],
+        now_s: u64,
+    ) -> Option<PlanScores> {
+        let price =
+            Worth::of(request).htlc_price().filter(|_| cycles.iter().any(Cycle::is_free))?;
+        let forecast = self.forecast(request);
+        let circle = Circle::of(&request.lending);
+        let offers = circle.offers(&request.offers);
+        let mut market = Market::new(self, &self.network, &offers, &request.avoid, 0, now_s);
+        market.forecast = &forecast;
+        market.follow_lenders(request);
+        market.lend_within(&circle);
+
+        // Each cycle is scored on the balances that the earlier ones leave.
+        let scores = Bounded::first_of(cycles.iter().map(|cycle| {
+            let arcs = self.arcs(cycle).ok()?;
+            let hops: Option<Vec<Ends>> = arcs.iter().map(|arc| Ends::of(&market, *arc)).collect();
+            let is_lent = cycle.is_free() && arcs.iter().all(|arc| market.is_between_members(*arc));
+            market.add(&arcs, cycle.clone());
+
+            let hops = hops.filter(|_| is_lent)?;
+            let sat = cycle.amount_msat() / 1_000;
+            let by_hop = (0..).zip(hops.iter().map(|hop| hop.score(0, sat)));
+            let (best_hop, _) = by_hop.max_by(|(_, one), (_, other)| one.total_cmp(other))?;
+            Some(CycleScore {
+                percent: (100.0 * score_per_htlc(&hops, sat) / price) as u32,
+                best_hop,
+            })
+        }));
+
+        let PlanRequest { epoch, round, .. } = *request;
+        let has_score = scores.iter().any(Option::is_some);
+        has_score.then_some(PlanScores { epoch, round, forecaster: forecast.source, scores })
+    }
+}

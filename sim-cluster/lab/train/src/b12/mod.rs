@@ -6,7 +6,7 @@
 mod customers;
 mod measures;
 mod report;
-mod routes;
+pub(crate) mod routes;
 mod traffic;
 mod world;
 
@@ -20,7 +20,8 @@ use crate::b11::failure;
 use crate::world::State;
 use crate::{Error, Progress, Watch, pool};
 use clap::{Args, ValueEnum, value_parser};
-use customers::{Customers, Demand, Workload};
+use customers::{Customers, Demand, Senders, Workload};
+use debal_cycles::demand::Forecaster;
 use debal_joint::Prior;
 use measures::{Effort, GroupRun, Sample};
 use std::path::PathBuf;
@@ -49,12 +50,20 @@ enum Arm {
     Exposure,
     /// The default limits, and the wider band of `debal ring keep`
     Band,
+    /// The defaults, with the planner of a group that has a member on release 0.1.6
+    Scarcity,
+    /// The defaults, without a forecast of the demand
+    Uniform,
+    /// The defaults, with the members' counts as the forecast
+    Counts,
     /// A third of the nodes are members, and the GNN estimates the others' balances
     Gnn,
     /// The same with the rule "the dearer side is empty"
     Rule,
     /// The same with the fixed prior
     Fixed,
+    /// The same with the planner of the arm scarcity
+    FixedScarcity,
 }
 
 impl Arm {
@@ -67,11 +76,15 @@ impl Arm {
             Self::Gnn => "GNN",
             Self::Rule => "one-line rule",
             Self::Fixed => "fixed prior",
+            Self::FixedScarcity => "fixed prior, as 0.1.6",
+            Self::Scarcity => "DEBAL, as 0.1.6",
+            Self::Uniform => "DEBAL, no forecast",
+            Self::Counts => "DEBAL, counts alone",
         }
     }
 
     const fn has_non_members(self) -> bool {
-        matches!(self, Self::Gnn | Self::Rule | Self::Fixed)
+        matches!(self, Self::Gnn | Self::Rule | Self::Fixed | Self::FixedScarcity)
     }
 
     fn settings(self) -> Settings {
@@ -87,6 +100,9 @@ impl Arm {
                 settings.exposure_sat *= RAISED;
             }
             Self::Band => settings.trusted_band_ppm = WIDE_BAND_PPM,
+            Self::Scarcity | Self::FixedScarcity => settings.values_payments = false,
+            Self::Uniform => settings.forecaster = Forecaster::Uniform,
+            Self::Counts => settings.forecaster = Forecaster::Counts,
             Self::Gnn => settings.prior = Prior::Model,
             Self::Rule => settings.prior = Prior::DearerSideEmpty,
         }
@@ -99,7 +115,7 @@ impl Arm {
         options: &Options,
         seed: u64,
     ) -> Result<Lenders<'a>, Error> {
-        let mut start = world::start(network, seed);
+        let mut start = options.start.world(network, seed);
         if self.has_non_members() {
             world::keep_third_of_members(&mut start, seed);
         }
@@ -116,6 +132,16 @@ enum Cut {
     Walk,
 }
 
+/// The balances with which a run begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, ValueEnum)]
+#[serde(rename_all = "snake_case")]
+enum Start {
+    /// Every channel is nearly empty at one end
+    Depleted,
+    /// Every channel is at half
+    Balanced,
+}
+
 /// Options of `bench b12`.
 #[derive(Clone, Debug, Args)]
 pub struct Options {
@@ -129,17 +155,30 @@ pub struct Options {
     /// Selection of a piece's nodes
     #[arg(long, value_enum, default_value = "hubs")]
     cut: Cut,
+    /// The channels' first balances
+    #[arg(long, value_enum, default_value = "depleted")]
+    start: Start,
     /// Runs of DEBAL
     #[arg(long, value_enum, value_delimiter = ',')]
     #[arg(default_value = "default,credit,gnn,rule,fixed")]
     arms: Vec<Arm>,
-    /// The customers' payments [default: all kinds up to 50 nodes, and none above]
+    /// The customers' payments [default: none, and up to 50 nodes also triples and drifting]
     #[arg(long, value_enum, value_delimiter = ',')]
     demands: Vec<Demand>,
     /// The most routes that a customer's payment tries (separated by commas)
     #[arg(long, value_name = "N", value_delimiter = ',', default_value = "1,3")]
     #[arg(value_parser = value_parser!(u8).range(1..=10))]
     routes: Vec<u8>,
+    /// The customers' choice of routes
+    #[arg(long, value_enum, default_value = "blind")]
+    senders: Senders,
+    /// Epochs of payments that the members have counted before the run, all on their first routes
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    #[arg(value_parser = value_parser!(u16).range(..=1_008))]
+    history: u16,
+    /// Skip the models of other methods
+    #[arg(long)]
+    no_rivals: bool,
     /// Let the members send their own circular payments for the needs that cycles leave
     #[arg(long)]
     own_payments: bool,
@@ -165,16 +204,26 @@ pub struct Options {
 impl Options {
     fn has_demand(&self, demand: Demand, network: &Network) -> bool {
         if self.demands.is_empty() {
-            demand == Demand::None || network.leaving.len() <= TRAFFIC_NODES
+            match demand {
+                Demand::None => self.start == Start::Depleted,
+                Demand::Triples | Demand::Drifting => network.leaving.len() <= TRAFFIC_NODES,
+                Demand::Strangers | Demand::Mixed => false,
+            }
         } else {
             self.demands.contains(&demand)
         }
     }
 
     fn workloads(&self, network: &Network) -> Vec<Workload> {
-        let demands = [Demand::Triples, Demand::Drifting].into_iter();
-        let with_routes =
-            |demand| self.routes.iter().map(move |&routes| Workload { demand, routes });
+        let demands =
+            [Demand::Triples, Demand::Drifting, Demand::Strangers, Demand::Mixed].into_iter();
+        let with_routes = |demand| {
+            self.routes.iter().map(move |&routes| Workload {
+                demand,
+                routes,
+                senders: self.senders,
+            })
+        };
         demands.filter(|demand| self.has_demand(*demand, network)).flat_map(with_routes).collect()
     }
 }
@@ -200,8 +249,13 @@ pub struct RivalResult {
 }
 
 /// The methods that need no simulation, on one seed.
-fn references(network: &Network, rivals: &[Rival], seed: u64) -> Result<Vec<Sample>, Error> {
-    let start = world::start(network, seed);
+fn references(
+    network: &Network,
+    options: &Options,
+    rivals: &[Rival],
+    seed: u64,
+) -> Result<Vec<Sample>, Error> {
+    let start = options.start.world(network, seed);
     let mut samples = vec![Sample::new(NOTHING, &start, &start)];
 
     for (name, objective) in [
@@ -283,6 +337,7 @@ pub fn run(options: &Options, rivals: &[Rival], watch: &mut Watch<'_>) -> Result
         options.nodes.iter().map(|nodes| world::piece(&graph, options.cut, (*nodes).into()));
     let pieces = pieces.collect::<Result<Vec<Network>, Error>>()?;
 
+    let rivals = if options.no_rivals { &[] } else { rivals };
     let threads = options.threads.map_or_else(pool::threads, usize::from);
     let seeds: Vec<u64> = (options.first_seed.into()..).take(options.seeds as usize).collect();
     let arms = Arm::value_variants().iter().filter(|arm| options.arms.contains(arm));
@@ -297,7 +352,7 @@ pub fn run(options: &Options, rivals: &[Rival], watch: &mut Watch<'_>) -> Result
     for network in pieces.iter().filter(|network| options.has_demand(Demand::None, network)) {
         let mut by_seed = Vec::new();
         for seed in seeds.iter().copied() {
-            let mut samples = references(network, rivals, seed)?;
+            let mut samples = references(network, options, rivals, seed)?;
             samples.extend(
                 runner.run_arms(network, seed, |arm| run_arm(network, arm, options, seed))?,
             );
@@ -311,7 +366,8 @@ pub fn run(options: &Options, rivals: &[Rival], watch: &mut Watch<'_>) -> Result
             let mut by_seed = Vec::new();
             for seed in seeds.iter().copied() {
                 let customers = Customers::new(network, workload, options.epochs, seed)?;
-                let trial = Trial { network, options, customers, seed };
+                let earlier_forwards = customers.forwards_in(network, options.history, seed);
+                let trial = Trial { network, options, customers, earlier_forwards, seed };
 
                 let mut samples = trial.references(rivals)?;
                 samples.extend(runner.run_arms(network, seed, |arm| trial.run_arm(arm))?);

@@ -5,6 +5,7 @@
 
 use super::{Group, Standing};
 use crate::budgets::Delivery;
+use crate::limits::REPLACEMENT_VALID_MS;
 use crate::message::Message;
 use crate::records::{Admission, Record};
 use crate::replacement::Replacement;
@@ -100,9 +101,15 @@ impl Group {
         if let Message::Page { decisions, records, more: true } = &message
             && decisions.is_empty()
         {
+            // Identities cost nothing, so all strangers' signature checks share one budget: ours.
+            let budget = self.budgets.of(self.profile.identity, self.epoch(), Delivery::Direct);
+            if !budget.spend(size) {
+                return;
+            }
+
             match &**records {
                 [Record::Replacement(replacement)] => {
-                    return self.meet_successor(from, replacement);
+                    return self.meet_successor(from, replacement, now);
                 }
                 [Record::Admission(admission), departure @ ..]
                     if matches!(departure, [] | [Record::Departure(_)]) =>
@@ -129,8 +136,12 @@ impl Group {
         }
     }
 
-    fn meet_successor(&mut self, from: NodeId, replacement: &Replacement) {
+    fn meet_successor(&mut self, from: NodeId, replacement: &Replacement, now: Now) {
+        // A date far ahead would outrank every later replacement of that node.
+        let latest_ms = self.clock.time_ms(now).saturating_add(REPLACEMENT_VALID_MS);
         if replacement.successor_identity() == from
+            && replacement.signed_ms() <= latest_ms
+            && self.roster.council.has_had_seat(&replacement.inviter)
             && self.predecessor(replacement).is_some()
             && replacement.verify(&self.crypto, &self.group_id())
         {

@@ -123,6 +123,8 @@ fn only_the_newest_identity_of_a_member_is_heard() {
         ("copied", 13, valid.clone()),
         ("outdated", 12, signed(12, 2, earlier_ms)),
         ("redated", 12, redated),
+        ("postdated", 12, signed(12, 2, u64::MAX)),
+        ("uninvited", 12, countersigned(&world, valid.request.terms, 12, 2, 12)),
         ("no member's node", 12, signed(12, 7, now.wall_ms)),
         ("a replaced voter", 1, signed(1, 1, now.wall_ms)),
     ] {

@@ -142,6 +142,7 @@ fn forward_counts(privacy: &Value) -> String {
     let mut out = String::new();
     if !counts.is_empty() {
         out += "\nForwards to members, rounded down to a power of two (group.share_demand):\n";
+        out += "A count that changes shows that a payment came in that epoch.\n";
     }
     for count in counts {
         out += &format!("  {}: {}\n", text(count, "channel"), thousands(number(count, "payments")));

@@ -91,6 +91,11 @@ impl Participant {
             let suspensions = member.suspensions(group.epoch);
             let openers = suspensions.filter(|suspension| suspension.role == PartyRole::Opener);
 
+            // Scores would show a newcomer the counts of members that do not trust it yet (L13).
+            if !group.members.is_subset(&this.view.members) {
+                this.epoch.announcements.latest.forward_counts.clear();
+            }
+
             this.capabilities = group.capabilities;
             this.view = EpochView {
                 epoch: group.epoch,

@@ -52,8 +52,8 @@ function showPayment(ring, payment) {
   part(".payment").hidden = !payment;
   if (!payment) return;
 
-  put(part(".payment span"), `Or balance it now at your own cost: one payment of ${number(payment.amount_sat)} sat around the ring.`);
-  put(part(".payment button"), `Balance for at most ${number(payment.max_fee_sat)} sat…`);
+  put(part(".payment span"), `Or send ${number(payment.amount_sat)} sat around the ring yourself. You pay only the routing fees.`);
+  put(part(".payment button"), `Balance for a fee of at most ${number(payment.max_fee_sat)} sat…`);
   part(".payment button").onclick = event => pay(event.target, ring, payment);
 }
 

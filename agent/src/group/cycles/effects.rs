@@ -81,7 +81,7 @@ impl Service<'_> {
             .map(|attempt| debal_keeper::payback::cycle_mark(attempt, &policy).to_string());
 
         let paid = self.node.pay((id, me), order, label, deadline_ms, shutdown);
-        self.spawn(async move { Done::Paid { id, input: paid.await } });
+        self.spawn(async move { Done::PaymentEnded { id, input: paid.await } });
     }
 
     /// Journals the end of a payment, and then deletes a failed one from the node.

@@ -58,7 +58,7 @@ pub(super) enum Done {
         id: GroupId,
         done: GroupDone,
     },
-    Paid {
+    PaymentEnded {
         id: CycleId,
         input: Input,
     },
@@ -127,7 +127,7 @@ pub(super) async fn run(parts: Parts, mut commands: mpsc::Receiver<Command>) {
         handle.supervisor.fail(supervisor::Task::Cycles, error);
         handle.request_stop();
         while !service.paying.is_empty() {
-            if let Some(Done::Paid { id, .. }) = service.pending.next().await {
+            if let Some(Done::PaymentEnded { id, .. }) = service.pending.next().await {
                 service.paying.remove(&id);
             }
         }
@@ -302,7 +302,7 @@ impl<'a> Service<'a> {
         match done {
             Done::Read { node, readers } => self.finish_reading(node, readers)?,
             Done::Group { id, done } => self.finish_group_task(id, done),
-            Done::Paid { id, input } => match self.paying.remove(&id) {
+            Done::PaymentEnded { id, input } => match self.paying.remove(&id) {
                 Some(hash) => self.end_payment(hash, input)?,
                 None => self.apply(input)?,
             },

@@ -64,8 +64,15 @@ impl Watch {
         found.extend(capacity::questions(&status));
         found.extend(status.todo.iter().filter_map(announcement));
         let mut keys: BTreeSet<String> = found.iter().map(|(key, _)| key.clone()).collect();
-        let kept = status.channels.iter().filter(|channel| channel.kept_by_ring);
-        keys.extend(kept.map(|channel| format!("{KEPT_KEY}{}", channel.channel)));
+        // A channel that the ring has kept stays marked until it has had its warning.
+        for channel in &status.channels {
+            let kept = format!("{KEPT_KEY}{}", channel.channel);
+            let is_warned = keys.contains(&format!("{DRY_KEY}{}", channel.channel));
+            if channel.kept_by_ring || (self.told.contains(&kept) && !is_warned) {
+                keys.insert(kept);
+            }
+        }
+
         // A status from before the first poll of the node does not show that a channel is well,
         // and advice takes longer still, so a close is announced only once.
         let is_unknown = |key: &&String| {

@@ -191,8 +191,8 @@ impl<'a> RingView<'a> {
     fn with_founding(&self, finding: Finding) -> Finding {
         let agents @ 1.. = self.progress.founders else { return finding };
         let remedy = format!(
-            "Ask the other operators to join. To start now with {agents} of {} agents, run this on \
-             one host; the others can join later",
+            "Ask the other operators to join. They can also do that later: to start now with \
+             {agents} of {} agents, run this on one host",
             self.nodes.len()
         );
         finding.with_command(&remedy, self.role.bare_command("create ring"))
@@ -290,6 +290,12 @@ impl<'a> RingView<'a> {
         Some(format!("No agent has joined from {names}, so corrections pay routing fees there"))
     }
 
+    fn missing_channel(&self) -> Option<String> {
+        let peers: BTreeSet<_> = self.channels.iter().map(|channel| channel.peer).collect();
+        let reason = "No free cycle can pass this node until it has channels with two members";
+        (peers.len() < 2).then(|| reason.to_owned())
+    }
+
     fn payback_limit(&self) -> Option<Finding> {
         let reason =
             format!("{}. {}", self.missing_agents()?, self.handle.payback_line(&self.list)?);
@@ -359,6 +365,8 @@ impl<'a> RingView<'a> {
         );
         let offline = self.offline_channel().or_else(|| self.offline_members());
         let caveats = offline.iter().map(|offline| offline.reason.clone());
+        let held = self.handle.held_channel(&self.nodes).map(|held| capitalized(&held));
+        let caveats = caveats.chain(held).chain(self.missing_channel());
         reason.extend(caveats.chain(self.missing_agents()).map(|caveat| format!(". {caveat}")));
         reason.extend(self.dial_advice());
 

@@ -29,7 +29,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(15);
 /// A cycle within this time shows that the ring can rebalance a channel.
 const KEPT_MS: u64 = 7 * DAY_MS;
 /// A ring that alternates between working and blocked is reported once in this time.
-const ALERT_GAP: Duration = Duration::from_secs(3_600);
+const ALERT_GAP: Duration = Duration::from_secs(900);
 
 /// The books and the quote change only with these.
 #[derive(PartialEq, Eq)]
@@ -102,10 +102,12 @@ fn payment(directory: &DataDir, ring: &str, quote: &RingQuote) -> Option<RingPay
     let directory = DataDir::new(std::path::absolute(directory.path()).ok()?);
     let file = directory.store_ring_route(ring, &quote.route).ok()?;
     let max_fee_sat = quote.fee_msat.div_ceil(1_000);
+    let file = shell_word(file.to_str()?);
+    let data = shell_word(directory.path().to_str()?);
+
+    // With the agent's own journal, the command cannot pay while the agent or the dashboard does.
     let command = format!(
-        "debal ring balance {} --data-dir {} --max-fee {max_fee_sat}",
-        shell_word(file.to_str()?),
-        shell_word(directory.path().to_str()?)
+        "debal ring balance {file} --data-dir {data} --state-dir {data} --max-fee {max_fee_sat}"
     );
     Some(RingPayment { amount_sat: quote.amount_sat, max_fee_sat, command })
 }
@@ -250,11 +252,24 @@ mod tests {
     use RingCause::{Balanced, Offline, Paused};
 
     #[test]
-    fn a_ring_that_blocks_again_and_again_is_reported_hourly() {
+    fn the_offered_command_has_its_route_its_node_and_a_fee_limit() {
+        let directory = tempfile::tempdir().unwrap();
+        let quote = RingQuote { route: vec!["02ab".to_owned()], amount_sat: 9, fee_msat: 1_001 };
+        let offered = payment(&DataDir::new(directory.path()), "default", &quote).unwrap();
+
+        let data = directory.path().display();
+        let options = format!(" --data-dir {data} --state-dir {data} --max-fee 2");
+        let arguments = offered.command.strip_prefix("debal ring balance ").unwrap();
+        let file = arguments.strip_suffix(&options).unwrap();
+        assert!(std::fs::read_to_string(file).unwrap().contains("02ab"));
+    }
+
+    #[test]
+    fn a_ring_that_blocks_again_and_again_is_reported_every_quarter_of_an_hour() {
         let start = Instant::now();
         let mut record = Record::default();
         let events =
-            [(0, Paused), (1, Offline), (2, Offline), (3, Balanced), (4, Offline), (61, Offline)]
+            [(0, Paused), (1, Offline), (2, Offline), (3, Balanced), (4, Offline), (16, Offline)]
                 .map(|(minute, cause)| {
                     record.event(cause, start + Duration::from_secs(60 * minute))
                 });

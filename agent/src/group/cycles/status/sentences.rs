@@ -7,7 +7,12 @@ use debal_liquidity::thousands;
 use debal_web::words;
 
 pub(crate) fn name(alias: &str, key: &str) -> String {
-    if alias.trim().is_empty() { key.chars().take(8).collect() } else { words::plain(alias) }
+    if alias.trim().is_empty() {
+        return key.chars().take(8).collect();
+    }
+
+    // Backticks mark the commands that an operator is advised to run.
+    words::plain(alias).replace('`', "'")
 }
 
 /// A member's alias, or the start of its key.

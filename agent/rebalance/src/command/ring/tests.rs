@@ -289,13 +289,13 @@ async fn an_unordered_list_is_quoted_and_paid_once_within_the_accepted_fee() {
         graph,
     };
     let quote = snapshot.quote(0).unwrap();
-    assert_eq!([quote.amount_sat, quote.fee_msat / 1_000], [980_000, 294]);
+    assert_eq!([quote.amount_sat, quote.fee_msat / 1_000], [977_000, 293]);
 
     let state = tempfile::tempdir().unwrap();
     let pay = |sat| quote.pay(&network, sat, state.path().to_owned(), crate::Stop::new());
     assert!(pay(293).await.is_err());
-    assert_eq!(pay(295).await.unwrap().fee_msat, quote.fee_msat);
-    assert_eq!(pay(295).await.unwrap().moved_sat, 0);
+    assert_eq!(pay(294).await.unwrap().fee_msat, quote.fee_msat);
+    assert_eq!(pay(294).await.unwrap().moved_sat, 0);
 
     snapshot.graph.edges.remove(1);
     assert_eq!(snapshot.quote(0), None);

@@ -61,6 +61,12 @@ impl Alerts {
         }
     }
 
+    /// The group's name in a text: that of its ring, or else that of its charter.
+    pub(super) fn group_name(&self, charter_name: &str) -> String {
+        let ring = self.role.borrow().ring.as_ref().map(ToString::to_string);
+        ring.unwrap_or_else(|| debal_text::visible(charter_name).into_owned())
+    }
+
     pub(super) fn report(&self, kind: &'static str, text: String) {
         let text = self.role.borrow().labelled(text);
         report(&self.feed, kind, text);

@@ -177,7 +177,7 @@ impl Session {
         self.link.view.send_replace(None);
         if self.group.standing() == Standing::Ended {
             if !self.group.has_left() {
-                let name = debal_text::visible(&self.group.charter().name);
+                let name = self.alerts.group_name(&self.group.charter().name);
                 let text = if self.group.is_replaced() {
                     format!("Another agent of this node has replaced this one in group {name}")
                 } else {

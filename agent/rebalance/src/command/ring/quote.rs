@@ -99,7 +99,7 @@ impl RingSnapshot {
 }
 
 fn quote(read: &Read, route: &[Key]) -> Option<RingQuote> {
-    let circle = Circle::new(read, &ring_file(route.iter().map(|key| hex(key))), false).ok()?;
+    let circle = Circle::new(read, &ring_file(route.iter().map(hex)), false).ok()?;
     let amount_sat = circle.middle_sat;
     let (outgoing, incoming) = circle.ends(read)?;
     let min_sat = outgoing.capacity_sat.min(incoming.capacity_sat) / 100 * MIN_PERCENT;

@@ -299,8 +299,8 @@ fn a_stale_balance_and_a_false_verdict_are_findings() {
         );
         let members = MEMBERS.map(|member| json!({ "key": keys[member] }));
         let group = json!({ "state": "member", "members": members, "verdict": { "state": state } });
-        let status =
-            &serde_json::from_value(json!({ "channels": channels, "group": group })).unwrap();
+        let status = &serde_json::from_value(json!({ "channels": channels, "group": group }))
+            .unwrap_or_default();
         let liquidity = &day(1, &TRIANGLE, percent).evening;
         let screen =
             screens::Screen { member: 0, status, keys: &keys, liquidity, is_paused: false };

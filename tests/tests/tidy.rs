@@ -280,7 +280,10 @@ const LAYERS: &[(&str, &str)] = &[
          net store backends htlc text import rebalance keeper web settle lnd cln ldk-client swap \
          liquidity cycles group joint access types breaker fees-learn",
     ),
-    ("sim-cluster/simulator", "crypto types protocol cycles group planner joint rebalance store htlc swap"),
+    (
+        "sim-cluster/simulator",
+        "crypto types protocol cycles group planner joint rebalance store htlc swap",
+    ),
     (
         "sim-cluster/lab/bench",
         "crypto protocol planner topology learn train simulator sim-cluster text",

@@ -30,6 +30,8 @@ pub(crate) struct RebalancingFigures {
     pub(crate) circular_payments: u64,
     /// The sum of their amounts.
     pub(crate) rebalanced_msat: u64,
+    /// The sum of their hops. Earlier reports lack it.
+    pub(crate) settled_htlcs: Option<u64>,
     /// Circular payments that failed; `None` if the nodes do not keep them.
     pub(crate) failed_htlcs: Option<u64>,
     /// The fees that circular payments paid to non-members, and all routing fees of rebates.
@@ -175,7 +177,10 @@ impl Accounts {
     }
 
     pub(crate) fn figures(&self) -> RebalancingFigures {
-        let mut figures = RebalancingFigures::default();
+        let routes = self.members.iter().flat_map(|member| &member.history.succeeded);
+        let settled_htlcs = Some(routes.map(|route| route.len() as u64).sum());
+        let mut figures = RebalancingFigures { settled_htlcs, ..RebalancingFigures::default() };
+
         let is_member = |key| self.members.iter().any(|member| member.key == key);
         for member in &self.members {
             for route in &member.history.succeeded {
@@ -368,6 +373,7 @@ mod tests {
             (owed.figures().rebates_unpaid_msat, paid.figures().external_fees_msat),
             (550, 100)
         );
+        assert_eq!(paid.figures().settled_htlcs, Some(3));
         assert_eq!(paid.costs_msat().collect::<Vec<_>>(), [50, 50]);
         assert_eq!(violations(&accounts(1_100, 0)), 2, "paid twice");
         assert_eq!(violations(&accounts(0, 0)), 2, "forgotten");

@@ -68,6 +68,21 @@ pub(crate) struct EpochPlan {
     pub(crate) epoch: u64,
     pub(crate) empty_reason: Option<String>,
     pub(crate) cycles: Vec<CycleRow>,
+    #[serde(default)]
+    members: Vec<MemberSummary>,
+}
+
+#[derive(Deserialize)]
+struct MemberSummary {
+    /// `None` until the member's summary for this epoch has arrived.
+    offers: Option<serde::de::IgnoredAny>,
+}
+
+impl EpochPlan {
+    /// The number of this epoch's summaries that the agent holds, its own included.
+    pub(crate) fn summaries(&self) -> usize {
+        self.members.iter().filter(|member| member.offers.is_some()).count()
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

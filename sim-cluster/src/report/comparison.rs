@@ -241,6 +241,11 @@ impl GroupReport {
                               rebates",
             },
             Row {
+                name: "settled rebalancing HTLCs",
+                values: self.each_arm(|arm| dash(arm.rebalancing.settled_htlcs)),
+                description: "one for each hop of a circular payment or cycle, without rebates",
+            },
+            Row {
                 name: "failed rebalancing HTLCs",
                 values: self.each_arm(|arm| dash(arm.rebalancing.failed_htlcs)),
                 description: "circular payments and cycles that were failed back",

@@ -1,4 +1,4 @@
-//! The closing lines of a group's run: what the policy, the election and the estimator each did.
+//! The closing lines of a group's run: what each component did.
 //!
 //! A component that decided nothing gets no line.
 
@@ -11,6 +11,7 @@ use crate::group::Outcome;
 use crate::run::experiment::Arm;
 use crate::run::timeline::{CycleRecord, EpochRecord, LearnedNeed, Timeline};
 use debal_cycles::Scorer;
+use debal_cycles::demand::Forecaster;
 
 pub(super) struct Contribution {
     pub(super) component: &'static str,
@@ -24,7 +25,8 @@ impl GroupReport {
         }
 
         let timeline = &self.group.timeline;
-        [policy(timeline), Some(election(report)), estimator(timeline)]
+        let gossip = gossip(timeline, self.group.members.len());
+        [policy(timeline), gossip, Some(election(report)), forecast(timeline), estimator(timeline)]
             .into_iter()
             .flatten()
             .collect()
@@ -48,6 +50,22 @@ fn policy(timeline: &Timeline) -> Option<Contribution> {
         rule = mean_sat(|need| need.rule_amount_msat)?,
     );
     Some(Contribution { component: "policy", text })
+}
+
+fn gossip(timeline: &Timeline, members: usize) -> Option<Contribution> {
+    let complete = timeline.epochs.iter().filter(|record| record.summaries >= members).count();
+    let text =
+        format!("The watched agent held all {members} signed summaries in {complete} epochs.");
+    (complete > 0).then_some(Contribution { component: "gossip", text })
+}
+
+/// The GNN forecasts nothing until the members have counted a payment.
+fn forecast(timeline: &Timeline) -> Option<Contribution> {
+    let scores: Vec<_> = timeline.cycles().filter_map(|(_, cycle)| cycle.loan_score).collect();
+    let by_gnn = scores.iter().filter(|score| score.forecast == Forecaster::Gnn).count();
+    let text =
+        format!("{by_gnn} of {} cycles of loans were scored by the GNN's forecast.", scores.len());
+    (by_gnn > 0).then_some(Contribution { component: "demand", text })
 }
 
 fn election(report: &Report) -> Contribution {
@@ -130,6 +148,21 @@ mod tests {
             "The learned policy sized 2 requests, at 3 sat on average. The rule would have chosen \
              5 sat."
         );
+    }
+
+    #[test]
+    fn the_gnn_is_credited_only_with_the_loans_that_it_scored() {
+        let scored = |forecast: &str| {
+            json!({
+                "id": forecast, "round": 0, "amount_msat": 9, "probability_ppm": 1, "route": [],
+                "scorer": "bounds", "outcome": "committed", "injected": false,
+                "loan_score": { "percent": 150, "forecast": forecast, "best_hop": 0 },
+            })
+        };
+        assert!(forecast(&timeline(json!([]), json!([scored("counts")]))).is_none());
+
+        let both = timeline(json!([]), json!([scored("uniform"), scored("gnn")]));
+        assert!(forecast(&both).unwrap().text.starts_with("1 of 2 cycles"));
     }
 
     #[test]

@@ -20,6 +20,8 @@ pub(super) async fn poll(testbed: &Testbed<'_>) -> Vec<CycleRow> {
             testbed.replace_witness(witness.index());
             continue;
         };
+        record_summaries(testbed, plan.epoch, plan.summaries());
+
         // The first epoch began while the launcher still kept the members paused and untrusted.
         let is_first =
             timeline.borrow().epochs.first().is_none_or(|first| first.epoch >= plan.epoch);
@@ -40,6 +42,13 @@ pub(super) async fn poll(testbed: &Testbed<'_>) -> Vec<CycleRow> {
         timeline.borrow_mut().record_cycle(cycle, &testbed.keys);
     }
     cycles
+}
+
+fn record_summaries(testbed: &Testbed<'_>, epoch: u64, summaries: usize) {
+    let mut timeline = testbed.session.timeline.borrow_mut();
+    if let Some(record) = timeline.epochs.iter_mut().rfind(|record| record.epoch == epoch) {
+        record.summaries = record.summaries.max(summaries);
+    }
 }
 
 async fn record_election(testbed: &Testbed<'_>, witness: &Agent) {

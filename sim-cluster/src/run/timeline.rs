@@ -35,6 +35,9 @@ pub(crate) struct FaultRecord {
 pub(crate) struct EpochRecord {
     pub(crate) epoch: u64,
     pub(crate) requests: Vec<RequestRecord>,
+    /// The summaries that the watched member has held. Earlier reports lack the number.
+    #[serde(default)]
+    pub(crate) summaries: usize,
     pub(crate) election: Option<ElectionStatus>,
     /// The election on the smaller side of a partition.
     pub(crate) minority_election: Option<ElectionStatus>,

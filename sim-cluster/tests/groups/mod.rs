@@ -94,8 +94,9 @@ fn assert_the_stored_report_shows_the_run(run: &Run) {
     assert_eq!(run.number("/cycles/scored_by_model"), 0);
     // No balance is hidden, so the GNN may only have forecast the demand.
     assert!(page.contains("loan score"), "{page}");
-    let page = page.replace("by the GNN's forecast", "");
-    for text in [page, table] {
+    for text in [page, table].map(|text| {
+        text.replace("by the GNN's forecast", "").replace("by the GNN&#39;s forecast", "")
+    }) {
         assert!(text.contains("imbalance no cycle can remove"), "{text}");
         assert!(text.contains("imbalance under traffic"), "{text}");
         assert!(text.contains("had a leader") && !text.contains("learned policy"), "{text}");

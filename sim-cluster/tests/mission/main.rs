@@ -9,8 +9,10 @@
 mod cluster;
 mod group;
 mod member;
+mod request;
 
 use debal_cycles::Scorer;
+use debal_cycles::demand::Forecaster;
 use group::{Group, verify_offline};
 use member::Member;
 use std::collections::BTreeMap;
@@ -121,6 +123,17 @@ fn a_gnn_scored_cycle_commits() {
     group.wait_for("dave's node to have more than 20 %", || {
         dave.channel_with(carol).local_msat.0 > 800_000_000
     });
+}
+
+/// Two live runs differ anyway, so this gives the leader's planner one fixed request.
+#[test]
+fn the_gnn_changes_a_plan_among_members() {
+    let by_default = request::planned_routes(None);
+    assert!(!by_default.is_empty());
+
+    assert_eq!(by_default, request::planned_routes(Some(Forecaster::Gnn)));
+    assert_ne!(by_default, request::planned_routes(Some(Forecaster::Counts)));
+    assert_ne!(by_default, request::planned_routes(Some(Forecaster::Uniform)));
 }
 
 #[test]

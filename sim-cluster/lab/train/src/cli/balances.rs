@@ -46,7 +46,8 @@ impl Recipe {
             Profile::Full => Effort { steps: self.steps, ..FULL },
             Profile::Ci => CI,
         };
-        let (seed, steps) = (given.seed, given.generations.unwrap_or(effort.steps));
+        let seed = given.seed;
+        let steps = given.generations.unwrap_or(effort.steps);
         let begun = Instant::now();
         let found = (self.fit)(seed, &Effort { steps, ..effort }, &mut teller(err))?;
         let seconds = begun.elapsed().as_secs_f64();

@@ -181,7 +181,7 @@ impl World {
         self.count("shortage removed");
     }
 
-    /// Cycles and refreshes must end with the requests (L2), and stay away for two epochs.
+    /// Cycles and refreshes must end with the requests (L2), and not resume for two epochs.
     fn check_rest(&mut self) {
         let rests = |world: &mut Self| {
             world.rings.as_ref().is_some_and(|rings| world.now_ms >= rings.active_ms + 2 * EPOCH_MS)

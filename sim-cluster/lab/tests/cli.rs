@@ -51,3 +51,20 @@ fn b12_balances_twelve_nodes_beside_its_rivals() {
     let too_large = bench(&["b12", "--nodes", "201"]);
     assert!(String::from_utf8(too_large.stderr).unwrap().contains("fewer than 201"));
 }
+
+#[test]
+fn b12_varies_the_forecast_and_the_price_of_an_arm() {
+    let command = "b12 --nodes 12 --seeds 1 --epochs 3 --demands triples --routes 1 --no-rivals \
+                   --arms uniform,counts,true-demand --prices uniform=4000000000 --json";
+    let output = bench(&command.split(' ').collect::<Vec<_>>());
+    let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    let methods = report["traffic"][0]["methods"].as_array().unwrap();
+    let htlcs = |name: &str| {
+        let method = methods.iter().find(|method| method["name"] == name).unwrap();
+        method["htlcs"].as_f64().unwrap()
+    };
+
+    assert!(htlcs("DEBAL, no forecast") < htlcs("DEBAL, counts alone"), "{report:#}");
+    assert_ne!(htlcs("DEBAL, true demand"), htlcs("DEBAL, counts alone"));
+    assert_eq!(bench(&["b12", "--prices", "uniform"]).status.code(), Some(2));
+}

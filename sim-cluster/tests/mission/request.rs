@@ -5,7 +5,7 @@ use debal_cycles::lending::{Band, LendingLimits};
 use debal_cycles::{
     ChannelState, CreditLimits, Input, Member, NodeKey, NodeState, Offer, Offers, PlanRequest,
 };
-use debal_joint::Planner;
+use debal_joint::{Planner, Scoring};
 use debal_protocol::{Bounded, ChannelId};
 use debal_rebalance::map::{Edge, Policy};
 use debal_rebalance::node::Graph;
@@ -84,10 +84,8 @@ pub fn planned_routes(forecaster: Option<Forecaster>) -> Vec<Vec<ChannelId>> {
         announce(member, channels(member, &graph), &mut request);
     }
 
-    let mut planner = Planner::new(key(0), None);
-    if let Some(forecaster) = forecaster {
-        planner = planner.with_forecaster(forecaster);
-    }
+    let scoring = Scoring { forecaster, ..Scoring::default() };
+    let mut planner = Planner::new(key(0), None).with_scoring(scoring);
     planner.set_graph(&graph, NOW_S);
 
     let cycles = planner.plan_request(&request, 1, NOW_S);

@@ -58,20 +58,13 @@ fn members_graph(network: &Network, members: &[u32]) -> Option<Graph> {
 }
 
 impl Planner {
-    /// The same with a forecaster that does not follow the prior, for benchmarks.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_forecaster(self, forecaster: Forecaster) -> Self {
-        Self { forecaster: Some(forecaster), ..self }
-    }
-
     /// Without any counted payment, every direction has the same weight.
     pub(crate) fn forecast(&self, request: &PlanRequest) -> Forecast {
         let uniform = Forecast { source: Forecaster::Uniform, weights: BTreeMap::new() };
         let by_prior =
             if self.prior == Prior::Model { Forecaster::Gnn } else { Forecaster::Counts };
-        let wanted = self.forecaster.unwrap_or(by_prior);
-        let published = self.trusted_counts(request);
+        let wanted = self.scoring.forecaster.unwrap_or(by_prior);
+        let published = self.exact_counts().unwrap_or_else(|| self.trusted_counts(request));
         let has_payments = published.values().any(|payments| *payments > 0);
         if !request.values_payments || wanted == Forecaster::Uniform || !has_payments {
             return uniform;
@@ -94,6 +87,14 @@ impl Planner {
         let weight =
             |demand: f64| (LEAST_WEIGHT + (1.0 - LEAST_WEIGHT) * demand).min(HIGHEST_WEIGHT);
         Forecast { source, weights: directions.zip(demands.into_iter().map(weight)).collect() }
+    }
+
+    fn exact_counts(&self) -> Option<BTreeMap<Direction, u32>> {
+        let forwards = self.scoring.exact_forwards.as_ref()?;
+        let by_direction = forwards.iter().filter_map(|([sender, receiver], count)| {
+            Some(((self.network.node(*sender)?, self.network.node(*receiver)?), *count))
+        });
+        Some(by_direction.collect())
     }
 
     /// Our own counts and those of the members that we trust, each for its own directions only.

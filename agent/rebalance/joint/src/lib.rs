@@ -58,6 +58,7 @@ mod rebates;
 mod refusals;
 mod relax;
 mod score;
+mod scoring;
 mod shared;
 mod source;
 mod stuck;
@@ -79,6 +80,8 @@ pub use private::PrivateGraph;
 #[doc(hidden)]
 pub use rebates::rebate_route;
 #[doc(hidden)]
+pub use scoring::Scoring;
+#[doc(hidden)]
 pub use shared::IndexedGraph;
 #[doc(hidden)]
 pub use source::HopSource;
@@ -87,7 +90,6 @@ pub use stuck::StuckHop;
 #[doc(hidden)]
 pub use worth::Worth;
 
-use debal_cycles::demand::Forecaster;
 use debal_cycles::{Cycle, NodeKey, Observation, PlanRequest, Summary, Urgency};
 use debal_rebalance::belief::{Beliefs, Way};
 use debal_rebalance::journal::{self, JournalError};
@@ -109,8 +111,7 @@ pub struct Planner {
     network: Arc<Network>,
     beliefs: Beliefs,
     prior: Prior,
-    /// `None` uses the GNN if the prior does, and otherwise the counts.
-    forecaster: Option<Forecaster>,
+    scoring: Scoring,
     /// The number of channels with bounds when the GNN last ran.
     estimated: usize,
     risks: Risks,
@@ -137,7 +138,7 @@ impl Planner {
             network: Arc::new(Network::new(&Graph::default())),
             beliefs: Beliefs::default(),
             prior: Prior::default(),
-            forecaster: None,
+            scoring: Scoring::default(),
             estimated: 0,
             risks: Risks::default(),
             own: Vec::new(),

@@ -7,6 +7,7 @@ use crate::lenders::Lenders;
 use crate::network::Network;
 use crate::rebates::RebateRoutes;
 use crate::refusals::Refusals;
+use crate::scoring::Scoring;
 use debal_cycles::limits::{DEBT_MSAT, PLAN_CYCLES};
 use debal_cycles::{Cycle, CycleLimit, NodeKey, Scorer, Summary, Tiers, Urgency};
 use debal_rebalance::belief::{Beliefs, Witness};
@@ -100,6 +101,7 @@ pub(crate) struct Market<'a> {
     pub(crate) banned: BTreeSet<u32>,
     pub(crate) lenders: Lenders,
     pub(crate) forecast: &'a Forecast,
+    pub(crate) scoring: &'a Scoring,
     pub(crate) rebate_routes: RebateRoutes,
     /// The circles whose cycles among themselves are not planned in this market.
     pub(crate) circles: &'a [Circle<'a>],
@@ -118,7 +120,7 @@ impl<'a> Market<'a> {
         entropy: u64,
         now_s: u64,
     ) -> Self {
-        let Planner { beliefs, failures, refusals, .. } = planner;
+        let Planner { beliefs, failures, refusals, scoring, .. } = planner;
         let avoided = avoid.iter().filter_map(|channel| network.number((channel.0, false)));
         let limits = failures
             .limits_sat(now_s)
@@ -145,6 +147,7 @@ impl<'a> Market<'a> {
                 .collect(),
             lenders: Lenders::default(),
             forecast: &forecast::UNIFORM,
+            scoring,
             rebate_routes: RebateRoutes::default(),
             circles: &[],
             max_cycles: PLAN_CYCLES,

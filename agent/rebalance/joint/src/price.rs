@@ -12,7 +12,6 @@ use debal_cycles::demand::{CycleScore, PlanScores};
 use debal_cycles::{Cycle, PlanRequest};
 use debal_types::Bounded;
 
-const HTLC_PRICE: f64 = 400_000.0;
 /// The default of `policy.theta`.
 const SHORTAGE_SHARE: f64 = 0.2;
 /// Below that, this share of the capacity is enough for an exemption. It is L2's progress.
@@ -20,10 +19,10 @@ const PROGRESS_SHARE: f64 = 0.01;
 /// The same above it. Most requests there have been served, and only stay open for some epochs.
 const LARGE_STEP_SHARE: f64 = 0.05;
 
-impl Worth {
+impl Market<'_> {
     /// The older worths have no price, as in the releases that introduced them.
-    pub(crate) fn htlc_price(self) -> Option<f64> {
-        (self == Self::Payments).then_some(HTLC_PRICE)
+    pub(crate) fn htlc_price(&self) -> Option<f64> {
+        (self.lenders.worth == Worth::Payments).then_some(self.scoring.htlc_price.into())
     }
 }
 
@@ -33,10 +32,8 @@ pub(crate) fn score_per_htlc(hops: &[Ends], sat: u64) -> f64 {
 }
 
 /// Whether a cycle of `sat` scores its price, or is exempt from it.
-pub(crate) fn is_met(worth: Worth, hops: &[Ends], sat: u64) -> bool {
-    worth
-        .htlc_price()
-        .is_none_or(|price| is_waived(hops, sat) || score_per_htlc(hops, sat) >= price)
+pub(crate) fn is_met(htlc_price: Option<f64>, hops: &[Ends], sat: u64) -> bool {
+    htlc_price.is_none_or(|price| is_waived(hops, sat) || score_per_htlc(hops, sat) >= price)
 }
 
 /// For explanations: about the least part of `flow` that meets the price; `None` if the whole does
@@ -45,7 +42,7 @@ pub(crate) fn least_sat(market: &Market<'_>, flow: &CycleFlow) -> Option<u64> {
     let hops: Vec<Ends> = flow.arcs.iter().filter_map(|arc| Ends::of(market, *arc)).collect();
     let smaller = |sat: &u64| (*sat > 1).then(|| sat - sat.div_ceil(10));
     let amounts = std::iter::successors(Some(flow.sat), smaller);
-    amounts.take_while(|sat| is_met(market.lenders.worth, &hops, *sat)).last()
+    amounts.take_while(|sat| is_met(market.htlc_price(), &hops, *sat)).last()
 }
 
 /// A request that free cycles leave without progress makes its member pay alone (L6), so the price
@@ -72,8 +69,11 @@ impl Planner {
         cycles: &[Cycle],
         now_s: u64,
     ) -> Option<PlanScores> {
-        let price =
-            Worth::of(request).htlc_price().filter(|_| cycles.iter().any(Cycle::is_free))?;
+        if Worth::of(request) != Worth::Payments || !cycles.iter().any(Cycle::is_free) {
+            return None;
+        }
+
+        let price = f64::from(self.scoring.htlc_price);
         let forecast = self.forecast(request);
         let circle = Circle::of(&request.lending);
         let offers = circle.offers(&request.offers);

@@ -6,7 +6,7 @@ use crate::market::Market;
 use crate::price;
 use crate::score::loans::credit_room_sat;
 use crate::terms::{PricedCycle, SkipReason};
-use crate::worth::{Ends, Worth};
+use crate::worth::Ends;
 use debal_cycles::limits::HOPS;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -38,7 +38,7 @@ struct Remainder {
     flow: Circulation,
     /// By edge.
     hops: Vec<Hop>,
-    worth: Worth,
+    htlc_price: Option<f64>,
 }
 
 impl Hop {
@@ -57,14 +57,14 @@ impl Hop {
 impl Remainder {
     fn new(flow: Circulation, market: &Market<'_>) -> Self {
         let hops = flow.edges.iter().map(|edge| Hop::new(market, edge)).collect();
-        Self { flow, hops, worth: market.lenders.worth }
+        Self { flow, hops, htlc_price: market.htlc_price() }
     }
 
     /// The score of a cycle of `sat` for each HTLC, or zero if that is negative; `None` if it
     /// does not meet the price.
     fn gain(&self, edges: &[usize], sat: u64) -> Option<u64> {
         let hops: Vec<Ends> = edges.iter().filter_map(|edge| self.hops[*edge].ends).collect();
-        price::is_met(self.worth, &hops, sat).then(|| price::score_per_htlc(&hops, sat) as u64)
+        price::is_met(self.htlc_price, &hops, sat).then(|| price::score_per_htlc(&hops, sat) as u64)
     }
 
     /// The best cycle that begins with the edge `first`. A longer cycle may carry more, so the

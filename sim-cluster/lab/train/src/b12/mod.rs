@@ -3,6 +3,7 @@
 //! DEBAL runs its own managers, members, epochs and planner, and routes its rebates. The other
 //! methods know every balance, move at once, and have neither fees nor HTLC limits.
 
+mod arm;
 mod customers;
 mod measures;
 mod report;
@@ -15,22 +16,16 @@ pub use report::Report;
 use crate::b10::report::word;
 use crate::b10::world::Network;
 use crate::b11::balancing::exact::{self, Objective};
-use crate::b11::balancing::{Lenders, Settings};
 use crate::b11::failure;
 use crate::world::State;
 use crate::{Error, Progress, Watch, pool};
+use arm::{Arm, ArmPrice};
 use clap::{Args, ValueEnum, value_parser};
 use customers::{Customers, Demand, Senders, Workload};
-use debal_cycles::demand::Forecaster;
-use debal_joint::Prior;
 use measures::{Effort, GroupRun, Sample};
 use std::path::PathBuf;
 use traffic::Trial;
 
-/// A raised limit is this many times its default.
-const RAISED: u64 = 25;
-/// `group.trusted_band`, as `debal ring keep --write` sets it.
-const WIDE_BAND_PPM: u32 = 500_000;
 /// Larger pieces take long under traffic, so they have customers only on request.
 const TRAFFIC_NODES: usize = 50;
 
@@ -38,90 +33,6 @@ const NOTHING: &str = "no rebalancing";
 const OPTIMUM: &str = "optimum";
 const OBJECTIVE: &str = "our objective, exact";
 const IDEAL_REVIVE: &str = "Revive, ideal";
-
-/// A run of DEBAL.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Arm {
-    /// Every node is a member, with the default settings
-    Default,
-    /// The same with 25 times the credit limits
-    Credit,
-    /// The same with 25 times the exposure limit as well
-    Exposure,
-    /// The default limits, and the wider band of `debal ring keep`
-    Band,
-    /// The defaults, with the planner of a group that has a member on release 0.1.6
-    Scarcity,
-    /// The defaults, without a forecast of the demand
-    Uniform,
-    /// The defaults, with the members' counts as the forecast
-    Counts,
-    /// A third of the nodes are members, and the GNN estimates the others' balances
-    Gnn,
-    /// The same with the rule "the dearer side is empty"
-    Rule,
-    /// The same with the fixed prior
-    Fixed,
-    /// The same with the planner of the arm scarcity
-    FixedScarcity,
-}
-
-impl Arm {
-    const fn name(self) -> &'static str {
-        match self {
-            Self::Default => "DEBAL",
-            Self::Credit => "DEBAL, raised credit",
-            Self::Exposure => "DEBAL, and exposure",
-            Self::Band => "DEBAL, wider band",
-            Self::Gnn => "GNN",
-            Self::Rule => "one-line rule",
-            Self::Fixed => "fixed prior",
-            Self::FixedScarcity => "fixed prior, as 0.1.6",
-            Self::Scarcity => "DEBAL, as 0.1.6",
-            Self::Uniform => "DEBAL, no forecast",
-            Self::Counts => "DEBAL, counts alone",
-        }
-    }
-
-    const fn has_non_members(self) -> bool {
-        matches!(self, Self::Gnn | Self::Rule | Self::Fixed | Self::FixedScarcity)
-    }
-
-    fn settings(self) -> Settings {
-        let mut settings = Settings { are_others_offline: false, ..Settings::default() };
-        match self {
-            Self::Default | Self::Fixed => {}
-            Self::Credit => {
-                settings.credit.per_member_msat *= RAISED;
-                settings.credit.total_msat *= RAISED;
-            }
-            Self::Exposure => {
-                settings = Self::Credit.settings();
-                settings.exposure_sat *= RAISED;
-            }
-            Self::Band => settings.trusted_band_ppm = WIDE_BAND_PPM,
-            Self::Scarcity | Self::FixedScarcity => settings.values_payments = false,
-            Self::Uniform => settings.forecaster = Forecaster::Uniform,
-            Self::Counts => settings.forecaster = Forecaster::Counts,
-            Self::Gnn => settings.prior = Prior::Model,
-            Self::Rule => settings.prior = Prior::DearerSideEmpty,
-        }
-        settings
-    }
-
-    fn lenders<'a>(
-        self,
-        network: &'a Network,
-        options: &Options,
-        seed: u64,
-    ) -> Result<Lenders<'a>, Error> {
-        let mut start = options.start.world(network, seed);
-        if self.has_non_members() {
-            world::keep_third_of_members(&mut start, seed);
-        }
-        Lenders::new(start, &Settings { pays_alone: options.own_payments, ..self.settings() })
-    }
-}
 
 /// The selection of a piece's nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -162,6 +73,9 @@ pub struct Options {
     #[arg(long, value_enum, value_delimiter = ',')]
     #[arg(default_value = "default,credit,gnn,rule,fixed")]
     arms: Vec<Arm>,
+    /// The score that an HTLC must bring in these arms (separated by commas) [default: the agent's]
+    #[arg(long, value_name = "ARM=N", value_delimiter = ',')]
+    prices: Vec<ArmPrice>,
     /// The customers' payments [default: none, and up to 50 nodes also triples and drifting]
     #[arg(long, value_enum, value_delimiter = ',')]
     demands: Vec<Demand>,
@@ -276,7 +190,7 @@ fn references(
 }
 
 fn run_arm(network: &Network, arm: Arm, options: &Options, seed: u64) -> Result<Sample, Error> {
-    let mut lenders = arm.lenders(network, options, seed)?;
+    let mut lenders = arm.lenders(network, options, None, seed)?;
     lenders.mute_idle_planners(options.epochs.into());
     let start = lenders.run.world.clone();
 

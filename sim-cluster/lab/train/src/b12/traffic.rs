@@ -6,6 +6,11 @@ use crate::Error;
 use crate::b10::arm::EPOCH_S;
 use crate::b10::world::{Network, World, key};
 use crate::b11::balancing::exact::{self, Objective};
+use debal_cycles::NodeKey;
+use std::collections::BTreeMap;
+
+/// The true demand is counted over this many epochs of other payments, two days.
+const TRUE_DEMAND_EPOCHS: u16 = 288;
 
 /// The totals of a run up to the end of an epoch.
 #[derive(Clone, Copy, Default)]
@@ -124,10 +129,18 @@ impl<'a> Trial<'a> {
         Ok(TrafficSample::new(name, &totals, None))
     }
 
+    /// By sender and receiver: the forwards of a long series of the customers' payments.
+    fn true_demand(&self) -> BTreeMap<[NodeKey; 2], u32> {
+        let forwards = self.customers.forwards_in(self.network, TRUE_DEMAND_EPOCHS, self.seed);
+        let directions = self.network.arcs.iter().map(|arc| [key(arc.from), key(arc.to)]);
+        directions.zip(forwards).collect()
+    }
+
     pub(super) fn run_arm(&self, arm: Arm) -> Result<TrafficSample, Error> {
         let epochs = u64::from(self.options.epochs) + 1;
         let mut customers = self.customers.clone();
-        let mut lenders = arm.lenders(self.network, self.options, self.seed)?;
+        let exact_forwards = (arm == Arm::TrueDemand).then(|| self.true_demand());
+        let mut lenders = arm.lenders(self.network, self.options, exact_forwards, self.seed)?;
         lenders.mute_idle_planners(epochs);
         for manager in lenders.run.agents.iter_mut().map(|agent| &mut agent.lone) {
             let count =

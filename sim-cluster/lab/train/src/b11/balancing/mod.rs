@@ -24,7 +24,7 @@ use crate::keeper::FIXED_FEES;
 use debal_cycles::demand::Forecaster;
 use debal_cycles::{CreditLimits, Member, NodeKey};
 use debal_fees_learn::pricing::Tuning;
-use debal_joint::Prior;
+use debal_joint::{Prior, Scoring};
 use debal_keeper::{Advisor, GroupTerms, Terms};
 use debal_liquidity::{Goal, Policy};
 use std::collections::BTreeSet;
@@ -34,7 +34,7 @@ use std::collections::BTreeSet;
 pub(crate) struct Settings {
     pub(crate) policy: Policy,
     pub(crate) prior: Prior,
-    pub(crate) forecaster: Forecaster,
+    pub(crate) scoring: Scoring,
     /// Whether all members have the capability `demand`, which those of release 0.1.6 lack.
     pub(crate) values_payments: bool,
     pub(crate) credit: CreditLimits,
@@ -55,7 +55,7 @@ impl Default for Settings {
         Self {
             policy,
             prior: Prior::Fixed,
-            forecaster: Forecaster::Gnn,
+            scoring: Scoring { forecaster: Some(Forecaster::Gnn), ..Scoring::default() },
             values_payments: true,
             credit: CreditLimits::default(),
             trusted_band_ppm: 0,
@@ -112,7 +112,7 @@ impl<'a> Lenders<'a> {
         run.now_s = START_S + EPOCH_S;
         for agent in &mut run.agents {
             agent.member = Member::new(key(agent.lone.node), settings.credit, []);
-            agent.planner = agent.planner.clone().with_forecaster(settings.forecaster);
+            agent.planner = agent.planner.clone().with_scoring(settings.scoring.clone());
         }
 
         let mut histories = Histories::new(&run.world.network);

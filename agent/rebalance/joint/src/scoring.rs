@@ -1,0 +1,35 @@
+//! The parts of a free cycle's score that benchmarks vary (L12). The agent has the defaults.
+
+use crate::Planner;
+use debal_cycles::NodeKey;
+use debal_cycles::demand::Forecaster;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+const DEFAULT_HTLC_PRICE: u32 = 400_000;
+
+/// A leader's forecast and price.
+#[derive(Clone, Debug)]
+pub struct Scoring {
+    /// `None` uses the GNN if the prior does, and otherwise the counts.
+    pub forecaster: Option<Forecaster>,
+    /// Exact counts by sender and receiver, in place of those that the members publish.
+    pub exact_forwards: Option<Arc<BTreeMap<[NodeKey; 2], u32>>>,
+    /// The score that each HTLC must bring, in units of worth.
+    pub htlc_price: u32,
+}
+
+impl Default for Scoring {
+    fn default() -> Self {
+        Self { forecaster: None, exact_forwards: None, htlc_price: DEFAULT_HTLC_PRICE }
+    }
+}
+
+impl Planner {
+    /// The same planner with another forecast or price.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_scoring(self, scoring: Scoring) -> Self {
+        Self { scoring, ..self }
+    }
+}

@@ -135,7 +135,9 @@ pub async fn pay(node: &dyn Payer, order: &Order, options: &PayOptions) -> Resol
         () = stop.after(GRACE) => None,
     };
     match (confirmed, result) {
-        (Some(resolution), _) => resolution,
+        (Some(resolution @ Resolution::Settled(_)), _) | (Some(resolution), Some(_)) => resolution,
+        // A hop that withholds our own failure locks the amount like any stuck payment.
+        (Some(_), None) => Resolution::Stuck { may_be_paid: false },
         (None, None) => Resolution::Stuck { may_be_paid: true },
         (None, Some(result)) => match end_unsettled(node, hash, result).await {
             Resolution::Stuck { .. } => Resolution::Stuck { may_be_paid: true },

@@ -18,6 +18,8 @@ pub enum PeerFault {
     RefusesOnce,
     /// It holds them until the fault is removed, and then fails them.
     Holds,
+    /// It forwards them, but withholds the recipient's failure until the fault is removed.
+    HoldsFailures,
     /// It fails them with a message that the sender cannot decrypt.
     Unreadable,
 }
@@ -138,11 +140,25 @@ impl Inner {
                 true
             }
             PeerFault::Holds => faults.wait_for(|faults| !faults.contains_key(&node)).await.is_ok(),
+            PeerFault::HoldsFailures => false,
             PeerFault::Unreadable => {
                 return Some(SendResult::Failed { at: 0, why: FailureReason::unreadable() });
             }
         };
         refuses.then_some(SendResult::Failed { at: position, why: FailureReason::Balance })
+    }
+
+    /// Waits until no node of the route withholds the recipient's failure.
+    pub(super) async fn return_failure(&self, payment: &Payment) {
+        let mut faults = self.world().activity.faults.subscribe();
+        let is_free = |faults: &BTreeMap<Key, PeerFault>| {
+            let mut on_route = payment.hops.iter().filter_map(|hop| faults.get(&hop.to));
+            !on_route.any(|fault| matches!(fault, PeerFault::HoldsFailures))
+        };
+
+        self.world().forwarding.insert(payment.hash);
+        let _ = faults.wait_for(is_free).await;
+        self.world().forwarding.remove(&payment.hash);
     }
 
     pub(super) fn record_sent(&self, payment: &Payment) {

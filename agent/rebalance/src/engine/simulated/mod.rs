@@ -341,6 +341,9 @@ impl Inner {
                 .is_ok_and(|state| *state == InvoiceState::Settled),
             None => false,
         };
+        if !paid {
+            self.return_failure(payment).await;
+        }
         self.release(&locked, paid);
         self.wait(&mut clock, 1).await;
         if paid { SendResult::Paid } else { refused }

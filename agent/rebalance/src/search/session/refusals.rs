@@ -43,6 +43,7 @@ impl Session<'_> {
     pub(super) fn count_peer_failures(&mut self, choice: &Choice, outcome: &Outcome) {
         let &[source, .., target] = choice.ways.as_slice() else { return };
         let last_hop = choice.ways.len() - 1;
+        let source_limit = self.rules.source_failure_limit.unwrap_or(u32::MAX);
 
         match outcome {
             Outcome::Paid(_) => {
@@ -51,12 +52,14 @@ impl Session<'_> {
                     self.raise_part_limit(arc);
                 }
             }
+            // Either peer may have sent it.
             Outcome::Failed { why, .. } if why.is_unreadable() => {
                 self.failures.entry(target).or_default().unreadable += 1;
+                self.note_failure(source, source_limit);
                 self.note_failure(target, TARGET_HTLCS);
             }
             Outcome::Failed { at, .. } if *at < last_hop.min(2) => {
-                self.note_failure(source, self.rules.source_failure_limit.unwrap_or(u32::MAX));
+                self.note_failure(source, source_limit);
             }
             Outcome::Failed { at, .. } if *at < last_hop => self.note_forward(source),
             Outcome::Failed { .. } | Outcome::Refused(_) => {

@@ -59,7 +59,9 @@ impl Session<'_> {
 
         let superseded = self.resizing.superseded_parts.get(&end.arc).copied().unwrap_or(0);
         let percent = RETRY_PERCENT.get(superseded.saturating_sub(1)).copied().unwrap_or(0);
-        let sat = room_sat.saturating_mul(percent) / 100;
+        // A small amount gets its retries too, or they would never be used up.
+        let smallest_sat = if percent > 0 { self.now.wish.least_sat.min(room_sat) } else { 0 };
+        let sat = (room_sat.saturating_mul(percent) / 100).max(smallest_sat);
 
         if sat < end.most_sat {
             end.most_sat = if sat < self.now.wish.least_sat { 0 } else { sat };

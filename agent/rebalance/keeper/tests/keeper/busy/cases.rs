@@ -55,9 +55,10 @@ async fn one_refusal_does_not_lower_the_total() {
 #[tokio::test(start_paused = true)]
 async fn a_peer_that_always_refuses_gets_30_htlcs_in_the_first_hour_and_100_a_day() {
     for (peer, sources, targets) in [("target0", 4, 1), ("source0", 1, 4)] {
-        for hubs in [1, 12] {
+        let refusal = PeerFault::RefusesAbove(0);
+        for (hubs, fault) in [(1, refusal.clone()), (12, refusal), (12, PeerFault::Unreadable)] {
             let shape = Shape { sources, targets, hubs, ..Shape::SIMPLE };
-            let node = BusyNode::new(shape).with_fault(peer, PeerFault::RefusesAbove(0));
+            let node = BusyNode::new(shape).with_fault(peer, fault);
 
             let mut first_hour = 0;
             for minute in (0..24 * 60).step_by(10) {
@@ -106,6 +107,17 @@ async fn a_hub_that_holds_gets_one_payment_while_there_is_another() {
     for index in 0..4 {
         assert!(node.percent(&format!("target{index}")).await >= 45);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hub_that_withholds_our_own_failure_is_avoided_too() {
+    let shape = Shape { sources: 2, ..Shape::SIMPLE };
+    let node = BusyNode::new(shape).with_fault("hub0", PeerFault::HoldsFailures);
+    node.forward_after(100, node.customer("target0", "source0", 400_000).await);
+
+    node.command(50).await;
+    node.command(50).await;
+    assert_eq!([count_through(&node.sent(), "hub0"), node.stuck().len()], [1, 1]);
 }
 
 #[tokio::test(start_paused = true)]

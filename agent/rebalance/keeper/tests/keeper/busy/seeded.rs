@@ -7,6 +7,9 @@ use debal_rebalance::ask::LEAST_SAT;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+/// Above this floor, the sources hold enough for every target.
+const LOW_FLOOR_PERCENT: u32 = 50;
+
 #[derive(Debug)]
 struct Scenario {
     seed: u64,
@@ -43,7 +46,11 @@ impl Scenario {
             },
             is_agent: seed & 1 != 0,
             has_customers,
-            floor_percent: if has_customers { random.random_range(80..=90) } else { 50 },
+            floor_percent: if has_customers {
+                random.random_range(80..=90)
+            } else {
+                LOW_FLOOR_PERCENT
+            },
             faulty,
             fault,
         }
@@ -77,9 +84,9 @@ impl Scenario {
     }
 
     /// Runs twice, as new processes, and returns the last explanation for `target0`.
-    async fn run(&self, node: &BusyNode) -> String {
+    async fn run(&self, node: &BusyNode, first_minute: u64) -> String {
         let mut explanation = String::new();
-        for minute in [0, 15] {
+        for minute in [first_minute, first_minute + 15] {
             explanation = if self.is_agent {
                 let mut agent = node.agent(self.floor_percent);
                 node.round(&mut agent, minute).await;
@@ -130,18 +137,32 @@ impl Scenario {
     }
 
     async fn check_progress(&self, node: &BusyNode, explanation: &str) {
+        // The command picks only channels below 40 %, and customers can leave one just above.
+        let enough_percent = if self.has_customers && !self.is_agent { 40 } else { 44 };
+
         for index in 0..self.shape.targets {
             let peer = format!("target{index}");
-            match self.blocking_cause().filter(|_| index == 0) {
+            let percent = node.percent(&peer).await;
+            let is_filled_by_customers = self.has_customers && percent >= enough_percent;
+
+            // While customers drain the other sources, a source that holds can get a second payment.
+            if self.has_customers && count_through(&node.stuck(), &peer) == 2 {
+                assert!(index > 0 || is_filled_by_customers || explanation.contains("hangs"));
+                continue;
+            }
+
+            match self.blocking_cause().filter(|_| index == 0 && !is_filled_by_customers) {
                 Some(cause) => assert!(explanation.contains(cause), "{explanation} in {self:?}"),
                 None => {
-                    let percent = node.percent(&peer).await;
                     let routes: Vec<_> = node
                         .sent()
                         .into_iter()
                         .map(|htlc| (htlc.sat, htlc.via.join(">")))
                         .collect();
-                    assert!(percent >= 44, "{peer} has {percent} % in {self:?} after {routes:?}");
+                    assert!(
+                        percent >= enough_percent,
+                        "{peer} has {percent} % in {self:?} after {routes:?}: {explanation}"
+                    );
                 }
             }
         }
@@ -155,7 +176,7 @@ async fn limits_bounds_and_reasons_hold_on_every_seed() {
     // These two once repeated a stuck payment's source, and blamed a cooldown for one.
     for seed in (0..seeds).chain([209, 377]) {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
-        let scenario = Scenario::draw(seed, &mut random);
+        let mut scenario = Scenario::draw(seed, &mut random);
         println!("seed {}", scenario.seed);
 
         let node =
@@ -163,13 +184,17 @@ async fn limits_bounds_and_reasons_hold_on_every_seed() {
         if scenario.has_customers {
             scenario.add_customers(&node, &mut random).await;
         }
-        let explanation = scenario.run(&node).await;
+        let mut explanation = scenario.run(&node, 0).await;
 
         scenario.check_limits(&node.sent());
         scenario.check_bounds(&node);
-        // Customers can leave no source, or no need.
-        if !scenario.has_customers {
-            scenario.check_progress(&node, &explanation).await;
+
+        // Customers can leave no source above a high floor, and their pending HTLCs hide a need.
+        if scenario.has_customers {
+            tokio::time::sleep(Duration::from_secs(10)).await;
+            scenario.floor_percent = LOW_FLOOR_PERCENT;
+            explanation = scenario.run(&node, 120).await;
         }
+        scenario.check_progress(&node, &explanation).await;
     }
 }

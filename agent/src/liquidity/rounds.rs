@@ -163,6 +163,10 @@ impl<'a> Rounds<'a> {
         self.inputs.planned = methods.iter().flat_map(|method| method.take_planned()).collect();
         self.keeper.last.graph.set_group(methods.iter().find_map(|method| method.planning_group()));
         let approved: Vec<_> = self.keeper.desk.book(|it| it.read().approved().cloned().collect());
+        // A payment's floor includes the expected sales, which only a pass knows.
+        if !approved.is_empty() && self.keeper.desk.picture(|_| ()).is_none() {
+            self.plan().await?;
+        }
         for proposal in &approved {
             self.execute(proposal).await?;
         }

@@ -4,7 +4,7 @@
 //! or may not show the cycles that are planned already. The status and the node's own payments use
 //! the *latest*.
 
-use crate::demand::{Demand, ForwardCounts, PlanScores};
+use crate::demand::{Demand, ForwardCounts, OlderWorth, PlanScores};
 use crate::epoch::{EpochView, PlanRequest};
 use crate::key::NodeKey;
 use crate::leader::Leader;
@@ -70,6 +70,7 @@ pub(crate) struct Announcements {
     first_loans: BTreeMap<u64, Lenders>,
     /// Urgency changes no amount, so both views use the newest.
     urgent: BTreeMap<NodeKey, Urgency>,
+    older_worths: BTreeMap<NodeKey, OlderWorth>,
     pub(crate) latest: Latest,
 }
 
@@ -80,6 +81,7 @@ impl Announcements {
             first_summaries: BTreeMap::new(),
             first_loans: BTreeMap::new(),
             urgent: BTreeMap::new(),
+            older_worths: BTreeMap::new(),
             latest: Latest {
                 summaries: BTreeMap::new(),
                 lending: BTreeMap::new(),
@@ -99,6 +101,7 @@ impl Announcements {
         self.first_loans.retain(|epoch, _| kept.contains(epoch));
         self.first_summaries.retain(|member, _| view.members.contains(member));
         self.urgent.retain(|member, _| view.members.contains(member));
+        self.older_worths.retain(|_, notice| notice.epoch.abs_diff(view.epoch) <= 1);
 
         let latest = &mut self.latest;
         latest.summaries.retain(|_, summary| summary.epoch.saturating_add(1) >= view.epoch);
@@ -158,6 +161,7 @@ impl Announcements {
         match demand {
             Demand::Counts(counts) => _ = self.latest.forward_counts.insert(member, counts),
             Demand::Scores(scores) => _ = self.latest.scores.insert(member, scores),
+            Demand::OlderWorth(notice) => _ = self.older_worths.insert(member, notice),
         }
     }
 
@@ -270,8 +274,9 @@ impl Announcements {
             participation,
             cycle_limits: view.cycle_limits.clone(),
             members: view.members.clone(),
-            values_scarcity: view.values_scarcity,
-            values_payments: view.values_payments,
+            values_scarcity: view.values_scarcity
+                && self.older_worths.values().all(|notice| notice.values_scarcity),
+            values_payments: view.values_payments && self.older_worths.is_empty(),
             forward_counts: self.latest.forward_counts.clone(),
             ..PlanRequest::default()
         }

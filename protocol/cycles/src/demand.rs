@@ -81,6 +81,15 @@ pub struct PlanScores {
     pub scores: Bounded<Option<CycleScore>, PLAN_CYCLES>,
 }
 
+/// A member's notice that one of its other groups keeps an older worth for shared cycles (L4).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OlderWorth {
+    /// The epoch of the summary that it accompanies.
+    pub epoch: u64,
+    /// Whether that worth is at least the one of the capability `scarcity`.
+    pub values_scarcity: bool,
+}
+
 /// The messages of the capability `demand`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Demand {
@@ -88,6 +97,8 @@ pub enum Demand {
     Counts(ForwardCounts),
     /// From the leader, before its plan.
     Scores(PlanScores),
+    /// From any member, before its summary.
+    OlderWorth(OlderWorth),
 }
 
 impl Extension for Demand {

@@ -62,7 +62,7 @@ fn topic(payload: &Payload) -> Topic {
         | Payload::Participation(_)
         | Payload::Refresh(_)
         | Payload::PrivateChannels(_)
-        | Payload::Demand(Demand::Counts(_))
+        | Payload::Demand(Demand::Counts(_) | Demand::OlderWorth(_))
         | Payload::PartialLoans(_) => Topic::Summaries,
     }
 }

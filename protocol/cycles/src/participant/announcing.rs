@@ -2,9 +2,10 @@
 
 use super::{Action, Participant, PassReading, Payload, Terms};
 use crate::cycle_limit::CycleLimit;
-use crate::demand::Demand;
-use crate::epoch::EpochInput;
+use crate::demand::{Demand, OlderWorth};
+use crate::epoch::{EpochInput, EpochView};
 use crate::extension::Capability;
+use crate::key::NodeKey;
 use crate::lending::PartialLoans;
 use crate::member::Member;
 use crate::mutant::{Mutant, planted};
@@ -39,6 +40,7 @@ impl Participant {
         let mut extensions = Vec::new();
         extensions.extend(CycleLimit::new(epoch, offers.max_cycles).map(Payload::CycleLimit));
         extensions.extend(urgency.map(Payload::Urgency));
+        extensions.extend(self.older_worth().map(Demand::OlderWorth).map(Payload::Demand));
 
         self.step(member, |this, member| {
             member.set_offers(offers);
@@ -115,6 +117,19 @@ impl Participant {
         }
 
         member.lender(self.view.epoch, pass.peers, pass.made_ms, limits, now.wall_ms)
+    }
+
+    /// `Some` if only another group keeps us from the newest worth, which this one's other leaders
+    /// cannot see. Received notices are not passed on, or two groups could hold each other back.
+    fn older_worth(&self) -> Option<OlderWorth> {
+        let EpochView { epoch, values_scarcity, values_payments, .. } = self.view;
+        let is_upgraded = |member: &NodeKey| {
+            let known = self.capabilities.get(member);
+            *member == self.me || known.is_some_and(|known| known.contains(Capability::Demand))
+        };
+
+        let is_held_back = !values_payments && self.view.members.iter().all(is_upgraded);
+        is_held_back.then_some(OlderWorth { epoch, values_scarcity })
     }
 
     const fn partial_loans(&self) -> Payload {

@@ -9,10 +9,11 @@
 //! | we publish our summary | [`Participant::announce`] | [`Action::Publish`] |
 //! | the others' arrive | [`Participant::receive`] | [`Action::Learn`] |
 //! | the leader has them all | [`Participant::tick`] | [`Action::Plan`] |
-//! | its planner is done | [`Participant::planned`] | [`Action::Publish`] |
+//! | its planner is done | [`Participant::scored`], [`Participant::planned`] | [`Action::Publish`] |
 //! | the plan has arrived | [`Participant::tick`] | [`Action::CheckPlan`] |
 //! | the parties reserve | [`Participant::accept`] | [`Action::Apply`] |
 //! | requests, consents, reports | [`Participant::receive`] | [`Action::Apply`] |
+//! | the opener pays | [`Member::handle`], whose effects it executes | |
 //! | a cycle has ended | [`Participant::on_event`] | [`Action::Learn`] |
 //!
 //! A participant owns the group's [`Epoch`], and loses it in a restart. All that concerns funds is
@@ -28,7 +29,7 @@ pub use io::{Action, CheckedRoutes, GroupReading, PassReading, Terms, Update};
 pub use sharing::SharedChannels;
 
 use crate::conduct::PartyRole;
-use crate::demand::{Demand, PlanScores};
+use crate::demand::{Demand, Forecaster, PlanScores};
 use crate::epoch::{Epoch, EpochEffect, EpochInput, EpochView, PlanRequest};
 use crate::extension::{Capabilities, Capability};
 use crate::key::NodeKey;
@@ -142,8 +143,11 @@ impl Participant {
         scores: PlanScores,
         now: Now,
     ) -> Vec<Action> {
+        // A member may have joined while the planner was using the counts (L13).
+        let has_lost_counts =
+            scores.forecaster != Forecaster::Uniform && self.latest().forward_counts.is_empty();
         // Scores go by position, so they would not match a plan that loses a cycle (U4).
-        if !plan.cycles.iter().all(|cycle| self.may_publish(cycle)) {
+        if has_lost_counts || !plan.cycles.iter().all(|cycle| self.may_publish(cycle)) {
             return Vec::new();
         }
         self.step(member, |this, member| {

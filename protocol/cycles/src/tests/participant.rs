@@ -1,7 +1,8 @@
 //! Member b leads a group with a, and trusts its peers x and y too.
 
 use super::*;
-use crate::demand::{Demand, Forecaster, PlanScores};
+use crate::demand::{Demand, Forecaster, ForwardCounts, OlderWorth, PlanScores};
+use crate::extension::Capabilities;
 use crate::lending::{Band, Lending, LendingLimits, RequestTarget};
 use crate::participant::{Action, GroupReading, Participant, PassReading, Payload, Terms};
 use debal_types::Now;
@@ -12,6 +13,7 @@ struct Driver {
     participant: Participant,
     member: Member,
     terms: Terms,
+    group: GroupReading,
     now: Now,
 }
 
@@ -35,20 +37,21 @@ impl Driver {
         };
 
         let now = Now { tick_ms: NOW, wall_ms: NOW };
-        Self { participant: Participant::new(key(B), None, 0), member, terms, now }
+        let group = GroupReading {
+            epoch: 2,
+            length_ms: EPOCH_MS,
+            leader: Some(key(B)),
+            members: [A, B].map(key).into(),
+            ..GroupReading::default()
+        };
+        Self { participant: Participant::new(key(B), None, 0), member, terms, group, now }
     }
 
     fn tick_after(&mut self, pause_ms: u64) -> Vec<Action> {
         self.now.tick_ms += pause_ms;
         self.now.wall_ms += pause_ms;
-        let group = GroupReading {
-            epoch: 2,
-            length_ms: EPOCH_MS,
-            remaining_ms: NOW + EPOCH_MS - self.now.tick_ms,
-            leader: Some(key(B)),
-            members: [A, B].map(key).into(),
-            ..GroupReading::default()
-        };
+        let remaining_ms = NOW + EPOCH_MS - self.now.tick_ms;
+        let group = GroupReading { remaining_ms, ..self.group.clone() };
 
         let Terms { offers, lending, .. } = &self.terms;
         let pass = PassReading { made_ms: NOW, peers: &offers.peers, lending: lending.as_ref() };
@@ -172,7 +175,7 @@ fn only_the_leaders_scores_of_the_same_round_are_shown() {
     driver.announce();
     let plan = Plan::new(2, 0, Vec::new());
     let none = debal_types::Bounded::default();
-    let scores = PlanScores { epoch: 2, round: 0, forecaster: Forecaster::Gnn, scores: none };
+    let scores = PlanScores { epoch: 2, round: 0, forecaster: Forecaster::Uniform, scores: none };
 
     driver.receive(Payload::Demand(Demand::Scores(scores.clone())));
     assert_eq!(driver.participant.scores_of(&plan), None);
@@ -181,4 +184,51 @@ fn only_the_leaders_scores_of_the_same_round_are_shown() {
     assert_eq!(headers(actions), [[0xff, 12]]);
     assert_eq!(driver.participant.scores_of(&plan), Some(&scores));
     assert_eq!(driver.participant.scores_of(&Plan::new(2, 1, Vec::new())), None);
+}
+
+#[test]
+fn a_newcomer_sees_no_score_that_the_members_counts_have_weighted() {
+    let mut driver = Driver::new(Pair::new().b);
+    driver.announce();
+    let counts = ForwardCounts { epoch: 2, counts: debal_types::Bounded::default() };
+    driver.receive(Payload::Demand(Demand::Counts(counts)));
+
+    let published = |driver: &mut Driver| {
+        let none = debal_types::Bounded::default();
+        let scores = PlanScores { epoch: 2, round: 0, forecaster: Forecaster::Gnn, scores: none };
+        let plan = Plan::new(2, 0, Vec::new());
+        driver.participant.scored(&mut driver.member, &plan, scores, driver.now).len()
+    };
+    assert_eq!(published(&mut driver), 1);
+
+    driver.group.members.insert(key(99));
+    driver.tick_after(0);
+    assert_eq!(published(&mut driver), 0);
+}
+
+#[test]
+fn a_member_whose_other_group_has_an_older_worth_makes_the_leader_keep_it() {
+    let upgraded = |values_payments| {
+        let mut driver = Driver::new(Pair::new().b);
+        driver.group.capabilities =
+            [A, B].map(|node| (key(node), Capabilities::supported())).into();
+        driver.group.values_scarcity = true;
+        driver.group.values_payments = values_payments;
+        driver
+    };
+    let notice =
+        Payload::Demand(Demand::OlderWorth(OlderWorth { epoch: 2, values_scarcity: true }));
+    let publishes_notice = |driver: &mut Driver| {
+        let is_notice = |action| matches!(action, Action::Publish(payload) if payload == notice);
+        driver.announce().into_iter().any(is_notice)
+    };
+    assert!(publishes_notice(&mut upgraded(false)));
+
+    let mut leader = upgraded(true);
+    assert!(!publishes_notice(&mut leader));
+    assert!(leader.participant.known_request(2).values_payments);
+
+    leader.receive(notice.clone());
+    let request = leader.first_request();
+    assert!(request.values_scarcity && !request.values_payments);
 }

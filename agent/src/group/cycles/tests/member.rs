@@ -284,7 +284,7 @@ impl Agent {
                 }
             }
             Payload::Demand(Demand::Counts(own)) => self.pending.counts = own.counts.to_vec(),
-            Payload::Demand(Demand::Scores(_))
+            Payload::Demand(Demand::Scores(_) | Demand::OlderWorth(_))
             | Payload::Urgency(_)
             | Payload::RefusedChannels(_) => {}
         }

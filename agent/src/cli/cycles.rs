@@ -125,8 +125,8 @@ pub(super) fn privacy(privacy: &Value) -> String {
         out += &format!("  {}: {min} to {max} sat on one side\n", text(it, "channel"));
     }
     out += "Members also see every planned cycle, its outcome and the reason for a refusal,\n\
-            and may see your rebate statements. No single payment is ever published,\n\
-            but a refusal can confirm a leader's guess at the amount of a pending one.\n";
+            and may see your rebate statements. No payment's amount is ever published,\n\
+            but a refusal can confirm a leader's guess at that of a pending one.\n";
     out += &debal_text::wrapped(
         "Bids and asks reveal what liquidity is worth to you, and so your fee rates and roughly \
          your demand. A bid can also reveal the price of your best circular payment. That price \

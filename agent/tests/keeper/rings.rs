@@ -82,6 +82,18 @@ fn a_dry_run_shows_the_terms_and_writes_nothing() {
 }
 
 #[test]
+fn a_first_ring_announces_shared_counts_unless_the_operator_has_refused_them() {
+    for (written, is_shared) in [("", true), ("[group]\nshare_demand = false\n", false)] {
+        let agent = Agent::new();
+        agent.write("debal.toml", &format!("{NODE}{written}"));
+        let text = notice(&agent, &keep(&agent, "ring", &list(&key(0), &[1, 2])));
+
+        assert_eq!(text.contains("how many payments you forward"), is_shared, "{text}");
+        assert_eq!(agent.read("debal.toml").contains("share_demand = true"), is_shared);
+    }
+}
+
+#[test]
 fn set_announces_no_vote_for_a_ring_without_a_group() {
     let agent = Agent::new();
     agent.write("debal.toml", NODE);

@@ -132,9 +132,13 @@ fn node_settings(
     ];
     let mut changes: Changes =
         values.map(|(key, value)| (key.to_owned(), Some(value.to_owned()))).into();
+    let chosen = host.file.written_keys()?;
     if host.rings.is_empty() {
         // With an earlier ring, this would publish more to members that are not on this list.
-        changes.insert(SHARE_DEMAND.to_owned(), Some("true".to_owned()));
+        // A written refusal stands.
+        if !chosen.iter().any(|key| key == SHARE_DEMAND) {
+            changes.insert(SHARE_DEMAND.to_owned(), Some("true".to_owned()));
+        }
         return Ok(changes);
     }
 
@@ -146,7 +150,6 @@ fn node_settings(
         ));
     }
 
-    let chosen = host.file.written_keys()?;
     changes.retain(|key, _| match key.as_str() {
         GOAL | MODE if is_only_ring => true,
         MODE => liquidity.mode() != Some(mode),

@@ -83,8 +83,9 @@ impl Terms<'_> {
     }
 
     fn shared_counts(&self) -> String {
-        let text = "This ring and any later one see roughly how many payments you forward to each \
-                    of its members. `debal set group.share_demand false` ends that.";
+        let text = "This ring, and any other group whose members you all trust, sees roughly how \
+                    many payments you forward to each of its members. \
+                    `debal set group.share_demand false` ends that.";
         if self.shares_demand { bullets(&[text.to_owned()]) } else { String::new() }
     }
 

@@ -124,11 +124,18 @@ pub(super) fn run(Args { action, mut selection }: Args) -> Result<Shown, Failure
             let terms = check(&entry, group, None)?;
             let request = Request::Create { name, epoch_ms: Some(epoch_ms) };
             let status = group.ask(&entry.target, &request)?;
-            let text = format!(
-                "Created group {}.\n\n{}\nNext, run `debal group invite` once for each member.\n",
-                text(&status, "name"),
-                notice(&terms)
-            );
+            let notice = notice(&terms);
+            let text = match status["ring"].as_str() {
+                Some(ring) => format!(
+                    "Created the group of ring \"{ring}\".\n\n{notice}\n\
+                     The listed nodes' agents join it by themselves.\n"
+                ),
+                None => format!(
+                    "Created group {}.\n\n{notice}\n\
+                     Next, run `debal group invite` once for each member.\n",
+                    text(&status, "name")
+                ),
+            };
             Ok(Shown::new(status, text))
         }
         Action::Invite { hours, address, target } => invite(&target, group, hours, address),

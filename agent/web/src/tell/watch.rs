@@ -10,7 +10,7 @@ use crate::source::Refusal;
 use crate::words::{Said, Weight, line, plain, sat, span};
 use debal_liquidity::capacity::Direction;
 use debal_liquidity::status::todo::TodoKind;
-use debal_liquidity::status::{Status, TodoItem};
+use debal_liquidity::status::{RingState, Status, TodoItem};
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -109,6 +109,8 @@ impl Watch {
         // That warning has the same cause, and the remedy.
         let is_total_low =
             status.capacity_warnings.iter().any(|low| low.direction == Direction::Send);
+        let is_ring_blocked = status.verdicts().any(|verdict| verdict.state == RingState::Blocked);
+
         for channel in &status.channels {
             let Some(lasts_ms) = channel.depletion_ms else { continue };
             let id = channel.channel;
@@ -128,7 +130,11 @@ impl Watch {
                 0 => "is depleted".to_owned(),
                 _ => format!("will be depleted in about {}", span(lasts_ms / 1_000)),
             };
-            let cause = if was_kept { " The ring has stopped rebalancing it." } else { "" };
+            let cause = if was_kept && is_ring_blocked {
+                " The ring has stopped rebalancing it."
+            } else {
+                ""
+            };
             let text = format!(
                 "Channel {id}{} {state}: {} left.{cause} See `debal why {id}`",
                 with.unwrap_or_default(),
@@ -248,7 +254,9 @@ mod tests {
         let told = [(240_000, true), (0, true), (0, false), (0, false)].map(|(ms, is_kept)| {
             let channel =
                 json!({ "channel": "1x2x3", "depletion_ms": ms, "kept_by_ring": is_kept });
-            texts(watch.look(&Ok(json!({ "channels": [channel] })))).concat()
+            let group =
+                json!({ "verdict": { "state": if is_kept { "working" } else { "blocked" } } });
+            texts(watch.look(&Ok(json!({ "channels": [channel], "group": group })))).concat()
         });
         let text = "Channel 1x2x3 is depleted: 0 sat left. The ring has stopped rebalancing it. \
                     See `debal why 1x2x3`";

@@ -1,11 +1,12 @@
 //! Collects the conditions of one ring for its verdict, and words them.
 
+use super::channel_end::ChannelEnd;
 use super::sentences::capitalized;
 use super::verdict::{Finding, Findings, Shortage};
 use crate::clock;
 use crate::group::DEFAULT_EPOCH_MS;
-use crate::group::cycles::Handle;
 use crate::group::cycles::groups::{JoinedGroup, List};
+use crate::group::cycles::{DAY_MS, Handle};
 use crate::group::link::{GroupLink, ListProgress, Role};
 use crate::group::status::list;
 use debal_cycles::NodeKey;
@@ -22,6 +23,8 @@ use std::time::Duration;
 const STUCK_AFTER: Duration = Duration::from_secs(150);
 /// Another member's balance is not judged once it is this many epochs old.
 const CURRENT_EPOCHS: u32 = 2;
+/// A cycle within this time shows that an intact ring can rebalance a channel.
+const KEPT_MS: u64 = 7 * DAY_MS;
 
 /// A ring, or an invited group, as this node sees it now.
 pub(super) struct RingView<'a> {
@@ -69,6 +72,14 @@ impl<'a> RingView<'a> {
     /// Whether so few nodes run an agent that a correction costs most of the routing fees.
     pub(super) fn has_few_agents(&self) -> bool {
         self.lends && self.progress.silent.len() >= self.nodes.len().div_ceil(2).max(1)
+    }
+
+    /// The time within which a cycle shows that the ring can rebalance a channel.
+    pub(super) fn kept_ms(&self) -> u64 {
+        // Earlier cycles may have needed the part that is offline now.
+        let has_offline_part = self.offline_channel().or_else(|| self.offline_members()).is_some();
+        let recent = self.epoch() * CURRENT_EPOCHS;
+        if has_offline_part { recent.as_secs().saturating_mul(1_000) } else { KEPT_MS }
     }
 
     pub(super) fn findings(&self) -> Findings {
@@ -201,22 +212,22 @@ impl<'a> RingView<'a> {
     /// Both ends of our own channels, and of those that other members have recently published.
     fn shortages(&self, network: Option<&NetworkStatus>) -> Vec<Shortage> {
         let Some(me) = self.me.filter(|_| self.lends) else { return Vec::new() };
-        let thresholds = self.handle.desk.policy().thresholds;
+        let policy = self.handle.desk.policy();
         let mut shortages = Vec::new();
-        let mut check = |ends: [NodeKey; 2], sat: u64, capacity_sat: u64, age: Option<Duration>| {
+        let mut check = |ends: [NodeKey; 2], end: ChannelEnd, age: Option<Duration>| {
             // Published balances are rounded to 1 %.
-            let doubt_sat = age.map_or(0, |_| capacity_sat / 100);
-            if sat.saturating_add(doubt_sat) < thresholds.theta_sat(capacity_sat) {
+            let doubt_sat = age.map_or(0, |_| end.capacity_sat / 100);
+            if end.sat.saturating_add(doubt_sat) < end.lowest_sat {
                 // An upper bound agrees with the views that round, and with those that truncate.
-                let percent = sat.saturating_mul(100) / capacity_sat.max(1) + 1;
+                let percent = end.sat.saturating_mul(100) / end.capacity_sat.max(1) + 1;
                 shortages.push(Shortage { ends, percent, text: self.describe(ends, percent), age });
             }
         };
 
         for own in self.handle.own_balances(|peer| self.nodes.contains(&peer)) {
-            let remote_sat = own.capacity_sat.saturating_sub(own.local_sat);
-            check([me, own.peer], own.local_sat, own.capacity_sat, None);
-            check([own.peer, me], remote_sat, own.capacity_sat, None);
+            let [local, remote] = ChannelEnd::of_own(&policy, &own);
+            check([me, own.peer], local, None);
+            check([own.peer, me], remote, None);
         }
 
         let others = self.nodes.iter().filter(|node| **node != me);
@@ -226,10 +237,9 @@ impl<'a> RingView<'a> {
             if let Some((&from, &to)) = others.get(&channel.from).zip(others.get(&channel.to))
                 && age <= self.epoch() * CURRENT_EPOCHS
             {
-                let capacity_sat = channel.capacity_sat;
-                let remote_sat = capacity_sat.saturating_sub(channel.local_sat);
-                check([from, to], channel.local_sat, capacity_sat, Some(age));
-                check([to, from], remote_sat, capacity_sat, Some(age));
+                let [local, remote] = ChannelEnd::of_others(&policy, channel);
+                check([from, to], local, Some(age));
+                check([to, from], remote, Some(age));
             }
         }
 

@@ -2,6 +2,7 @@
 
 pub(super) mod balance_map;
 pub(super) mod bid_results;
+mod channel_end;
 mod findings;
 pub(super) mod history;
 pub(super) mod log;

@@ -30,7 +30,7 @@ pub(super) enum DashboardRequest {
     ChannelSettings { channel: String },
     SetChannelSettings { channel: String, changes: Changes },
     RunRebalance(Order),
-    BalanceRing { ring: String, max_fee_sat: u64 },
+    BalanceRing { ring: String, amount_sat: u64, max_fee_sat: u64 },
     Returns { days: u32 },
     GroupStatement { days: u32 },
     ChannelTimeline { channel: String, days: u32 },
@@ -67,8 +67,8 @@ impl DashboardRequest {
                 settings(manual?, &channel, Some(changes)).await
             }
             Self::RunRebalance(order) => Ok(json!(manual?.order(order).await?)),
-            Self::BalanceRing { ring, max_fee_sat } => {
-                admin?.balance_ring(&ring, max_fee_sat).await
+            Self::BalanceRing { ring, amount_sat, max_fee_sat } => {
+                admin?.balance_ring(&ring, amount_sat, max_fee_sat).await
             }
             Self::Returns { days } => history::returns(directory, days).await,
             Self::GroupStatement { days } => history::recent_group_statement(directory, days).await,

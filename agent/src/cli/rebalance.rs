@@ -10,6 +10,7 @@ use crate::api::Extension;
 use crate::config::{LiquidityConfig, Sources};
 use crate::init::CONFIG_NAME;
 use crate::liquidity::manual::Grant;
+use crate::store::DataDir;
 use clap::{Args, Command};
 use debal_access::options;
 use debal_access::selection::{Inputs, Precedence, Selection, Source, select};
@@ -17,7 +18,6 @@ use debal_liquidity::{Settings, thousands};
 use debal_rebalance::cli::CommandLine;
 use debal_text::Parsed;
 use std::io::Write as _;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -152,9 +152,7 @@ fn through_agent(target: &Target, inputs: &Inputs, words: &[String]) -> Result<u
 
     let max_fee_msat = line.args.max_fee.map_or(u64::MAX, |sat| sat.saturating_mul(1_000));
     if !line.args.dry_run {
-        // Files that root creates there would lock the agent out of its own payment journal.
-        let owner = std::fs::metadata(&grant.state_dir).map(|metadata| metadata.uid());
-        if owner.is_ok_and(|owner| owner != rustix::process::geteuid().as_raw()) {
+        if !DataDir::new(&grant.state_dir).is_owned_by_us() {
             return Err(Failure::failed("run `debal rebalance` as the user who runs the agent"));
         }
         grant = request_grant(target, max_fee_msat, false)?;

@@ -38,6 +38,13 @@ pub(super) fn run(words: &[String]) -> ExitCode {
         return print(Host::open(data_dir).and_then(|host| end::run(&host, options)), is_json);
     }
 
+    let state_dir = args.written_state_dir().map(DataDir::new);
+    if state_dir.is_some_and(|directory| directory.has_identity() && !directory.is_owned_by_us()) {
+        let advice =
+            "run this command as the user who runs the agent, such as with `sudo -u debal`";
+        return Failure::failed(advice).report(is_json);
+    }
+
     let agent = FoundAgent::find(data_dir.clone());
     let options = debal_access::options::given(&matches);
     let inputs = Inputs::new(options, agent.as_ref().map(|agent| agent.source));

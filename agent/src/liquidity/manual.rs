@@ -22,7 +22,7 @@ use debal_rebalance::moves;
 use debal_rebalance::names::Names;
 use debal_rebalance::node::ChannelAliases;
 use debal_rebalance::report::Report;
-use debal_rebalance::ring::{RingPaid, RingQuote};
+use debal_rebalance::ring::{AcceptedQuote, RingPaid, RingQuote};
 use debal_rebalance::search::RunNode;
 use debal_rebalance::search::run::{self, execute_ask, usual_state};
 use debal_rebalance::session::{Budget, Try};
@@ -305,13 +305,13 @@ impl Manual {
         Ok(OrderReport { report: self.complete(grant, work).await?, max_fee_msat, limited_by })
     }
 
-    /// Sends one payment around a ring, for at most `max_fee_sat`.
+    /// Sends one payment around a ring, within the accepted limits and the budget.
     pub(crate) async fn balance_ring(
         self: &Arc<Self>,
         quote: RingQuote,
-        max_fee_sat: u64,
+        accepted: AcceptedQuote,
     ) -> Result<RingPaid, ApiError> {
-        let accepted_msat = max_fee_sat.saturating_mul(1_000);
+        let accepted_msat = accepted.max_fee_sat.saturating_mul(1_000);
         let grant = self.begin(accepted_msat, false).await?;
         let work = async move |this: &Self, grant: &Grant| {
             let allowed_sat = grant.max_fee_msat / 1_000;
@@ -326,7 +326,8 @@ impl Manual {
 
             let node = this.node.payer().map_err(ApiError::failed)?;
             let stop = this.approvals.stop_signal();
-            let paid = quote.pay(&*node, allowed_sat, this.directory.clone(), stop).await;
+            let allowed = AcceptedQuote { max_fee_sat: allowed_sat, ..accepted };
+            let paid = quote.pay(&*node, allowed, this.directory.clone(), stop).await;
             paid.map_err(|failure| ApiError::failed(failure.message))
         };
         self.complete(grant, work).await

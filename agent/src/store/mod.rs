@@ -19,6 +19,7 @@ use debal_fees_history::FeeHistory;
 use debal_keeper::{Book, BookError};
 use debal_store::{DirLock, LockError};
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -51,6 +52,12 @@ impl DataDir {
 
     pub(crate) fn has_identity(&self) -> bool {
         self.0.join(SeedFile::NAME).exists()
+    }
+
+    /// Files that another user, such as root, creates here would lock the agent out of them.
+    pub(crate) fn is_owned_by_us(&self) -> bool {
+        let owner = self.0.metadata().map(|metadata| metadata.uid());
+        !owner.is_ok_and(|owner| owner != rustix::process::geteuid().as_raw())
     }
 
     /// The Unix second at which the identity was written.

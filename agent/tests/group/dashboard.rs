@@ -153,7 +153,7 @@ fn only_a_restriction_goes_without_the_password(operator: &mut Operator) {
         json!({ "op": "group_trust", "member": "02", "revoke": false }),
         json!({ "op": "save_settings", "changes": { "goal": "balance" } }),
         json!({ "op": "bound_learned_fees", "min_ppm": 0, "max_ppm": 0 }),
-        json!({ "op": "balance_ring", "ring": "default", "max_fee_sat": 1 }),
+        json!({ "op": "balance_ring", "ring": "default", "amount_sat": 1, "max_fee_sat": 1 }),
         json!({ "op": "run_rebalance", "to": "1x1x1", "amount_sat": 1, "max_ppm": 1, "dry_run": false }),
     ] {
         assert_eq!(operator.error_of(&action, None)["kind"], "needs_password", "{action}");

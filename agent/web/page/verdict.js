@@ -41,9 +41,9 @@ function figures({ last_correction: last, forwards, earned_msat, forwards_unix_m
 
 /** @param {EventTarget | null} button @param {string | undefined} ring @param {Payment} payment */
 async function pay(button, ring, { amount_sat, max_fee_sat }) {
-  const what = `Send about ${number(amount_sat)} sat around ring ${ring} and back to this node, for at most ${number(max_fee_sat)} sat in fees`;
+  const what = `Send up to ${number(amount_sat)} sat around ring ${ring} and back to this node, for at most ${number(max_fee_sat)} sat in fees`;
   const question = `${what}? This manual payment counts towards the budget, but not towards the payback limit.`;
-  const paid = await confirmed(button, question, "Pay", () => order({ op: "balance_ring", ring, max_fee_sat }, `${what}.`));
+  const paid = await confirmed(button, question, "Pay", () => order({ op: "balance_ring", ring, amount_sat, max_fee_sat }, `${what}.`));
   if (paid) say(paid.moved_sat ? `Moved ${number(paid.moved_sat)} sat for ${sat(paid.fee_msat)}.` : "Nothing was sent: the ring is balanced by now.");
 }
 

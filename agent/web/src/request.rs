@@ -132,6 +132,8 @@ pub enum Request {
     BalanceRing {
         /// The ring's name.
         ring: String,
+        /// The amount that the operator has accepted.
+        amount_sat: u64,
         /// The fee that the operator has accepted.
         max_fee_sat: u64,
     },

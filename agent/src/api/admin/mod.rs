@@ -136,8 +136,8 @@ impl Admin {
             AdminAction::RunRebalance { from, to, amount_sat, max_ppm, dry_run } => {
                 self.run_rebalance(Order { from, to, amount_sat, max_ppm, dry_run }).await
             }
-            AdminAction::BalanceRing { ring, max_fee_sat } => {
-                self.balance_ring(&ring, max_fee_sat).await
+            AdminAction::BalanceRing { ring, amount_sat, max_fee_sat } => {
+                self.balance_ring(&ring, amount_sat, max_fee_sat).await
             }
             AdminAction::GroupInvite { group } => {
                 let request = group::Request::Invite { expires_in_s: None, addresses: Vec::new() };

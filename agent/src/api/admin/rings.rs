@@ -7,6 +7,7 @@ use crate::error::ApiError;
 use crate::group::{RingChange, RingState};
 use debal_cycles::NodeKey;
 use debal_liquidity::Goal;
+use debal_rebalance::ring::AcceptedQuote;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,12 +23,19 @@ fn parse_name(name: &str) -> Result<RingName> {
 
 impl Admin {
     /// Sends the payment that a ring's verdict offers, as a manual rebalance.
-    pub(crate) async fn balance_ring(&self, ring: &str, max_fee_sat: u64) -> Result {
+    pub(crate) async fn balance_ring(
+        &self,
+        ring: &str,
+        max_amount_sat: u64,
+        max_fee_sat: u64,
+    ) -> Result {
         let quote = self.cycles.ring_quote(ring)?;
         self.log(&format!(
             "a payment around ring {ring} was ordered, for at most {max_fee_sat} sat"
         ));
-        Ok(json!(self.manager.manual().balance_ring(quote, max_fee_sat).await?))
+
+        let accepted = AcceptedQuote { max_amount_sat, max_fee_sat };
+        Ok(json!(self.manager.manual().balance_ring(quote, accepted).await?))
     }
 
     fn own_key(&self) -> Option<NodeKey> {

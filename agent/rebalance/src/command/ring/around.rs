@@ -10,11 +10,12 @@ use super::limits::Limits;
 use super::step::timelock;
 use crate::command::output::thousands;
 use crate::engine::journal::{Entry, Journal, JournalError, Mark};
+use crate::engine::limits::BalanceLimits;
 use crate::engine::moves;
 use crate::engine::node::{FailureReason, Payment, SendResult};
 use crate::engine::pay::{Order, PayOptions, STUCK_AFTER, pay};
 use crate::engine::recovery::{delete_failed, recover};
-use crate::engine::{Outcome, Payer, PayerError, PaymentHash, Preimage};
+use crate::engine::{Outcome, Payer, PayerError, PaymentHash, Preimage, Resolution};
 use crate::failure::Failure;
 use crate::search::graph::Hop;
 use crate::search::options::Options;
@@ -213,6 +214,13 @@ pub(crate) async fn move_within(
     }
 
     let stop = options.stop.clone().unwrap_or_default();
+    let has_limits = options.limits != BalanceLimits::default();
+    let terms = PayOptions {
+        stop: stop.clone(),
+        label: None,
+        limits: has_limits.then(|| options.limits.clone()),
+    };
+
     let ends = circle.ends(read).map(|(out, back)| (out.id, back.id));
     for _ in 0..MAX_POLICY_UPDATES {
         let Price { hops, fee_msat, .. } = permitted(read, circle, sat, limits)?;
@@ -228,8 +236,9 @@ pub(crate) async fn move_within(
         let channels = hops.last().map(|hop| hop.id).into_iter().collect();
         let msat = sat.saturating_mul(1_000);
         let order = Order { preimage, hops, msat, channels, height: read.info.height };
-        let terms = PayOptions { stop: stop.clone(), ..PayOptions::default() };
-        let outcome = Outcome::from(pay(node, &order, &terms).await);
+        let resolution = pay(node, &order, &terms).await;
+        let is_superseded = matches!(resolution, Resolution::Superseded { .. });
+        let outcome = Outcome::from(resolution);
         let mark = match outcome {
             Outcome::Paid(_) => Mark::Paid,
             Outcome::Hangs => Mark::Open,
@@ -253,6 +262,10 @@ pub(crate) async fn move_within(
             Outcome::Hangs => {
                 let text = "the payment is stuck in the ring; the next run checks its status first";
                 return Err(Failure::failed("hangs", text));
+            }
+            Outcome::NotSent(why) if is_superseded => {
+                let text = format!("nothing moved: {why}. Run the command again");
+                return Err(Failure { code: 5, ..Failure::failed("superseded", text) });
             }
             Outcome::NotSent(why) => return Err(Failure::failed("node", why)),
         };

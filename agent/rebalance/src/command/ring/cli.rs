@@ -67,6 +67,13 @@ impl Args {
         ring.file.file_stem()?.to_str()
     }
 
+    /// The directory in which `balance` would write its journal, if the command names one.
+    #[must_use]
+    pub fn written_state_dir(&self) -> Option<&Path> {
+        let Command::Balance { dry_run: false, state_dir, .. } = &self.command else { return None };
+        state_dir.as_deref()
+    }
+
     /// The options of `end`, if that is the command.
     #[must_use]
     pub const fn ending(&self) -> Option<&EndOptions> {
@@ -131,6 +138,10 @@ enum Command {
         /// Show the planned payment, without sending anything.
         #[arg(long)]
         dry_run: bool,
+        /// Upper limit of the amount that balances your channels.
+        #[arg(long, value_name = "SAT", value_parser = crate::command::cli::sat)]
+        #[arg(conflicts_with = "amount")]
+        max_amount: Option<u64>,
         /// Directory for pending payments.
         #[arg(long, value_name = "DIR")]
         state_dir: Option<PathBuf>,
@@ -179,6 +190,12 @@ pub(super) struct Ring {
     pub(super) limits: Limits,
     #[command(flatten)]
     pub(super) access: Access,
+    /// `--max-amount` of `balance`.
+    #[arg(skip)]
+    pub(super) max_amount_sat: Option<u64>,
+    /// `--state-dir` of `balance`, which a suggested command must repeat to share the journal.
+    #[arg(skip)]
+    pub(super) state_dir: Option<PathBuf>,
 }
 
 /// The output and exit code of a command.
@@ -255,7 +272,9 @@ fn work(mut args: Args, selection: &Selection, err: &mut dyn Write) -> Result<Sh
                 }
                 Ok(shown)
             }
-            Command::Balance { ring, dry_run, state_dir } => {
+            Command::Balance { ring, dry_run, max_amount, state_dir } => {
+                let ring =
+                    Ring { max_amount_sat: max_amount, state_dir: state_dir.clone(), ..ring };
                 let paying =
                     Paying { handles_signals: true, dry_run, state: state_dir, stop: Stop::new() };
                 balance(node, (&ring, &listed), paying).await

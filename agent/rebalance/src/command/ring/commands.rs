@@ -11,7 +11,9 @@ use super::step::{Member, Step, lower_fees, members, timelock};
 use super::{keep, show};
 use crate::command::output::thousands;
 use crate::engine::Payer;
+use crate::engine::limits::{BalanceLimits, Bound};
 use crate::engine::moves;
+use crate::engine::node::Channel;
 use crate::engine::stop::Stop;
 use crate::failure::Failure;
 use crate::search::RunNode;
@@ -51,7 +53,7 @@ impl RingState {
         let read = read_node(node).await?;
         let amount = ring.amount.or(listed.amount_sat.filter(|_| !ring.to_middle));
         let circle = Circle::new(&read, listed, amount.is_some())?;
-        let sat = amount.unwrap_or(circle.middle_sat);
+        let sat = amount.unwrap_or(circle.middle_sat).min(ring.max_amount_sat.unwrap_or(u64::MAX));
         let has_explicit_amount = amount.is_some();
         let (limits, remark) = (ring.limits.or_file(listed), String::new());
         let mut members = members(&read, &circle, sat);
@@ -90,6 +92,26 @@ impl RingState {
                  would take a channel of the ring past 50 %."
             ))
         })
+    }
+
+    /// The balances that the payment is meant to leave, so that it is given up if a partner
+    /// corrects the ring at the same time. An amount of the operator's choice has no limits.
+    fn balance_limits(&self) -> BalanceLimits {
+        let ends = self.circle.ends(&self.read).filter(|_| !self.has_explicit_amount);
+        let Some((out, back)) = ends else { return BalanceLimits::default() };
+        let bound = |channel: &Channel, local_sat: u64| Bound {
+            channels: vec![channel.id],
+            local_sat,
+            tolerance_sat: channel.capacity_sat / 100 * TOLERANCE_PERCENT,
+        };
+
+        let max_fee_sat = self.limits.fee_msat(self.sat).unwrap_or(0) / 1_000;
+        let floor_sat = out.local_sat.saturating_sub(self.sat.saturating_add(max_fee_sat));
+        let ceiling_sat = back.highest_local_sat().saturating_add(self.sat);
+        BalanceLimits {
+            floors: vec![bound(out, floor_sat)],
+            ceilings: vec![bound(back, ceiling_sat)],
+        }
     }
 
     fn unready_members(&self) -> usize {
@@ -161,7 +183,10 @@ fn next(text: &str, command: &str, ring: &Ring, amount: Option<u64>) -> String {
         None if ring.to_middle => " --to-middle".to_owned(),
         None => String::new(),
     };
-    let words = file_and_node(ring, &Path::to_owned);
+    let mut words = file_and_node(ring, &Path::to_owned);
+    if let Some(directory) = ring.state_dir.as_ref().filter(|_| command == "balance") {
+        words += &format!(" --state-dir {}", shell_word(&directory.display().to_string()));
+    }
     format!("{text}\n  debal ring {command} {words}{amount}{}\n", ring.limits.options())
 }
 
@@ -246,7 +271,12 @@ pub(super) async fn balance(
     };
     let stop = if paying.handles_signals { Stop::on_signals() } else { Ok(paying.stop) };
     let stop = stop.map_err(|error| Failure::failed("failed", error.to_string()))?;
-    let options = Options { stop: Some(stop.clone()), records_moves: true, ..Options::default() };
+    let options = Options {
+        stop: Some(stop.clone()),
+        records_moves: true,
+        limits: seen.balance_limits(),
+        ..Options::default()
+    };
     let around = (&mut seen.read, &seen.circle);
     let (found, fee_msat) =
         move_within(node, &mut journal, around, (sat, limits), &options).await?;

@@ -33,4 +33,4 @@ pub use cli::{Args, EndOptions, SetupOptions, listed_members, read_ring, run_on}
 #[doc(hidden)]
 pub use listed::{ListedMember, MemberList};
 #[doc(hidden)]
-pub use quote::{RingPaid, RingQuote, RingSnapshot};
+pub use quote::{AcceptedQuote, RingPaid, RingQuote, RingSnapshot};

@@ -47,6 +47,15 @@ pub struct RingQuote {
     pub fee_msat: u64,
 }
 
+/// The limits of a quoted payment that the operator has accepted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AcceptedQuote {
+    /// Customers may drain the ring further, but the fee covers no more than this.
+    pub max_amount_sat: u64,
+    /// The fee limit.
+    pub max_fee_sat: u64,
+}
+
 /// The result of [`RingQuote::pay`]. Nothing moves in a ring that is balanced by now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct RingPaid {
@@ -119,16 +128,17 @@ impl RingQuote {
     /// Pays along the route. The amount is computed anew, since a partner may have paid meanwhile.
     ///
     /// # Errors
-    /// The fee exceeds `max_fee_sat`, or the payment has failed.
+    /// The fee exceeds the accepted one, or the payment has failed.
     pub async fn pay(
         &self,
         node: &dyn Payer,
-        max_fee_sat: u64,
+        accepted: AcceptedQuote,
         state: PathBuf,
         stop: Stop,
     ) -> Result<RingPaid, Failure> {
-        let limits = Limits { max_fee: Some(max_fee_sat), ..Limits::default() };
-        let ring = Ring { limits, ..Ring::default() };
+        let limits = Limits { max_fee: Some(accepted.max_fee_sat), ..Limits::default() };
+        let ring =
+            Ring { limits, max_amount_sat: Some(accepted.max_amount_sat), ..Ring::default() };
         let paying = Paying { stop, state: Some(state), ..Paying::default() };
         let shown = balance(node, (&ring, &ring_file(self.route.iter().cloned())), paying).await?;
         if shown.code != 0 {

@@ -3,10 +3,12 @@
 use super::cli::{Paying, Ring, Shown};
 use super::commands::{balance, check, kept, read_node};
 use super::file;
+use crate::engine::simulated::CustomerPayment;
 use crate::failure::Failure;
 use crate::model::{Line, Network, read};
 use crate::node::Node;
 use clap::Parser;
+use std::time::Duration;
 
 /// A ring in which each member holds nearly all the balance of its channel to the next, and charges
 /// its entry of `fees`, in ppm.
@@ -58,7 +60,7 @@ async fn one_payment_balances_the_whole_ring() {
     let paying = || Paying { state: Some(state.path().to_owned()), ..Paying::default() };
     let done = balance(&network, (&options(None), &members(all)), paying()).await.unwrap();
     assert_eq!(done.code, 0, "{}", done.text);
-    tokio::time::sleep(std::time::Duration::from_secs(5)).await;
+    tokio::time::sleep(Duration::from_secs(5)).await;
     for share in shares(&network).await {
         assert!((48..=52).contains(&share), "{share} %");
     }
@@ -179,7 +181,7 @@ async fn follow(network: &Network, listed: &file::RingFile, text: &str) -> Shown
     let state = tempfile::tempdir().unwrap();
     let paying = Paying { state: Some(state.path().to_owned()), ..Paying::default() };
     let done = balance(network, (&line.ring, listed), paying).await.expect(text);
-    tokio::time::sleep(std::time::Duration::from_secs(5)).await;
+    tokio::time::sleep(Duration::from_secs(5)).await;
     done
 }
 
@@ -292,11 +294,52 @@ async fn an_unordered_list_is_quoted_and_paid_once_within_the_accepted_fee() {
     assert_eq!([quote.amount_sat, quote.fee_msat / 1_000], [977_000, 293]);
 
     let state = tempfile::tempdir().unwrap();
-    let pay = |sat| quote.pay(&network, sat, state.path().to_owned(), crate::Stop::new());
+    let pay = |max_fee_sat| {
+        let accepted = super::AcceptedQuote { max_amount_sat: quote.amount_sat, max_fee_sat };
+        quote.pay(&network, accepted, state.path().to_owned(), crate::Stop::new())
+    };
     assert!(pay(293).await.is_err());
     assert_eq!(pay(294).await.unwrap().fee_msat, quote.fee_msat);
     assert_eq!(pay(294).await.unwrap().moved_sat, 0);
 
     snapshot.graph.edges.remove(1);
     assert_eq!(snapshot.quote(0), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_ring_that_has_drained_further_gets_the_accepted_amount() {
+    let network = ring([0, 100, 100, 100]);
+    let mut accepted = options(None);
+    accepted.limits.max_fee = Some(151);
+    accepted.max_amount_sat = Some(500_000);
+
+    let state = tempfile::tempdir().unwrap();
+    let paying = Paying { state: Some(state.path().to_owned()), ..Paying::default() };
+    let done = balance(&network, (&accepted, &members("ada bob cyd me")), paying).await.unwrap();
+    assert_eq!(done.json["moved_sat"], 500_000, "{}", done.text);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_payment_is_given_up_if_the_ring_is_corrected_meanwhile() {
+    let network = ring([0; 4]);
+    let ids: Vec<u64> = network.channels().await.unwrap().iter().map(|own| own.id).collect();
+    let correction = CustomerPayment {
+        incoming: ids[1],
+        outgoing: ids[0],
+        sat: 900_000,
+        pending_for: Duration::ZERO,
+        settles: true,
+    };
+    let partner = async {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        network.forward_customer(correction).await;
+    };
+
+    let state = tempfile::tempdir().unwrap();
+    let paying = Paying { state: Some(state.path().to_owned()), ..Paying::default() };
+    let ring = (&options(None), &members("ada bob cyd me"));
+    let (result, ()) = tokio::join!(balance(&network, ring, paying), partner);
+
+    assert_eq!(result.unwrap_err().code, 5);
+    assert_eq!(shares(&network).await, [53, 46]);
 }

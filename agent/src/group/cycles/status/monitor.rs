@@ -8,7 +8,7 @@ use crate::books::Books;
 use crate::config::ListedNode;
 use crate::error::ApiError;
 use crate::events::{RING_BLOCKED, RING_WORKING, report};
-use crate::group::cycles::{DAY_MS, Handle};
+use crate::group::cycles::Handle;
 use crate::group::link::{GroupLink, GroupSlot};
 use crate::store::DataDir;
 use crate::{clock, task};
@@ -26,8 +26,6 @@ const TICK: Duration = Duration::from_secs(2);
 /// The pause is at least this many times as long as a tick took, up to [`MAX_PAUSE`].
 const PAUSE_PER_TICK: u32 = 50;
 const MAX_PAUSE: Duration = Duration::from_secs(15);
-/// A cycle within this time shows that the ring can rebalance a channel.
-const KEPT_MS: u64 = 7 * DAY_MS;
 /// A ring that alternates between working and blocked is reported once in this time.
 const ALERT_GAP: Duration = Duration::from_secs(900);
 
@@ -101,15 +99,17 @@ fn list_entry(ListedNode { key, address }: &ListedNode) -> String {
 fn payment(directory: &DataDir, ring: &str, quote: &RingQuote) -> Option<RingPayment> {
     let directory = DataDir::new(std::path::absolute(directory.path()).ok()?);
     let file = directory.store_ring_route(ring, &quote.route).ok()?;
+    let amount_sat = quote.amount_sat;
     let max_fee_sat = quote.fee_msat.div_ceil(1_000);
     let file = shell_word(file.to_str()?);
     let data = shell_word(directory.path().to_str()?);
 
     // With the agent's own journal, the command cannot pay while the agent or the dashboard does.
     let command = format!(
-        "debal ring balance {file} --data-dir {data} --state-dir {data} --max-fee {max_fee_sat}"
+        "debal ring balance {file} --data-dir {data} --state-dir {data} \
+         --max-amount {amount_sat} --max-fee {max_fee_sat}"
     );
-    Some(RingPayment { amount_sat: quote.amount_sat, max_fee_sat, command })
+    Some(RingPayment { amount_sat, max_fee_sat, command })
 }
 
 impl Handle {
@@ -117,7 +117,8 @@ impl Handle {
     pub(crate) fn verdict(&self, link: &GroupLink) -> Option<RingVerdict> {
         let ring = RingView::new(self, link)?;
         let findings = ring.findings();
-        let cycled = self.state().log.cycled_peers(clock::unix_ms().saturating_sub(KEPT_MS));
+        let kept_since_ms = clock::unix_ms().saturating_sub(ring.kept_ms());
+        let cycled = self.state().log.cycled_peers(kept_since_ms);
         let trusted = ring.nodes.iter().filter(|node| self.trust.is_trusted_anywhere(**node));
         let mut kept_peers: Vec<String> = trusted.map(ToString::to_string).collect();
         let entries: Vec<String> = ring.list.0.iter().map(list_entry).collect();
@@ -258,7 +259,7 @@ mod tests {
         let offered = payment(&DataDir::new(directory.path()), "default", &quote).unwrap();
 
         let data = directory.path().display();
-        let options = format!(" --data-dir {data} --state-dir {data} --max-fee 2");
+        let options = format!(" --data-dir {data} --state-dir {data} --max-amount 9 --max-fee 2");
         let arguments = offered.command.strip_prefix("debal ring balance ").unwrap();
         let file = arguments.strip_suffix(&options).unwrap();
         assert!(std::fs::read_to_string(file).unwrap().contains("02ab"));

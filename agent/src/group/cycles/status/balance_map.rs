@@ -58,6 +58,8 @@ struct Published {
     peers: BTreeMap<ChannelId, NodeKey>,
     /// When its last loans arrived.
     loans_ms: Option<u64>,
+    /// The same for the loans before those.
+    earlier_loans_ms: Option<u64>,
 }
 
 /// The channels between a member and one peer.
@@ -107,7 +109,7 @@ impl NetworkMap {
     /// A peer without a loan keeps its last figure, which then shows its age.
     pub(crate) fn note_loans(&mut self, member: NodeKey, lending: &Lending, now_ms: u64) {
         let published = self.members.entry(member).or_default();
-        published.loans_ms = Some(now_ms);
+        published.earlier_loans_ms = published.loans_ms.replace(now_ms);
         // Loans precede their summary, and a member that sends only loans must not grow the map.
         published.figures.retain(|id, _| published.first_parallel.contains_key(id));
         let figure =
@@ -125,11 +127,12 @@ impl NetworkMap {
 
     /// Whether a lender has left the last loans of `me` without an answer.
     pub(super) fn is_silent(&self, member: NodeKey, me: NodeKey, now_ms: u64) -> bool {
-        let loans_ms = |node| self.members.get(&node)?.loans_ms;
-        loans_ms(member).zip(loans_ms(me)).is_some_and(|(their_ms, own_ms)| {
-            // Our loans can follow each other faster than an answer is awaited.
-            their_ms + ANSWER_MS < own_ms && own_ms + ROUND_TRIP_MS < now_ms
-        })
+        let their_ms = self.members.get(&member).and_then(|theirs| theirs.loans_ms);
+        let Some((their_ms, own)) = their_ms.zip(self.members.get(&me)) else { return false };
+
+        // While our newest loans still await their answer, the earlier ones decide.
+        let mut sent_ms = own.loans_ms.into_iter().chain(own.earlier_loans_ms);
+        sent_ms.any(|own_ms| their_ms + ANSWER_MS < own_ms && own_ms + ROUND_TRIP_MS < now_ms)
     }
 
     pub(super) fn note_graph(&mut self, pairs: impl Iterator<Item = [NodeKey; 2]>) {
@@ -412,6 +415,9 @@ mod tests {
         map.note_loans(key(0), &lending, 100_000);
         assert!(!map.is_silent(key(2), key(0), 101_000));
         assert_eq!([1, 2].map(|member| map.is_silent(key(member), key(0), 130_000)), [false, true]);
+
+        map.note_loans(key(0), &lending, 160_000);
+        assert_eq!([1, 2].map(|member| map.is_silent(key(member), key(0), 160_001)), [false, true]);
     }
 
     #[test]

@@ -183,7 +183,7 @@ impl<'a> RingView<'a> {
         let minutes = FORMING_MS.saturating_sub(self.progress.waited_ms).div_ceil(60_000);
         let mut reason = format!(
             "Waiting for {names} to join with DEBAL. Rebalancing starts when they have, \
-             or without them in {minutes} min"
+             or in {minutes} min without them, and then pays their routing fees"
         );
         reason.extend(self.dial_advice());
         Some(self.with_founding(waiting(&reason)))
@@ -191,9 +191,10 @@ impl<'a> RingView<'a> {
 
     fn dial_advice(&self) -> Option<String> {
         self.progress.dial_error.as_ref().map(|error| {
+            let error = capitalized(error);
             format!(
-                ". Your {error}. If it has an agent, write its address as KEY@HOST:PORT, or \
-                 connect the two nodes"
+                ". {error}. If the listed node has an agent, write its address as \
+                 KEY@HOST:PORT, or connect the two nodes"
             )
         })
     }

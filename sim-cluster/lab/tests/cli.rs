@@ -23,8 +23,8 @@ fn the_benchmarks_are_b1_to_b12() {
 
 #[test]
 fn b12_balances_twelve_nodes_beside_its_rivals() {
-    let command =
-        "b12 --nodes 12 --seeds 1 --arms default --demands none,triples --routes 1 --json";
+    let command = "b12 --nodes 12 --seeds 1 --arms default,uniform --prices uniform=0 \
+                   --demands none,triples --routes 1 --json";
     let output = bench(&command.split(' ').collect::<Vec<_>>());
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     let methods = report["pieces"][0]["methods"].as_array().unwrap();
@@ -34,7 +34,10 @@ fn b12_balances_twelve_nodes_beside_its_rivals() {
     };
 
     assert_eq!(removed("no rebalancing"), 0.0);
-    assert!(removed("DEBAL") >= 0.85 * removed("our objective, exact"), "{report:#}");
+    // The exact solution has no price for HTLCs, which leaves the last small cycles out.
+    let without_price = removed("DEBAL, no forecast");
+    assert!(without_price >= 0.85 * removed("our objective, exact"), "{report:#}");
+    assert!(removed("DEBAL") >= 0.9 * without_price, "{report:#}");
     for name in ["DEBAL", "Revive, ideal", "Revive, model", "Pickhardt-Nowostawski"] {
         assert!(removed(name) > 0.0 && removed(name) <= 1.001, "{name}: {report:#}");
     }

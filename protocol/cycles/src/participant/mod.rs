@@ -9,7 +9,7 @@
 //! | we publish our summary | [`Participant::announce`] | [`Action::Publish`] |
 //! | the others' arrive | [`Participant::receive`] | [`Action::Learn`] |
 //! | the leader has them all | [`Participant::tick`] | [`Action::Plan`] |
-//! | its planner is done | [`Participant::scored`], [`Participant::planned`] | [`Action::Publish`] |
+//! | its planner is done | [`Participant::planned`] | [`Action::Publish`] |
 //! | the plan has arrived | [`Participant::tick`] | [`Action::CheckPlan`] |
 //! | the parties reserve | [`Participant::accept`] | [`Action::Apply`] |
 //! | requests, consents, reports | [`Participant::receive`] | [`Action::Apply`] |

@@ -199,6 +199,16 @@ fn journal_failed(error: JournalError) -> Failure {
     Failure::failed(kind, error.to_string())
 }
 
+/// A payment without balance limits need not read the node's channels.
+fn pay_options(options: &Options) -> PayOptions {
+    let has_limits = options.limits != BalanceLimits::default();
+    PayOptions {
+        stop: options.stop.clone().unwrap_or_default(),
+        label: None,
+        limits: has_limits.then(|| options.limits.clone()),
+    }
+}
+
 /// Journals and sends the payment around the ring. Returns its result and its fee in msat.
 pub(crate) async fn move_within(
     node: &dyn Payer,
@@ -213,14 +223,7 @@ pub(crate) async fn move_within(
         return Err(Failure::failed("hangs", text));
     }
 
-    let stop = options.stop.clone().unwrap_or_default();
-    let has_limits = options.limits != BalanceLimits::default();
-    let terms = PayOptions {
-        stop: stop.clone(),
-        label: None,
-        limits: has_limits.then(|| options.limits.clone()),
-    };
-
+    let terms = pay_options(options);
     let ends = circle.ends(read).map(|(out, back)| (out.id, back.id));
     for _ in 0..MAX_POLICY_UPDATES {
         let Price { hops, fee_msat, .. } = permitted(read, circle, sat, limits)?;
@@ -248,7 +251,7 @@ pub(crate) async fn move_within(
         if mark == Mark::Over {
             delete_failed(node, PaymentHash(order.preimage.hash())).await;
         }
-        if mark != Mark::Paid && stop.is_requested() {
+        if mark != Mark::Paid && terms.stop.is_requested() {
             return Err(interrupted());
         }
         let last = circle.links.len().saturating_sub(1);

@@ -145,7 +145,7 @@ impl Scenario {
             let percent = node.percent(&peer).await;
             let is_filled_by_customers = self.has_customers && percent >= enough_percent;
 
-            // While customers drain the other sources, a source that holds can get a second payment.
+            // While customers drain the other sources, one that holds can get a second payment.
             if self.has_customers && count_through(&node.stuck(), &peer) == 2 {
                 assert!(index > 0 || is_filled_by_customers || explanation.contains("hangs"));
                 continue;

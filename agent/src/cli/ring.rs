@@ -20,6 +20,11 @@ use debal_text::Parsed;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+/// An agent that refuses its file never shows the ring, and reports that itself.
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(10);
+const RELOAD_POLL: Duration = Duration::from_millis(200);
 
 /// Runs the arguments after `ring`.
 pub(super) fn run(words: &[String]) -> ExitCode {
@@ -150,6 +155,20 @@ impl Host {
             AgentState::Stopped | AgentState::WithoutRings => file.rings()?,
         };
         Ok(Self { path, file, config, target, state, status, rings })
+    }
+
+    /// Waits until a running agent has read a ring from its file. A `debal group create` that came
+    /// sooner could create a group beside that ring.
+    fn wait_for_ring(&self, ring: &RingName) {
+        let deadline = Instant::now() + RELOAD_TIMEOUT;
+        while self.state == AgentState::Running && Instant::now() < deadline {
+            let Ok(status) = client::ask(&self.target, &Op::Status) else { return };
+            let mut groups = status["groups"].as_array().into_iter().flatten();
+            if groups.any(|group| group["ring"] == ring.as_str()) {
+                return;
+            }
+            std::thread::sleep(RELOAD_POLL);
+        }
     }
 
     fn ring_state(&self) -> Result<RingState, Failure> {

@@ -180,6 +180,8 @@ async fn a_running_agent_shows_all_rings_and_ends_the_named_one() {
     let own = status["node"].as_str().unwrap();
 
     agent.text(&*keep(&agent, "north", &list(own, &[1, 2])));
+    assert_eq!(labels(&agent.json("status")), ["default"], "the command returned too early");
+
     let administer = |action: Value, has_password: bool| json!({ "op": "administer", "action": action, "has_password": has_password });
     let pasted = list(own, &[3, 4]);
     let placed = agent.request(administer(json!({ "op": "place_ring", "text": pasted }), false));

@@ -88,6 +88,7 @@ pub(super) fn run(
     host.file.set(&changes)?;
     let mut shown = report(host, &placement, &changes, &effects)?;
     shown.text += &outlook.next_steps(host, &placement.ring, members);
+    host.wait_for_ring(&placement.ring);
     Ok(shown)
 }
 

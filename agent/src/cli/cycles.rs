@@ -175,6 +175,10 @@ fn channel_disclosure(privacy: &Value) -> String {
         out += "This includes the channels of your other groups. Members are notified that you\n\
                 have some, so that their own rebalances can pass them at your fees.\n";
     }
+    if privacy["older_worth"] == true {
+        out += "Members are notified that another group of yours has an agent of an earlier\n\
+                release, so that both groups plan alike for the channels that they share.\n";
+    }
     out
 }
 

@@ -57,7 +57,11 @@ impl Participant {
             }
 
             // The leader may plan as soon as it has the summary, so that comes last.
+            this.own_demand.clear();
             for extension in extensions {
+                if let Payload::Demand(demand) = &extension {
+                    this.own_demand.push(demand.clone());
+                }
                 this.publish(member, extension, now);
             }
 

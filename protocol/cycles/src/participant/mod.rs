@@ -56,6 +56,8 @@ pub struct Participant {
     shared: SharedChannels,
     /// The last change of the trusted members or the private channels, by the monotonic clock.
     changed_ms: u64,
+    /// What we published with our last summary. The planner's copy is cleared when a node joins.
+    own_demand: Vec<Demand>,
     /// The actions of the call that is under way.
     actions: Vec<Action>,
 }
@@ -74,6 +76,7 @@ impl Participant {
             book: PrivateChannelBook::new(me),
             shared: SharedChannels::default(),
             changed_ms: tick_ms,
+            own_demand: Vec::new(),
             actions: Vec::new(),
         }
     }
@@ -234,6 +237,12 @@ impl Participant {
     #[must_use]
     pub fn own_urgency(&self, epoch: u64) -> Option<&Urgency> {
         self.epoch.announcements.urgency(self.me, epoch)
+    }
+
+    /// The counts and notices that we published with our last summary.
+    #[must_use]
+    pub fn own_demand(&self) -> &[Demand] {
+        &self.own_demand
     }
 
     /// The planner's inputs as we know them. A plan carries no reasons, so each member derives them

@@ -222,10 +222,13 @@ fn a_member_whose_other_group_has_an_older_worth_makes_the_leader_keep_it() {
         let is_notice = |action| matches!(action, Action::Publish(payload) if payload == notice);
         driver.announce().into_iter().any(is_notice)
     };
-    assert!(publishes_notice(&mut upgraded(false)));
+    let mut member = upgraded(false);
+    assert!(publishes_notice(&mut member));
+    assert!(matches!(member.participant.own_demand(), [Demand::OlderWorth(_)]));
 
     let mut leader = upgraded(true);
     assert!(!publishes_notice(&mut leader));
+    assert_eq!(leader.participant.own_demand(), []);
     assert!(leader.participant.known_request(2).values_payments);
 
     leader.receive(notice.clone());

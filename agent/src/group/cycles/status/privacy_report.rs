@@ -4,7 +4,7 @@ use super::sentences::member_name;
 use crate::group::cycles::Handle;
 use crate::group::link::GroupSlot;
 use debal_cycles::ChannelSummary;
-use debal_cycles::demand::{ForwardCount, ForwardCounts};
+use debal_cycles::demand::{Demand, ForwardCount};
 use debal_cycles::lending::{Lending, Loan};
 use debal_cycles::limits::BUCKETS;
 use debal_cycles::participation::{OpenRequest, Participation};
@@ -19,12 +19,13 @@ fn loan_rows(lending: &Lending) -> Vec<Value> {
     lending.loans().iter().map(row).collect()
 }
 
-fn count_rows(published: ForwardCounts) -> Vec<Value> {
+fn count_rows(published: &Demand) -> Option<Vec<Value>> {
+    let Demand::Counts(published) = published else { return None };
     let row = |forward: &ForwardCount| {
         let channel = forward.channel.to_string();
         json!({ "channel": channel, "payments": forward.count.payments() })
     };
-    published.counts.iter().map(row).collect()
+    Some(published.counts.iter().map(row).collect())
 }
 
 fn participation_rows(participation: Participation) -> Value {
@@ -54,7 +55,7 @@ impl Handle {
         let urgent = urgency.as_ref().map_or(&[][..], |urgency| urgency.channels());
         let participation = state.lock().latest().participation.get(&view.me).cloned();
         let participation = participation.filter(|own| own.epoch() == summary.epoch);
-        let counts = state.lock().latest().forward_counts.get(&view.me).cloned();
+        let demand = state.lock().participant.own_demand().to_vec();
         let has_partial_loans = state.lock().latest().has_partial_loans(view.me);
         // The summary can still name a channel whose sharing has ended.
         let private_names = self.state().known_names.clone();
@@ -104,7 +105,8 @@ impl Handle {
             "tag": summary.tag().map(|tag| tag.to_string()),
             "urgent": urgent.iter().map(ToString::to_string).collect::<Vec<_>>(),
             "loans": state.lock().own_lending(&view).map(loan_rows),
-            "forward_counts": counts.filter(|own| own.epoch == summary.epoch).map(count_rows),
+            "forward_counts": demand.iter().find_map(count_rows),
+            "older_worth": demand.iter().any(|own| matches!(own, Demand::OlderWorth(_))),
             "partial_loans": has_partial_loans,
             "participation": participation.map(participation_rows),
             "budget_sat": summary.budget_sat,

@@ -179,7 +179,13 @@ fn comment_after<'a>(key: &Word<'a>, is_table_row: bool) -> &'a str {
     let (between, comment) = key.after.split_at(before_hash(key.after).len());
     let is_in_cell = comment.contains(SEPARATORS) && (is_table_row || between.contains(SEPARATORS));
     let first_word = comment.trim_start_matches('#').split(' ').next().unwrap_or_default();
-    let is_alias = is_in_cell || first_word.parse::<u32>().is_ok();
+
+    // As in `KEY Hub#One`, but not in `KEY@host#old`.
+    let last_word = between.rsplit_once(char::is_whitespace).map_or("", |(_, word)| word);
+    let is_in_name = last_word.ends_with(char::is_alphanumeric)
+        && !last_word.contains(['@', ':', '.'])
+        && first_word.starts_with(char::is_alphanumeric);
+    let is_alias = is_in_cell || is_in_name || first_word.parse::<u32>().is_ok();
 
     let has_other_key = keys(comment).any(|other| !other.text.eq_ignore_ascii_case(key.text));
     if is_alias && !has_other_key { "" } else { comment }

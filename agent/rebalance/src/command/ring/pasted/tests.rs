@@ -158,6 +158,15 @@ fn an_address_in_a_comment_is_not_saved() {
 }
 
 #[test]
+fn a_hash_inside_an_alias_does_not_hide_the_address() {
+    assert_eq!(read("$A Lightning#One 192.0.2.7:9735"), "$A@192.0.2.7:9735");
+
+    assert_eq!(read("$A#was 192.0.2.2"), "$A");
+    assert_eq!(read("$A ada# was 192.0.2.2"), "$A");
+    assert_eq!(read("$A 192.0.2.7:9735#old"), "$A@192.0.2.7:9735");
+}
+
+#[test]
 fn the_first_of_two_addresses_is_saved_and_named() {
     for text in [
         "$A@192.0.2.7 $A@abc.onion",

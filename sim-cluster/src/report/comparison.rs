@@ -224,6 +224,14 @@ impl GroupReport {
     pub(super) fn detail_rows(&self, report: &Report) -> Vec<Row> {
         let mut rows = vec![
             Row {
+                name: "attempts for each payment",
+                values: self.each_arm(|arm| {
+                    arm.attempts_per_payment.map_or("-".to_owned(), |mean| format!("{mean:.2}"))
+                }),
+                description: "the delivery and each failed route or part; one if no route was \
+                              found",
+            },
+            Row {
                 name: "Gini coefficient after",
                 values: self.customers(report).map(|arm| gini(arm.imbalance_after)).collect(),
                 description: "of each node's outbound shares, averaged over members and non-members",

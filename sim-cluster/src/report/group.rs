@@ -8,11 +8,11 @@ use super::epoch::ExampleEpoch;
 use crate::fault::ScheduledFault;
 use crate::group::{CycleRow, RebalancingFigures, RecordedSettings};
 use crate::nodes::Senders;
-use crate::run::RunOutcome;
 use crate::run::arm::GroupArm;
 use crate::run::experiment::{Arm, ArmFailure, Experiment, Results};
 use crate::run::imbalance::Imbalance;
 use crate::run::timeline::Timeline;
+use crate::run::{PaymentResult, RunOutcome};
 use crate::scenario::Scenario;
 use debal_cycles::Scorer;
 use serde::{Deserialize, Serialize};
@@ -112,6 +112,8 @@ pub(super) struct MemberFigures {
     pub(super) imbalance_over_time: Vec<Imbalance>,
     /// Its mean while payments ran.
     pub(super) mean_imbalance_ratio: Option<f64>,
+    /// The mean over all customers' payments. Earlier reports lack it.
+    pub(super) attempts_per_payment: Option<f64>,
     #[serde(flatten)]
     pub(super) rebalancing: RebalancingFigures,
 }
@@ -127,9 +129,20 @@ impl MemberFigures {
             imbalance_over_time: arm.imbalance.clone(),
             mean_imbalance_ratio: Some(build::rounded(arm.mean_imbalance_ratio)),
             was_overloaded: arm.was_overloaded,
+            attempts_per_payment: attempts_per_payment(&arm.outcome.payments),
             rebalancing: arm.rebalancing.clone(),
         }
     }
+}
+
+/// Each failed route or part is an attempt, and so is the delivery. A payment that was never sent,
+/// for lack of a route, counts as one failed attempt.
+fn attempts_per_payment(payments: &[PaymentResult]) -> Option<f64> {
+    let attempts_of =
+        |result: &PaymentResult| result.in_vain.saturating_add(result.succeeded.into()).max(1);
+    let attempts = payments.iter().map(attempts_of).fold(0, u64::saturating_add);
+
+    (!payments.is_empty()).then(|| build::rounded(attempts as f64 / payments.len() as f64))
 }
 
 impl MoreDetail {
@@ -275,5 +288,32 @@ impl GroupReport {
 
     pub(crate) fn failure(&self) -> Option<&str> {
         self.group.failure.as_deref()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::demand::Payment;
+
+    fn result(succeeded: bool, failed_attempts: u64) -> PaymentResult {
+        PaymentResult {
+            payment: Payment { at_ms: 0, from: 0, to: 1, amount_msat: 1_000 },
+            succeeded,
+            reason: None,
+            fee_msat: 0,
+            hops: 0,
+            in_vain: failed_attempts,
+            chance_ppm: 0,
+            duration_ms: 0,
+        }
+    }
+
+    #[test]
+    fn a_payment_that_was_never_sent_counts_as_one_attempt() {
+        let payments = [result(true, 0), result(true, 2), result(false, 3), result(false, 0)];
+
+        assert_eq!(attempts_per_payment(&payments), Some(2.0));
+        assert_eq!(attempts_per_payment(&[]), None);
     }
 }

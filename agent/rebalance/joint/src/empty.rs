@@ -118,6 +118,12 @@ pub enum EmptyPlan {
     /// The reason would differ if the routes of stuck payments were not left out.
     #[error("a payment is stuck on the best route, which is not used until that has ended")]
     Stuck,
+    /// Nobody bids, and we lend, but know of no other loans. That is usual after a restart.
+    #[error(
+        "no other member's loans had arrived before the last plan; members lend once their agents \
+         are connected and have the goal `balance`"
+    )]
+    NoOtherLoans,
 }
 
 impl EmptyPlan {
@@ -177,8 +183,13 @@ impl Planner {
 
         let own = request.participation.get(&self.me);
         let is_waiting = own.is_some_and(|own| own.requests().iter().any(|open| !open.is_overdue));
+        let mut others = request.lending.iter().filter(|(member, _)| **member != self.me);
+        let lends_alone = request.lending.contains_key(&self.me)
+            && others.all(|(_, lending)| lending.loans().is_empty());
+
         match self.explain_empty_plan(&request.offers, now_s) {
             EmptyPlan::Limits if is_waiting => EmptyPlan::Waiting,
+            EmptyPlan::NoBids if lends_alone => EmptyPlan::NoOtherLoans,
             reason => reason,
         }
     }

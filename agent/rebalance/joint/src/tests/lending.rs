@@ -113,6 +113,19 @@ fn nothing_is_lent_without_a_request() {
 }
 
 #[test]
+fn a_lender_without_the_other_loans_is_not_told_to_set_its_goal() {
+    let mut world = ring(&[50, 50, 50]);
+    world.members = (1..=3).map(|node| (node, 0, 100)).collect();
+    let mut request = world.request(&[]);
+
+    request.lending.retain(|member, _| *member == key(1));
+    assert_eq!(world.empty_reason(&request), EmptyPlan::NoOtherLoans);
+
+    request.lending.clear();
+    assert_eq!(world.empty_reason(&request), EmptyPlan::NoBids);
+}
+
+#[test]
 fn a_guest_that_claims_the_goal_pays_the_ordinary_ask() {
     let world = ring(&[50, 100, 100]);
     let request = world.request(&[3]);

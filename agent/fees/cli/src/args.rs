@@ -141,7 +141,7 @@ pub enum Command {
         #[arg(long, default_value_t = 0.3)]
         threshold: f64,
     },
-    /// Apply rules periodically and, where they allow it, revert changes that lower revenue.
+    /// Apply rules and, where they allow it, revert changes that lower revenue; --watch repeats.
     Daemon {
         /// The node.
         #[command(flatten)]

@@ -130,8 +130,10 @@ async fn a_channel_that_sold_only_on_one_day_long_ago_gets_one_small_trial() {
     assert_eq!(trial["remedy"]["amount_sat"], 100_000);
     assert!(trial["reason"].as_str().unwrap().ends_with("this is a trial"), "{trial}");
     agent.text(&["approve", trial["id"].as_str().unwrap()]);
-    let why = agent.until("why alias-peer2", |why| why["channel"]["local_msat"] == 155_000_000);
-    assert_eq!(why["reason"], "no_demand");
+
+    // The balance is live, but the reason changes only with the next pass.
+    let why = agent.until("why alias-peer2", |why| why["reason"] == "no_demand");
+    assert_eq!(why["channel"]["local_msat"], 155_000_000);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -38,6 +38,8 @@ pub struct ClnNode {
     /// When each channel came into use, by the last look.
     in_use_s: Mutex<BTreeMap<u64, u64>>,
     permanent_ids: Mutex<BTreeMap<u64, String>>,
+    /// Each channel's policy as it was last read. A write removes it.
+    policies: Mutex<BTreeMap<u64, debal_cln::Policy>>,
     may_have_splices: AtomicBool,
     remarks: Mutex<Vec<String>>,
     missed: tokio::sync::Mutex<missed::Missed>,
@@ -55,10 +57,16 @@ impl ClnNode {
             own,
             in_use_s: Mutex::default(),
             permanent_ids: Mutex::default(),
+            policies: Mutex::default(),
             may_have_splices: AtomicBool::new(true),
             remarks: Mutex::default(),
             missed: Default::default(),
         })
+    }
+
+    fn remember_policies(&self, channels: &[debal_cln::Channel]) {
+        let policies = channels.iter().map(|channel| (channel.channel_id, channel.our_policy));
+        *self.policies.lock().unwrap_or_else(PoisonError::into_inner) = policies.collect();
     }
 
     /// An answer about one channel or one peer, or about something that only some rules look at:
@@ -292,6 +300,7 @@ impl FeeNode for ClnNode {
             self.cln.list_channels_with_permanent_ids().await?;
         self.may_have_splices.store(may_have_splices, Ordering::Relaxed);
         *self.permanent_ids.lock().unwrap_or_else(PoisonError::into_inner) = permanent_ids;
+        self.remember_policies(&listed);
         let version = identity.version;
         let node = self.node(identity, &listed, needs, now_s).await?;
         let mut channels = Vec::with_capacity(listed.len());
@@ -378,13 +387,22 @@ impl FeeNode for ClnNode {
         }
         let least = update.min_htlc_msat.map(u64::try_from).transpose();
         let most = u64::try_from(update.max_htlc_msat).map_err(|_| range("max_htlc_msat"))?;
+        let least = least.map_err(|_| range("min_htlc_msat"))?;
+
+        // After a splice-out the present limit can exceed the capacity, and the node would lower it
+        // if it were sent back.
+        let present =
+            self.policies.lock().unwrap_or_else(PoisonError::into_inner).remove(&target.chan_id);
+
         let update = debal_cln::PolicyUpdate {
             channel_id: target.chan_id,
             base_fee_msat: u32::try_from(update.base_fee_msat)
                 .map_err(|_| range("base_fee_msat"))?,
             fee_rate_ppm: u32::try_from(update.fee_ppm).map_err(|_| range("fee_ppm"))?,
-            min_htlc_msat: least.map_err(|_| range("min_htlc_msat"))?,
-            max_htlc_msat: Some(most).filter(|most| *most != 0),
+            min_htlc_msat: least
+                .filter(|msat| present.is_none_or(|own| own.min_htlc_msat != *msat)),
+            max_htlc_msat: Some(most)
+                .filter(|msat| *msat != 0 && present.is_none_or(|own| own.max_htlc_msat != *msat)),
         };
         let applied = self.cln.set_channel(&update).await?;
         let limits = [
@@ -413,6 +431,7 @@ impl FeeNode for ClnNode {
 
     async fn policy(&self, chan_id: u64) -> Result<Option<Policy>, NodeError> {
         let channels = self.cln.list_channels().await?;
+        self.remember_policies(&channels);
         let found = channels.iter().find(|channel| channel.channel_id == chan_id);
         let missing = || NodeError::Missing(debal_fees::scid::show(chan_id));
         found.map(|channel| Some(policy(&channel.our_policy))).ok_or_else(missing)

@@ -180,6 +180,15 @@ async fn a_limit_that_the_node_moved_is_told_and_not_taken_for_somebody_elses_ch
 }
 
 #[tokio::test]
+async fn a_fee_change_after_a_splice_out_leaves_the_limits_alone() {
+    let world = World::new().await;
+    world.fake.with(|node| node.channel(0).total_msat = 600_000_000);
+
+    assert_eq!(outcomes(&world.apply(RULES, NOW_S).await), vec![Outcome::Changed; 3]);
+    assert_eq!(world.fake.with(|node| node.channel(0).most_msat), 990_000_000);
+}
+
+#[tokio::test]
 async fn lost_answers_are_resolved_by_reading_back_and_never_sent_twice() {
     let world = World::new().await;
     world.fake.fail("setchannel", 1, Fault::CutAfter);

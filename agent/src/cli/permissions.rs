@@ -3,6 +3,7 @@
 use super::{Failure, Shown, agent};
 use crate::config::{AgentConfig, BAKED_NAME, Baking, LiquidityConfig, NodeAccess, SettingsFile};
 use crate::node::Requirements;
+use debal_lnd::bakery::ROOT_KEY_ID;
 use debal_lnd::records::{LIST_INVOICES, PENDING_CHANNELS};
 use debal_settle::permission::{
     GROUP_TASKS, NoTask, Task, bake_macaroon, create_rune, with_group, with_swaps,
@@ -114,6 +115,7 @@ fn bake(args: Args) -> Result<Shown, Failure> {
         baked.map_err(|error| Failure::failed(format!("cannot bake a macaroon: {error}")))
     })?;
     let mut text = format!("Baked {} for: {}\n", baking.file.display(), needs.arguments());
+    text += &format!("`lncli deletemacaroonid {ROOT_KEY_ID}` revokes it.\n");
     if !is_in_use {
         let change = ("lightning.macaroon_path".to_owned(), Some(BAKED_NAME.to_owned()));
         SettingsFile::new(sources).set(&[change].into())?;

@@ -12,8 +12,13 @@ use zeroize::Zeroizing;
 
 const BAKE: &str = "/lnrpc.Lightning/BakeMacaroon";
 
-// It needs `macaroon:generate`, which the released `Permission` cannot name. lnd stores nothing
-// for a macaroon under its default root key, so the call can be repeated.
+/// The root key of DEBAL's macaroons. Deleting it revokes them all, and no others: lnd's own
+/// macaroons have key 0. The manual names this number.
+#[doc(hidden)]
+pub const ROOT_KEY_ID: u64 = 33_225;
+
+// It needs `macaroon:generate`, which the released `Permission` cannot name. lnd stores only the
+// root key, and keeps one that exists, so the call can be repeated.
 static METHODS: [Method; 1] = [Method {
     kind: Kind::Repeatable,
     ..read(BAKE, Post("/v1/macaroon"), Permission::MacaroonRead, "bake a macaroon")
@@ -25,6 +30,8 @@ static METHODS: [Method; 1] = [Method {
 struct BakeRequest {
     #[prost(message, repeated, tag = "1")]
     permissions: Vec<lnrpc::MacaroonPermission>,
+    #[prost(uint64, tag = "2")]
+    root_key_id: u64,
 }
 
 #[derive(prost::Message)]
@@ -39,6 +46,14 @@ pub fn can_bake(grants: &[Grant]) -> bool {
     grants.iter().any(|grant| {
         matches!((&*grant.entity, &*grant.action), ("macaroon", "generate") | ("uri", BAKE))
     })
+}
+
+/// The command that bakes a macaroon for `methods` by hand, beside lnd.
+#[doc(hidden)]
+#[must_use]
+pub fn command<'a>(methods: impl IntoIterator<Item = &'a str>) -> String {
+    let uris: String = methods.into_iter().map(|method| format!(" uri:{method}")).collect();
+    format!("lncli bakemacaroon --save_to debal.macaroon --root_key_id={ROOT_KEY_ID}{uris}")
 }
 
 /// Has the node bake a macaroon that allows exactly `methods`, and returns the bytes of its file.
@@ -57,7 +72,8 @@ pub async fn bake(config: Config, methods: &[&str]) -> Result<Zeroizing<Vec<u8>>
         entity: "uri".to_owned(),
         action: (*method).to_owned(),
     };
-    let request = BakeRequest { permissions: methods.iter().map(permission).collect() };
+    let permissions = methods.iter().map(permission).collect();
+    let request = BakeRequest { permissions, root_key_id: ROOT_KEY_ID };
     let lnd = Lnd::calling(Config { rest: None, ..config }, AllowList(&METHODS))?;
     let BakeResponse { macaroon } = lnd.call(BAKE, &request).await?;
     let bytes = hex::decode(&*Zeroizing::new(macaroon)).ok().filter(|bytes| !bytes.is_empty());

@@ -251,9 +251,8 @@ pub struct Permissions {
 #[must_use]
 pub fn permissions() -> Permissions {
     let baked: Vec<&Method> = METHODS.iter().filter(|method| method.baked).collect();
-    let uris: Vec<String> = baked.iter().map(|method| format!("uri:{}", method.name)).collect();
     Permissions {
-        bake_macaroon: format!("lncli bakemacaroon --save_to debal.macaroon {}", uris.join(" ")),
+        bake_macaroon: crate::bakery::command(baked.iter().map(|method| method.name)),
         methods: baked.iter().map(|method| (method.name, method.purpose)).collect(),
     }
 }

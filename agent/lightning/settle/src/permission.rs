@@ -119,9 +119,7 @@ pub fn bake_macaroon(tasks: &[Task]) -> String {
 }
 
 fn macaroon(names: impl Iterator<Item = &'static str>) -> String {
-    let uris = together(names).into_iter().map(|name| format!("uri:{name}"));
-    let uris: Vec<String> = uris.collect();
-    format!("lncli bakemacaroon --save_to debal.macaroon {}", uris.join(" "))
+    debal_lnd::bakery::command(together(names))
 }
 
 /// The command that makes one rune for these tasks. An agent that uses the node's own socket needs

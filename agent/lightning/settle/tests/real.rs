@@ -68,6 +68,20 @@ impl conformance::Lab for Real {
     }
 }
 
+async fn a_baked_macaroon_can_be_revoked_alone(lab: &lab::Lab) {
+    use debal_lnd::{Config, Lnd, Macaroon, bakery};
+    let older = lab.config(0, &["info:read"]);
+    let baker = || lab.config(0, &["macaroon:generate"]);
+    let baked = bakery::bake(baker(), &["/lnrpc.Lightning/GetInfo"]).await.unwrap();
+    let works = async |config: Config| Lnd::new(config).unwrap().get_info().await.is_ok();
+    let newer = || Config { macaroon: Macaroon::from_bytes(baked.to_vec()).unwrap(), ..baker() };
+    assert!(works(newer()).await);
+
+    lab.try_cli(0, &["deletemacaroonid", "33225"]).expect("the manual's command deletes the key");
+    assert!(!works(newer()).await);
+    assert!(works(older).await);
+}
+
 #[needs(lnd)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_lnd_nodes_keep_the_rules_of_the_port() {
@@ -77,6 +91,7 @@ async fn real_lnd_nodes_keep_the_rules_of_the_port() {
     rights::each_task_has_its_rights(grpc).await;
     let rest = |task| debal_lnd::Config { grpc: None, ..config(&lab, 0, task) };
     rights::each_task_has_its_rights(rest).await;
+    a_baked_macaroon_can_be_revoked_alone(&lab).await;
     let real = Real::new(lab);
     assert!(real.nodes()[0].info().await.unwrap().implementation.starts_with("lnd 0."));
     for node in real.nodes() {

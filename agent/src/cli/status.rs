@@ -167,6 +167,7 @@ fn channel_table(channels: &[ChannelStatus]) -> String {
     let cells = |channel: &ChannelStatus| {
         let state = match (channel.peer_up, channel.locked_msat) {
             (false, _) => "offline",
+            _ if channel.splice.is_some() => "splice",
             (true, 0) => "active",
             (true, _) => "HTLCs",
         };

@@ -19,6 +19,7 @@ pub(super) fn text(why: &Explanation, verbose: bool) -> String {
     let local = sat(channel.local_msat);
     out += &row("outbound", &format!("{local} of {} sat ({share})", sat(channel.capacity_msat)));
     out.extend(ring::age(why.balances_unix_ms).map(|age| row("", &format!("read {age}"))));
+    out.extend(channel.splice.map(|splice| row("splice", &splice.to_string())));
     if let Some(ppm) = channel.fee_ppm {
         let learned = why.learned_fee.as_ref().map(|note| format!("; {}", line(note)));
         out += &row("fee", &format!("{ppm} ppm now{}", learned.unwrap_or_default()));

@@ -69,6 +69,9 @@ pub struct ChannelStatus {
     pub local_sat: u64,
     /// Whether it can carry payments now.
     pub active: bool,
+    /// Whether a splice is pending. The capacity is then the new one, and the local balance the
+    /// lowest over all fundings.
+    pub has_pending_splice: bool,
     /// The median forecast; `None` beyond a week, or without forwards to learn from.
     pub time_to_depletion: Option<Duration>,
     /// The node's own payments over it, as the demand model expects them.
@@ -166,6 +169,7 @@ impl Daemon {
             approvals.current_channels(|_| true).into_iter().map(|channel| ChannelStatus {
                 id: ChannelId(channel.id),
                 peer: channel.peer.into(),
+                has_pending_splice: channel.splice().is_some(),
                 alias: channel.name,
                 capacity_sat: channel.capacity_sat,
                 local_sat: channel.local_sat,

@@ -141,7 +141,11 @@ impl<'a> Rounds<'a> {
     /// Whether the last pass may have read the balances too soon after a payment.
     fn awaits_credit(&self) -> bool {
         let pending = self.keeper.desk.picture(|picture| {
-            picture.channels.iter().flat_map(|(channel, _)| &channel.open).any(|htlc| htlc.incoming)
+            picture
+                .channels
+                .iter()
+                .flat_map(|(channel, _)| channel.htlcs())
+                .any(|htlc| htlc.incoming)
         });
         self.may_have_paid && pending.unwrap_or(false)
     }

@@ -199,7 +199,9 @@ async fn a_splice_in_is_no_fee_before_it_is_locked() {
     for lists_moves in [true, false] {
         let node = Node::start(lists_moves);
         let spend = json!({ "txid": "splice" });
-        node.fake.set_channel_fields(OLD_ID, json!({ "inflight": [{ "funding_txid": "splice" }] }));
+        let funding = json!({ "funding_txid": "splice", "splice_amount": 1_000_000,
+            "total_funding_msat": 2_000_000_000_u64 });
+        node.fake.set_channel_fields(OLD_ID, json!({ "inflight": [funding] }));
         node.record(event("wallet", "withdrawal", now_s(), -1_001_883_000, spend.clone()));
         node.record(event("wallet", "onchain_fee", now_s(), 1_001_883_000, spend));
         assert_eq!(node.net_msat(), 0);

@@ -25,6 +25,7 @@ function facts(channel, why, earned) {
     why.learned_fee ? ["Fee rule", capitalized(why.learned_fee)] : channel.fee_rule && ["Fee rule", `[${channel.fee_rule}]`],
     channel.fee_ppm != null && ["Our fee", `${ppm(channel.fee_ppm)} + ${number(channel.base_fee_msat)} msat`],
     channel.peer_fee_ppm != null && ["Peer's fee", `${ppm(channel.peer_fee_ppm)} + ${number(channel.peer_base_fee_msat)} msat`],
+    channel.splice && ["Splice", channel.splice.incoming_msat > 0 ? `Pending; it will add ${sat(channel.splice.incoming_msat)} of local balance` : "Pending; the capacity and the balance allow for it"],
     channel.locked_msat > 0 && ["In flight", sat(channel.locked_msat)],
     forecast?.depletion_s?.[0] != null && ["Depleted in (10 / 50 / 90 %)", times(forecast.depletion_s)],
     forecast?.saturation_s?.[0] != null && ["Full in (10 / 50 / 90 %)", times(forecast.saturation_s)],

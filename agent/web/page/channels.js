@@ -73,7 +73,7 @@ function show(row, channel) {
   const state = standing(channel);
   row.classList.toggle("bad", state !== "");
   put(name.firstChild, names(channel.peer));
-  put(name.lastChild, [channel.channel, state].filter(Boolean).join(" · "));
+  put(name.lastChild, [channel.channel, state, channel.splice && "splice pending"].filter(Boolean).join(" · "));
   const share = percent(ours, all);
   bar.style.width = `${35 + 65 * Math.sqrt(all / largest)}%`;
   bar.firstChild.style.width = `${(100 * ours) / all}%`;

@@ -58,6 +58,9 @@ pub struct Offer {
     pub channels: Vec<ChannelId>,
     /// Their local balance when the offer was made. Later changes use up its tiers.
     pub local_sat: u64,
+    /// Their capacity when the offer was made. A splice that changes it voids the offer.
+    #[doc(hidden)]
+    pub capacity_sat: Option<u64>,
     /// The amounts to receive, highest bid first.
     pub receive: Tiers,
     /// The amounts to send, lowest price first.

@@ -33,6 +33,7 @@ fn member(
     limits: CreditLimits,
 ) -> (Member, NodeState) {
     let offer = |id, local_sat, receive: &[Tier], send: &[Tier]| Offer {
+        capacity_sat: Some(2_000_000),
         channels: vec![ChannelId(id)],
         local_sat,
         receive: receive.iter().copied().collect(),

@@ -158,6 +158,13 @@ struct RawHtlc {
     expiry: u32,
 }
 
+impl Channel {
+    /// Reads one entry of `listpeerchannels`; `None` unless it is open and can be named.
+    pub(crate) fn from_entry(entry: &Value) -> serde_json::Result<Option<Self>> {
+        Ok(Raw::deserialize(entry)?.channel())
+    }
+}
+
 impl Raw {
     /// The channel, if it is open and can be named.
     fn channel(&self) -> Option<Channel> {

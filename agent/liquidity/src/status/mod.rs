@@ -175,6 +175,9 @@ pub struct ChannelStatus {
     pub remote_msat: u64,
     /// The amount in pending HTLCs.
     pub locked_msat: u64,
+    /// The pending splice. The capacity and the balances above already allow for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub splice: Option<PendingSplice>,
     /// The target of the local balance.
     pub target_msat: u64,
     /// Set only by version 1.
@@ -212,6 +215,23 @@ impl ChannelStatus {
     #[must_use]
     pub fn peer_name(&self) -> &str {
         name(self.alias.as_deref(), &self.peer)
+    }
+}
+
+/// A splice that is not locked yet.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PendingSplice {
+    /// The amount that it will add to the local balance.
+    pub incoming_msat: u64,
+}
+
+impl std::fmt::Display for PendingSplice {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.incoming_msat / 1_000 {
+            0 => f.write_str("pending; the capacity and the balance allow for it"),
+            sat => write!(f, "pending; it will add {} sat of local balance", crate::thousands(sat)),
+        }
     }
 }
 

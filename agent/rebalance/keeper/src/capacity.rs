@@ -37,6 +37,8 @@ pub struct CapacityReport {
     pub proposed_role: Option<RoleProposal>,
     /// The channels whose peers were offline.
     offline: BTreeSet<u64>,
+    /// The channels with a pending splice.
+    splicing: BTreeSet<u64>,
     /// The amount of the node's own payments in flight; `None` unless a capacity warning is open.
     sending_sat: Option<u64>,
     /// The sum of the local balances.
@@ -52,10 +54,17 @@ fn sum(amounts: impl Iterator<Item = u64>) -> u64 {
     amounts.fold(0, u64::saturating_add)
 }
 
+fn splicing(channels: &[Channel]) -> BTreeSet<u64> {
+    channels.iter().filter(|channel| channel.splice().is_some()).map(|channel| channel.id).collect()
+}
+
 fn pending_sat(channel: &Channel) -> ByDirection<u64> {
     ByDirection::from_fn(|direction| {
         let is_incoming = direction == Direction::Receive;
-        sum(channel.open.iter().filter(|htlc| htlc.incoming == is_incoming).map(|htlc| htlc.sat))
+        let htlcs = channel.htlcs().filter(|htlc| htlc.incoming == is_incoming);
+        // A splice-in will be there to send, like an outgoing HTLC that fails.
+        let splice_sat = if is_incoming { 0 } else { channel.splice_in_sat() };
+        sum(htlcs.map(|htlc| htlc.sat)).saturating_add(splice_sat)
     })
 }
 
@@ -84,9 +93,14 @@ impl CapacityReport {
     }
 
     /// Whether this report is outdated: the total local balance has changed, a peer has
-    /// reconnected, or own payments in flight have changed while a capacity warning is open.
+    /// reconnected, a splice has begun or ended, or own payments in flight have changed while a
+    /// capacity warning is open.
     #[must_use]
     pub fn is_outdated_by(&self, channels: &[Channel]) -> bool {
+        if splicing(channels) != self.splicing {
+            return true;
+        }
+
         let now_sending_sat = sending_sat(channels.iter().map(pending_sat));
         let remedy_sat = self.sending_sat.map_or(0, |sat| sat.abs_diff(now_sending_sat));
         // A peer's reconnection must trigger a pass, or two short outages would appear as one.
@@ -109,6 +123,7 @@ pub(crate) struct CapacityReading {
     reading: Reading,
     flows: BTreeMap<u64, OwnFlows>,
     offline: BTreeSet<u64>,
+    splicing: BTreeSet<u64>,
     uncounted_sent_sat: u64,
     is_complete: bool,
 }
@@ -149,6 +164,7 @@ impl CapacityReading {
             totals,
             flows: self.flows,
             offline: self.offline,
+            splicing: self.splicing,
             sending_sat: is_low
                 .then(|| sending_sat(channels.iter().map(|access| access.pending_sat))),
             local_sat: total(|channel| channel.local_sat),
@@ -380,6 +396,7 @@ impl Survey<'_> {
         CapacityReading {
             flows: flows.filter(|(_, flows)| *flows != OwnFlows::default()).collect(),
             offline: listed().filter(|channel| !channel.usable).map(|channel| channel.id).collect(),
+            splicing: splicing(&self.node.channels),
             uncounted_sent_sat: records.uncounted_sent_sat,
             is_complete: !self.awaits_records,
             reading: Reading {

@@ -253,6 +253,8 @@ impl Survey<'_> {
         let lowest_sat = (self.bought_back_sat(channel, has_need))
             .clamp(target_sat.saturating_sub(width_sat), target_sat);
 
+        let splice_in_sat = self.node.channel(channel.id).map_or(0, |own| own.splice_in_sat());
+
         Band {
             floor_sat: lowest_sat
                 .max(theta_sat)
@@ -261,6 +263,7 @@ impl Survey<'_> {
                 .max(local_sat.saturating_sub(channel.can_send_sat)),
             ceiling_sat: (target_sat.saturating_add(width_sat))
                 .min(capacity_sat.saturating_sub(theta_sat))
+                .saturating_sub(splice_in_sat)
                 .min(local_sat.saturating_add(channel.can_receive_sat)),
         }
     }

@@ -118,6 +118,7 @@ impl PaymentChannels {
         };
         ceilings.extend(pool.iter().filter_map(keeps_inbound));
 
-        BalanceLimits { floors: vec![floor], ceilings }
+        let capacities_sat = [source, target].map(|state| (state.id, state.capacity_sat)).into();
+        BalanceLimits { floors: vec![floor], ceilings, capacities_sat }
     }
 }

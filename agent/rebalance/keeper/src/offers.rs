@@ -303,6 +303,7 @@ impl Bidding {
             let mut offer = Offer::default();
             offer.channels = shared.iter().map(|it| ChannelId(it.channel.id)).collect();
             offer.local_sat = shared.iter().map(|it| it.channel.local_sat).sum();
+            offer.capacity_sat = Some(shared.iter().map(|own| own.channel.capacity_sat).sum());
             // Forwarding is non-strict, so excluding one channel from sending or receiving excludes
             // all channels with its peer.
             let [mut receives, mut sends] =

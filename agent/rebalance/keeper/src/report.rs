@@ -248,9 +248,7 @@ fn stuck_htlc(pass: &PassSummary, stuck: &Pending) -> StuckHtlc {
 fn channel_status(channel: &Channel, verdict: &Verdict, policy: &Policy) -> ChannelStatus {
     let settings = policy.settings.channel(channel.id, &channel.peer);
     let default_sat = part(channel.capacity_sat, policy.target_ppm);
-    let pending_sat = channel.open.iter().map(|htlc| htlc.sat).fold(0, u64::saturating_add);
-    let remote_sat =
-        channel.capacity_sat.saturating_sub(channel.local_sat).saturating_sub(pending_sat);
+    let remote_sat = channel.capacity_sat.saturating_sub(channel.highest_local_sat());
     let demand = verdict.demand;
     let drain_msat = demand.out_msat_per_day.saturating_sub(demand.in_msat_per_day);
     let depletion_ms =
@@ -262,7 +260,8 @@ fn channel_status(channel: &Channel, verdict: &Verdict, policy: &Policy) -> Chan
         capacity_msat: msat(channel.capacity_sat),
         local_msat: msat(channel.local_sat),
         remote_msat: msat(remote_sat),
-        locked_msat: msat(pending_sat),
+        locked_msat: msat(channel.htlcs_sat()),
+        splice: channel.splice(),
         target_msat: msat(settings.target_sat(channel.capacity_sat).unwrap_or(default_sat)),
         outbound_percent: percent(channel.local_sat, channel.capacity_sat),
         left_alone: matches!(

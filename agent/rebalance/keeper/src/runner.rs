@@ -289,7 +289,7 @@ impl<'a> Keeper<'a> {
         own: &OwnRecords,
     ) -> Result<Vec<Pending>, BookError> {
         let open = node.channels.iter().flat_map(|channel| {
-            channel.open.iter().filter_map(move |htlc| {
+            channel.htlcs().filter_map(move |htlc| {
                 Some(Pending {
                     channel: channel.id,
                     incoming: htlc.incoming,

@@ -226,7 +226,7 @@ pub fn run_on(
             let text = if args.json {
                 format!("{}\n", serde_json::to_string(&ended).unwrap_or_default())
             } else {
-                show::report_with(&ended.report, ended.balances_after.as_deref())
+                show::final_report(&ended)
             };
             // A closed pipe, as with `| head`, is not an error.
             let _ = out.write_all(text.as_bytes());
@@ -353,10 +353,10 @@ fn work(
         };
         let request = (&ask, &terms, &options);
         let run_node = crate::search::RunNode::new(&*node);
-        let (result, _) = execute_ask(run_node, request, unix_s(), &mut tell, &mut note).await?;
+        let (result, read) = execute_ask(run_node, request, unix_s(), &mut tell, &mut note).await?;
 
         let stop = options.stop.clone().unwrap_or_default();
-        Ok(FinalReport::read(&*node, result.report, &stop).await)
+        Ok(FinalReport::read(&*node, result, &read, &stop).await)
     })
 }
 

@@ -2,8 +2,13 @@
 //!
 //! Every figure is shown with its unit.
 
-use crate::search::report::{FinalBalance, Payment, Report, Row};
+use crate::search::report::{FinalBalance, FinalReport, Payment, Report, Row, SplicingChannel};
 use debal_text::visible;
+
+/// The advice after a payment whose cancellation the node did not confirm.
+pub(crate) const RUN_AGAIN: &str = "The node did not confirm the cancellation of a payment, and \
+    may hold its HTLC. Run the same command again when the node is back; it fails the HTLC back \
+    first.";
 
 pub(crate) fn wrapped(text: &str) -> String {
     debal_text::wrapped(text, 2)
@@ -65,11 +70,27 @@ fn row(row: &Row, balances: Option<&[FinalBalance]>) -> String {
 /// Formats a report: the table of channels, then the totals.
 #[must_use]
 pub fn report(report: &Report) -> String {
-    report_with(report, None)
+    report_with(report, None, 0)
+}
+
+/// Names a channel's pending splice.
+pub(crate) fn splice(own: &SplicingChannel) -> String {
+    let SplicingChannel { channel, name, splice } = own;
+    wrapped(&format!("The splice of {channel} with {} is {splice}.", visible(name)))
+}
+
+/// Formats the command's report, with the splices and payments that are still pending.
+pub(crate) fn final_report(ended: &FinalReport) -> String {
+    let mut text = report_with(&ended.report, ended.balances_after.as_deref(), ended.open_payments);
+    text.extend(ended.pending_splices.iter().map(splice));
+    if ended.needs_another_run {
+        text += &wrapped(RUN_AGAIN);
+    }
+    text
 }
 
 /// Formats a report with the node's balances after the run. Without them, they are projected.
-pub(crate) fn report_with(report: &Report, balances: Option<&[FinalBalance]>) -> String {
+fn report_with(report: &Report, balances: Option<&[FinalBalance]>, open_payments: usize) -> String {
     let mut text = String::new();
     if !report.channels.is_empty() {
         text += &format!(
@@ -84,6 +105,13 @@ pub(crate) fn report_with(report: &Report, balances: Option<&[FinalBalance]>) ->
     if report.ended_before > 0 {
         text +=
             &format!("{} pending payments of an earlier run were resolved\n", report.ended_before);
+    }
+    if *wished_sat == 0 && open_payments > 0 {
+        return text
+            + &wrapped(
+                "nothing was sent: no target channel is far enough below its target while an \
+                 earlier payment is pending; try again when that has failed back",
+            );
     }
     if *wished_sat == 0 {
         return text + "nothing to do: no target channel is far enough below its target\n";
@@ -125,8 +153,8 @@ mod tests {
         };
         let run = Report { channels: vec![channel], ..Report::default() };
         let real = FinalBalance { channel: "800000x1x0".into(), local_sat: 2_700_000 };
-        assert!(report_with(&run, Some(&[real])).contains(" 4 %  90 % "));
-        assert!(report_with(&run, Some(&[])).contains(" 4 %   ? % "));
+        assert!(report_with(&run, Some(&[real]), 0).contains(" 4 %  90 % "));
+        assert!(report_with(&run, Some(&[]), 0).contains(" 4 %   ? % "));
 
         let shown = report(&run);
         let line = shown.lines().nth(1).unwrap();

@@ -15,13 +15,14 @@ use crate::engine::pay::FINAL_CLTV_DELTA;
 use crate::engine::payer::{
     HoldRequest, Payer, PayerError, PaymentHash, PaymentSecret, Preimage, Result,
 };
+use crate::engine::splice::{limit_replaced, uncovered_hop};
 use crate::engine::{ChannelId, NodeKey};
 use crate::search::graph::{Edge, Key, Policy};
 use async_trait::async_trait;
 use debal_cln::Limits;
 use debal_cln::payments::around::{Around, Course, HalfEdge, Hop};
-use debal_cln::payments::{ChannelUpdate, HeldState, Holder, LastHop, Leg, OpenChannel, Payments};
-use std::collections::BTreeMap;
+use debal_cln::payments::{ChannelReading, ChannelUpdate, HeldState, Holder, Leg, Payments};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -142,9 +143,9 @@ impl ClnPayer {
     }
 
     /// Lists our channels, and caches the id to use for each as a route's last hop.
-    async fn own_channels(&self) -> Result<Vec<(debal_cln::Channel, OpenChannel, LastHop)>> {
-        let channels = self.around.channels_with_last_hops().await?;
-        let ids = channels.iter().map(|(channel, _, last)| (channel.channel_id, last.channel_id));
+    async fn own_channels(&self) -> Result<Vec<ChannelReading>> {
+        let channels = self.around.read_channels().await?;
+        let ids = channels.iter().map(|own| (own.channel.channel_id, own.last_hop.channel_id));
         *self.last_hops.lock().unwrap_or_else(PoisonError::into_inner) = ids.collect();
         Ok(channels)
     }
@@ -156,7 +157,14 @@ impl ClnPayer {
         let info = info?;
         let own = own?;
         let me: Option<Key> = bytes(&info.node);
-        for (channel, _, last) in own {
+
+        // The graph keeps spent channels for a while. We know which of ours are open.
+        let is_own = |edge: &Edge| me.is_some_and(|me| edge.ends.contains(&me));
+        let open: BTreeSet<u64> = own.iter().map(|own| own.channel.channel_id).collect();
+        edges.retain(|id, edge| open.contains(id) || !is_own(edge));
+        limit_replaced(edges.values_mut().filter(|edge| !is_own(edge)), info.block_height);
+
+        for ChannelReading { channel, last_hop, liquidity, .. } in own {
             let (Some(me), Some(peer)) = (me, bytes(&channel.peer)) else { continue };
             let announced = edges.get(&channel.channel_id).and_then(|edge| {
                 let at = edge.ends.iter().position(|end| *end == peer)?;
@@ -164,17 +172,20 @@ impl ClnPayer {
             });
             let theirs =
                 announced.or(channel.peer_policy.map(|advertised| policy(&advertised, true)));
+            let max_incoming_msat = last_hop.max_in_flight_msat.min(liquidity.max_htlc_msat);
             let theirs = theirs.map(|advertised| Policy {
-                max_msat: advertised.max_msat.min(last.max_in_flight_msat),
+                max_msat: advertised.max_msat.min(max_incoming_msat),
                 ..advertised
             });
             // Our `htlc_maximum_msat` limits only forwards, so cap our own payments by the
             // channel's in-flight limit instead.
-            let max_msat = channel.max_in_flight_msat;
+            let max_msat = channel.max_in_flight_msat.min(liquidity.max_htlc_msat);
             let ours = Policy { max_msat, ..policy(&channel.our_policy, true) };
+            let capacity_msat =
+                liquidity.splice.map_or(channel.capacity_msat, |splice| splice.capacity_msat);
             let edge = Edge {
                 id: channel.channel_id,
-                capacity_sat: channel.capacity_msat / 1_000,
+                capacity_sat: capacity_msat / 1_000,
                 ends: [me, peer],
                 policies: [Some(ours), theirs],
             };
@@ -210,33 +221,34 @@ impl Payer for ClnPayer {
 
     async fn channels(&self) -> Result<Vec<Channel>> {
         let channels = self.own_channels().await?;
-        let read = |(channel, open, _): &(debal_cln::Channel, OpenChannel, LastHop)| {
+        let read = |ChannelReading { channel, open, liquidity, .. }: &ChannelReading| {
             let pending = channel.pending.iter().map(|htlc| OpenHtlc {
                 incoming: htlc.incoming,
                 sat: htlc.amount_msat / 1_000,
                 expiry: htlc.expiry_height,
             });
-            Some(Channel {
+            let current = Channel {
                 id: channel.channel_id,
                 peer: bytes(&channel.peer)?,
                 name: String::new(),
                 capacity_sat: channel.capacity_msat / 1_000,
                 local_sat: open.ours_msat / 1_000,
-                can_send_sat: open.can_send_msat / 1_000,
-                can_receive_sat: open.can_receive_msat / 1_000,
+                can_send_sat: liquidity.sendable_msat / 1_000,
+                can_receive_sat: liquidity.receivable_msat / 1_000,
                 usable: channel.active,
                 open: pending.collect(),
-            })
+            };
+            Some(current.with_splice(liquidity.splice))
         };
         Ok(channels.iter().filter_map(read).collect())
     }
 
     async fn channel_aliases(&self) -> Result<Vec<ChannelAliases>> {
-        let read = |(channel, _, last): (debal_cln::Channel, _, LastHop)| ChannelAliases {
+        let read = |ChannelReading { channel, last_hop, .. }| ChannelAliases {
             id: channel.channel_id,
-            ids: last.aliases,
+            ids: last_hop.aliases,
             point: Some(channel.point),
-            permanent_id: last.permanent_id,
+            permanent_id: last_hop.permanent_id,
         };
         Ok(self.own_channels().await?.into_iter().map(read).collect())
     }
@@ -325,6 +337,13 @@ impl Payer for ClnPayer {
     }
 
     async fn send(&self, payment: &Payment) -> Result<SendResult> {
+        // lightningd would send an HTLC that a pending splice does not cover, and jam the channel.
+        let channels = self.channels().await.map_err(PayerError::rejected)?;
+        if let Some(at) = uncovered_hop(&channels, &payment.hops) {
+            self.labels.lock().unwrap_or_else(PoisonError::into_inner).remove(&payment.hash);
+            return Ok(SendResult::Failed { at, why: FailureReason::Balance });
+        }
+
         let hop = |hop: &crate::search::graph::Hop| Hop {
             channel_id: hop.id,
             to: hex(&hop.to),

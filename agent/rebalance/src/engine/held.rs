@@ -40,12 +40,11 @@ impl HeldHtlcs {
             // Zero stands for an expiry that the node did not report.
             htlc.expiry != 0 && htlc.expiry.saturating_sub(height) <= margin
         };
-        if let Some(expiry) = channel.open.iter().filter(is_expiring).map(|htlc| htlc.expiry).min()
-        {
+        if let Some(expiry) = channel.htlcs().filter(is_expiring).map(|htlc| htlc.expiry).min() {
             return Some(Self::Expiring(expiry));
         }
 
-        let held: Vec<&OpenHtlc> = channel.open.iter().filter(|htlc| is_held(htlc)).collect();
+        let held: Vec<&OpenHtlc> = channel.htlcs().filter(|htlc| is_held(htlc)).collect();
         let held_sat = held.iter().map(|htlc| htlc.sat).fold(0, u64::saturating_add);
         if held_sat >= (channel.capacity_sat / 100 * HELD_PERCENT).max(1) {
             return Some(Self::Amount(held_sat));

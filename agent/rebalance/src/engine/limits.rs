@@ -1,10 +1,11 @@
 //! The floors and ceilings of local balances that a circular payment must respect.
 //!
 //! Customers pay while a rebalance runs, so [`super::pay::pay`] tests these limits against a fresh
-//! reading of the node before it sends, and again before it settles. A pending HTLC may end either
-//! way, so it counts towards a ceiling and never towards a floor.
+//! reading of the node before it sends, and again before it settles. A pending HTLC or splice may
+//! end either way, so it counts towards a ceiling and never towards a floor.
 
 use super::node::Channel;
+use std::collections::BTreeMap;
 
 /// A limit on the total local balance of some channels.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,6 +47,9 @@ pub struct Room {
 
 impl Room {
     const UNLIMITED: Self = Self { planned_sat: u64::MAX as i128, permitted_sat: u64::MAX as i128 };
+
+    /// Below every change, even one that regains a commitment fee.
+    const NONE: Self = Self { planned_sat: i64::MIN as i128, permitted_sat: i64::MIN as i128 };
 
     /// The amount for which to size a payment.
     #[must_use]
@@ -94,9 +98,18 @@ pub struct BalanceLimits {
     pub floors: Vec<Bound>,
     /// The highest balances of the target channels.
     pub ceilings: Vec<Bound>,
+    /// By channel: the capacity from which these balances were computed.
+    pub capacities_sat: BTreeMap<u64, u64>,
 }
 
 impl BalanceLimits {
+    /// No room if a splice or a close has made a channel's limits obsolete.
+    fn room_while_unchanged(&self, channels: &[Channel], id: u64) -> Room {
+        let Some(capacity_sat) = self.capacities_sat.get(&id) else { return Room::UNLIMITED };
+        let is_same = |channel: &Channel| channel.id == id && channel.capacity_sat == *capacity_sat;
+        if channels.iter().any(is_same) { Room::UNLIMITED } else { Room::NONE }
+    }
+
     /// The amount that `source` can send, routing fees included.
     #[must_use]
     pub fn room_to_send(&self, channels: &[Channel], source: u64) -> Room {
@@ -106,7 +119,7 @@ impl BalanceLimits {
         };
 
         let floors = self.floors.iter().filter(|floor| floor.channels.contains(&source));
-        floors.map(room).fold(Room::UNLIMITED, Room::narrower)
+        floors.map(room).fold(self.room_while_unchanged(channels, source), Room::narrower)
     }
 
     /// The amount that `target` can receive.
@@ -118,7 +131,7 @@ impl BalanceLimits {
         };
 
         let ceilings = self.ceilings.iter().filter(|ceiling| ceiling.channels.contains(&target));
-        ceilings.map(room).fold(Room::UNLIMITED, Room::narrower)
+        ceilings.map(room).fold(self.room_while_unchanged(channels, target), Room::narrower)
     }
 
     /// Tests both ends of a payment against a reading of the node.

@@ -5,6 +5,7 @@
 //! | [`pay`] | holds, sends, verifies, and then settles or fails back |
 //! | [`verify`] | decides whether the preimage may be revealed |
 //! | [`limits`], [`held`] | the balances and pending HTLCs that rule a payment out |
+//! | [`splice`] | a channel while a splice is pending |
 //! | [`failures`] | what a failed HTLC shows |
 //! | [`journal`], [`recovery`] | record a payment before sending, and resolve it after a crash |
 //! | [`moves`] | records the settled payments for accounting |
@@ -25,6 +26,7 @@ pub mod pay;
 pub mod payer;
 pub mod recovery;
 pub mod simulated;
+pub mod splice;
 pub(crate) mod stop;
 pub mod verify;
 

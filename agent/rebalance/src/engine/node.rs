@@ -48,9 +48,9 @@ pub struct Channel {
     pub peer: Key,
     /// The peer's alias; empty if unknown.
     pub name: String,
-    /// The channel capacity.
+    /// The channel capacity. During a splice, it is the capacity that the splice gives.
     pub capacity_sat: u64,
-    /// The local balance.
+    /// The local balance. During a splice, it is the lowest over all fundings.
     pub local_sat: u64,
     /// The outbound liquidity while the channel is `usable`. It may take several HTLCs to use.
     pub can_send_sat: u64,
@@ -58,12 +58,13 @@ pub struct Channel {
     pub can_receive_sat: u64,
     /// Whether the channel is active, with its peer online.
     pub usable: bool,
-    /// The pending HTLCs.
+    /// The pending HTLCs. A pending splice is one more incoming entry, with the amount that it adds
+    /// to `local_sat`, and with `u32::MAX` as its expiry.
     pub open: Vec<OpenHtlc>,
 }
 
 impl Channel {
-    /// The local balance if every pending HTLC ends in our favour.
+    /// The local balance if every pending HTLC ends in our favour, and a pending splice confirms.
     #[doc(hidden)]
     #[must_use]
     pub fn highest_local_sat(&self) -> u64 {

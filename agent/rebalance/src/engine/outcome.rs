@@ -32,6 +32,9 @@ pub enum Resolution {
         /// Whether the payment may have settled: its HTLC returned to us, but our node confirmed
         /// neither settling nor cancelling it. If false, the payment can only fail.
         may_be_paid: bool,
+        /// Whether our node did not confirm the cancellation, so that it may hold the HTLC until
+        /// the caller cancels again.
+        may_be_held: bool,
     },
     /// Our own node has refused the payment, or could not be read. Nothing was paid.
     NotSent(PayerError),

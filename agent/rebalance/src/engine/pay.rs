@@ -8,7 +8,7 @@ use super::verify::{Expected, Refusal, check};
 use super::{ChannelId, Resolution};
 use crate::search::graph::Hop;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 /// A payment that has neither arrived nor failed after this time is stuck. Its invoice is then
 /// cancelled, so that it can only fail, and nothing waits for it.
@@ -18,6 +18,9 @@ pub(crate) const FINAL_CLTV_DELTA: u32 = 40;
 /// After a stop request, the timeout for a payment to arrive, and again for it to fail back. Both
 /// fit into the ten seconds after which `docker stop` kills the process.
 const GRACE: Duration = Duration::from_secs(2);
+/// The time for which a cancellation is repeated while the node does not respond, as in a restart.
+const CANCEL_FOR: Duration = Duration::from_secs(60);
+const CANCEL_INTERVAL: Duration = Duration::from_millis(500);
 /// The maximum number of settle calls while the node does not respond.
 const SETTLE_ATTEMPTS: u32 = 20;
 /// A smaller HTLC has no output in the commitment, and so adds no commitment fee.
@@ -73,7 +76,8 @@ pub struct PayOptions {
 /// 2. **Send.** [`Payer::send`] runs until the payment ends, and [`Payer::arrival`] beside it.
 /// 3. **Verify.** The held HTLC is compared with the order, and the limits are checked again.
 /// 4. **Settle or fail back.** [`Payer::settle`] if it matches, and otherwise [`Payer::cancel`],
-///    which also follows a failure, a timeout or a stop in step 2.
+///    which also follows a failure, a timeout or a stop in step 2. A hold survives a restart of the
+///    node, so the cancellation is repeated for a minute until the node confirms it.
 ///
 /// # Crashes
 ///
@@ -106,25 +110,25 @@ pub async fn pay(node: &dyn Payer, order: &Order, options: &PayOptions) -> Resol
     // 2. Send.
     let mut sending = node.send(&payment);
     let arrival = tokio::select! {
-        result = &mut sending => return end_unsettled(node, hash, result).await,
+        result = &mut sending => return end_unsettled(node, hash, result, stop).await,
         arrival = node.arrival(hash) => arrival.ok(),
         () = sleep(STUCK_AFTER) => None,
         () = stop.after(GRACE) => None,
     };
     let Some(arrival) = arrival else {
-        // Once cancelled, the payment can only fail. If this call is lost, recovery repeats it.
-        let _ = node.cancel(hash).await;
+        // Once cancelled, the payment can only fail. If the node stays down, recovery cancels it.
+        let may_be_held = cancel(node, hash, stop).await.is_err_and(is_outage);
         return match timeout(GRACE, sending).await {
-            Ok(result) => end_unsettled(node, hash, result).await,
-            Err(_) => Resolution::Stuck { may_be_paid: false },
+            Ok(result) if !may_be_held => end_unsettled(node, hash, result, stop).await,
+            _ => Resolution::Stuck { may_be_paid: false, may_be_held },
         };
     };
 
     // 3. Verify, and 4. settle or fail back.
     let confirmed = if let Err(refusal) = verify(node, order, &payment, &arrival).await {
-        fail_back(node, hash, Resolution::Mismatch(refusal)).await
+        fail_back(node, hash, Resolution::Mismatch(refusal), stop).await
     } else if let Err(cause) = check_limits(node, order, Some(&arrival), options).await {
-        fail_back(node, hash, cause).await
+        fail_back(node, hash, cause, stop).await
     } else {
         settle(node, &order.preimage, &arrival).await
     };
@@ -137,10 +141,15 @@ pub async fn pay(node: &dyn Payer, order: &Order, options: &PayOptions) -> Resol
     match (confirmed, result) {
         (Some(resolution @ Resolution::Settled(_)), _) | (Some(resolution), Some(_)) => resolution,
         // A hop that withholds our own failure locks the amount like any stuck payment.
-        (Some(_), None) => Resolution::Stuck { may_be_paid: false },
-        (None, None) => Resolution::Stuck { may_be_paid: true },
-        (None, Some(result)) => match end_unsettled(node, hash, result).await {
-            Resolution::Stuck { .. } => Resolution::Stuck { may_be_paid: true },
+        (Some(_), None) => Resolution::Stuck { may_be_paid: false, may_be_held: false },
+        (None, None) => {
+            let may_be_held = cancel(node, hash, stop).await.is_err_and(is_outage);
+            Resolution::Stuck { may_be_paid: true, may_be_held }
+        }
+        (None, Some(result)) => match end_unsettled(node, hash, result, stop).await {
+            Resolution::Stuck { may_be_held, .. } => {
+                Resolution::Stuck { may_be_paid: true, may_be_held }
+            }
             resolution => resolution,
         },
     }
@@ -187,9 +196,8 @@ async fn check_limits(
         return Ok(Vec::new());
     };
     let channels = read_channels(node, &options.stop).await.map_err(Resolution::NotSent)?;
-    let pending = |id: u64| {
-        channels.iter().filter(move |channel| channel.id == id).flat_map(|channel| &channel.open)
-    };
+    let pending =
+        |id: u64| channels.iter().filter(move |channel| channel.id == id).flat_map(Channel::htlcs);
 
     // The source's balance lacks our HTLC once that is sent. It regains the commitment fees of all
     // pending HTLCs, whichever way they end.
@@ -258,8 +266,38 @@ async fn settle(node: &dyn Payer, preimage: &Preimage, arrival: &Arrival) -> Opt
 }
 
 /// Fails the held HTLC back, and returns `cause`; `None` if the HTLC may still be held.
-async fn fail_back(node: &dyn Payer, hash: PaymentHash, cause: Resolution) -> Option<Resolution> {
-    node.cancel(hash).await.ok().map(|()| cause)
+async fn fail_back(
+    node: &dyn Payer,
+    hash: PaymentHash,
+    cause: Resolution,
+    stop: &Stop,
+) -> Option<Resolution> {
+    cancel(node, hash, stop).await.ok().map(|()| cause)
+}
+
+/// Cancels a hold, and waits for a node that does not respond. A stop request ends the wait.
+async fn cancel(node: &dyn Payer, hash: PaymentHash, stop: &Stop) -> Result<()> {
+    let deadline = Instant::now() + CANCEL_FOR;
+    let mut outage = None;
+
+    loop {
+        let error = match (node.cancel(hash).await, outage) {
+            (Err(error), _) if error.may_have_changed() => error,
+            // A node that is starting refuses calls until its plugins or its wallet are ready.
+            (Err(PayerError::Rejected(_)), Some(error)) => error,
+            (result, _) => return result,
+        };
+        if Instant::now() >= deadline || stop.is_requested() {
+            return Err(error);
+        }
+
+        outage = Some(error);
+        sleep(CANCEL_INTERVAL).await;
+    }
+}
+
+fn is_outage(error: PayerError) -> bool {
+    error.may_have_changed()
 }
 
 /// Cancels the hold of a payment whose sending has ended without a confirmed settlement.
@@ -271,15 +309,20 @@ async fn end_unsettled(
     node: &dyn Payer,
     hash: PaymentHash,
     result: Result<SendResult>,
+    stop: &Stop,
 ) -> Resolution {
-    // A failure to cancel is harmless, because the payment hash is never used again.
-    let _ = node.cancel(hash).await;
-
-    match result {
+    let resolution = match result {
         Ok(SendResult::Failed { at, why }) => Resolution::Failed { position: at, reason: why },
         Err(error) if !error.may_have_changed() => Resolution::NotSent(error),
         // After an unexpected success or a lost response, the payment stays open in the journal, so
         // that the next run queries its status.
-        Ok(SendResult::Paid) | Err(_) => Resolution::Stuck { may_be_paid: false },
-    }
+        Ok(SendResult::Paid) | Err(_) => {
+            let may_be_held = cancel(node, hash, stop).await.is_err_and(is_outage);
+            return Resolution::Stuck { may_be_paid: false, may_be_held };
+        }
+    };
+
+    // No HTLC is in flight and the hash is never used again, so a failure to cancel is harmless.
+    let _ = node.cancel(hash).await;
+    resolution
 }

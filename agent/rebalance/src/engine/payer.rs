@@ -58,7 +58,8 @@ pub trait Payer: Send + Sync {
     async fn hold(&self, request: &HoldRequest<'_>) -> Result<PaymentSecret>;
 
     /// Sends one HTLC over exactly the given route, and waits until it settles or fails. The
-    /// caller must use each hash once, because lnd sends a failed one again.
+    /// caller must use each hash once, because lnd sends a failed one again. An HTLC that a pending
+    /// splice of our channel does not cover fails for lack of balance, without being sent.
     async fn send(&self, payment: &Payment) -> Result<SendResult>;
 
     /// Waits until an HTLC with this hash is held, and reports it as our own node sees it.

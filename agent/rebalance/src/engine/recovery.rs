@@ -10,6 +10,10 @@ use tokio::time::{sleep, timeout};
 const STATUS_QUERIES: u32 = 20;
 /// A payment that is known to be stuck may stay so for days, and must not delay every run.
 const STUCK_STATUS_QUERIES: u32 = 6;
+/// An HTLC that our own node has held must still travel back along its route: about 30 seconds.
+const RELEASED_STATUS_QUERIES: u32 = 50;
+/// A node reports an HTLC that it holds at once.
+const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(1);
 const DELETE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Cancels the journal's open payments, journals the results of those that have ended, and returns
@@ -59,10 +63,17 @@ pub(crate) async fn forget_failed(
 }
 
 /// Returns the final status of a payment, or `Open` if the node does not report one in time.
-async fn cancel_and_wait(node: &dyn Payer, hash: PaymentHash, queries: u32) -> PaymentStatus {
-    for query in 0..queries {
+async fn cancel_and_wait(node: &dyn Payer, hash: PaymentHash, mut queries: u32) -> PaymentStatus {
+    for query in 0.. {
+        if query == queries {
+            break;
+        }
         match node.status(hash).await {
             Ok(PaymentStatus::Open) => {
+                // Until a released HTLC has ended, the balances look as if it had been paid.
+                if query == 0 && is_held(node, hash).await {
+                    queries = RELEASED_STATUS_QUERIES;
+                }
                 // Cancelling is refused if the HTLC is already failing back, which is harmless.
                 let _ = node.cancel(hash).await;
                 sleep(Duration::from_millis(25) * query).await;
@@ -74,8 +85,61 @@ async fn cancel_and_wait(node: &dyn Payer, hash: PaymentHash, queries: u32) -> P
     PaymentStatus::Open
 }
 
+async fn is_held(node: &dyn Payer, hash: PaymentHash) -> bool {
+    timeout(ARRIVAL_TIMEOUT, node.arrival(hash)).await.is_ok_and(|arrival| arrival.is_ok())
+}
+
 /// Deletes the node's records of a payment whose failure is journaled. They only take up space, so
 /// a refusal or a slow node is no error.
 pub async fn delete_failed(node: &dyn Payer, hash: PaymentHash) {
     let _ = timeout(DELETE_TIMEOUT, node.delete_failed(hash)).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::engine::node::Payment;
+    use crate::engine::payer::HoldRequest;
+    use crate::engine::simulated::{Network, PeerFault, read};
+    use crate::engine::{ChannelId, cln::hex};
+
+    #[tokio::test(start_paused = true)]
+    async fn an_htlc_that_our_node_has_held_ends_before_the_balances_are_read() {
+        let text = "network ring\n\
+                    me ada 2000000 1900000 0 0 0 0 0 0\n\
+                    ada bob 2000000 1900000 0 0 0 0 0 0\n\
+                    bob me 2000000 1900000 0 0 0 0 0 0\n";
+        let network = Network::new(&read(text).swap_remove(0).1);
+        let map = network.map();
+        let mut node = map.me();
+        let route = [101, 102, 103].map(|block: u64| {
+            let arc = map.leaving(block << 40 | 1 << 16, node).unwrap();
+            node = map.arc(arc).unwrap().to;
+            arc
+        });
+
+        // An earlier run has left its HTLC held, and the failure takes five seconds to return.
+        let hash = PaymentHash([7; 32]);
+        let amount_msat = 900_000_000;
+        let last_hop = ChannelId(0);
+        let request =
+            HoldRequest { hash, amount_msat, last_hop, channels: vec![], expiry: 0, label: None };
+        let secret = *network.hold(&request).await.unwrap().expose();
+        let hops = map.price(&route, amount_msat, 40, false).unwrap();
+        let payment = Payment { hash: hash.0, secret, hops, height: 800 };
+        assert!(timeout(Duration::from_secs(1), network.send(&payment)).await.is_err());
+
+        let entry = Entry { hash: hex(&hash.0), mark: Mark::Open, at_s: 0, fee_msat: 0 };
+        let mut journal = Journal::default();
+        journal.mark(entry.clone()).unwrap();
+        journal.finish(entry).unwrap();
+
+        network.set_fault("ada", Some(PeerFault::HoldsFailures));
+        let release = async {
+            sleep(Duration::from_secs(5)).await;
+            network.set_fault("ada", None);
+        };
+        let (ended, ()) = tokio::join!(recover(&network, &mut journal, false), release);
+        assert_eq!(ended.unwrap(), 1);
+    }
 }

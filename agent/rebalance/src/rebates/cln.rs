@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use debal_cln::Limits;
 use debal_cln::payments::around;
 use debal_cln::payments::rebates::{Invoice, InvoiceStatus, PayStatus, Rebates};
+use debal_types::ChannelId;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -135,13 +136,20 @@ impl RebateNode for ClnRebates {
     }
 
     async fn pay_invoice(&self, invoice: &str, max_fee_msat: u64) -> Result<PaymentState> {
-        let hash = self.decode_invoice(invoice).await?.hash;
+        let DecodedInvoice { hash, amount_msat, .. } = self.decode_invoice(invoice).await?;
         // Skip a pending or paid invoice, for which `xpay` would search until it times out.
         if let state @ (PaymentState::Pending | PaymentState::Succeeded { .. }) =
             self.payment_state(hash).await?
         {
             return Ok(state);
         }
+
+        let total_msat = amount_msat.saturating_add(max_fee_msat);
+        if let Some(id) = self.cln.channel_emptied_by_splice(total_msat).await? {
+            let reason = format!("it waits until the splice of {} is locked", ChannelId(id));
+            return Ok(PaymentState::Failed { reason });
+        }
+
         let paid = self.cln.pay(invoice, max_fee_msat, MAX_CLTV_DELTA, RETRY_S).await;
         if matches!(paid, Err(debal_cln::Error::Refused { .. })) {
             tokio::time::sleep(LATE_PARTS).await;

@@ -5,7 +5,7 @@
 mod balances;
 mod reason;
 
-pub(crate) use balances::{FinalBalance, FinalReport};
+pub(crate) use balances::{FinalBalance, FinalReport, SplicingChannel};
 pub(crate) use reason::{Cause, RunOutcome, StopReason};
 
 use crate::engine::Outcome;
@@ -116,6 +116,10 @@ pub struct RunResult {
     /// Whether other payments have left a source or target channel no room.
     #[doc(hidden)]
     pub was_superseded: bool,
+    /// The payments that the run leaves open, also those of earlier runs.
+    pub(crate) open_payments: usize,
+    /// Whether the node did not confirm the cancellation of one of them.
+    pub(crate) may_be_held: bool,
     /// By source or target channel: the HTLCs that its peer has failed.
     #[doc(hidden)]
     pub peer_failures: BTreeMap<u64, PeerFailures>,
@@ -292,6 +296,8 @@ pub(crate) fn describe(
         attempts,
         shortfalls,
         was_superseded: ending.was_superseded,
+        open_payments: 0,
+        may_be_held: ending.may_be_held,
         peer_failures: ending.peer_failures.clone(),
     }
 }

@@ -308,6 +308,7 @@ pub(crate) async fn search(
 
     let mut result = describe((read, request.goal), &places, (&now, &tries), &ending);
     read.map = now.map;
+    result.open_payments = journal.open_payments().len();
     result.report.dry_run = terms.dry_run;
     Ok(result)
 }

@@ -131,9 +131,9 @@ impl Read {
         (mut beliefs, before): (Beliefs, &[Seen]),
         now_s: u64,
     ) -> Self {
-        let open = channels.iter().flat_map(|channel| {
-            channel.open.iter().map(|htlc| (channel.id, htlc.sat, htlc.expiry))
-        });
+        let open = channels
+            .iter()
+            .flat_map(|channel| channel.htlcs().map(|htlc| (channel.id, htlc.sat, htlc.expiry)));
         let seen = open.map(|(channel, sat, expiry)| {
             let same = |one: &&Seen| (one.channel, one.sat, one.expiry) == (channel, sat, expiry);
             let since_s = before.iter().find(same).map_or(now_s, |one| one.since_s.min(now_s));
@@ -324,6 +324,7 @@ impl Read {
 
         for Place { channel, role, wish_sat, .. } in places {
             let levels = self.levels(channel, request, options);
+            limits.capacities_sat.entry(channel.id).or_insert(channel.capacity_sat);
             let strict = |sat: u64| Bound::strict(channel.id, sat);
 
             // Unlike a floor or a ceiling, a goal is not worth failing a payment for a small miss.

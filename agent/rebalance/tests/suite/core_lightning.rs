@@ -36,13 +36,13 @@ fn programs(directory: &Path) -> Vec<(String, Box<dyn Plugin>)> {
     [1, 2].map(start).into()
 }
 
-struct Lab {
+pub(crate) struct Lab {
     network: Network,
-    fake: Fake,
+    pub(crate) fake: Fake,
 }
 
 impl Lab {
-    fn start(holds: bool) -> Self {
+    pub(crate) fn start(holds: bool) -> Self {
         let network = Network::default();
         let fake = Fake::start_in(&network, circle());
         if holds {
@@ -53,11 +53,11 @@ impl Lab {
     }
 
     /// What we have in each channel, sat.
-    fn balances(&self) -> Vec<u64> {
+    pub(crate) fn balances(&self) -> Vec<u64> {
         self.fake.with(|node| node.channels.iter().map(|one| one.to_us_msat / 1_000).collect())
     }
 
-    async fn half(&self, terms: &Terms) -> Result<Report, String> {
+    pub(crate) async fn half(&self, terms: &Terms) -> Result<Report, String> {
         let payer = ClnPayer::new(self.fake.socket());
         let ask =
             Ask { from: vec![], to: vec![], avoid: vec![], aim: Aim::Share(50), max_ppm: 300 };
@@ -173,7 +173,7 @@ async fn an_undecryptable_failure_is_not_blamed_on_the_source() {
 
 /// Pays 100,000 sat around the circle, with `discount_msat` less fee for the first peer than the
 /// graph shows.
-async fn pay_around(lab: &Lab, channels: &[u64], discount_msat: u64) -> Outcome {
+pub(crate) async fn pay_around(lab: &Lab, channels: &[u64], discount_msat: u64) -> Outcome {
     let payer = ClnPayer::new(lab.fake.socket());
     let info = payer.info().await.unwrap();
     let map = Map::new(info.key, &payer.graph().await.unwrap().edges);

@@ -5,4 +5,5 @@
 mod core_lightning;
 mod network;
 mod real_ring;
+mod splices;
 mod suggest;

@@ -71,7 +71,7 @@ impl Lightning<'_> {
                 let (id, peer) = (ChannelId(it.id), it.peer.into());
                 let mut channel = ChannelState::new(id, peer, it.capacity_sat, it.local_sat);
                 channel.online = it.usable;
-                channel.pending_sat = it.open.iter().map(|htlc| htlc.sat).collect();
+                channel.pending_sat = it.htlcs().map(|htlc| htlc.sat).collect();
                 channel
             });
             let forwards = self.rebates.forwards(since_ms / 1_000).await?.into_iter().map(|it| {
@@ -264,8 +264,9 @@ impl Lightning<'_> {
         // Our own edges are in the node's graph, under ids that it sends by.
         let mut edges = self.edges_of(&nodes).await?;
         edges.extend(private.edges().filter(|edge| !edge.ends.contains(&info.key)));
+        let total_msat = terms.amount_msat.saturating_add(max_fee_msat);
         for own in self.payer.channels().await? {
-            if !own.usable || own.can_send_sat.saturating_mul(1_000) < terms.amount_msat {
+            if !own.usable || own.can_send_sat.saturating_mul(1_000) < total_msat {
                 edges.retain(|edge| edge.id != own.id);
             }
         }

@@ -204,7 +204,11 @@ fn channels(frame: &mut Frame<'_>, area: Rect, model: &mut Model) {
 fn channel(row: &ChannelRow) -> Row<'static> {
     let full = usize::try_from(row.percent() * GAUGE / 100).unwrap_or(0);
     let gauge = format!("[{:<10}] {:>3}%", "|".repeat(full), row.percent());
-    let state = Style::new().fg(if row.state == "active" { Color::Green } else { Color::Red });
+    let state = Style::new().fg(match row.state {
+        "active" => Color::Green,
+        "splice" => Color::Yellow,
+        _ => Color::Red,
+    });
     let rate =
         |ppm: Option<i64>| Cell::from(ppm.map_or_else(String::new, |ppm| format!("{ppm:>5}")));
     let net = row.net_msat.map_or_else(String::new, |net| {

@@ -186,6 +186,7 @@ impl Model {
         let state = match (channel.frozen, channel.peer_up) {
             (true, _) => "frozen",
             (_, false) => "offline",
+            _ if channel.splice.is_some() => "splice",
             _ => "active",
         };
         Row {
@@ -378,6 +379,7 @@ impl Model {
 
 fn explanation_lines(why: &Explanation) -> Vec<(&'static str, String)> {
     let mut lines = Vec::new();
+    lines.extend(why.channel.splice.map(|splice| ("Splice", splice.to_string())));
     if let Some(range) = why.forecast.as_ref().and_then(words::percentiles) {
         lines.push(("Range", range));
     }

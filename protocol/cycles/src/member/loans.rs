@@ -235,7 +235,9 @@ impl Member {
         let loans = self.group.loans.as_ref()?;
         let band = loans.limits.bands.get(&peer)?;
         let mut loan = *loans.by_peer.get(&peer)?;
-        if self.available(peer).channels.is_empty() {
+        // After a splice has begun, the band no longer keeps the loan within either balance.
+        let is_spliced = loan.capacity_sat != self.sum_with(peer, |channel| channel.capacity_sat);
+        if is_spliced || self.available(peer).channels.is_empty() {
             return None;
         }
 

@@ -117,7 +117,9 @@ impl Member {
         let mut with_peer = self.node.channels.iter().filter(|channel| channel.peer == peer);
         let is_complete = with_peer.all(|channel| offer.channels.contains(&channel.id));
         let is_online = channels.clone().any(|channel| channel.online);
-        if self.conditions.paused || !is_complete || !is_online {
+        let capacity_sat = total(channels.clone().map(|channel| channel.capacity_sat));
+        let is_spliced = offer.capacity_sat.is_some_and(|offered_sat| offered_sat != capacity_sat);
+        if self.conditions.paused || !is_complete || !is_online || is_spliced {
             return Offer::default();
         }
         // Customers move the balance too. One bucket is tolerated, or a busy channel would refuse

@@ -105,6 +105,18 @@ fn the_exposure_limits_open_cycles_and_not_those_that_have_settled() {
 }
 
 #[test]
+fn a_splice_voids_the_offers_and_loans_that_were_made_before_it() {
+    let mut spliced = Pair::new().node_b;
+    spliced.channels[0].capacity_sat = 300_000;
+    let mut lender = lender(A);
+    let _ = lender.handle(Input::Node(spliced), NOW);
+
+    assert_eq!(accepted(lender.clone(), 1, &[loan(A, 500_000, 0)]), 0);
+    assert_eq!(accepted(lender.clone(), 1, &[cycle(500_000, 400, 60)]), 0);
+    assert_eq!(lender.lend(2, limits(true), NOW).loans().len(), 1, "only the other channel");
+}
+
+#[test]
 fn no_loan_goes_below_the_floor_after_customers_have_moved_the_balance() {
     let mut node = Pair::new().node_b;
     node.channels[1].local_sat = 1_000_000;

@@ -96,6 +96,23 @@ impl Fake {
         self.inner.channel_fields.lock().unwrap()[scid] = fields;
     }
 
+    /// Begins a splice that changes each side's balance by so many sat. Like lightningd, the node
+    /// goes on reporting and sending the amounts of the current funding.
+    #[doc(hidden)]
+    pub fn begin_splice(&self, index: usize, local_sat: i64, remote_sat: i64) {
+        let channel = self.with(|node| {
+            node.channels[index].state = "CHANNELD_AWAITING_SPLICE";
+            node.channels[index].clone()
+        });
+        let total_msat = channel.total_msat.saturating_add_signed((local_sat + remote_sat) * 1_000);
+        let funding = serde_json::json!({
+            "funding_txid": "5c".repeat(32), "funding_outnum": 0, "feerate": "2000perkw",
+            "total_funding_msat": total_msat, "our_funding_msat": channel.to_us_msat,
+            "splice_amount": local_sat,
+        });
+        self.set_channel_fields(&channel.scid, serde_json::json!({ "inflight": [funding] }));
+    }
+
     /// Where its socket is.
     pub fn socket(&self) -> PathBuf {
         self.directory.path().join("lightning-rpc")

@@ -25,7 +25,12 @@ pub(crate) fn set_channel(node: &mut Node, params: &Value) -> Answer {
     if chosen.is_empty() {
         return Err(wrong("id: should be a channel ID or short channel ID: invalid token"));
     }
-    let usable = ["CHANNELD_NORMAL", "CHANNELD_AWAITING_LOCKIN", "DUALOPEND_AWAITING_LOCKIN"];
+    let usable = [
+        "CHANNELD_NORMAL",
+        "CHANNELD_AWAITING_SPLICE",
+        "CHANNELD_AWAITING_LOCKIN",
+        "DUALOPEND_AWAITING_LOCKIN",
+    ];
     if let Some(index) = chosen.iter().find(|index| !usable.contains(&node.channels[**index].state))
     {
         return Err(wrong(&format!("id: Channel in state {}", node.channels[*index].state)));

@@ -6,7 +6,7 @@
 
 use super::layers::{Constraint, Layers};
 use super::method::{LIST_SEND_PAYS, SEND_PAY, WAIT_SEND_PAY};
-use super::{ChannelUpdate, LastHop, OpenChannel, Payments};
+use super::{ChannelReading, ChannelUpdate, LastHop, OpenChannel, Payments};
 use crate::channel::{Channel, Policy};
 use crate::client::{Cln, Identity};
 use crate::error::{Error, Result};
@@ -17,7 +17,6 @@ use crate::number::{Msat, channel_number, channel_text, is_key, text};
 use crate::socket::{Limits, Refusal};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -236,14 +235,17 @@ impl Around {
     /// # Errors
     /// Those of any read.
     pub async fn channels_with_last_hops(&self) -> Result<Vec<(Channel, OpenChannel, LastHop)>> {
-        let (policies, amounts) =
-            tokio::join!(self.calls.cln.list_channels(), self.calls.list_last_hops());
-        let mut amounts: BTreeMap<u64, _> =
-            amounts?.into_iter().map(|both| (both.0.channel_id, both)).collect();
-        let with = |channel: Channel| {
-            amounts.remove(&channel.channel_id).map(|(open, last)| (channel, open, last))
-        };
-        Ok(policies?.into_iter().filter_map(with).collect())
+        let parts = |reading: ChannelReading| (reading.channel, reading.open, reading.last_hop);
+        Ok(self.read_channels().await?.into_iter().map(parts).collect())
+    }
+
+    /// The same, with each channel's totals and its pending splice.
+    ///
+    /// # Errors
+    /// Those of any read.
+    #[doc(hidden)]
+    pub async fn read_channels(&self) -> Result<Vec<ChannelReading>> {
+        self.calls.cln.read_channels().await
     }
 
     /// What every node announced for its channels.

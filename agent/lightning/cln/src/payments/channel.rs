@@ -1,11 +1,22 @@
 //! What our channels can carry now, as the node reckons it.
 
 use super::Payments;
-use crate::error::Result;
+use super::splice::{PendingFunding, SpliceEffect};
+use crate::channel::Channel;
+use crate::client::Cln;
+use crate::error::{Error, Result};
 use crate::method::LIST_PEER_CHANNELS;
 use crate::number::{Msat, channel_number, is_key};
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
+
+/// The largest HTLC unless both peers announce large channels. lightningd caps `spendable_msat` and
+/// `receivable_msat` at it.
+const MAX_SMALL_HTLC_MSAT: u64 = u32::MAX as u64;
+/// The weights of a commitment transaction with anchors and of one HTLC in it (BOLT 3).
+const COMMITMENT_WEIGHT: u64 = 1_124;
+const HTLC_WEIGHT: u64 = 172;
+const ANCHORS_MSAT: u64 = 660_000;
 
 /// An HTLC under way.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,6 +67,30 @@ pub struct LastHop {
     pub permanent_id: Option<String>,
 }
 
+/// The amounts that a channel can carry in successive HTLCs.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct Liquidity {
+    /// The outbound total in the current funding.
+    pub sendable_msat: u64,
+    /// The inbound total in the current funding.
+    pub receivable_msat: u64,
+    /// The limit on one HTLC in either direction.
+    pub max_htlc_msat: u64,
+    /// The pending splice, which may leave less than these totals.
+    pub splice: Option<SpliceEffect>,
+}
+
+/// Everything that one listing reports of an open channel.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct ChannelReading {
+    pub channel: Channel,
+    pub open: OpenChannel,
+    pub last_hop: LastHop,
+    pub liquidity: Liquidity,
+}
+
 #[derive(Deserialize, Default)]
 struct RawAliases {
     local: Option<String>,
@@ -89,8 +124,25 @@ struct Raw {
     our_reserve_msat: Option<Msat>,
     their_reserve_msat: Option<Msat>,
     last_tx_fee_msat: Option<Msat>,
+    feerate: Option<RawFeeRate>,
+    funding_txid: Option<String>,
+    #[serde(default)]
+    inflight: Vec<RawFunding>,
     #[serde(default)]
     htlcs: Vec<RawHtlc>,
+}
+
+#[derive(Clone, Copy, Deserialize)]
+struct RawFeeRate {
+    perkw: u64,
+}
+
+#[derive(Deserialize)]
+struct RawFunding {
+    funding_txid: String,
+    total_funding_msat: Msat,
+    /// The change of our own balance, in sat.
+    splice_amount: i64,
 }
 
 #[derive(Deserialize)]
@@ -115,42 +167,103 @@ impl Raw {
         Some((channel, LastHop { channel_id, aliases, max_in_flight_msat, permanent_id }))
     }
 
+    fn splice(&self) -> Option<SpliceEffect> {
+        // A dual-funded zero-conf channel lists its own funding until that confirms.
+        let is_splice =
+            |funding: &&RawFunding| Some(&funding.funding_txid) != self.funding_txid.as_ref();
+        let read = |funding: &RawFunding| PendingFunding {
+            capacity_msat: funding.total_funding_msat.0,
+            local_change_msat: funding.splice_amount.saturating_mul(1_000),
+        };
+
+        let fundings: Vec<_> = self.inflight.iter().filter(is_splice).map(read).collect();
+        SpliceEffect::of(self.total_msat?.0, &fundings)
+    }
+
+    /// One side's balance in the current funding, above its reserve and with its pending HTLCs.
+    fn above_reserve_msat(&self, is_peer: bool) -> Option<u64> {
+        let ours_msat = self.to_us_msat?.0;
+        Some(if is_peer {
+            self.total_msat?.0.saturating_sub(ours_msat).saturating_sub(self.their_reserve_msat?.0)
+        } else {
+            ours_msat.saturating_sub(self.our_reserve_msat?.0)
+        })
+    }
+
+    fn is_peer_funder(&self) -> Option<bool> {
+        Some(self.opener.as_deref()? != "local")
+    }
+
     /// Whether the funder cannot pay the commitment fee from above its reserve. No node then offers
     /// it an HTLC, which `spendable_msat` and `receivable_msat` do not show.
     fn is_funder_below_reserve(&self) -> Option<bool> {
-        let ours_msat = self.to_us_msat?.0;
-        let spare_msat = match self.opener.as_deref()? {
-            "local" => ours_msat.saturating_sub(self.our_reserve_msat?.0),
-            _ => self
-                .total_msat?
-                .0
-                .saturating_sub(ours_msat)
-                .saturating_sub(self.their_reserve_msat?.0),
-        };
-        Some(spare_msat < self.last_tx_fee_msat?.0)
+        let is_peer = self.is_peer_funder()?;
+        let splice = self.splice().unwrap_or_default();
+        let loss_msat = if is_peer { splice.remote_loss_msat } else { splice.local_loss_msat };
+
+        Some(self.above_reserve_msat(is_peer)?.saturating_sub(loss_msat) < self.last_tx_fee_msat?.0)
+    }
+
+    fn pending_msat(&self, incoming: bool) -> u64 {
+        let htlcs = self.htlcs.iter().filter(|htlc| (htlc.direction == "in") == incoming);
+        htlcs.map(|htlc| htlc.amount_msat.0).fold(0, u64::saturating_add)
+    }
+
+    /// The total that can move in one direction of the current funding. The node's own figure is
+    /// exact, unless it stops at the limit on one HTLC.
+    fn room_msat(&self, incoming: bool) -> u64 {
+        if self.is_funder_below_reserve() == Some(true) {
+            return 0;
+        }
+        let reported = if incoming { self.receivable_msat } else { self.spendable_msat };
+        let reported_msat = reported.unwrap_or_default().0;
+        if reported_msat != MAX_SMALL_HTLC_MSAT {
+            return reported_msat;
+        }
+
+        // The funder keeps the fee of a commitment with two more HTLCs, at twice the rate.
+        let weight = COMMITMENT_WEIGHT + HTLC_WEIGHT * (self.htlcs.len() as u64 + 2);
+        let sat_per_kw = self.feerate.map_or(0, |rate| rate.perkw);
+        let fee_msat = sat_per_kw.saturating_mul(2 * weight).saturating_add(ANCHORS_MSAT);
+        let kept_msat = if self.is_peer_funder() == Some(incoming) { fee_msat } else { 0 };
+
+        let free_msat = self.above_reserve_msat(incoming).unwrap_or(0);
+        let total_msat =
+            free_msat.saturating_sub(self.pending_msat(incoming)).saturating_sub(kept_msat);
+        total_msat.max(reported_msat)
+    }
+
+    fn liquidity(&self) -> Liquidity {
+        let is_capped =
+            [self.spendable_msat, self.receivable_msat].contains(&Some(Msat(MAX_SMALL_HTLC_MSAT)));
+        Liquidity {
+            sendable_msat: self.room_msat(false),
+            receivable_msat: self.room_msat(true),
+            max_htlc_msat: if is_capped { MAX_SMALL_HTLC_MSAT } else { u64::MAX },
+            splice: self.splice(),
+        }
     }
 
     /// The channel, if it is open and has its id.
     fn channel(self) -> Option<OpenChannel> {
         let open = matches!(self.state.as_str(), "CHANNELD_NORMAL" | "CHANNELD_AWAITING_SPLICE");
         (open && is_key(&self.peer_id)).then_some(())?;
-        let (capacity_msat, to_us) = (self.total_msat?.0, self.to_us_msat?.0);
-        let has_room = self.is_funder_below_reserve() != Some(true);
-        let htlcs: Vec<OpenHtlc> = self.htlcs.into_iter().map(RawHtlc::htlc).collect();
-        let under_way = |incoming: bool| {
-            let some = htlcs.iter().filter(|htlc| htlc.incoming == incoming);
-            some.fold(0_u64, |sum, htlc| sum.saturating_add(htlc.amount_msat))
-        };
+        let capacity_msat = self.total_msat?.0;
+        let to_us_msat = self.to_us_msat?.0;
+        let to_peer_msat = capacity_msat.saturating_sub(to_us_msat);
+
+        let Liquidity { sendable_msat, receivable_msat, max_htlc_msat, splice } = self.liquidity();
+        let splice = splice.unwrap_or_default();
         Some(OpenChannel {
             channel_id: channel_number(self.short_channel_id.as_deref()?)?,
-            peer: self.peer_id,
             active: self.peer_connected && self.reestablished != Some(false),
             capacity_msat,
-            ours_msat: to_us.saturating_sub(under_way(false)),
-            theirs_msat: capacity_msat.saturating_sub(to_us).saturating_sub(under_way(true)),
-            can_send_msat: self.spendable_msat.filter(|_| has_room).unwrap_or_default().0,
-            can_receive_msat: self.receivable_msat.filter(|_| has_room).unwrap_or_default().0,
-            htlcs,
+            ours_msat: to_us_msat.saturating_sub(self.pending_msat(false)),
+            theirs_msat: to_peer_msat.saturating_sub(self.pending_msat(true)),
+            can_send_msat: splice.sendable_msat(sendable_msat).min(max_htlc_msat),
+            can_receive_msat: splice.receivable_msat(receivable_msat).min(max_htlc_msat),
+            peer: self.peer_id,
+            htlcs: self.htlcs.into_iter().map(RawHtlc::htlc).collect(),
         })
     }
 }
@@ -171,10 +284,29 @@ impl Payments {
         let listed: Listed = self.cln.call(LIST_PEER_CHANNELS, json!({})).await?;
         Ok(listed.channels.into_iter().filter_map(Raw::channel).collect())
     }
+}
 
-    pub(super) async fn list_last_hops(&self) -> Result<Vec<(OpenChannel, LastHop)>> {
-        let listed: Listed = self.cln.call(LIST_PEER_CHANNELS, json!({})).await?;
-        Ok(listed.channels.into_iter().filter_map(Raw::with_last_hop).collect())
+impl Cln {
+    /// Reads our open channels from one listing, so that balances, HTLCs and splices agree.
+    pub(super) async fn read_channels(&self) -> Result<Vec<ChannelReading>> {
+        #[derive(Deserialize)]
+        struct Entries {
+            channels: Vec<Value>,
+        }
+        let read = |entry: &Value| -> serde_json::Result<Option<ChannelReading>> {
+            let Some(channel) = Channel::from_entry(entry)? else { return Ok(None) };
+            let raw = Raw::deserialize(entry)?;
+            let liquidity = raw.liquidity();
+            let reading = |(open, last_hop)| ChannelReading { channel, open, last_hop, liquidity };
+            Ok(raw.with_last_hop().map(reading))
+        };
+
+        let listed: Entries = self.call(LIST_PEER_CHANNELS, json!({})).await?;
+        let readings = listed.channels.iter().filter_map(|entry| read(entry).transpose());
+        readings.collect::<serde_json::Result<_>>().map_err(|error| Error::Protocol {
+            method: LIST_PEER_CHANNELS,
+            what: crate::number::text(&error.to_string(), 200),
+        })
     }
 }
 
@@ -196,6 +328,25 @@ mod tests {
         assert_eq!(ids(Some("0x0x7"), false), (7, 7));
         assert_eq!(ids(Some("0x0x7"), true), (7, 2));
         assert_eq!(ids(None, false), (1, 2));
+    }
+
+    #[test]
+    fn the_limit_on_one_htlc_is_not_taken_for_a_total() {
+        let raw = || {
+            Raw::deserialize(json!({
+                "peer_id": "02".repeat(33), "state": "CHANNELD_NORMAL", "short_channel_id": "1x1x1",
+                "total_msat": 16_000_000_000_u64, "to_us_msat": 10_000_000_000_u64,
+                "our_reserve_msat": 160_000_000, "their_reserve_msat": 160_000_000,
+                "opener": "local", "feerate": {"perkw": 1_000},
+                "spendable_msat": u32::MAX, "receivable_msat": u32::MAX,
+            }))
+            .unwrap()
+        };
+
+        // As the funder, we keep 2 * (1,124 + 2 * 172) + 660 = 3,596 sat.
+        assert_eq!(raw().liquidity().sendable_msat, 9_836_404_000);
+        assert_eq!(raw().liquidity().receivable_msat, 5_840_000_000);
+        assert_eq!(raw().channel().unwrap().can_send_msat, MAX_SMALL_HTLC_MSAT);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 //! lightningd refuses to send a hash that is pending or paid, whichever plugin requests it. Hashes,
 //! keys and preimages are in hex.
 
+use super::ChannelReading;
 use super::around::{Course, Hop, failed, route};
 use super::method::{SEND_PAY, WAIT_SEND_PAY};
 use crate::channel::Channel;
@@ -312,6 +313,22 @@ impl Rebates {
             amount_msat: raw.amount_msat.0,
             expires_s: raw.created_at.saturating_add(raw.expiry),
         })
+    }
+
+    /// A channel whose pending splice-out leaves less than `msat` to send. lightningd could still
+    /// choose it for a payment of that amount.
+    ///
+    /// # Errors
+    /// Those of any read.
+    #[doc(hidden)]
+    pub async fn channel_emptied_by_splice(&self, msat: u64) -> Result<Option<u64>> {
+        let is_emptied = |reading: &ChannelReading| {
+            let is_splice_out =
+                reading.liquidity.splice.is_some_and(|splice| splice.local_loss_msat > 0);
+            is_splice_out && reading.open.can_send_msat < msat
+        };
+        let emptied = self.cln.read_channels().await?.into_iter().find(is_emptied);
+        Ok(emptied.map(|reading| reading.channel.channel_id))
     }
 
     /// Pays an invoice, trying routes for `retry_s` seconds.

@@ -213,9 +213,10 @@ impl Rules<'_> {
         let name = channel.peer_name();
         let balance = sat(channel.local_msat);
         let id = format!("idle-{}", idle.channel);
+        let is_quiet = channel.peer_up && channel.locked_msat == 0 && channel.splice.is_none();
         let item = match &idle.close_command {
             // The advice can be minutes old, and a close that has to wait invites a force close.
-            Some(command) if channel.peer_up && channel.locked_msat == 0 => {
+            Some(command) if is_quiet => {
                 let title = format!("Close the idle channel with {name} to free {balance}");
                 TodoItem {
                     remedy: Remedy::CloseChannel,

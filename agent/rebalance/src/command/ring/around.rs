@@ -241,6 +241,7 @@ pub(crate) async fn move_within(
         let order = Order { preimage, hops, msat, channels, height: read.info.height };
         let resolution = pay(node, &order, &terms).await;
         let is_superseded = matches!(resolution, Resolution::Superseded { .. });
+        let may_be_held = matches!(resolution, Resolution::Stuck { may_be_held: true, .. });
         let outcome = Outcome::from(resolution);
         let mark = match outcome {
             Outcome::Paid(_) => Mark::Paid,
@@ -253,6 +254,9 @@ pub(crate) async fn move_within(
         }
         if mark != Mark::Paid && terms.stop.is_requested() {
             return Err(interrupted());
+        }
+        if may_be_held {
+            return Err(Failure::failed("hangs", crate::command::output::RUN_AGAIN));
         }
         let last = circle.links.len().saturating_sub(1);
         let found = match outcome {

@@ -78,9 +78,9 @@ fn keys(read: &Read, ring: &RingFile) -> Result<(Vec<Key>, bool), Failure> {
     Ok((keys, own.is_none()))
 }
 
-/// Picks among parallel channels: enabled ones first, then the largest.
+/// Picks among parallel channels: enabled ones first, then the largest, then the newest.
 fn best(read: &Read, arcs: &[u32]) -> Option<u32> {
-    let usable = |arc: &Arc| (!arc.policy.disabled, arc.capacity_sat);
+    let usable = |arc: &Arc| (!arc.policy.disabled, arc.capacity_sat, arc.id);
     arcs.iter().copied().max_by_key(|arc| read.map.arc(*arc).map(usable))
 }
 
@@ -88,7 +88,10 @@ fn links(read: &Read, keys: &[Key], channel: Option<u64>) -> Vec<Link> {
     let mut between: BTreeMap<(Key, Key), Vec<u32>> = BTreeMap::new();
     for (number, arc) in (0u32..).zip(read.map.arcs()) {
         let ends = (read.map.key(arc.from), read.map.key(arc.to));
-        if keys.contains(&ends.0) && keys.contains(&ends.1) {
+        // The graph keeps a channel of ours while it closes, and for a while after a splice.
+        let is_own = [ends.0, ends.1].contains(&read.info.key);
+        let is_gone = || is_own && read.channels.iter().all(|channel| channel.id != arc.id);
+        if keys.contains(&ends.0) && keys.contains(&ends.1) && !is_gone() {
             between.entry(ends).or_default().push(number);
         }
     }
@@ -140,8 +143,9 @@ impl Circle {
         }
         let Some((out, back)) = circle.ends(read) else { return Ok(circle) };
         let over = |channel: &Channel| channel.local_sat.saturating_sub(channel.capacity_sat / 2);
+        let expected_sat = |channel: &Channel| channel.local_sat + channel.splice_in_sat();
         let under =
-            |channel: &Channel| (channel.capacity_sat / 2).saturating_sub(channel.local_sat);
+            |channel: &Channel| (channel.capacity_sat / 2).saturating_sub(expected_sat(channel));
         let turn = !fixed && over(back).min(under(out)) > 0;
         let (out, back) = if turn { (back, out) } else { (out, back) };
         if turn {
@@ -149,7 +153,7 @@ impl Circle {
         }
         // Estimate the amount already moved around the ring from our own two channels, assuming
         // that each channel began with all its balance on one side.
-        let moved = out.capacity_sat.saturating_sub(out.local_sat).min(back.local_sat);
+        let moved = out.capacity_sat.saturating_sub(expected_sat(out)).min(back.local_sat);
         let smallest = circle.links.iter().filter_map(|link| read.map.arc(link.arc?));
         let most =
             smallest.map(|arc| arc.capacity_sat / 2).min().unwrap_or(0).saturating_sub(moved);

@@ -86,12 +86,22 @@ impl RingState {
         let (out, back) = self.circle.ends(&self.read)?;
         let near = self.sat <= out.capacity_sat.min(back.capacity_sat) / 100 * TOLERANCE_PERCENT;
         let (out, back) = (show::share(out), show::share(back));
+        let pending = if self.has_large_htlcs() { " Pending HTLCs may change that." } else { "" };
         (near && !self.has_explicit_amount).then(|| {
             show::wrapped(&format!(
                 "Nothing to move: your local balances are {out} % and {back} %, and a payment \
-                 would take a channel of the ring past 50 %."
+                 would take a channel of the ring past 50 %.{pending}"
             ))
         })
+    }
+
+    /// Whether pending HTLCs leave the balance of one of our two channels in doubt.
+    fn has_large_htlcs(&self) -> bool {
+        let is_in_doubt =
+            |own: &Channel| own.htlcs_sat() > own.capacity_sat / 100 * TOLERANCE_PERCENT;
+        self.circle
+            .ends(&self.read)
+            .is_some_and(|(out, back)| is_in_doubt(out) || is_in_doubt(back))
     }
 
     /// The balances that the payment is meant to leave, so that it is given up if a partner
@@ -111,6 +121,7 @@ impl RingState {
         BalanceLimits {
             floors: vec![bound(out, floor_sat)],
             ceilings: vec![bound(back, ceiling_sat)],
+            capacities_sat: [out, back].map(|own| (own.id, own.capacity_sat)).into(),
         }
     }
 
@@ -258,7 +269,13 @@ pub(super) async fn balance(
         let json = json!({"moved_sat": 0, "members": seen.members});
         return Ok(Shown { code: 4, text: seen.head() + &then, json });
     }
-    if let Some(text) = seen.done() {
+    if let Some(mut text) = seen.done() {
+        let has_open = journal.as_ref().is_some_and(|journal| !journal.open_payments().is_empty());
+        if has_open && seen.has_large_htlcs() {
+            let text = "an earlier payment is still pending; try again when it has failed back";
+            return Err(Failure::failed("hangs", text));
+        }
+        text += &show::splices(&seen.read, &seen.circle);
         return Ok(Shown { code: 0, text, json: json!({"moved_sat": 0}) });
     }
     let Some(mut journal) = journal else {

@@ -5,9 +5,10 @@
 use super::around::Found;
 use super::circle::Circle;
 use super::step::{DEFENSIVE_PPM, Member};
-use crate::command::output::thousands;
 pub(super) use crate::command::output::wrapped;
+use crate::command::output::{splice, thousands};
 use crate::engine::node::Channel;
+use crate::search::report::SplicingChannel;
 use crate::search::targets::Read;
 
 /// The width of the alias column, in characters.
@@ -38,10 +39,16 @@ pub(super) fn share(channel: &Channel) -> u64 {
     channel.local_sat.saturating_mul(100).checked_div(channel.capacity_sat).unwrap_or(0)
 }
 
-/// Notes for the operator: our node was added to the list, the smallest channel limits the amount,
-/// or our own fee is still set high to deter forwards.
+/// Names the pending splices of our two channels.
+pub(super) fn splices(read: &Read, circle: &Circle) -> String {
+    let own = circle.ends(read).into_iter().flat_map(|(out, back)| [out, back]);
+    own.filter_map(|channel| SplicingChannel::of(read, channel)).map(|own| splice(&own)).collect()
+}
+
+/// Notes for the operator: a splice is pending, our node was added to the list, the smallest
+/// channel limits the amount, or our own fee is still set high to deter forwards.
 pub(super) fn notes(read: &Read, circle: &Circle, members: &[Member]) -> String {
-    let mut text = String::new();
+    let mut text = splices(read, circle);
     if circle.added {
         text += "Your own node is not in the list; it was added to close the ring.\n";
     }

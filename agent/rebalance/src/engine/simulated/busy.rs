@@ -50,6 +50,8 @@ pub struct SentHtlc {
     pub sat: u64,
     /// Whether it has neither settled nor failed.
     pub is_pending: bool,
+    /// Whether it was sent although a pending splice did not cover it, which jams a real channel.
+    pub exceeds_splice: bool,
     /// Our channels at the moment when the preimage was revealed, if it was.
     pub channels_at_settlement: Option<Vec<Channel>>,
 }
@@ -66,6 +68,8 @@ pub(super) struct Activity {
     faults: watch::Sender<BTreeMap<Key, PeerFault>>,
     pub(super) locked: Vec<Locked>,
     pub(super) htlc_commit_fee_sat: u64,
+    /// By channel direction: the change of its balance in a pending splice.
+    pub(super) spliced_sat: BTreeMap<u32, i64>,
     /// `None` unless a test has asked for the record, which would slow down a benchmark.
     sent: Option<Vec<SentHtlc>>,
 }
@@ -162,6 +166,7 @@ impl Inner {
     }
 
     pub(super) fn record_sent(&self, payment: &Payment) {
+        let exceeds_splice = self.exceeds_splice(payment);
         let Some(sent) = &mut self.world().activity.sent else { return };
 
         let others = payment.hops.iter().filter(|hop| hop.to != self.me);
@@ -170,6 +175,7 @@ impl Inner {
             via: others.filter_map(|hop| self.names.get(&hop.to).cloned()).collect(),
             sat: payment.hops.last().map_or(0, |hop| hop.amount_msat / 1_000),
             is_pending: true,
+            exceeds_splice,
             channels_at_settlement: None,
         });
     }

@@ -7,11 +7,14 @@
 mod best;
 mod busy;
 mod sender;
+mod splicing;
 
 pub use best::{Best, best};
 #[doc(hidden)]
 pub use busy::{CustomerPayment, PeerFault, SentHtlc};
 pub use sender::{Request, Sender, Sent};
+#[doc(hidden)]
+pub use splicing::Splice;
 
 use crate::engine::node::{
     Arrival, Channel, ChannelAliases, FailureReason, Graph, HopResult, Info, Payment,
@@ -229,11 +232,8 @@ impl Inner {
     /// no more than `named`, and locks the amount on it.
     fn lock(&self, named: u32, msat: u64) -> std::result::Result<u32, FailureReason> {
         let mut world = self.world();
-        let able: Vec<u32> = self
-            .map
-            .alike(named)
-            .filter(|arc| world.sendable.get(*arc as usize).is_some_and(|left| *left >= msat))
-            .collect();
+        let able: Vec<u32> =
+            self.map.alike(named).filter(|arc| world.lowest_msat(*arc) >= msat).collect();
         world.picks = world.picks.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(99);
         let pick = usize::try_from(world.picks >> 33).unwrap_or(0) % able.len().max(1);
         let taken = able.get(pick).copied().ok_or(FailureReason::Balance)?;
@@ -364,7 +364,7 @@ impl Payer for Network {
             let sat = |arc: u32| world.sendable.get(arc as usize).copied().unwrap_or(0) / 1_000;
             let open = world.open_htlcs(number);
             let commit_fee_sat = world.activity.htlc_commit_fee_sat * open.len() as u64;
-            Channel {
+            let current = Channel {
                 id: arc.id,
                 peer: self.0.map.key(arc.to),
                 name: String::new(),
@@ -374,7 +374,8 @@ impl Payer for Network {
                 can_receive_sat: sat(number ^ 1),
                 usable: true,
                 open,
-            }
+            };
+            current.with_splice(world.splice(number, arc.capacity_sat))
         };
         Ok(ours.map(channel).collect())
     }

@@ -1,10 +1,12 @@
 //! The balances after a run, as the node reports them. Customers may have moved them too.
 
-use super::Report;
+use super::{Report, RunResult};
 use crate::engine::Payer;
 use crate::engine::node::{Channel, OpenHtlc};
 use crate::engine::pay::read_channels;
 use crate::engine::stop::Stop;
+use crate::search::targets::Read;
+use debal_liquidity::status::PendingSplice;
 use debal_types::ChannelId;
 use serde::Serialize;
 use std::time::Duration;
@@ -20,6 +22,25 @@ pub(crate) struct FinalBalance {
     pub(crate) local_sat: u64,
 }
 
+/// A channel of ours with a pending splice.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct SplicingChannel {
+    pub(crate) channel: String,
+    pub(crate) name: String,
+    #[serde(flatten)]
+    pub(crate) splice: PendingSplice,
+}
+
+impl SplicingChannel {
+    pub(crate) fn of(read: &Read, channel: &Channel) -> Option<Self> {
+        Some(Self {
+            splice: channel.splice()?,
+            channel: ChannelId(channel.id).to_string(),
+            name: read.names.of(&channel.peer),
+        })
+    }
+}
+
 /// A report with the node's balances after the run.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct FinalReport {
@@ -28,12 +49,35 @@ pub(crate) struct FinalReport {
     /// `None` for a dry run. It lacks the channels that could not be read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) balances_after: Option<Vec<FinalBalance>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) pending_splices: Vec<SplicingChannel>,
+    /// The payments of this or an earlier run that have not ended.
+    pub(crate) open_payments: usize,
+    /// Whether our node may hold one of them until the next run cancels it.
+    pub(crate) needs_another_run: bool,
 }
 
 impl FinalReport {
-    pub(crate) async fn read(node: &dyn Payer, report: Report, stop: &Stop) -> Self {
+    pub(crate) async fn read(
+        node: &dyn Payer,
+        result: RunResult,
+        read: &Read,
+        stop: &Stop,
+    ) -> Self {
+        let RunResult { report, open_payments, may_be_held: needs_another_run, .. } = result;
+        let splices = |channels: &[Channel]| -> Vec<_> {
+            channels.iter().filter_map(|channel| SplicingChannel::of(read, channel)).collect()
+        };
         if report.dry_run {
-            return Self { report, balances_after: None };
+            let pending_splices = splices(&read.channels);
+            let balances_after = None;
+            return Self {
+                report,
+                balances_after,
+                pending_splices,
+                open_payments,
+                needs_another_run,
+            };
         }
 
         let is_ours = |htlc: &OpenHtlc| {
@@ -42,9 +86,7 @@ impl FinalReport {
         let mut channels = Vec::new();
         for _ in 0..SETTLING_POLLS {
             channels = read_channels(node, stop).await.unwrap_or_default();
-            if stop.is_requested()
-                || !channels.iter().flat_map(|channel| &channel.open).any(is_ours)
-            {
+            if stop.is_requested() || !channels.iter().flat_map(Channel::htlcs).any(is_ours) {
                 break;
             }
             tokio::time::sleep(SETTLING_INTERVAL).await;
@@ -58,6 +100,7 @@ impl FinalReport {
             report.channels.iter().any(|row| row.channel == balance.channel)
         };
         let balances_after = Some(channels.iter().map(balance).filter(is_listed).collect());
-        Self { report, balances_after }
+        let pending_splices = splices(&channels);
+        Self { report, balances_after, pending_splices, open_payments, needs_another_run }
     }
 }

@@ -62,6 +62,8 @@ pub(crate) struct RunOutcome {
     pub(crate) causes: BTreeMap<u32, Cause>,
     pub(crate) peer_failures: BTreeMap<u64, PeerFailures>,
     pub(crate) was_superseded: bool,
+    /// The node did not confirm the cancellation of a payment.
+    pub(crate) may_be_held: bool,
 }
 
 fn plain(code: &'static str, text: impl Into<String>) -> Reason {
@@ -151,7 +153,9 @@ impl<'a> Reasons<'a> {
         let usable = |end: &End| {
             end.most_sat >= self.now.wish.least_sat && !self.now.barred.contains(&end.arc)
         };
-        let text = if stuck.clone().any(|one| one.ways.last() == Some(&target)) {
+        let text = if self.ending.may_be_held {
+            "the node stopped responding during a payment"
+        } else if stuck.clone().any(|one| one.ways.last() == Some(&target)) {
             "a payment to this channel is stuck; try again when it has failed back"
         } else if stuck.next().is_some() && !sources.iter().any(usable) {
             "a stuck payment blocks the source channel; try again when it has failed back"

@@ -167,6 +167,8 @@ pub struct Session<'a> {
     pause: bool,
     running: FuturesUnordered<BoxFuture<'a, (InFlight, Resolution)>>,
     deleting: FuturesUnordered<BoxFuture<'a, ()>>,
+    /// Whether the node did not confirm the cancellation of a payment.
+    may_be_held: bool,
     /// The payment attempts, in order of completion.
     pub tries: Vec<Try>,
     /// Whether a fee budget was exhausted.
@@ -213,6 +215,7 @@ impl<'a> Session<'a> {
             pause: false,
             deleting: FuturesUnordered::new(),
             running: FuturesUnordered::new(),
+            may_be_held: false,
             tries: Vec::new(),
             broke: false,
         };
@@ -234,6 +237,7 @@ impl<'a> Session<'a> {
     pub(crate) fn outcome(&self) -> RunOutcome {
         RunOutcome {
             broke: self.broke,
+            may_be_held: self.may_be_held,
             given_up: self.given_up.clone(),
             fees: self.rules.fees.clone(),
             lowest_sat: self.rules.lowest_sat,
@@ -495,8 +499,11 @@ impl<'a> Session<'a> {
     }
 
     fn ended(&mut self, in_flight: InFlight, resolution: Resolution) -> Result<(), JournalError> {
-        let may_be_paid =
-            matches!(resolution, Resolution::Settled(_) | Resolution::Stuck { may_be_paid: true });
+        let may_be_paid = matches!(
+            resolution,
+            Resolution::Settled(_) | Resolution::Stuck { may_be_paid: true, .. }
+        );
+        self.may_be_held |= matches!(resolution, Resolution::Stuck { may_be_held: true, .. });
         let (breach, was_attempted) = match resolution {
             Resolution::Superseded { breach, was_sent } => (Some(breach), was_sent),
             _ => (None, true),

@@ -190,7 +190,7 @@ impl Handle {
         let channels = self.desk.current_channels(|channel| nodes.contains(&channel.peer.into()));
         let held = self.desk.held_among(&channels);
         let channel = channels.iter().find(|channel| held.contains(&channel.id))?;
-        let expiry = channel.open.iter().map(|htlc| htlc.expiry).min()?;
+        let expiry = channel.htlcs().map(|htlc| htlc.expiry).min()?;
         Some(format!(
             "a stuck HTLC keeps cycles from the channel with {}; it expires at block {expiry}",
             self.alias(channel.peer.into())

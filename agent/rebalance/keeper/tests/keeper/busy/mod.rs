@@ -8,7 +8,7 @@ use debal_keeper::{Keeper, Mode, Terms};
 use debal_rebalance::Options;
 use debal_rebalance::ask::{Aim, Ask};
 use debal_rebalance::engine::simulated::{
-    CustomerPayment, Line, Network, PeerFault, SentHtlc, read,
+    CustomerPayment, Line, Network, PeerFault, SentHtlc, Splice, read,
 };
 use debal_rebalance::report::Report;
 use debal_rebalance::search::{RunNode, run};
@@ -84,7 +84,7 @@ impl BusyNode {
 
     async fn percent(&self, peer: &str) -> u64 {
         let channel = self.world.with(peer).await;
-        channel.local_sat * 100 / channel.capacity_sat
+        (channel.local_sat + channel.splice_in_sat()) * 100 / channel.capacity_sat
     }
 
     /// A customer's payment that settles at once.

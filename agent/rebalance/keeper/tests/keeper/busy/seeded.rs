@@ -1,4 +1,4 @@
-//! Draws a network, its customers and a faulty node, and checks what must hold on every seed.
+//! Draws a network, its customers, a faulty node and a splice, and checks what must always hold.
 //!
 //! `DEBAL_BUSY_SEEDS` sets the number of seeds.
 
@@ -19,6 +19,8 @@ struct Scenario {
     floor_percent: u32,
     faulty: &'static str,
     fault: PeerFault,
+    /// The peer of the channel that is spliced.
+    spliced: Option<&'static str>,
 }
 
 impl Scenario {
@@ -53,6 +55,7 @@ impl Scenario {
             },
             faulty,
             fault,
+            spliced: None,
         }
     }
 
@@ -83,6 +86,36 @@ impl Scenario {
         }
     }
 
+    /// Has either end splice in or out, before the first run or during it.
+    async fn add_splice(&mut self, node: &BusyNode, random: &mut ChaCha8Rng) {
+        let peer = if random.random() { "source0" } else { "target0" };
+        let channel = node.world.with(peer).await;
+        let is_ours: bool = random.random();
+
+        let spendable_sat = if is_ours { channel.can_send_sat } else { channel.can_receive_sat };
+        let sat = if random.random_bool(0.6) {
+            -spendable_sat.cast_signed() * random.random_range(60..100) / 100
+        } else {
+            channel.capacity_sat.cast_signed() * random.random_range(10..60) / 100
+        };
+        let splice = Splice {
+            local_sat: if is_ours { sat } else { 0 },
+            remote_sat: if is_ours { 0 } else { sat },
+        };
+
+        self.spliced = Some(peer);
+        let network = node.world.network.clone();
+        if random.random() {
+            assert!(network.begin_splice(channel.id, splice));
+            return;
+        }
+        let delay = Duration::from_millis(random.random_range(0..2_000));
+        tokio::spawn(async move {
+            tokio::time::sleep(delay).await;
+            network.begin_splice(channel.id, splice);
+        });
+    }
+
     /// Runs twice, as new processes, and returns the last explanation for `target0`.
     async fn run(&self, node: &BusyNode, first_minute: u64) -> String {
         let mut explanation = String::new();
@@ -102,6 +135,7 @@ impl Scenario {
 
     fn check_limits(&self, sent: &[SentHtlc]) {
         for htlc in sent {
+            assert!(!htlc.exceeds_splice, "beyond a pending funding: {htlc:?} in {self:?}");
             let Some(channels) = &htlc.channels_at_settlement else { continue };
             let [source, target] = [htlc.payment.hops.first(), htlc.payment.hops.last()]
                 .map(|hop| channels.iter().find(|channel| channel.id == hop.unwrap().id).unwrap());
@@ -140,7 +174,10 @@ impl Scenario {
         // The command picks only channels below 40 %, and customers can leave one just above.
         let enough_percent = if self.has_customers && !self.is_agent { 40 } else { 44 };
 
-        for index in 0..self.shape.targets {
+        // A splice can leave a target with a need below the smallest payment.
+        let first = usize::from(self.spliced == Some("target0"));
+
+        for index in first..self.shape.targets {
             let peer = format!("target{index}");
             let percent = node.percent(&peer).await;
             let is_filled_by_customers = self.has_customers && percent >= enough_percent;
@@ -174,7 +211,9 @@ async fn limits_bounds_and_reasons_hold_on_every_seed() {
     let seeds = std::env::var("DEBAL_BUSY_SEEDS").map_or(96, |count| count.parse().unwrap());
 
     // These two once repeated a stuck payment's source, and blamed a cooldown for one.
-    for seed in (0..seeds).chain([209, 377]) {
+    let plain = (0..seeds).chain([209, 377]).map(|seed| (seed, false));
+
+    for (seed, has_splice) in plain.chain((0..seeds).map(|seed| (seed, true))) {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let mut scenario = Scenario::draw(seed, &mut random);
         println!("seed {}", scenario.seed);
@@ -183,6 +222,9 @@ async fn limits_bounds_and_reasons_hold_on_every_seed() {
             BusyNode::new(scenario.shape).with_fault(scenario.faulty, scenario.fault.clone());
         if scenario.has_customers {
             scenario.add_customers(&node, &mut random).await;
+        }
+        if has_splice {
+            scenario.add_splice(&node, &mut random).await;
         }
         let mut explanation = scenario.run(&node, 0).await;
 

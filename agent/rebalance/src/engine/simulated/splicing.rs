@@ -1,0 +1,70 @@
+//! Pending splices of our channels in the simulated network.
+
+use super::{Inner, Network, World};
+use crate::engine::node::Payment;
+use debal_cln::payments::splice::{PendingFunding, SpliceEffect};
+
+/// A splice that stays pending. Negative amounts are spliced out.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Splice {
+    /// The change of our balance.
+    pub local_sat: i64,
+    /// The change of the peer's balance.
+    pub remote_sat: i64,
+}
+
+impl Network {
+    /// Begins a splice of our channel, unless a side lacks the balance for it.
+    #[doc(hidden)]
+    pub fn begin_splice(&self, channel: u64, splice: Splice) -> bool {
+        let Some(outgoing) = self.0.map.leaving(channel, self.0.map.me()) else { return false };
+        let mut world = self.0.world();
+        let changes = [(outgoing, splice.local_sat), (outgoing ^ 1, splice.remote_sat)];
+
+        let has_balance = |(arc, sat): &(u32, i64)| {
+            let spendable_msat = world.sendable.get(*arc as usize).copied().unwrap_or(0);
+            spendable_msat.checked_add_signed(sat.saturating_mul(1_000)).is_some()
+        };
+        let is_possible = changes.iter().all(has_balance);
+        if is_possible {
+            world.activity.spliced_sat.extend(changes);
+        }
+        is_possible
+    }
+}
+
+impl World {
+    /// The balance of a channel direction that its current and its pending funding both have.
+    pub(super) fn lowest_msat(&self, arc: u32) -> u64 {
+        let spliced_sat = self.activity.spliced_sat.get(&arc).map_or(0, |sat| (*sat).min(0));
+        let current_msat = self.sendable.get(arc as usize).copied().unwrap_or(0);
+        current_msat.saturating_add_signed(spliced_sat.saturating_mul(1_000))
+    }
+
+    /// The splice of the channel that leaves our node as `outgoing`, as Core Lightning lists it.
+    pub(super) fn splice(&self, outgoing: u32, capacity_sat: u64) -> Option<SpliceEffect> {
+        let local_sat = *self.activity.spliced_sat.get(&outgoing)?;
+        let remote_sat = *self.activity.spliced_sat.get(&(outgoing ^ 1))?;
+        let funding = PendingFunding {
+            capacity_msat: capacity_sat.saturating_add_signed(local_sat + remote_sat) * 1_000,
+            local_change_msat: local_sat * 1_000,
+        };
+        SpliceEffect::of(capacity_sat * 1_000, &[funding])
+    }
+}
+
+impl Inner {
+    /// Whether a payment's first or last HTLC fits the current funding, but not a pending one.
+    pub(super) fn exceeds_splice(&self, payment: &Payment) -> bool {
+        let world = self.world();
+        let ends = [(payment.hops.first(), 0), (payment.hops.last(), 1)];
+
+        ends.into_iter().any(|(hop, direction)| {
+            let Some(hop) = hop else { return false };
+            let Some(outgoing) = self.map.leaving(hop.id, self.map.me()) else { return false };
+            let arc = outgoing ^ direction;
+            let current_msat = world.sendable.get(arc as usize).copied().unwrap_or(0);
+            hop.amount_msat > world.lowest_msat(arc) && hop.amount_msat <= current_msat
+        })
+    }
+}

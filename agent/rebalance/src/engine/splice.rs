@@ -1,0 +1,124 @@
+//! A channel while a splice is pending, and the graph after one.
+//!
+//! [`Channel`] is released and cannot gain a field, so it lists a pending splice in `open`, as an
+//! amount that may become ours and never expires. Sums over `open` then count it towards targets
+//! and ceilings, and never towards a floor. Code about HTLCs themselves uses [`Channel::htlcs`].
+
+use super::node::{Channel, OpenHtlc};
+use crate::search::graph::{Edge, Hop, Key};
+use debal_cln::payments::splice::SpliceEffect;
+use debal_liquidity::status::PendingSplice;
+use std::collections::BTreeMap;
+
+/// No HTLC has this expiry: values from 500,000,000 are not block heights.
+const SPLICE_EXPIRY: u32 = u32::MAX;
+/// Core Lightning keeps a spent channel in its graph for this many blocks (BOLT 7).
+const SPENT_BLOCKS: u64 = 72;
+
+impl Channel {
+    /// Applies a pending splice to the reading of the current funding.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_splice(mut self, splice: Option<SpliceEffect>) -> Self {
+        let Some(splice) = splice else { return self };
+        let msat = |sat: u64| sat.saturating_mul(1_000);
+
+        self.capacity_sat = splice.capacity_msat / 1_000;
+        self.local_sat = self.local_sat.saturating_sub(splice.local_loss_msat / 1_000);
+        self.can_send_sat = splice.sendable_msat(msat(self.can_send_sat)) / 1_000;
+        self.can_receive_sat = splice.receivable_msat(msat(self.can_receive_sat)) / 1_000;
+
+        let sat = splice.local_gain_msat / 1_000;
+        self.open.push(OpenHtlc { incoming: true, sat, expiry: SPLICE_EXPIRY });
+        self
+    }
+
+    /// The pending splice, if any.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn splice(&self) -> Option<PendingSplice> {
+        let entry = self.open.iter().find(|entry| entry.expiry == SPLICE_EXPIRY)?;
+        Some(PendingSplice { incoming_msat: entry.sat.saturating_mul(1_000) })
+    }
+
+    /// The amount that a pending splice will add to the local balance.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn splice_in_sat(&self) -> u64 {
+        self.splice().map_or(0, |splice| splice.incoming_msat / 1_000)
+    }
+
+    /// The pending HTLCs.
+    #[doc(hidden)]
+    pub fn htlcs(&self) -> impl Iterator<Item = &OpenHtlc> + Clone {
+        self.open.iter().filter(|entry| entry.expiry != SPLICE_EXPIRY)
+    }
+
+    /// The amount of the pending HTLCs in both directions.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn htlcs_sat(&self) -> u64 {
+        self.htlcs().map(|htlc| htlc.sat).fold(0, u64::saturating_add)
+    }
+}
+
+/// The position of a circular route's first or last hop, if its HTLC exceeds what a pending splice
+/// of our channel leaves.
+pub(crate) fn uncovered_hop(channels: &[Channel], hops: &[Hop]) -> Option<usize> {
+    let exceeds = |position: usize, liquidity_sat: fn(&Channel) -> u64| {
+        let hop = hops.get(position)?;
+        let channel = channels.iter().find(|channel| channel.id == hop.id)?;
+        let is_covered = hop.amount_msat <= liquidity_sat(channel).saturating_mul(1_000);
+        (channel.splice().is_some() && !is_covered).then_some(position)
+    };
+
+    exceeds(0, |channel| channel.can_send_sat)
+        .or_else(|| exceeds(hops.len().checked_sub(1)?, |channel| channel.can_receive_sat))
+}
+
+/// Limits each channel to the capacity of any smaller one that may have replaced it.
+///
+/// Gossip does not link a splice to the channel that it has spent, and that channel stays listed as
+/// active. So every recent channel may be the successor of an older one between the same nodes.
+/// `edges` are in the order of their ids.
+pub(crate) fn limit_replaced<'a>(
+    edges: impl DoubleEndedIterator<Item = &'a mut Edge>,
+    height: u32,
+) {
+    let mut successors_sat: BTreeMap<[Key; 2], u64> = BTreeMap::new();
+
+    // A short channel id begins with its block, so this visits the newest channels first.
+    for edge in edges.rev() {
+        if let Some(successor_sat) = successors_sat.get(&edge.ends) {
+            edge.capacity_sat = edge.capacity_sat.min(*successor_sat);
+            for policy in edge.policies.iter_mut().flatten() {
+                policy.max_msat = policy.max_msat.min(successor_sat.saturating_mul(1_000));
+            }
+        }
+        if (edge.id >> 40) + SPENT_BLOCKS >= u64::from(height) {
+            successors_sat.insert(edge.ends, edge.capacity_sat);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_recent_smaller_channel_limits_an_older_one() {
+        let capacities = |newer_sat: u64, height: u32| {
+            let edge = |block: u64, capacity_sat: u64| {
+                let ends = [[2; 33], [3; 33]];
+                Edge { id: block << 40, capacity_sat, ends, policies: [None; 2] }
+            };
+            let mut edges = [edge(100, 5_000), edge(900, newer_sat)];
+            limit_replaced(edges.iter_mut(), height);
+            edges.map(|edge| edge.capacity_sat)
+        };
+
+        assert_eq!(capacities(2_000, 972), [2_000, 2_000]);
+        assert_eq!(capacities(2_000, 973), [5_000, 2_000]);
+        assert_eq!(capacities(9_000, 907), [5_000, 9_000]);
+    }
+}

@@ -13,14 +13,14 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
-pub mod forecast;
 #[doc(hidden)]
 pub mod gnn;
 pub mod model;
 pub mod needs;
 pub mod net;
-pub mod policy;
-pub mod rounds;
+mod v1;
+
+pub use v1::{forecast, policy, rounds};
 
 /// The released name of `gnn`.
 pub mod arcs {

@@ -8,9 +8,9 @@
 //! hash of all before it.
 
 pub use crate::net::Tensor;
+pub use crate::v1::decider::Decider;
 
 use crate::net::{Misfit, Net};
-use crate::policy::{ACTION_COUNT, FEATURE_COUNT};
 
 /// Largest model file that is read, bytes.
 pub const FILE_MAX_BYTES: usize = 256 * 1_024;
@@ -211,51 +211,11 @@ impl ModelFile {
     }
 }
 
-/// Who decides about a channel end.
-#[derive(Debug, Clone, PartialEq)]
-pub enum Decider {
-    /// A trained network.
-    Model {
-        /// Its name.
-        name: String,
-        /// Its version.
-        version: u32,
-        /// The network.
-        net: Net,
-    },
-    /// The margin rule.
-    Rule {
-        /// Why no model decides.
-        why: String,
-    },
-}
-
-impl Decider {
-    /// The policy in these bytes, or the rule and why.
-    pub fn from_bytes(bytes: &[u8]) -> Self {
-        let read = ModelFile::read(bytes).and_then(|file| {
-            let net = file.network(Kind::Policy, FEATURE_COUNT, ACTION_COUNT)?;
-            Ok((file, net))
-        });
-        match read {
-            Ok((ModelFile { name, version, .. }, net)) => Self::Model { name, version, net },
-            Err(refused) => Self::Rule { why: refused.to_string() },
-        }
-    }
-
-    /// Who decides unless an operator names a model: the rule, for the trained policy has not
-    /// beaten it by more than its interval (`debal learn evaluate --what policy`).
-    pub fn shipped() -> Self {
-        let why = "the trained policy is not significantly better than the rule";
-        Self::Rule { why: why.to_owned() }
-    }
-}
-
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
-    fn file() -> ModelFile {
+    pub(crate) fn file() -> ModelFile {
         let net = Net::new(&[2, 1], vec![1.0, -2.5, 0.5]).unwrap();
         ModelFile {
             kind: Kind::Policy,
@@ -312,23 +272,5 @@ mod tests {
         assert_eq!(ModelFile::read(&sealed(infinite)), Err(Refused::NotFinite));
         let wanted = Refused::OtherKind { found: "policy", wanted: "arcs" };
         assert_eq!(file().network(Kind::Arcs, 2, 1), Err(wanted));
-    }
-
-    #[test]
-    fn the_files_in_the_repository_are_whole() {
-        assert!(matches!(Decider::from_bytes(POLICY), Decider::Model { version: 1, .. }));
-        assert!(crate::forecast::Residual::shipped().is_ok());
-        assert!(POLICY.len().max(FORECAST.len()) <= 100 * 1_024);
-        assert!(matches!(Decider::shipped(), Decider::Rule { .. }));
-    }
-
-    #[test]
-    fn a_wrong_model_falls_back_to_the_rule_and_says_why() {
-        let Decider::Rule { why } = Decider::from_bytes(&file().write()) else {
-            panic!("a network of two inputs is no policy");
-        };
-        assert_eq!(why, "invalid network shape: it has 2 inputs and 1 outputs");
-        let Decider::Rule { why } = Decider::from_bytes(&[]) else { panic!("nothing is no model") };
-        assert_eq!(why, "this is not a model file");
     }
 }

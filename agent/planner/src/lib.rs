@@ -64,28 +64,24 @@
 //! | [`simplex`] | the cheapest integer flow that meets given supplies |
 //! | [`circulation`] | the most valuable circulation of a residual graph, with a dual certificate |
 //! | [`cycles`] | which short cycles carry that circulation |
-//! | [`prices`] | nearly the same circulation from neighbours' messages, balances kept private |
 //! | [`paths`] | the best payment paths between two nodes, or around one |
 //! | [`score`] | what unreliability costs |
-//! | [`leader`] | which cycles a leader proposes, given the members' summaries |
-//! | [`action`] | what a channel end asks for or lends, in the protocol's figures |
-//! | [`market`] | what a member says and offers in the protocol's price rounds |
 //! | [`convert`] | the same problem or network as a petgraph graph |
+//!
+//! [`leader`], [`action`], [`market`] and [`prices`] serve version 1: its plans and price rounds.
 
-pub mod action;
 pub mod charge;
 pub mod circulation;
 pub mod convert;
 pub mod cycles;
 pub mod document;
 pub mod exact;
-pub mod leader;
-pub mod market;
 pub mod network;
 pub mod paths;
 pub mod plan;
-pub mod prices;
 pub mod schedule;
 pub mod score;
 pub mod simplex;
-mod values;
+mod v1;
+
+pub use v1::{action, leader, market, prices};

@@ -4,7 +4,7 @@
 //! error.
 
 use crate::alone::{forecasts, month, public, small, sparse};
-use crate::payers;
+use crate::v1::payers;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches as _, ValueEnum as _};
 use debal_bench::experiment::Watch;

@@ -6,8 +6,8 @@
 mod alone;
 mod bench;
 mod fees;
-mod payers;
 mod tools;
+mod v1;
 
 use clap::{Args as _, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use debal_train::experiment;

@@ -22,23 +22,17 @@
 //! | [`figures`] | means and intervals |
 //! | [`report`] | table, CSV, JSON, SVG, page |
 
-pub mod b1;
 #[doc(hidden)]
 pub mod b12;
-pub mod b2;
-pub mod b3;
-pub mod b4;
-pub mod b5;
-pub mod clock;
 pub mod error;
 pub mod experiment;
-pub mod measures;
 pub mod method;
 pub mod methods;
-pub mod refusals;
 pub mod report;
 pub mod states;
+mod v1;
 
 pub use debal_simulator::figures;
 pub use debal_train::world::graphs;
 pub use error::BenchError;
+pub use v1::{b1, b2, b3, b4, b5, clock, measures, refusals};

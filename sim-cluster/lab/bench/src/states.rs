@@ -6,6 +6,7 @@
 pub use debal_train::world::{Channel, State};
 
 use debal_planner::circulation::ResidualArc;
+use debal_topology::balances::StartingBalances;
 
 /// The first of the seeds that parameters are tuned on; measured seeds count up from 1.
 pub const TUNING_SEEDS: std::ops::Range<u64> = 900_001..900_004;
@@ -87,5 +88,17 @@ impl Demands for State {
             });
         }
         arcs
+    }
+}
+
+/// The name of a way to draw balances.
+#[doc(hidden)]
+#[must_use]
+pub const fn balances_name(balances: StartingBalances) -> &'static str {
+    match balances {
+        StartingBalances::Uniform => "uniform",
+        StartingBalances::Half => "half",
+        StartingBalances::Bimodal => "bimodal",
+        StartingBalances::OneSided => "one-sided",
     }
 }

@@ -8,9 +8,9 @@ use super::job::{Job, Reached, read};
 use super::tools::Tool;
 use super::{column, drive, ratio, row, with_interval};
 use debal_bench::BenchError;
-use debal_bench::b1::state_name;
 use debal_bench::experiment::Watch;
 use debal_bench::report::{Column, Report, Row};
+use debal_bench::states::balances_name;
 use debal_learn::arcs::balances::Bimodal;
 use debal_rebalance::ask::LEAST_SAT;
 use debal_rebalance::map::Policy;
@@ -68,7 +68,7 @@ impl Balances {
 
     fn name(self) -> String {
         let prefix = if self.realistic { "realistic " } else { "" };
-        format!("{prefix}{}", state_name(self.shares))
+        format!("{prefix}{}", balances_name(self.shares))
     }
 }
 

@@ -1,12 +1,8 @@
 //! Measurements of one part each: the planner, price rounds, the arcs' network, the core, agents.
 
-mod agents;
 mod compare;
-mod forward;
-mod market;
 mod measure;
-mod refusals;
-mod table;
+pub mod table;
 
 // The planner is measured on the instances of its own tests and benches. It draws no random
 // numbers, so its library cannot export their generators.
@@ -17,12 +13,13 @@ mod graphs;
 #[path = "../../../../agent/planner/tests/oracles/lightning.rs"]
 mod lightning;
 
+use crate::v1::{agents, forward, market, refusals};
 use debal_topology::InputError;
 use sim_cluster::error::ClusterError;
 use std::process::ExitCode;
 
 /// What ends a tool.
-type Failure = Box<dyn std::error::Error>;
+pub type Failure = Box<dyn std::error::Error>;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Tool {

@@ -10,7 +10,6 @@ pub mod b10;
 pub mod b11;
 #[doc(hidden)]
 pub mod b12;
-pub mod b3;
 pub mod cli;
 pub mod draw;
 pub mod es;
@@ -21,15 +20,13 @@ pub mod fees;
 pub mod keeper;
 mod needs;
 pub mod nets;
-pub mod node;
 pub mod pool;
-pub mod rebel;
-pub mod rounds;
 pub mod stats;
-pub mod ttd;
+mod v1;
 pub mod world;
 
 pub use stats::Row;
+pub use v1::{b3, node, rebel, rounds, ttd};
 
 /// How far something long has come.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,13 +6,10 @@
 //! answer [`HOP_BYTES`] for each hop of a cycle the node takes part in.
 
 pub mod exact;
-pub mod greedy;
 pub mod local;
-pub mod operators;
-pub mod prices;
 pub mod revive;
-pub mod summaries;
-pub mod swaps;
+
+pub use crate::v1::methods::{greedy, operators, prices, summaries, swaps};
 
 use crate::method::{Cost, Method, Outcome};
 use crate::states::State;

@@ -5,7 +5,7 @@
 //! channels that disagree. It never sees a real graph.
 
 use super::module::{Inputs, Module, fresh};
-use super::training::{Effort, State, adam};
+use super::optimizer::{Effort, State, adam};
 use crate::{Error, Progress, Watch};
 use candle_core::{D, Device, Tensor};
 use debal_learn::arcs::balances::{BINS, BalanceModel, Distribution, Known, Topology};

@@ -5,7 +5,7 @@
 
 use super::balances::{LAYERS, log_uniform, sometimes, usage};
 use super::module::{Inputs, Module, fresh};
-use super::training::{Effort, State, adam};
+use super::optimizer::{Effort, State, adam};
 use crate::b10::world::{Arc, Network};
 use crate::b12::routes::{Preference, Routes};
 use crate::{Error, Progress, Watch};

@@ -7,13 +7,9 @@
 pub(crate) mod announced;
 pub(crate) mod balances;
 pub(crate) mod demand;
-pub mod history;
 pub mod module;
+pub(crate) mod optimizer;
 pub(crate) mod pieces;
-pub mod score;
-pub mod training;
 
-pub use history::{Fees, History, Moment};
-
-#[cfg(test)]
-mod tests;
+pub use crate::v1::arcs::history::{self, Fees, History, Moment};
+pub use crate::v1::arcs::{score, training};

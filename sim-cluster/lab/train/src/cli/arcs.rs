@@ -5,10 +5,11 @@
 use super::args::{Evaluate, Profile, Train};
 use super::files::{self, Made};
 use super::{Shown, teller};
-use crate::arcs::history::Sharing;
-use crate::arcs::training::{self, CI, FULL, LAYERS, State};
-use crate::arcs::{module, score};
+use crate::arcs::module;
+use crate::arcs::optimizer::{CI, FULL, LAYERS, State};
 use crate::stats::Row;
+use crate::v1::arcs::history::Sharing;
+use crate::v1::arcs::{score, training};
 use crate::{Error, Progress};
 use debal_learn::arcs::{Curve, Network};
 use debal_learn::model::{ARCS, Kind, ModelFile};

@@ -2,10 +2,10 @@
 //!
 //! It must never leave half a file: everything is written beside its place and then moved there.
 
-use crate::Error;
-use crate::arcs::training;
 use crate::es::State;
-use crate::{needs, node, ttd};
+use crate::v1::arcs::training;
+use crate::v1::{node, ttd};
+use crate::{Error, needs};
 use debal_learn::model::{FILE_MAX_BYTES, Kind, ModelFile, Refused};
 use debal_learn::net::Net;
 use debal_learn::rounds;

@@ -12,9 +12,10 @@ mod show;
 mod unused;
 
 use crate::es::State;
-use crate::node::{contest, training};
 use crate::stats::{Row, interval, paired};
-use crate::{Error, Progress, b3, needs, rounds, ttd};
+use crate::v1::node::{contest, training};
+use crate::v1::{b3, rounds, ttd};
+use crate::{Error, Progress, needs};
 use args::{Command, Evaluate, Line, Profile, Train, What};
 use debal_learn::forecast::Residual;
 use debal_learn::forecast::residual::{INPUTS, OUTPUTS};

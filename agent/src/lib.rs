@@ -71,6 +71,7 @@ mod events;
 pub mod fees;
 mod group;
 pub mod init;
+mod keys;
 mod liquidity;
 pub mod metrics;
 mod node;

@@ -4,7 +4,7 @@ use super::args::Target;
 use super::{client, typed};
 use crate::api::Op;
 use crate::config::{AgentConfig, LiquidityConfig};
-use debal_htlc::LightningKey;
+use crate::keys::LightningKey;
 use debal_liquidity::status::{ChannelStatus, Status};
 use debal_liquidity::{GoalScope, Mode, Policy, thousands};
 use debal_web::words::plain;

@@ -3,11 +3,11 @@
 use super::{Failure, Shown, agent};
 use crate::config::{AgentConfig, BAKED_NAME, Baking, LiquidityConfig, NodeAccess, SettingsFile};
 use crate::node::Requirements;
-use debal_lnd::bakery::ROOT_KEY_ID;
-use debal_lnd::records::{LIST_INVOICES, PENDING_CHANNELS};
-use debal_settle::permission::{
+use crate::node::permission::{
     GROUP_TASKS, NoTask, Task, bake_macaroon, create_rune, with_group, with_swaps,
 };
+use debal_lnd::bakery::ROOT_KEY_ID;
+use debal_lnd::records::{LIST_INVOICES, PENDING_CHANNELS};
 use serde_json::json;
 use std::path::PathBuf;
 

@@ -6,7 +6,7 @@
 use super::Sources;
 use super::raw::{self, ConfigError, Place, Value, Values};
 use super::table::{Kind, Knob};
-use debal_htlc::LightningKey;
+use crate::keys::LightningKey;
 use debal_liquidity::{ChannelSettings, Settings};
 use debal_types::ChannelId;
 use std::collections::BTreeMap;

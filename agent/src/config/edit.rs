@@ -10,7 +10,7 @@ use super::raw::{self, ConfigError, Place, Value, Values};
 use super::reader::Reader;
 use super::{AgentConfig, Sources};
 use super::{LiquidityConfig, RingName, SavedRing, rings, table, telling, value};
-use debal_htlc::LightningKey;
+use crate::keys::LightningKey;
 use debal_liquidity::Mode;
 use debal_liquidity::capacity::Role;
 use debal_types::ChannelId;

@@ -3,8 +3,8 @@
 use super::raw::ConfigError;
 use super::reader::Reader;
 use super::{AgentConfig, Ring};
+use crate::keys::LightningKey;
 use debal_cycles::{CreditLimits, NodeKey};
-use debal_htlc::LightningKey;
 use debal_joint::Prior;
 use debal_liquidity::{Goal, Mode};
 use debal_rebalance::ring::{ListedMember, MemberList};

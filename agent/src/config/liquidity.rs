@@ -4,7 +4,7 @@ use super::keeping::{self, KeepingConfig};
 use super::raw::{ConfigError, Value};
 use super::reader::Reader;
 use super::{AgentConfig, FeeOptions, GOAL, Ring, Sources, rings};
-use debal_htlc::LightningKey;
+use crate::keys::LightningKey;
 use debal_liquidity::capacity::Role;
 use debal_liquidity::payback::{PaybackLimits, Scope};
 use debal_liquidity::{Goal, GoalScope, Mode, Policy, Settings, Thresholds};

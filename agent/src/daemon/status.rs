@@ -3,7 +3,7 @@
 use super::{ChannelId, Daemon, NodeKey, Request, RingState};
 use crate::group::Membership;
 use crate::group::cycles::Handle;
-use debal_htlc::LightningKey;
+use crate::keys::LightningKey;
 use debal_liquidity::status::{NetworkChannel, NetworkStatus, RingVerdict};
 use std::collections::BTreeMap;
 use std::time::Duration;

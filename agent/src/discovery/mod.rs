@@ -9,12 +9,11 @@ pub(crate) mod transport;
 
 use crate::config::AgentConfig;
 use crate::events::{Entry, Feed, FeedEvent};
-use crate::node::NodeClient;
+use crate::keys::LightningKey;
+use crate::node::{ClientError, HtlcNode, NodeClient, PeerLink};
 use crate::supervisor::{Supervisor, Task};
 use debal_crypto::{Digest, NodeId};
-use debal_htlc::{Error, HtlcNode, LightningKey};
 use debal_net::{Multiaddr, NetHandle, PeerKey};
-use debal_settle::peers::PeerLink;
 use greeting::{Contact, Greeting};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -78,8 +77,8 @@ pub fn start(
     }))
 }
 
-fn warn(error: &Error) {
-    if let Error::Forbidden { call } = error {
+fn warn(error: &ClientError) {
+    if let ClientError::Forbidden { call } = error {
         tracing::warn!(
             call,
             "peer discovery is unavailable: the macaroon lacks a permission; see `debal doctor`"
@@ -115,7 +114,7 @@ impl Finder {
         }
     }
 
-    async fn attend(&mut self, inbox: &Inbox) -> Result<(), Error> {
+    async fn attend(&mut self, inbox: &Inbox) -> Result<(), ClientError> {
         let mut looked: Option<Instant> = None;
         loop {
             // The first pause lets the subscription begin before any answer can come.
@@ -136,7 +135,7 @@ impl Finder {
         }
     }
 
-    async fn greet_newcomers(&mut self) -> Result<(), Error> {
+    async fn greet_newcomers(&mut self) -> Result<(), ClientError> {
         let channels = self.node.channels().await?.channels;
         let with_channel: BTreeSet<_> = channels.iter().map(|channel| channel.peer).collect();
         self.peers = self.link.peers().await?;
@@ -152,13 +151,13 @@ impl Finder {
     }
 
     /// Whether it was sent. One peer that has just left must not end the round.
-    async fn greet(&self, peer: LightningKey, wants_answer: bool) -> Result<bool, Error> {
+    async fn greet(&self, peer: LightningKey, wants_answer: bool) -> Result<bool, ClientError> {
         let contact = self.membership.as_ref().map(|own| {
             let port = own.net.addresses().iter().find_map(|at| port_of(at, self.loopback));
             Contact { network: own.network, node: own.node, port: port.unwrap_or(0) }
         });
         match self.link.greet(peer, &Greeting { wants_answer, contact }.encode()).await {
-            Err(error @ Error::Forbidden { .. }) => Err(error),
+            Err(error @ ClientError::Forbidden { .. }) => Err(error),
             sent => Ok(sent.is_ok()),
         }
     }

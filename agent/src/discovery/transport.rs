@@ -1,8 +1,8 @@
 //! The transport of libp2p over the node's own connections.
 
-use debal_htlc::LightningKey;
+use crate::keys::LightningKey;
+use crate::node::PeerLink;
 use debal_net::{LightningLink, LightningTransport};
-use debal_settle::peers::PeerLink;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! The checks of a Core Lightning node: version, sync, hold plugins and settings.
 
 use super::{Check, Doctor, Finding, Severity};
-use debal_settle::permission::Task;
+use crate::node::Task;
 use std::path::Path;
 
 /// With more than this, lightningd's deadline leaves no time to claim the last leg of a cycle.

@@ -1,13 +1,11 @@
 //! The checks of an lnd node: version, sync, macaroon and `lnd.conf`.
 
 use super::{Check, Doctor, Finding, Probes, Severity, services, slots};
-use crate::node::{self, Requirements, missing_lnd_methods};
+use crate::node::{self, Requirements, Task, hold_expiry_delta, missing_lnd_methods};
 use debal_access::lnd_conf::{self, LndConf};
 use debal_lnd::{
     CertificateProblem, Error, Grant, Lnd, Macaroon, Place, PlaceError, Prefer, Version,
 };
-use debal_settle::lnd::hold_expiry_delta;
-use debal_settle::permission::Task;
 use debal_text::TextError;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -289,7 +287,7 @@ mod tests {
 
     #[test]
     fn the_printed_macaroon_covers_its_tasks_and_a_read_only_one_cannot_pay() {
-        let settle = grants(&debal_settle::permission::bake_macaroon(&[Task::Settle]));
+        let settle = grants(&node::permission::bake_macaroon(&[Task::Settle]));
         let member = Requirements { legs: true, ..Requirements::default() };
         assert_eq!(member.missing(&settle), [""; 0]);
         assert!(Requirements { swaps: true, ..member }.missing(&settle).contains(&"FundPsbt"));
@@ -304,7 +302,7 @@ mod tests {
     #[test]
     fn a_member_is_told_what_its_macaroon_keeps_it_from_doing() {
         let limitations =
-            |tasks| member_limitations(&grants(&debal_settle::permission::bake_macaroon(tasks)));
+            |tasks| member_limitations(&grants(&node::permission::bake_macaroon(tasks)));
         assert_eq!(limitations(&[Task::Observe, Task::Settle, Task::Join]), None);
         let text = limitations(&[Task::Observe, Task::Settle]).unwrap();
         assert!(text.contains("only over TCP") && !text.contains("forwards"), "{text}");

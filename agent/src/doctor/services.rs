@@ -1,10 +1,9 @@
 //! Checks that lnd's address leads to every service that the configuration needs.
 
 use super::{Check, Doctor, Finding, Severity};
-use crate::node::{self, Requirements};
+use crate::node::{self, Requirements, Task};
 use debal_lnd::Place;
 use debal_lnd::services::{Availability, Service, ServiceProbe};
-use debal_settle::permission::Task;
 use std::sync::Arc;
 use tokio::sync::Mutex;
 

@@ -4,12 +4,12 @@
 use super::addresses::AddressPolicy;
 use super::node_dial::{KnownAddresses, NodeDialer};
 use crate::discovery::transport::SUBSCRIBE_PAUSE;
+use crate::keys::LightningKey;
+use crate::node::PeerLink;
 use debal_crypto::NodeId;
 use debal_cycles::NodeKey;
 use debal_group::limits::LINKS;
-use debal_htlc::LightningKey;
 use debal_net::{LightningPeer, Multiaddr, NetHandle, PeerKey};
-use debal_settle::peers::PeerLink;
 use futures::FutureExt as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};

@@ -2,13 +2,14 @@
 
 use super::settings::Settings;
 use crate::clock;
-use crate::node::{Marker, MarkerError, NodeClient, Requirements};
+use crate::keys::{KeyBinding, LightningKey};
+use crate::node::{
+    ClientError, HtlcNode, LightningNode, Marker, MarkerError, NodeClient, PeerLink, Requirements,
+};
 use crate::store::DataDir;
 use debal_crypto::{Digest, Identity, NodeId, RealSuite, SeedFile, Suite};
 use debal_group::certificate::{self, CertificateError, VerifiedCertificate};
 use debal_group::{Crypto, Profile};
-use debal_htlc::{Error, HtlcNode, KeyBinding, LightningKey, LightningNode};
-use debal_settle::peers::PeerLink;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use std::sync::Arc;
 #[derive(Debug, thiserror::Error)]
 pub(super) enum NodeError {
     #[error(transparent)]
-    Node(#[from] Error),
+    Node(#[from] ClientError),
     #[error(transparent)]
     Identity(#[from] debal_crypto::SeedFileError),
     #[error("the macaroon does not allow {missing}. {advice}")]
@@ -47,7 +48,7 @@ impl Node {
         let identity = keys.suite.identity();
         let signed = self.client.sign(&KeyBinding::text(&identity.node(), group)).await?;
         let binding = KeyBinding::new(identity, group, self.info.key, signed.trim().to_owned());
-        let own = binding.signature.parse().map_err(|it| Error::Refused(format!("{it}")))?;
+        let own = binding.signature.parse().map_err(|it| ClientError::Refused(format!("{it}")))?;
         let (node, signatures) = (self.info.key.0.into(), (binding.node_signature, own));
         Ok(Profile::new(&keys.crypto(), group, node, signatures, clock::unix_ms()))
     }
@@ -60,14 +61,14 @@ pub(super) async fn mark(settings: &Settings) -> Result<Option<Marker>, NodeErro
         Ok(marker) => Ok(Some(marker)),
         Err(MarkerError::Taken(other)) => Err(NodeError::Taken(other)),
         // An observer's macaroon cannot set the marker, and an observer offers nothing.
-        Err(MarkerError::Node(Error::Forbidden { .. })) => Ok(None),
+        Err(MarkerError::Node(ClientError::Forbidden { .. })) => Ok(None),
         Err(MarkerError::Node(error)) => Err(error.into()),
     }
 }
 
 /// Refuses a macaroon that lacks what a member in this mode needs.
 pub(super) fn check_permissions(settings: &Settings) -> Result<(), NodeError> {
-    settings.node.check_files().map_err(|error| Error::Refused(error.to_string()))?;
+    settings.node.check_files().map_err(|error| ClientError::Refused(error.to_string()))?;
     // lnd itself validates a macaroon that cannot be read here.
     let Some(grants) = settings.node.grants() else { return Ok(()) };
     let requirements = settings.requirements();

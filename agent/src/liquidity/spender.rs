@@ -3,7 +3,7 @@
 
 use super::Shared;
 use super::warnings::Topic;
-use crate::node::{Marker, MarkerError};
+use crate::node::{ClientError, Marker, MarkerError};
 use debal_keeper::KeeperError;
 use std::time::{Duration, Instant};
 
@@ -47,7 +47,7 @@ impl Spender {
                 return Ok(false);
             }
             // Payments need the same permissions, and report their lack better.
-            Err(MarkerError::Node(debal_htlc::Error::Forbidden { .. })) => {}
+            Err(MarkerError::Node(ClientError::Forbidden { .. })) => {}
             Err(MarkerError::Node(error)) => return Err(KeeperError::Node(error.to_string())),
         }
         self.refusal = None;

@@ -16,13 +16,21 @@ pub(crate) use permissions::{MissingPermissions, Requirements, missing_lnd_metho
 pub(crate) use probe::{Cause, Fault, Probe};
 pub(crate) use records::{Identity, RecordError, Records};
 
+// The other modules use these two crates of version 1 only through here and `keys`.
+#[cfg(test)]
+pub(crate) use debal_htlc::Result as ClientResult;
+pub(crate) use debal_htlc::{Error as ClientError, HtlcNode, LightningNode};
+pub(crate) use debal_settle::invoice::payee as invoice_payee;
+pub(crate) use debal_settle::lnd::hold_expiry_delta;
+pub(crate) use debal_settle::peers::{OnGreeting, PeerLink};
+pub(crate) use debal_settle::permission::{self, Task};
+
 use crate::config::{ConfigError, NodeAccess};
 use debal_access::Access;
 use debal_access::lnd_conf::{self, LndConf};
 use debal_access::selection::Selection;
 use debal_cln::{Cln, Limits};
 use debal_fees_manager::{ClnNode, FeeNode, LndNode};
-use debal_htlc::HtlcNode;
 use debal_keeper::graph::GraphCache;
 use debal_ldk_client::LdkNode;
 use debal_lnd::payments::Payments;
@@ -32,7 +40,6 @@ use debal_rebalance::cln::ClnPayer;
 use debal_rebalance::engine::Payer;
 use debal_rebalance::lnd::LndPayer;
 use debal_rebalance::rebates::{ClnRebates, LndRebates, RebateNode};
-use debal_settle::peers::PeerLink;
 use ldk::{LdkFees, LdkPayer, LdkPeers, LdkRebates};
 use std::path::Path;
 use std::sync::Arc;
@@ -60,8 +67,8 @@ fn invalid(error: impl std::fmt::Display) -> ConfigError {
     ConfigError::Invalid(error.to_string())
 }
 
-fn refused(error: impl std::fmt::Display) -> debal_htlc::Error {
-    debal_htlc::Error::Refused(error.to_string())
+fn refused(error: impl std::fmt::Display) -> ClientError {
+    ClientError::Refused(error.to_string())
 }
 
 impl NodeClient {
@@ -143,7 +150,7 @@ impl NodeClient {
     }
 
     /// Signs with the node's key, marks the node as in use, and holds HTLCs.
-    pub(crate) fn signer(&self) -> Result<Arc<dyn HtlcNode>, debal_htlc::Error> {
+    pub(crate) fn signer(&self) -> Result<Arc<dyn HtlcNode>, ClientError> {
         Ok(match &self.access {
             NodeAccess::Lnd(place) => {
                 let config = client_config(place).map_err(refused)?;
@@ -157,7 +164,7 @@ impl NodeClient {
     }
 
     /// Connects to peers and exchanges custom messages.
-    pub(crate) fn peers(&self) -> Result<Arc<dyn PeerLink>, debal_htlc::Error> {
+    pub(crate) fn peers(&self) -> Result<Arc<dyn PeerLink>, ClientError> {
         Ok(match &self.access {
             NodeAccess::Lnd(place) => {
                 let config = client_config(place).map_err(refused)?;

@@ -1,8 +1,8 @@
 //! The members that the operator trusts, and the goal under which that was last decided.
 
 use super::DataDir;
+use crate::keys::LightningKey;
 use debal_cycles::NodeKey;
-use debal_htlc::LightningKey;
 use debal_liquidity::Goal;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

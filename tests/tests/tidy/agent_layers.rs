@@ -3,7 +3,8 @@
 use super::{assert_none, files};
 
 /// The top-level modules, lowest first. Each may import only those before it, and `compat`.
-const LAYERS: [&str; 21] = [
+const LAYERS: [&str; 22] = [
+    "keys",
     "task",
     "clock",
     "shutdown",
@@ -121,6 +122,18 @@ fn the_daemon_names_no_crate_of_version_1() {
         }
     }
     assert_none("version 1 outside v1 and compat", &offenders);
+}
+
+#[test]
+fn only_node_and_keys_name_the_clients_of_version_1() {
+    let mut sources = daemon_sources();
+    sources.retain(|source| !["node", "keys"].contains(&source.module.as_str()));
+    sources.retain(|source| {
+        source.code.contains("debal_htlc") || source.code.contains("debal_settle")
+    });
+
+    let offenders: Vec<String> = sources.into_iter().map(|source| source.path).collect();
+    assert_none("debal-htlc or debal-settle outside node and keys", &offenders);
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! Reads from the books what the payback limit needs of the node's own payments.
 
+use crate::keys::LightningKey;
 use crate::node::{NodeClient, Records};
 use debal_fees::state::Forward;
 use debal_fees_history::books::{Entry, EntryKind, Forwards, LabelledRebalance, Tables};
 use debal_fees_history::{FeeHistory, HistoryError};
-use debal_htlc::LightningKey;
 use debal_keeper::ApprovalQueue;
 use debal_keeper::pass::{OwnRecords, SentHtlc};
 use debal_liquidity::payback::{Mark, MarkedPayment, TRIAL_S};

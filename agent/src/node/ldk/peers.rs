@@ -1,10 +1,10 @@
 //! Custom messages to the peers that a cluster has connected. The node dials no others.
 
+use crate::node::{OnGreeting, PeerLink};
 use async_trait::async_trait;
 use debal_htlc::{Error, LightningKey, Result};
 use debal_ldk_client::wire::peers::Frame;
 use debal_ldk_client::{CallError, LdkNode};
-use debal_settle::peers::{OnGreeting, PeerLink};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 

@@ -17,11 +17,13 @@ pub mod es;
 pub mod experiment;
 #[doc(hidden)]
 pub mod fees;
+mod group;
 pub mod keeper;
 mod needs;
 pub mod nets;
 pub mod pool;
 pub mod stats;
+mod tables;
 mod v1;
 pub mod world;
 
@@ -72,4 +74,8 @@ pub enum Error {
     /// What was asked for cannot be done.
     #[error("{0}")]
     Usage(String),
+}
+
+fn failure(error: impl ToString) -> Error {
+    Error::Usage(error.to_string())
 }

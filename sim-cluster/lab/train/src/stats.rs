@@ -57,6 +57,14 @@ pub fn paired(a: &[f64], b: &[f64]) -> (f64, f64) {
     interval(&differences)
 }
 
+/// One sum over another, and each seed's relative deviation from that (the delta method).
+pub(crate) fn ratio(pairs: impl Iterator<Item = (f64, f64)>) -> (f64, Vec<f64>) {
+    let pairs: Vec<(f64, f64)> = pairs.collect();
+    let (over, under) = pairs.iter().fold((0.0, 0.0), |sum, it| (sum.0 + it.0, sum.1 + it.1));
+    let deviation = |it: &(f64, f64)| (it.0 / over - it.1 / under) * pairs.len() as f64;
+    (over / under, pairs.iter().map(deviation).collect())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -222,7 +222,7 @@ mod tests {
     #[test]
     fn revealing_nodes_are_found_and_their_limits_are_hidden_from_the_model() {
         let model = BalanceModel::shipped().unwrap();
-        let mut graph = crate::b10::world::generated(600).unwrap();
+        let mut graph = crate::group::world::generated(600).unwrap();
         assert!(evaluate(&model, &graph).unwrap_err().to_string().contains("no node"));
 
         let peers = graph.neighbours(debal_topology::Channel::enabled_both_ways);

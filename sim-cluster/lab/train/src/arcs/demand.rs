@@ -6,8 +6,8 @@
 use super::balances::{LAYERS, log_uniform, sometimes, usage};
 use super::module::{Inputs, Module, fresh};
 use super::optimizer::{Effort, State, adam};
-use crate::b10::world::{Arc, Network};
-use crate::b12::routes::{Preference, Routes};
+use crate::group::routes::{Preference, Routes};
+use crate::group::world::{Arc, Network};
 use crate::{Error, Progress, Watch};
 use candle_core::{Device, Tensor};
 use debal_cycles::demand::RoughCount;

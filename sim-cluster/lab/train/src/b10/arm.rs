@@ -1,16 +1,16 @@
-//! Code shared by all arms, and the arm in which each member rebalances alone.
+//! The gains of an arm, and the arm in which each member rebalances alone.
 //!
 //! A lone member uses the planner as a group of one, so that the arms differ only in cooperation.
 
-use super::offers::{MIN_SAT, Quotes};
-use super::world::{VALUE_PPM, World, key};
-use debal_cycles::{Cycle, Outcome};
+use super::offers::{MIN_SAT, Quotes, VALUE_PPM};
+use crate::group::tally::Tally;
+use crate::group::world::{World, key};
+use crate::group::{EPOCH_S, PLANS, START_S, blank};
+use debal_cycles::Outcome;
 use debal_joint::{Planner, Prior};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const EPOCHS: u64 = 144;
-pub(crate) const EPOCH_S: u64 = 600;
-pub(crate) const START_S: u64 = 1_800_000_000;
 /// `caps.fees_hour_sat` and `caps.fees_day_sat`.
 const BUDGETS: [(u64, u64); 2] = [(HOUR_S, 1_000_000), (86_400, 5_000_000)];
 /// An arm is at rest once an hour adds less than this share to the liquidity that it has restored.
@@ -18,77 +18,10 @@ const AT_REST: f64 = 0.01;
 /// A member with less budget than this waits for more.
 const SHORT_MSAT: u64 = 20_000;
 const HOUR_S: u64 = 3_600;
-/// Plans of one lone rebalance, at most.
-pub(crate) const PLANS: u64 = 100;
-
-/// The totals of an arm.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Tally {
-    /// By member, net of all fees; a debt that is never paid counts against both sides.
-    pub(super) gains_sat: Vec<f64>,
-    pub(super) lack_sat: f64,
-    pub(super) restored_sat: f64,
-    /// The fees paid to non-members.
-    pub(super) fees_sat: f64,
-    /// The amounts of committed cycles and circular payments.
-    pub(crate) moved_sat: f64,
-    pub(crate) committed: f64,
-    /// Those with two members or more.
-    pub(super) shared: f64,
-    pub(crate) failed: f64,
-    /// Those of rebate payments.
-    pub(crate) failed_rebates: f64,
-    pub(crate) refused: f64,
-    /// The same by reason.
-    pub(crate) refusals: BTreeMap<String, u64>,
-    pub(crate) unpaid_sat: f64,
-    /// The members' shortfall after each epoch.
-    pub(super) lacks_sat: Vec<f64>,
-    pub(crate) slowest_plan_s: f64,
-    /// The leaders' plans, and the time of all of them.
-    pub(crate) plans: u64,
-    pub(crate) planning_s: f64,
-    /// The plans with a cycle, and the refreshes, of a group that lends.
-    pub(crate) rounds: u64,
-    pub(crate) refreshes: u64,
-    /// One for each hop that a cycle or a rebate has passed, whether or not it has settled.
-    pub(crate) htlcs: u64,
-    /// The rebates' part of those.
-    pub(crate) rebate_htlcs: u64,
-    /// The payments of rebates that have arrived, and those that have not.
-    pub(crate) paid_rebates: u64,
-    pub(crate) undelivered_rebates: u64,
-    /// Their routing fees.
-    pub(crate) rebate_fees_msat: u64,
-    /// The channels of each cycle in the leader's first plan.
-    pub(super) first_routes: BTreeSet<BTreeSet<u64>>,
-}
 
 impl Tally {
     pub(super) fn gain_sat(&self) -> f64 {
         self.gains_sat.iter().sum()
-    }
-
-    pub(crate) fn count(&mut self, cycle: &Cycle, outcome: Outcome) {
-        self.htlcs += match outcome {
-            Outcome::RolledBack { hop, .. } => hop.into(),
-            _ => cycle.hops.len() as u64,
-        };
-
-        if outcome == Outcome::Committed {
-            self.moved_sat += cycle.amount_msat() as f64 / 1e3;
-            self.committed += 1.0;
-            self.shared += f64::from(cycle.parties.len() > 1);
-        } else {
-            self.failed += 1.0;
-        }
-    }
-
-    pub(super) fn count_refusal(&mut self, outcome: Outcome) {
-        if let Outcome::Refused { reason, .. } = outcome {
-            self.refused += 1.0;
-            *self.refusals.entry(format!("{reason:?}")).or_default() += 1;
-        }
     }
 
     /// Ends an epoch, and returns whether the arm has converged.
@@ -100,10 +33,6 @@ impl Tally {
             return false;
         };
         hour_ago - now <= AT_REST * (self.lack_sat - now)
-    }
-
-    pub(crate) fn new(world: &World<'_>) -> Self {
-        Self { lack_sat: world.group_lack_sat(), ..Self::default() }
     }
 
     /// Reads the gains from the balances.
@@ -206,13 +135,6 @@ impl Lone {
     pub(super) fn is_short(budget_msat: u64) -> bool {
         budget_msat < SHORT_MSAT
     }
-}
-
-/// A planner that knows the graph and nothing else. Its key is no node's.
-pub(crate) fn blank(world: &World<'_>, prior: Prior) -> Planner {
-    let mut planner = Planner::new([3; 33].into(), None).with_prior(prior);
-    planner.set_graph(&world.network.graph, START_S);
-    planner
 }
 
 /// Each member in turn, with its own knowledge only, until all are at rest.

@@ -1,8 +1,9 @@
 //! The best circulations with every balance known, and without base fees, HTLC limits, budgets or
 //! credit limits: one for each member in turn, and one for all together.
 
-use super::world::{VALUE_PPM, World};
+use super::offers::VALUE_PPM;
 use crate::Error;
+use crate::group::world::World;
 use debal_planner::simplex::{Arc, Problem, solve};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

@@ -3,50 +3,23 @@
 //! The arms run the product's estimator, planner, consent and credit limits. None of them sees a
 //! balance but the members' own; only the exact plans do.
 
-pub(crate) mod arm;
+mod arm;
 mod exact;
-pub(crate) mod group;
 mod offers;
-mod rebates;
-pub(crate) mod report;
+mod report;
 #[cfg(test)]
 mod tests;
-pub(crate) mod world;
+mod together;
 
 pub use report::Report;
 
+use crate::group::tally::Tally;
+use crate::group::world::{Balances, Group, Network, World, generated};
 use crate::{Error, Progress, Watch, pool};
-use arm::Tally;
 use clap::{Args, ValueEnum, value_parser};
 use debal_joint::Prior;
-use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use world::{Network, World};
-
-/// The distribution of hidden balances.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum Balances {
-    /// Bimodal, and in four of five channels the dearer side is the depleted one, as on mainnet
-    Realistic,
-    /// Beta(0.25, 0.25)
-    Bimodal,
-    /// Bimodal, and in four of five channels the cheaper direction is the depleted one
-    Worn,
-    /// Half of the channels have 2 to 6 % on one side, the others 25 to 75 %; not in training
-    HalfDrained,
-}
-
-/// The selection of members.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum Group {
-    /// Chosen at random
-    Strangers,
-    /// Each is a channel peer of an earlier one
-    Invited,
-}
 
 /// An arm that is compared with rebalancing alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -113,7 +86,7 @@ fn sample(world: &World<'_>, arms: &[Arm]) -> Result<Sample, Error> {
         (Arm::DearerEmpty, Prior::DearerSideEmpty),
     ];
     let chosen = priors.into_iter().filter(|(arm, _)| *arm == Arm::Together || arms.contains(arm));
-    let groups = chosen.map(|(arm, prior)| Ok((arm, group::together(world.clone(), prior)?)));
+    let groups = chosen.map(|(arm, prior)| Ok((arm, together::run(world.clone(), prior)?)));
     let mut groups: BTreeMap<Arm, Tally> = groups.collect::<Result<_, Error>>()?;
     if arms.contains(&Arm::AloneAgain) {
         let mut reversed = world.clone();
@@ -136,7 +109,7 @@ fn sample(world: &World<'_>, arms: &[Arm]) -> Result<Sample, Error> {
 pub fn run(options: &Options, watch: &mut Watch<'_>) -> Result<Report, Error> {
     let network = match &options.graph {
         Some(path) => debal_topology::load(path).map_err(|error| Error::Usage(error.to_string())),
-        None => world::generated(600),
+        None => generated(600),
     };
     let network = Network::new(&network?);
     network.check_size(options.members.iter().copied().max().unwrap_or(0).into())?;

@@ -1,17 +1,19 @@
 //! A member's needs and offers under the default settings, for liquidity that is worth
 //! [`VALUE_PPM`] below half and nothing above.
 
-use super::world::{VALUE_PPM, World, channel, key};
+use crate::group::CYCLES_PER_PLAN;
+use crate::group::world::{World, channel, key};
 use debal_cycles::{ChannelSummary, Credit, LoneQuote, Offer, Offers, Summary, Tier};
 use debal_types::Bounded;
 use std::collections::BTreeMap;
 
+/// A member's gain for each sat that brings a channel up towards half, and its loss for each that
+/// takes one below half.
+pub(super) const VALUE_PPM: u32 = 500;
 /// `rebalancing.min_payment_sat`.
 pub(super) const MIN_SAT: u64 = 50_000;
 /// The value less `fees.margin`.
 const MAX_PPM: u32 = VALUE_PPM / 5 * 4;
-/// `caps.cycles_per_plan`.
-const CYCLES: usize = 32;
 
 /// By the member's own arc to the peer.
 pub(super) type Quotes = BTreeMap<usize, Vec<LoneQuote>>;
@@ -32,7 +34,8 @@ impl World<'_> {
     /// A member's offers to the group. Others may move a channel by `policy.lend_band`.
     pub(super) fn offers(&self, node: usize, quotes: &Quotes, now_ms: u64) -> Offers {
         let mut offers = Offers::default();
-        (offers.made_ms, offers.min_amount_sat, offers.max_cycles) = (now_ms, MIN_SAT, CYCLES);
+        (offers.made_ms, offers.min_amount_sat, offers.max_cycles) =
+            (now_ms, MIN_SAT, CYCLES_PER_PLAN);
         for arc in self.network.leaving[node].iter().copied() {
             let ((lack, spare), need) = (self.lack_and_spare(arc), self.need_sat(arc));
             let band = self.network.arcs[arc].capacity_sat / 5;

@@ -1,12 +1,10 @@
 //! The figures of B10, as JSON and as tables of at most 80 columns.
 
-use super::arm::Tally;
-use super::world::Network;
-use super::{Arm, Balances, Group, Sample};
-use crate::stats::interval;
-use clap::ValueEnum;
-use comfy_table::presets::ASCII_MARKDOWN;
-use comfy_table::{CellAlignment, Table};
+use super::{Arm, Sample};
+use crate::group::tally::Tally;
+use crate::group::world::{Balances, Group, Network};
+use crate::stats::{interval, ratio};
+use crate::tables::{number, percent, table, with_interval, word};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -72,20 +70,8 @@ struct Means {
     slowest_plan_s: f64,
 }
 
-pub(crate) fn word(value: &impl ValueEnum) -> String {
-    value.to_possible_value().map(|it| it.get_name().to_owned()).unwrap_or_default()
-}
-
 pub(super) fn name(balances: Balances, group: Group, members: u16) -> String {
     format!("{}, {members} {}", word(&balances), word(&group))
-}
-
-/// One sum over another, and each seed's relative deviation from that (the delta method).
-pub(crate) fn ratio(pairs: impl Iterator<Item = (f64, f64)>) -> (f64, Vec<f64>) {
-    let pairs: Vec<(f64, f64)> = pairs.collect();
-    let (over, under) = pairs.iter().fold((0.0, 0.0), |sum, it| (sum.0 + it.0, sum.1 + it.1));
-    let deviation = |it: &(f64, f64)| (it.0 / over - it.1 / under) * pairs.len() as f64;
-    (over / under, pairs.iter().map(deviation).collect())
 }
 
 fn gain(one: &[&Tally], other: &[&Tally]) -> (f64, f64) {
@@ -205,40 +191,6 @@ impl Report {
             arms,
         });
     }
-}
-
-pub(crate) fn number(value: f64, digits: usize) -> String {
-    if value.is_finite() { format!("{value:.digits$}") } else { "-".to_owned() }
-}
-
-pub(crate) fn with_interval(value: f64, half: f64) -> String {
-    if half.is_finite() { format!("{value:.2} ±{half:.2}") } else { number(value, 2) }
-}
-
-pub(crate) fn percent(share: f64) -> String {
-    format!("{} %", number(100.0 * share, 0))
-}
-
-pub(crate) fn table(
-    f: &mut fmt::Formatter<'_>,
-    title: &str,
-    head: &[&str],
-    rows: Vec<Vec<String>>,
-) -> fmt::Result {
-    if rows.is_empty() {
-        return Ok(());
-    }
-    let mut table = Table::new();
-    table.load_style(ASCII_MARKDOWN).set_header(head.iter().copied()).add_rows(rows);
-    for (index, column) in table.column_iter_mut().enumerate() {
-        column.set_padding((0, 0));
-        column.set_cell_alignment(if index == 0 {
-            CellAlignment::Left
-        } else {
-            CellAlignment::Right
-        });
-    }
-    write!(f, "\n{title}\n{table}\n")
 }
 
 impl fmt::Display for Report {

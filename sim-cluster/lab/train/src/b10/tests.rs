@@ -15,7 +15,7 @@ fn measure(words: &str) -> Result<Report, Error> {
 
 #[test]
 fn a_group_gains_more_than_its_members_alone_and_less_than_the_exact_plan() {
-    let network = Network::new(&world::generated(600).unwrap());
+    let network = Network::new(&generated(600).unwrap());
     let world = World::new(&network, Balances::Worn, Group::Invited, 25, 101);
     let Sample { alone, groups, exact } = sample(&world, &[Arm::Exact]).unwrap();
     let (together, [exact_alone, exact_joint]) = (&groups[&Arm::Together], exact.unwrap());

@@ -3,17 +3,18 @@
 //! Members rebalance every 12 hours. A member that the hourly budget holds up continues in the next
 //! steps, so that it can use its daily budget as a running agent does.
 
-use super::manager::{LiquidityManager, Quotes};
 use super::rivals::Rival;
 use super::traffic::{Totals, Traffic, credit_fees};
 use super::triggers::NodeWatch;
 use super::world::{STEP_S, Scenario, is_due};
 use super::{Arm, Job};
 use crate::Error;
-use crate::b10::arm::{EPOCH_S, START_S, Tally, blank};
-use crate::b10::group::Run;
-use crate::b10::world::{World, channel, key};
 use crate::fees::learned_rules;
+use crate::group::manager::{LiquidityManager, Quotes};
+use crate::group::run::Run;
+use crate::group::tally::Tally;
+use crate::group::world::{World, channel, key};
+use crate::group::{EPOCH_S, START_S, blank};
 use crate::keeper::FIXED_FEES;
 use debal_cycles::limits::KEPT_TURNS;
 use debal_cycles::{Cycle, Outcome};

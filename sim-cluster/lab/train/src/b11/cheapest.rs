@@ -4,7 +4,7 @@
 //! No real tool can do that.
 
 use super::traffic::{Hops, price};
-use crate::b10::world::World;
+use crate::group::world::World;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 

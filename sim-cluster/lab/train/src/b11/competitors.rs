@@ -1,11 +1,12 @@
 //! The other routing nodes of the hard world, which adapt their fees and rebalance.
 
+use super::WEEK_S;
 use super::cheapest::{self, Order};
-use super::history::Volume;
 use super::traffic::Traffic;
 use super::world::{STEP_S, is_due};
-use super::{DAY_S, WEEK_S};
-use crate::b10::world::{Network, World};
+use crate::group::DAY_S;
+use crate::group::history::Volume;
+use crate::group::world::{Network, World};
 use debal_topology::random::stream;
 use rand::Rng;
 

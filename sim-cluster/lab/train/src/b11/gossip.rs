@@ -1,7 +1,7 @@
 //! The fee rates that each customer knows, which may be hours old.
 
 use super::world::STEP_S;
-use crate::b10::world::Network;
+use crate::group::world::Network;
 use std::collections::VecDeque;
 
 /// A rate as a share of the amount, which is how the route search uses it.

@@ -4,13 +4,9 @@
 //! The world is fixed: all arms of a seed start from the same state and get the same payments.
 
 mod arms;
-pub(crate) mod balancing;
 mod cheapest;
 mod competitors;
-pub(crate) mod demand;
 mod gossip;
-mod history;
-mod manager;
 mod report;
 mod rival_node;
 mod rivals;
@@ -26,10 +22,12 @@ pub use report::Report;
 #[doc(hidden)]
 pub use rival_node::{FeeRates, RivalNode};
 
-use crate::b10::report::word;
-use crate::b10::world::{Network, generated};
 use crate::experiment::Experiment;
-use crate::{Error, Progress, Watch, pool};
+use crate::group::DAY_S;
+use crate::group::demand::WorldKind;
+use crate::group::world::{Network, generated};
+use crate::tables::word;
+use crate::{Error, Progress, Watch, failure, pool};
 use arms::Month;
 use clap::{Args, ValueEnum, value_parser};
 use debal_fees::learned::LearningStart;
@@ -38,18 +36,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use world::{Scale, Scenario};
 
-const DAY_S: u64 = 86_400;
 const WEEK_S: u64 = 7 * DAY_S;
-
-/// The behaviour of the customers and of the other nodes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum WorldKind {
-    /// Steady demand, and other nodes never react
-    Basic,
-    /// Other nodes adapt their fees and rebalance, customers are thrifty, demand shifts, and gossip
-    /// is late
-    Hard,
-}
 
 /// The members' strategy. Except in the rule's and the rivals' arms, they have the settings of
 /// `debal init`.
@@ -271,8 +258,4 @@ fn measure(
         }
     }
     Ok(Report::new(network, options, &results))
-}
-
-pub(crate) fn failure(error: impl ToString) -> Error {
-    Error::Usage(error.to_string())
 }

@@ -2,10 +2,10 @@
 
 use super::arms::{Earnings, Month};
 use super::{Arm, Options, Results};
-use crate::b10::report::{number, percent, ratio, table, with_interval, word};
-use crate::b10::world::Network;
 use crate::experiment::Experiment;
-use crate::stats::interval;
+use crate::group::world::Network;
+use crate::stats::{interval, ratio};
+use crate::tables::{number, percent, table, with_interval, word};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,9 +1,9 @@
 //! The rivals of B11 on the simulated node of B9, so that both experiments use the same models.
 
-use super::history::History;
 use super::rivals::Rival;
 use super::world::{STEP_S, is_due};
-use crate::b10::world::{Arc, Network, World, channel};
+use crate::group::history::History;
+use crate::group::world::{Arc, Network, World, channel};
 use debal_fees::state::{FailedForward, Forward};
 use debal_rebalance::map::{self, Edge, Map};
 use debal_rebalance::model;
@@ -134,7 +134,7 @@ impl RivalNode {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::b10::arm::START_S;
+    use crate::group::START_S;
 
     /// A full channel to `a`, an empty one to `b`, and a route between them for 100 ppm in all.
     fn triangle() -> model::Network {

@@ -1,12 +1,13 @@
 //! Models of the tools that a member could run instead of DEBAL. They are written from the tools'
 //! sources; none of the tools runs here.
 
+use super::WEEK_S;
 use super::cheapest::{self, MIN_SAT, Order};
-use super::history::History;
 use super::traffic::Hops;
 use super::world::is_due;
-use super::{DAY_S, WEEK_S};
-use crate::b10::world::{World, channel};
+use crate::group::DAY_S;
+use crate::group::history::History;
+use crate::group::world::{World, channel};
 use std::collections::BTreeSet;
 
 const PAYMENTS_PER_ROUND: usize = 40;

@@ -2,7 +2,7 @@
 
 use super::gossip;
 use super::scorer::{Score, Scorer};
-use crate::b10::world::Network;
+use crate::group::world::Network;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 

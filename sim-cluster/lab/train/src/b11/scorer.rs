@@ -1,8 +1,8 @@
 //! What a customer learns from its own HTLCs: models of LDK's default scorer, and of lnd's a priori
 //! estimator.
 
-use super::DAY_S;
 use super::router::Link;
+use crate::group::DAY_S;
 use std::sync::LazyLock;
 
 /// lnd's probabilities for a channel that it has not tried, and for one that has carried as much.

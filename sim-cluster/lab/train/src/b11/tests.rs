@@ -1,6 +1,7 @@
 //! B11 for a few days on a small generated graph.
 
 use super::*;
+use crate::group::history::History;
 use clap::Parser;
 use std::sync::LazyLock;
 
@@ -178,9 +179,9 @@ fn a_new_request_or_a_failed_forward_starts_one_pass() {
     let node = world.members[0];
     let arc = network.leaving[node][0];
     let capacity_msat = network.arcs[arc].capacity_sat * 1_000;
-    let mut history = history::History::default();
+    let mut history = History::default();
     let mut watch = triggers::NodeWatch::default();
-    let mut runs_pass = |local_msat: u64, history: &history::History, hour: u64| {
+    let mut runs_pass = |local_msat: u64, history: &History, hour: u64| {
         world.local_msat[arc] = local_msat;
         watch.runs_pass(&world, node, history, hour == 0, hour * 3_600)
     };

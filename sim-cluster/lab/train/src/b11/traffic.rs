@@ -1,13 +1,13 @@
 //! Customers that pay each other: they split payments, learn from their HTLCs and give up.
 
-use super::demand::Payment;
 use super::gossip::{self, Gossip};
-use super::history::Histories;
 use super::router::{Query, Router};
 use super::scorer::{HopResult, Scorer};
 use super::world::is_due;
-use super::{DAY_S, WorldKind};
-use crate::b10::world::{Network, World};
+use crate::group::DAY_S;
+use crate::group::demand::{Payment, WorldKind};
+use crate::group::history::Histories;
+use crate::group::world::{Network, World};
 use debal_topology::random::{Weighted, stream};
 use rand::Rng;
 

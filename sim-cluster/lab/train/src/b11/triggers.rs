@@ -1,7 +1,7 @@
 //! Passes that requests and failed forwards start between the rounds.
 
-use super::history::History;
-use crate::b10::world::{World, channel, key};
+use crate::group::history::History;
+use crate::group::world::{World, channel, key};
 use debal_keeper::Terms;
 use debal_liquidity::{ChannelState, PassTrigger, Request};
 use debal_types::ChannelId;

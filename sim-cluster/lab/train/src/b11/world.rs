@@ -1,13 +1,12 @@
 //! The world of a seed: the network, the members, and the state that a month of payments has left.
 
+use super::WEEK_S;
 use super::competitors::Competitors;
-use super::demand::Demand;
 use super::traffic::Traffic;
-use super::{DAY_S, WEEK_S, WorldKind};
 use crate::Error;
-use crate::b10::arm::START_S;
-use crate::b10::world::{Network, World};
-use crate::b10::{Balances, Group};
+use crate::group::demand::{Demand, WorldKind};
+use crate::group::world::{Balances, Group, Network, World};
+use crate::group::{DAY_S, START_S};
 use debal_topology::random::{beta, stream};
 use debal_topology::{Channel, Graph};
 use rand::Rng;

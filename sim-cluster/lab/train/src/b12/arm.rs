@@ -1,10 +1,9 @@
 //! The variants of DEBAL that B12 compares.
 
 use super::{Options, world};
-use crate::Error;
-use crate::b10::world::Network;
-use crate::b11::balancing::{Lenders, Settings};
-use crate::b11::failure;
+use crate::group::balancing::{Lenders, Settings};
+use crate::group::world::Network;
+use crate::{Error, failure};
 use clap::ValueEnum;
 use debal_cycles::NodeKey;
 use debal_cycles::demand::Forecaster;

@@ -1,11 +1,10 @@
 //! The payments of B12's customers. Every method gets the same ones.
 
-use super::routes::{Preference, Routes};
-use crate::Error;
-use crate::b10::arm::{EPOCH_S, START_S};
-use crate::b10::world::{Network, World};
-use crate::b11::balancing::PaymentAttempt;
-use crate::b11::{demand, failure};
+use crate::group::balancing::PaymentAttempt;
+use crate::group::routes::{Preference, Routes};
+use crate::group::world::{Network, World};
+use crate::group::{EPOCH_S, START_S, demand};
+use crate::{Error, failure};
 use clap::ValueEnum;
 use debal_cycles::demand::SMALLEST_COUNTED_SAT;
 use debal_topology::random::{Weighted, normal, stream};

@@ -1,9 +1,9 @@
 //! What B12 reads from the balances and from a group's books.
 
-use super::routes::{Preference, Routes};
-use crate::b10::arm::Tally;
-use crate::b10::world::World;
-use crate::b11::balancing::Lenders;
+use crate::group::balancing::Lenders;
+use crate::group::routes::{Preference, Routes};
+use crate::group::tally::Tally;
+use crate::group::world::World;
 
 /// The default threshold: an end with less of the capacity is depleted.
 const THETA: f64 = 0.2;

@@ -7,18 +7,16 @@ mod arm;
 mod customers;
 mod measures;
 mod report;
-pub(crate) mod routes;
 mod traffic;
 mod world;
 
 pub use report::Report;
 
-use crate::b10::report::word;
-use crate::b10::world::Network;
-use crate::b11::balancing::exact::{self, Objective};
-use crate::b11::failure;
+use crate::group::balancing::exact::{self, Objective};
+use crate::group::world::Network;
+use crate::tables::word;
 use crate::world::State;
-use crate::{Error, Progress, Watch, pool};
+use crate::{Error, Progress, Watch, failure, pool};
 use arm::{Arm, ArmPrice};
 use clap::{Args, ValueEnum, value_parser};
 use customers::{Customers, Demand, Senders, Workload};

@@ -3,9 +3,9 @@
 use super::customers::{Customers, FIRST_PAYMENT_S, PaymentTotals};
 use super::{Arm, IDEAL_REVIVE, NOTHING, Options, Rival, world};
 use crate::Error;
-use crate::b10::arm::EPOCH_S;
-use crate::b10::world::{Network, World, key};
-use crate::b11::balancing::exact::{self, Objective};
+use crate::group::EPOCH_S;
+use crate::group::balancing::exact::{self, Objective};
+use crate::group::world::{Network, World, key};
 use debal_cycles::NodeKey;
 use std::collections::BTreeMap;
 

@@ -1,10 +1,9 @@
 //! The start of B12: a piece of a public graph, and its balances.
 
 use super::{Cut, Start};
-use crate::Error;
-use crate::b10::world::{Network, World};
-use crate::b11::failure;
+use crate::group::world::{Network, World};
 use crate::world::{Channel, State};
+use crate::{Error, failure};
 use debal_topology::Graph;
 use debal_topology::random::stream;
 use rand::Rng;

@@ -1,10 +1,10 @@
 //! The figures of B12 under traffic.
 
 use super::{Figure, row, whole};
-use crate::b10::report::{table, word};
 use crate::b12::Arm;
 use crate::b12::customers::Workload;
 use crate::b12::traffic::TrafficSample;
+use crate::tables::{table, word};
 use serde::Serialize;
 use std::fmt;
 

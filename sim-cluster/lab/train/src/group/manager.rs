@@ -4,13 +4,12 @@
 //! the lone quotes and routes instead, within the pass's bids and asks.
 
 use super::history::{Histories, History};
-use super::{DAY_S, failure};
-use crate::Error;
-use crate::b10::arm::{EPOCH_S, PLANS, START_S};
-use crate::b10::group::Manager;
-use crate::b10::world::{World, channel, key};
+use super::run::Manager;
+use super::world::{World, channel, key};
+use super::{CYCLES_PER_PLAN, DAY_S, EPOCH_S, PLANS, START_S};
 use crate::fees::{self, FeeManager};
 use crate::keeper::{TERMS, node_state};
+use crate::{Error, failure};
 use async_trait::async_trait;
 use debal_cycles::participant::PassReading;
 use debal_cycles::{
@@ -29,7 +28,6 @@ use debal_keeper::{Advisor, ApprovalQueue, Book, BookError, GroupOffers, GroupTe
 use debal_liquidity::{
     Limit, Method, Need, Policy, Quote, Reason, Remaining, Reservation, Source, Spent, choose,
 };
-use debal_planner::leader::MemberCaps;
 use debal_rebalance::node::{Channel, Graph, Info};
 use debal_types::{Bounded, ChannelId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,7 +36,7 @@ use std::task::{Context, Poll, Waker};
 const HEIGHT: u32 = 900_000;
 
 /// Lone quotes, by target channel.
-pub(super) type Quotes = BTreeMap<u64, Vec<Quote>>;
+pub(crate) type Quotes = BTreeMap<u64, Vec<Quote>>;
 
 enum Purpose {
     Fees,
@@ -116,11 +114,11 @@ impl LoneOffers {
 pub(crate) struct LiquidityManager {
     pub(crate) node: usize,
     /// The other members, under the goal `balance`.
-    pub(super) partners: Partners,
+    pub(crate) partners: Partners,
     /// `group.trusted_band`.
-    pub(super) trusted_band_ppm: u32,
+    pub(crate) trusted_band_ppm: u32,
     /// The most that one pass offers in each direction of a peer.
-    pub(super) exposure_sat: u64,
+    pub(crate) exposure_sat: u64,
     /// By peer: the forwards that it has counted before the run.
     pub(crate) earlier_forwards: BTreeMap<NodeKey, u32>,
     queue: ApprovalQueue,
@@ -137,7 +135,7 @@ pub(crate) struct LiquidityManager {
 }
 
 impl LiquidityManager {
-    pub(super) fn new(
+    pub(crate) fn new(
         world: &World<'_>,
         node: usize,
         policy: Policy,
@@ -208,7 +206,7 @@ impl LiquidityManager {
     }
 
     /// Runs a pass that also decides fees, and sets them.
-    pub(super) fn set_fees(
+    pub(crate) fn set_fees(
         &mut self,
         world: &mut World<'_>,
         histories: &Histories,
@@ -230,7 +228,7 @@ impl LiquidityManager {
     }
 
     /// Runs a pass, which renews the needs and the offers.
-    pub(super) fn pass(
+    pub(crate) fn pass(
         &mut self,
         world: &World<'_>,
         history: &History,
@@ -309,12 +307,12 @@ impl LiquidityManager {
         })
     }
 
-    pub(super) fn has_needs(&self) -> bool {
+    pub(crate) fn has_needs(&self) -> bool {
         !self.needs.is_empty()
     }
 
     /// Whether it bids for a need that does not wait for the group's cycles (L6).
-    pub(super) fn would_pay_alone(&self) -> bool {
+    pub(crate) fn would_pay_alone(&self) -> bool {
         self.has_needs() && self.lone_offers().has_bids()
     }
 
@@ -324,7 +322,7 @@ impl LiquidityManager {
     }
 
     /// Whether the hourly budget holds it up.
-    pub(super) fn awaits_budget(&self, now_s: u64) -> bool {
+    pub(crate) fn awaits_budget(&self, now_s: u64) -> bool {
         let remaining = self.remaining(now_s);
         remaining.limit == Limit::RoutingHour && remaining.msat < remaining.limit_msat / 10
     }
@@ -361,7 +359,7 @@ impl LiquidityManager {
     }
 
     /// Gives its own planner the balances of the last pass.
-    pub(super) fn share_balances(&self, planner: &mut Planner, now_s: u64) {
+    pub(crate) fn share_balances(&self, planner: &mut Planner, now_s: u64) {
         planner.learn_summary(key(self.node), &self.summary(&self.lone_offers(), now_s), now_s);
     }
 
@@ -380,7 +378,7 @@ impl LiquidityManager {
     }
 
     /// The quotes for meeting the needs of the last pass alone. That pass had no quotes.
-    pub(super) fn quotes(&self, planner: &mut Planner, now_s: u64) -> Quotes {
+    pub(crate) fn quotes(&self, planner: &mut Planner, now_s: u64) -> Quotes {
         let offers = self.lone_offers();
         let mut quotes = Quotes::new();
         for cycle in self.plan(planner, &offers, 0, now_s) {
@@ -393,7 +391,7 @@ impl LiquidityManager {
 
     /// Sends circular payments with `send`, until no route is worth its price or the budget ends.
     /// The last pass had no quotes. Returns whether any liquidity has moved.
-    pub(super) fn rebalance(
+    pub(crate) fn rebalance(
         &self,
         planner: &mut Planner,
         mut send: impl FnMut(&Cycle) -> Outcome,
@@ -477,7 +475,7 @@ impl Manager for LiquidityManager {
         offers.made_ms = self.passed_s * 1_000;
         offers.peers = self.offers.peers.clone();
         offers.min_amount_sat = self.offers.policy.min_payment_sat();
-        offers.max_cycles = MemberCaps::default().cycles as usize;
+        offers.max_cycles = CYCLES_PER_PLAN;
         offers.opens_only = self.offers.opens_only;
         offers
     }

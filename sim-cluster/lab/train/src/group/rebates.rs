@@ -1,6 +1,6 @@
 //! A node's own router, which pays the rebates: short and cheap routes, without seeing balances.
 
-use super::arm::Tally;
+use super::tally::Tally;
 use super::world::World;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};

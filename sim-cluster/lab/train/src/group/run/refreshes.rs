@@ -2,7 +2,7 @@
 
 use super::{Manager, ROUND_S, Run};
 use crate::Error;
-use crate::b10::arm::{EPOCH_S, START_S};
+use crate::group::{EPOCH_S, START_S};
 use debal_cycles::refresh::{Refresh, spacing_ms};
 use debal_cycles::{CycleId, Input, PaymentHash, Plan};
 use std::collections::{BTreeMap, VecDeque};

@@ -16,10 +16,10 @@ mod tests;
 
 use super::history::Histories;
 use super::manager::{LiquidityManager, Quotes};
+use super::run::Run;
+use super::world::{World, key};
+use super::{EPOCH_S, START_S};
 use crate::Error;
-use crate::b10::arm::{EPOCH_S, START_S};
-use crate::b10::group::Run;
-use crate::b10::world::{World, key};
 use crate::keeper::FIXED_FEES;
 use debal_cycles::demand::Forecaster;
 use debal_cycles::{CreditLimits, Member, NodeKey};

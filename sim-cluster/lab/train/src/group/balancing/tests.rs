@@ -2,8 +2,8 @@
 
 use super::exact::{self, Objective};
 use super::{Lenders, Settings, networks, reasons};
-use crate::b10::arm::EPOCH_S;
-use crate::b10::world::{World, key};
+use crate::group::EPOCH_S;
+use crate::group::world::{World, key};
 use debal_cycles::lending::{REQUEST_EPOCHS, WAIT_EPOCHS};
 use debal_joint::Worth;
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! The most that customers and trusted members can cost a lender, on its own manager and consent.
 
 use super::{Lenders, Settings, networks};
-use crate::b10::world::{World, key};
+use crate::group::world::{World, key};
 use debal_cycles::{CreditLimits, Member};
 use debal_rebalance::map::Policy;
 

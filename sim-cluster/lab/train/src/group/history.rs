@@ -4,7 +4,7 @@
 //! the group's cycles, so they are not recorded.
 
 use super::DAY_S;
-use crate::b10::world::{Network, World, channel};
+use super::world::{Network, World, channel};
 use crate::fees::FeeHistory;
 use debal_fees::state::{FailedForward, Forward};
 use debal_liquidity::payback::INCOME_DAYS;
@@ -12,27 +12,27 @@ use std::collections::BTreeMap;
 
 /// One node's forwards, oldest first.
 #[derive(Clone, Default)]
-pub(super) struct History {
-    pub(super) forwards: Vec<Forward>,
-    pub(super) failed: Vec<FailedForward>,
+pub(crate) struct History {
+    pub(crate) forwards: Vec<Forward>,
+    pub(crate) failed: Vec<FailedForward>,
     /// Its forwards are also from before the recording: an agent reads its node's last 90 days.
-    pub(super) fees: FeeHistory,
+    pub(crate) fees: FeeHistory,
     /// By day, likewise.
     fees_msat: BTreeMap<u64, u64>,
 }
 
 impl History {
     /// The fees by which the payback limit of a large node grows.
-    pub(super) fn income_msat(&self, now_s: u64) -> u64 {
+    pub(crate) fn income_msat(&self, now_s: u64) -> u64 {
         self.fees_msat.range(now_s / DAY_S + 1 - INCOME_DAYS..).map(|(_, msat)| msat).sum()
     }
 
-    pub(super) fn forwards_since(&self, since_s: u64) -> &[Forward] {
+    pub(crate) fn forwards_since(&self, since_s: u64) -> &[Forward] {
         let since_s = since_s.cast_signed();
         &self.forwards[self.forwards.partition_point(|forward| forward.timestamp < since_s)..]
     }
 
-    pub(super) fn failed_since(&self, since_s: u64) -> &[FailedForward] {
+    pub(crate) fn failed_since(&self, since_s: u64) -> &[FailedForward] {
         let since_s = since_s.cast_signed();
         &self.failed[self.failed.partition_point(|failed| failed.timestamp < since_s)..]
     }
@@ -40,25 +40,25 @@ impl History {
 
 /// The forwards out of one arc, as a competitor counts them. The weekly sums decay exponentially.
 #[derive(Clone, Default)]
-pub(super) struct Volume {
-    pub(super) day_sold_sat: f64,
-    pub(super) week_sold_sat: f64,
-    pub(super) week_failed_sat: f64,
-    pub(super) last_sale_s: u64,
+pub(crate) struct Volume {
+    pub(crate) day_sold_sat: f64,
+    pub(crate) week_sold_sat: f64,
+    pub(crate) week_failed_sat: f64,
+    pub(crate) last_sale_s: u64,
 }
 
 #[derive(Clone)]
-pub(super) struct Histories {
+pub(crate) struct Histories {
     /// By node.
-    pub(super) nodes: Vec<History>,
+    pub(crate) nodes: Vec<History>,
     /// By arc.
-    pub(super) volumes: Vec<Volume>,
+    pub(crate) volumes: Vec<Volume>,
     /// By node.
     is_recording: Vec<bool>,
 }
 
 impl Histories {
-    pub(super) fn new(network: &Network) -> Self {
+    pub(crate) fn new(network: &Network) -> Self {
         Self {
             nodes: vec![History::default(); network.leaving.len()],
             volumes: vec![Volume::default(); network.arcs.len()],
@@ -67,14 +67,14 @@ impl Histories {
     }
 
     /// The members of `world` begin to record.
-    pub(super) fn begin(&mut self, world: &World<'_>, now_s: u64) {
+    pub(crate) fn begin(&mut self, world: &World<'_>, now_s: u64) {
         for node in &world.members {
             self.is_recording[*node] = true;
         }
         self.sample(world, now_s);
     }
 
-    pub(super) fn sample(&mut self, world: &World<'_>, now_s: u64) {
+    pub(crate) fn sample(&mut self, world: &World<'_>, now_s: u64) {
         let recording = world.members.iter().filter(|node| self.is_recording[**node]);
         for arc in recording.flat_map(|node| &world.network.leaving[*node]) {
             let history = &mut self.nodes[world.network.arcs[*arc].from].fees;
@@ -82,7 +82,7 @@ impl Histories {
         }
     }
 
-    pub(super) fn note_rates(&mut self, world: &World<'_>, now_s: u64) {
+    pub(crate) fn note_rates(&mut self, world: &World<'_>, now_s: u64) {
         let recording = world.members.iter().filter(|node| self.is_recording[**node]);
         for arc in recording.flat_map(|node| &world.network.leaving[*node]) {
             let own = &world.network.arcs[*arc];
@@ -91,7 +91,7 @@ impl Histories {
     }
 
     /// Records an HTLC that has settled, or has failed at the hop `failed`.
-    pub(super) fn record(
+    pub(crate) fn record(
         &mut self,
         network: &Network,
         hops: &[(usize, u64)],

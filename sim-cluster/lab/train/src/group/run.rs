@@ -1,4 +1,4 @@
-//! The arms in which the members form a group: summaries, plans, consent, cycles and rebates.
+//! The epochs of a simulated group: summaries, plans, consent, cycles and rebates.
 //!
 //! Each member has its own [`Participant`], and a planner that remembers its own failures. Each
 //! epoch draws the leader.
@@ -6,15 +6,16 @@
 mod actions;
 mod refreshes;
 
-use super::arm::{EPOCH_S, EPOCHS, Lone, START_S, Tally, blank};
 use super::rebates::Router;
+use super::tally::Tally;
 use super::world::{World, channel, key};
+use super::{EPOCH_S, START_S, blank};
 use crate::Error;
 use debal_cycles::participant::{Participant, PassReading, Terms};
 use debal_cycles::{
-    AmountTag, ChannelState, Conditions, CreditLimits, Cycle, CycleId, Forward, Input, LoneQuote,
-    Member, NodeKey, NodeState, Observation, Offers, Outcome, PaybackRoom, PaymentHash, Plan,
-    PlanRequest, Summary, Task,
+    AmountTag, ChannelState, Conditions, CreditLimits, Cycle, CycleId, Forward, Input, Member,
+    NodeKey, NodeState, Observation, Offers, Outcome, PaybackRoom, PaymentHash, Plan, PlanRequest,
+    Summary, Task,
 };
 use debal_joint::{Planner, Prior, RouteError};
 use debal_topology::random::stream;
@@ -55,16 +56,6 @@ pub(crate) trait Manager {
     }
 }
 
-impl Manager for Lone {
-    fn offers(&self, world: &World<'_>, now_s: u64) -> Offers {
-        world.offers(self.node, &self.quotes, now_s * 1_000)
-    }
-
-    fn cycle_budget_msat(&self, member: &Member, now_s: u64) -> u64 {
-        self.budget_msat(now_s, |since_s| member.spent_msat(since_s * 1_000))
-    }
-}
-
 /// The ways in which a member cheats. The default is an honest one.
 #[derive(Default)]
 pub(crate) struct Cheating {
@@ -84,7 +75,7 @@ impl Cheating {
 }
 
 pub(crate) struct Agent<M> {
-    node: usize,
+    pub(crate) node: usize,
     pub(crate) member: Member,
     participant: Participant,
     pub(crate) lone: M,
@@ -100,7 +91,7 @@ pub(crate) struct Agent<M> {
 }
 
 impl<M: Manager> Agent<M> {
-    fn budget_msat(&self, now_s: u64) -> u64 {
+    pub(crate) fn budget_msat(&self, now_s: u64) -> u64 {
         self.lone.cycle_budget_msat(&self.member, now_s)
     }
 
@@ -150,24 +141,6 @@ pub(crate) struct Run<'a, M> {
 
 fn tag(place: usize, epoch: u64) -> AmountTag {
     AmountTag::draw(epoch * 389 + place as u64 * 97)
-}
-
-/// Runs the group until it is at rest.
-pub(super) fn together(world: World<'_>, prior: Prior) -> Result<Tally, Error> {
-    let managers = world.members.iter().copied().map(Lone::new).collect();
-    let mut run = Run::new(world.clone(), prior, managers);
-    run.resume(0);
-    for epoch in 1..=EPOCHS {
-        run.now_s = START_S + epoch * EPOCH_S;
-        (0..run.agents.len()).for_each(|place| run.quote(place));
-        if run.epoch(epoch)? {
-            (0..run.agents.len()).for_each(|place| run.fall_back(place));
-        }
-        if run.tally.end_epoch(&run.world) {
-            break;
-        }
-    }
-    Ok(run.finish(&world))
 }
 
 impl<'a, M: Manager> Run<'a, M> {
@@ -377,59 +350,5 @@ impl<'a, M: Manager> Run<'a, M> {
         self.now_s += 86_400;
         (0..self.agents.len()).for_each(|place| self.read_node(place));
         self.settle();
-    }
-}
-
-impl Run<'_, Lone> {
-    /// The needs that this epoch has left unserved go to the member's own circular payments.
-    fn fall_back(&mut self, place: usize) {
-        let (agent, now_s) = (&mut self.agents[place], self.now_s);
-        let (budget_msat, needs) = (agent.budget_msat(now_s), agent.lone.needs(&self.world));
-        if agent.lone.is_resting(&self.world, now_s) || Lone::is_short(budget_msat) {
-            return;
-        }
-
-        agent.lone.rebalance(
-            &mut self.world,
-            &mut agent.planner,
-            (&needs, budget_msat),
-            &mut self.tally,
-            now_s,
-        );
-        agent.take_observations(now_s);
-        agent.lone.has_routes = Lone::is_short(agent.budget_msat(now_s));
-    }
-
-    /// The member's quotes for rebalancing alone.
-    fn quote(&mut self, place: usize) {
-        let agent = &mut self.agents[place];
-        agent.lone.quotes.clear();
-        if !agent.lone.has_routes || Lone::is_short(agent.budget_msat(self.now_s)) {
-            return;
-        }
-        let (node, needs) = (agent.node, agent.lone.needs(&self.world));
-        let summary = self.world.lone_summary(node, &needs, agent.budget_msat(self.now_s));
-        let offers = BTreeMap::from([(key(node), summary)]);
-        for cycle in agent.planner.plan(&offers, &BTreeSet::new(), 0, self.now_s) {
-            let Some(last) = self.world.arcs(&cycle, node).pop() else { continue };
-            let ppm = (cycle.fee_msat() * 1_000_000).div_ceil(cycle.amount_msat()) as u32;
-            // As in the agent, a quote counts as certain: a rebalance tries other routes.
-            let quote = LoneQuote::new(cycle.amount_msat() / 1_000, ppm, 1_000_000);
-            agent.lone.quotes.entry(last ^ 1).or_default().push(quote);
-        }
-        agent.lone.has_routes = !agent.lone.quotes.is_empty();
-    }
-
-    /// A debt that is unpaid when it is due is lost.
-    fn finish(mut self, before: &World<'_>) -> Tally {
-        self.settle_debts();
-        self.tally.close(before, &self.world);
-        for (agent, gain_sat) in self.agents.iter().zip(&mut self.tally.gains_sat) {
-            let balances = agent.member.balances(self.now_s * 1_000);
-            let owed_sat: f64 = balances.iter().map(|it| (-it.net_msat).max(0) as f64 / 1e3).sum();
-            (*gain_sat, self.tally.unpaid_sat) =
-                (*gain_sat - owed_sat, self.tally.unpaid_sat + owed_sat);
-        }
-        self.tally
     }
 }

@@ -1,7 +1,7 @@
 //! Checks the reason that the members give for a network at rest, by doing what it says.
 
 use super::{Lenders, Settings};
-use crate::b10::world::{World, channel, key};
+use crate::group::world::{World, channel, key};
 use debal_cycles::lending::{Lending, Loan};
 use debal_cycles::{Credit, NodeKey, PlanRequest, Tier};
 use debal_joint::{EmptyPlan, Limit, LimitKind, Planner, Prior};

@@ -1,7 +1,7 @@
-//! The worlds of B10: a public graph, hidden balances and a group of members.
+//! The world of a simulated group: a public graph, hidden balances and a group of members.
 
-use super::{Balances, Group};
 use crate::Error;
+use clap::ValueEnum;
 use debal_cycles::{Cycle, HopFailure, NodeKey, Outcome};
 use debal_learn::arcs::balances::Bimodal;
 use debal_rebalance::map::{Edge, Policy};
@@ -11,15 +11,37 @@ use debal_topology::random::{beta, normal, stream};
 use debal_types::ChannelId;
 use rand::Rng;
 use rand::seq::IndexedRandom;
+use serde::Serialize;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// A member's gain for each sat that brings a channel up towards half, and its loss for each that
-/// takes one below half.
-pub(super) const VALUE_PPM: u32 = 500;
 /// Smaller channels are left out.
 const SMALLEST_SAT: u64 = 200_000;
 const PEERS: std::ops::RangeInclusive<usize> = 5..=100;
+
+/// The distribution of hidden balances.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Balances {
+    /// Bimodal, and in four of five channels the dearer side is the depleted one, as on mainnet
+    Realistic,
+    /// Beta(0.25, 0.25)
+    Bimodal,
+    /// Bimodal, and in four of five channels the cheaper direction is the depleted one
+    Worn,
+    /// Half of the channels have 2 to 6 % on one side, the others 25 to 75 %; not in training
+    HalfDrained,
+}
+
+/// The selection of members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Group {
+    /// Chosen at random
+    Strangers,
+    /// Each is a channel peer of an earlier one
+    Invited,
+}
 
 /// One direction of a channel. Arc `2 i` leaves the first end of channel `i`, `2 i + 1` the other.
 #[derive(Clone, Copy)]

@@ -1,6 +1,6 @@
 //! A customer's choice of a route, by the public graph.
 
-use crate::b10::world::Network;
+use super::world::Network;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 

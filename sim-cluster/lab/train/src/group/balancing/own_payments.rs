@@ -2,7 +2,7 @@
 
 use super::{Lenders, PaymentAttempt};
 use crate::Error;
-use crate::b10::world::World;
+use crate::group::world::World;
 use debal_cycles::{Cycle, Outcome};
 use debal_rebalance::node::Graph;
 

@@ -1,8 +1,9 @@
 //! The customers' payments: circles of three, which rebalancing can sustain, and one-way pairs.
 //! The hard world also has sinks, and its relations change.
 
-use super::{DAY_S, WorldKind};
-use crate::b10::world::Network;
+use super::DAY_S;
+use super::world::Network;
+use clap::ValueEnum;
 use debal_topology::random::{Weighted, exponential, normal, pareto, stream};
 use rand::Rng;
 use rand::seq::{IndexedRandom, SliceRandom};
@@ -29,14 +30,24 @@ const MAX_FACTOR: f64 = 10.0;
 const MAX_CAPACITY_SAT: f64 = 50_000_000.0;
 const AMOUNTS_SAT: RangeInclusive<u64> = 50_000..=2_000_000;
 
+/// The behaviour of the customers and of the other nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum WorldKind {
+    /// Steady demand, and other nodes never react
+    Basic,
+    /// Other nodes adapt their fees and rebalance, customers are thrifty, demand shifts, and gossip
+    /// is late
+    Hard,
+}
+
 pub(crate) struct Payment {
-    pub(super) at_s: u64,
+    pub(crate) at_s: u64,
     /// The number of its relation.
-    pub(super) relation: usize,
+    pub(crate) relation: usize,
     pub(crate) sender: usize,
     pub(crate) recipient: usize,
     pub(crate) amount_sat: u64,
-    pub(super) max_fee_msat: u64,
+    pub(crate) max_fee_msat: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -73,13 +84,13 @@ struct Day {
     by_weight: Weighted,
 }
 
-pub(super) struct Demand {
+pub(crate) struct Demand {
     seed: u64,
     first_s: u64,
     /// The last one never ends.
     days: Vec<Day>,
     mean_gap_s: f64,
-    pub(super) sinks: Vec<usize>,
+    pub(crate) sinks: Vec<usize>,
 }
 
 /// The nodes from which relations are drawn.
@@ -184,7 +195,7 @@ impl Day {
 
 impl Demand {
     /// At least five connected nodes are no candidates.
-    pub(super) fn new(
+    pub(crate) fn new(
         network: &Network,
         kind: WorldKind,
         candidates: &[usize],
@@ -221,12 +232,12 @@ impl Demand {
         Self { seed, first_s: span_s.start, days, mean_gap_s, sinks: customers.sinks }
     }
 
-    pub(super) fn relations(&self) -> usize {
+    pub(crate) fn relations(&self) -> usize {
         self.days[0].relations.len()
     }
 
     /// The payments of a span within one day, in their order.
-    pub(super) fn payments(&self, month: u64, span_s: Range<u64>) -> impl Iterator<Item = Payment> {
+    pub(crate) fn payments(&self, month: u64, span_s: Range<u64>) -> impl Iterator<Item = Payment> {
         let mut rng = stream(self.seed, "b11 payments", month << 32 | span_s.start);
         let number = ((span_s.start - self.first_s) / DAY_S) as usize;
         let day = &self.days[number.min(self.days.len() - 1)];

@@ -1,8 +1,7 @@
 //! The best circulation with every balance known, and without fees, HTLC limits or credit.
 
-use crate::Error;
-use crate::b10::world::World;
-use crate::b11::failure;
+use crate::group::world::World;
+use crate::{Error, failure};
 use debal_joint::Worth;
 use debal_planner::simplex::{Arc, Problem, solve};
 

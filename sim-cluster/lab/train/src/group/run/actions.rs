@@ -6,8 +6,8 @@
 
 use super::{Manager, ROUND_S, Run, tag};
 use crate::Error;
-use crate::b10::arm::{EPOCH_S, START_S};
-use crate::b10::world::key;
+use crate::group::world::key;
+use crate::group::{EPOCH_S, START_S};
 use debal_cycles::limits::{INVOICE_EXPIRY_S, OBSERVATIONS};
 use debal_cycles::participant::{
     Action, CheckedRoutes, GroupReading, Participant, PassReading, Payload, Update,

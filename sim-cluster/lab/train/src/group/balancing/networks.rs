@@ -1,6 +1,6 @@
 //! Small networks of members, with the channels of mainnet.
 
-use crate::b10::world::{Network, World};
+use crate::group::world::{Network, World};
 use debal_topology::random::{beta, stream};
 use debal_topology::{Channel, Policy};
 use rand::Rng;

@@ -1,0 +1,44 @@
+//! The tables in which B10 to B12 print their figures.
+
+use clap::ValueEnum;
+use comfy_table::presets::ASCII_MARKDOWN;
+use comfy_table::{CellAlignment, Table};
+use std::fmt;
+
+pub(crate) fn word(value: &impl ValueEnum) -> String {
+    value.to_possible_value().map(|it| it.get_name().to_owned()).unwrap_or_default()
+}
+
+pub(crate) fn number(value: f64, digits: usize) -> String {
+    if value.is_finite() { format!("{value:.digits$}") } else { "-".to_owned() }
+}
+
+pub(crate) fn with_interval(value: f64, half: f64) -> String {
+    if half.is_finite() { format!("{value:.2} ±{half:.2}") } else { number(value, 2) }
+}
+
+pub(crate) fn percent(share: f64) -> String {
+    format!("{} %", number(100.0 * share, 0))
+}
+
+pub(crate) fn table(
+    f: &mut fmt::Formatter<'_>,
+    title: &str,
+    head: &[&str],
+    rows: Vec<Vec<String>>,
+) -> fmt::Result {
+    if rows.is_empty() {
+        return Ok(());
+    }
+    let mut table = Table::new();
+    table.load_style(ASCII_MARKDOWN).set_header(head.iter().copied()).add_rows(rows);
+    for (index, column) in table.column_iter_mut().enumerate() {
+        column.set_padding((0, 0));
+        column.set_cell_alignment(if index == 0 {
+            CellAlignment::Left
+        } else {
+            CellAlignment::Right
+        });
+    }
+    write!(f, "\n{title}\n{table}\n")
+}

@@ -14,6 +14,8 @@ mod features;
 mod isolation;
 #[path = "tidy/released_node.rs"]
 mod released_node;
+#[path = "tidy/version_1.rs"]
+mod version_1;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -92,6 +94,21 @@ fn files(extension: &str) -> Vec<(String, String)> {
         (name, std::fs::read_to_string(&path).unwrap())
     };
     found.into_iter().map(read).collect()
+}
+
+/// The words that follow `prefix::` in some code, directly or in a list.
+fn named_below<'a>(code: &'a str, prefix: &str) -> Vec<&'a str> {
+    let mut names = Vec::new();
+    for rest in code.split(&format!("{prefix}::")).skip(1) {
+        let paths = match rest.strip_prefix('{') {
+            Some(list) => list.split(';').next().unwrap().split(',').collect(),
+            None => vec![rest],
+        };
+        let is_boundary = |character: char| !character.is_alphanumeric() && character != '_';
+        names.extend(paths.iter().filter_map(|path| path.trim_start().split(is_boundary).next()));
+    }
+    names.retain(|name| !name.is_empty());
+    names
 }
 
 fn assert_none(rule: &str, offenders: &[String]) {

@@ -1,6 +1,6 @@
 //! The structure of `agent/src`: its layers, and the seam that version 1 sits behind.
 
-use super::{assert_none, files};
+use super::{assert_none, files, named_below};
 
 /// The top-level modules, lowest first. Each may import only those before it, and `compat`.
 const LAYERS: [&str; 22] = [
@@ -43,24 +43,6 @@ impl Source {
         let is_test = self.path.ends_with("tests.rs") || self.path.contains("/tests/");
         if is_test { "" } else { self.code.split("#[cfg(test)]\nmod tests {").next().unwrap() }
     }
-
-    /// The first segment of every path that begins with `crate::`.
-    fn imports(&self) -> Vec<&str> {
-        let mut imports = Vec::new();
-        for rest in self.code.split("crate::").skip(1) {
-            let list = match rest.strip_prefix('{') {
-                Some(list) => list.split(';').next().unwrap().split(',').collect(),
-                None => vec![rest],
-            };
-            for path in list {
-                let is_boundary =
-                    |character: char| !character.is_alphanumeric() && character != '_';
-                imports.extend(path.trim_start().split(is_boundary).next());
-            }
-        }
-        imports.retain(|name| !name.is_empty());
-        imports
-    }
 }
 
 fn without_comments(text: &str) -> String {
@@ -100,7 +82,7 @@ fn the_agents_modules_import_only_lower_layers() {
     for source in daemon_sources() {
         let layer = LAYERS.iter().position(|layer| *layer == source.module);
         let layer = layer.unwrap_or_else(|| panic!("{} is in no layer", source.module));
-        for import in source.imports() {
+        for import in named_below(&source.code, "crate") {
             let is_seam = import == "compat" || (import == "v1" && source.path == "cli/mod.rs");
             if !is_seam && !LAYERS[..=layer].contains(&import) {
                 offenders.push(format!("{} imports {import}", source.path));

@@ -5,7 +5,6 @@
 
 pub mod forecasts;
 mod job;
-mod listed;
 pub mod month;
 mod networks;
 mod node;

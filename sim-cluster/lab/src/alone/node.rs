@@ -1,7 +1,6 @@
 //! The routing node of B9: its channels, its forwards, and the history that its agent reads.
 
 use super::job::NOW_S;
-use super::listed::Listed;
 use super::swaps::SwapLimits;
 use super::{DAY_S, broken, networks};
 use async_trait::async_trait;
@@ -50,7 +49,7 @@ pub struct Htlc {
 }
 
 pub struct RoutingNode {
-    pub network: Listed,
+    pub network: Network,
     /// In the order of the network's lines.
     pub channels: Vec<OwnChannel>,
     /// Oldest first.
@@ -88,7 +87,7 @@ impl RoutingNode {
         });
         Ok(Self {
             channels: channels.collect(),
-            network: Listed::new(network),
+            network,
             forwards: Vec::new(),
             failed: Vec::new(),
             swaps: None,
@@ -119,11 +118,11 @@ impl RoutingNode {
     }
 
     pub fn spendable_msat(&self, channel: &OwnChannel) -> u64 {
-        self.network.all.balances(|all| all[channel.arc])
+        self.network.balances(|all| all[channel.arc])
     }
 
     pub fn receivable_msat(&self, channel: &OwnChannel) -> u64 {
-        self.network.all.balances(|all| all[channel.arc ^ 1])
+        self.network.balances(|all| all[channel.arc ^ 1])
     }
 
     /// With the reserve of 1 %.
@@ -158,7 +157,7 @@ impl RoutingNode {
     /// The peer pays `sat` over a channel, for on-chain funds.
     pub fn swap_in(&self, id: u64, sat: u64) -> Result<(), BenchError> {
         let paid = self.channel(id).and_then(|channel| {
-            self.network.all.balances(|all| {
+            self.network.balances(|all| {
                 all[channel.arc ^ 1] = all[channel.arc ^ 1].checked_sub(sat * 1_000)?;
                 all[channel.arc] += sat * 1_000;
                 Some(())
@@ -213,8 +212,8 @@ impl RoutingNode {
 
     /// One hour in which each channel of other nodes gets a new balance about once a day.
     pub fn stir(&self, rng: &mut impl Rng) {
-        let map = self.network.all.map();
-        self.network.all.balances(|all| {
+        let map = self.network.map();
+        self.network.balances(|all| {
             for (both, arc) in all.chunks_mut(2).zip(map.arcs().iter().step_by(2)) {
                 let [there, back] = both else { continue };
                 if arc.from != map.me() && arc.to != map.me() && rng.random_bool(1.0 / 24.0) {
@@ -246,7 +245,7 @@ impl RoutingNode {
         if !htlc.can_settle {
             return true;
         }
-        self.network.all.balances(|all| {
+        self.network.balances(|all| {
             all[incoming.arc ^ 1] -= msat + fee_msat;
             all[incoming.arc] += msat + fee_msat;
             all[outgoing.arc] -= msat;

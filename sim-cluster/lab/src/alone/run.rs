@@ -5,7 +5,6 @@
 
 use super::forecasts::ForecastLog;
 use super::job::NOW_S;
-use super::listed::Listed;
 use super::node::RoutingNode;
 use super::swaps::SwapLimits;
 use super::{DAY_S, HOUR_S, broken};
@@ -16,6 +15,7 @@ use debal_keeper::pass::{Round, run_round};
 use debal_keeper::{Advisor, ApprovalQueue, Book, Keeper, Terms};
 use debal_learn::needs::NeedModel;
 use debal_liquidity::{Method, Outcome, Policy, Proposal};
+use debal_rebalance::model::Network;
 use debal_train::keeper::TERMS;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -145,7 +145,7 @@ async fn turns(count: u32) {
 /// A running agent.
 struct Manager<'a> {
     agent: Agent<'a>,
-    network: &'a Listed,
+    network: &'a Network,
     directory: &'a Path,
     keeper: Keeper<'a>,
     kills: Option<ChaCha8Rng>,
@@ -156,7 +156,7 @@ struct Manager<'a> {
 /// A keeper that knows nothing but its files.
 async fn start<'a>(
     agent: Agent<'_>,
-    node: &'a Listed,
+    node: &'a Network,
     directory: &Path,
 ) -> Result<Keeper<'a>, BenchError> {
     let book = match agent.kill_seed {

@@ -6,6 +6,7 @@
 
 mod best;
 mod busy;
+mod listing;
 mod sender;
 mod splicing;
 
@@ -26,6 +27,7 @@ use crate::engine::payer::{
 use crate::engine::{ChannelId, NodeKey};
 use crate::search::graph::{Arc, Edge, Key, Map, Policy};
 use async_trait::async_trait;
+use listing::Gossip;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc as Shared, Mutex, MutexGuard, PoisonError};
@@ -79,11 +81,13 @@ struct World {
     activity: busy::Activity,
     /// The hashes of the payments that have neither arrived nor failed.
     forwarding: BTreeSet<[u8; 32]>,
+    /// The peers to which no channel is open.
+    unlisted: BTreeSet<Key>,
 }
 
 /// The network, seen by its node `me`.
 #[derive(Clone, Debug)]
-pub struct Network(Shared<Inner>);
+pub struct Network(Shared<Inner>, Gossip);
 
 #[derive(Debug)]
 struct Inner {
@@ -167,7 +171,7 @@ impl Network {
         let of = |arc: &Arc| sendable.get(&(arc.id, map.key(arc.from))).copied();
         let sendable = map.arcs().iter().map(|arc| of(arc).unwrap_or(0)).collect();
         let world = Mutex::new(World { sendable, ..World::default() });
-        Self(Shared::new(Inner { edges, names, map, me, world }))
+        Self(Shared::new(Inner { edges, names, map, me, world }), Gossip::Whole)
     }
 
     /// The number of HTLCs that our node has sent.
@@ -377,12 +381,18 @@ impl Payer for Network {
             };
             current.with_splice(world.splice(number, arc.capacity_sat))
         };
-        Ok(ours.map(channel).collect())
+        Ok(ours.map(channel).filter(|channel| !world.unlisted.contains(&channel.peer)).collect())
     }
 
     async fn graph(&self) -> Result<Graph> {
-        let names = self.0.names.clone().into_iter().collect();
-        Ok(Graph { edges: self.0.edges.clone(), names })
+        if self.1 == Gossip::Empty {
+            return Ok(Graph::default());
+        }
+
+        let world = self.0.world();
+        let mut edges = self.0.edges.clone();
+        edges.retain(|edge| !edge.ends.iter().any(|end| world.unlisted.contains(end)));
+        Ok(Graph { edges, names: self.0.names.clone().into_iter().collect() })
     }
 
     async fn ready(&self) -> Result<()> {

@@ -24,7 +24,7 @@ fn run_tool(rival: &mut RivalNode, node: &mut RoutingNode, now_s: u64) -> u64 {
     let before_msat = node.funds_msat();
     let since_s = now_s - 7 * DAY_S;
     let forwards = node.forwards_since(since_s);
-    rival.run(&node.network.all, &mut rates, forwards, node.failed_since(since_s), now_s);
+    rival.run(&node.network, &mut rates, forwards, node.failed_since(since_s), now_s);
     for channel in &mut node.channels {
         if let Some(ppm) = rates.get(&channel.state.chan_id) {
             channel.state.local_policy.fee_ppm = ppm.cast_signed();

@@ -1,0 +1,35 @@
+//! Channels that open and close.
+//!
+//! The network itself is fixed. It has every channel of a run, and its node does not list the peers
+//! to which none is open.
+
+use super::Network;
+
+/// The part of the public graph that a node reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Gossip {
+    Whole,
+    Empty,
+}
+
+#[doc(hidden)]
+impl Network {
+    /// The same network, for passes that should search for no route.
+    #[must_use]
+    pub fn without_graph(&self) -> Self {
+        Self(self.0.clone(), Gossip::Empty)
+    }
+
+    /// Shows or hides the peer to which one of the node's arcs leads.
+    pub fn set_listed(&self, arc: usize, is_listed: bool) {
+        let Some(arc) = self.0.map.arcs().get(arc) else { return };
+        let peer = self.0.map.key(arc.to);
+
+        let mut world = self.0.world();
+        if is_listed {
+            world.unlisted.remove(&peer);
+        } else {
+            world.unlisted.insert(peer);
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! The stand-in itself. The tests of version 1's election include this file too.
+
+use debal_crypto::{
+    Digest, Domain, NodeId, Secret, Signature, SignatureError, Suite, VrfError, VrfKey, VrfOutput,
+    VrfPreout, VrfProof,
+};
+
+/// Signs by hashing public data.
+#[derive(Clone, Copy, Debug)]
+pub struct FastSuite {
+    pub(super) node: NodeId,
+}
+
+fn hasher(tag: u8, parts: &[&[u8]]) -> blake3::Hasher {
+    let mut hasher = blake3::Hasher::new();
+    hasher.update(&[tag]);
+    for part in parts {
+        hasher.update(&(part.len() as u64).to_be_bytes());
+        hasher.update(part);
+    }
+    hasher
+}
+
+pub(super) fn hash32(tag: u8, parts: &[&[u8]]) -> [u8; 32] {
+    *hasher(tag, parts).finalize().as_bytes()
+}
+
+fn hash64(tag: u8, parts: &[&[u8]]) -> [u8; 64] {
+    let mut bytes = [0; 64];
+    hasher(tag, parts).finalize_xof().fill(&mut bytes);
+    bytes
+}
+
+impl Suite for FastSuite {
+    fn node(&self) -> NodeId {
+        self.node
+    }
+    fn vrf_key(&self) -> VrfKey {
+        VrfKey(self.node.0)
+    }
+    fn sign(&self, domain: Domain, bytes: &[u8]) -> Signature {
+        let label = domain.label().as_bytes();
+        Signature::from_bytes(&hash64(1, &[&self.node.0, label, bytes]))
+    }
+    fn verify(
+        &self,
+        node: &NodeId,
+        domain: Domain,
+        bytes: &[u8],
+        signature: &Signature,
+    ) -> Result<(), SignatureError> {
+        let right = Self { node: *node }.sign(domain, bytes) == *signature;
+        if right { Ok(()) } else { Err(SignatureError::Mismatch) }
+    }
+    fn vrf_prove(&self, input: &Digest, context: &Digest) -> (VrfPreout, VrfProof, VrfOutput) {
+        let key = self.vrf_key();
+        let preout = hash32(2, &[&key.0, &input.0]);
+        let proof = hash64(3, &[&key.0, &input.0, &context.0]);
+        let output = VrfOutput { rank: hash32(4, &[&preout]), seed: hash32(5, &[&preout]) };
+        (VrfPreout(preout), VrfProof::from_bytes(&proof), output)
+    }
+    fn vrf_verify(
+        &self,
+        key: &VrfKey,
+        input: &Digest,
+        context: &Digest,
+        preout: &VrfPreout,
+        proof: &VrfProof,
+    ) -> Result<VrfOutput, VrfError> {
+        let (right, right_proof, output) = Self { node: NodeId(key.0) }.vrf_prove(input, context);
+        let good = right == *preout && right_proof == *proof;
+        if good { Ok(output) } else { Err(VrfError::Mismatch) }
+    }
+    fn transfer_secret(&self, label: &Digest) -> Secret {
+        Secret::new(hash32(6, &[&self.node.0, &label.0]))
+    }
+}

@@ -289,7 +289,8 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/learning", "planner"),
     (
         "sim-cluster/lab/train",
-        "cycles joint learn planner types rebalance text topology keeper liquidity fees fees-learn",
+        "cycles joint learn planner types rebalance text topology keeper liquidity fees fees-learn \
+         simulator",
     ),
     (
         "agent",

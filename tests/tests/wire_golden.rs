@@ -6,6 +6,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+use debal_crypto::bytes::encode_hex as hex;
 use debal_crypto::{VrfPreout, VrfProof};
 use debal_protocol::channel::{Change, LockKey};
 use debal_protocol::election::{Certificate, Claim};
@@ -19,10 +20,6 @@ use debal_protocol::wire::codec::{decode, encode};
 use debal_protocol::{
     Bounded, ChannelId, Digest, Epoch, Message, Msat, NodeId, Secret, Signature, TransferId,
 };
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
 
 fn id(byte: u8) -> TransferId {
     TransferId(Digest([byte; 32]))

@@ -55,9 +55,11 @@ pub(crate) fn sat_up(msat: u64) -> String {
     format!("{} sat", thousands(msat.div_ceil(1_000)))
 }
 
-/// A key in lower-case hex.
-pub(crate) fn hex(key: &[u8; 33]) -> String {
-    key.iter().fold(String::with_capacity(66), |mut text, byte| {
+/// A key or hash in lower-case hex.
+#[doc(hidden)]
+#[must_use]
+pub fn hex(bytes: &[u8]) -> String {
+    bytes.iter().fold(String::with_capacity(66), |mut text, byte| {
         let _ = write!(text, "{byte:02x}");
         text
     })

@@ -39,6 +39,8 @@ mod trigger;
 #[cfg(test)]
 mod tests;
 
+#[doc(hidden)]
+pub use amount::hex;
 pub use amount::{fee_text, thousands};
 pub use book::{Book, FeeChange, FeeChangeState, Outcome, PROPOSAL_TTL_S, Reservation};
 pub use budget::{Limit, Limits, Remaining, Spent};

@@ -1,21 +1,13 @@
 //! The goal `balance` on real lnd nodes.
 
-use crate::cycles::{cycles, number, total};
-use crate::harness::{CAPACITY_SAT, Harness, channel};
+use crate::cycles::{cycles, total};
+use crate::harness::{Harness, channel};
+use crate::listed::percents;
 use debal_test_support::needs;
 use serde_json::Value;
 
 const MEMBERS: [usize; 3] = [0, 1, 2];
 const LATECOMER: usize = 2;
-
-/// The share that each node holds of its channel with the next.
-fn percents(harness: &Harness) -> [i64; 3] {
-    MEMBERS.map(|node| {
-        let peer = harness.key((node + 1) % MEMBERS.len());
-        let listed = harness.lncli(node, &["listchannels", "--peer", peer]);
-        number(&listed["channels"][0]["local_balance"]) * 100 / CAPACITY_SAT.cast_signed()
-    })
-}
 
 fn trust_commands(harness: &Harness, node: usize) -> Vec<Value> {
     let status = harness.json(node, &["status"]);
@@ -43,7 +35,7 @@ fn a_balanced_channel_is_lent_only_once_the_latecomer_is_trusted() {
         harness.configure(node, "group", "[caps]\nfee_max_ppm = 0\n");
         harness.start(node);
     }
-    let before = percents(&harness);
+    let before = percents(&harness, MEMBERS.len());
     let choose_goal = |node: usize| {
         harness.text(node, &["set", "goal", "balance"]);
         harness.until("the present members to be trusted", || {
@@ -65,7 +57,7 @@ fn a_balanced_channel_is_lent_only_once_the_latecomer_is_trusted() {
     harness.start(1);
     harness.until("the item after a restart", || is_asked(&harness, 1));
     wait_for_empty_plan(&harness, "debal group trust");
-    assert_eq!(percents(&harness), before);
+    assert_eq!(percents(&harness, MEMBERS.len()), before);
 
     for node in [0, 1] {
         harness.text(node, &["group", "trust", harness.key(LATECOMER)]);
@@ -75,7 +67,7 @@ fn a_balanced_channel_is_lent_only_once_the_latecomer_is_trusted() {
         .until("the cycle", || MEMBERS.iter().all(|node| total(&harness, *node, "committed") > 0));
     wait_for_empty_plan(&harness, "no member has a request");
 
-    let [lent, second, third] = percents(&harness);
+    let [lent, second, third] = percents(&harness, MEMBERS.len()).try_into().unwrap();
     assert!((30..=32).contains(&lent) && second <= 72 && third <= 72, "{lent} {second} {third}");
     for cycle in MEMBERS.into_iter().flat_map(|node| cycles(&harness, node)) {
         assert!(cycle["outcome"] != "committed" || cycle["cost_msat"] == 0, "{cycle}");

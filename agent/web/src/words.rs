@@ -130,15 +130,7 @@ pub fn short(hex: &str) -> String {
 /// A number with separators between thousands.
 #[must_use]
 pub fn thousands(number: u64) -> String {
-    let digits = number.to_string();
-    let mut out = String::new();
-    for (index, digit) in digits.chars().enumerate() {
-        if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            out.push(',');
-        }
-        out.push(digit);
-    }
-    out
+    debal_liquidity::thousands(number)
 }
 
 /// An amount; below one sat in msat.

@@ -7,6 +7,8 @@
 //!
 //! An unknown payment outcome is never treated as a failure.
 
+pub(crate) use debal_liquidity::hex;
+
 use crate::engine::node::{
     Arrival, Channel, ChannelAliases, FailureReason, Graph, HopResult, Info, OpenHtlc, Payment,
     PaymentStatus, ResultOf, SendResult,
@@ -51,10 +53,6 @@ pub struct ClnPayer {
     /// Blocks added to each hop's CLTV expiry, so that the final CLTV delta is at least
     /// lightningd's `cltv-delta` setting.
     extra_blocks: AtomicU32,
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 pub(crate) fn bytes<const N: usize>(hex: &str) -> Option<[u8; N]> {

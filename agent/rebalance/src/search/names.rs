@@ -26,7 +26,7 @@ pub enum Named {
 /// A key as hex.
 #[must_use]
 pub fn hex(key: &Key) -> String {
-    key.iter().map(|byte| format!("{byte:02x}")).collect()
+    debal_liquidity::hex(key)
 }
 
 /// The error for a name that matches no channel or node.

@@ -2,6 +2,7 @@
 //!
 //! It must never report an interval of one sample: that is infinite.
 
+use debal_simulator::figures::Figure;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -31,24 +32,13 @@ impl Row {
     }
 }
 
-/// Two-sided 97.5 % quantile of Student's t by degrees of freedom (1 to 30).
-const STUDENT: [f64; 30] = [
-    12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228, 2.201, 2.179, 2.160,
-    2.145, 2.131, 2.120, 2.110, 2.101, 2.093, 2.086, 2.080, 2.074, 2.069, 2.064, 2.060, 2.056,
-    2.052, 2.048, 2.045, 2.042,
-];
-
 /// Mean and half-width of the 95 % interval of the mean.
 pub fn interval(samples: &[f64]) -> (f64, f64) {
-    let count = samples.len();
-    let mean = samples.iter().sum::<f64>() / count.max(1) as f64;
-    if count < 2 {
-        return (mean, f64::INFINITY);
+    if samples.len() < 2 {
+        return (samples.iter().sum(), f64::INFINITY);
     }
-    let squares = samples.iter().map(|x| (x - mean) * (x - mean)).sum::<f64>();
-    let error = (squares / (count - 1) as f64 / count as f64).sqrt();
-    let t = STUDENT.get(count - 2).copied().unwrap_or(1.96);
-    (mean, t * error)
+    let Figure { mean, ci95 } = Figure::of(samples);
+    (mean, ci95)
 }
 
 /// [`interval`] of the differences of paired samples.

@@ -11,7 +11,6 @@ use futures::future::join_all;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -415,13 +414,10 @@ impl LndNetwork {
 
 /// The output that funds a channel which was just opened: `txid:output`.
 fn point(opened: &Value) -> Result<String> {
-    let bytes = BASE64.decode(text(opened, "funding_txid_bytes")).map_err(failed)?;
-    let mut txid = String::new();
+    let mut bytes = BASE64.decode(text(opened, "funding_txid_bytes")).map_err(failed)?;
     // Transaction ids are written backwards.
-    for byte in bytes.iter().rev() {
-        // Writing to a string cannot fail.
-        let _ = write!(txid, "{byte:02x}");
-    }
+    bytes.reverse();
+    let txid = hex::encode(bytes);
     if txid.is_empty() {
         Err(Failed("a channel has no funding transaction".into()))
     } else {

@@ -10,7 +10,6 @@ use hyper::body::Bytes;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
-use std::fmt::Write as _;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -104,12 +103,7 @@ impl Rest {
 
     pub(crate) fn macaroon_hex(&self) -> Result<String> {
         let macaroon = std::fs::read(&self.macaroon).map_err(failed)?;
-        let mut secret = String::new();
-        for byte in macaroon {
-            // Writing to a string cannot fail.
-            let _ = write!(secret, "{byte:02x}");
-        }
-        Ok(secret)
+        Ok(hex::encode(macaroon))
     }
 
     async fn exchange(&self, verb: &str, path: &str, words: Option<&Value>) -> Result<Bytes> {

@@ -61,7 +61,7 @@ impl World {
         let activity = Activity {
             outflows: self.outflows.clone(),
             marked: &self.marked,
-            balances: KEYS.iter().map(hex).zip(self.peers.map(balance)).collect(),
+            balances: KEYS.iter().map(|key| hex(key)).zip(self.peers.map(balance)).collect(),
             // The limit then never grows.
             income_msat: 0,
         };

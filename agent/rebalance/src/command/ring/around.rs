@@ -229,7 +229,7 @@ pub(crate) async fn move_within(
         let Price { hops, fee_msat, .. } = permitted(read, circle, sat, limits)?;
         let preimage = Preimage::draw();
         let preimage = preimage.map_err(|error| Failure::failed("failed", error.to_string()))?;
-        let hash: String = preimage.hash().iter().map(|byte| format!("{byte:02x}")).collect();
+        let hash = debal_liquidity::hex(&preimage.hash());
         let entry = |mark| Entry { hash: hash.clone(), mark, at_s: read.now_s, fee_msat };
         let moves = ends.filter(|_| options.records_moves);
         let moves = moves.map(|ends| moves::paid(ends, sat, fee_msat));

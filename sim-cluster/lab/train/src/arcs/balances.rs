@@ -6,7 +6,7 @@
 
 use super::module::{Inputs, Module, fresh};
 use super::optimizer::{Effort, State, adam};
-use crate::{Error, Progress, Watch};
+use crate::{Error, Progress, Watch, failure};
 use candle_core::{D, Device, Tensor};
 use debal_learn::arcs::balances::{BINS, BalanceModel, Distribution, Known, Topology};
 use debal_learn::arcs::{Channel, Fee, Graph};
@@ -54,10 +54,6 @@ pub(super) fn sometimes(rng: &mut ChaCha8Rng, often: f64, range: std::ops::Range
     if rng.random_bool(often) { rng.random_range(range) } else { 0.0 }
 }
 
-pub(super) fn usage(error: impl std::fmt::Display) -> Error {
-    Error::Usage(error.to_string())
-}
-
 /// A tree between a path and a star, with a few or many further channels, which may be parallel.
 fn small_network(nodes: usize, rng: &mut ChaCha8Rng) -> Vec<[usize; 2]> {
     let hub_preference = rng.random();
@@ -82,7 +78,7 @@ fn small_network(nodes: usize, rng: &mut ChaCha8Rng) -> Vec<[usize; 2]> {
 
 fn large_network(nodes: usize, rng: &mut ChaCha8Rng) -> Result<Vec<[usize; 2]>, Error> {
     let family = if rng.random_bool(0.7) { Generator::ChungLu } else { Generator::HolmeKim };
-    let drawn = family.graph(nodes, rng.random()).map_err(usage)?;
+    let drawn = family.graph(nodes, rng.random()).map_err(failure)?;
     Ok(drawn.channels.iter().map(|channel| channel.ends).collect())
 }
 
@@ -115,7 +111,7 @@ fn graph(size: Size, rng: &mut ChaCha8Rng) -> Result<Graph, Error> {
             Some(Fee { base_msat, ppm: own_ppm.unwrap_or(default_ppm) })
         }),
     });
-    Graph::new(nodes as u32, channels.collect()).map_err(usage)
+    Graph::new(nodes as u32, channels.collect()).map_err(failure)
 }
 
 /// How the balances of one network are drawn.
@@ -305,7 +301,7 @@ fn batch(seed: u64, purpose: &str, index: u64) -> Result<Batch, Error> {
         shares.extend(small.shares);
     }
 
-    let graph = Graph::new(features.nodes.len() as u32, channels).map_err(usage)?;
+    let graph = Graph::new(features.nodes.len() as u32, channels).map_err(failure)?;
     Ok(Batch { inputs: Inputs::new(&graph, &features)?, shares })
 }
 

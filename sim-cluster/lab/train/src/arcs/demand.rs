@@ -3,12 +3,12 @@
 //! A case has the exact share of the forwards on each arc between the members of one network. Each
 //! step draws rough counts from those shares, for a history of a random length.
 
-use super::balances::{LAYERS, log_uniform, sometimes, usage};
+use super::balances::{LAYERS, log_uniform, sometimes};
 use super::module::{Inputs, Module, fresh};
 use super::optimizer::{Effort, State, adam};
 use crate::group::routes::{Preference, Routes};
 use crate::group::world::{Arc, Network};
-use crate::{Error, Progress, Watch};
+use crate::{Error, Progress, Watch, failure};
 use candle_core::{Device, Tensor};
 use debal_cycles::demand::RoughCount;
 use debal_learn::gnn::demand::{DemandGnn, features, from_counts};
@@ -150,7 +150,7 @@ impl Case {
                     fees: [None; 2],
                 });
             return Ok(Self {
-                graph: Graph::new(members as u32, channels.collect()).map_err(usage)?,
+                graph: Graph::new(members as u32, channels.collect()).map_err(failure)?,
                 demand: arcs.iter().map(|arc| forwards[*arc] * arcs.len() as f64 / total).collect(),
             });
         }
@@ -255,7 +255,7 @@ pub fn evaluate(model: &DemandGnn, history: f64, seed: u64) -> Result<Divergence
         means.gnn += part(
             model
                 .predict(&case.graph, &counts)
-                .map_err(|_| usage("the model's output is not finite"))?,
+                .map_err(|_| failure("the model's output is not finite"))?,
         );
         means.counts += part(from_counts(&counts));
         means.uniform += part(vec![1.0; counts.len()]);

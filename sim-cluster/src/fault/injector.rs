@@ -1,6 +1,6 @@
 //! Injects faults into a running group, and records them in its timeline.
 
-use super::{Fault, FaultError, FaultHandle, FaultRequest, aliases, find_member, hop};
+use super::{Fault, FaultError, FaultQueue, FaultRequest, aliases, find_member, hop};
 use crate::error::ClusterError;
 use crate::group;
 use crate::run::testbed::Testbed;
@@ -24,15 +24,12 @@ impl<'a> Injector<'a> {
 
     /// Injects scheduled and requested faults until the arm ends. It then heals the group, because
     /// the audit needs every member's books.
-    pub(crate) async fn run(&self, handle: &FaultHandle) -> Result<(), ClusterError> {
-        let scheduled = self.follow_schedule(handle);
-        // `serve` opens the handle, so it must be polled before a fault at 0 s is sent.
-        tokio::try_join!(biased; self.serve(handle), scheduled, self.fail_hops())?;
+    pub(crate) async fn run(&self, requests: FaultQueue) -> Result<(), ClusterError> {
+        tokio::try_join!(self.serve(requests), self.follow_schedule(), self.fail_hops())?;
         self.heal().await.map(drop)
     }
 
-    async fn serve(&self, handle: &FaultHandle) -> Result<(), ClusterError> {
-        let mut requests = handle.open();
+    async fn serve(&self, mut requests: FaultQueue) -> Result<(), ClusterError> {
         while let Some(Some(request)) = self.testbed.unless_ended(requests.recv()).await {
             let FaultRequest { fault, reply } = request;
             let result = match self.inject(&fault).await {
@@ -48,7 +45,8 @@ impl<'a> Injector<'a> {
         Ok(())
     }
 
-    async fn follow_schedule(&self, handle: &FaultHandle) -> Result<(), ClusterError> {
+    async fn follow_schedule(&self) -> Result<(), ClusterError> {
+        let handle = &self.testbed.session.controls.faults;
         for scheduled in &self.testbed.session.experiment.faults {
             let due = sleep_until(self.testbed.instant_of(scheduled.at_s));
             if self.testbed.unless_ended(due).await.is_none() {

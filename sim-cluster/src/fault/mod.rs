@@ -158,10 +158,12 @@ fn aliases(graph: &Graph, nodes: &[usize]) -> String {
     nodes.iter().map(|node| graph.nodes[*node].alias.as_str()).collect::<Vec<_>>().join(", ")
 }
 
-struct FaultRequest {
+pub(crate) struct FaultRequest {
     fault: Fault,
     reply: oneshot::Sender<Result<String, FaultError>>,
 }
+
+pub(crate) type FaultQueue = mpsc::Receiver<FaultRequest>;
 
 /// Carries faults from the page and the control socket to the group that is running.
 #[derive(Clone, Default)]
@@ -180,7 +182,8 @@ impl FaultHandle {
         self.0.borrow().as_ref().is_some_and(|requests| !requests.is_closed())
     }
 
-    fn open(&self) -> mpsc::Receiver<FaultRequest> {
+    /// Accepts faults from now on. They wait in the queue until an [`Injector`] serves it.
+    pub(crate) fn open(&self) -> FaultQueue {
         let (sender, receiver) = mpsc::channel(QUEUE);
         self.0.send_replace(Some(sender));
         receiver

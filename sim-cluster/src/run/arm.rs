@@ -10,7 +10,7 @@ use super::testbed::Testbed;
 use super::{ArmOutcome, ClusterAudit, LightningFigures, Live, Sample, follow};
 use crate::demand::Payment;
 use crate::error::ClusterError;
-use crate::fault::Injector;
+use crate::fault::{FaultQueue, Injector};
 use crate::group::{self, Accounts, CycleRow, Outcome, RebalancingFigures, SettledCycle};
 use crate::measure;
 use crate::nodes::audit_at_rest;
@@ -58,11 +58,13 @@ pub(super) async fn run(
     sent: impl FnOnce(),
 ) -> Result<GroupArm, ArmError> {
     let testbed = Testbed::start(session, arm).await?;
+    // The entrances come with the fault commands, which must work as soon as they are printed.
+    let faults = (arm == Arm::Together).then(|| session.controls.faults.open());
     if session.experiment.is_interactive {
         session.controls.entrances.send_replace(Some(testbed.entrances().await?));
     }
     let result = tokio::select! {
-        result = pay_and_audit(&testbed, sent) => result,
+        result = pay_and_audit(&testbed, faults, sent) => result,
         () = session.controls.skip_audit.notified() => Err(ArmError::Stopped),
     };
     match result {
@@ -93,7 +95,11 @@ fn schedule<'a>(
     })
 }
 
-async fn pay_and_audit(testbed: &Testbed<'_>, sent: impl FnOnce()) -> Result<GroupArm, ArmError> {
+async fn pay_and_audit(
+    testbed: &Testbed<'_>,
+    faults: Option<FaultQueue>,
+    sent: impl FnOnce(),
+) -> Result<GroupArm, ArmError> {
     let Testbed { session, nodes, agents, arm, .. } = testbed;
     let mut sampler = Sampler::new(testbed);
     let paying = async {
@@ -101,10 +107,10 @@ async fn pay_and_audit(testbed: &Testbed<'_>, sent: impl FnOnce()) -> Result<Gro
         Ok(testbed.customers.pay(schedule(session), pay, stopped(session)).await)
     };
     let faults = async {
-        if *arm == Arm::Together {
+        if let Some(requests) = faults {
             // A fault at 0 s needs its epoch in the timeline.
             follow::poll(testbed).await;
-            Injector::new(testbed).run(&session.controls.faults).await?;
+            Injector::new(testbed).run(requests).await?;
         }
         Ok(())
     };

@@ -4,21 +4,15 @@
 
 use std::path::PathBuf;
 
+use crate::command;
 use debal_planner::document::{Value, parse_json};
 
 /// The 12-node piece that the project ships.
 const PIECE: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/../topology/data/ln-2026-02-03-0012.jsonl.gz");
 
-fn run(words: &[&str]) -> (u8, String, String) {
-    let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
-    let (mut out, mut err) = (Vec::new(), Vec::new());
-    let code = debal_plan::run(&words, &mut out, &mut err);
-    (code, String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap())
-}
-
 fn found(words: &[&str]) -> Value {
-    let (code, out, err) = run(&[&["circulate", PIECE, "--json"], words].concat());
+    let (code, out, err) = command(&[&["circulate", PIECE, "--json"], words].concat());
     assert_eq!((code, err.as_str()), (0, ""), "{out}");
     parse_json(&out).unwrap()
 }
@@ -98,7 +92,7 @@ fn balances_of_a_file_are_used_and_channels_without_one_left_out() {
         (format!("{0} 1\n{0} 1\n", known[0].id), "line 2: the channel is listed twice"),
     ] {
         std::fs::write(&file, wrong).unwrap();
-        let (code, out, err) = run(&["circulate", PIECE, "--json", "--balances", &name]);
+        let (code, out, err) = command(&["circulate", PIECE, "--json", "--balances", &name]);
         assert_eq!(code, 3, "{out}");
         assert!(err.contains(words), "{err}");
         assert!(out.starts_with("{\"error\":{\"kind\":\"invalid_graph\""), "{out}");
@@ -107,7 +101,7 @@ fn balances_of_a_file_are_used_and_channels_without_one_left_out() {
 
 #[test]
 fn the_table_fits_eighty_columns_and_names_its_units() {
-    let (code, out, _) = run(&["circulate", PIECE, "--balances", "bimodal", "--max-hops", "4"]);
+    let (code, out, _) = command(&["circulate", PIECE, "--balances", "bimodal", "--max-hops", "4"]);
     assert_eq!(code, 0);
     assert!(out.lines().all(|line| line.chars().count() <= 80), "{out}");
     for words in ["12 nodes, 21 of 21 channels", "BTC", "msat", "seconds", "peak memory", "proven"]
@@ -118,9 +112,9 @@ fn the_table_fits_eighty_columns_and_names_its_units() {
 
 #[test]
 fn what_is_no_graph_is_refused_with_the_file_named() {
-    let (code, _, err) = run(&["circulate", "nowhere.jsonl.gz"]);
+    let (code, _, err) = command(&["circulate", "nowhere.jsonl.gz"]);
     assert_eq!(code, 3);
     assert!(err.contains("nowhere.jsonl.gz") && err.contains("cannot be read"), "{err}");
-    let (code, _, err) = run(&["circulate", PIECE, "--max-hops", "1"]);
+    let (code, _, err) = command(&["circulate", PIECE, "--max-hops", "1"]);
     assert_eq!(code, 2, "{err}");
 }

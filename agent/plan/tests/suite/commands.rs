@@ -4,6 +4,7 @@
 
 use std::path::PathBuf;
 
+use crate::command;
 use debal_planner::document::{Value, parse_json};
 
 const PROBLEM: &str = r#"{
@@ -32,13 +33,6 @@ impl Files {
         std::fs::write(&path, text).unwrap();
         path.to_string_lossy().into_owned()
     }
-}
-
-fn command(args: &[&str]) -> (u8, String, String) {
-    let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
-    let (mut out, mut err) = (Vec::new(), Vec::new());
-    let code = debal_plan::run(&args, &mut out, &mut err);
-    (code, String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap())
 }
 
 fn solved(args: &[&str]) -> Value {

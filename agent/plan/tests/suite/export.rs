@@ -2,6 +2,7 @@
 //!
 //! It must never use the exporter's types: it reads lines, as another program would.
 
+use crate::command;
 use debal_planner::document::{Value, parse_json};
 use debal_planner::exact::Decimal;
 use debal_planner::simplex::{self, Arc};
@@ -17,13 +18,6 @@ const PROBLEM: &str = r#"{"network":{"nodes":[{"id":"A"},{"id":"B"},{"id":"C"}],
   {"src":"A","dest":"C","variable_fee":0.07,"time_sec":2.5},
   {"src":"C","dest":"B","variable_fee":0.05,"MINIMUM""time_sec":2.5,"capacity":"45"}]},
   "current":{"A":"100"},"target":{"A":"0","B":"90","C":"10"}}"#;
-
-fn command(words: &[&str]) -> (u8, String, String) {
-    let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
-    let (mut out, mut err) = (Vec::new(), Vec::new());
-    let code = debal_plan::run(&words, &mut out, &mut err);
-    (code, String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap())
-}
 
 /// What a reader of DIMACS sees, and what the comments add.
 #[derive(Default)]

@@ -2,6 +2,7 @@
 //!
 //! It must never compare times.
 
+use crate::command;
 use debal_planner::document::{Value, parse_json};
 
 /// A scratch folder that goes away at the end.
@@ -17,13 +18,6 @@ impl Files {
         std::fs::write(&path, bytes).unwrap();
         path.display().to_string()
     }
-}
-
-fn command(words: &[&str]) -> (u8, String, String) {
-    let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
-    let (mut out, mut err) = (Vec::new(), Vec::new());
-    let code = debal_plan::run(&words, &mut out, &mut err);
-    (code, String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap())
 }
 
 fn key(node: u64) -> String {

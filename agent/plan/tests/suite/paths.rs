@@ -2,6 +2,7 @@
 //!
 //! It must never compare times.
 
+use crate::command;
 use debal_planner::document::{Value, parse_json};
 
 /// The 12-node piece that the project ships.
@@ -65,13 +66,6 @@ impl Small {
         let (code, out, err) = command(&all.split(' ').collect::<Vec<_>>());
         (code, parse_json(&out).unwrap_or(Value::Null), err)
     }
-}
-
-fn command(words: &[&str]) -> (u8, String, String) {
-    let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
-    let (mut out, mut err) = (Vec::new(), Vec::new());
-    let code = debal_plan::run(&words, &mut out, &mut err);
-    (code, String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap())
 }
 
 /// Fee and lock of every path.

@@ -1,4 +1,4 @@
-//! Legacy export: the agent's wall clock and monotonic clock.
+//! The agent's wall clock and monotonic clock.
 //!
 //! The core gets both clocks as an argument; nothing else may call the operating system for the
 //! time.

@@ -1,4 +1,4 @@
-//! Legacy export: creates a new agent's data directory, identity and configuration file.
+//! Creates a new agent's data directory, identity and configuration file.
 //!
 //! Nothing that exists is ever overwritten.
 

@@ -40,7 +40,7 @@
 //! | leader election | `protocol/group/src/election.rs` |
 //! | graph neural network (GNN) | `agent/learning/src/gnn` |
 //! | engine | `agent/rebalance/joint`, `protocol/cycles/src/member`, `agent/rebalance/src/engine` |
-//! | scheduler | `protocol/cycles/src/epoch.rs`, `agent/liquidity/src/trigger.rs` |
+//! | scheduler | `protocol/cycles/src/epoch`, `agent/liquidity/src/trigger.rs` |
 //!
 //! Thresholds and a policy from deep reinforcement learning (DRL) decide which channels need
 //! liquidity. The elected leader estimates hidden balances with the GNN. The engine plans cycles,
@@ -49,11 +49,8 @@
 //! # Other modules
 //!
 //! New programs need only [`daemon`] and [`cli`]. The other modules are public for programs that
-//! were written for earlier releases, and their summaries begin with a label:
-//!
-//! - *Legacy export*: a part of today's agent. Use it through [`Daemon`].
-//! - *Legacy*: an earlier name of such a part.
-//! - *Version 1*: serves only networks of the protocol that preceded groups.
+//! were written for earlier releases. *Legacy* in a summary marks an earlier name, and *Version 1*
+//! a module that serves only networks of the protocol that preceded groups.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 

@@ -1,4 +1,4 @@
-//! Legacy export: starts the dashboard and notifications, which use the agent's control socket.
+//! Starts the dashboard and notifications, which use the agent's control socket.
 
 use crate::config::{AgentConfig, ConfigError, Sources, telling};
 use crate::error::StartError;

@@ -1,5 +1,4 @@
-//! Legacy export: the control API, a Unix socket in the data directory that only the owner can
-//! open.
+//! The control API, a Unix socket in the data directory that only the owner can open.
 //!
 //! Everything a client can do goes through [`Op`]; nothing here may reach around it.
 

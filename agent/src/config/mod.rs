@@ -1,4 +1,4 @@
-//! Legacy export: the configuration keys, their sources, and the values in force.
+//! The configuration keys, their sources, and the values in force.
 //!
 //! A key nobody knows must never be ignored: it is a slip, and a slip in a cap costs money.
 

@@ -1,5 +1,4 @@
-//! Legacy export: fee approvals, reports, and reverting a change. The liquidity manager runs the
-//! rules.
+//! Fee approvals, reports, and reverting a change. The liquidity manager runs the rules.
 
 mod approvals;
 mod keys;

@@ -1,4 +1,4 @@
-//! Legacy export: the agent's metrics, for Prometheus and for the `counters` operation.
+//! The agent's metrics, for Prometheus and for the `counters` operation.
 //!
 //! Counting never blocks for long and labels never carry a peer or a hash: label sets stay small.
 //! No metric may decide anything.

@@ -410,7 +410,7 @@ fn every_rule_of_the_protocol_is_cited_and_every_citation_is_a_rule() {
     let core = ["protocol/v1/", "protocol/types/", "protocol/cycles/src/", "protocol/group/src/"];
     let core: Vec<&str> = core.into_iter().chain(["crypto/src/", "agent/planner/src/"]).collect();
     let others = ["protocol/", "sim-cluster/simulator/", "tests/tests/model.rs"];
-    let pages = ["README.md", "ARCHITECTURE.md", "docs/dev/decisions/", "docs/v1/decisions/"];
+    let pages = ["README.md", "ARCHITECTURE.md", "docs/dev/decisions/", "docs/v1/decisions.md"];
     let others = others.into_iter().chain(pages).chain(["docs/v1/architecture.md"]);
     let places: Vec<&str> = core.iter().copied().chain(others).collect();
     let (mut cited, mut dead) = (BTreeSet::new(), Vec::new());

@@ -186,7 +186,7 @@ const AGENT: &[Knob] = &[
         "0",
         "Minimum price at which members of a group buy liquidity below a channel's target. It \
          applies neither to the surplus above the target nor to loans under the goal `balance`. \
-         In networks of the older protocol, the fee rate for using this node's liquidity.",
+         In version 1 networks, the fee rate for using this node's liquidity.",
     ),
     knob(
         "policy.summary_bits",
@@ -465,7 +465,7 @@ const AGENT: &[Knob] = &[
         "Version 1 networks: what this node publishes for the leader's plan: `leader` rounded \
          amounts; `market` amounts agreed with its neighbours in price rounds, and no balances; \
          `hybrid` the same, starting at the newest plan's prices. Members may differ; \
-         docs/v1/benchmarks/price-rounds.md compares them.",
+         docs/v1/benchmarks.md compares them.",
     ),
     knob(
         "plan.rounds",

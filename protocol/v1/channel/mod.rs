@@ -2,7 +2,7 @@
 //!
 //! A channel's low end (smaller identity) sequences: it alone proposes states, the high end asks
 //! and counter-signs, so two different states of one sequence number never get two honest
-//! signatures (docs/v1/decisions/001-low-end-sequences.md). No state may ever lose or invent a
+//! signatures (decision 001). No state may ever lose or invent a
 //! millisatoshi.
 
 pub mod record;

@@ -4,7 +4,7 @@
 //! Whoever led rests for R epochs. Ranked by weight alone, a member with the share w of all weight
 //! then leads less than w of the epochs, and the less the heavier it is: one key of 33 % led 17 %,
 //! ten keys of the same weight 32 %. Raised to w (1 - w) / (1 - (R + 1) w), one heavy member among
-//! many light ones leads exactly w, in one key or in ten (docs/v1/decisions/011).
+//! many light ones leads exactly w, in one key or in ten (decision 011).
 //!
 //! Nothing here may count votes: a certificate weighs its voters by the roster.
 

@@ -18,13 +18,13 @@ use serde_json::{Value, json};
 use std::path::Path;
 
 /// Lists, approves or declines refills.
-pub fn decide(desk: &ApprovalQueue, op: &Op) -> Result<Value, ApiError> {
+pub fn decide(approvals: &ApprovalQueue, op: &Op) -> Result<Value, ApiError> {
     let (id, yes) = match op {
         Op::Approve { which } => (which, true),
         Op::Decline { which } => (which, false),
-        _ => return Ok(desk.approvals()),
+        _ => return Ok(approvals.approvals()),
     };
-    let decided = desk.resolve(id, yes, clock::unix_ms() / 1_000);
+    let decided = approvals.resolve(id, yes, clock::unix_ms() / 1_000);
     let proposal = decided.map_err(|error| match error {
         NotOpen::Gone(_) => ApiError::new("not_found", error.to_string()),
         NotOpen::Book(_) => ApiError::new("failed", error.to_string()),

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 /// The fee changes in the approval queue.
 pub struct Approvals {
-    desk: Arc<ApprovalQueue>,
+    approvals: Arc<ApprovalQueue>,
 }
 
 fn proposal(change: &FeeChange) -> Option<Proposal> {
@@ -57,11 +57,11 @@ impl Approvals {
     /// Moves the queue of an earlier version into the book, and drops what the mode rules out.
     pub fn open(
         directory: &DataDir,
-        desk: Arc<ApprovalQueue>,
+        approvals: Arc<ApprovalQueue>,
         has_rules: bool,
     ) -> Result<Self, String> {
         let path = directory.old_fee_approvals();
-        let mode = desk.policy().mode;
+        let mode = approvals.policy().mode;
         let (old, made) = match read_old(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Default::default(),
             read => read.map_err(|error| {
@@ -71,23 +71,23 @@ impl Approvals {
                 )
             })?,
         };
-        let imported = desk.update(|book| {
+        let imported = approvals.update(|book| {
             book.import_fee_changes(old, made);
             book.retain_fee_changes(0, |_| mode == Mode::Suggest && has_rules);
         });
         imported.map_err(|error| error.to_string())?;
         // A file that stays behind is ignored at the next start.
         let _ = std::fs::remove_file(&path);
-        Ok(Self { desk })
+        Ok(Self { approvals })
     }
 
     fn mode(&self) -> Mode {
-        self.desk.policy().mode
+        self.approvals.policy().mode
     }
 
     /// Empties the queue, because there are no rules any more.
     pub fn withdraw_all(&self) -> Result<(), String> {
-        let emptied = self.desk.update(|book| book.retain_fee_changes(0, |_| false));
+        let emptied = self.approvals.update(|book| book.retain_fee_changes(0, |_| false));
         emptied.map_err(|error| error.to_string())
     }
 
@@ -96,7 +96,7 @@ impl Approvals {
         match self.mode() {
             Mode::Act => None,
             Mode::Observe => Some(Vec::new()),
-            Mode::Suggest => Some(self.desk.book(|book| {
+            Mode::Suggest => Some(self.approvals.book(|book| {
                 let approved = book.read().fee_changes(FeeChangeState::Approved, now_s);
                 approved.filter(|change| change.digest == digest).filter_map(proposal).collect()
             })),
@@ -119,7 +119,7 @@ impl Approvals {
             let wanted = wanted.is_some_and(|(run, proposal)| proposal.fits(run));
             change.digest == digest && (wanted || change.state == FeeChangeState::Declined)
         };
-        let news = self.desk.update(|book| {
+        let news = self.approvals.update(|book| {
             book.retain_fee_changes(now_s, stands);
             let mut news = Vec::new();
             let changes = pass.applied.channels.iter().map(|run| (run, false));
@@ -148,19 +148,19 @@ impl Approvals {
         if self.mode() != Mode::Suggest {
             return Ok(None);
         }
-        let decided = self.desk.update(|book| {
+        let decided = self.approvals.update(|book| {
             book.decide_fee_change(id, approve, now_s).map(|change| change.what.clone())
         });
         let what = decided.map_err(|error| error.to_string())?;
         if approve && what.is_some() {
-            self.desk.wake();
+            self.approvals.wake();
         }
         Ok(what)
     }
 
     /// The undecided changes.
     pub fn listed(&self, now_s: u64) -> Vec<Proposed> {
-        let sales_msat: Option<BTreeMap<u64, u64>> = self.desk.picture(|pass| {
+        let sales_msat: Option<BTreeMap<u64, u64>> = self.approvals.picture(|pass| {
             let channels = pass.channels.iter();
             channels
                 .map(|(channel, verdict)| {
@@ -183,7 +183,7 @@ impl Approvals {
                 change: Change::Fee(fee),
             })
         };
-        self.desk.book(|book| {
+        self.approvals.book(|book| {
             let waiting = book.read().fee_changes(FeeChangeState::Waiting, now_s);
             let ids = book.channel_ids();
             waiting.filter_map(|change| proposed(change, ids.current(change.channel))).collect()
@@ -220,8 +220,8 @@ mod tests {
             horizon_h: 1,
             margin_ppm: 0,
         };
-        let desk = ApprovalQueue::new(terms, Book::open(directory).unwrap());
-        Approvals::open(&DataDir::new(directory), Arc::new(desk), true).unwrap()
+        let approvals = ApprovalQueue::new(terms, Book::open(directory).unwrap());
+        Approvals::open(&DataDir::new(directory), Arc::new(approvals), true).unwrap()
     }
 
     #[test]
@@ -243,7 +243,8 @@ mod tests {
         assert_eq!(open(Mode::Suggest).approved("rules", OPEN_S), Some(Vec::new()));
         assert_eq!(open(Mode::Suggest).approved("other rules", 1), Some(Vec::new()));
         assert_eq!(open(Mode::Observe).approved("rules", 1), Some(Vec::new()));
-        let next = open(Mode::Suggest).desk.update(|it| it.propose_fee_change(<_>::default(), 0));
+        let next =
+            open(Mode::Suggest).approvals.update(|it| it.propose_fee_change(<_>::default(), 0));
         assert_eq!(next.unwrap(), "f8");
     }
 

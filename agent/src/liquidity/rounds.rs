@@ -90,7 +90,7 @@ impl<'a> Rounds<'a> {
         probe: &Probe,
     ) {
         let mut retry_after = RETRY_AFTER;
-        let desk = Arc::clone(&self.keeper.desk);
+        let approvals = Arc::clone(&self.keeper.desk);
         while !self.is_stopping() {
             let started = Instant::now();
             self.shared.heartbeat.next_pass_in(Duration::ZERO);
@@ -122,7 +122,7 @@ impl<'a> Rounds<'a> {
             // A manual payment wakes this loop when it has ended.
             self.may_have_paid = tokio::select! {
                 () = idle(pause) => false,
-                () = desk.decided() => true,
+                () = approvals.decided() => true,
                 cause = watcher.next_cause() => {
                     tracing::info!(?cause, "a pass starts before the next poll");
                     false
@@ -209,8 +209,8 @@ impl<'a> Rounds<'a> {
     /// Nodes with a common target see the same need at the same moment. After a random delay one of
     /// them pays, and the others find the need gone.
     async fn stagger(&mut self, proposal: &Proposal) {
-        let desk = &self.keeper.desk;
-        let is_automatic = desk.policy().mode == Mode::Act && !desk.is_paused();
+        let approvals = &self.keeper.desk;
+        let is_automatic = approvals.policy().mode == Mode::Act && !approvals.is_paused();
         let is_for_target =
             proposal.quote.method == MethodKind::Circular && proposal.need.origin == Origin::Target;
         if self.is_staggered || !is_automatic || !is_for_target {

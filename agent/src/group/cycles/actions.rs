@@ -25,7 +25,7 @@ impl Service<'_> {
         let _span = spans::epoch(id, group.group.view.epoch).entered();
 
         match action {
-            Action::PrepareOffers => self.handle.desk.wake(),
+            Action::PrepareOffers => self.handle.approvals.wake(),
             Action::Announce => group.prepare_summary(),
             Action::Refresh { asks_circle } => group.after_reading(Reader::Refresh { asks_circle }),
             Action::ForgetOffers => {

@@ -75,7 +75,7 @@ impl Service<'_> {
 
         let mut stop = self.handle.stop.subscribe();
         let shutdown = async move { _ = stop.wait_for(|stop| *stop).await.is_ok() };
-        let policy = self.handle.desk.policy();
+        let policy = self.handle.approvals.policy();
         let label = (self.handle.state().member.in_flight())
             .find(|attempt| attempt.id == id)
             .map(|attempt| debal_keeper::payback::cycle_mark(attempt, &policy).to_string());

@@ -143,7 +143,7 @@ impl<'a> GroupService<'a> {
         let trust = &self.handle.trust;
         if trust.trusted_members(&group) != trust.trusted_members(&self.group) {
             // A listed node has joined, and the loans must name it.
-            self.handle.desk.wake();
+            self.handle.approvals.wake();
 
             let mut state = self.state.lock();
             state.participant.note_new_partners(self.clock.now());

@@ -78,21 +78,21 @@ impl Handle {
     /// Whether the goal has ceased to cover a channel since the last pass.
     fn has_left_scope(&self, channel: u64) -> bool {
         self.peer_of(channel).is_some_and(|peer| {
-            self.desk.policy().members.contains(&<[u8; 33]>::from(peer))
+            self.approvals.policy().members.contains(&<[u8; 33]>::from(peer))
                 && !self.peers_in_scope().contains(&peer)
         })
     }
 
     /// Tells the policy which peers are trusted, if the scope of the goal depends on that.
     fn update_goal_scope(&self) {
-        let policy = self.desk.policy();
+        let policy = self.approvals.policy();
         let mut members = BTreeSet::new();
         if policy.goal_scope == GoalScope::Members {
             members = self.peers_in_scope().into_iter().map(Into::into).collect();
         }
 
         if policy.members != members {
-            self.desk.update_policy(|policy| policy.members = members);
+            self.approvals.update_policy(|policy| policy.members = members);
         }
     }
 
@@ -195,7 +195,7 @@ impl Method for Handle {
     }
 
     async fn start(&self, proposal: &Proposal) -> Result<(), MethodError> {
-        reserve_for_cycles(&self.desk, proposal)
+        reserve_for_cycles(&self.approvals, proposal)
     }
 
     fn reconfigure(&self, config: &AgentConfig, liquidity: &LiquidityConfig) -> Option<Mode> {
@@ -226,7 +226,7 @@ impl Method for Handle {
     /// Tells the budget what cycles have paid for, so that it is not sold for less.
     async fn refresh(&self) {
         // A budget that cannot be written fails the pass.
-        let _ = self.desk.update(|book| note_cycle_purchases(book, &self.state().member));
+        let _ = self.approvals.update(|book| note_cycle_purchases(book, &self.state().member));
         self.update_goal_scope();
     }
 
@@ -288,7 +288,7 @@ impl Method for Handle {
         // `hold` will refuse these, so no view may announce them.
         let channels = proposals.iter().map(|proposal| proposal.need.channel);
         for channel in channels.filter(|channel| self.awaits_members(*channel)) {
-            self.desk.revise_decision(channel, &[], AWAITS_MEMBERS);
+            self.approvals.revise_decision(channel, &[], AWAITS_MEMBERS);
         }
     }
 
@@ -305,7 +305,7 @@ impl Method for Handle {
             return Err(Reason::Unavailable { method: MethodKind::Cycle, text });
         }
         if self.has_left_scope(channel) {
-            self.desk.wake();
+            self.approvals.wake();
             let text = "the goal no longer covers this channel".to_owned();
             return Err(Reason::Unavailable { method: MethodKind::Cycle, text });
         }

@@ -136,7 +136,7 @@ enum Command {
 /// The service as the manager and the control socket see it.
 pub(crate) struct Handle {
     state: Mutex<State>,
-    desk: Arc<ApprovalQueue>,
+    approvals: Arc<ApprovalQueue>,
     trust: trust::TrustStore,
     links: GroupLinks,
     feed: Feed,
@@ -162,7 +162,7 @@ impl Handle {
         Context { node, store, feed, metrics, supervisor }: &Context,
         links: GroupLinks,
         config: watch::Sender<GroupConfig>,
-        desk: Arc<ApprovalQueue>,
+        approvals: Arc<ApprovalQueue>,
     ) -> Result<Arc<Self>, ConfigError> {
         let payer = node.payer()?;
         let rebates = node.rebates()?.into();
@@ -179,7 +179,7 @@ impl Handle {
         let (state, stop) = (Mutex::new(state), watch::Sender::new(false));
         let handle = Arc::new(Self {
             state,
-            desk,
+            approvals,
             trust,
             links: links.clone(),
             feed: feed.clone(),
@@ -245,16 +245,16 @@ impl Handle {
     /// Runs `act` with the member's conditions up to date, and books what it reserves. The approval
     /// queue stays locked throughout, so no other method can reserve the same budget.
     fn with_budget<T>(&self, act: impl FnOnce(&mut State) -> T) -> T {
-        let (policy, now_ms) = (self.desk.policy(), clock::unix_ms());
+        let (policy, now_ms) = (self.approvals.policy(), clock::unix_ms());
         let mut conditions = Conditions::default();
-        conditions.paused = self.desk.is_paused() || *self.stop.borrow();
+        conditions.paused = self.approvals.is_paused() || *self.stop.borrow();
         conditions.read_only = self.is_read_only();
         conditions.online = self.online();
         conditions.disconnected =
             &self.members_where(|_| true) - &self.members_where(|member| member.connected);
         conditions.has_several_groups = self.membership_count() > 1;
         conditions.has_lost_records = self.has_lost_records();
-        self.desk.book(|book| {
+        self.approvals.book(|book| {
             let mut state = self.state();
             let mirror = |book: &mut debal_keeper::Book, state: &State| {
                 let spent = spent(&state.member, now_ms);

@@ -83,7 +83,7 @@ impl Handle {
 
     /// The last pass, unless a setting has changed since.
     pub(super) fn current_pass(&self) -> Option<Arc<Pass>> {
-        let policy = self.desk.policy();
+        let policy = self.approvals.policy();
         let pass = self.state().pass.clone();
         pass.filter(|pass| {
             Arc::ptr_eq(&pass.offers.policy, &policy) && pass.inputs.limits == self.offer_limits()
@@ -130,7 +130,7 @@ impl GroupService<'_> {
         offers.opens_only = pass.offers.opens_only;
 
         let access = self.shared_peers(pass);
-        let policy = self.handle.desk.policy();
+        let policy = self.handle.approvals.policy();
         for (peer, offer) in pass.offers.peers.iter().filter(|(peer, _)| access.contains_key(peer))
         {
             // During the pass, the operator may have set `share = false`.
@@ -200,7 +200,7 @@ impl GroupService<'_> {
     /// Ends the offers that the operator's settings no longer allow. It precedes every plan.
     pub(super) fn withdraw_outdated_offers(&mut self) {
         let Some(mut basis) = self.basis.take() else { return };
-        let policy = self.handle.desk.policy();
+        let policy = self.handle.approvals.policy();
         let slot = self.group.link.slot();
 
         // Every change by the operator renews the policy.
@@ -253,7 +253,7 @@ impl GroupService<'_> {
         });
 
         // The summary of a paused member has no bids, so the group has yet to see its needs.
-        let has_bids = !self.handle.desk.is_paused() && !self.group.link.is_forming();
+        let has_bids = !self.handle.approvals.is_paused() && !self.group.link.is_forming();
         self.bidding = &pass.offers.bidding & &self.home_channels(&pass);
         self.bidding.retain(|channel| has_bids && !waiting.contains(&ChannelId(*channel)));
         self.offered = Some(pass);

@@ -77,7 +77,7 @@ impl GroupService<'_> {
 
         // Without a pass, the status would still show the request.
         if plan.round >= ROUNDS && has_borrowed {
-            self.handle.desk.wake();
+            self.handle.approvals.wake();
         }
         let routes = CheckedRoutes::default();
         self.drive(|participant, member, now| participant.accept(member, plan, routes, now));

@@ -96,7 +96,7 @@ impl Handle {
             return view;
         }
 
-        let policy = self.desk.policy();
+        let policy = self.approvals.policy();
         let withheld = own.iter().filter(|channel| is_withheld(&policy, channel.id, channel.peer));
         view.withheld = withheld.map(|channel| channel.peer).collect();
         // Such a peer would describe a new channel before our next pass has found it.
@@ -112,7 +112,7 @@ impl Handle {
             own.iter().filter(is_for_group).filter_map(|channel| channel.description).collect();
 
         // A peer's loan sums its parallel channels, so it would show a withheld public one too.
-        self.desk.picture(|pass| {
+        self.approvals.picture(|pass| {
             for (channel, _) in &pass.channels {
                 let peer = channel.peer.into();
                 if is_withheld(&policy, ChannelId(channel.id), peer)

@@ -158,7 +158,7 @@ impl<'a> Service<'a> {
                 Some(event) = link_events.next() => match event {
                     LinkEvent::Changed => self.follow_groups(),
                     // Own payments may have waited.
-                    LinkEvent::Forming => self.handle.desk.wake(),
+                    LinkEvent::Forming => self.handle.approvals.wake(),
                     LinkEvent::Message { slot, message } => self.receive(slot, message),
                 },
                 Ok(()) = config.changed() => self.follow_groups(),
@@ -192,7 +192,7 @@ impl<'a> Service<'a> {
     fn share_stuck_cycles(&self) {
         let mut cycles = self.handle.state().member.stuck_cycles(clock::unix_ms());
         cycles.retain(debal_cycles::Attempt::is_opener);
-        self.handle.desk.set_stuck_cycles(cycles);
+        self.handle.approvals.set_stuck_cycles(cycles);
     }
 
     /// Does what is due in each group, and runs the tasks that follow from it.
@@ -237,11 +237,11 @@ impl<'a> Service<'a> {
         if has_new_group || !ended.is_empty() {
             ended.into_values().for_each(GroupService::stop);
             self.store_private_channels();
-            handle.desk.update_policy(|policy| {
+            handle.approvals.update_policy(|policy| {
                 let of_member = handle.config().cycle_mode();
                 policy.group_mode = if self.groups.is_empty() { policy.mode } else { of_member };
             });
-            handle.desk.wake();
+            handle.approvals.wake();
         }
         handle.update_contacts();
     }

@@ -217,7 +217,7 @@ impl Handle {
             sat > 0
         });
         for (channel, cause) in causes {
-            self.desk.revise_decision(channel, proposals, cause);
+            self.approvals.revise_decision(channel, proposals, cause);
         }
     }
 
@@ -229,7 +229,7 @@ impl Handle {
         let channels = self.own_channels(&channels_of(proposal));
         let link = channels.iter().find_map(|channel| self.ring_with_turns(channel.peer.into()))?;
         let rank = link.payment_rank()?;
-        let policy = self.desk.policy();
+        let policy = self.approvals.policy();
         let now_s = self.started_at.elapsed().as_secs();
 
         let mut turns = Vec::new();
@@ -296,7 +296,7 @@ impl Handle {
 
     /// As of the last pass.
     pub(super) fn own_channels(&self, ids: &[u64]) -> Vec<Channel> {
-        let found = self.desk.picture(|pass| {
+        let found = self.approvals.picture(|pass| {
             let channels = pass.channels.iter().map(|(channel, _)| channel);
             channels.filter(|channel| ids.contains(&channel.id)).cloned().collect()
         });
@@ -304,10 +304,10 @@ impl Handle {
     }
 
     fn wake_after(&self, seconds: u64) {
-        let desk = Arc::clone(&self.desk);
+        let approvals = Arc::clone(&self.approvals);
         tokio::spawn(async move {
             tokio::time::sleep(Duration::from_secs(seconds)).await;
-            desk.wake();
+            approvals.wake();
         });
     }
 }

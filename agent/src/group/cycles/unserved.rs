@@ -73,7 +73,7 @@ impl GroupService<'_> {
         self.spawn(async move {
             handle.state().calibration = synced.await.ok();
             // Only now do the node's own payments know what this epoch's cycles have shown.
-            handle.desk.wake();
+            handle.approvals.wake();
 
             if let Some(needed) = needed {
                 let Ok(needed_ppm) = needed.await else { return GroupDone::Nothing };

@@ -55,8 +55,8 @@ impl<'a> RingView<'a> {
         let list = List::of(link, &handle.rings());
         let group = handle.group(link.slot());
         let nodes = group.as_ref().map_or_else(|| list.keys().collect(), JoinedGroup::nodes);
-        let channels = handle.desk.current_channels(|own| nodes.contains(&own.peer.into()));
-        let me = handle.desk.picture(|pass| pass.info.key.into());
+        let channels = handle.approvals.current_channels(|own| nodes.contains(&own.peer.into()));
+        let me = handle.approvals.picture(|pass| pass.info.key.into());
         let progress = link.progress();
         Some(Self { handle, link, role, list, group, progress, nodes, channels, me, lends })
     }
@@ -128,7 +128,7 @@ impl<'a> RingView<'a> {
             let left = Finding::new(RingCause::Membership, "This node has left, or was removed");
             return Some(left.with_command("To return", self.role.bare_command("rejoin")));
         }
-        if handle.desk.is_paused() {
+        if handle.approvals.is_paused() {
             let paused = Finding::new(RingCause::Paused, "Rebalancing is paused on this node");
             return Some(paused.with_command("To take part again", "debal resume"));
         }
@@ -142,7 +142,7 @@ impl<'a> RingView<'a> {
     }
 
     fn fault(&self) -> Option<Finding> {
-        if self.handle.desk.is_node_failing() || self.me.is_none() {
+        if self.handle.approvals.is_node_failing() || self.me.is_none() {
             let outage = Finding::new(RingCause::Outage, "The agent cannot manage its node");
             return Some(outage.with_command("To find the cause", "debal doctor"));
         }
@@ -213,7 +213,7 @@ impl<'a> RingView<'a> {
     /// Both ends of our own channels, and of those that other members have recently published.
     fn shortages(&self, network: Option<&NetworkStatus>) -> Vec<Shortage> {
         let Some(me) = self.me.filter(|_| self.lends) else { return Vec::new() };
-        let policy = self.handle.desk.policy();
+        let policy = self.handle.approvals.policy();
         let mut shortages = Vec::new();
         let mut check = |ends: [NodeKey; 2], end: ChannelEnd, age: Option<Duration>| {
             // Published balances are rounded to 1 %.
@@ -369,7 +369,7 @@ impl<'a> RingView<'a> {
             return limit;
         }
 
-        let theta_percent = self.handle.desk.policy().thresholds.theta_sat(100);
+        let theta_percent = self.handle.approvals.policy().thresholds.theta_sat(100);
         let mut reason = format!(
             "No correction is due. The next starts when a channel of the ring falls below \
              {theta_percent} % on either side"

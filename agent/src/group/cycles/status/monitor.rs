@@ -169,7 +169,7 @@ impl Handle {
             self.monitor.records().retain(|slot, _| links.iter().any(|link| link.slot() == *slot));
             // A thread that waits for a manager that hangs would delay the agent's exit.
             let has_group = links.iter().any(|link| link.is_member() || link.ring().is_some());
-            if !has_group || self.desk.is_locked() {
+            if !has_group || self.approvals.is_locked() {
                 continue;
             }
 
@@ -199,7 +199,7 @@ impl Handle {
 
         let needs_quote = needs_quote(&ring, cause);
         let inputs = Inputs {
-            pass_s: self.desk.picture(|pass| pass.at_s),
+            pass_s: self.approvals.picture(|pass| pass.at_s),
             local_sat: ring.channels.iter().map(|channel| channel.local_sat).collect(),
             needs_quote,
         };
@@ -219,7 +219,8 @@ impl Handle {
         needs_quote: bool,
         directory: &DataDir,
     ) {
-        let Some((info, pass_s)) = self.desk.picture(|pass| (pass.info.clone(), pass.at_s)) else {
+        let Some((info, pass_s)) = self.approvals.picture(|pass| (pass.info.clone(), pass.at_s))
+        else {
             return;
         };
         let now_ms = clock::unix_ms();

@@ -74,9 +74,9 @@ impl Handle {
         let group = self.group(slot).ok_or_else(no_group)?;
         let reason = self.empty_reason(&group, self.network_of(slot).as_ref());
         let view = group.view;
-        let open_channels = self.desk.picture(|pass| pass.channels.len()).unwrap_or(0);
-        let lends =
-            self.config().goal == Goal::Balance && self.desk.policy().group_mode != Mode::Observe;
+        let open_channels = self.approvals.picture(|pass| pass.channels.len()).unwrap_or(0);
+        let lends = self.config().goal == Goal::Balance
+            && self.approvals.policy().group_mode != Mode::Observe;
 
         let id = view.id.to_string();
         let is_current = |entry: &&Entry| entry.epoch == view.epoch && entry.is_in(&id);

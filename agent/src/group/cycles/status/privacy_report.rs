@@ -48,7 +48,8 @@ impl Handle {
     pub(crate) fn privacy_of(&self, slot: GroupSlot) -> Option<Value> {
         let view = self.group(slot)?.view;
         let state = self.group_state(view.id);
-        let channels = self.desk.picture(|it| it.channels.iter().map(|it| it.0.clone()).collect());
+        let channels =
+            self.approvals.picture(|it| it.channels.iter().map(|it| it.0.clone()).collect());
         let channels: Vec<debal_rebalance::node::Channel> = channels.unwrap_or_default();
         let summary = state.lock().published.clone().unwrap_or_default();
         let urgency = state.lock().participant.own_urgency(summary.epoch).cloned();

@@ -72,7 +72,7 @@ impl Handle {
 
         // The dashboard has a place for everything that the advice names a command for. And this
         // node bids only for what is approved, which would contradict a waiting proposal.
-        let awaits_approval = self.desk.book(|book| book.read().waiting().next().is_some());
+        let awaits_approval = self.approvals.book(|book| book.read().waiting().next().is_some());
         let summary = situation.split("; see `debal ").next().map(str::to_owned);
         status.summary = summary.filter(|text| !(awaits_approval && text == NO_NEED));
         status.state = Some(situation);

@@ -67,7 +67,7 @@ impl Handle {
         }
 
         let view = &group.view;
-        let mode = self.desk.policy().group_mode;
+        let mode = self.approvals.policy().group_mode;
         let lends = self.config().goal == Goal::Balance;
         let reason = self.empty_reason(group, status.network.as_ref());
         let state = self.group_state(view.id);
@@ -95,9 +95,9 @@ impl Handle {
         let is_ring = group.list.keys().next().is_some();
         let is_alone = group.other_members().next().is_none();
 
-        if self.desk.is_paused() {
+        if self.approvals.is_paused() {
             Some("rebalancing is paused")
-        } else if self.desk.policy().group_mode == Mode::Observe {
+        } else if self.approvals.policy().group_mode == Mode::Observe {
             Some("nothing is offered in observe mode")
         } else if is_alone && is_ring {
             Some("no other listed node has joined, so this node rebalances by its own payments")
@@ -187,8 +187,9 @@ impl Handle {
 
     /// Describes one of our channels with `nodes` that its pending HTLCs keep from cycles.
     pub(super) fn held_channel(&self, nodes: &BTreeSet<NodeKey>) -> Option<String> {
-        let channels = self.desk.current_channels(|channel| nodes.contains(&channel.peer.into()));
-        let held = self.desk.held_among(&channels);
+        let channels =
+            self.approvals.current_channels(|channel| nodes.contains(&channel.peer.into()));
+        let held = self.approvals.held_among(&channels);
         let channel = channels.iter().find(|channel| held.contains(&channel.id))?;
         let expiry = channel.htlcs().map(|htlc| htlc.expiry).min()?;
         Some(format!(
@@ -199,7 +200,7 @@ impl Handle {
 
     /// Describes a channel of the network that has a side below theta.
     fn drained_channel(&self, network: &NetworkStatus) -> Option<String> {
-        let thresholds = self.desk.policy().thresholds;
+        let thresholds = self.approvals.policy().thresholds;
         let channel = network.channels.iter().find(|channel| {
             let remote_sat = channel.capacity_sat.saturating_sub(channel.local_sat);
             channel.local_sat.min(remote_sat) < thresholds.theta_sat(channel.capacity_sat)
@@ -214,8 +215,8 @@ impl Handle {
     /// Our balance with each of the selected peers.
     pub(super) fn own_balances(&self, is_selected: impl Fn(NodeKey) -> bool) -> Vec<OwnBalance> {
         let mut by_peer = BTreeMap::new();
-        let read_ms = self.desk.balances_read_ms().unwrap_or(0);
-        for channel in self.desk.current_channels(|channel| is_selected(channel.peer.into())) {
+        let read_ms = self.approvals.balances_read_ms().unwrap_or(0);
+        for channel in self.approvals.current_channels(|channel| is_selected(channel.peer.into())) {
             let sum = by_peer.entry(channel.peer).or_insert(OwnBalance {
                 peer: channel.peer.into(),
                 channel: ChannelId(channel.id),
@@ -231,7 +232,7 @@ impl Handle {
 
     /// Names the payback limit where it leaves a channel with a listed node short.
     pub(in crate::group::cycles) fn payback_line(&self, list: &List) -> Option<String> {
-        let policy = self.desk.policy();
+        let policy = self.approvals.policy();
         if !policy.lends() || policy.payback.scope == Scope::Off {
             return None;
         }
@@ -241,7 +242,7 @@ impl Handle {
         short.retain(|own| own.local_sat < own.capacity_sat / 100 * SHORT_PERCENT);
 
         short.iter().find_map(|own| {
-            let accounts = self.desk.book(|book| {
+            let accounts = self.approvals.book(|book| {
                 let book = book.read();
                 [
                     book.peer_payback(&own.peer.to_string(), &policy.payback, now_s),

@@ -254,7 +254,7 @@ impl Agent {
         let now_s = clock::unix_ms() / 1_000;
         self.parts
             .cycles
-            .desk
+            .approvals
             .update(|book| book.mirror_rebate_fees(fees.to_vec(), &fees, now_s))
             .unwrap();
     }
@@ -341,7 +341,7 @@ impl Agent {
         self.run_until(group, &format!("{case}: summary"), has(false)).await;
 
         let lends = self.published.last().is_some_and(|sent| sent.lending.is_some());
-        if lends && !self.parts.cycles.desk.is_paused() {
+        if lends && !self.parts.cycles.approvals.is_paused() {
             group.request_refresh(&self.link);
             self.run_until(group, &format!("{case}: refresh"), has(true)).await;
         }

@@ -190,7 +190,7 @@ async fn the_status_names_a_payback_limit_that_leaves_a_listed_channel_short() {
     let bought = Bought::new(1_000_000, 100_000_000);
     let mut cycle = CyclePurchase::new("1".into(), Peer::Sink.key().into(), Origin::Demand, bought);
     cycle.committed_s = Some(now_s);
-    agent.parts.cycles.desk.update(|book| book.mirror_cycles(vec![cycle], now_s)).unwrap();
+    agent.parts.cycles.approvals.update(|book| book.mirror_cycles(vec![cycle], now_s)).unwrap();
 
     let text = line(&agent).unwrap();
     assert!(text.contains("payback_peer_sat"), "{text}");

@@ -68,7 +68,7 @@ async fn a_list_reports_each_change_of_trust_once_and_an_absent_node_can_be_revo
 
     // The sink is listed, and runs no agent.
     let has_goal =
-        |agent: &Agent| agent.parts.cycles.desk.policy().balances(&Peer::Sink.key().into());
+        |agent: &Agent| agent.parts.cycles.approvals.policy().balances(&Peer::Sink.key().into());
     assert!(has_goal(&agent));
 
     agent.parts.cycles.set_trust(None, Some(short(Peer::Sink)), true).unwrap();

@@ -20,7 +20,9 @@ const ALIAS_WAIT: Duration = Duration::from_secs(30);
 
 impl Handle {
     fn own_key(&self) -> Option<NodeKey> {
-        self.view().map(|view| view.me).or_else(|| self.desk.picture(|pass| pass.info.key.into()))
+        self.view()
+            .map(|view| view.me)
+            .or_else(|| self.approvals.picture(|pass| pass.info.key.into()))
     }
 
     /// Empty unless the goal is `balance`.
@@ -85,8 +87,8 @@ impl Handle {
             }
         });
         // A new policy outdates the published offers, and with them the loans.
-        self.desk.update_policy(|_| ());
-        self.desk.wake();
+        self.approvals.update_policy(|_| ());
+        self.approvals.wake();
         self.report_trust();
         stored.map_err(|error| ApiError::failed(self.trust.failure_text(&error)))?;
 
@@ -143,7 +145,7 @@ impl Handle {
 
     pub(in crate::group::cycles) fn report_trust_once_named(&self) {
         let has_aliases =
-            || self.desk.picture(|_| ()).is_some() || self.started_at.elapsed() >= ALIAS_WAIT;
+            || self.approvals.picture(|_| ()).is_some() || self.started_at.elapsed() >= ALIAS_WAIT;
         if self.trust.has_unreported_change() && has_aliases() {
             self.report_trust();
         }

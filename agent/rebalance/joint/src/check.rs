@@ -1,7 +1,9 @@
 //! The opener's check of a planned route against its own graph. It needs no estimate.
 
 use crate::Planner;
-use debal_cycles::{Cycle, CycleError, NodeKey};
+use crate::stuck::StuckHop;
+use debal_cycles::participant::CheckedRoutes;
+use debal_cycles::{Cycle, CycleError, CycleId, NodeKey, OwnCycle, PaymentHash};
 use debal_rebalance::map::{Hop, Map};
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
@@ -35,6 +37,10 @@ pub enum RouteError {
     /// A non-member gets clearly more than its policy without inbound discounts.
     #[error("the fee for channel {0} is too high")]
     Overpaid(ChannelId),
+    /// The channel leads to a non-party that may hold one of our stuck payments.
+    #[doc(hidden)]
+    #[error("channel {0} leads to a node of a stuck payment")]
+    Stuck(ChannelId),
 }
 
 impl RouteError {
@@ -45,13 +51,42 @@ impl RouteError {
             Self::Disconnected(channel)
             | Self::Unusable(channel)
             | Self::Underpaid(channel)
-            | Self::Overpaid(channel) => Some(channel),
+            | Self::Overpaid(channel)
+            | Self::Stuck(channel) => Some(channel),
             Self::Malformed(_) | Self::NotACycle | Self::Misplaced(_) => None,
         }
     }
 }
 
 impl Planner {
+    /// Checks a cycle that we are to open with `hash`, adds the result to `routes`, and returns the
+    /// hops to pay (F3, F8).
+    ///
+    /// # Errors
+    /// The reason to refuse the route.
+    #[doc(hidden)]
+    pub fn check_own_cycle(
+        &self,
+        id: CycleId,
+        cycle: &Cycle,
+        hash: PaymentHash,
+        routes: &mut CheckedRoutes,
+    ) -> Result<Vec<Hop>, RouteError> {
+        // A leader avoids a named channel for an hour, which would stall a ring long after the
+        // payment has ended. So among the parties, we only sit out this epoch.
+        let stuck_hop = self.stuck_hop(cycle);
+        let hops = match stuck_hop {
+            Some(StuckHop::ToOutsider(channel)) => Err(RouteError::Stuck(channel)),
+            Some(StuckHop::ToParty) | None => self.route(cycle),
+        };
+        let hops = hops.inspect_err(|error| routes.refused.extend(error.channel()))?;
+
+        let mut own = OwnCycle::new(hops.iter().map(|hop| hop.to.into()).collect(), hash);
+        own.is_blocked = stuck_hop.is_some();
+        routes.own.insert(id, own);
+        Ok(hops)
+    }
+
     /// The arcs of a cycle, from the opener on.
     pub(crate) fn arcs(&self, cycle: &Cycle) -> Result<Vec<u32>, RouteError> {
         let opener = cycle.opener().ok_or(CycleError::Parties)?.node;

@@ -86,8 +86,6 @@ pub use shared::IndexedGraph;
 #[doc(hidden)]
 pub use source::HopSource;
 #[doc(hidden)]
-pub use stuck::StuckHop;
-#[doc(hidden)]
 pub use worth::Worth;
 
 use debal_cycles::{Cycle, NodeKey, Observation, PlanRequest, Summary, Urgency};

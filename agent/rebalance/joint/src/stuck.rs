@@ -37,7 +37,7 @@ impl StuckPayments {
 
 /// The part of a planned cycle that would repeat a stuck payment of its opener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StuckHop {
+pub(crate) enum StuckHop {
     /// A channel to a node that is no party, around which the leader can plan.
     ToOutsider(ChannelId),
     /// A channel to one of the cycle's parties.
@@ -52,9 +52,7 @@ impl Planner {
     }
 
     /// The reason not to open a cycle while one of our payments is stuck, if there is one.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn stuck_hop(&self, cycle: &Cycle) -> Option<StuckHop> {
+    pub(crate) fn stuck_hop(&self, cycle: &Cycle) -> Option<StuckHop> {
         let stuck = self.own_stuck_routes();
         let arc = self.arcs(cycle).ok()?.into_iter().find(|arc| stuck.avoids(*arc))?;
 

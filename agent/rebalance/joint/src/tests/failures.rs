@@ -1,6 +1,7 @@
 //! Plans after a cycle has got stuck, or has failed without a usable position.
 
 use super::*;
+use crate::stuck::StuckHop;
 
 #[test]
 fn an_unreadable_failure_limits_the_remote_hops_and_a_cancelled_cycle_does_not() {

@@ -5,7 +5,7 @@ use crate::forwarded::group::Seat;
 use crate::forwarded::world::{World, key};
 use debal_cycles::participant::{CheckedRoutes, Participant, Update};
 use debal_cycles::private::{AgreedChannel, Forwarding};
-use debal_cycles::{Cycle, FeePolicy, OwnCycle, Plan, PlanRequest};
+use debal_cycles::{Cycle, FeePolicy, Plan, PlanRequest};
 use debal_joint::{Planner, PrivateGraph};
 use debal_rebalance::node::Graph;
 use rand::Rng;
@@ -109,16 +109,8 @@ impl World {
             }
 
             let hash = self.rng.random();
-            let planner = self.planner(seat)?;
-            match planner.route(cycle) {
-                Ok(hops) => {
-                    let mut own =
-                        OwnCycle::new(hops.iter().map(|hop| hop.to.into()).collect(), hash);
-                    own.is_blocked = planner.stuck_hop(cycle).is_some();
-                    routes.own.insert(id, own);
-                }
-                Err(error) => routes.refused.extend(error.channel()),
-            }
+            // A refusal is in `routes`, and the simulated payment needs no hops.
+            let _ = self.planner(seat)?.check_own_cycle(id, cycle, hash, &mut routes);
         }
         Some(routes)
     }

@@ -1,13 +1,12 @@
 //! Executes the participants' actions on the network, the planner, the node and the manager.
 
-use super::group_service::{GroupDone, GroupService, Reader};
+use super::group_service::GroupService;
 use super::service::{Result, Service};
 use super::spans;
-use crate::clock;
 use crate::group::link::Topic;
 use debal_cycles::demand::Demand;
 use debal_cycles::participant::{Action, Payload, Update};
-use debal_cycles::{Cycle, GroupId, Message, NodeKey, Outcome, Party, Summary};
+use debal_cycles::{GroupId, Message};
 
 impl Service<'_> {
     /// Executes every queued action, and those that follow from it.
@@ -21,23 +20,24 @@ impl Service<'_> {
     }
 
     fn run_action(&mut self, id: GroupId, action: Action) -> Result {
+        self.observe(id, &action);
         let Some(group) = self.groups.get_mut(&id) else { return Ok(()) };
         let _span = spans::epoch(id, group.group.view.epoch).entered();
 
         match action {
             Action::PrepareOffers => self.handle.approvals.wake(),
-            Action::Announce => group.prepare_summary(),
-            Action::Refresh { asks_circle } => group.after_reading(Reader::Refresh { asks_circle }),
+            Action::Announce => group.announce(),
+            Action::Refresh { asks_circle } => group.refresh(asks_circle),
             Action::ForgetOffers => {
                 group.offered = None;
                 group.basis = None;
             }
-            Action::Publish(payload) => group.publish(&payload),
+            Action::Publish(payload) => group.group.link.publish(topic(&payload), payload.encode()),
             Action::Learn(update) => group.learn(update),
             Action::Plan(request) => group.plan(*request),
             Action::CheckPlan(plan) => group.check_plan(plan),
             Action::Apply(input) => self.apply_in(Some(id), input)?,
-            Action::ReadForwards => group.after_reading(Reader::Forwards),
+            Action::ReadForwards => group.after_poll(|_, _| {}),
             Action::CheckStatement { from, statement } => self.check_statement(from, statement),
             Action::EndTurn => group.end_turn(),
         }
@@ -68,45 +68,13 @@ fn topic(payload: &Payload) -> Topic {
 }
 
 impl GroupService<'_> {
-    /// Collects the estimator's observations, and then waits for a reading of the node.
-    fn prepare_summary(&mut self) {
-        let foreign = self.foreign_nodes();
-        let observations = self.planner.observations(foreign);
-        self.spawn(async {
-            // Observations that an overloaded planner keeps go into the next summary.
-            GroupDone::Ready(Reader::Summary(observations.await.unwrap_or_default()))
-        });
-    }
-
-    fn publish(&self, payload: &Payload) {
-        if let Payload::Messages(messages) = payload
-            && let [Message::Summary(summary)] = messages.as_slice()
-        {
-            self.state.lock().published = Some(summary.clone());
-        }
-        self.group.link.publish(topic(payload), payload.encode());
-    }
-
+    /// Passes news to the estimator.
     fn learn(&mut self, update: Update) {
         match update {
-            Update::Summary { member, summary } => {
-                self.note_channels(member, &summary);
-                self.planner.learn_summary(member, summary);
-            }
-            Update::Loans { member, lending } => {
-                self.state.lock().network.note_loans(member, &lending, clock::unix_ms());
-            }
-            Update::Refresh { member, summary } => {
-                self.note_refresh(member, &summary);
-                self.note_channels(member, &summary);
-                self.planner.learn_balances(member, summary);
-            }
-            Update::Outcome { cycle, outcome } => {
-                if outcome == Outcome::Committed {
-                    self.note_commit(&cycle);
-                }
-                self.planner.learn_outcome(cycle, outcome);
-            }
+            Update::Summary { member, summary } => self.planner.learn_summary(member, summary),
+            Update::Refresh { member, summary } => self.planner.learn_balances(member, summary),
+            Update::Outcome { cycle, outcome } => self.planner.learn_outcome(cycle, outcome),
+            Update::Loans { .. } => {}
             Update::RefusedChannels { opener, refused } => {
                 // Either graph may be the outdated one.
                 refused.channels().iter().for_each(|channel| self.handle.graph.suspect(channel.0));
@@ -116,50 +84,6 @@ impl GroupService<'_> {
                 self.planner.set_private_graph(self.private_graph());
                 self.sharing.is_unsaved = true;
             }
-        }
-    }
-
-    /// Keeps a member's channels for the status. Only the graph has their other ends.
-    fn note_channels(&mut self, member: NodeKey, summary: &Summary) {
-        self.state.lock().network.note_summary(member, summary);
-
-        let peers = self.planner.peers(member, summary);
-        let state = self.state.clone();
-        self.spawn(async move {
-            if let Ok(peers) = peers.await {
-                state.lock().network.note_peers(member, peers);
-            }
-            GroupDone::Nothing
-        });
-    }
-
-    fn note_refresh(&self, member: NodeKey, summary: &Summary) {
-        let mut state = self.state.lock();
-        if member == self.group.view.me {
-            let observations = state.published.take().unwrap_or_default().observations;
-            state.published.insert(summary.clone()).observations = observations;
-        }
-
-        // The last plan's reason was for other loans.
-        state.empty_reason = None;
-        state.awaits_plan = true;
-    }
-
-    /// Moves the balances on the status's map, and counts the amounts of a cycle of loans.
-    fn note_commit(&self, cycle: &Cycle) {
-        let mut state = self.state.lock();
-        state.network.note_cycle(cycle, clock::unix_ms());
-
-        let lending = &state.latest().lending;
-        let lends = |party: &Party| party.price_msat == 0 && lending.contains_key(&party.node);
-        if !cycle.parties.iter().all(lends) {
-            return;
-        }
-
-        for party in &cycle.parties {
-            let Some((_, out)) = cycle.hops_of(party) else { continue };
-            let sat = state.borrowed_sat.entry((party.node, out.channel)).or_default();
-            *sat = sat.saturating_add(out.amount_msat / 1_000);
         }
     }
 }

@@ -1,13 +1,25 @@
 //! Gives the member its inputs, journals its decisions, and then executes their effects.
 
+use super::node::UNKNOWN_FAILURE;
 use super::outbox::{Outbox, is_billing};
+use super::refusals::Call;
 use super::service::{Done, Result, Service};
 use crate::clock;
 use crate::events::report_with;
 use debal_cycles::{
-    CycleId, Effect, Event, GroupId, Input, Member, Message, NodeKey, Outcome, PaymentHash,
+    CycleId, Effect, Event, FeePolicy, GroupId, HopFailure, Input, Member, Message, NodeKey,
+    Outcome, PaymentHash, Refusal,
 };
+use debal_rebalance::Stop;
+use debal_rebalance::engine::node::FailureReason;
+use debal_rebalance::engine::pay::{PayOptions, pay};
 use debal_rebalance::engine::{self, recovery};
+use debal_rebalance::search::GraphSource;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// A payment is stopped this long before the consents lapse; stopping takes a few seconds.
+const STOP_MARGIN_MS: u64 = 5_000;
 
 impl Service<'_> {
     /// Gives the member an input that concerns the whole node.
@@ -68,20 +80,45 @@ impl Service<'_> {
         self.groups.values().next().map(|service| service.group.view.me)
     }
 
-    /// Sends a cycle that we open. Without its order, it is resolved as after a restart.
+    /// Sends a cycle that we open. It is failed back unless it returns by `deadline_ms` and before
+    /// a shutdown. Without its order, it is resolved as after a restart.
     fn pay(&mut self, id: CycleId, deadline_ms: u64) {
-        let Some((order, me)) = self.orders.remove(&id).zip(self.me()) else { return };
+        let order = self.groups.values_mut().find_map(|group| group.orders.remove(&id));
+        let Some((order, me)) = order.zip(self.me()) else { return };
         self.paying.insert(id, order.preimage.hash());
 
-        let mut stop = self.handle.stop.subscribe();
-        let shutdown = async move { _ = stop.wait_for(|stop| *stop).await.is_ok() };
-        let policy = self.handle.approvals.policy();
-        let label = (self.handle.state().member.in_flight())
+        let handle = self.handle;
+        let policy = handle.approvals.policy();
+        let label = (handle.state().member.in_flight())
             .find(|attempt| attempt.id == id)
             .map(|attempt| debal_keeper::payback::cycle_mark(attempt, &policy).to_string());
 
-        let paid = self.node.pay((id, me), order, label, deadline_ms, shutdown);
-        self.spawn(async move { Done::PaymentEnded { id, input: paid.await } });
+        let node = self.node;
+        let mut shutdown = handle.stop.subscribe();
+        self.spawn(async move {
+            let left_ms = deadline_ms.saturating_sub(clock::unix_ms() + STOP_MARGIN_MS);
+            let stop = Stop::new();
+            let watch = async {
+                let is_stopping = async { shutdown.wait_for(|stop| *stop).await.is_ok() };
+                let _ = timeout(Duration::from_millis(left_ms), is_stopping).await;
+                stop.request();
+                std::future::pending().await
+            };
+
+            let options = PayOptions { stop: stop.clone(), label, limits: None };
+            let resolution = tokio::select! {
+                resolution = pay(node.payer, &order, &options) => resolution,
+                never = watch => never,
+            };
+            handle.graph.note_result(&order.hops, &resolution);
+
+            let ended = engine::Outcome::from(resolution);
+            match &ended {
+                engine::Outcome::NotSent(reason) => node.refusals.refused(Call::SendCycle, reason),
+                _ => node.refusals.succeeded(Call::SendCycle),
+            }
+            Done::PaymentEnded { id, input: Input::CycleEnded(id, outcome(ended, me)) }
+        });
     }
 
     /// Journals the end of a payment, and then deletes a failed one from the node.
@@ -138,6 +175,45 @@ impl Service<'_> {
         if let Some((kind, text)) = entry.news {
             report_with(&self.feed, kind, text, entry.ended.and_then(|ended| ended.detail()));
         }
+    }
+}
+
+/// The report on a payment of the opener `me`.
+fn outcome(ended: engine::Outcome, me: NodeKey) -> Outcome {
+    match ended {
+        engine::Outcome::Paid(_) => Outcome::Committed,
+        engine::Outcome::Hangs => Outcome::Stuck,
+        engine::Outcome::Failed { why, .. } if why == FailureReason::unreadable() => {
+            debal_joint::UNREADABLE_FAILURE
+        }
+        // Its plain report would be taken for an unreadable failure.
+        engine::Outcome::Failed { at: 0, why: FailureReason::Policy(None) } => UNKNOWN_FAILURE,
+        engine::Outcome::Failed { at, why } => {
+            Outcome::RolledBack { hop: u8::try_from(at).unwrap_or(u8::MAX), failure: failure(&why) }
+        }
+        engine::Outcome::Refused(refusal) => {
+            tracing::warn!(%refusal, "a cycle's HTLC was altered and was failed back");
+            UNKNOWN_FAILURE
+        }
+        engine::Outcome::NotSent(why) => {
+            tracing::warn!(why, "failed to send a cycle's payment");
+            Outcome::Refused { node: me, reason: Refusal::Unavailable }
+        }
+    }
+}
+
+fn failure(why: &FailureReason) -> HopFailure {
+    match why {
+        FailureReason::Balance => HopFailure::Liquidity,
+        FailureReason::Away => HopFailure::Offline,
+        FailureReason::Policy(policy) => HopFailure::Policy(policy.map(|it| {
+            let mut policy = FeePolicy::default();
+            (policy.base_msat, policy.ppm, policy.cltv_delta) = (it.base_msat, it.ppm, it.delta);
+            (policy.min_msat, policy.max_msat, policy.disabled) =
+                (it.min_msat, it.max_msat, it.disabled);
+            policy
+        })),
+        FailureReason::Ours | FailureReason::Other(_) => HopFailure::Other,
     }
 }
 

@@ -3,46 +3,31 @@
 use super::group_state::SharedGroupState;
 use super::groups::JoinedGroup;
 use super::offers::OfferBasis;
-use super::planning::{GroupPlanner, Route};
+use super::planning::GroupPlanner;
 use super::private::Sharing;
 use super::{Handle, Pass};
 use crate::clock::{self, Clock};
 use crate::group::link::Inbound;
-use debal_cycles::demand::PlanScores;
 use debal_cycles::participant::{Action, GroupReading, Participant, PassReading, Payload};
-use debal_cycles::{Capability, CycleId, GroupId, Member, NodeKey, Observation, Plan};
+use debal_cycles::{Capability, CycleId, GroupId, Member, NodeKey, NodeState};
 use debal_rebalance::belief::FADE_S;
+use debal_rebalance::engine::pay::Order;
 use debal_types::Now;
-use futures::future::LocalBoxFuture;
+use futures::future::{FutureExt as _, LocalBoxFuture};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Instant;
 use tracing::Instrument as _;
 
-/// Work that waits for the next poll of the node, which all groups share.
-pub(super) enum Reader {
-    Summary(Vec<Observation>),
-    Plan { plan: Plan, routes: BTreeMap<CycleId, Route> },
-    Forwards,
-    Refresh { asks_circle: bool },
-}
+/// The rest of a group's work, once an asynchronous task has ended.
+pub(super) type Continuation = Box<dyn FnOnce(&mut GroupService<'_>)>;
 
-/// The result of a group's asynchronous task.
-pub(super) enum GroupDone {
-    Ready(Reader),
-    Planned {
-        plan: Plan,
-        scores: Option<PlanScores>,
-    },
-    PlanningFailed {
-        epoch: u64,
-    },
-    /// The planner has dropped the check of a plan's routes so many times.
-    CheckFailed {
-        plan: Plan,
-        failures: u32,
-    },
-    Nothing,
+type WithReading = Box<dyn FnOnce(&mut GroupService<'_>, &NodeState)>;
+
+/// A group's work that waits for the next poll of the node, which all groups share.
+pub(super) struct AfterPoll {
+    pub(super) group: GroupId,
+    pub(super) work: WithReading,
 }
 
 pub(super) struct GroupService<'a> {
@@ -65,7 +50,11 @@ pub(super) struct GroupService<'a> {
     /// The participant's actions that the service has yet to execute.
     pub(super) actions: VecDeque<Action>,
     /// The tasks that the service has yet to take.
-    pub(super) spawned: Vec<LocalBoxFuture<'a, GroupDone>>,
+    pub(super) spawned: Vec<LocalBoxFuture<'a, Option<Continuation>>>,
+    /// The same for the work that needs a poll.
+    pub(super) awaiting_poll: Vec<AfterPoll>,
+    /// The payments of the cycles that we may open.
+    pub(super) orders: BTreeMap<CycleId, Order>,
 }
 
 impl<'a> GroupService<'a> {
@@ -92,6 +81,8 @@ impl<'a> GroupService<'a> {
             foreign_at: BTreeMap::new(),
             actions: VecDeque::new(),
             spawned: Vec::new(),
+            awaiting_poll: Vec::new(),
+            orders: BTreeMap::new(),
         }
     }
 
@@ -130,12 +121,30 @@ impl<'a> GroupService<'a> {
         self.actions.extend(actions);
     }
 
-    pub(super) fn spawn(&mut self, work: impl Future<Output = GroupDone> + 'a) {
-        self.spawned.push(Box::pin(work.in_current_span()));
+    pub(super) fn spawn(&mut self, task: impl Future<Output = ()> + 'a) {
+        self.spawned.push(Box::pin(task.map(|()| None).in_current_span()));
     }
 
-    pub(super) fn after_reading(&mut self, reader: Reader) {
-        self.spawn(std::future::ready(GroupDone::Ready(reader)));
+    /// Calls `then` with the result of `task`, unless the group has stopped by then.
+    pub(super) fn after<T: 'static>(
+        &mut self,
+        task: impl Future<Output = T> + 'a,
+        then: impl FnOnce(&mut GroupService<'_>, T) + 'static,
+    ) {
+        let task = async move {
+            let result = task.await;
+            let continuation: Continuation = Box::new(move |group| then(group, result));
+            Some(continuation)
+        };
+        self.spawned.push(Box::pin(task.in_current_span()));
+    }
+
+    /// Calls `work` once the member has a fresh reading of the node.
+    pub(super) fn after_poll(
+        &mut self,
+        work: impl FnOnce(&mut GroupService<'_>, &NodeState) + 'static,
+    ) {
+        self.awaiting_poll.push(AfterPoll { group: self.id(), work: Box::new(work) });
     }
 
     /// Takes the group's newest roster, leader and list. `all` has the node's groups.

@@ -4,8 +4,8 @@
 //! The service has a thread of its own, because consent cannot wait for a route search. The
 //! liquidity manager gives it offers through the [`Handle`], and both spend from one book.
 //! All that concerns money exists once; a `GroupService` runs the `Participant` of each group.
-//! This module has only the IO. `actions` executes the participants' actions, `effects` the
-//! member's, and `status` reports on both.
+//! This module has only the IO. `actions` executes the participants' actions, the two longest in
+//! `summary` and `plans`. `effects` executes the member's, and `status` observes both.
 
 mod actions;
 mod customers;
@@ -30,6 +30,7 @@ mod refusals;
 mod service;
 mod spans;
 mod status;
+mod summary;
 #[cfg(test)]
 mod tests;
 mod trust;

@@ -7,20 +7,16 @@ use super::refusals::{Call, Refusals};
 use crate::clock;
 use debal_cycles::limits::{INVOICE_BYTES, INVOICE_EXPIRY_S};
 use debal_cycles::{
-    ChannelState, CycleId, FeePolicy, Forward, HopFailure, Input, InvoiceTerms, NodeKey, NodeState,
-    Outcome, PaymentHash, Refusal, Statement, Task,
+    ChannelState, CycleId, Forward, HopFailure, Input, InvoiceTerms, NodeKey, NodeState, Outcome,
+    PaymentHash, Statement, Task,
 };
-use debal_keeper::graph::GraphCache;
-use debal_rebalance::Stop;
 use debal_rebalance::engine;
 use debal_rebalance::engine::Payer;
-use debal_rebalance::engine::node::{Error, FailureReason, PaymentStatus, Result};
-use debal_rebalance::engine::pay::{Order, PayOptions, pay};
+use debal_rebalance::engine::node::{Error, PaymentStatus, Result};
 use debal_rebalance::map::{Edge, Key};
 use debal_rebalance::rebates::{
     InvoiceState, MAX_CLTV_DELTA, PaymentState, PrivateChannel, RebateNode,
 };
-use debal_rebalance::search::GraphSource;
 use debal_types::ChannelId;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
@@ -29,8 +25,6 @@ use tokio::time::{sleep, timeout};
 
 /// A read that takes longer has failed.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
-/// A payment is stopped this long before the consents lapse; stopping takes a few seconds.
-const STOP_MARGIN_MS: u64 = 5_000;
 /// After an invoice's expiry, a request to pay it can be on its way to the node for this long.
 const REQUEST_LIFETIME_S: u64 = 120;
 /// The routes that one attempt at a rebate tries over private channels.
@@ -40,12 +34,12 @@ const ROUTE_CLTV_DELTA: u32 = MAX_CLTV_DELTA - 150;
 /// The most nodes whose public channels are read for such a route.
 const ROUTE_NODES: usize = 64;
 /// A failure whose place is not known. It tells the estimator nothing about other channels.
-const UNKNOWN_FAILURE: Outcome = Outcome::RolledBack { hop: 0, failure: HopFailure::Other };
+pub(super) const UNKNOWN_FAILURE: Outcome =
+    Outcome::RolledBack { hop: 0, failure: HopFailure::Other };
 
 #[derive(Clone, Copy)]
 pub(super) struct Lightning<'a> {
     pub(super) payer: &'a dyn Payer,
-    pub(super) graph: &'a GraphCache,
     pub(super) rebates: &'a dyn RebateNode,
     pub(super) rebate_channels: &'a RebateChannels,
     pub(super) refusals: &'a Refusals,
@@ -110,58 +104,6 @@ impl Lightning<'_> {
             Ok(Some(edges)) => Ok(edges),
             _ => Ok(self.payer.graph().await?.edges),
         }
-    }
-
-    /// Sends a cycle. It is failed back unless it returns by `deadline_ms` and before `shutdown`.
-    pub(super) async fn pay(
-        self,
-        (id, me): (CycleId, NodeKey),
-        order: Order,
-        label: Option<String>,
-        deadline_ms: u64,
-        shutdown: impl Future<Output = ()>,
-    ) -> Input {
-        let left_ms = deadline_ms.saturating_sub(clock::unix_ms()).saturating_sub(STOP_MARGIN_MS);
-        let stop = Stop::new();
-        let watch = async {
-            let _ = timeout(Duration::from_millis(left_ms), shutdown).await;
-            stop.request();
-            std::future::pending().await
-        };
-        let options = PayOptions { stop: stop.clone(), label, limits: None };
-        let resolution = tokio::select! {
-            resolution = pay(self.payer, &order, &options) => resolution,
-            never = watch => never,
-        };
-        self.graph.note_result(&order.hops, &resolution);
-
-        let ended = engine::Outcome::from(resolution);
-        match &ended {
-            engine::Outcome::NotSent(reason) => self.refusals.refused(Call::SendCycle, reason),
-            _ => self.refusals.succeeded(Call::SendCycle),
-        }
-        let place = |hop: usize| u8::try_from(hop).unwrap_or(u8::MAX);
-        let outcome = match ended {
-            engine::Outcome::Paid(_) => Outcome::Committed,
-            engine::Outcome::Hangs => Outcome::Stuck,
-            engine::Outcome::Failed { why, .. } if why == FailureReason::unreadable() => {
-                debal_joint::UNREADABLE_FAILURE
-            }
-            // Its plain report would be taken for an unreadable failure.
-            engine::Outcome::Failed { at: 0, why: FailureReason::Policy(None) } => UNKNOWN_FAILURE,
-            engine::Outcome::Failed { at, why } => {
-                Outcome::RolledBack { hop: place(at), failure: failure(&why) }
-            }
-            engine::Outcome::Refused(refusal) => {
-                tracing::warn!(%refusal, "a cycle's HTLC was altered and was failed back");
-                UNKNOWN_FAILURE
-            }
-            engine::Outcome::NotSent(why) => {
-                tracing::warn!(why, "failed to send a cycle's payment");
-                Outcome::Refused { node: me, reason: Refusal::Unavailable }
-            }
-        };
-        Input::CycleEnded(id, outcome)
     }
 
     pub(super) async fn check(
@@ -340,20 +282,5 @@ fn ended(hash: PaymentHash, state: InvoiceState) -> Option<Input> {
         InvoiceState::Paid => Some(Input::InvoicePaid(hash)),
         InvoiceState::Cancelled | InvoiceState::Unknown => Some(Input::InvoiceCancelled(hash)),
         _ => None,
-    }
-}
-
-fn failure(why: &FailureReason) -> HopFailure {
-    match why {
-        FailureReason::Balance => HopFailure::Liquidity,
-        FailureReason::Away => HopFailure::Offline,
-        FailureReason::Policy(policy) => HopFailure::Policy(policy.map(|it| {
-            let mut policy = FeePolicy::default();
-            (policy.base_msat, policy.ppm, policy.cltv_delta) = (it.base_msat, it.ppm, it.delta);
-            (policy.min_msat, policy.max_msat, policy.disabled) =
-                (it.min_msat, it.max_msat, it.disabled);
-            policy
-        })),
-        FailureReason::Ours | FailureReason::Other(_) => HopFailure::Other,
     }
 }

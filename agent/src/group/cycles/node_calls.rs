@@ -1,12 +1,11 @@
 //! Schedules the calls to the node: its polls, the member's tasks, and the checks of invoices.
 
-use super::group_service::Reader;
+use super::group_service::AfterPoll;
 use super::node::CheckedStatement;
 use super::service::{Done, Result, Service};
 use super::spans;
 use crate::clock;
-use crate::events::report_with;
-use debal_cycles::{GroupId, Input, NodeKey, NodeState, Statement, Task};
+use debal_cycles::{Input, NodeKey, NodeState, Statement, Task};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -20,12 +19,6 @@ const FRESH_MS: u64 = 180_000;
 /// The pause before a task runs again doubles from this up to [`LONGEST_RETRY`].
 const FIRST_RETRY: Duration = Duration::from_millis(250);
 const LONGEST_RETRY: Duration = Duration::from_secs(60);
-
-/// A group's work that waits for the next poll of the node.
-pub(super) struct WaitingReader {
-    group: GroupId,
-    reader: Reader,
-}
 
 /// The schedule of one of the member's tasks.
 struct Retry {
@@ -42,7 +35,7 @@ impl Retry {
 
 /// The calls that are under way or waiting.
 pub(super) struct NodeCalls {
-    readers: Vec<WaitingReader>,
+    pub(super) waiting: Vec<AfterPoll>,
     /// When the last poll ended; `None` during one.
     polled_at: Option<Instant>,
     /// The creditors whose invoices the node is decoding, one at a time for each.
@@ -55,7 +48,7 @@ impl NodeCalls {
     pub(super) fn resume(tasks: Vec<Task>) -> Self {
         let now = Instant::now();
         Self {
-            readers: Vec::new(),
+            waiting: Vec::new(),
             polled_at: Some(now),
             checking: BTreeSet::new(),
             tasks: tasks.into_iter().map(|task| (task, Retry::at(now))).collect(),
@@ -64,10 +57,6 @@ impl NodeCalls {
 
     pub(super) fn has_tasks(&self) -> bool {
         !self.tasks.is_empty()
-    }
-
-    pub(super) fn after_reading(&mut self, group: GroupId, reader: Reader) {
-        self.readers.push(WaitingReader { group, reader });
     }
 }
 
@@ -78,7 +67,9 @@ impl Service<'_> {
         self.start_tasks();
 
         let state = self.handle.state();
-        self.orders.retain(|id, _| state.member.in_flight().any(|attempt| attempt.id == *id));
+        for group in self.groups.values_mut() {
+            group.orders.retain(|id, _| state.member.in_flight().any(|attempt| attempt.id == *id));
+        }
     }
 
     fn start_poll(&mut self) {
@@ -90,60 +81,36 @@ impl Service<'_> {
         let is_fresh = open.any(|attempt| now_ms.saturating_sub(attempt.started_ms) < FRESH_MS);
         let pause = if is_fresh { POLL_FRESH } else { POLL_STUCK };
         let is_due = state.member.awaits_forward() && polled_at.elapsed() >= pause;
-        if !is_due && self.calls.readers.is_empty() {
+        if !is_due && self.calls.waiting.is_empty() {
             return;
         }
 
         let read = self.node.read(state.member.forwards_since_ms(now_ms));
-        let readers = std::mem::take(&mut self.calls.readers);
+        let waiting = std::mem::take(&mut self.calls.waiting);
         self.calls.polled_at = None;
         self.spawn(async move {
             let log = |error| tracing::debug!(%error, "failed to poll the node for cycles");
-            Done::Read { node: read.await.map_err(log).ok(), readers }
+            Done::Read { node: read.await.map_err(log).ok(), waiting }
         });
     }
 
-    pub(super) fn finish_reading(
+    pub(super) fn finish_poll(
         &mut self,
         node: Option<NodeState>,
-        readers: Vec<WaitingReader>,
+        waiting: Vec<AfterPoll>,
     ) -> Result {
         self.calls.polled_at = Some(Instant::now());
         let Some(node) = node else { return Ok(()) };
         self.apply(Input::Node(node.clone()))?;
 
-        // Each reader must see the reservations of the one before it.
-        for reader in readers {
-            self.run_reader(reader, &node);
+        for AfterPoll { group: id, work, .. } in waiting {
+            if let Some(group) = self.groups.get_mut(&id) {
+                spans::epoch(id, group.group.view.epoch).in_scope(|| work(group, &node));
+            }
+            // The next one must see the reservations of this one.
             self.run_actions()?;
         }
         Ok(())
-    }
-
-    fn run_reader(&mut self, waiting: WaitingReader, node: &NodeState) {
-        let Some(service) = self.groups.get_mut(&waiting.group) else { return };
-        let _span = spans::epoch(waiting.group, service.group.view.epoch).entered();
-
-        match waiting.reader {
-            Reader::Summary(observations) => {
-                service.publish_summary(observations);
-
-                let unreported = {
-                    let state = &mut *self.handle.state();
-                    state.log.expire(&service.group.view, &state.member)
-                };
-                for entry in &unreported {
-                    self.books.write_entry(entry);
-                    let (kind, text) = entry.failure_news();
-                    report_with(&self.feed, kind, text, entry.detail());
-                }
-            }
-            Reader::Plan { plan, routes } => {
-                service.accept_plan(plan, routes, node, &mut self.orders)
-            }
-            Reader::Refresh { asks_circle } => service.publish_refresh(asks_circle),
-            Reader::Forwards => {}
-        }
     }
 
     fn start_tasks(&mut self) {

@@ -1,4 +1,4 @@
-//! One group's part of the manager's offers and loans, their publication, and their end (M3).
+//! One group's part of the manager's offers and loans, and their end (M3).
 
 use super::group_service::GroupService;
 use super::group_state::GroupState;
@@ -8,8 +8,7 @@ use super::{Handle, Pass};
 use crate::config::GroupConfig;
 use crate::group::assignment::Access;
 use debal_cycles::lending::LendingLimits;
-use debal_cycles::participant::Terms;
-use debal_cycles::{AmountTag, CreditLimits, Member, NodeKey, Observation, Offers, Tiers};
+use debal_cycles::{CreditLimits, Member, NodeKey, Offers, Tiers};
 use debal_liquidity::{Mode, Policy};
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -109,7 +108,7 @@ impl GroupService<'_> {
     }
 
     /// The channels whose needs wait for this group's plans.
-    fn home_channels(&self, pass: &Pass) -> BTreeSet<u64> {
+    pub(super) fn home_channels(&self, pass: &Pass) -> BTreeSet<u64> {
         // They include the peers whose offers we withhold, as only this group ends their wait.
         let assignment = self.handle.assignment();
         let slot = self.group.link.slot();
@@ -119,7 +118,7 @@ impl GroupService<'_> {
     }
 
     /// This group's offers from a pass, without a tag. They are in force until their basis changes.
-    fn make_offers(&mut self, pass: &Pass) -> Offers {
+    pub(super) fn make_offers(&mut self, pass: &Pass) -> Offers {
         let config = self.handle.config();
         let mut offers = Offers::default();
         offers.made_ms = pass.started_ms;
@@ -175,28 +174,6 @@ impl GroupService<'_> {
         Some(limits)
     }
 
-    /// This group's part of a pass.
-    fn terms(&mut self, pass: &Pass) -> Terms {
-        let offers = self.make_offers(pass);
-        let public = self.handle.state().public.clone();
-        let channels = offers.peers.values().flat_map(|offer| &offer.channels).copied();
-        let home = self.home_channels(pass);
-
-        let assignment = self.handle.assignment();
-        let is_partial = pass.offers.peers.iter().any(|(peer, offer)| {
-            assignment.access(self.group.link.slot(), *peer) == Access::None
-                && offer.channels.iter().any(|id| public.contains(&id.0))
-        });
-
-        Terms {
-            lending: self.lending_limits(pass),
-            private: channels.filter(|id| !public.contains(&id.0)).collect(),
-            urgent: pass.offers.urgent.intersection(&home).copied().map(ChannelId).collect(),
-            is_partial,
-            offers,
-        }
-    }
-
     /// Ends the offers that the operator's settings no longer allow. It precedes every plan.
     pub(super) fn withdraw_outdated_offers(&mut self) {
         let Some(mut basis) = self.basis.take() else { return };
@@ -223,53 +200,5 @@ impl GroupService<'_> {
             !has_moved
         });
         self.basis = Some(OfferBasis { policy, ..basis });
-    }
-
-    /// Removes the bids for balance that is about to be free (G33), and returns their channels.
-    fn withhold_bids(&self, offers: &mut Offers) -> BTreeSet<ChannelId> {
-        let mut waiting = BTreeSet::new();
-        for (peer, offer) in &mut offers.peers {
-            let awaits_loans = |id: &ChannelId| self.handle.awaits_loans(&self.group, *peer, id.0);
-            if self.group.link.is_forming() || offer.channels.iter().any(awaits_loans) {
-                offer.receive = Tiers::default();
-                waiting.extend(offer.channels.iter().copied());
-            }
-        }
-        waiting
-    }
-
-    /// Announces the newest pass, after a reading of the node.
-    pub(super) fn publish_summary(&mut self, observations: Vec<Observation>) {
-        self.update_private_channels();
-        let Some(pass) = self.handle.state().pass.clone() else { return };
-        let Ok(entropy) = getrandom::u64() else {
-            return tracing::error!("no summary is published: the system has no random numbers");
-        };
-
-        let mut terms = self.terms(&pass);
-        let waiting = self.withhold_bids(&mut terms.offers);
-        self.drive_with_budget(|participant, member, now| {
-            participant.announce(member, terms, AmountTag::draw(entropy), observations, now)
-        });
-
-        // The summary of a paused member has no bids, so the group has yet to see its needs.
-        let has_bids = !self.handle.approvals.is_paused() && !self.group.link.is_forming();
-        self.bidding = &pass.offers.bidding & &self.home_channels(&pass);
-        self.bidding.retain(|channel| has_bids && !waiting.contains(&ChannelId(*channel)));
-        self.offered = Some(pass);
-    }
-
-    /// Publishes the newest pass as new loans within an epoch, after a reading of the node (L9).
-    pub(super) fn publish_refresh(&mut self, asks_circle: bool) {
-        self.update_private_channels();
-        self.withdraw_outdated_offers();
-        let pass = self.handle.state().pass.clone();
-        let Some(pass) = pass.filter(|pass| pass.offers.lending.is_some()) else { return };
-
-        let terms = self.terms(&pass);
-        self.drive_with_budget(|participant, member, now| {
-            participant.refresh(member, terms, asks_circle, now)
-        });
-        tracing::debug!(asks_circle, "refreshed the loans");
     }
 }

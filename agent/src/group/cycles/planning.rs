@@ -5,15 +5,8 @@
 
 use crate::clock;
 use crate::supervisor::{Supervisor, Task};
-use debal_cycles::demand::PlanScores;
-use debal_cycles::{
-    Attempt, Cycle, CycleId, NodeKey, Observation, Outcome, Plan, PlanRequest, RefusedChannels,
-    Summary,
-};
-use debal_joint::{
-    Calibration, EmptyPlan, HopSource, IndexedGraph, Limit, Planner, PrivateGraph, StuckHop,
-};
-use debal_rebalance::belief::BalanceEstimate;
+use debal_cycles::{Attempt, Cycle, NodeKey, Outcome, PlanRequest, RefusedChannels, Summary};
+use debal_joint::{Calibration, EmptyPlan, HopSource, IndexedGraph, Limit, Planner, PrivateGraph};
 use debal_rebalance::map::{Edge, Hop};
 use debal_rebalance::node::Graph;
 use debal_types::ChannelId;
@@ -54,9 +47,9 @@ struct Indexed {
 }
 
 /// One group's planner on the thread.
-struct Worker {
-    me: NodeKey,
-    planner: Planner,
+pub(super) struct Worker {
+    pub(super) me: NodeKey,
+    pub(super) planner: Planner,
     jobs: mpsc::Receiver<Job>,
     graph: watch::Receiver<NodeGraph>,
     private: watch::Receiver<Arc<PrivateGraph>>,
@@ -66,27 +59,13 @@ struct Worker {
 
 type Job = Box<dyn FnOnce(&mut Worker, u64) + Send>;
 
-/// A planned cycle in our own graph.
+/// A planned cycle in our own graph, for the status.
 pub(super) struct Route {
     /// The sender of each hop with its alias; empty if the graph lacks a channel.
     pub(super) senders: Vec<(NodeKey, String)>,
     /// Our own estimate for each hop that no party has offered.
     pub(super) probabilities_ppm: Vec<Option<u32>>,
     pub(super) sources: Vec<HopSource>,
-    /// The payment to send, if we open the cycle and the route passes our checks.
-    pub(super) hops: Option<Vec<Hop>>,
-    /// The channel at which it fails them.
-    pub(super) refused_channel: Option<ChannelId>,
-    /// Whether one of our payments is stuck among the cycle's parties.
-    pub(super) is_blocked: bool,
-}
-
-#[derive(Default)]
-pub(super) struct Planned {
-    pub(super) cycles: Vec<Cycle>,
-    pub(super) scores: Option<PlanScores>,
-    /// The balances between non-members, as the plan assumed them.
-    pub(super) estimates: BTreeMap<ChannelId, BalanceEstimate>,
 }
 
 pub(super) struct Planning {
@@ -166,7 +145,8 @@ impl GroupPlanner {
         }
     }
 
-    fn query<T: Send + 'static, F: FnOnce(&mut Worker, u64) -> T + Send + 'static>(
+    /// Runs `job` on the thread, with the time in Unix seconds. An overloaded planner drops it.
+    pub(super) fn query<T: Send + 'static, F: FnOnce(&mut Worker, u64) -> T + Send + 'static>(
         &self,
         job: F,
     ) -> oneshot::Receiver<T> {
@@ -222,30 +202,6 @@ impl GroupPlanner {
         self.query(move |worker, now_s| worker.sync(&foreign, now_s))
     }
 
-    /// Observations from our own HTLCs since the last call, except on channels of `foreign` nodes.
-    pub(super) fn observations(
-        &self,
-        foreign: BTreeSet<NodeKey>,
-    ) -> oneshot::Receiver<Vec<Observation>> {
-        self.query(move |worker, now_s| {
-            worker.sync(&foreign, now_s);
-            let mut observations = worker.planner.observations(now_s);
-            observations.retain(|observed| !worker.planner.may_touch(observed.channel, &foreign));
-            observations
-        })
-    }
-
-    pub(super) fn plan(&self, request: PlanRequest) -> oneshot::Receiver<Planned> {
-        self.query(move |worker, now_s| {
-            // Without randomness amounts may repeat, which members refuse.
-            let entropy = getrandom::u64().unwrap_or(now_s);
-            let cycles = worker.planner.plan_request(&request, entropy, now_s);
-            let members = request.offers.keys().copied().collect();
-            let scores = worker.planner.scores(&request, &cycles, now_s);
-            Planned { cycles, scores, estimates: worker.planner.hidden_balances(&members, now_s) }
-        })
-    }
-
     /// The bid that the cheapest cycle into each of our channels needs.
     pub(super) fn needed_bids(
         &self,
@@ -269,16 +225,6 @@ impl GroupPlanner {
         leader: NodeKey,
     ) -> oneshot::Receiver<EmptyPlan> {
         self.query(move |worker, now_s| worker.planner.explain_request(&request, leader, now_s))
-    }
-
-    pub(super) fn routes(&self, plan: Plan) -> oneshot::Receiver<BTreeMap<CycleId, Route>> {
-        self.query(move |worker, now_s| {
-            let checked = plan.identified().map(|(id, cycle)| {
-                let _span = tracing::error_span!("route", cycle = ?id).entered();
-                (id, worker.route(cycle, now_s))
-            });
-            checked.collect()
-        })
     }
 }
 
@@ -336,50 +282,25 @@ impl Worker {
         IndexedGraph::new(&Graph { edges, ..Graph::default() })
     }
 
-    fn sync(&mut self, foreign: &BTreeSet<NodeKey>, now_s: u64) -> Calibration {
+    pub(super) fn sync(&mut self, foreign: &BTreeSet<NodeKey>, now_s: u64) -> Calibration {
         if let Err(error) = self.planner.sync_except(foreign, now_s) {
             tracing::debug!(%error, "the estimator's state was not saved");
         }
         self.planner.calibration()
     }
 
-    fn route(&self, cycle: &Cycle, now_s: u64) -> Route {
+    /// Replaces the names of private channels in a route by the ids that the nodes know.
+    pub(super) fn resolve(&self, hops: &mut [Hop]) {
+        self.estimated.iter().for_each(|graph| graph.private.resolve(hops));
+    }
+
+    pub(super) fn describe(&self, cycle: &Cycle, now_s: u64) -> Route {
         let aliases = Arc::clone(&self.graph.borrow().aliases);
         let named = |key| (key, aliases.get(&key).cloned().unwrap_or_default());
-        let senders = self.planner.nodes(cycle).into_iter().flatten().map(named).collect();
-        let opened = cycle.opener().filter(|opener| opener.node == self.me);
-        let probabilities_ppm = self.planner.hop_probabilities_ppm(cycle, now_s);
-        let sources = self.planner.hop_sources(cycle, now_s);
-        let mut route = Route {
-            senders,
-            probabilities_ppm,
-            sources,
-            hops: None,
-            refused_channel: None,
-            is_blocked: false,
-        };
-
-        // A leader avoids a named channel for an hour, which would stall a ring long after the
-        // payment has ended. So among the parties, we only sit out this epoch.
-        match opened.and_then(|_| self.planner.stuck_hop(cycle)) {
-            Some(StuckHop::ToOutsider(channel)) => {
-                return Route { refused_channel: Some(channel), ..route };
-            }
-            Some(StuckHop::ToParty) => route.is_blocked = true,
-            None => {}
+        Route {
+            senders: self.planner.nodes(cycle).into_iter().flatten().map(named).collect(),
+            probabilities_ppm: self.planner.hop_probabilities_ppm(cycle, now_s),
+            sources: self.planner.hop_sources(cycle, now_s),
         }
-
-        match opened.map(|_| self.planner.route(cycle)) {
-            Some(Ok(hops)) => {
-                let hops = route.hops.insert(hops);
-                self.estimated.iter().for_each(|graph| graph.private.resolve(hops));
-            }
-            Some(Err(error)) => {
-                tracing::info!(%error, "a planned route does not match our graph");
-                route.refused_channel = error.channel();
-            }
-            None => {}
-        }
-        route
     }
 }

@@ -1,11 +1,11 @@
 //! The service's loop: it waits for messages, timers and results, and starts and stops the groups.
 
-use super::group_service::{GroupDone, GroupService};
+use super::group_service::{AfterPoll, Continuation, GroupService};
 use super::groups::JoinedGroup;
 use super::journal::{self, Journal};
 use super::link_events::{LinkEvent, LinkEvents};
 use super::node::{CheckedStatement, Lightning};
-use super::node_calls::{NodeCalls, WaitingReader};
+use super::node_calls::NodeCalls;
 use super::outbox::is_billing;
 use super::planning::Planning;
 use super::private::OwnChannel;
@@ -21,7 +21,6 @@ use crate::supervisor;
 use debal_cycles::{CycleId, GroupId, Input, Message, NodeKey, NodeState, PaymentHash, Task};
 use debal_joint::Planner;
 use debal_rebalance::engine::Payer;
-use debal_rebalance::engine::pay::Order;
 use futures::future::LocalBoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use std::collections::BTreeMap;
@@ -52,11 +51,11 @@ pub(super) enum Done {
     /// A poll of the node, which may have failed, and the work that has waited for it.
     Read {
         node: Option<NodeState>,
-        readers: Vec<WaitingReader>,
+        waiting: Vec<AfterPoll>,
     },
     Group {
         id: GroupId,
-        done: GroupDone,
+        then: Option<Continuation>,
     },
     PaymentEnded {
         id: CycleId,
@@ -85,8 +84,6 @@ pub(super) struct Service<'a> {
     pub(super) groups: BTreeMap<GroupId, GroupService<'a>>,
     /// Its thread starts with the first group.
     planning: Option<Planning>,
-    /// The payments of the cycles that we may open.
-    pub(super) orders: BTreeMap<CycleId, Order>,
     pending: FuturesUnordered<LocalBoxFuture<'a, Done>>,
     /// The cycles whose payments this process is sending.
     pub(super) paying: BTreeMap<CycleId, PaymentHash>,
@@ -102,7 +99,6 @@ pub(super) async fn run(parts: Parts, mut commands: mpsc::Receiver<Command>) {
         handle: &handle,
         node: Lightning {
             payer: &*payer,
-            graph: &handle.graph,
             rebates: &*handle.rebates,
             rebate_channels: &handle.rebate_channels,
             refusals: &refusals,
@@ -114,7 +110,6 @@ pub(super) async fn run(parts: Parts, mut commands: mpsc::Receiver<Command>) {
         metrics,
         groups: BTreeMap::new(),
         planning: None,
-        orders: BTreeMap::new(),
         pending: FuturesUnordered::new(),
         paying: BTreeMap::new(),
         calls,
@@ -203,8 +198,9 @@ impl<'a> Service<'a> {
 
         for (&id, group) in &mut self.groups {
             for task in group.spawned.drain(..) {
-                self.pending.push(Box::pin(async move { Done::Group { id, done: task.await } }));
+                self.pending.push(Box::pin(async move { Done::Group { id, then: task.await } }));
             }
+            self.calls.waiting.append(&mut group.awaiting_poll);
         }
 
         if self.groups.values().any(|group| group.sharing.is_unsaved) {
@@ -300,8 +296,12 @@ impl<'a> Service<'a> {
 
     fn finish(&mut self, done: Done) -> Result {
         match done {
-            Done::Read { node, readers } => self.finish_reading(node, readers)?,
-            Done::Group { id, done } => self.finish_group_task(id, done),
+            Done::Read { node, waiting } => self.finish_poll(node, waiting)?,
+            Done::Group { id, then } => {
+                if let Some((group, then)) = self.groups.get_mut(&id).zip(then) {
+                    spans::epoch(id, group.group.view.epoch).in_scope(|| then(group));
+                }
+            }
             Done::PaymentEnded { id, input } => match self.paying.remove(&id) {
                 Some(hash) => self.end_payment(hash, input)?,
                 None => self.apply(input)?,
@@ -318,21 +318,6 @@ impl<'a> Service<'a> {
             Done::Nothing => {}
         }
         Ok(())
-    }
-
-    fn finish_group_task(&mut self, id: GroupId, done: GroupDone) {
-        let Some(group) = self.groups.get_mut(&id) else { return };
-        let _span = spans::epoch(id, group.group.view.epoch).entered();
-
-        match done {
-            GroupDone::Ready(reader) => self.calls.after_reading(id, reader),
-            GroupDone::Planned { plan, scores } => group.publish_plan(plan, scores),
-            GroupDone::PlanningFailed { epoch } => {
-                group.state.lock().participant.planning_failed(epoch, group.clock.now());
-            }
-            GroupDone::CheckFailed { plan, failures } => group.check_routes(plan, failures),
-            GroupDone::Nothing => {}
-        }
     }
 
     pub(super) fn spawn(&self, work: impl Future<Output = Done> + 'a) {

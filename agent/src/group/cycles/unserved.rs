@@ -1,46 +1,11 @@
-//! What the plans have left unserved: the reasons for the status, and the needs for the manager.
+//! Returns the needs that the plans have left unserved to the liquidity manager.
 
-use super::group_service::{GroupDone, GroupService};
+use super::group_service::GroupService;
 use super::status::bid_results::BidResult;
-use debal_cycles::{NodeKey, Plan, PlanRequest};
+use debal_cycles::{NodeKey, PlanRequest};
 use debal_types::ChannelId;
 
 impl GroupService<'_> {
-    /// A plan carries no reason, but every member has the offers from which it was made.
-    pub(super) fn explain(&mut self, plan: &Plan) {
-        let mut state = self.state.lock();
-        state.plan_was_empty = plan.cycles.is_empty();
-        state.empty_reason = None;
-        state.slowing_limits.clear();
-        drop(state);
-
-        let epoch = plan.epoch;
-        let Some(leader) = self.leader_of(epoch) else { return };
-        let state = self.state.clone();
-
-        if plan.cycles.is_empty() {
-            let reason = self.planner.explain_empty_plan(self.known_request(epoch), leader);
-            self.spawn(async move {
-                let reason = reason.await.ok();
-                let mut state = state.lock();
-                if state.plan_epoch == Some(epoch) {
-                    state.empty_reason = reason;
-                }
-                GroupDone::Nothing
-            });
-        } else if !self.with_member(|member| member.corrections()).is_empty() {
-            let limits = self.planner.slowing_limits(self.known_request(epoch), leader);
-            self.spawn(async move {
-                let limits = limits.await.unwrap_or_default();
-                let mut state = state.lock();
-                if state.plan_epoch == Some(epoch) {
-                    state.slowing_limits = limits;
-                }
-                GroupDone::Nothing
-            });
-        }
-    }
-
     /// Leaves the needs that the plans have not served to the node's own payments (F8, L6).
     pub(super) fn end_turn(&mut self) {
         let handle = self.handle;
@@ -76,7 +41,7 @@ impl GroupService<'_> {
             handle.approvals.wake();
 
             if let Some(needed) = needed {
-                let Ok(needed_ppm) = needed.await else { return GroupDone::Nothing };
+                let Ok(needed_ppm) = needed.await else { return };
                 let needed_ppm = handle.state().member.in_group(id, |member| {
                     member.note_needed_prices(&needed_ppm);
                     let by_own_id =
@@ -86,15 +51,14 @@ impl GroupService<'_> {
                 bids.iter_mut().for_each(|bid| bid.set_needed(&needed_ppm));
             }
             state.lock().bids = bids;
-            GroupDone::Nothing
         });
     }
 
-    fn leader_of(&self, epoch: u64) -> Option<NodeKey> {
+    pub(super) fn leader_of(&self, epoch: u64) -> Option<NodeKey> {
         self.state.lock().participant.leader_of(epoch)
     }
 
-    fn known_request(&self, epoch: u64) -> PlanRequest {
+    pub(super) fn known_request(&self, epoch: u64) -> PlanRequest {
         self.state.lock().participant.known_request(epoch)
     }
 }

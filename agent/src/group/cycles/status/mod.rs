@@ -8,6 +8,7 @@ pub(super) mod history;
 pub(super) mod log;
 mod log_entry;
 pub(super) mod monitor;
+mod observer;
 pub(super) mod plan_report;
 mod privacy_report;
 mod queries;

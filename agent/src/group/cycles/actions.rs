@@ -7,6 +7,7 @@ use crate::group::link::Topic;
 use debal_cycles::demand::Demand;
 use debal_cycles::participant::{Action, Payload, Update};
 use debal_cycles::{GroupId, Message};
+use std::time::Duration;
 
 impl Service<'_> {
     /// Executes every queued action, and those that follow from it.
@@ -37,7 +38,7 @@ impl Service<'_> {
             Action::Plan(request) => group.plan(*request),
             Action::CheckPlan(plan) => group.check_plan(plan),
             Action::Apply(input) => self.apply_in(Some(id), input)?,
-            Action::ReadForwards => group.after_poll(|_, _| {}),
+            Action::ReadForwards => group.after_poll(Duration::ZERO, |_, _| {}),
             Action::CheckStatement { from, statement } => self.check_statement(from, statement),
             Action::EndTurn => group.end_turn(),
         }

@@ -16,7 +16,7 @@ use debal_types::Now;
 use futures::future::{FutureExt as _, LocalBoxFuture};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tracing::Instrument as _;
 
 /// The rest of a group's work, once an asynchronous task has ended.
@@ -27,6 +27,8 @@ type WithReading = Box<dyn FnOnce(&mut GroupService<'_>, &NodeState)>;
 /// A group's work that waits for the next poll of the node, which all groups share.
 pub(super) struct AfterPoll {
     pub(super) group: GroupId,
+    /// After a failed poll, the work waits for another one until this time.
+    pub(super) until: Instant,
     pub(super) work: WithReading,
 }
 
@@ -139,12 +141,20 @@ impl<'a> GroupService<'a> {
         self.spawned.push(Box::pin(task.in_current_span()));
     }
 
-    /// Calls `work` once the member has a fresh reading of the node.
+    /// Calls `work` once the member has a fresh reading of the node. Failed polls are repeated for
+    /// as long as the work is of use, which `patience` states.
     pub(super) fn after_poll(
         &mut self,
+        patience: Duration,
         work: impl FnOnce(&mut GroupService<'_>, &NodeState) + 'static,
     ) {
-        self.awaiting_poll.push(AfterPoll { group: self.id(), work: Box::new(work) });
+        let until = Instant::now() + patience;
+        self.awaiting_poll.push(AfterPoll { group: self.id(), until, work: Box::new(work) });
+    }
+
+    /// The remaining time of the group's epoch.
+    pub(super) fn epoch_left(&self) -> Duration {
+        self.group.view.epoch_ends.saturating_duration_since(Instant::now())
     }
 
     /// Takes the group's newest roster, leader and list. `all` has the node's groups.
@@ -198,14 +208,13 @@ impl<'a> GroupService<'a> {
 
     fn reading(&self) -> GroupReading {
         let view = &self.group.view;
-        let remaining = view.epoch_ends.saturating_duration_since(Instant::now());
         let online = view.members.iter().filter(|member| member.online);
         let capabilities = view.members.iter().map(|member| (member.key, member.capabilities));
 
         GroupReading {
             epoch: view.epoch,
             length_ms: view.epoch_ms,
-            remaining_ms: u64::try_from(remaining.as_millis()).unwrap_or(u64::MAX),
+            remaining_ms: u64::try_from(self.epoch_left().as_millis()).unwrap_or(u64::MAX),
             leader: view.leader,
             members: self.group.roster(),
             online: online.map(|member| member.key).collect(),

@@ -16,6 +16,8 @@ const POLL_FRESH: Duration = Duration::from_secs(2);
 /// The same once all open cycles are older than [`FRESH_MS`], and so probably stuck.
 const POLL_STUCK: Duration = Duration::from_secs(15);
 const FRESH_MS: u64 = 180_000;
+/// The pause after a failed poll, while work waits for one.
+const POLL_AGAIN: Duration = Duration::from_secs(1);
 /// The pause before a task runs again doubles from this up to [`LONGEST_RETRY`].
 const FIRST_RETRY: Duration = Duration::from_millis(250);
 const LONGEST_RETRY: Duration = Duration::from_secs(60);
@@ -38,6 +40,7 @@ pub(super) struct NodeCalls {
     pub(super) waiting: Vec<AfterPoll>,
     /// When the last poll ended; `None` during one.
     polled_at: Option<Instant>,
+    has_poll_failed: bool,
     /// The creditors whose invoices the node is decoding, one at a time for each.
     checking: BTreeSet<NodeKey>,
     tasks: BTreeMap<Task, Retry>,
@@ -50,6 +53,7 @@ impl NodeCalls {
         Self {
             waiting: Vec::new(),
             polled_at: Some(now),
+            has_poll_failed: false,
             checking: BTreeSet::new(),
             tasks: tasks.into_iter().map(|task| (task, Retry::at(now))).collect(),
         }
@@ -81,7 +85,8 @@ impl Service<'_> {
         let is_fresh = open.any(|attempt| now_ms.saturating_sub(attempt.started_ms) < FRESH_MS);
         let pause = if is_fresh { POLL_FRESH } else { POLL_STUCK };
         let is_due = state.member.awaits_forward() && polled_at.elapsed() >= pause;
-        if !is_due && self.calls.waiting.is_empty() {
+        let is_pausing = self.calls.has_poll_failed && polled_at.elapsed() < POLL_AGAIN;
+        if !is_due && (self.calls.waiting.is_empty() || is_pausing) {
             return;
         }
 
@@ -97,10 +102,17 @@ impl Service<'_> {
     pub(super) fn finish_poll(
         &mut self,
         node: Option<NodeState>,
-        waiting: Vec<AfterPoll>,
+        mut waiting: Vec<AfterPoll>,
     ) -> Result {
         self.calls.polled_at = Some(Instant::now());
-        let Some(node) = node else { return Ok(()) };
+        self.calls.has_poll_failed = node.is_none();
+        let Some(node) = node else {
+            let next_poll = (Instant::now() + POLL_AGAIN).into_std();
+            waiting.retain(|work| next_poll < work.until);
+            waiting.append(&mut self.calls.waiting);
+            self.calls.waiting = waiting;
+            return Ok(());
+        };
         self.apply(Input::Node(node.clone()))?;
 
         for AfterPoll { group: id, work, .. } in waiting {

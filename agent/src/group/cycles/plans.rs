@@ -5,6 +5,7 @@ use super::interceptor;
 use super::planning::{Route, Worker};
 use crate::clock;
 use debal_cycles::demand::PlanScores;
+use debal_cycles::limits::CONSENT_WAIT_MS;
 use debal_cycles::participant::CheckedRoutes;
 use debal_cycles::{CycleId, Message, NodeKey, NodeState, Plan, PlanRequest};
 use debal_joint::Planner;
@@ -103,7 +104,8 @@ impl GroupService<'_> {
             }
 
             let checked = checked.unwrap_or_default();
-            group.after_poll(|group, node| group.accept_plan(plan, checked, node));
+            let patience = Duration::from_millis(CONSENT_WAIT_MS);
+            group.after_poll(patience, |group, node| group.accept_plan(plan, checked, node));
         });
     }
 

@@ -4,9 +4,11 @@ use super::Pass;
 use super::group_service::GroupService;
 use crate::group::assignment::Access;
 use debal_cycles::participant::Terms;
+use debal_cycles::refresh::spacing_ms;
 use debal_cycles::{AmountTag, Observation, Offers, Tiers};
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 impl GroupService<'_> {
     /// Collects the estimator's observations, polls the node, and announces the newest pass.
@@ -22,7 +24,7 @@ impl GroupService<'_> {
         self.after(observations, |group, observations| {
             // Observations that an overloaded planner keeps go into the next summary.
             let observations = observations.unwrap_or_default();
-            group.after_poll(|group, _| group.publish_summary(observations));
+            group.after_poll(group.epoch_left(), |group, _| group.publish_summary(observations));
         });
     }
 
@@ -48,7 +50,11 @@ impl GroupService<'_> {
 
     /// Polls the node, and publishes the newest pass as new loans within the epoch (L9).
     pub(super) fn refresh(&mut self, asks_circle: bool) {
-        self.after_poll(move |group, _| group.publish_refresh(asks_circle));
+        // The next refresh can follow after one spacing, and replaces this one.
+        let spacing = Duration::from_millis(spacing_ms(self.group.view.epoch_ms));
+        self.after_poll(spacing.min(self.epoch_left()), move |group, _| {
+            group.publish_refresh(asks_circle)
+        });
     }
 
     fn publish_refresh(&mut self, asks_circle: bool) {

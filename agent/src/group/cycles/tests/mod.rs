@@ -7,7 +7,7 @@ mod sequences;
 mod trust;
 
 use crate::config::{SettingsFile, Sources, channels, table};
-use debal_cln_fake::Fake;
+use debal_cln_fake::{Fake, Fault};
 use futures::future::join_all;
 use limits::{Limit, Row, WITHOUT_LIMIT, rows};
 use member::{Agent, Group, Peer, member_list, start_node};
@@ -29,7 +29,7 @@ struct Operator {
     sources: Sources,
     group: Group,
     directory: tempfile::TempDir,
-    _node: Fake,
+    node: Fake,
 }
 
 impl Operator {
@@ -40,7 +40,7 @@ impl Operator {
         std::fs::write(&file, format!("[lightning]\ncln_rpc = {:?}\n", node.socket())).unwrap();
 
         let sources = Sources { file: Some(file), ..Sources::default() };
-        let operator = Self { sources, group: Group::new(), directory, _node: node };
+        let operator = Self { sources, group: Group::new(), directory, node };
         operator.set("rebalancing.mode", "act");
         operator.set("rebalancing.goal", "balance");
         operator.set("group.members", &member_list(&Peer::MEMBERS));
@@ -191,5 +191,18 @@ async fn leaving_starts_the_expiry_of_the_stored_private_channels() {
 
     agent.link.view.send_replace(None);
     agent.run_until(&mut operator.group, "the end", |_, _| !has_no_end()).await;
+    agent.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_summary_outlasts_failed_polls_of_the_node() {
+    let mut operator = Operator::new();
+    let mut agent = operator.start().await;
+    for nth in 1..=2 {
+        operator.node.fail("getinfo", nth, Fault::Refuse(-1, "not ready"));
+    }
+
+    let published = agent.observe(&mut operator.group, 2, "failed polls").await;
+    assert_eq!(published.iter().filter(|sent| !sent.is_refresh).count(), 1);
     agent.stop().await;
 }

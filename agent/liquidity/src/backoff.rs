@@ -1,8 +1,12 @@
 //! Pauses the agent's own payments through a peer that keeps failing them.
 //!
-//! A peer's first failure begins a period with a fixed allowance of HTLCs. Each period is twice as
-//! long as the last, until the peer forwards again. A peer that fails everything thus gets at most
-//! 30 HTLCs in the first hour, and 90 in the first day.
+//! A target's peer that fails begins a period with a fixed allowance of HTLCs. Each period is twice
+//! as long as the last, until the peer forwards again.
+//!
+//! A source's peer may only lack the balance towards one target, so its failures pause that pair.
+//! All its pairs draw on one budget, which keeps a reserve for the targets that have not failed.
+//!
+//! A peer that fails everything thus gets at most 30 HTLCs in the first hour, and 100 in a day.
 
 use crate::reason::Reason;
 use crate::record_time::RecordTime;
@@ -11,20 +15,29 @@ use std::collections::BTreeSet;
 
 /// The failures at a target's peer that end a run, and after which a period starts no further run.
 pub const TARGET_HTLCS: u32 = 8;
-/// The failures at a source's peer in one period. It is higher, because that peer's other channels
-/// may just lack the balance.
+/// The most failures at a source's peer in one run. It is higher, because that peer's other
+/// channels may just lack the balance.
 pub const SOURCE_HTLCS: u32 = 15;
+/// The part of a source's budget that only targets without a failure may use.
+const RESERVED_HTLCS: u32 = 12;
+const BUDGET_HTLCS: u32 = SOURCE_HTLCS + RESERVED_HTLCS;
+/// One target gets this fraction of the remaining reserve, rounded up.
+const RESERVE_PARTS: u32 = 8;
+/// The budget regains one HTLC in this time.
+const REFILL_S: u64 = 1_200;
+/// So many failures pause a pair, and as many again double the pause.
+const PAIR_HTLCS: u32 = 8;
 
 const FIRST_PERIOD_S: u64 = 1_800;
 /// The longest period is 16 hours.
 const MAX_DOUBLINGS: u32 = 5;
-/// A peer starts afresh this long after its last period began.
+/// A peer starts afresh this long after its record was begun or renewed.
 const FORGOTTEN_AFTER_S: u64 = 2 * 86_400;
 
 /// The end of a route at which a peer has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum PeerRole {
+enum PeerRole {
     /// The first node.
     Source,
     /// The last node.
@@ -52,29 +65,23 @@ impl FailedHtlcs {
     }
 }
 
-/// A peer's latest period.
+/// The latest period of a target's peer, the used budget of a source's, or the failures of a pair.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backoff {
     peer: String,
     role: PeerRole,
+    /// The target's peer, in the record of a pair.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    towards: Option<String>,
+    /// For a source, the time of the last failure.
     #[serde(flatten)]
     began: RecordTime,
     doublings: u32,
-    /// The failures of this period.
+    /// The failures that count.
     pub failed: FailedHtlcs,
 }
 
 impl Backoff {
-    /// The failures that the period still allows.
-    #[must_use]
-    pub const fn htlcs_left(&self) -> u32 {
-        let allowance = match self.role {
-            PeerRole::Source => SOURCE_HTLCS,
-            PeerRole::Target => TARGET_HTLCS,
-        };
-        allowance.saturating_sub(self.failed.count)
-    }
-
     /// The explanation for a payment that has to wait for the end of the period.
     #[must_use]
     pub fn reason(&self, now_s: u64) -> Reason {
@@ -85,12 +92,23 @@ impl Backoff {
         self.began.remaining_s(FIRST_PERIOD_S << self.doublings.min(MAX_DOUBLINGS), now_s)
     }
 
-    fn is_for(&self, peer: &str, role: PeerRole) -> bool {
-        self.peer == peer && self.role == role
+    /// The time until at most `htlcs` of a source's budget are used.
+    fn refill_left_s(&self, htlcs: u32, now_s: u64) -> u64 {
+        let excess = self.failed.count.saturating_sub(htlcs);
+        if excess == 0 { 0 } else { self.began.remaining_s(u64::from(excess) * REFILL_S, now_s) }
+    }
+
+    fn used_htlcs(&self, now_s: u64) -> u32 {
+        let used = self.refill_left_s(0, now_s).div_ceil(REFILL_S);
+        u32::try_from(used).unwrap_or(u32::MAX).min(self.failed.count)
+    }
+
+    fn is_for(&self, peer: &str, role: PeerRole, towards: Option<&str>) -> bool {
+        self.peer == peer && self.role == role && self.towards.as_deref() == towards
     }
 }
 
-/// The periods of all peers, whose keys are in hex.
+/// The records of all peers, whose keys are in hex.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backoffs(Vec<Backoff>);
 
@@ -99,44 +117,107 @@ impl Backoffs {
         self.0.is_empty()
     }
 
-    /// A peer's period, while it lasts.
+    fn find(&self, peer: &str, role: PeerRole, towards: Option<&str>) -> Option<&Backoff> {
+        self.0.iter().find(|backoff| backoff.is_for(peer, role, towards))
+    }
+
+    /// The period of a target's peer, while it lasts.
     #[must_use]
-    pub fn current(&self, peer: &str, role: PeerRole, now_s: u64) -> Option<&Backoff> {
-        self.0.iter().find(|backoff| backoff.is_for(peer, role) && backoff.left_s(now_s) > 0)
+    pub fn target_period(&self, target: &str, now_s: u64) -> Option<&Backoff> {
+        self.find(target, PeerRole::Target, None).filter(|period| period.left_s(now_s) > 0)
     }
 
-    /// The reason to send a peer nothing, if its period allows no further failure.
+    /// The reason to send a target's peer nothing, if its period allows no further failure.
     #[must_use]
-    pub fn pause(&self, peer: &str, role: PeerRole, now_s: u64) -> Option<Reason> {
-        let backoff = self.current(peer, role, now_s)?;
-        (backoff.htlcs_left() == 0).then(|| backoff.reason(now_s))
+    pub fn target_pause(&self, target: &str, now_s: u64) -> Option<Reason> {
+        let period = self.target_period(target, now_s)?;
+        (period.failed.count >= TARGET_HTLCS).then(|| period.reason(now_s))
     }
 
-    /// Forgets the failures of a peer that has forwarded a payment.
-    pub fn clear(&mut self, peer: &str, role: PeerRole) {
-        self.0.retain(|backoff| !backoff.is_for(peer, role));
+    /// The reason to send nothing from the peer `source` to the peer `target`.
+    #[must_use]
+    pub fn pair_pause(&self, source: &str, target: &str, now_s: u64) -> Option<Reason> {
+        let budget = self.find(source, PeerRole::Source, None);
+        let pair = self.find(source, PeerRole::Source, Some(target));
+
+        let usable_htlcs = if pair.is_some() { SOURCE_HTLCS } else { BUDGET_HTLCS };
+        let refill_s = budget.map_or(0, |budget| budget.refill_left_s(usable_htlcs - 1, now_s));
+        let paused = pair.filter(|pair| pair.failed.count >= PAIR_HTLCS);
+        let left_s = refill_s.max(paused.map_or(0, |pair| pair.left_s(now_s)));
+        pair.or(budget).filter(|_| left_s > 0).map(|record| record.failed.reason(left_s))
     }
 
-    /// Adds the failures of a run.
-    pub fn record(&mut self, peer: &str, role: PeerRole, failed: FailedHtlcs, now_s: u64) {
+    /// The failures at `source` that a run towards `target` may have, unless the pair is paused.
+    #[must_use]
+    pub fn source_htlcs(&self, source: &str, target: &str, now_s: u64) -> u32 {
+        let budget = self.find(source, PeerRole::Source, None);
+        let used = budget.map_or(0, |budget| budget.used_htlcs(now_s));
+
+        let has_failed = self.find(source, PeerRole::Source, Some(target)).is_some();
+        let reserve = if has_failed { 0 } else { BUDGET_HTLCS.saturating_sub(used) };
+        SOURCE_HTLCS.saturating_sub(used).max(reserve.div_ceil(RESERVE_PARTS))
+    }
+
+    /// Forgets the failures of a target's peer that has forwarded a payment.
+    pub fn clear_target(&mut self, target: &str) {
+        self.0.retain(|backoff| !backoff.is_for(target, PeerRole::Target, None));
+    }
+
+    /// The same for a source's peer. Its other pairs may try again, but not on the reserve.
+    pub fn clear_source(&mut self, source: &str, target: &str) {
+        self.0.retain_mut(|backoff| {
+            if backoff.peer != source || backoff.role != PeerRole::Source {
+                return true;
+            }
+            backoff.failed.count = 0;
+            backoff.towards.as_ref().is_some_and(|other| other != target)
+        });
+    }
+
+    /// Adds the failures of a run at its target's peer.
+    pub fn record_target(&mut self, target: &str, failed: FailedHtlcs, now_s: u64) {
+        let mut period = self.take(target, PeerRole::Target, None, now_s);
+        if period.left_s(now_s) == 0 {
+            period.began = RecordTime::new(now_s);
+            period.doublings = period.doublings.saturating_add(1);
+            period.failed = FailedHtlcs::default();
+        }
+
+        let count = period.failed.count.saturating_add(failed.count);
+        let previous_nodes = &period.failed.previous_nodes | &failed.previous_nodes;
+        period.failed = FailedHtlcs { count, previous_nodes, ..failed };
+        self.0.push(period);
+    }
+
+    /// Adds the failures of a run at its source's peer.
+    pub fn record_source(&mut self, source: &str, target: &str, failed: FailedHtlcs, now_s: u64) {
+        let mut budget = self.take(source, PeerRole::Source, None, now_s);
+        let count = budget.used_htlcs(now_s).saturating_add(failed.count);
+        budget.began = RecordTime::new(now_s);
+        budget.failed = FailedHtlcs { count, ..failed.clone() };
+
+        let mut pair = self.take(source, PeerRole::Source, Some(target), now_s);
+        let count = pair.failed.count.saturating_add(failed.count);
+        pair.began = RecordTime::new(now_s);
+        pair.doublings = (count / PAIR_HTLCS).saturating_sub(1);
+        pair.failed = FailedHtlcs { count, ..failed };
+        self.0.extend([budget, pair]);
+    }
+
+    /// Removes a record, or makes a new one.
+    fn take(&mut self, peer: &str, role: PeerRole, towards: Option<&str>, now_s: u64) -> Backoff {
         self.0.retain(|backoff| backoff.began.is_within(FORGOTTEN_AFTER_S, now_s));
-        let began = RecordTime::new(now_s);
 
-        match self.0.iter_mut().find(|backoff| backoff.is_for(peer, role)) {
-            None => {
-                self.0.push(Backoff { peer: peer.to_owned(), role, began, doublings: 0, failed })
-            }
-            Some(ended) if ended.left_s(now_s) == 0 => {
-                ended.began = began;
-                ended.doublings = ended.doublings.saturating_add(1);
-                ended.failed = failed;
-            }
-            Some(current) => {
-                current.failed.count = current.failed.count.saturating_add(failed.count);
-                current.failed.previous_nodes.extend(failed.previous_nodes);
-                current.failed.cause = failed.cause;
-                current.failed.is_stuck = failed.is_stuck;
-            }
+        match self.0.iter().position(|backoff| backoff.is_for(peer, role, towards)) {
+            Some(index) => self.0.remove(index),
+            None => Backoff {
+                peer: peer.to_owned(),
+                role,
+                towards: towards.map(str::to_owned),
+                began: RecordTime::new(now_s),
+                doublings: 0,
+                failed: FailedHtlcs::default(),
+            },
         }
     }
 

@@ -245,7 +245,9 @@ impl Reason {
                 "wait until it resolves, or ask the peer".to_owned()
             }
             Self::FunderBelowReserve => "wait until on-chain fees have fallen".to_owned(),
-            Self::PeerFails { .. } => "wait, or ask the peer whether it limits HTLCs".to_owned(),
+            Self::PeerFails { .. } => {
+                "wait; the peer may lack the balance for that route, or limit HTLCs".to_owned()
+            }
             Self::PolicyUnknown => "wait until the peer has announced its policy".to_owned(),
             Self::BadRules(_) => "`debal fees lint` shows what is wrong with the rules".to_owned(),
             Self::NoForwards { .. } | Self::IrregularDemand { .. } => {

@@ -9,7 +9,6 @@ use crate::parallel::substitutes;
 use crate::runner::{Done, Keeper, KeeperError};
 use crate::snapshot::STUCK_AFTER_S;
 use crate::survey::{channel_state, held_channels};
-use debal_liquidity::backoff::{Backoff, PeerRole, SOURCE_HTLCS};
 use debal_liquidity::payback::Bought;
 use debal_liquidity::{Method, Origin, Outcome, Policy, Proposal, Reason, Reservation, fee_text};
 use debal_rebalance::engine::limits::{BalanceLimits, net_of_fee};
@@ -165,7 +164,7 @@ impl Keeper<'_> {
         Ok(CheckedPayment { proposal, channels, limits })
     }
 
-    /// Fails during a cooldown of the two channels, or a pause of either peer.
+    /// Fails during a cooldown of the two channels, or a pause of their peers.
     fn check_pauses(
         &self,
         channels: &PaymentChannels,
@@ -181,9 +180,10 @@ impl Keeper<'_> {
                 return Err(Reason::Cooldown(Method::Circular));
             }
 
-            let target_pause = book.backoffs.pause(&hex(&target.peer), PeerRole::Target, now_s);
-            let source_pause = book.backoffs.pause(&hex(&source.peer), PeerRole::Source, now_s);
-            target_pause.or(source_pause).map_or(Ok(()), Err)
+            let target_peer = hex(&target.peer);
+            let target_pause = book.backoffs.target_pause(&target_peer, now_s);
+            let pair_pause = book.backoffs.pair_pause(&hex(&source.peer), &target_peer, now_s);
+            target_pause.or(pair_pause).map_or(Ok(()), Err)
         })
     }
 
@@ -198,7 +198,7 @@ impl Keeper<'_> {
         let send_limit_sat = sat.saturating_add(fee_sat).saturating_add(max_ppm).saturating_add(1);
 
         let backoffs = self.desk.book(|book| book.read().backoffs.clone());
-        let source_backoff = backoffs.current(&hex(&source.peer), PeerRole::Source, now_s);
+        let source_htlcs = backoffs.source_htlcs(&hex(&source.peer), &hex(&target.peer), now_s);
 
         let mut options = search_options(policy);
         options.send_limits_sat = BTreeMap::from([(source.id, send_limit_sat)]);
@@ -206,8 +206,7 @@ impl Keeper<'_> {
         options.substitutes = substitutes(policy, pooled);
         options.avoided_hops = self.last.memory.partner_hops.avoided(sat);
         options.avoided_hops.extend(refused_hops(&backoffs, target.peer, now_s));
-        options.source_failure_limit =
-            Some(source_backoff.map_or(SOURCE_HTLCS, Backoff::htlcs_left));
+        options.source_failure_limit = Some(source_htlcs);
         options.drops_stuck_source = true;
         options.stuck_cycles = self.desk.stuck_cycles();
         options

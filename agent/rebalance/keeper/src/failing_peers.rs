@@ -1,7 +1,8 @@
 //! Applies the book's backoffs to route searches, and updates them from each run.
 
 use crate::limits::PaymentChannels;
-use debal_liquidity::backoff::{Backoffs, FailedHtlcs, PeerRole};
+use debal_liquidity::ChannelState;
+use debal_liquidity::backoff::{Backoffs, FailedHtlcs};
 use debal_rebalance::engine::Outcome;
 use debal_rebalance::search::graph::Key;
 use debal_rebalance::search::names::{hex, parse_key};
@@ -9,7 +10,7 @@ use debal_rebalance::search::report::RunResult;
 
 /// The hops over which a target's peer has refused HTLCs in its present period.
 pub(crate) fn refused_hops(backoffs: &Backoffs, peer: Key, now_s: u64) -> Vec<[Key; 2]> {
-    let backoff = backoffs.current(&hex(&peer), PeerRole::Target, now_s);
+    let backoff = backoffs.target_period(&hex(&peer), now_s);
     let nodes = backoff.into_iter().flat_map(|backoff| &backoff.failed.previous_nodes);
     nodes.filter_map(|node| Some([parse_key(node)?, peer])).collect()
 }
@@ -21,33 +22,41 @@ pub(crate) fn record_run(
     result: &RunResult,
     now_s: u64,
 ) {
-    for (role, channel) in
-        [(PeerRole::Source, &channels.source), (PeerRole::Target, &channels.target)]
-    {
-        let Some(failures) = result.peer_failures.get(&channel.id) else { continue };
-        let peer = hex(&channel.peer);
-        if failures.has_forwarded {
-            backoffs.clear(&peer, role);
-        }
-        if failures.htlcs == 0 {
-            continue;
-        }
+    let source = hex(&channels.source.peer);
+    let target = hex(&channels.target.peer);
+    let has_forwarded = |channel: &ChannelState| {
+        result.peer_failures.get(&channel.id).is_some_and(|failures| failures.has_forwarded)
+    };
 
-        // Only a target has a shortfall. On Core Lightning, only the report has aliases.
-        let cause =
-            result.shortfalls.get(&channel.id).map(|shortfall| shortfall.reason.text.clone());
-        let row = result.report.channels.iter().find(|row| row.peer == peer);
-        let alias = row.map_or(&channel.alias, |row| &row.name);
-
-        let failed = FailedHtlcs {
-            count: failures.htlcs,
-            is_stuck: result
-                .attempts
-                .iter()
-                .any(|attempt| attempt.payment.outcome == Outcome::Hangs),
-            previous_nodes: failures.previous_nodes.iter().map(hex).collect(),
-            cause: cause.unwrap_or_else(|| format!("{alias} has forwarded none of the last HTLCs")),
-        };
-        backoffs.record(&peer, role, failed, now_s);
+    if has_forwarded(&channels.source) {
+        backoffs.clear_source(&source, &target);
     }
+    if has_forwarded(&channels.target) {
+        backoffs.clear_target(&target);
+    }
+
+    if let Some(failed) = failed_htlcs(&channels.source, result) {
+        backoffs.record_source(&source, &target, failed, now_s);
+    }
+    if let Some(failed) = failed_htlcs(&channels.target, result) {
+        backoffs.record_target(&target, failed, now_s);
+    }
+}
+
+/// The failures at a channel's peer since it last forwarded; `None` without any.
+fn failed_htlcs(channel: &ChannelState, result: &RunResult) -> Option<FailedHtlcs> {
+    let failures = result.peer_failures.get(&channel.id).filter(|failures| failures.htlcs > 0)?;
+
+    // Only a target has a shortfall. On Core Lightning, only the report has aliases.
+    let cause = result.shortfalls.get(&channel.id).map(|shortfall| shortfall.reason.text.clone());
+    let peer = hex(&channel.peer);
+    let row = result.report.channels.iter().find(|row| row.peer == peer);
+    let alias = row.map_or(&channel.alias, |row| &row.name);
+
+    Some(FailedHtlcs {
+        count: failures.htlcs,
+        is_stuck: result.attempts.iter().any(|attempt| attempt.payment.outcome == Outcome::Hangs),
+        previous_nodes: failures.previous_nodes.iter().map(hex).collect(),
+        cause: cause.unwrap_or_else(|| format!("{alias} has forwarded none of the last HTLCs")),
+    })
 }

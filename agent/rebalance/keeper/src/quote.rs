@@ -9,7 +9,6 @@ use crate::survey::{Survey, percent};
 use crate::{NodeSnapshot, terms};
 use debal_cycles::limits::TIERS;
 use debal_cycles::{Tier, Tiers};
-use debal_liquidity::backoff::PeerRole;
 use debal_liquidity::{ChannelState, Method, Need, Policy, Quote, Reason, Source};
 use debal_rebalance::engine::node::HopResult;
 use debal_rebalance::search::names::hex;
@@ -118,12 +117,12 @@ impl Survey<'_> {
     fn ready_sources(&self, need: &Need) -> Result<BTreeMap<u64, u64>, Reason> {
         let backoffs = &self.book.backoffs;
         let now_s = self.node.now_s;
-        if let Some(pause) = backoffs.pause(&need.peer, PeerRole::Target, now_s) {
+        if let Some(pause) = backoffs.target_pause(&need.peer, now_s) {
             return Err(pause);
         }
 
         let pause_of = |source: &u64| {
-            backoffs.pause(&hex(&self.node.channel(*source)?.peer), PeerRole::Source, now_s)
+            backoffs.pair_pause(&hex(&self.node.channel(*source)?.peer), &need.peer, now_s)
         };
         let mut sources = self.sources(need);
         let source_pause = sources.keys().find_map(pause_of);
@@ -136,7 +135,7 @@ impl Survey<'_> {
                 Ok(sources)
             }
             Some(left_s) => Err(self.refusal(need).unwrap_or_else(|| {
-                let backoff = backoffs.current(&need.peer, PeerRole::Target, now_s);
+                let backoff = backoffs.target_period(&need.peer, now_s);
                 match backoff.filter(|backoff| self.has_open_payments || !backoff.failed.is_stuck) {
                     Some(backoff) => backoff.failed.reason(left_s),
                     None => Reason::SourcesInCooldown { left_s },
@@ -147,7 +146,7 @@ impl Survey<'_> {
 
     /// The explanation if routes to a need's peer are left out because it has refused them.
     fn refusal(&self, need: &Need) -> Option<Reason> {
-        let backoff = self.book.backoffs.current(&need.peer, PeerRole::Target, self.node.now_s)?;
+        let backoff = self.book.backoffs.target_period(&need.peer, self.node.now_s)?;
         (!backoff.failed.previous_nodes.is_empty()).then(|| backoff.reason(self.node.now_s))
     }
 

@@ -8,13 +8,16 @@ use crate::engine::Outcome;
 use crate::search::graph::Policy;
 use crate::search::report::{Cause, PeerFailures};
 use crate::search::selection::Choice;
-use debal_liquidity::backoff::TARGET_HTLCS;
+use debal_liquidity::backoff::{SOURCE_HTLCS, TARGET_HTLCS};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The divisor of the refused amount for each retry. The last retry is the minimum payment.
 const RETRY_DIVISORS: [u64; 3] = [2, 4, u64::MAX];
 /// A lowered part size doubles after this many settled parts.
 const PARTS_BEFORE_GROWTH: u32 = 2;
+/// The unreadable failures that end an agent's run. They count against the target too, which must
+/// keep enough of its allowance for other sources.
+const UNREADABLE_HTLCS: u32 = 3;
 
 /// A lowered maximum HTLC on one of our channels.
 #[derive(Clone, Copy)]
@@ -43,7 +46,7 @@ impl Session<'_> {
     pub(super) fn count_peer_failures(&mut self, choice: &Choice, outcome: &Outcome) {
         let &[source, .., target] = choice.ways.as_slice() else { return };
         let last_hop = choice.ways.len() - 1;
-        let source_limit = self.rules.source_failure_limit.unwrap_or(u32::MAX);
+        let source_limit = self.source_limit(source).unwrap_or(u32::MAX);
 
         match outcome {
             Outcome::Paid(_) => {
@@ -55,7 +58,8 @@ impl Session<'_> {
             // Either peer may have sent it.
             Outcome::Failed { why, .. } if why.is_unreadable() => {
                 self.failures.entry(target).or_default().unreadable += 1;
-                self.note_failure(source, source_limit);
+                let limit = self.source_limit(source).map(|limit| limit.min(UNREADABLE_HTLCS));
+                self.note_failure(source, limit.unwrap_or(u32::MAX));
                 self.note_failure(target, TARGET_HTLCS);
             }
             Outcome::Failed { at, .. } if *at < last_hop.min(2) => {
@@ -70,6 +74,14 @@ impl Session<'_> {
             Outcome::Hangs => self.note_failure(target, TARGET_HTLCS),
             Outcome::NotSent(_) => {}
         }
+    }
+
+    /// The failures that a source's peer may have in a row. Forwarding ends its earlier ones.
+    fn source_limit(&self, arc: u32) -> Option<u32> {
+        let has_forwarded = self.failures.get(&arc).is_some_and(|known| known.peer.has_forwarded);
+        self.rules
+            .source_failure_limit
+            .map(|limit| if has_forwarded { SOURCE_HTLCS } else { limit })
     }
 
     fn note_forward(&mut self, arc: u32) {
@@ -96,7 +108,7 @@ impl Session<'_> {
         let failed = |arc: u32| self.failures.get(&arc).map_or(0, |failures| failures.peer.htlcs);
 
         let in_flight = u32::try_from(self.running.len()).unwrap_or(u32::MAX);
-        let source_limit = self.rules.source_failure_limit.unwrap_or(u32::MAX);
+        let source_limit = self.source_limit(source).unwrap_or(u32::MAX);
         in_flight > 0
             && (failed(target) > 0 || failed(source).saturating_add(in_flight) >= source_limit)
     }

@@ -1,6 +1,7 @@
 //! The command and the agent on a node whose customers pay, and whose peers misbehave.
 
 mod cases;
+mod elsewhere;
 mod seeded;
 
 use crate::{NOW, Past, World, keeper, terms};

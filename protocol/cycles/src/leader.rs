@@ -320,7 +320,7 @@ impl Leader {
             Refusal::Route if cycle.opener().is_some_and(|opener| opener.node != node) => {
                 self.offers.remove(&node);
             }
-            Refusal::Credit | Refusal::Route => {
+            Refusal::Credit | Refusal::Route | Refusal::StuckPayment => {
                 let opener = cycle.opener().and_then(|opener| self.offers.get_mut(&opener.node));
                 opener.map(|summary| summary.credit.take());
             }

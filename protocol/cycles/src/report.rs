@@ -87,8 +87,8 @@ pub enum Refusal {
     #[error("the fee budget is used up")]
     Budget,
     /// As the opener, it gives a member no more credit; or too many rebates are unpaid; or, as a
-    /// forwarder, it declines the opener.
-    #[error("the credit limit is reached, or another party is not accepted")]
+    /// forwarder, it declines the opener. An opener also sends it for a route of its stuck payment.
+    #[error("a credit limit, a stuck payment or another party keeps it from that role")]
     Credit,
     /// Another of its cycles has the same amount, so its node could not tell them apart.
     #[error("the amount is not unique")]
@@ -104,6 +104,11 @@ pub enum Refusal {
     #[doc(hidden)]
     #[error("the plan has more cycles than its caps.cycles_per_plan")]
     CycleLimit,
+    /// One of its payments is stuck on the route, so another party must open the cycle. This is
+    /// sent as [`Self::Credit`], for which every leader keeps it as a forwarder.
+    #[doc(hidden)]
+    #[error("one of its payments is stuck on that route, so it only forwards")]
+    StuckPayment,
 }
 
 /// The channels at which an opener's graph differs from the routes of a plan (F3). It accompanies

@@ -322,7 +322,7 @@ fn an_opener_refuses_the_route_of_its_stuck_payment() {
     let routes = plan.identified().map(|(id, _)| (id, route.clone())).collect();
 
     pair.give(A, Input::Plan(plan, routes));
-    assert_eq!(pair.refusals(), [(key(A), Refusal::Unavailable)]);
+    assert_eq!(pair.refusals(), [(key(A), Refusal::Credit)]);
 }
 
 #[test]

@@ -73,7 +73,7 @@ impl Planner {
         routes: &mut CheckedRoutes,
     ) -> Result<Vec<Hop>, RouteError> {
         // A leader avoids a named channel for an hour, which would stall a ring long after the
-        // payment has ended. So among the parties, we only sit out this epoch.
+        // payment has ended. So among the parties, we only let another one open the cycle.
         let stuck_hop = self.stuck_hop(cycle);
         let hops = match stuck_hop {
             Some(StuckHop::ToOutsider(channel)) => Err(RouteError::Stuck(channel)),

@@ -1,11 +1,13 @@
 //! Keeps cycles away from the routes of stuck payments and cycles (F8).
 //!
 //! The node's own are avoided as in its circular payments. Another member can hold its own cycle,
-//! or report one falsely, so that excludes no party's other channels.
+//! or report one falsely, so that excludes no party's other channels. Neither keeps
+//! trusted members from each other if its route has also passed another node.
 
 use crate::Planner;
 use crate::failures::REPORTED_S;
-use debal_cycles::{Attempt, Cycle, Outcome};
+use debal_cycles::{Attempt, Cycle, NodeKey, Outcome};
+use debal_rebalance::map::Key;
 use debal_rebalance::search::stuck::{PendingRoute, StuckRoutes};
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
@@ -23,6 +25,8 @@ pub(crate) struct StuckPayments {
     /// The cycles whose HTLC is pending at our node.
     cycles: Vec<Attempt>,
     reported: Vec<ReportedCycle>,
+    /// The node itself, and the members that it trusts.
+    trusted: BTreeSet<Key>,
 }
 
 impl StuckPayments {
@@ -51,6 +55,12 @@ impl Planner {
         self.stuck.cycles = cycles;
     }
 
+    /// Replaces the members that the operator trusts.
+    #[doc(hidden)]
+    pub fn set_trusted(&mut self, members: BTreeSet<NodeKey>) {
+        self.stuck.trusted = members.into_iter().chain([self.me]).map(Key::from).collect();
+    }
+
     /// The reason not to open a cycle while one of our payments is stuck, if there is one.
     pub(crate) fn stuck_hop(&self, cycle: &Cycle) -> Option<StuckHop> {
         let stuck = self.own_stuck_routes();
@@ -67,7 +77,8 @@ impl Planner {
         let opened = self.stuck.cycles.iter().filter(|attempt| attempt.is_opener());
         let cycles: Vec<PendingRoute> =
             opened.map(|attempt| PendingRoute::of_cycle(map, attempt)).collect();
-        StuckRoutes::new(map, self.stuck.payments.iter().chain(&cycles))
+        let routes: Vec<&PendingRoute> = self.stuck.payments.iter().chain(&cycles).collect();
+        StuckRoutes::among(map, &routes, &self.stuck.trusted)
     }
 
     /// The arcs that our plans leave out.
@@ -79,16 +90,22 @@ impl Planner {
         let others =
             forwarded.map(|attempt| &attempt.cycle).chain(reported.map(|reported| &reported.cycle));
 
+        let is_inside = |arc: &u32| {
+            let ends = [*arc, *arc ^ 1].map(|arc| Key::from(self.network.sender(arc)));
+            ends.iter().all(|end| self.stuck.trusted.contains(end))
+        };
         for cycle in others {
             let arcs = self.arcs(cycle).unwrap_or_default();
             let [_, between @ .., into_last_peer, _] = arcs.as_slice() else { continue };
 
-            avoided.insert(*into_last_peer);
-            for arc in
-                between.iter().filter(|arc| cycle.party(self.network.sender(*arc ^ 1)).is_none())
-            {
-                avoided.extend(self.network.map.entering(self.network.arc(*arc).to));
-            }
+            let to_others =
+                between.iter().filter(|arc| cycle.party(self.network.sender(*arc ^ 1)).is_none());
+            let suspects =
+                to_others.flat_map(|arc| self.network.map.entering(self.network.arc(*arc).to));
+            let is_all_inside = arcs.iter().all(is_inside);
+            avoided.extend(
+                suspects.chain([into_last_peer]).filter(|arc| is_all_inside || !is_inside(arc)),
+            );
         }
         avoided
     }

@@ -92,6 +92,29 @@ impl StuckRoutes {
         stuck
     }
 
+    /// The same for cycles. A payment that has also passed other nodes is no evidence against a
+    /// channel between two `trusted` ones, where only the limit for each node applies.
+    #[doc(hidden)]
+    pub fn among(map: &Map, routes: &[&PendingRoute], trusted: &BTreeSet<Key>) -> Self {
+        let is_trusted = |node: &String| bytes(node).is_some_and(|key| trusted.contains(&key));
+        let inside = routes.iter().copied().filter(|route| route.nodes.iter().all(is_trusted));
+        let inside = Self::new(map, inside);
+
+        let mut stuck = Self::new(map, routes.iter().copied());
+        let is_excused = |number: &u32| {
+            map.arc(*number).is_some_and(|arc| {
+                [arc.from, arc.to].iter().all(|node| trusted.contains(&map.key(*node)))
+                    && stuck.count_through(arc.to) < MAX_PER_NODE
+                    && !inside.avoids(*number)
+            })
+        };
+
+        let excused: BTreeSet<u32> = stuck.avoided().filter(is_excused).collect();
+        stuck.barred = &stuck.barred - &excused;
+        stuck.suspected = &stuck.suspected - &excused;
+        stuck
+    }
+
     fn add(&mut self, map: &Map, route: &PendingRoute) {
         let locate = |key: &String| map.node(&bytes(key)?);
         let suspect = |key: &String| locate(key).filter(|_| !route.cleared.contains(key));

@@ -185,8 +185,11 @@ impl GroupPlanner {
         self.submit(move |worker, now_s| worker.planner.learn_outcome(&cycle, &outcome, now_s));
     }
 
-    pub(super) fn set_stuck_cycles(&self, cycles: Vec<Attempt>) {
-        self.submit(move |worker, _| worker.planner.set_stuck_cycles(cycles));
+    pub(super) fn set_stuck_cycles(&self, cycles: Vec<Attempt>, trusted: BTreeSet<NodeKey>) {
+        self.submit(move |worker, _| {
+            worker.planner.set_stuck_cycles(cycles);
+            worker.planner.set_trusted(trusted);
+        });
     }
 
     pub(super) fn learn_refused(&self, opener: NodeKey, refused: RefusedChannels) {

@@ -123,7 +123,7 @@ impl GroupService<'_> {
 
     pub(super) fn share_stuck_cycles(&self) {
         let cycles = self.handle.state().member.stuck_cycles(clock::unix_ms());
-        self.planner.set_stuck_cycles(cycles);
+        self.planner.set_stuck_cycles(cycles, self.handle.trust.trusted_members(&self.group));
     }
 }
 

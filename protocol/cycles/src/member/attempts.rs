@@ -270,6 +270,9 @@ impl Turn<'_> {
                 {
                     Outcome::Refused { node, reason: Refusal::CycleLimit }
                 }
+                Outcome::Refused { node, .. } if planned.refusal == Some(Refusal::StuckPayment) => {
+                    Outcome::Refused { node, reason: Refusal::StuckPayment }
+                }
                 other => other,
             };
             let event = Event::Reported(id, planned.cycle.clone(), outcome);

@@ -85,6 +85,8 @@ impl Turn<'_> {
                     self.reserve(attempt, route);
                 }
                 Some(Err(reason)) if cycle.opener().is_some_and(|it| it.node == me) => {
+                    let reason =
+                        if reason == Refusal::StuckPayment { Refusal::Credit } else { reason };
                     self.report(id, Outcome::Refused { node: me, reason });
                 }
                 Some(Err(Refusal::Credit)) => self.decline(id),
@@ -125,7 +127,7 @@ impl Member {
     ) -> Result<Attempt, Refusal> {
         cycle.check().map_err(|_| Refusal::Malformed)?;
         require(!self.conditions.paused, Refusal::Unavailable)?;
-        require(route.is_none_or(|route| !route.is_blocked), Refusal::Unavailable)?;
+        require(route.is_none_or(|route| !route.is_blocked), Refusal::StuckPayment)?;
         let party = *cycle.party(self.me).ok_or(Refusal::Malformed)?;
         let (into, out) = cycle.hops_of(&party).ok_or(Refusal::Malformed)?;
         require(!self.has_suspended_party(cycle, &party, epoch), Refusal::Credit)?;

@@ -3,6 +3,20 @@
 use super::*;
 use crate::stuck::StuckHop;
 
+/// Replaces the journal of the node `me`. Each route has the nodes from its first peer to its last.
+pub(super) fn journal_stuck_payments(state: &Path, me: u8, routes: &[&[u8]]) {
+    let line = |(index, route): (usize, &&[u8])| {
+        let nodes: Vec<String> = route.iter().map(|node| key(*node).to_string()).collect();
+        let entry = r#""mark":"open","at_s":1,"fee_msat":1,"is_stuck":true"#;
+        format!("{{\"hash\":\"{index:02}\",{entry},\"route\":{{\"nodes\":{nodes:?}}}}}\n")
+    };
+
+    let directory = moves::place(state, &[me; 33]);
+    std::fs::create_dir_all(&directory).unwrap();
+    let lines: String = routes.iter().enumerate().map(line).collect();
+    std::fs::write(directory.join("payments.jsonl"), lines).unwrap();
+}
+
 #[test]
 fn an_unreadable_failure_limits_the_remote_hops_and_a_cancelled_cycle_does_not() {
     let cancelled = Outcome::RolledBack { hop: 0, failure: HopFailure::Other };
@@ -42,15 +56,8 @@ fn a_journaled_stuck_payment_keeps_cycles_off_the_nodes_between_its_peers() {
     let cycle = world.plan(&mut planner, &world.offers(0)).remove(0);
     assert_eq!(planner.stuck_hop(&cycle), None);
 
-    let directory = moves::place(state.path(), &[2; 33]);
-    std::fs::create_dir_all(&directory).unwrap();
-
     for (between, expected) in [(3, StuckHop::ToOutsider(ChannelId(0))), (1, StuckHop::ToParty)] {
-        let nodes = [5, between, 6].map(|node| key(node).to_string());
-        let entry = r#""hash":"aa","mark":"open","at_s":1,"fee_msat":1,"is_stuck":true"#;
-        let line = format!("{{{entry},\"route\":{{\"nodes\":{nodes:?}}}}}\n");
-        std::fs::write(directory.join("payments.jsonl"), line).unwrap();
-
+        journal_stuck_payments(state.path(), 2, &[&[5, between, 6]]);
         planner.sync(NOW_S).unwrap();
         assert_eq!(planner.stuck_hop(&cycle), Some(expected));
         assert_eq!(world.plan(&mut planner, &world.offers(0)), []);

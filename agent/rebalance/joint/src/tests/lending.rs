@@ -93,6 +93,33 @@ fn a_ring_is_balanced_by_one_free_cycle_and_then_rests() {
 }
 
 #[test]
+fn a_payment_that_is_stuck_beyond_a_ring_does_not_stop_its_cycles() {
+    let mut channels = [(1, 2), (2, 3), (3, 1), (3, 9), (9, 1), (9, 2)]
+        .map(|(one, other)| (one, other, 50, 100, 100));
+    channels[..3].iter_mut().for_each(|channel| channel.2 = 90);
+    let world = world(&channels, 3);
+    let request = world.request(&[]);
+
+    let cases: [(&[&[u8]], bool); 4] = [
+        (&[&[2, 3, 9]], true),
+        (&[&[9, 2, 3]], true),
+        (&[&[2, 3]], false),
+        // At most two payments are pending through one node.
+        (&[&[2, 3, 9], &[2, 3, 9]], false),
+    ];
+    for (routes, is_planned) in cases {
+        let state = tempfile::tempdir().unwrap();
+        super::failures::journal_stuck_payments(state.path(), 1, routes);
+        let mut planner = world.planner(1, Some(state.path()));
+        planner.set_trusted(request.members.clone());
+        planner.sync(NOW_S).unwrap();
+
+        let cycles = planner.plan_request(&request, 7, NOW_S);
+        assert_eq!(cycles.iter().any(is_free), is_planned, "{routes:?}");
+    }
+}
+
+#[test]
 fn a_balanced_channel_lends_up_to_the_edge_of_its_band() {
     let mut world = ring(&[100, 100, 50]);
     assert!(world.lend().iter().all(is_free));

@@ -9,6 +9,7 @@ use crate::cut::CycleFlow;
 use crate::market::Market;
 use crate::worth::{Ends, Worth};
 use debal_cycles::demand::{CycleScore, PlanScores};
+use debal_cycles::limits::{PLAN_CYCLES, ROUNDS};
 use debal_cycles::{Cycle, PlanRequest};
 use debal_types::Bounded;
 
@@ -31,9 +32,11 @@ pub(crate) fn score_per_htlc(hops: &[Ends], sat: u64) -> f64 {
     hops.iter().map(|hop| hop.score(0, sat)).sum::<f64>() * sat as f64 / hops.len() as f64
 }
 
-/// Whether a cycle of `sat` scores its price, or is exempt from it.
-pub(crate) fn is_met(htlc_price: Option<f64>, hops: &[Ends], sat: u64) -> bool {
-    htlc_price.is_none_or(|price| is_waived(hops, sat) || score_per_htlc(hops, sat) >= price)
+/// Whether a cycle of `sat` scores its price, or is exempt from it. It is a part of a flow of
+/// `flow_sat`, which further cycles can carry.
+pub(crate) fn is_met(htlc_price: Option<f64>, hops: &[Ends], sat: u64, flow_sat: u64) -> bool {
+    htlc_price
+        .is_none_or(|price| is_waived(hops, sat, flow_sat) || score_per_htlc(hops, sat) >= price)
 }
 
 /// For explanations: about the least part of `flow` that meets the price; `None` if the whole does
@@ -42,15 +45,19 @@ pub(crate) fn least_sat(market: &Market<'_>, flow: &CycleFlow) -> Option<u64> {
     let hops: Vec<Ends> = flow.arcs.iter().filter_map(|arc| Ends::of(market, *arc)).collect();
     let smaller = |sat: &u64| (*sat > 1).then(|| sat - sat.div_ceil(10));
     let amounts = std::iter::successors(Some(flow.sat), smaller);
-    amounts.take_while(|sat| is_met(market.htlc_price(), &hops, *sat)).last()
+    amounts.take_while(|sat| is_met(market.htlc_price(), &hops, *sat, flow.sat)).last()
 }
 
 /// A request that free cycles leave without progress makes its member pay alone (L6), so the price
-/// must not hold it up.
-fn is_waived(hops: &[Ends], sat: u64) -> bool {
+/// must not hold it up. A credit or an HTLC limit can split a correction, so the whole of it counts,
+/// as far as one epoch can carry it.
+fn is_waived(hops: &[Ends], sat: u64, flow_sat: u64) -> bool {
+    let epoch_sat = sat.saturating_mul(PLAN_CYCLES as u64 * u64::from(ROUNDS));
+    let correction_sat = flow_sat.min(epoch_sat).max(sat);
     let makes_progress = |hop: &Ends| {
         let is_short = hop.held_sat <= SHORTAGE_SHARE * hop.capacity_sat;
-        sat as f64 >= hop.capacity_sat * if is_short { PROGRESS_SHARE } else { LARGE_STEP_SHARE }
+        let share = if is_short { PROGRESS_SHARE } else { LARGE_STEP_SHARE };
+        correction_sat as f64 >= hop.capacity_sat * share
     };
     // A member's own payment could take such a route, at the others' fees.
     let improves_every_hop = || hops.iter().all(|hop| hop.gain(0, sat) > 0.0);

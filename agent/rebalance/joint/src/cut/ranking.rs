@@ -64,7 +64,9 @@ impl Remainder {
     /// does not meet the price.
     fn gain(&self, edges: &[usize], sat: u64) -> Option<u64> {
         let hops: Vec<Ends> = edges.iter().filter_map(|edge| self.hops[*edge].ends).collect();
-        price::is_met(self.htlc_price, &hops, sat).then(|| price::score_per_htlc(&hops, sat) as u64)
+        let flow_sat = edges.iter().map(|edge| self.flow.edges[*edge].sat).min()?;
+        let is_met = price::is_met(self.htlc_price, &hops, sat, flow_sat);
+        is_met.then(|| price::score_per_htlc(&hops, sat) as u64)
     }
 
     /// The best cycle that begins with the edge `first`. A longer cycle may carry more, so the

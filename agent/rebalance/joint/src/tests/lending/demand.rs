@@ -49,6 +49,19 @@ fn a_small_gain_is_planned_only_for_a_request_a_target_or_an_older_member() {
 }
 
 #[test]
+fn the_price_does_not_stop_a_correction_that_takes_many_small_cycles() {
+    let world = ring(&[10, 50, 50]);
+    let mut request = requesting(&world, 0, None);
+    for summary in request.offers.values_mut() {
+        summary.min_amount_sat = CAPACITY_SAT / 1_000;
+        summary.max_amount_sat = CAPACITY_SAT / 200;
+    }
+
+    let moved_msat: u64 = world.plan_loans(&request).iter().map(Cycle::amount_msat).sum();
+    assert!(moved_msat / 1_000 >= CAPACITY_SAT / 20, "{moved_msat} msat");
+}
+
+#[test]
 fn the_forecast_chooses_the_route_and_the_score_names_the_busy_channel() {
     let world = two_routes([90; 2], [100; 2]);
     for (prior, forecaster) in [(Prior::Model, Forecaster::Gnn), (Prior::Fixed, Forecaster::Counts)]

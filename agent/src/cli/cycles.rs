@@ -147,7 +147,10 @@ fn forward_counts(privacy: &Value) -> String {
     for count in counts {
         out += &format!("  {}: {}\n", text(count, "channel"), thousands(number(count, "payments")));
     }
-    out
+
+    let by_peers = "Peers with group.share_demand count the payments towards you. On a private \
+                    channel they need your group.share_demand too, unless they run release 0.1.7.";
+    format!("{out}\n{}", debal_text::wrapped(by_peers, 0))
 }
 
 /// The private channels that the group knows, and the channels that this node keeps to itself.

@@ -84,20 +84,25 @@ impl Member {
     }
 
     /// The counts to publish with the loans of [`Self::lend`]. Gossip reaches all of `roster`, so
-    /// there are none unless the operator trusts every member (L13).
-    #[doc(hidden)]
-    #[must_use]
-    pub fn forward_counts(&self, epoch: u64, roster: &BTreeSet<NodeKey>) -> Option<ForwardCounts> {
+    /// there are none unless the operator trusts every member (L13). Those of the `withheld` peers
+    /// are left out. The rest may be empty, and still shows our consent.
+    pub(crate) fn forward_counts(
+        &self,
+        epoch: u64,
+        roster: &BTreeSet<NodeKey>,
+        withheld: &BTreeSet<NodeKey>,
+    ) -> Option<ForwardCounts> {
         let loans = self.group.loans.as_ref().filter(|loans| loans.epoch == epoch)?;
         if roster.difference(&loans.limits.trusted).any(|member| *member != self.me) {
             return None;
         }
 
-        let counts = Bounded::first_of(roster.iter().filter_map(|peer| {
+        let counts = Bounded::first_of(roster.difference(withheld).filter_map(|peer| {
             let count = RoughCount::new(*loans.limits.forward_counts.get(peer)?);
             Some(ForwardCount { channel: loans.by_peer.get(peer)?.channel, count })
         }));
-        (!counts.is_empty()).then_some(ForwardCounts { epoch, counts })
+        let has_counts = roster.iter().any(|peer| loans.limits.forward_counts.contains_key(peer));
+        has_counts.then_some(ForwardCounts { epoch, counts })
     }
 
     /// Takes the place of [`Self::lend`] in an epoch without loans. A need that is offered again

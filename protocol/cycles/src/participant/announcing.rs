@@ -37,6 +37,8 @@ impl Participant {
         let urgent = terms.urgent.into_iter().filter(|id| offers.peer_of(*id).is_some());
         let urgency = Urgency::new(epoch, urgent.map(|id| offers.published_id(id)));
 
+        let withheld = self.uncounted_peers(&offers, &terms.private);
+
         let mut extensions = Vec::new();
         extensions.extend(CycleLimit::new(epoch, offers.max_cycles).map(Payload::CycleLimit));
         extensions.extend(urgency.map(Payload::Urgency));
@@ -49,7 +51,7 @@ impl Participant {
                     let lending = member.lend(epoch, limits, now.wall_ms);
                     extensions.extend(member.participation(epoch).map(Payload::Participation));
                     extensions.extend(terms.is_partial.then(|| this.partial_loans()));
-                    let counts = member.forward_counts(epoch, &this.view.members);
+                    let counts = member.forward_counts(epoch, &this.view.members, &withheld);
                     extensions.extend(counts.map(Demand::Counts).map(Payload::Demand));
                     extensions.push(Payload::Lending(lending));
                 }
@@ -134,6 +136,16 @@ impl Participant {
 
         let is_held_back = !values_payments && self.view.members.iter().all(is_upgraded);
         is_held_back.then_some(OlderWorth { epoch, values_scarcity })
+    }
+
+    /// The peers with a private channel that have not consented to counts, which a member does by
+    /// publishing its own. Into a leaf, our forwards are its receipts (L13).
+    fn uncounted_peers(&self, offers: &Offers, private: &BTreeSet<ChannelId>) -> BTreeSet<NodeKey> {
+        let uncounted = offers.peers.iter().filter(|(peer, offer)| {
+            offer.channels.iter().any(|id| private.contains(id))
+                && !self.latest().forward_counts.contains_key(peer)
+        });
+        uncounted.map(|(peer, _)| *peer).collect()
     }
 
     const fn partial_loans(&self) -> Payload {

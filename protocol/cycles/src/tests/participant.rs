@@ -161,7 +161,8 @@ fn counts_are_rounded_cover_only_members_and_need_a_trusted_roster() {
     driver.announce();
 
     let published = |roster: &[u8]| -> Option<Vec<u32>> {
-        let own = driver.member.forward_counts(2, &roster.iter().copied().map(key).collect())?;
+        let roster = roster.iter().copied().map(key).collect();
+        let own = driver.member.forward_counts(2, &roster, &[].into())?;
         Some(own.counts.iter().map(|forward| forward.count.payments()).collect())
     };
     assert_eq!(published(&[A, B, X]), Some(vec![8]));

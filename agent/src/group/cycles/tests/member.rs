@@ -11,7 +11,7 @@ use crate::store::{DataDir, Store};
 use crate::supervisor::Supervisor;
 use debal_cln_fake::{Fake, OpenChannel, chan_id, sample};
 use debal_crypto::Digest;
-use debal_cycles::demand::{Demand, ForwardCount};
+use debal_cycles::demand::{Demand, ForwardCount, ForwardCounts};
 use debal_cycles::lending::{Lending, LendingLimits};
 use debal_cycles::participant::Payload;
 use debal_cycles::participation::Participation;
@@ -176,6 +176,12 @@ impl Group {
                 send(link, peer, &message);
             }
         }
+    }
+
+    /// A member consents to counts by publishing its own.
+    pub(super) fn consent_to_counts(&self, link: &LinkEnd, member: Peer) {
+        let counts = ForwardCounts { epoch: self.epoch, counts: Default::default() };
+        send(link, member, &Demand::Counts(counts));
     }
 
     fn request_refresh(&self, link: &LinkEnd) {

@@ -206,3 +206,17 @@ async fn a_summary_outlasts_failed_polls_of_the_node() {
     assert_eq!(published.iter().filter(|sent| !sent.is_refresh).count(), 1);
     agent.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_private_channel_is_counted_only_while_its_other_end_consents() {
+    let mut operator = Operator::new();
+    let mut agent = operator.start().await;
+    operator.group.consent_to_counts(&agent.link, Peer::Carol);
+
+    for peers in [&[Peer::Bob, Peer::Carol][..], &[Peer::Bob]] {
+        let published = agent.observe(&mut operator.group, 2, "counts").await;
+        let counted: Vec<_> = published[0].counts.iter().map(|count| count.channel).collect();
+        assert_eq!(counted, Vec::from_iter(peers.iter().map(|peer| peer.published_id())));
+    }
+    agent.stop().await;
+}

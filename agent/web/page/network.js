@@ -170,9 +170,10 @@ function showList(members, channels) {
 }
 
 /** @param {Network} network */
-function showFigures({ imbalance_ppm, irreducible_ppm, next_plan_s }) {
+function showFigures({ channels, imbalance_ppm, irreducible_ppm, next_plan_s }) {
+  const oldestS = Math.max(0, ...channels.map(channel => channel.age_s));
   const figures = [
-    ["Imbalance", percentText(imbalance_ppm), "0 % if every channel is at half"],
+    ["Imbalance", percentText(imbalance_ppm), `0 % if every channel is at half; by figures up to ${span(oldestS)} old`],
     ["Lowest reachable", percentText(irreducible_ppm), "cycles change no node's total"],
     ["Next plan", `in ${span(next_plan_s)}`, "or sooner on a request"],
   ];

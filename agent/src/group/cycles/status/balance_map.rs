@@ -27,6 +27,8 @@ struct Figure {
     at_ms: u64,
     /// Known only for our own channels.
     exact_sat: Option<u64>,
+    /// Whether the member had any request at that time.
+    has_request: bool,
 }
 
 impl Figure {
@@ -45,6 +47,18 @@ pub(super) struct OwnBalance {
     pub(super) capacity_sat: u64,
     pub(super) local_sat: u64,
     pub(super) read_ms: u64,
+}
+
+/// The newest figure of the channels between two of the group's nodes.
+#[derive(Clone, Copy)]
+pub(super) struct SharedBalance {
+    /// The member that has published it, and its peer.
+    pub(super) ends: [NodeKey; 2],
+    pub(super) capacity_sat: u64,
+    pub(super) local_sat: u64,
+    pub(super) at_ms: u64,
+    /// Whether either end had a request with its last figure.
+    pub(super) has_request: bool,
 }
 
 /// A member's channels as it last published them.
@@ -112,8 +126,10 @@ impl NetworkMap {
         published.earlier_loans_ms = published.loans_ms.replace(now_ms);
         // Loans precede their summary, and a member that sends only loans must not grow the map.
         published.figures.retain(|id, _| published.first_parallel.contains_key(id));
-        let figure =
-            |loan: &Loan| (loan.channel, Figure { loan: *loan, at_ms: now_ms, exact_sat: None });
+        let has_request = lending.has_request();
+        let figure = |loan: &Loan| {
+            (loan.channel, Figure { loan: *loan, at_ms: now_ms, exact_sat: None, has_request })
+        };
         published.figures.extend(lending.loans().iter().map(figure));
         self.has_changed = true;
     }
@@ -135,8 +151,39 @@ impl NetworkMap {
         sent_ms.any(|own_ms| their_ms + ANSWER_MS < own_ms && own_ms + ROUND_TRIP_MS < now_ms)
     }
 
-    pub(super) fn note_graph(&mut self, pairs: impl Iterator<Item = [NodeKey; 2]>) {
-        self.graph = pairs.collect();
+    /// Also forgets the figures of closed channels, which a silent member would never withdraw.
+    pub(super) fn note_graph(&mut self, channels: impl Iterator<Item = [NodeKey; 2]>) {
+        let graph: BTreeSet<_> = channels.map(|[one, other]| pair(one, other)).collect();
+        let closed = &self.graph - &graph;
+        self.graph = graph;
+
+        for (member, Published { figures, peers, .. }) in &mut self.members {
+            let is_closed = |peer: &NodeKey| closed.contains(&pair(*member, *peer));
+            figures.retain(|id, _| !peers.get(id).is_some_and(is_closed));
+        }
+    }
+
+    /// Empty until the graph has been read.
+    pub(super) const fn graph(&self) -> &BTreeSet<[NodeKey; 2]> {
+        &self.graph
+    }
+
+    pub(super) fn shared_balances(&self, nodes: &BTreeSet<NodeKey>) -> Vec<SharedBalance> {
+        let published = self.published_links(nodes);
+        let requesting = published.iter().filter(|link| link.figure.has_request);
+        let requested: BTreeSet<_> =
+            requesting.filter_map(|link| Some(pair(link.member, link.peer?))).collect();
+
+        let balance = |(ends, link): (&[NodeKey; 2], &Link)| {
+            Some(SharedBalance {
+                ends: [link.member, link.peer?],
+                capacity_sat: link.figure.loan.capacity_sat,
+                local_sat: link.figure.local_sat(),
+                at_ms: link.figure.at_ms,
+                has_request: requested.contains(ends),
+            })
+        };
+        newest_by_pair(&published).iter().filter_map(balance).collect()
     }
 
     /// A cycle also moves the balances of a member that it passes as a paid hop.
@@ -247,8 +294,12 @@ impl NetworkMap {
                 balance.local_sat,
                 Band::default(),
             );
-            let figure =
-                Figure { loan, at_ms: balance.read_ms, exact_sat: Some(balance.local_sat) };
+            let figure = Figure {
+                loan,
+                at_ms: balance.read_ms,
+                exact_sat: Some(balance.local_sat),
+                has_request: false,
+            };
             let link =
                 Link { member: view.me, peer: Some(balance.peer), figure, is_total_known: false };
             pairs.insert(pair(view.me, balance.peer), link);
@@ -288,7 +339,7 @@ impl NetworkMap {
 
 type Pairs = BTreeMap<[NodeKey; 2], Link>;
 
-fn pair(one: NodeKey, other: NodeKey) -> [NodeKey; 2] {
+pub(super) fn pair(one: NodeKey, other: NodeKey) -> [NodeKey; 2] {
     [one.min(other), one.max(other)]
 }
 

@@ -1,8 +1,8 @@
 //! Collects the conditions of one ring for its verdict, and words them.
 
-use super::channel_end::ChannelEnd;
-use super::sentences::capitalized;
-use super::verdict::{Finding, Findings, Shortage};
+use super::sentences::{capitalized, member_name};
+use super::shortages::{RingBalances, Shortage};
+use super::verdict::{Finding, Findings};
 use crate::clock;
 use crate::group::DEFAULT_EPOCH_MS;
 use crate::group::cycles::groups::{JoinedGroup, List};
@@ -12,16 +12,18 @@ use crate::group::status::list;
 use debal_cycles::NodeKey;
 use debal_group::list::FORMING_MS;
 use debal_joint::EmptyPlan;
-use debal_liquidity::status::{NetworkStatus, RingCause};
+use debal_keeper::judge::channel_state;
+use debal_liquidity::status::RingCause;
 use debal_liquidity::{Goal, Mode};
 use debal_rebalance::node::Channel;
 use debal_types::ChannelId;
+use debal_web::words::span;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// A cycle that is open for longer is stuck: a consent without a payment lapses before.
 const STUCK_AFTER: Duration = Duration::from_secs(150);
-/// Another member's balance is not judged once it is this many epochs old.
+/// While a part of the ring is offline, only the cycles of so many epochs show what it can do.
 const CURRENT_EPOCHS: u32 = 2;
 /// A cycle within this time shows that an intact ring can rebalance a channel.
 const KEPT_MS: u64 = 7 * DAY_MS;
@@ -83,24 +85,25 @@ impl<'a> RingView<'a> {
     }
 
     pub(super) fn findings(&self) -> Findings {
-        let network = self.handle.network_of(self.link.slot());
-        let mut findings = Findings {
+        let balances = self.balances();
+        let cut = self.offline_members().filter(|_| balances.is_cut_by(&self.silent_members()));
+        Findings {
             halt: self.halt(),
             fault: self.fault(),
             formation: self.formation(),
-            shortages: self.shortages(network.as_ref()),
+            cut: cut.map(|offline| Finding {
+                reason: format!("No loop of the ring is intact. {}", offline.reason),
+                ..offline
+            }),
+            balances,
+            obstacle: self.obstacle(),
+            delay: self.delay(),
             at_rest: self.at_rest(),
             epoch: self.epoch(),
             last_cycle_ms: self.group.as_ref().and_then(|group| {
                 self.handle.group_state(group.view.id).lock().network.last_cycle_ms
             }),
-            ..Findings::default()
-        };
-        if !findings.shortages.is_empty() {
-            findings.obstacle = self.obstacle(network.as_ref());
-            findings.delay = self.delay();
         }
-        findings
     }
 
     fn epoch(&self) -> Duration {
@@ -210,48 +213,35 @@ impl<'a> RingView<'a> {
         finding.with_command(&remedy, self.role.bare_command("create ring"))
     }
 
-    /// Both ends of our own channels, and of those that other members have recently published.
-    fn shortages(&self, network: Option<&NetworkStatus>) -> Vec<Shortage> {
-        let Some(me) = self.me.filter(|_| self.lends) else { return Vec::new() };
-        let policy = self.handle.approvals.policy();
-        let mut shortages = Vec::new();
-        let mut check = |ends: [NodeKey; 2], end: ChannelEnd, age: Option<Duration>| {
-            // Published balances are rounded to 1 %.
-            let doubt_sat = age.map_or(0, |_| end.capacity_sat / 100);
-            if end.sat.saturating_add(doubt_sat) < end.lowest_sat {
-                // An upper bound agrees with the views that round, and with those that truncate.
-                let percent = end.sat.saturating_mul(100) / end.capacity_sat.max(1) + 1;
-                shortages.push(Shortage { ends, percent, text: self.describe(ends, percent), age });
-            }
+    fn balances(&self) -> RingBalances {
+        let Some(me) = self.me.filter(|_| self.lends) else {
+            // Without the goal, no earlier shortage remains either.
+            return RingBalances { links: Some(BTreeSet::new()), ..RingBalances::default() };
         };
 
-        for own in self.handle.own_balances(|peer| self.nodes.contains(&peer)) {
-            let [local, remote] = ChannelEnd::of_own(&policy, &own);
-            check([me, own.peer], local, None);
-            check([own.peer, me], remote, None);
-        }
+        let policy = self.handle.approvals.policy();
+        let height = self.handle.approvals.picture(|pass| pass.info.height).unwrap_or(0);
+        let own = self.channels.iter().map(|own| channel_state(own, height, &BTreeSet::new()));
+        let own: Vec<_> = own.collect();
 
-        let others = self.nodes.iter().filter(|node| **node != me);
-        let others: BTreeMap<_, _> = others.map(|node| (node.to_string(), *node)).collect();
-        for channel in network.iter().flat_map(|network| &network.channels) {
-            let age = Duration::from_secs(channel.age_s);
-            if let Some((&from, &to)) = others.get(&channel.from).zip(others.get(&channel.to))
-                && age <= self.epoch() * CURRENT_EPOCHS
-            {
-                let [local, remote] = ChannelEnd::of_others(&policy, channel);
-                check([from, to], local, Some(age));
-                check([to, from], remote, Some(age));
-            }
-        }
-
-        shortages.sort_by_key(|short| (short.ends.map(|end| end != me), short.percent));
-        shortages
+        let state = self.group.as_ref().map(|group| self.handle.group_state(group.view.id));
+        let state = state.unwrap_or_default();
+        let state = state.lock();
+        RingBalances::read(me, &policy, &own, &state.network, &self.nodes, clock::unix_ms())
     }
 
-    fn describe(&self, ends: [NodeKey; 2], percent: u64) -> String {
-        match ends.map(|end| (Some(end) != self.me).then(|| self.handle.alias(end))) {
+    pub(super) fn aliases(&self) -> BTreeMap<NodeKey, String> {
+        self.nodes.iter().map(|node| (*node, self.handle.alias(*node))).collect()
+    }
+
+    /// `names` has the aliases of the ring's nodes.
+    pub(super) fn describe(&self, shortage: Shortage, names: &BTreeMap<NodeKey, String>) -> String {
+        let Shortage { ends, percent, age } = shortage;
+        let name = |node| names.get(&node).cloned().unwrap_or_else(|| member_name(None, node));
+        match ends.map(|end| (Some(end) != self.me).then(|| name(end))) {
             [Some(end), Some(peer)] => {
-                format!("{end} holds under {percent} % of its channel with {peer}")
+                let age = span(age.unwrap_or_default().as_secs());
+                format!("{end} held under {percent} % of its channel with {peer} {age} ago")
             }
             [Some(peer), None] => {
                 format!("Your channel with {peer} has under {percent} % inbound capacity")
@@ -263,12 +253,12 @@ impl<'a> RingView<'a> {
         }
     }
 
-    fn obstacle(&self, network: Option<&NetworkStatus>) -> Option<Finding> {
+    fn obstacle(&self) -> Option<Finding> {
         let held = self.handle.held_channel(&self.nodes).map(|held| stuck(&held));
         held.or_else(|| self.offline_channel())
             .or_else(|| self.offline_members())
             .or_else(|| self.payback_limit())
-            .or_else(|| self.empty_plan(network))
+            .or_else(|| self.empty_plan())
     }
 
     fn offline_channel(&self) -> Option<Finding> {
@@ -279,12 +269,15 @@ impl<'a> RingView<'a> {
         Some(offline.with_remedy(format!("Ask the operator of {peer} to check the node")))
     }
 
+    fn silent_members(&self) -> BTreeSet<NodeKey> {
+        let Some(group) = &self.group else { return BTreeSet::new() };
+        let members = group.other_members().map(|member| member.key);
+        members.filter(|member| self.handle.is_silent(group, *member)).collect()
+    }
+
     fn offline_members(&self) -> Option<Finding> {
         let group = self.group.as_ref()?;
-        let members = group.other_members();
-        let offline =
-            members.filter(|member| !member.online || self.handle.is_silent(group, member.key));
-        let names = self.names(offline.map(|member| member.key))?;
+        let names = self.names(self.silent_members().into_iter())?;
 
         let mut reason =
             format!("DEBAL does not respond at {names}, so no free cycle passes there");
@@ -315,7 +308,7 @@ impl<'a> RingView<'a> {
     }
 
     /// Paid cycles wait for the next epoch, so with missing agents an empty plan proves nothing.
-    fn empty_plan(&self, network: Option<&NetworkStatus>) -> Option<Finding> {
+    fn empty_plan(&self) -> Option<Finding> {
         let group = self.group.as_ref().filter(|_| self.progress.silent.is_empty())?;
         let reason = self.handle.group_state(group.view.id).lock().empty_reason.clone()?;
         if matches!(reason, EmptyPlan::NoRequest | EmptyPlan::Balanced) {
@@ -327,7 +320,8 @@ impl<'a> RingView<'a> {
             return self.failed_cycle();
         }
 
-        let text = self.handle.empty_reason(group, network)?;
+        let network = self.handle.network_of(self.link.slot());
+        let text = self.handle.empty_reason(group, network.as_ref())?;
         let finding = Finding::new(RingCause::NoCycle, capitalized(&text));
         let EmptyPlan::Blocked(limits) = reason else { return Some(finding) };
 

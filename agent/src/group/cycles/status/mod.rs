@@ -2,7 +2,6 @@
 
 pub(super) mod balance_map;
 pub(super) mod bid_results;
-mod channel_end;
 mod findings;
 pub(super) mod history;
 pub(super) mod log;
@@ -13,5 +12,8 @@ pub(super) mod plan_report;
 mod privacy_report;
 mod queries;
 pub(super) mod sentences;
+mod shortages;
 mod situation;
+#[cfg(test)]
+mod tests;
 mod verdict;

@@ -3,7 +3,7 @@
 //! The books and the graph are read in the background, so that no view waits for them.
 
 use super::findings::RingView;
-use super::verdict::{Finding, Judge};
+use super::verdict::{Finding, Findings, Judge};
 use crate::books::Books;
 use crate::config::ListedNode;
 use crate::error::ApiError;
@@ -38,8 +38,10 @@ struct Inputs {
 }
 
 #[derive(Default)]
-struct Record {
+pub(super) struct Record {
     judge: Judge,
+    /// Whether the last verdict calls for a manual payment.
+    needs_quote: bool,
     inputs: Option<Inputs>,
     /// The history is written a moment after a balance changes, so it is read once more.
     has_changed: bool,
@@ -68,7 +70,7 @@ impl Monitor {
 
 impl Record {
     /// The kind of the event that this verdict calls for.
-    fn event(&mut self, cause: RingCause, now: Instant) -> Option<&'static str> {
+    pub(super) fn event(&mut self, cause: RingCause, now: Instant) -> Option<&'static str> {
         if matches!(cause, RingCause::Balanced | RingCause::Trading) {
             return (!std::mem::take(&mut self.open_alerts).is_empty()).then_some(RING_WORKING);
         }
@@ -84,11 +86,13 @@ impl Record {
     }
 }
 
-/// Whether a manual payment would do what absent agents leave undone.
-fn needs_quote(ring: &RingView<'_>, cause: RingCause) -> bool {
+/// Whether a manual payment would do what absent agents leave undone. An old figure is no reason.
+fn needs_quote(ring: &RingView<'_>, findings: &Findings, cause: RingCause) -> bool {
     let is_agent_absent = matches!(cause, RingCause::MissingAgents | RingCause::Offline);
+    let is_short = findings.balances.shortages.iter().any(|short| findings.is_current(short));
+    let is_usual = cause.state() != RingState::Blocked || cause == RingCause::MissingAgents;
     ring.role.ring.is_some()
-        && (is_agent_absent || (ring.has_few_agents() && cause.state() != RingState::Blocked))
+        && ((is_agent_absent && is_short) || (ring.has_few_agents() && is_usual))
 }
 
 fn list_entry(ListedNode { key, address }: &ListedNode) -> String {
@@ -122,10 +126,13 @@ impl Handle {
         let trusted = ring.nodes.iter().filter(|node| self.trust.is_trusted_anywhere(**node));
         let mut kept_peers: Vec<String> = trusted.map(ToString::to_string).collect();
         let entries: Vec<String> = ring.list.0.iter().map(list_entry).collect();
+        let aliases = ring.aliases();
+        let describe = |shortage| ring.describe(shortage, &aliases);
 
         self.monitor.with(link, |record| {
             let Finding { cause, reason, remedy, command } =
-                record.judge.verdict(&findings, Instant::now());
+                record.judge.verdict(&findings, describe, Instant::now());
+            record.needs_quote = needs_quote(&ring, &findings, cause);
             let state = cause.state();
             let serves_us = cause != RingCause::Trading
                 && (state != RingState::Blocked
@@ -141,7 +148,7 @@ impl Handle {
                 command,
                 partner_message: ring.progress.silent.first().map(|_| partner_message(&entries)),
                 kept_peers,
-                payment: record.payment.clone().filter(|_| needs_quote(&ring, cause)),
+                payment: record.payment.clone().filter(|_| record.needs_quote),
                 week: record.week,
             })
         })
@@ -197,7 +204,7 @@ impl Handle {
             report(&self.feed, kind, text);
         }
 
-        let needs_quote = needs_quote(&ring, cause);
+        let needs_quote = self.monitor.with(link, |record| record.needs_quote);
         let inputs = Inputs {
             pass_s: self.approvals.picture(|pass| pass.at_s),
             local_sat: ring.channels.iter().map(|channel| channel.local_sat).collect(),

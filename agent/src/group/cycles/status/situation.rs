@@ -130,11 +130,14 @@ impl Handle {
             return Some(pending);
         }
 
-        // Its last loans would look like a band that is too narrow.
+        // Its last loans would look like a band that is too narrow, and their lack like a setting.
         if let EmptyPlan::Blocked(limits) = &reason
             && let Some(limit) = limits.iter().find(|limit| self.is_silent(group, limit.member))
         {
-            return Some(format!("the agent of {} does not respond", self.alias(limit.member)));
+            return Some(format!(
+                "{} is offline: its agent does not respond",
+                self.alias(limit.member)
+            ));
         }
 
         let is_at_rest = matches!(reason, EmptyPlan::NoRequest | EmptyPlan::Balanced);
@@ -160,8 +163,10 @@ impl Handle {
     /// Whether a member's agent has stopped. The roster has it online for an epoch longer.
     pub(super) fn is_silent(&self, group: &JoinedGroup, node: NodeKey) -> bool {
         let state = self.group_state(group.view.id);
-        group.member(node).is_some_and(|member| member.online && !member.connected)
-            && state.lock().network.is_silent(node, group.view.me, crate::clock::unix_ms())
+        let lacks_answer =
+            || state.lock().network.is_silent(node, group.view.me, crate::clock::unix_ms());
+        let mut others = group.other_members().filter(|member| member.key == node);
+        others.any(|member| !member.online || (!member.connected && lacks_answer()))
     }
 
     /// Describes our oldest cycle in a group that has been open for at least `min_age`.
@@ -206,10 +211,15 @@ impl Handle {
             channel.local_sat.min(remote_sat) < thresholds.theta_sat(channel.capacity_sat)
         })?;
 
-        let NetworkChannel { from, to, capacity_sat, local_sat, .. } = channel;
+        let NetworkChannel { from, to, capacity_sat, local_sat, age_s } = channel;
         let alias = |key: &String| Some(&network.nodes.iter().find(|node| node.key == *key)?.alias);
         let percent = local_sat.saturating_mul(100).checked_div(*capacity_sat)?;
-        Some(format!("{} holds {percent} % of its channel with {}", alias(from)?, alias(to)?))
+        let age = span(*age_s);
+        Some(format!(
+            "{} held {percent} % of its channel with {} {age} ago",
+            alias(from)?,
+            alias(to)?
+        ))
     }
 
     /// Our balance with each of the selected peers.

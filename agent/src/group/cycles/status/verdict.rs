@@ -1,10 +1,11 @@
 //! Decides whether a ring is forming, working or blocked.
 //!
-//! A working ring crosses its thresholds all day, so a shortage blocks it only if it lasts.
+//! A working ring crosses its thresholds all day, so a shortage blocks it only if it lasts. It
+//! ends only by a newer figure or with its channel, and never because its figure has aged.
 
+use super::shortages::{RingBalances, Shortage};
 use debal_cycles::NodeKey;
 use debal_liquidity::status::RingCause;
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// The time for a correction or a reconnection. It exceeds the minute of rule G33.
@@ -35,17 +36,6 @@ impl Finding {
     }
 }
 
-/// One end of a channel that holds less than theta.
-#[derive(Clone, Debug)]
-pub(super) struct Shortage {
-    /// That end, and its peer.
-    pub(super) ends: [NodeKey; 2],
-    pub(super) percent: u64,
-    pub(super) text: String,
-    /// The age of another member's figure; `None` for our own channel.
-    pub(super) age: Option<Duration>,
-}
-
 /// A ring at one moment, in the order of precedence.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Findings {
@@ -54,9 +44,10 @@ pub(super) struct Findings {
     /// Blocks it if it lasts.
     pub(super) fault: Option<Finding>,
     pub(super) formation: Option<Finding>,
-    /// Our own first.
-    pub(super) shortages: Vec<Shortage>,
-    /// A known reason for which they will not end soon.
+    /// Every loop passes a silent member. That blocks it if it lasts, and keeps it blocked.
+    pub(super) cut: Option<Finding>,
+    pub(super) balances: RingBalances,
+    /// A known reason for which the shortages will not end soon.
     pub(super) obstacle: Option<Finding>,
     /// The reason to give otherwise, once they have outlasted an epoch.
     pub(super) delay: Finding,
@@ -68,87 +59,150 @@ pub(super) struct Findings {
 }
 
 /// A shortage since its start, or its last progress.
+#[derive(Clone, Copy)]
 struct Wait {
+    /// As it was last seen.
+    shortage: Shortage,
+    seen_at: Instant,
     since: Instant,
     lowest_percent: u64,
     last_cycle_ms: Option<u64>,
     /// It outlasts the obstacle, which each new plan withdraws for a moment.
     is_late: bool,
-    is_own: bool,
+}
+
+impl Wait {
+    /// The shortage with the present age of its figure.
+    fn at(&self, now: Instant) -> Shortage {
+        let age = self.shortage.age.map(|age| age + now.duration_since(self.seen_at));
+        Shortage { age, ..self.shortage }
+    }
+
+    const fn restart(&mut self, now: Instant) {
+        self.since = now;
+        self.is_late = false;
+    }
 }
 
 /// The duration of a ring's conditions.
 #[derive(Default)]
 pub(super) struct Judge {
     fault_since: Option<Instant>,
-    /// When a late shortage of our own last ended. A payment around the ring does that, and the
-    /// other members' earlier figures do not show it.
-    relieved_at: Option<Instant>,
-    waits: BTreeMap<[NodeKey; 2], Wait>,
+    cut_since: Option<Instant>,
+    is_cut: bool,
+    /// Whether the ring has been blocked since it was last at rest.
+    has_been_blocked: bool,
+    /// In the order of the shortages.
+    waits: Vec<Wait>,
+}
+
+/// Notes whether a condition holds, and returns whether it has for [`GRACE`].
+fn has_lasted(since: &mut Option<Instant>, holds: bool, now: Instant) -> bool {
+    *since = holds.then(|| since.unwrap_or(now));
+    since.is_some_and(|since| now.duration_since(since) >= GRACE)
+}
+
+impl Findings {
+    fn grace(&self) -> Duration {
+        GRACE.min(self.epoch)
+    }
+
+    /// Whether a figure is new enough to block the ring, or to offer a payment.
+    pub(super) fn is_current(&self, shortage: &Shortage) -> bool {
+        shortage.age.is_none_or(|age| age <= self.grace() * 2)
+    }
 }
 
 impl Judge {
-    pub(super) fn verdict(&mut self, findings: &Findings, now: Instant) -> Finding {
-        self.fault_since = findings.fault.as_ref().map(|_| self.fault_since.unwrap_or(now));
-        let has_lasted = self.fault_since.is_some_and(|since| now.duration_since(since) >= GRACE);
-        let fault = findings.fault.as_ref().filter(|_| has_lasted);
+    /// `describe` puts a shortage into words.
+    pub(super) fn verdict(
+        &mut self,
+        findings: &Findings,
+        describe: impl Fn(Shortage) -> String,
+        now: Instant,
+    ) -> Finding {
+        let is_lasting_cut = has_lasted(&mut self.cut_since, findings.cut.is_some(), now);
+        self.is_cut = is_lasting_cut || (findings.cut.is_some() && self.has_been_blocked);
+
+        let is_lasting_fault = has_lasted(&mut self.fault_since, findings.fault.is_some(), now);
+        let fault = findings.fault.as_ref().filter(|_| is_lasting_fault);
         if let Some(finding) = findings.halt.as_ref().or(fault).or(findings.formation.as_ref()) {
-            self.waits.clear();
+            self.has_been_blocked |= finding.cause.needs_alert();
+            self.waits.retain(|wait| wait.shortage.age.is_some());
+            self.waits.iter_mut().for_each(|wait| wait.restart(now));
             return finding.clone();
         }
 
         self.update_waits(findings, now);
-        let is_late =
-            |shortage: &&Shortage| self.waits.get(&shortage.ends).is_some_and(|wait| wait.is_late);
-        if let Some(late) = findings.shortages.iter().find(is_late) {
+        if let Some(late) = self.waits.iter().find(|wait| wait.is_late) {
+            self.has_been_blocked = true;
             let cause = findings.obstacle.as_ref().unwrap_or(&findings.delay);
-            return Finding { reason: format!("{}. {}", late.text, cause.reason), ..cause.clone() };
+            let reason = format!("{}. {}", describe(late.at(now)), cause.reason);
+            return Finding { reason, ..cause.clone() };
+        }
+        if let Some(cut) = findings.cut.as_ref().filter(|_| self.is_cut) {
+            self.has_been_blocked = true;
+            return cut.clone();
+        }
+        if let Some(open) = self.waits.first() {
+            let reason = format!("{}; a correction is due", describe(open.at(now)));
+            return Finding::new(RingCause::Correcting, reason);
         }
 
-        let open = findings.shortages.iter().find(|short| self.waits.contains_key(&short.ends));
-        let Some(shortage) = open else { return findings.at_rest.clone() };
-        Finding::new(RingCause::Correcting, format!("{}; a correction is due", shortage.text))
+        self.has_been_blocked = false;
+        findings.at_rest.clone()
     }
 
     fn update_waits(&mut self, findings: &Findings, now: Instant) {
-        let Findings { epoch, last_cycle_ms, .. } = *findings;
-        let grace = GRACE.min(epoch);
+        let Findings { epoch, last_cycle_ms, ref balances, .. } = *findings;
+        let grace = findings.grace();
         let patience = if findings.obstacle.is_some() { grace } else { epoch + grace };
-
         let mut earlier = std::mem::take(&mut self.waits);
-        let has_ended = |ends| findings.shortages.iter().all(|shortage| shortage.ends != ends);
-        if earlier.iter().any(|(ends, wait)| wait.is_own && wait.is_late && has_ended(*ends)) {
-            self.relieved_at = Some(now);
-        }
 
-        for &Shortage { ends, percent, age, .. } in &findings.shortages {
-            if age.zip(self.relieved_at).is_some_and(|(age, at)| age > now.duration_since(at)) {
-                continue;
-            }
-
+        for &shortage in &balances.shortages {
+            let Shortage { ends, percent, age } = shortage;
             let has_stalled = |wait: &Wait| {
                 wait.last_cycle_ms == last_cycle_ms
                     || percent < wait.lowest_percent + PROGRESS_POINTS
             };
-            let fresh = Wait {
-                since: now,
-                lowest_percent: percent,
-                last_cycle_ms,
-                is_late: false,
-                is_own: age.is_none(),
-            };
-            let mut wait = earlier.remove(&ends).filter(has_stalled).unwrap_or(fresh);
+            let known = earlier.iter().position(|wait| wait.shortage.ends == ends);
+            let mut wait =
+                known.map(|index| earlier.remove(index)).filter(has_stalled).unwrap_or(Wait {
+                    shortage,
+                    seen_at: now,
+                    since: now,
+                    lowest_percent: percent,
+                    last_cycle_ms,
+                    is_late: false,
+                });
 
+            // Customers may have ended it since the figure that began the wait.
+            let waited = now.duration_since(wait.since);
+            let is_confirmed = waited >= age.unwrap_or_default() + grace / 2;
+            wait.is_late |= waited >= patience && is_confirmed && findings.is_current(&shortage);
             wait.lowest_percent = wait.lowest_percent.min(percent);
-            wait.is_late |= now.duration_since(wait.since) >= patience;
-            self.waits.insert(ends, wait);
+            self.waits.push(Wait { shortage, seen_at: now, ..wait });
+        }
+
+        let is_relieved = earlier.iter().any(|wait| wait.is_late && wait.shortage.age.is_none());
+        self.waits.extend(earlier.into_iter().filter(|wait| {
+            let Shortage { ends, age, .. } = wait.at(now);
+            age.is_some_and(|age| !balances.accounts_for(ends, age))
+        }));
+
+        // A payment around the ring ends our own shortage, and the others' figures do not show it.
+        for wait in self.waits.iter_mut().filter(|wait| is_relieved && wait.shortage.age.is_some())
+        {
+            wait.restart(now);
         }
     }
 
     /// Whether the ring is blocked only by shortages that do not concern `node`.
     pub(super) fn spares(&self, node: NodeKey) -> bool {
-        let mut late = self.waits.iter().filter(|(_, wait)| wait.is_late).peekable();
-        late.peek().is_some() && late.all(|(ends, _)| !ends.contains(&node))
+        let mut late = self.waits.iter().filter(|wait| wait.is_late).peekable();
+        !self.is_cut
+            && late.peek().is_some()
+            && late.all(|wait| !wait.shortage.ends.contains(&node))
     }
 }
 
@@ -159,9 +213,10 @@ mod tests {
 
     fn ring(short_percent: Option<u64>) -> Findings {
         let ends = [[2; 33].into(), [3; 33].into()];
-        let shortage = |percent| Shortage { ends, percent, text: String::new(), age: None };
+        let shortage = |percent| Shortage { ends, percent, age: None };
+        let shortages = short_percent.map(shortage).into_iter().collect();
         Findings {
-            shortages: short_percent.map(shortage).into_iter().collect(),
+            balances: RingBalances { shortages, ..RingBalances::default() },
             delay: Finding::new(NoCycle, ""),
             at_rest: Finding::new(Balanced, ""),
             epoch: Duration::from_secs(600),
@@ -173,7 +228,9 @@ mod tests {
     fn causes<const N: usize>(moments: [(u64, &Findings); N]) -> [RingCause; N] {
         let start = Instant::now();
         let mut judge = Judge::default();
-        moments.map(|(at_s, ring)| judge.verdict(ring, start + Duration::from_secs(at_s)).cause)
+        moments.map(|(at_s, ring)| {
+            judge.verdict(ring, |_| String::new(), start + Duration::from_secs(at_s)).cause
+        })
     }
 
     #[test]
@@ -201,7 +258,7 @@ mod tests {
             let mut findings = ring(own_percent);
             let ends = [[4; 33].into(), [5; 33].into()];
             let age = Some(Duration::from_secs(age_s));
-            findings.shortages.push(Shortage { ends, percent: 9, text: String::new(), age });
+            findings.balances.shortages.push(Shortage { ends, percent: 9, age });
             findings
         };
         let short = with_remote(Some(9), 60);
@@ -209,7 +266,7 @@ mod tests {
         let confirmed = with_remote(None, 5);
         assert_eq!(
             causes([(0, &short), (700, &short), (710, &paid), (900, &confirmed)]),
-            [Correcting, NoCycle, Balanced, Correcting]
+            [Correcting, NoCycle, Correcting, Correcting]
         );
     }
 

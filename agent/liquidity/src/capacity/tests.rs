@@ -271,3 +271,21 @@ fn a_warning_that_loans_could_end_waits_for_them_once() {
     assert_eq!(passes_without_warning([9_000_000, 1_000_000], &[1]), 0);
     assert_eq!(passes_without_warning([9_000_000, 9_000_000], &[1, 2]), 0);
 }
+
+#[test]
+fn a_ring_that_forms_after_a_warning_holds_back_its_advice_for_three_epochs() {
+    let member = |id, local_sat| Access { onward_sat: 10_000_000, ..access(id, local_sat) };
+    let mut shop = Node::new(SHOP);
+    shop.reading.least_sat.receive = Some(7_000_000);
+    shop.reading.channels = vec![member(1, 9_000_000), member(2, 1_000_000)];
+    shop.pass().unwrap();
+    assert!(!shop.watch.is_held_back(Direction::Receive));
+
+    shop.reading.lent = [1, 2].into();
+    shop.reading.loan_wait_s = 1_800;
+    let held_back = [(); 5].map(|()| {
+        shop.pass();
+        shop.watch.is_held_back(Direction::Receive)
+    });
+    assert_eq!(held_back, [true, true, true, false, false]);
+}

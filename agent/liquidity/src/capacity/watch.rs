@@ -16,7 +16,7 @@ use super::levels::Levels;
 use super::supply::Supply;
 use super::{Answer, ByDirection, CapacityQuestion, CapacityWarning, Direction, Reading};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The last part of a swap may come this long after the all-clear.
 const ANSWER_WITHIN_S: u64 = 86_400;
@@ -42,6 +42,9 @@ pub struct CapacityWatch {
     questions: BTreeMap<Direction, CapacityQuestion>,
     /// The start of a shortage that has been left to the group's loans.
     awaits_loans_since_s: BTreeMap<Direction, u64>,
+    /// The open warnings that are left to them now. They are older than the node's ring.
+    #[serde(skip)]
+    held_back: BTreeSet<Direction>,
     /// As of the reading that the warnings rest on.
     is_role_declared: bool,
 }
@@ -65,6 +68,11 @@ impl CapacityWatch {
     /// The open warnings.
     pub fn warnings(&self) -> impl Iterator<Item = &CapacityWarning> {
         self.warnings.values()
+    }
+
+    /// Whether a warning advises no swap for now, because free cycles could end its shortage.
+    pub(crate) fn is_held_back(&self, direction: Direction) -> bool {
+        self.held_back.contains(&direction)
     }
 
     /// The ids of warnings that have ended without a rise, and so get no all-clear.
@@ -101,6 +109,7 @@ impl CapacityWatch {
                 Supply::new(reading, direction).certain_sat > warning.available_sat
             })
         });
+        self.held_back.clear();
         let mut distance_sat = u64::MAX;
         for direction in Direction::ALL {
             let supply = Supply::new(reading, direction);
@@ -117,6 +126,11 @@ impl CapacityWatch {
             }
 
             let fixed = self.episodes.get(&direction).map(|episode| episode.levels);
+            if fixed.is_some_and(|fixed| {
+                self.awaits_loans(direction, &supply, fixed.threshold_sat, reading)
+            }) {
+                self.held_back.insert(direction);
+            }
             if let Some(levels) = fixed.or(present) {
                 distance_sat = distance_sat.min(levels.distance_sat(supply.expected_sat));
             }
@@ -148,12 +162,8 @@ impl CapacityWatch {
             return;
         }
 
-        // A script would pay for a swap one epoch before a free cycle.
-        if supply.expected_sat.saturating_add(supply.borrowable_sat) >= threshold_sat {
-            let since_s = *self.awaits_loans_since_s.entry(direction).or_insert(reading.now_s);
-            if reading.now_s.abs_diff(since_s) < reading.loan_wait_s {
-                return;
-            }
+        if self.awaits_loans(direction, supply, threshold_sat, reading) {
+            return;
         }
 
         if let Some(doubt) = reading.shortage_doubt(direction, supply.expected_sat) {
@@ -165,6 +175,24 @@ impl CapacityWatch {
             episode.advance(direction, supply, reading);
             self.issue(direction, episode, supply, reading);
         }
+    }
+
+    /// Whether a shortage is left to the loans, which happens once. A script would otherwise pay for
+    /// a swap one epoch before a free cycle.
+    fn awaits_loans(
+        &mut self,
+        direction: Direction,
+        supply: &Supply<'_>,
+        threshold_sat: u64,
+        reading: &Reading,
+    ) -> bool {
+        let reachable_sat = supply.expected_sat.saturating_add(supply.borrowable_sat);
+        if supply.borrowable_sat == 0 || reachable_sat < threshold_sat {
+            return false;
+        }
+
+        let since_s = *self.awaits_loans_since_s.entry(direction).or_insert(reading.now_s);
+        reading.now_s.abs_diff(since_s) < reading.loan_wait_s
     }
 
     /// Ends a question with its doubt or its shortage, or brings it up to date.

@@ -83,13 +83,27 @@ impl Shortage {
             reminders: warning.reminders,
         }
     }
+
+    fn without_swap(self) -> Self {
+        let remedy = "Do not swap yet: the ring's free cycles can end this within three epochs";
+        Self {
+            remedy: remedy.to_owned(),
+            channels: Vec::new(),
+            commands: Vec::new(),
+            autoloop: Vec::new(),
+            ..self
+        }
+    }
 }
 
 impl Status {
     /// Fills in the warnings. Loop runs only beside lnd, so other nodes get no commands.
     pub fn set_capacity_warnings(&mut self, watch: &CapacityWatch, is_lnd: bool) {
-        self.capacity_warnings =
-            watch.warnings().map(|warning| Shortage::new(warning, is_lnd)).collect();
+        let shortage = |warning: &CapacityWarning| {
+            let shortage = Shortage::new(warning, is_lnd);
+            if watch.is_held_back(warning.direction) { shortage.without_swap() } else { shortage }
+        };
+        self.capacity_warnings = watch.warnings().map(shortage).collect();
         self.withdrawn_warnings = watch.withdrawn().cloned().collect();
         self.capacity_questions = watch.questions().copied().collect();
         self.role_declared = watch.is_role_declared();

@@ -58,6 +58,7 @@ pub(crate) struct State {
     pub(crate) balances: Balances,
     pub(crate) last_error: Option<String>,
     stuck_cycles: Vec<debal_cycles::Attempt>,
+    pub(crate) forming_ring: crate::lending::FormingRing,
 }
 
 /// The proposals, policy and latest snapshot, shared between the operator and the passes.
@@ -132,6 +133,12 @@ impl ApprovalQueue {
     #[doc(hidden)]
     pub fn set_stuck_cycles(&self, cycles: Vec<debal_cycles::Attempt>) {
         self.state().stuck_cycles = cycles;
+    }
+
+    /// Sets the rings whose first cycles may end a shortage of the node's totals.
+    #[doc(hidden)]
+    pub fn set_forming_ring(&self, ring: crate::lending::FormingRing) {
+        self.state().forming_ring = ring;
     }
 
     /// The current policy, initially derived from [`Self::terms`].

@@ -1,5 +1,6 @@
 //! The liquidity reserved for the node's own payments, and its total send and receive capacity.
 
+use crate::lending::FormingRing;
 use crate::outages::{Link, Outages};
 use crate::pass::{Deletion, OwnRecords};
 use crate::survey::{Survey, channel_state};
@@ -141,6 +142,18 @@ impl CapacityReading {
 
         self.reading.lent = lent.map(|channel| channel.id).collect();
         self.reading.loan_wait_s = terms.partners.epoch_s.saturating_mul(WAIT_EPOCHS);
+    }
+
+    /// The same for the channels with the nodes of a ring that has yet to make its first loans.
+    pub(crate) fn await_forming_ring(&mut self, ring: &FormingRing) {
+        if ring.nodes.is_empty() {
+            return;
+        }
+
+        let channels = self.reading.channels.iter().map(|access| &access.channel);
+        let listed = channels.filter(|channel| ring.nodes.contains(&channel.peer.into()));
+        self.reading.lent.extend(listed.map(|channel| channel.id));
+        self.reading.loan_wait_s = ring.epoch_s.saturating_mul(WAIT_EPOCHS);
     }
 
     /// Updates the warnings of low send or receive capacity in `book`, with an event per change.

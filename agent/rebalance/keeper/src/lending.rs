@@ -67,6 +67,15 @@ pub struct Partners {
     pub epoch_s: u64,
 }
 
+/// The rings that are still forming, and will then lend.
+#[derive(Clone, Debug, Default)]
+pub struct FormingRing {
+    /// Their listed nodes; empty without such a ring.
+    pub nodes: BTreeSet<NodeKey>,
+    /// The expected length of an epoch.
+    pub epoch_s: u64,
+}
+
 /// By peer: the progress of the group's cycles on the node's open request.
 pub type Corrections = BTreeMap<NodeKey, CorrectionState>;
 

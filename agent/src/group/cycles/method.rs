@@ -1,18 +1,19 @@
 //! The group's cycles as a method of the liquidity manager.
 
 use super::customers::CustomerForwards;
-use super::groups::{JoinedGroup, listed_keys};
+use super::groups::{JoinedGroup, List, listed_keys};
 use super::offers::{OfferLimits, PassInputs};
 use super::trust::Occasion;
 use super::{Command, Handle, Pass};
 use crate::config::{AgentConfig, GroupConfig, LiquidityConfig};
+use crate::group::DEFAULT_EPOCH_MS;
 use crate::group::assignment::Access;
 use crate::liquidity::{Method, MethodError, MethodKind, group_terms, reserve_for_cycles};
 use async_trait::async_trait;
 use debal_cycles::{Attempt, NodeKey};
 use debal_fees_manager::FeeNode;
 use debal_keeper::graph::PlanningGroup;
-use debal_keeper::lending::{Corrections, GroupSupport, Partners, PeerSupport};
+use debal_keeper::lending::{Corrections, FormingRing, GroupSupport, Partners, PeerSupport};
 use debal_keeper::{GroupOffers, GroupTerms, note_cycle_purchases};
 use debal_liquidity::{Goal, GoalScope, Mode, Proposal, Reason, Spent};
 use debal_rebalance::node::Graph;
@@ -93,6 +94,18 @@ impl Handle {
 
         if policy.members != members {
             self.approvals.update_policy(|policy| policy.members = members);
+        }
+    }
+
+    fn forming_ring(&self) -> FormingRing {
+        let config = self.config();
+        let lends = config.goal == Goal::Balance && config.cycle_mode() != Mode::Observe;
+        let forming = self.links.all().into_iter().filter(|link| lends && link.is_forming());
+        let lists: Vec<List> = forming.map(|link| List::of(&link, &config.rings)).collect();
+
+        FormingRing {
+            nodes: lists.iter().flat_map(List::keys).collect(),
+            epoch_s: shortest_epoch_s(&self.groups()).unwrap_or(DEFAULT_EPOCH_MS / 1_000),
         }
     }
 
@@ -228,6 +241,7 @@ impl Method for Handle {
         // A budget that cannot be written fails the pass.
         let _ = self.approvals.update(|book| note_cycle_purchases(book, &self.state().member));
         self.update_goal_scope();
+        self.approvals.set_forming_ring(self.forming_ring());
     }
 
     async fn terms(&self) -> Option<GroupTerms> {

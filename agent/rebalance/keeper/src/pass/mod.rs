@@ -233,8 +233,9 @@ impl ApprovalQueue {
 
         let (mut decision, explanation) = decide(inputs, context, memory, advisers).await?;
 
-        let Explanation { verdicts, details, requests, capacity, cycles_expected, preview } =
+        let Explanation { verdicts, details, requests, mut capacity, cycles_expected, preview } =
             explanation;
+        capacity.await_forming_ring(&self.state().forming_ring);
         self.set_offer_preview(preview);
         self.update(|book| release_cycles(book, &cycles_expected, now_s))?;
         let snapshot = PassSummary { info: info.clone(), channels: verdicts, hanging, at_s: now_s };

@@ -15,6 +15,7 @@ mod lines;
 mod liquidity;
 pub mod raw;
 mod reader;
+mod remainder;
 mod rings;
 pub(crate) mod services;
 mod sources;

@@ -86,7 +86,7 @@ impl Alerts {
 
     pub(super) fn observe(&mut self, group: &Group, members: &[MemberStatus], now: Now) {
         self.observe_election(group, members, now);
-        self.observe_members(members);
+        self.observe_members(group, members);
         let lapsed = members.iter().filter(|member| member.lapsed).count();
         let isolated = lapsed > 0 && lapsed + 1 == members.len();
         if isolated && !self.isolated && !self.is_own_node_offline() {
@@ -128,7 +128,7 @@ impl Alerts {
         }
     }
 
-    fn observe_members(&mut self, members: &[MemberStatus]) {
+    fn observe_members(&mut self, group: &Group, members: &[MemberStatus]) {
         let first_look = self.members.is_none();
         let mut before = self.members.take().unwrap_or_default();
         let mut current = BTreeMap::new();
@@ -150,8 +150,18 @@ impl Alerts {
             }
             current.insert(member.node, KnownMember { identity: member.identity, name });
         }
-        for name in before.into_values().filter_map(|known| known.name) {
+        for (node, known) in before {
+            let Some(name) = known.name else { continue };
             self.report(NEWS, format!("{name} is no longer a member of the group"));
+
+            let is_listed = self.role.borrow().listed.iter().any(|listed| listed.key == node);
+            if is_listed && group.departed_nodes().contains(&node) {
+                let text = format!(
+                    "{name} left the ring, so corrections now pay routing fees there. If that is \
+                     for good, delete its key from the list"
+                );
+                self.report(PROBLEM, text);
+            }
         }
         self.members = Some(current);
     }

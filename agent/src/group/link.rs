@@ -235,6 +235,8 @@ pub(super) struct ListProgress {
     pub(super) problems: Vec<String>,
     /// The listed nodes from which no agent has reported. That is no fault.
     pub(super) silent: Vec<NodeKey>,
+    /// The former members that have left the group.
+    pub(super) departed: BTreeSet<NodeKey>,
     /// Why our node cannot reach one of them.
     pub(super) dial_error: Option<String>,
     /// The agents that could found the group; none if one exists.

@@ -16,6 +16,7 @@ use debal_group::MemberStatus;
 use debal_group::list::{
     Absence, FORMING_MS, Formation, JoinFailure, ListEffect, Position, Situation,
 };
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -50,6 +51,7 @@ struct Observation {
     situation: Situation,
     roster: Vec<MemberStatus>,
     majority: usize,
+    departed: BTreeSet<NodeKey>,
 }
 
 impl Membership {
@@ -186,7 +188,7 @@ impl Follower {
     }
 
     async fn step(&mut self, received: Option<Inbound>) -> ListProgress {
-        let Observation { situation, roster, majority } = self.observe().await;
+        let Observation { situation, roster, majority, departed } = self.observe().await;
         let now_ms = self.now_ms();
         let Some(ActiveList { formation, link, .. }) = &mut self.active else {
             return ListProgress::default();
@@ -220,6 +222,7 @@ impl Follower {
             problems: status.lines(),
             dial_error: silent.iter().find_map(|node| link.error(*node)),
             silent,
+            departed,
             founders: if can_found { formation.outsiders(now_ms).len() } else { 0 },
             waited_ms: now_ms.saturating_sub(self.listed_ms),
         };
@@ -252,6 +255,7 @@ impl Follower {
                 session.group.follow_list(&list, now);
                 observation.situation = session.group.situation(&list, now);
                 observation.roster = session.group.members();
+                observation.departed = session.group.departed_nodes();
                 observation.majority = session.group.majority();
             }
             Ok(observation)

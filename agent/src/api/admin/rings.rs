@@ -55,8 +55,17 @@ impl Admin {
 
     pub(in crate::api) fn preview_departure(&self, group: Option<&str>, ends_ring: bool) -> Result {
         let membership = self.group.select(group)?;
-        let deleted = membership.ring().filter(|_| ends_ring).map(|ring| (ring.key(), None));
-        self.preview_rings(&deleted.into_iter().collect(), Some(&membership.label()))
+        let ended = membership.ring().filter(|_| ends_ring);
+        let deleted = ended.iter().map(|ring| (ring.key(), None)).collect();
+        let mut preview = self.preview_rings(&deleted, Some(&membership.label()))?;
+
+        if let Some(ring) = &ended
+            && let Some(remainder) = self.file().remainder_after(ring)?
+            && let Some(effects) = preview["effects"].as_array_mut()
+        {
+            effects.push(json!(format!("{} `{}`.", remainder.text, remainder.command)));
+        }
+        Ok(preview)
     }
 
     /// The key and the entries that a pasted list would be saved as.

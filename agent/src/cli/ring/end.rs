@@ -16,29 +16,34 @@ pub(super) fn run(host: &Host, options: &EndOptions) -> Result<Shown, Failure> {
     // Only a running agent can notify the other members.
     let leaves = (host.state == AgentState::Running).then_some(ring.as_str());
     let effects = host.ring_state()?.plan(RingChange { settings, leaves })?.lines();
+    let remainder = host.file.remainder_after(&ring)?;
     print_stderr(&format!("This deletes the list of the ring {ring}.\n{}", bullets(&effects)));
     if !options.yes && !confirm("End this ring?") {
         return Err(Failure::failed("nothing was written"));
     }
 
-    if host.state == AgentState::Running {
-        let left = client::ask(&host.target, &Extension::EndRing { ring: ring.clone() })?;
+    let mut left = Value::Null;
+    let mut text = if host.state == AgentState::Running {
+        left = client::ask(&host.target, &Extension::EndRing { ring: ring.clone() })?;
         let notes = if left.is_null() { String::new() } else { departure_notes(&left) };
-        let text = format!("Ended the ring {ring}.\n{notes}");
-        return Ok(Shown::new(json!({ "ring": ring, "left": left, "effects": effects }), text));
-    }
+        format!("Ended the ring {ring}.\n{notes}")
+    } else {
+        host.file.set(settings)?;
+        let text = format!(
+            "Deleted {} in {}. If the ring has a group, this node stays in it until you run `debal \
+             group leave`, which needs the running agent.",
+            ring.key(),
+            host.path.display()
+        );
+        wrapped(&text, 0)
+    };
 
-    host.file.set(settings)?;
-    let text = format!(
-        "Deleted {} in {}. If the ring has a group, this node stays in it until you run `debal \
-         group leave`, which needs the running agent.",
-        ring.key(),
-        host.path.display()
-    );
-    Ok(Shown::new(
-        json!({ "ring": ring, "left": Value::Null, "effects": effects }),
-        wrapped(&text, 0),
-    ))
+    if let Some(remainder) = &remainder {
+        text +=
+            &format!("\n{}  {}\n", wrapped(&format!("{}:", remainder.text), 0), remainder.command);
+    }
+    let json = json!({ "ring": ring, "left": left, "effects": effects, "remainder": remainder });
+    Ok(Shown::new(json, text))
 }
 
 fn select(host: &Host, named: Option<RingName>) -> Result<RingName, Failure> {

@@ -135,6 +135,17 @@ impl Group {
         opposed.filter(|node| self.roster.member_of_node(*node).is_none()).collect()
     }
 
+    /// The former members that have left by their own notice.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn departed_nodes(&self) -> BTreeSet<NodeKey> {
+        let mut profiles = self.newest_profiles();
+        profiles.retain(|node, profile| {
+            self.roster.departure(profile).is_some() && self.roster.member_of_node(*node).is_none()
+        });
+        profiles.into_keys().collect()
+    }
+
     /// The former members that the list must not invite.
     pub(super) fn removed_nodes(&self) -> BTreeSet<NodeKey> {
         let mut profiles = self.newest_profiles();

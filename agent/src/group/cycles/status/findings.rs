@@ -290,8 +290,19 @@ impl<'a> RingView<'a> {
     }
 
     fn missing_agents(&self) -> Option<String> {
-        let names = self.silent_names()?;
-        Some(format!("No agent has joined from {names}, so corrections pay routing fees there"))
+        let ListProgress { silent, departed, .. } = &self.progress;
+        let names = |has_left: bool| {
+            self.names(silent.iter().copied().filter(|node| departed.contains(node) == has_left))
+        };
+
+        let cause = match (names(true), names(false)) {
+            (Some(left), Some(absent)) => {
+                format!("{left} left, and no agent has joined from {absent}")
+            }
+            (Some(left), None) => format!("{left} left the ring"),
+            (None, absent) => format!("No agent has joined from {}", absent?),
+        };
+        Some(format!("{cause}, so corrections pay routing fees there"))
     }
 
     fn missing_channel(&self) -> Option<String> {

@@ -34,6 +34,7 @@ mod log;
 mod manual;
 mod named_node;
 mod node_books;
+mod older_agent;
 mod paid;
 mod permissions;
 mod plan;

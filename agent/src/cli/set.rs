@@ -1,6 +1,7 @@
 //! `debal set`: lists settings, or checks them and saves them in the configuration file.
 
-use super::{Failure, Shown, agent};
+use super::args::Target;
+use super::{Failure, Shown, agent, older_agent};
 use crate::config::{
     AgentConfig, Changes, EditError, GOAL, LiquidityConfig, RingName, SettingsFile, read_members,
     table,
@@ -185,8 +186,12 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
         Some(_) => table::needs_restart(key, is_version_1),
         None => is_version_1 && key.starts_with("tell."),
     };
-    let restart: Vec<&String> = changes.keys().filter(needs_restart).collect();
+    let target = Target { data_dir: Some(config.data_dir.clone()), ..Target::default() };
+    let is_refused = !is_version_1 && older_agent::refuses_file(&target);
+    let restart: Vec<&String> =
+        changes.keys().filter(|key| is_refused || needs_restart(key)).collect();
     let mut notes = ineffective(&file)?;
+    notes.extend(is_refused.then(|| older_agent::NEEDS_RESTART.to_owned()));
     for (key, pasted) in changes.iter().filter(|(key, _)| RingName::of_key(key).is_some()) {
         notes.extend(read_members(key, pasted.as_deref().unwrap_or_default())?.notes);
     }

@@ -260,6 +260,11 @@ const RELOADED_KEYS: &[&str] = &[
     "fees.circuitbreaker",
 ];
 
+/// The keys of this release, those of a channel included.
+pub(crate) fn all_keys() -> impl Iterator<Item = &'static str> {
+    KNOBS.iter().chain(super::channels::KEYS).map(|knob| knob.key)
+}
+
 /// Whether a change of this key takes full effect only after a restart. The core of a version 1
 /// network has its own copy of some keys.
 pub(crate) fn needs_restart(key: &str, is_version_1: bool) -> bool {

@@ -240,6 +240,11 @@ mod tests {
 
         std::fs::write(directory.path().join("lnd.conf"), "bitcoin.signet=1").unwrap();
         assert!(access.words().ends_with("--network mainnet"));
+
+        // Even root cannot follow this link, as if the folder were unreadable.
+        std::fs::remove_file(mainnet.join("admin.macaroon")).unwrap();
+        std::os::unix::fs::symlink("admin.macaroon", mainnet.join("admin.macaroon")).unwrap();
+        assert!(!access.words().contains("--network"));
     }
 
     #[test]

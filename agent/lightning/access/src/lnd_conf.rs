@@ -147,15 +147,19 @@ impl LndConf {
         Ok(None)
     }
 
-    /// The networks whose own folder has a macaroon, or may have one that we cannot see.
+    /// The networks whose own folder has a macaroon. One that we cannot read may have one, unless
+    /// the file selects another network.
     pub(crate) fn networks_with_macaroon(&self, directory: &Path) -> Vec<&'static str> {
-        let has_macaroon = |folder: PathBuf| {
+        let selected = self.selected_network().ok().flatten();
+        let has_macaroon = |chain: PathBuf, network: &str| {
+            let folder = chain.join(network);
+            let is_possible = selected.is_none_or(|selected| selected == network);
             let names = ["admin", "readonly", "debal", "charge-lnd"];
             let mut files = names.iter().map(|name| folder.join(format!("{name}.macaroon")));
-            folder.is_dir() && files.any(|file| file.try_exists().unwrap_or(true))
+            folder.is_dir() && files.any(|file| file.try_exists().unwrap_or(is_possible))
         };
         let is_used = |network: &&str| {
-            self.chain_directories(directory).any(|chain| has_macaroon(chain.join(network)))
+            self.chain_directories(directory).any(|chain| has_macaroon(chain, network))
         };
         NETWORKS.into_iter().filter(is_used).collect()
     }

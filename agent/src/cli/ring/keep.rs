@@ -4,7 +4,7 @@ use super::outlook::Outlook;
 use super::terms::{Limits, Terms};
 use super::{AgentState, Host, parse_name};
 use crate::cli::group::{confirm, print_stderr};
-use crate::cli::{Failure, Shown, permissions};
+use crate::cli::{Failure, Shown, older_agent, permissions};
 use crate::config::{
     AgentConfig, Changes, GOAL, LiquidityConfig, MODE, NewList, Placement, PlacementError,
     RingName, Sources,
@@ -87,8 +87,15 @@ pub(super) fn run(
 
     host.file.set(&changes)?;
     let mut shown = report(host, &placement, &changes, &effects)?;
+    let is_refused = host.state == AgentState::Running && older_agent::refuses_file(&host.target);
+    shown.json["needs_restart"] = json!(Vec::from_iter(changes.keys().filter(|_| is_refused)));
+    if is_refused {
+        shown.text += &wrapped(older_agent::NEEDS_RESTART, 0);
+    }
     shown.text += &outlook.next_steps(host, &placement.ring, members);
-    host.wait_for_ring(&placement.ring);
+    if !is_refused {
+        host.wait_for_ring(&placement.ring);
+    }
     Ok(shown)
 }
 

@@ -180,12 +180,15 @@ fn comment_after<'a>(key: &Word<'a>, is_table_row: bool) -> &'a str {
     let is_in_cell = comment.contains(SEPARATORS) && (is_table_row || between.contains(SEPARATORS));
     let first_word = comment.trim_start_matches('#').split(' ').next().unwrap_or_default();
 
-    // As in `KEY Hub#One`, but not in `KEY@host#old`.
+    // As in `KEY Hub#One` and `KEY C# node`, but not in `KEY@host#old`.
     let last_word = between.rsplit_once(char::is_whitespace).map_or("", |(_, word)| word);
-    let is_in_name = last_word.ends_with(char::is_alphanumeric)
-        && !last_word.contains(['@', ':', '.'])
-        && first_word.starts_with(char::is_alphanumeric);
-    let is_alias = is_in_cell || is_in_name || first_word.parse::<u32>().is_ok();
+    let is_in_name =
+        last_word.ends_with(char::is_alphanumeric) && !last_word.contains(['@', ':', '.']);
+    // As in `KEY (Hub #2)`.
+    let is_in_brackets = [('(', ')'), ('[', ']')].iter().any(|(open, close)| {
+        between.rfind(*open) > between.rfind(*close) && comment.contains(*close)
+    });
+    let is_alias = is_in_cell || is_in_name || is_in_brackets || first_word.parse::<u32>().is_ok();
 
     let has_other_key = keys(comment).any(|other| !other.text.eq_ignore_ascii_case(key.text));
     if is_alias && !has_other_key { "" } else { comment }

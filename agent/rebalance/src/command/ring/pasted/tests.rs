@@ -63,6 +63,8 @@ fn an_address_is_kept_wherever_it_is_written() {
         ("$A,$A@node.example", "node.example:9735"),
         ("$A\n$A@node.example", "node.example:9735"),
         ("shop.example,$A,Hub #2,192.0.2.7:9736", "192.0.2.7:9736"),
+        ("$A (Hub #2) 192.0.2.7:9736", "192.0.2.7:9736"),
+        ("$A C# node 192.0.2.7:9736", "192.0.2.7:9736"),
         ("key,host,port\n$A,192.0.2.7,9736", "192.0.2.7:9736"),
         (r#"[{"id": "$A", "host": "node.example", "port": 9736}]"#, "node.example:9736"),
     ] {

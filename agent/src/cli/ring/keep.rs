@@ -50,8 +50,9 @@ pub(super) fn run(
         changes.insert(change.key.to_owned(), Some(change.new_sat.to_string()));
     }
 
-    let effects = host.ring_state()?.plan(RingChange { settings: &changes, leaves: None })?.lines();
+    let outcome = host.ring_state()?.plan(RingChange { settings: &changes, leaves: None })?;
     let outlook = Outlook::read(host, members);
+    let effects = outcome.with_aliases(outlook.aliases()).lines();
     let terms = Terms {
         outlook: &outlook,
         effects: &effects,

@@ -7,6 +7,7 @@ use crate::config::RingName;
 use crate::daemon::configured_node;
 use crate::store::StoredKey;
 use debal_access::selection::{Inputs, Precedence, Source, select};
+use debal_cycles::NodeKey;
 use debal_liquidity::status::partner_message;
 use debal_liquidity::{Thresholds, thousands};
 use debal_rebalance::names::hex;
@@ -47,6 +48,11 @@ impl Outlook {
     /// The node's channels with listed nodes.
     pub(super) fn channels(&self) -> Option<&[Channel]> {
         Some(&self.snapshot.as_ref()?.channels)
+    }
+
+    pub(super) fn aliases(&self) -> impl Iterator<Item = (NodeKey, String)> {
+        let names = self.snapshot.iter().flat_map(|ring| &ring.graph.names);
+        names.map(|(node, alias)| ((*node).into(), alias.clone()))
     }
 
     fn alias(&self, key: &str) -> String {
@@ -119,7 +125,10 @@ impl Outlook {
             .collect();
 
         if !awaited.is_empty() {
-            text += &wrapped(&format!("Ring {ring} waits for {} to join.", awaited.join(", ")), 2);
+            text += &wrapped(
+                &format!("Ring {ring} is looking for the agents of {}.", awaited.join(", ")),
+                2,
+            );
         }
         let offer = self.quote.as_ref().filter(|_| !awaited.is_empty()).map(|quote| {
             format!(

@@ -82,6 +82,14 @@ pub(crate) struct Outcome {
 }
 
 impl Outcome {
+    /// Also names the nodes that are no members yet, by the aliases of the graph.
+    pub(crate) fn with_aliases(mut self, aliases: impl Iterator<Item = (NodeKey, String)>) -> Self {
+        for (node, alias) in aliases {
+            self.aliases.entry(node).or_insert(alias);
+        }
+        self
+    }
+
     /// Whether any group begins to see a channel.
     pub(crate) fn widens_sharing(&self) -> bool {
         self.groups.iter().any(|group| group.gains_unlisted || !group.shown.is_empty())

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug)]
 pub(crate) struct BidResult {
     epoch: u64,
+    at_ms: u64,
     pub(crate) channels: Vec<ChannelId>,
     amount_sat: u64,
     price_ppm: u32,
@@ -38,6 +39,7 @@ impl BidResult {
             let bids = || offer.receive.iter().filter(|tier| tier.price_ppm > 0);
             Some(Self {
                 epoch,
+                at_ms: crate::clock::unix_ms(),
                 channels: offer.channels.clone(),
                 amount_sat: bids().map(|tier| tier.amount_sat).fold(0, u64::saturating_add),
                 price_ppm: bids().map(|tier| tier.price_ppm).max()?,
@@ -52,6 +54,13 @@ impl BidResult {
     /// need from the node's own payments with token cycles.
     pub(crate) const fn is_served(&self) -> bool {
         self.served_sat >= self.amount_sat.div_ceil(2)
+    }
+
+    /// Whether a free cycle has refilled the channels since, so that the bid no longer matters.
+    pub(super) fn is_superseded(&self, member: &Member) -> bool {
+        member
+            .committed_since(self.at_ms)
+            .any(|attempt| attempt.cycle.is_free() && self.channels.contains(&attempt.channels[0]))
     }
 
     pub(crate) fn set_needed(&mut self, needed_ppm: &BTreeMap<ChannelId, u32>) {
@@ -96,6 +105,7 @@ mod tests {
 
     const UNSERVED: BidResult = BidResult {
         epoch: 7,
+        at_ms: 0,
         channels: Vec::new(),
         amount_sat: 50_000,
         price_ppm: 250,

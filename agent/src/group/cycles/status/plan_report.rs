@@ -125,10 +125,12 @@ impl Handle {
 
     /// The result of the channel's bid in the last turn of the group; `null` if it had none.
     pub(crate) fn bid_result(&self, channel: ChannelId) -> Option<BidSummary> {
-        self.state().groups.values().find_map(|group| {
+        let shared = self.state();
+        shared.groups.values().find_map(|group| {
             let state = group.lock();
             let result = state.bids.iter().find(|result| result.channels.contains(&channel));
-            serde_json::from_value(result?.to_json()).ok()
+            let result = result.filter(|result| !result.is_superseded(&shared.member))?;
+            serde_json::from_value(result.to_json()).ok()
         })
     }
 }

@@ -6,6 +6,8 @@
 //! `docs/guide/fee-rules.md` every key.
 
 mod advice;
+#[doc(hidden)]
+pub mod announced;
 mod answer;
 mod breaker;
 mod change;

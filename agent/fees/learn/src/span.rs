@@ -36,6 +36,13 @@ impl Span {
         let both = Self { from_s: self.from_s.max(other.from_s), to_s: self.to_s.min(other.to_s) };
         both.length_s()
     }
+
+    /// The seconds that it shares with `others`, which ascend and do not overlap.
+    pub(crate) fn covered_s(self, others: &[Self]) -> i64 {
+        let first = others.partition_point(|other| other.to_s <= self.from_s);
+        let touching = others.iter().skip(first).take_while(|other| other.from_s < self.to_s);
+        touching.map(|other| self.shared_s(*other)).sum::<i64>().min(self.length_s())
+    }
 }
 
 /// A settled forward out through a channel.

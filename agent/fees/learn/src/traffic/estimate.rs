@@ -85,6 +85,9 @@ pub struct ChannelDemand {
     pub fees_msat: u64,
     /// The amount that has failed for lack of balance, without retries.
     pub failed_sat: u64,
+    /// The payments that a lowered limit has kept away in about a week, by its sales in stock.
+    #[doc(hidden)]
+    pub deterred_payments: u32,
     /// The number of equal payments that would say as much as the settled and failed ones.
     pub effective_payments: f64,
     /// The days in stock in the window.
@@ -300,6 +303,7 @@ impl NodeDemand {
             let received =
                 Seen { sat: arrivals.total_sat, squares: arrivals.total_squares, spread_days };
             let paid_ppm = 1e6 * tally.paid_fees_sat / tally.paid_sat;
+            let sales_per_day = sales.telling_bursts / (sales.days + 1.0);
             let mut demand = ChannelDemand {
                 state: *state,
                 outgoing: outgoing.expect(sales, count, asked, state.capacity_sat),
@@ -314,6 +318,7 @@ impl NodeDemand {
                 sold_sat: sales.total_sat as u64,
                 fees_msat: (1e3 * totals.fees_sat) as u64,
                 failed_sat: totals.failed_sat as u64,
+                deterred_payments: (shortage.unobserved_days * sales_per_day) as u32,
                 effective_payments: asked.sat * asked.sat / asked.squares.max(1.0),
                 stocked_days: totals.stocked_days,
                 paid_ppm: (tally.paid_sat > 0.0).then_some(paid_ppm.round() as u64),

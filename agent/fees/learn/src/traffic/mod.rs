@@ -80,6 +80,9 @@ pub struct Records {
     pub samples: Vec<Sample>,
     /// Its fee rates, beginning with the last one before the period.
     pub rates: Vec<Reign>,
+    /// The periods in which it announced a lowered limit.
+    #[doc(hidden)]
+    pub lowered: Vec<Span>,
 }
 
 impl Records {
@@ -96,6 +99,7 @@ impl Records {
             failed: tail(&self.failed, 0, |failure| failure.at_s < from_s),
             samples: tail(&self.samples, 1, |sample| sample.at_s < from_s),
             rates: tail(&self.rates, 1, |rate| rate.span.from_s < from_s),
+            lowered: tail(&self.lowered, 0, |period| period.to_s <= from_s),
         }
     }
 }

@@ -72,6 +72,8 @@ pub(crate) struct Silence {
 pub(super) struct Shortage {
     /// The time out of stock in which failures would have been seen.
     pub(super) days: f64,
+    /// The time out of stock under a lowered limit, in which senders did not try.
+    pub(super) unobserved_days: f64,
     pub(super) bursts: f64,
     burst_began_s: Option<i64>,
     last_s: Option<i64>,
@@ -286,17 +288,23 @@ impl Tally {
         to_s: i64,
     ) {
         for TimedEvent { at_s, event } in events(records, Span { from_s: self.until_s, to_s }) {
-            self.wait_until(channel, failures_from_s, at_s);
+            self.wait_until(channel, &records.lowered, failures_from_s, at_s);
             self.apply(channel, event);
         }
-        self.wait_until(channel, failures_from_s, to_s);
+        self.wait_until(channel, &records.lowered, failures_from_s, to_s);
     }
 
     fn spendable_sat(&self, channel: &ChannelState) -> f64 {
         self.local_sat - channel.reserve_sat as f64
     }
 
-    fn wait_until(&mut self, channel: &ChannelState, failures_from_s: i64, to_s: i64) {
+    fn wait_until(
+        &mut self,
+        channel: &ChannelState,
+        lowered: &[Span],
+        failures_from_s: i64,
+        to_s: i64,
+    ) {
         while self.until_s < to_s {
             let step_s = to_s.saturating_sub(self.until_s).min(DAY_S);
             let days = step_s as f64 / DAY_S as f64;
@@ -314,8 +322,12 @@ impl Tally {
             let kept = kept_after(days, FAILURE_HALF_LIFE_DAYS);
             self.shortage.bursts *= kept;
             self.shortage.days *= kept;
+            self.shortage.unobserved_days *= kept;
+            let step = Span { from_s: self.until_s, to_s: self.until_s.saturating_add(step_s) };
+            let lowered_days = step.covered_s(lowered) as f64 / DAY_S as f64;
+            self.shortage.unobserved_days += (usable - served) * lowered_days;
             if self.until_s >= failures_from_s {
-                self.shortage.days += (usable - served) * days;
+                self.shortage.days += (usable - served) * (days - lowered_days);
             }
 
             let weight = self.trial_weight / kept_after(days, TRIAL_HALF_LIFE_DAYS);

@@ -126,3 +126,19 @@ fn one_old_burst_does_not_make_depletion_likely() {
     let outlook = node.outlook(node.channel(1).unwrap(), 900_000, 8_900_000);
     assert_eq!(outlook.depletion.quantile_s(0.5), None);
 }
+
+#[test]
+fn a_depleted_channel_keeps_its_demand_while_its_limit_keeps_senders_away() {
+    let demand = |lowered: Vec<Span>| {
+        let samples = vec![sample(60 * DAY_S, 9_000_000, true), sample(80 * DAY_S, 100_000, true)];
+        let records = Records { outgoing: steady(60..80), samples, lowered, ..Records::default() };
+        estimate(state(100_000, 60), records)
+    };
+    let untried = demand(Vec::new());
+    let lowered = demand(vec![Span { from_s: 80 * DAY_S, to_s: i64::MAX }]);
+
+    assert_near(lowered.outgoing.sat_per_day(), 400_000.0);
+    assert!(lowered.outgoing.sat_per_day() > untried.outgoing.sat_per_day());
+    assert_eq!(untried.deterred_payments, 0);
+    assert_near(f64::from(lowered.deterred_payments), 7.0 * 4.0);
+}

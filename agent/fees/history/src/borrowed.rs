@@ -10,7 +10,7 @@ use std::path::Path;
 
 /// Tables that are copied whole, a table before those that point at it. Decisions and daily sums
 /// are not among them: no question needs them.
-const WHOLE: [&str; 12] = [
+const WHOLE: [&str; 14] = [
     "runs",
     "changes",
     "limit_changes",
@@ -23,6 +23,8 @@ const WHOLE: [&str; 12] = [
     "learning_starts",
     "market_starts",
     "resumed_starts",
+    "announced_limits",
+    "lowered_periods",
 ];
 
 impl FeeHistory {

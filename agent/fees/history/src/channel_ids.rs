@@ -57,14 +57,18 @@ fn channel(row: &Row<'_>, column: &str) -> rusqlite::Result<u64> {
     row.get(column).map(i64::cast_unsigned)
 }
 
+pub(crate) fn has_table(connection: &Connection, table: &str) -> rusqlite::Result<bool> {
+    connection.prepare_cached("SELECT 1 FROM sqlite_master WHERE name = ?1")?.exists([table])
+}
+
 /// Visits the rows of a table, if it exists.
-fn visit(
+pub(crate) fn visit(
     connection: &Connection,
     table: &str,
     order: &str,
     visit: impl FnMut(&Row<'_>) -> rusqlite::Result<()>,
 ) -> rusqlite::Result<()> {
-    if !connection.prepare_cached("SELECT 1 FROM sqlite_master WHERE name = ?1")?.exists([table])? {
+    if !has_table(connection, table)? {
         return Ok(());
     }
     let sql = format!("SELECT * FROM {table} ORDER BY {order}");

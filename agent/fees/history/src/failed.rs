@@ -10,9 +10,13 @@ use crate::{FailedForward, FeeHistory, HistoryError};
 use debal_fees_learn::DAY_S;
 use debal_fees_learn::span::Span;
 use rusqlite::{OptionalExtension, Row, Transaction, params};
+use std::collections::BTreeMap;
 
 /// Failures of a channel that are kept each day.
 pub const FAILED_PER_DAY: i64 = 500;
+/// lnd's failure detail for a lack of local balance.
+#[doc(hidden)]
+pub const INSUFFICIENT_BALANCE: &str = "INSUFFICIENT_BALANCE";
 /// Failures read at once; of more, the newest.
 const READ_MAX: i64 = 1_000_000;
 
@@ -81,6 +85,47 @@ impl FeeHistory {
     pub fn failed_from(&self, first: i64) -> Result<i64, HistoryError> {
         let sql = "SELECT coalesce(sum(count), 0) FROM failed_daily WHERE day >= ?1";
         self.wrap(self.connection.query_row(sql, [first], |row| row.get(0)))
+    }
+
+    /// Counts the new ones among the failures for lack of balance of a node that keeps them itself.
+    /// Only recent balances show their cause, so counting begins with the first call.
+    #[doc(hidden)]
+    pub fn count_kept_failures(
+        &self,
+        failures: &[debal_fees::state::FailedForward],
+        now_s: i64,
+    ) -> Result<(), HistoryError> {
+        let counted = self.watched_since(0)?.pop().unwrap_or(Span { from_s: now_s, to_s: now_s });
+        let uncounted = Span { from_s: counted.to_s, to_s: now_s };
+        let sql = "INSERT INTO failed_daily VALUES (?1, ?2, 1, ?3, 0) ON CONFLICT (channel, day) \
+                   DO UPDATE SET count = count + 1, amount_msat = amount_msat + ?3";
+
+        let transaction = self.wrap(self.connection.unchecked_transaction())?;
+        for failure in failures.iter().filter(|failure| uncounted.holds(failure.timestamp)) {
+            let day = failure.timestamp.div_euclid(DAY_S);
+            self.wrap(transaction.execute(sql, [id(failure.chan_id_out), day, failure.amt_msat]))?;
+        }
+        self.watched(Span { to_s: now_s, ..counted })?;
+        self.wrap(transaction.commit())
+    }
+
+    /// By channel: the forwards that failed for lack of balance on some days. Beyond
+    /// [`FAILED_PER_DAY`], their share is taken to be that of the kept ones.
+    #[doc(hidden)]
+    pub fn balance_failures(
+        &self,
+        days: std::ops::Range<i64>,
+    ) -> Result<BTreeMap<u64, u64>, HistoryError> {
+        let sql = "SELECT channel, sum(CASE kept WHEN 0 THEN count ELSE count * ( \
+                   SELECT count(*) FROM failed_forwards WHERE channel_out = channel \
+                   AND timestamp_ns >= day * ?3 AND timestamp_ns < (day + 1) * ?3 AND reason = ?4 \
+                   ) / kept END) FROM failed_daily WHERE day >= ?1 AND day < ?2 GROUP BY channel";
+        let values = params![days.start, days.end, ns(DAY_S), INSUFFICIENT_BALANCE];
+        let read = |row: &Row<'_>| {
+            Ok((row.get::<_, i64>(0)?.cast_unsigned(), row.get::<_, i64>(1)?.unsigned_abs()))
+        };
+        let all = || self.connection.prepare_cached(sql)?.query_map(values, read)?.collect();
+        self.wrap(all())
     }
 
     /// Forgets failed forwards, and spans of looking, before a time.

@@ -8,6 +8,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+mod announced;
 #[doc(hidden)]
 pub mod books;
 mod borrowed;
@@ -27,6 +28,8 @@ mod seen;
 pub use changes::{DecidedLast, Intent, Part};
 pub use error::HistoryError;
 pub use failed::FAILED_PER_DAY;
+#[doc(hidden)]
+pub use failed::INSUFFICIENT_BALANCE;
 pub use kept::{Bounds, OpeningRow, Owner};
 pub use limits::{LimitChange, PeerLimit};
 pub use reports::Earning;

@@ -208,5 +208,6 @@ pub(crate) fn migrate(connection: &Connection, found: i64) -> rusqlite::Result<(
         transaction.commit()?;
     }
     connection.execute_batch(crate::channel_ids::TABLE)?;
+    connection.execute_batch(crate::announced::TABLES)?;
     connection.execute_batch(crate::learning::TABLES)
 }

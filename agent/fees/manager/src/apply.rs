@@ -261,7 +261,8 @@ impl Manager<'_> {
         let change = self.history.decide(&intent)?;
         self.history.sent(change)?;
         let target = Target { chan_id: channel.chan_id, point: &channel.channel_point };
-        let answer = self.hand_over(target, decision.update.as_ref(), decision.status).await;
+        let answer =
+            self.hand_over(target, &intent, decision.update.as_ref(), decision.status).await;
         if answer.is_ok() && channel.switches.absent_from_graph {
             // The node filled in what the rules left open.
             let found = self.in_force(channel.chan_id, &intent.new).await?;
@@ -275,12 +276,13 @@ impl Manager<'_> {
     pub(crate) async fn hand_over(
         &self,
         target: Target<'_>,
+        intent: &Intent<'_>,
         update: Option<&PolicyUpdate>,
         status: Option<Status>,
     ) -> Result<(), Shortfall> {
         if let Some(update) = update {
             let short = |error| Shortfall { error, fees_taken: false };
-            self.node.update(target, update).await.map_err(short)?;
+            self.update_under_limit(target, intent, update).await.map_err(short)?;
         }
         let Some(status) = status else { return Ok(()) };
         let short = |error| Shortfall { error, fees_taken: update.is_some() };
@@ -317,7 +319,7 @@ impl Manager<'_> {
             end(ChangeState::Refused, Some(&why))?;
             return Ok(Outcome::Refused(why));
         }
-        match resolve(self.node, chan_id, old, new).await? {
+        match resolve(self, chan_id, old, new).await? {
             Found::InForce => {
                 end(ChangeState::Confirmed, Some(&why))?;
                 Ok(if lost { Outcome::Changed } else { Outcome::Refused(why) })
@@ -331,7 +333,7 @@ impl Manager<'_> {
 
     /// A channel's policy as the node has it; `wanted` where it does not tell.
     async fn in_force(&self, chan_id: u64, wanted: &Policy) -> Result<Policy, ManagerError> {
-        match self.node.policy(chan_id).await {
+        match self.policy_at_ceiling(chan_id).await {
             Ok(found) => Ok(found.unwrap_or(*wanted)),
             Err(error) if error.ends_run() => Err(error.into()),
             Err(_) => Ok(*wanted),

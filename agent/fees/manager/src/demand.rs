@@ -60,6 +60,7 @@ impl History for StoredHistory<'_> {
                 .incoming
                 .extend(incoming.map(|(at_s, amount_msat)| Transfer { at_s, amount_msat }));
             records.samples.extend(self.history.samples(id, period)?);
+            records.lowered.extend(self.history.lowered_periods(id, period.from_s)?);
             // The first rate caps what older forwards can prove, even if it was replaced at once.
             if let Some((at_s, policy)) = self.history.seen_first(id)? {
                 let fee_ppm = u32::try_from(policy.fee_ppm).unwrap_or(0);

@@ -6,9 +6,12 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+#[doc(hidden)]
+mod announcer;
 mod apply;
 mod approval;
 mod behind;
+mod ceilings;
 mod cln;
 mod demand;
 mod effects;
@@ -33,6 +36,8 @@ mod snapshot;
 mod trials;
 mod undo;
 
+#[doc(hidden)]
+pub use announcer::{Announcer, ChannelLimit, Treatment};
 pub use apply::{Applied, ChannelRun, Outcome};
 pub use approval::Proposal;
 pub use cln::ClnNode;

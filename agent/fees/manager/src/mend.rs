@@ -15,7 +15,7 @@ const BASE_FEE_MAX_MSAT: i64 = i32::MAX as i64;
 const USUAL_TIME_LOCK: i128 = 80;
 
 /// Whether a node has all that LND has, and its ways.
-fn is_lnd(node: &Node) -> bool {
+pub(crate) fn is_lnd(node: &Node) -> bool {
     node.lacks.is_empty()
 }
 

@@ -115,6 +115,25 @@ pub trait FeeNode: Send + Sync {
     /// [`NodeError::Unknown`] if it may or may not be in force.
     async fn update(&self, target: Target<'_>, update: &PolicyUpdate) -> Result<(), NodeError>;
 
+    /// Replaces a channel's largest HTLC, and keeps the rest of its policy.
+    ///
+    /// # Errors
+    /// [`NodeError::Unknown`] if it may or may not be in force.
+    #[doc(hidden)]
+    async fn replace_max_htlc(
+        &self,
+        _target: Target<'_>,
+        _old_msat: u64,
+        _new_msat: u64,
+    ) -> Result<(), NodeError> {
+        Err(NodeError::Refused("this node cannot set the largest HTLC".to_owned()))
+    }
+
+    /// Gives a node that keeps its failures the operator's limit of each channel whose announced
+    /// one may be lower. An HTLC between the two has failed for lack of balance.
+    #[doc(hidden)]
+    async fn set_ceilings(&self, _ceilings_msat: BTreeMap<u64, u64>) {}
+
     /// Switches a channel on or off. On means: on, or left to the node where it refuses that.
     ///
     /// # Errors

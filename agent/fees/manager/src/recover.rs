@@ -3,9 +3,9 @@
 //! A node may show a change a moment late, so it is asked more than once before a change is given
 //! up. It must never send anything.
 
+use crate::Manager;
 use crate::error::{ManagerError, NodeError};
 use crate::policy::changed;
-use crate::{FeeNode, Manager};
 use debal_fees_history::{Change, ChangeState, Policy};
 use std::time::Duration;
 
@@ -38,7 +38,7 @@ impl Manager<'_> {
             return Ok(resolved);
         }
         for change in self.history.open_changes()? {
-            let found = resolve(self.node, change.channel, &change.old, &change.new).await?;
+            let found = resolve(self, change.channel, &change.old, &change.new).await?;
             let (state, reason) = match &found {
                 Found::InForce => (ChangeState::Confirmed, None),
                 Found::NotInForce(why) => (ChangeState::Abandoned, Some(*why)),
@@ -55,7 +55,7 @@ impl Manager<'_> {
 /// Reads a channel back until it shows the new policy, or long enough. Only a node that is away is
 /// an error.
 pub(crate) async fn resolve(
-    node: &dyn FeeNode,
+    manager: &Manager<'_>,
     chan_id: u64,
     old: &Policy,
     new: &Policy,
@@ -65,7 +65,7 @@ pub(crate) async fn resolve(
         if read > 0 {
             tokio::time::sleep(PAUSE).await;
         }
-        seen = match node.policy(chan_id).await {
+        seen = match manager.policy_at_ceiling(chan_id).await {
             Err(NodeError::Missing(_)) => {
                 return Ok(Found::NotInForce("the channel no longer exists"));
             }

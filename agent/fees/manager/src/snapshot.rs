@@ -32,7 +32,7 @@ impl Manager<'_> {
     /// # Errors
     /// [`ManagerError`]: nothing is known then.
     pub async fn snapshot(&mut self, now_s: i64, needs: &Needs) -> Result<NodeState, ManagerError> {
-        let mut state = self.node.state(now_s, needs).await?;
+        let mut state = self.state_at_ceilings(now_s, needs).await?;
         let (pubkey, alias) = (state.node.pubkey.clone(), state.node.alias.clone());
         self.history.belongs_to(&Owner { pubkey, alias })?;
         state.circuitbreaker = self.service(&state.node.pubkey).await?;

@@ -141,7 +141,8 @@ impl Manager<'_> {
         let target = Target { chan_id: change.channel, point };
         let status = if change.old.disabled { Status::Disable } else { Status::Enable };
         let status = (change.old.disabled != change.new.disabled).then_some(status);
-        let answer = self.hand_over(target, Some(&restoring(&old, &change.new)), status).await;
+        let answer =
+            self.hand_over(target, &intent, Some(&restoring(&old, &change.new)), status).await;
         let policies = (&intent.old, &intent.new);
         let outcome = self.conclude(id, change.channel, policies, answer, now_s).await?;
         Ok(Undone { change: change.id, chan_id: change.channel, outcome })

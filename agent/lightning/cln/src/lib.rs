@@ -36,6 +36,7 @@ pub mod coins;
 mod error;
 mod forward;
 mod graph;
+mod max_htlc;
 mod method;
 mod number;
 pub mod payments;

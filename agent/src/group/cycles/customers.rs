@@ -86,6 +86,9 @@ impl FeeNode for CustomerForwards {
     async fn fundings(&self) -> Result<Option<Fundings>, NodeError> {
         self.node.fundings().await
     }
+    async fn set_ceilings(&self, ceilings_msat: std::collections::BTreeMap<u64, u64>) {
+        self.node.set_ceilings(ceilings_msat).await;
+    }
     async fn look_again(&self) {
         self.node.look_again().await;
     }

@@ -27,7 +27,7 @@ struct Observed {
 }
 
 impl Observed {
-    fn new(channel: &Channel) -> Self {
+    fn new(channel: &Channel, ceiling_msat: Option<u64>) -> Self {
         let outgoing = channel.pending.iter().filter(|htlc| !htlc.incoming);
         let held_msat = outgoing.map(|htlc| htlc.amount_msat).fold(0, u64::saturating_add);
         // The opener also keeps the fee of the next commitment, at a higher fee rate.
@@ -38,7 +38,7 @@ impl Observed {
             is_connected: channel.active,
             spendable_msat: channel.ours_msat.saturating_sub(kept_msat),
             min_htlc_msat: channel.our_policy.min_htlc_msat,
-            max_htlc_msat: channel.our_policy.max_htlc_msat,
+            max_htlc_msat: channel.our_policy.max_htlc_msat.max(ceiling_msat.unwrap_or(0)),
         }
     }
 
@@ -52,6 +52,8 @@ impl Observed {
 
 #[derive(Debug, Default)]
 pub(super) struct Missed {
+    /// See [`crate::FeeNode::set_ceilings`].
+    pub(super) ceilings_msat: BTreeMap<u64, u64>,
     /// The channels at the last reading.
     observed: BTreeMap<u64, Observed>,
     /// The longest window that was asked for.
@@ -73,10 +75,14 @@ impl Missed {
         let from_s = now_s.saturating_sub(window_s).max(0);
         if window_s > self.window_s {
             let last = cln.refused_before(from_s.unsigned_abs()).await?;
-            *self = Self { window_s, last, ..Self::default() };
+            let ceilings_msat = std::mem::take(&mut self.ceilings_msat);
+            *self = Self { ceilings_msat, window_s, last, ..Self::default() };
         }
-        let observed: BTreeMap<u64, Observed> =
-            channels.iter().map(|channel| (channel.channel_id, Observed::new(channel))).collect();
+        let observe = |channel: &Channel| {
+            let ceiling_msat = self.ceilings_msat.get(&channel.channel_id).copied();
+            (channel.channel_id, Observed::new(channel, ceiling_msat))
+        };
+        let observed: BTreeMap<u64, Observed> = channels.iter().map(observe).collect();
         // The failure happened between the two readings. An id that neither has is a former one.
         let lacked_balance = |forward: &&debal_cln::Forward| {
             let readings = [&self.observed, &observed].map(|all| all.get(&forward.channel_out));

@@ -419,6 +419,19 @@ impl FeeNode for ClnNode {
         Ok(())
     }
 
+    async fn replace_max_htlc(
+        &self,
+        target: Target<'_>,
+        _old_msat: u64,
+        new_msat: u64,
+    ) -> Result<(), NodeError> {
+        Ok(self.cln.set_max_htlc(target.chan_id, new_msat).await?)
+    }
+
+    async fn set_ceilings(&self, ceilings_msat: BTreeMap<u64, u64>) {
+        self.missed.lock().await.ceilings_msat = ceilings_msat;
+    }
+
     async fn switch(&self, _: Target<'_>, status: Status) -> Result<(), NodeError> {
         match status {
             // It is never off by our doing.

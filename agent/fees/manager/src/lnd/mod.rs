@@ -4,6 +4,7 @@
 //! does not know it, and never let what is wrong with one channel or one peer end a pass.
 
 mod convert;
+mod max_htlc;
 
 use crate::behind::Behind;
 use crate::error::NodeError;
@@ -425,6 +426,17 @@ impl FeeNode for LndNode {
             ));
         }
         Ok(())
+    }
+
+    async fn replace_max_htlc(
+        &self,
+        target: Target<'_>,
+        old_msat: u64,
+        new_msat: u64,
+    ) -> Result<(), NodeError> {
+        let update =
+            max_htlc::update(target, self.policy(target.chan_id).await?, old_msat, new_msat)?;
+        Ok(self.lnd.update_channel_policy(&update).await?)
     }
 
     async fn switch(&self, target: Target<'_>, status: Status) -> Result<(), NodeError> {

@@ -42,7 +42,7 @@ fn failure(htlc_in: u64, kind: htlc_event::EventType) -> HtlcEvent {
     }
 }
 
-async fn node(fake: &Fake) -> LndNode {
+pub(crate) async fn node(fake: &Fake) -> LndNode {
     let certificate = Certificate::from_pem(fake.certificate_pem().as_bytes()).unwrap();
     let macaroon = Macaroon::from_bytes(fake.least_macaroon()).unwrap();
     let config = Config::new(certificate, macaroon, Prefer::Grpc);

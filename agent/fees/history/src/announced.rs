@@ -1,0 +1,102 @@
+//! The records of announced limits, and the periods in which each was lowered.
+//!
+//! Earlier releases ignore these tables, so they need no version of the schema.
+
+use crate::channel_ids::{has_table, visit};
+use crate::rows::id;
+use crate::{FeeHistory, HistoryError};
+use debal_fees::announced::LimitRecord;
+use debal_fees_learn::DAY_S;
+use debal_fees_learn::span::Span;
+use rusqlite::types::Type;
+use rusqlite::{Error, Row, params};
+use std::collections::BTreeMap;
+
+/// A record's key is the funding output, or on a node that splices, the id that a splice keeps.
+pub(crate) const TABLES: &str = "
+CREATE TABLE IF NOT EXISTS announced_limits (key TEXT PRIMARY KEY, record TEXT NOT NULL);
+CREATE TABLE IF NOT EXISTS lowered_periods (
+    channel INTEGER NOT NULL,
+    from_s  INTEGER NOT NULL,
+    to_s    INTEGER,
+    PRIMARY KEY (channel, from_s)
+) WITHOUT ROWID;
+";
+/// No demand model reads older periods.
+const PERIODS_KEPT_S: i64 = 366 * DAY_S;
+
+impl FeeHistory {
+    /// The records of announced limits, by key.
+    #[doc(hidden)]
+    pub fn limit_records(&self) -> Result<BTreeMap<String, LimitRecord>, HistoryError> {
+        let mut records = BTreeMap::new();
+        self.wrap(visit(&self.connection, "announced_limits", "key", |row| {
+            let record = serde_json::from_str(&row.get::<_, String>("record")?)
+                .map_err(|error| Error::FromSqlConversionFailure(1, Type::Text, error.into()))?;
+            records.insert(row.get("key")?, record);
+            Ok(())
+        }))?;
+        Ok(records)
+    }
+
+    /// Replaces a record, and begins or ends its lowered period.
+    #[doc(hidden)]
+    pub fn store_limit_record(
+        &self,
+        key: &str,
+        record: &LimitRecord,
+        now_s: i64,
+    ) -> Result<(), HistoryError> {
+        let channel = id(record.channel);
+        let store = || {
+            let text = serde_json::to_string(record)
+                .map_err(|error| Error::ToSqlConversionFailure(error.into()))?;
+            let transaction = self.connection.unchecked_transaction()?;
+
+            // After a splice, the period goes on under the new id.
+            let end = "UPDATE lowered_periods SET to_s = ?2 WHERE to_s IS NULL AND channel IN \
+                       (SELECT json_extract(record, '$.channel') FROM announced_limits \
+                       WHERE key = ?1) AND NOT (?3 AND channel = ?4)";
+            transaction.execute(end, params![key, now_s, record.is_lowered(), channel])?;
+            let begin = "INSERT OR REPLACE INTO lowered_periods SELECT ?1, ?2, NULL WHERE ?3 AND \
+                         NOT EXISTS (SELECT 1 FROM lowered_periods \
+                         WHERE channel = ?1 AND to_s IS NULL)";
+            transaction.execute(begin, params![channel, now_s, record.is_lowered()])?;
+            let prune = "DELETE FROM lowered_periods WHERE channel = ?1 AND to_s < ?2";
+            transaction.execute(prune, [channel, now_s.saturating_sub(PERIODS_KEPT_S)])?;
+
+            let replace = "INSERT OR REPLACE INTO announced_limits VALUES (?1, ?2)";
+            transaction.execute(replace, [key, &text])?;
+            transaction.commit()
+        };
+        self.wrap(store())
+    }
+
+    /// Deletes the record of a closed channel.
+    #[doc(hidden)]
+    pub fn delete_limit_record(&self, key: &str) -> Result<(), HistoryError> {
+        let sql = "DELETE FROM announced_limits WHERE key = ?1";
+        self.wrap(self.connection.execute(sql, [key])).map(drop)
+    }
+
+    /// The periods since `from_s` in which a channel's limit was lowered, oldest first. One that
+    /// has not ended lasts for ever.
+    #[doc(hidden)]
+    pub fn lowered_periods(&self, channel: u64, from_s: i64) -> Result<Vec<Span>, HistoryError> {
+        // A history that is only read may be of an earlier release.
+        if !self.wrap(has_table(&self.connection, "lowered_periods"))? {
+            return Ok(Vec::new());
+        }
+
+        let sql = "SELECT from_s, to_s FROM lowered_periods \
+                   WHERE channel = ?1 AND (to_s IS NULL OR to_s > ?2) ORDER BY from_s";
+        let read = |row: &Row<'_>| {
+            let to_s: Option<i64> = row.get(1)?;
+            Ok(Span { from_s: row.get(0)?, to_s: to_s.unwrap_or(i64::MAX) })
+        };
+        let all = || {
+            self.connection.prepare_cached(sql)?.query_map([id(channel), from_s], read)?.collect()
+        };
+        self.wrap(all())
+    }
+}

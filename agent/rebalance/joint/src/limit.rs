@@ -2,6 +2,7 @@
 
 use debal_cycles::NodeKey;
 use debal_cycles::lending::WAIT_EPOCHS;
+use debal_fees::announced::is_step;
 use debal_types::ChannelId;
 
 /// A longer list would hide the first step.
@@ -108,6 +109,10 @@ impl Limit {
     fn remedy(&self) -> String {
         let text = match self.kind {
             LimitKind::Disabled { .. } => "`lncli updatechanstatus --action enable` enables it",
+            LimitKind::MaxHtlc { sat, .. } if is_step(sat.saturating_mul(1_000)) => {
+                "an agent raises such a limit with the balance, and gossip takes some minutes; if \
+                 it lasts, that node's `debal why` has the reason"
+            }
             LimitKind::MaxHtlc { .. }
             | LimitKind::MinHtlc { .. }
             | LimitKind::Fee { .. }

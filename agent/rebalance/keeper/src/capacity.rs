@@ -370,13 +370,19 @@ impl Survey<'_> {
             let mut state = channel_state(channel, node.info.height, &BTreeSet::new());
             // A reconnected channel counts as offline while the peer is expected to re-enable it.
             state.online &= !is_awaited;
+            let mut peer_policy = self.peer_policy(id);
+            if let Some(policy) = &mut peer_policy
+                && outages.expects_higher_limit(id, policy.max_htlc_msat.unsigned_abs())
+            {
+                policy.max_htlc_msat = 0;
+            }
             Access {
                 channel: state,
                 pending_sat: pending_sat(channel),
                 is_long_offline: !channel.usable && !is_awaited,
                 listed_id: self.demand().channel(id).map_or(id, |demand| demand.state.id),
                 is_private: self.is_private(id),
-                peer_terms: self.peer_policy(id).map(peer_terms),
+                peer_terms: peer_policy.map(peer_terms),
                 max_htlc_sat: own_edges
                     .get(&id)
                     .map(|edge| max_htlc_sat(edge, &peer))
@@ -401,6 +407,13 @@ impl Survey<'_> {
         let now_s = self.node.now_s;
         let listed = || self.node.channels.iter();
         outages.update(&listed().map(|channel| (channel.id, self.link(channel))).collect(), now_s);
+        let is_covered = |channel: &&Channel| {
+            let limit_msat = self.peer_policy(channel.id).map(|policy| policy.max_htlc_msat);
+            channel.usable
+                && limit_msat
+                    .is_some_and(|msat| msat.unsigned_abs() / 1_000 >= channel.can_receive_sat)
+        };
+        outages.note_covering_limits(listed().filter(is_covered).map(|channel| channel.id), now_s);
 
         let channels = self.accesses(outages);
         let whole = self.demand().own;

@@ -186,7 +186,11 @@ impl Survey<'_> {
     /// The payments to forward over a peer's `channels` in the demand period.
     pub(crate) fn forward_count(&self, channels: &[ChannelId]) -> u32 {
         let days = self.terms.demand_days;
-        count_forwards(channels.iter().map(|channel| self.valuation.activity(channel.0, days)))
+        let activity = channels.iter().map(|channel| self.valuation.activity(channel.0, days));
+        // Without these, a lowered limit would cost the channel its priority for a rebalance.
+        let demands = channels.iter().filter_map(|channel| self.demand().channel(channel.0));
+        let deterred = demands.map(|demand| demand.deterred_payments).max().unwrap_or(0);
+        count_forwards(activity).saturating_add(deterred)
     }
 
     /// The channel's raw settled and failed forwards of the last [`RECENT_DAYS`], retries merged.

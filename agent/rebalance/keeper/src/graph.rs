@@ -86,6 +86,12 @@ fn age_s(then_s: u64, now_s: u64) -> u64 {
     now_s.checked_sub(then_s).unwrap_or(u64::MAX)
 }
 
+/// For each direction: whether its largest HTLC has the form of an announced limit.
+fn lowered_sides(edge: &Edge) -> [bool; 2] {
+    let is_lowered = |policy: Policy| debal_fees::announced::is_step(policy.max_msat);
+    edge.policies.map(|policy| policy.is_some_and(is_lowered))
+}
+
 impl GraphCache {
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
@@ -143,6 +149,29 @@ impl GraphCache {
             cached.suspects.truncate(MAX_SUSPECTS - 1);
             cached.suspects.push_front(channel);
         }
+    }
+
+    /// Whether a lowered limit on a member's channel has been lifted since it was cached. The next
+    /// pass then reads the members' channels, so that no plan is held to that limit.
+    #[doc(hidden)]
+    pub async fn has_lifted_limit(&self, node: &dyn Payer) -> bool {
+        let lowered = self.state().lowered_limits();
+        if lowered.is_empty() {
+            return false;
+        }
+
+        let ids: Vec<ChannelId> = lowered.keys().copied().map(ChannelId).collect();
+        let edges = node.edges(&[], &ids).await.ok().flatten().unwrap_or_default();
+        let is_lifted = |edge: &Edge| {
+            let Some(cached) = lowered.get(&edge.id) else { return false };
+            cached.iter().zip(lowered_sides(edge)).any(|(was, is)| *was && !is)
+        };
+
+        let has_lifted = edges.iter().any(is_lifted);
+        if let Some(cached) = self.state().cached.as_mut().filter(|_| has_lifted) {
+            cached.members_read_s = 0;
+        }
+        has_lifted
     }
 
     /// Learns from an HTLC that the sender of `hops[at]` has failed back.
@@ -224,6 +253,20 @@ impl GraphSource for GraphCache {
 }
 
 impl State {
+    /// The [`lowered_sides`] of the members' channels that have any, those among members first.
+    fn lowered_limits(&self) -> BTreeMap<u64, [bool; 2]> {
+        let Some((cached, group)) = self.cached.as_ref().zip(self.group.as_ref()) else {
+            return BTreeMap::new();
+        };
+        let outside_ends =
+            |edge: &&Edge| edge.ends.iter().filter(|end| !group.members.contains(end)).count();
+
+        let lowered = cached.graph.edges.iter().filter(|edge| lowered_sides(edge).contains(&true));
+        let mut edges: Vec<&Edge> = lowered.filter(|edge| outside_ends(edge) < 2).collect();
+        edges.sort_by_key(outside_ends);
+        edges.iter().take(MAX_SUSPECTS).map(|edge| (edge.id, lowered_sides(edge))).collect()
+    }
+
     fn is_expired(&self, now_s: u64) -> bool {
         self.cached.as_ref().is_none_or(|cached| {
             let is_postponed = (cached.read_s..cached.retry_at_s).contains(&now_s);

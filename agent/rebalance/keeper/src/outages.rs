@@ -7,6 +7,9 @@ const RESTART_S: u64 = 600;
 /// The time allowed for a peer to re-enable a channel. lnd takes 19 minutes after reconnecting.
 const ENABLED_WITHIN_S: u64 = 1_800;
 
+/// The time allowed for a peer to raise a limit that follows its balance, and for that to arrive.
+const RAISED_WITHIN_S: u64 = 1_800;
+
 /// A channel's connection state in one pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Link {
@@ -30,6 +33,8 @@ pub(crate) struct Outages {
     was_isolated: bool,
     /// The Unix time of the first pass after our own node's last outage.
     returned_s: Option<u64>,
+    /// By channel: when the peer's largest HTLC last covered its balance.
+    limits_covered_s: BTreeMap<u64, u64>,
 }
 
 impl Outages {
@@ -68,6 +73,17 @@ impl Outages {
                     .or_insert(Outage { first_seen_s: at_s, last_seen_s: at_s });
             }
         }
+    }
+
+    /// Notes the channels on which the peer's largest HTLC covers its balance.
+    pub(crate) fn note_covering_limits(&mut self, ids: impl Iterator<Item = u64>, now_s: u64) {
+        self.limits_covered_s.retain(|_, covered_s| covered_s.abs_diff(now_s) < RAISED_WITHIN_S);
+        self.limits_covered_s.extend(ids.map(|id| (id, now_s)));
+    }
+
+    /// Whether a peer's limit has the form of an announced one, and may still rise in time.
+    pub(crate) fn expects_higher_limit(&self, id: u64, limit_msat: u64) -> bool {
+        debal_fees::announced::is_step(limit_msat) && self.limits_covered_s.contains_key(&id)
     }
 
     /// Whether a channel that is not up is expected back soon.
@@ -127,5 +143,17 @@ mod tests {
             },
         );
         assert_eq!(awaited, [false, true, true, false]);
+    }
+
+    #[test]
+    fn a_peers_lowered_limit_has_half_an_hour_to_follow_its_balance() {
+        let mut outages = Outages::default();
+        outages.note_covering_limits([1].into_iter(), 0);
+        outages.note_covering_limits([].into_iter(), 1_799);
+        assert!(outages.expects_higher_limit(1, 5_000_000));
+        assert!(!outages.expects_higher_limit(1, 6_000_000));
+
+        outages.note_covering_limits([].into_iter(), 1_800);
+        assert!(!outages.expects_higher_limit(1, 5_000_000));
     }
 }

@@ -17,6 +17,8 @@ pub(super) struct Gossip {
     pub(super) is_syncing: bool,
     /// The rate that single reads show for every channel.
     new_ppm: Option<u64>,
+    /// The same for the largest HTLC.
+    new_max_msat: Option<u64>,
 }
 
 impl Gossip {
@@ -27,6 +29,7 @@ impl Gossip {
     pub(super) fn single(&self, mut edges: Vec<Edge>) -> Option<Vec<Edge>> {
         for policy in edges.iter_mut().flat_map(|edge| &mut edge.policies).flatten() {
             policy.ppm = self.new_ppm.unwrap_or(policy.ppm);
+            policy.max_msat = self.new_max_msat.unwrap_or(policy.max_msat);
         }
         self.reads_singly.then_some(edges)
     }
@@ -143,4 +146,23 @@ async fn the_graph_is_read_again_when_its_sync_ends() {
         pass(&mut keeper, &world, NOW).await;
         assert_eq!(world.graph_reads.load(Ordering::Relaxed), reads);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_members_lifted_limit_is_noticed_between_passes() {
+    let world = world();
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
+    keeper.graph_s = 3_600;
+    let members = vec![world.with("cyd").await.peer];
+    keeper.last.graph.set_group(Some(PlanningGroup { members, epoch_s: 600 }));
+    pass(&mut keeper, &world, NOW).await;
+    world.gossip.lock().unwrap().new_max_msat = Some(80_000_000);
+    pass(&mut keeper, &world, NOW + 1).await;
+    assert!(!keeper.last.graph.has_lifted_limit(&world).await);
+
+    world.gossip.lock().unwrap().new_max_msat = None;
+    assert!(keeper.last.graph.has_lifted_limit(&world).await);
+    pass(&mut keeper, &world, NOW + 2).await;
+    assert!(!keeper.last.graph.has_lifted_limit(&world).await);
 }

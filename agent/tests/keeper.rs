@@ -16,6 +16,8 @@ mod connection;
 mod fee_pass;
 #[path = "keeper/health.rs"]
 mod health;
+#[path = "keeper/limits.rs"]
+mod limits;
 #[path = "keeper/moves.rs"]
 mod moves;
 #[path = "keeper/node_matrix.rs"]

@@ -111,6 +111,7 @@ impl Common<'_> {
             Op::FeeChanges => history::fee_changes(self.directory).await,
             Op::RollBackFee { which } => {
                 let node = manager()?.node().clone();
+                let _sending = manager()?.lock_policies().await;
                 roll_back(async move || node.fees().await, self.directory, which).await
             }
             Op::Approvals | Op::Approve { .. } | Op::Decline { .. } => decide_any(manager()?, &op),

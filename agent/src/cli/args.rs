@@ -101,6 +101,8 @@ pub enum Command {
     Agent(super::agent::Args),
     /// Check the node's version, sync state, permissions and settings.
     Doctor(super::doctor::Args),
+    /// List the lowered HTLC limits, or restore your own.
+    Limits(super::limits::Args),
     /// Show, create or join the groups that rebalance together.
     Group(super::group::Args),
     /// Show, settle or clear the rebates between members.

@@ -13,7 +13,7 @@ const MAIN: [&str; 12] = [
 const GROUPS: [(&str, &[&str]); 8] = [
     ("Main commands", &MAIN),
     ("Control the agent", &["top", "approvals", "pause", "resume", "drain", "stop"]),
-    ("Rebalance and set fees", &["rebalance", "fees", "charge-lnd"]),
+    ("Rebalance and set fees", &["rebalance", "fees", "charge-lnd", "limits"]),
     ("Groups", &["rebates", "privacy", "certificate", "verify"]),
     ("History", &["forwards", "cycles", "payments", "events"]),
     ("Set up", &["doctor", "permissions", "import", "test-message", "completions", "manual"]),

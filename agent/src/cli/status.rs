@@ -6,11 +6,12 @@ use crate::books::commands::folded;
 use debal_liquidity::Mode;
 use debal_liquidity::status::todo::Priority;
 use debal_liquidity::status::{ChannelStatus, PaybackStatus, Status};
-use debal_web::words::{group_lines, line, plain, ring};
+use debal_web::words::{failures, group_lines, line, plain, ring};
 
 /// The length of the to-do list without `--verbose`.
 const ITEMS_SHOWN: usize = 10;
 const UNUSABLE_SHOWN: usize = 3;
+const FAILING_SHOWN: usize = 3;
 
 fn row(label: &str, text: &str) -> String {
     indented(12, label, text)
@@ -26,6 +27,7 @@ pub(super) fn text(status: &Status, verbose: bool) -> String {
     out += &stale_line(status);
     out += &capacity_lines(status, verbose);
     out += &cost_lines(status);
+    out += &failure_lines(status, verbose);
     out += &request_lines(status, verbose);
     for (label, text) in group_lines(status, verbose) {
         out += &row(label, &text);
@@ -84,6 +86,24 @@ pub(super) fn cost_lines(status: &Status) -> String {
     let mut out = row("fees paid", &format!("{hour} in the last hour, {day} in the last day"));
     if let Some(payback) = payback(&status.payback) {
         out += &row("payback", &payback);
+    }
+    out
+}
+
+/// The failed forwards, the channels with the most, and the number of lowered limits.
+fn failure_lines(status: &Status, verbose: bool) -> String {
+    let mut out = row("failed", &failures::counts(status.failed_forwards));
+
+    let failing = failures::by_channel(&status.channels);
+    let shown = if verbose { usize::MAX } else { FAILING_SHOWN };
+    out.extend(failing.iter().take(shown).map(|text| row("", text)));
+    if let more @ 1.. = failing.len().saturating_sub(shown) {
+        out += &row("", &format!("and {more} more; -v lists them"));
+    }
+
+    let limits = status.channels.iter().filter_map(|channel| channel.limit.as_ref());
+    if let lowered @ 1.. = limits.filter(|limit| limit.max_htlc_msat < limit.ceiling_msat).count() {
+        out += &row("max_htlc", &format!("{lowered} lowered; `debal limits` lists them"));
     }
     out
 }

@@ -3,7 +3,7 @@
 use super::show::{indented, percent, sat};
 use super::status::payback;
 use debal_liquidity::status::{Explanation, PolicyAdvice, PolicyRequest};
-use debal_web::words::{channel_outlook, line, own_payments, percentiles, plain, ring};
+use debal_web::words::{channel_outlook, failures, line, own_payments, percentiles, plain, ring};
 
 const AT_USUAL_TRAFFIC: &str = "at its average traffic; a new drain shows after 10 min";
 
@@ -24,6 +24,8 @@ pub(super) fn text(why: &Explanation, verbose: bool) -> String {
         let learned = why.learned_fee.as_ref().map(|note| format!("; {}", line(note)));
         out += &row("fee", &format!("{ppm} ppm now{}", learned.unwrap_or_default()));
     }
+    out.extend(channel.limit.as_ref().map(|limit| row("max_htlc", &failures::limit(limit))));
+    out += &row("failed", &failures::counts(channel.failed_forwards));
     let outgoing = sat(fees.demand_out_msat_per_day);
     let incoming = sat(fees.demand_in_msat_per_day);
     out +=

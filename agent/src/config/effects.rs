@@ -9,6 +9,7 @@ use debal_liquidity::{Goal, GoalScope, thousands};
 pub(crate) const MODE: &str = "rebalancing.mode";
 pub(crate) const GOAL: &str = "rebalancing.goal";
 pub(crate) const BUDGET: &str = "rebalancing.budget_day_sat";
+pub(crate) const ANNOUNCE_LIMITS: &str = "policy.announce_limits";
 pub(super) const DAY_CAP: &str = "caps.fees_day_sat";
 const HOUR_CAP: &str = "caps.fees_hour_sat";
 const RULES: &str = "fees.rules";
@@ -111,6 +112,11 @@ fn missing_condition(read: &Reader, key: &str) -> Option<String> {
     let reason = match key {
         RULES if has_rules && matches!(read.text(MODE).as_str(), "" | "observe") => {
             "changes no fee until the mode is suggest or act"
+        }
+        ANNOUNCE_LIMITS
+            if read.switch(key) && matches!(read.text(MODE).as_str(), "" | "observe") =>
+        {
+            "lowers no limit until the mode is suggest or act"
         }
         "fees.auto_rollback" | "fees.circuitbreaker" if !has_rules => {
             "has no effect without fees.rules"

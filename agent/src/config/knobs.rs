@@ -129,6 +129,14 @@ const AGENT: &[Knob] = &[
          time.",
     ),
     knob(
+        "policy.announce_limits",
+        Kind::Switch,
+        "",
+        "false",
+        "In mode suggest or act, lower the `max_htlc` of a public channel below theta to about its \
+         balance, so that senders avoid it. Everyone can see that limit.",
+    ),
+    knob(
         "policy.role",
         Kind::Text,
         "",

@@ -119,6 +119,10 @@ impl LiquidityConfig {
         self.read.switch("web.admin")
     }
 
+    pub(crate) fn announces_limits(&self) -> bool {
+        self.read.switch(super::ANNOUNCE_LIMITS)
+    }
+
     pub(crate) fn has_swaps(&self) -> bool {
         self.read.switch("swaps.enabled")
     }

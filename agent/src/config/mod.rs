@@ -30,7 +30,7 @@ pub use crate::compat::config::{AgentConfig, LightningConfig};
 pub use crate::compat::config_paths::*;
 pub(crate) use baking::{BAKED_NAME, Baking};
 pub(crate) use edit::{Changes, EditError, PROVISIONAL_MODE, SettingsFile};
-pub(crate) use effects::{BUDGET, GOAL, Ineffective, MODE};
+pub(crate) use effects::{ANNOUNCE_LIMITS, BUDGET, GOAL, Ineffective, MODE};
 pub(crate) use group::{GroupConfig, ListedNode, MEMBERS, is_node_address, read_members};
 pub use keeping::KeepingConfig;
 pub use lightning::NodeAccess;

@@ -246,6 +246,7 @@ const RELOADED_KEYS: &[&str] = &[
     "policy.kappa",
     "policy.theta",
     "policy.tau_s",
+    "policy.announce_limits",
     "policy.role",
     "policy.swap_providers",
     "policy.min_send_sat",

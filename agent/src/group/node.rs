@@ -4,7 +4,7 @@ use super::settings::Settings;
 use crate::clock;
 use crate::keys::{KeyBinding, LightningKey};
 use crate::node::{
-    ClientError, HtlcNode, LightningNode, Marker, MarkerError, NodeClient, PeerLink, Requirements,
+    ClientError, HtlcNode, LightningNode, Marker, MarkerError, NodeClient, PeerLink,
 };
 use crate::store::DataDir;
 use debal_crypto::{Digest, Identity, NodeId, RealSuite, SeedFile, Suite};
@@ -73,7 +73,7 @@ pub(super) fn check_permissions(settings: &Settings) -> Result<(), NodeError> {
     let Some(grants) = settings.node.grants() else { return Ok(()) };
     let requirements = settings.requirements();
     // A member can do without fee changes, but its next macaroon should allow them.
-    let missing = Requirements { has_rules: false, ..requirements }.missing(&grants);
+    let missing = requirements.without_policies().missing(&grants);
     if missing.is_empty() {
         return Ok(());
     }

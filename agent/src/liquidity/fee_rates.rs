@@ -1,9 +1,10 @@
 //! Both ends' fees of each channel, as the last pass read them, for `status` and the dashboard.
 
 use debal_fees::NodeState;
+use debal_fees::announced::Reason;
 use debal_fees::state::Policy;
 use debal_fees_manager::ChannelRun;
-use debal_liquidity::status::ChannelStatus;
+use debal_liquidity::status::{ChannelStatus, LimitStatus};
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -50,6 +51,11 @@ impl FeeRates {
         channel.fee_learned = fees.learner_note.is_some();
         channel.fee_ppm = fees.ours.map(|policy| policy.fee_ppm);
         channel.base_fee_msat = fees.ours.map(|policy| policy.base_fee_msat);
+        channel.limit = fees.ours.map(|policy| LimitStatus {
+            max_htlc_msat: policy.max_htlc_msat.unsigned_abs(),
+            ceiling_msat: policy.max_htlc_msat.unsigned_abs(),
+            reason: Reason::Disabled.to_string(),
+        });
         channel.peer_fee_ppm = fees.theirs.map(|policy| policy.fee_ppm);
         channel.peer_base_fee_msat = fees.theirs.map(|policy| policy.base_fee_msat);
     }

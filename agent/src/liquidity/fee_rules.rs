@@ -5,6 +5,7 @@
 //! in `suggest` mode after approval, and in `observe` mode never.
 
 use super::Shared;
+use super::failed_forwards::FailureCounts;
 use super::fee_rates::FeeRates;
 use super::warnings::Topic;
 use crate::config::FeeOptions;
@@ -136,6 +137,13 @@ enum NodeReading {
 }
 
 impl NodeReading {
+    const fn state(&self) -> &NodeState {
+        match self {
+            Self::ForRules(reading) => &reading.state,
+            Self::StateOnly(state) => state,
+        }
+    }
+
     const fn state_mut(&mut self) -> &mut NodeState {
         match self {
             Self::ForRules(reading) => &mut reading.state,
@@ -291,6 +299,7 @@ impl<'a> FeeRules<'a> {
         };
         self.recent = std::mem::take(manager.recent_forwards());
         self.read_sales(manager.history(), now_s)?;
+        self.read_failures(&manager, node.state())?;
         if let Some(approved) = self.approvals.approved(&digest, now_s.unsigned_abs()) {
             manager.only_approved(approved);
         }
@@ -317,6 +326,7 @@ impl<'a> FeeRules<'a> {
         }
         // The pass's channels are shown before its fees are sent.
         self.fee_rates.update(state, runs);
+        self.shared.limits.note_policies(state);
         let changes = runs.iter().filter(|run| run.outcome == Outcome::WouldChange);
         // A learned rate that needs approval may never come, so liquidity is not sold at it.
         let plan = plan.filter(|_| reading.mode == Mode::Act);
@@ -415,6 +425,14 @@ impl<'a> FeeRules<'a> {
             || policy.role.is_some_and(|role| role.includes(Direction::Receive))
             || approvals.capacity().is_none_or(|last| last.totals.has_own_payments)
             || approvals.book(|book| book.read().capacity.warnings().next().is_some())
+    }
+
+    fn read_failures(&self, manager: &Manager<'_>, state: &NodeState) -> Result<(), HistoryError> {
+        let keeps_failures = self.node.keeps_failures();
+        let counts =
+            FailureCounts::read(manager.history(), manager.channel_ids(), state, keeps_failures)?;
+        self.shared.failure_counts.send_replace(counts);
+        Ok(())
     }
 
     fn read_sales(&mut self, history: &FeeHistory, now_s: i64) -> Result<(), HistoryError> {

@@ -150,6 +150,7 @@ impl StateSource for Inputs<'_> {
         self.forwards = self.fees.as_mut().map(FeeRules::forwards).unwrap_or_default();
         self.shared.approvals.note_balances(channels, self.started_ms, crate::clock::unix_ms());
         self.shared.htlcs.update(channels);
+        self.shared.limits.note_balances(channels);
         self.shared.outage.observe_channels(channels);
         // The views need not wait for the simulation.
         let mut forecasts = self.shared.forecasts().clone();

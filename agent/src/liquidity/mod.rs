@@ -6,6 +6,7 @@
 
 mod connectivity;
 mod drains;
+mod failed_forwards;
 mod fee_rates;
 mod fee_rules;
 mod forecasts;
@@ -14,6 +15,7 @@ mod history;
 mod htlcs;
 mod idle;
 mod inputs;
+mod limits;
 pub(crate) mod manual;
 mod method;
 mod node_setup;
@@ -31,6 +33,7 @@ mod worker;
 
 pub use forecasts::{DepletionForecast, Forecasts};
 pub(crate) use heartbeat::{overdue_message, wait_for_queue};
+pub(crate) use limits::is_excluded;
 pub(crate) use method::{Method, MethodError, MethodKind, reserve_for_cycles};
 pub(crate) use outage::full_disk;
 pub(crate) use preview::group_terms;
@@ -169,6 +172,7 @@ impl ManagerBuilder {
                 mode: config.requirements.mode,
                 rules: config.rules.clone(),
                 fee_options: config.liquidity.fee_options.clone(),
+                announces_limits: config.liquidity.announces_limits(),
             }),
             fee_metrics_registered: Once::new(),
             heartbeat: heartbeat::Heartbeat::new(config.keeping.every),
@@ -182,6 +186,8 @@ impl ManagerBuilder {
             manual: Arc::new(manual),
             forecasts: Mutex::default(),
             fee_rates: fee_rates::FeeRates::default(),
+            limits: limits::Limits::default(),
+            failure_counts: watch::Sender::new(None),
             htlcs: htlcs::PendingHtlcs::default(),
             idle_capital: Mutex::default(),
             fee_metrics: FeeMetrics::default(),
@@ -189,6 +195,7 @@ impl ManagerBuilder {
             payment_findings: watch::Sender::default(),
             unread_payments: watch::Sender::new(None),
         });
+        shared.limits.read_records(&shared.context.store.directory);
         shared.warn_of_permissions();
         let (stop, stopping) = watch::channel(false);
         let (ending, ended) = watch::channel(false);
@@ -213,6 +220,8 @@ struct Shared {
     manual: Arc<Manual>,
     forecasts: Mutex<Forecasts>,
     fee_rates: fee_rates::FeeRates,
+    limits: limits::Limits,
+    failure_counts: watch::Sender<Option<failed_forwards::FailureCounts>>,
     htlcs: htlcs::PendingHtlcs,
     idle_capital: Mutex<Option<idle::IdleCapital>>,
     fee_metrics: FeeMetrics,
@@ -234,6 +243,7 @@ struct Reloaded {
     /// The file of fee rules.
     rules: Option<PathBuf>,
     fee_options: FeeOptions,
+    announces_limits: bool,
 }
 
 impl Shared {
@@ -249,9 +259,11 @@ impl Shared {
 
     fn requirements(&self) -> Requirements {
         let in_group = self.context.store.directory.has_group();
-        let mode = self.reloaded.borrow().mode;
+        let Reloaded { mode, announces_limits, .. } = *self.reloaded.borrow();
         Requirements {
             mode,
+            announces_limits,
+            has_lowered_limits: self.limits.needs_restoring(),
             has_rules: self.rules().is_some(),
             in_group,
             ..self.config.requirements
@@ -297,8 +309,23 @@ impl LiquidityManager {
                 method.stopped().await;
             }
         };
+        let mut restored = self.shared.limits.has_ended.subscribe();
+        let mut thread = self.ended.clone();
+        let limits_restored = async {
+            tokio::select! {
+                _ = restored.wait_for(|ended| *ended) => {}
+                _ = thread.wait_for(|ended| *ended) => {}
+            }
+        };
+        self.shared.limits.read_records(&self.shared.context.store.directory);
+        let restoring_time =
+            if self.shared.limits.is_in_use() { limits::RESTORE_WITHIN } else { Duration::ZERO };
+
         // Payments that are cut off are resolved at the next start.
-        let _ = tokio::time::timeout(patience, all_ended).await;
+        let _ = tokio::join!(
+            tokio::time::timeout(patience, all_ended),
+            tokio::time::timeout(restoring_time + Duration::from_secs(1), limits_restored),
+        );
     }
 
     pub(crate) fn request_stop(&self) {
@@ -346,6 +373,11 @@ impl LiquidityManager {
     /// The fee changes in the approval queue.
     pub(crate) fn fees(&self) -> &Approvals {
         &self.shared.fee_approvals
+    }
+
+    /// Held while a policy is changed outside the passes.
+    pub(crate) async fn lock_policies(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.shared.context.store.held_fees.lock().await
     }
 
     pub(crate) fn manual(&self) -> &Arc<Manual> {

@@ -141,10 +141,15 @@ impl Reloader<'_> {
         let Shared { approvals, context, methods, .. } = self.shared;
         let keeping = fresh.of_member(config, Duration::MAX);
         let rules = config.fees.as_ref().map(|fees| fees.rules.clone());
-        let fee_options = fresh.fee_options.clone();
+        let reloaded = Reloaded {
+            mode: fresh.mode(),
+            rules,
+            fee_options: fresh.fee_options.clone(),
+            announces_limits: fresh.announces_limits(),
+        };
         approvals.update_policy(|policy| {
             // Under the policy's lock, so that a pass sees the mode and the rules change together.
-            self.shared.reloaded.send_replace(Reloaded { mode: fresh.mode(), rules, fee_options });
+            self.shared.reloaded.send_replace(reloaded);
             let of_methods = methods.iter().filter_map(|method| method.reconfigure(config, fresh));
             *policy = fresh.policy(&keeping, of_methods.last().unwrap_or(keeping.terms.mode));
         });
@@ -161,6 +166,7 @@ impl Reloader<'_> {
             approvals.pause(!config.rebalancing || context.store.directory.is_paused());
         }
         approvals.wake();
+        self.shared.limits.wake();
     }
 
     fn report(&self, fresh: &LiquidityConfig, removed: &[String]) {

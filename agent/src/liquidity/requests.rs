@@ -4,6 +4,7 @@
 
 use super::{LiquidityManager, Shared};
 use crate::clock;
+use debal_fees_history::INSUFFICIENT_BALANCE;
 use debal_fees_manager::Heard;
 use debal_keeper::judge::channel_state;
 use debal_liquidity::{ChannelState, PassCause, PassTrigger, Request};
@@ -17,12 +18,11 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 const READ_EVERY: Duration = Duration::from_secs(3);
+const LIMITS_READ_EVERY: Duration = Duration::from_secs(15);
 /// A large node is read less often, so that reading costs it and us the same share of a core.
 const PAUSE_PER_CHANNEL: Duration = Duration::from_millis(20);
 /// The pause is at least this many times as long as the node took to list its channels.
 const PAUSE_PER_READ: u32 = 20;
-/// lnd's failure detail for a lack of local balance.
-const INSUFFICIENT_BALANCE: &str = "INSUFFICIENT_BALANCE";
 
 pub(super) struct RequestWatcher<'a> {
     shared: &'a Shared,
@@ -38,11 +38,12 @@ impl<'a> RequestWatcher<'a> {
 
     /// Passes the node's failed forwards on to the history, and notes those that start a pass.
     pub(super) async fn relay(&self, mut from: mpsc::Receiver<Heard>, to: mpsc::Sender<Heard>) {
-        while let Some(heard) = from.recv().await {
-            if let Heard::Failed(forward) = &heard
-                && forward.reason == INSUFFICIENT_BALANCE
-            {
-                self.trigger.borrow_mut().forward_failed(ChannelId(forward.channel_out));
+        while let Some(mut heard) = from.recv().await {
+            if let Heard::Failed(forward) = &mut heard {
+                self.shared.limits.correct_reason(forward);
+                if forward.reason == INSUFFICIENT_BALANCE {
+                    self.forward_failed(ChannelId(forward.channel_out));
+                }
             }
             if to.send(heard).await.is_err() {
                 return;
@@ -67,12 +68,30 @@ impl<'a> RequestWatcher<'a> {
                     channel.is_none_or(|channel| channel.usable && sat > channel.can_send_sat)
                 });
                 if lacks_balance != Some(false) {
-                    self.trigger.borrow_mut().forward_failed(id);
+                    self.forward_failed(id);
                 }
             }
             tokio::time::sleep(READ_EVERY.max(asked.elapsed().saturating_mul(PAUSE_PER_READ)))
                 .await;
         }
+    }
+
+    /// Starts a pass when a member has lifted a lowered limit, as only a pass renews the graph.
+    pub(super) async fn poll_lifted_limits(&self) {
+        let mut latency = Duration::ZERO;
+        loop {
+            tokio::time::sleep(LIMITS_READ_EVERY.max(latency.saturating_mul(PAUSE_PER_READ))).await;
+            let asked = Instant::now();
+            if self.shared.context.node.graph.has_lifted_limit(self.node).await {
+                self.shared.approvals.wake();
+            }
+            latency = asked.elapsed();
+        }
+    }
+
+    fn forward_failed(&self, channel: ChannelId) {
+        self.trigger.borrow_mut().forward_failed(channel);
+        self.shared.limits.note_failure(channel);
     }
 
     /// Reads the channels, and gives them to the views.
@@ -84,6 +103,7 @@ impl<'a> RequestWatcher<'a> {
 
         approvals.note_balances(&channels, read_ms, clock::unix_ms());
         self.shared.htlcs.update(&channels);
+        self.shared.limits.note_balances(&channels);
         Some(channels)
     }
 

@@ -1,5 +1,6 @@
 //! The manager's part of the status, of a channel's explanation and of the to-do list.
 
+use super::failed_forwards::FailureCounts;
 use super::warnings::Topic;
 use super::{LiquidityManager, now_s};
 use crate::config::NodeAccess;
@@ -41,6 +42,8 @@ impl LiquidityManager {
         self.approvals().book(|book| status.set_capacity_warnings(&book.read().capacity, is_lnd));
         status.unread_payments =
             self.unread_payments().filter(|why| !status.warnings.contains(why));
+        status.failed_forwards =
+            self.shared.failure_counts.borrow().as_ref().map(FailureCounts::total);
         status.pending_htlcs = self.shared.htlcs.list();
         status
     }
@@ -69,6 +72,7 @@ impl LiquidityManager {
             proposed_role: self.approvals().capacity().and_then(|report| report.proposed_role),
             has_fee_rules: reloaded.rules.is_some(),
             start_question: self.shared.fee_rates.start_question(),
+            limits: self.shared.limits.findings(reloaded.announces_limits),
             payments: self.shared.payment_findings.borrow().clone(),
             setup_errors: self.shared.warnings.of(Topic::NodeSetup),
             offline_peers: self.shared.outage.offline_peers(),
@@ -101,7 +105,7 @@ impl LiquidityManager {
         Some(explained)
     }
 
-    /// Adds the forecast's medians and both ends' fees.
+    /// Adds the forecast's medians, both ends' fees, the limit and the failed forwards.
     fn complete(&self, channel: &mut ChannelStatus) {
         if let Some(forecast) = self.forecast(ChannelId(channel.channel.0)) {
             let median_ms =
@@ -110,5 +114,8 @@ impl LiquidityManager {
             channel.saturation_ms = median_ms(forecast.saturation_s);
         }
         self.shared.fee_rates.add_to(channel);
+        self.shared.limits.add_to(channel);
+        let counts = self.shared.failure_counts.borrow();
+        channel.failed_forwards = counts.as_ref().map(|counts| counts.of(channel));
     }
 }

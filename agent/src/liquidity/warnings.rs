@@ -16,6 +16,8 @@ pub(super) enum Topic {
     FeeKeys,
     /// The fee rules learn the rates of private channels.
     PrivateRates,
+    /// An announced limit could not be sent.
+    Limits,
     /// The node's own payments cannot be read.
     OwnPayments,
     /// An estimate is infinite or not a number.
@@ -33,7 +35,7 @@ impl Topic {
         match self {
             Self::OtherAgent => "other_agent",
             Self::ConfigFile | Self::IgnoredVariables | Self::UnknownChannels => "settings_problem",
-            Self::FeeKeys | Self::PrivateRates | Self::NotFinite => "fee_fault",
+            Self::FeeKeys | Self::PrivateRates | Self::Limits | Self::NotFinite => "fee_fault",
             Self::OwnPayments => "payments_unknown",
             Self::CannotForward => "cannot_forward",
             Self::Permissions => "permission_missing",

@@ -5,7 +5,7 @@ use super::inputs::Inputs;
 use super::own_payments::OwnPayments;
 use super::requests::RequestWatcher;
 use super::rounds::Rounds;
-use super::{FeeAccess, RoundEnd, Shared, node_setup, outage, reload};
+use super::{FeeAccess, RoundEnd, Shared, limits, node_setup, outage, reload};
 use crate::events::report;
 use crate::node::Probe;
 use debal_fees_history::FeeHistory;
@@ -27,8 +27,10 @@ const FAILED_FORWARDS_QUEUE: usize = 10_000;
 
 pub(super) async fn run(shared: &Shared, node: &dyn Payer, stopping: watch::Receiver<bool>) {
     let probe = shared.context.node.probe();
+    let managing = manage(shared, node, &probe, stopping.clone());
+    let work = futures::future::join(managing, limits::run(shared, stopping));
     tokio::select! {
-        () = manage(shared, node, &probe, stopping) => {}
+        _ = work => {}
         () = outage::watch(shared, &probe) => {}
         () = node_setup::watch(shared) => {}
         () = reload::watch(shared) => {}
@@ -94,6 +96,7 @@ async fn manage(
     tokio::select! {
         () = rounds.run(config.keeping.every, &watcher, probe) => {}
         () = follow_node => {}
+        () = watcher.poll_lifted_limits() => {}
     }
 }
 

@@ -16,6 +16,9 @@ pub(crate) struct Requirements {
     /// `rebalancing.mode`, if the operator has set it.
     pub(crate) mode: Option<Mode>,
     pub(crate) has_rules: bool,
+    pub(crate) announces_limits: bool,
+    /// A macaroon that could not restore them would leave them lowered.
+    pub(crate) has_lowered_limits: bool,
     pub(crate) in_group: bool,
     /// The cycles of a version 1 network settle on the node.
     pub(crate) legs: bool,
@@ -26,10 +29,14 @@ pub(crate) struct Requirements {
 impl Requirements {
     pub(crate) fn of(config: &AgentConfig, liquidity: &LiquidityConfig) -> Self {
         let lightning = config.lightning.as_ref();
+        let directory = DataDir::new(&config.data_dir);
+        let mut limits = directory.limit_records().into_iter().flatten();
         Self {
             mode: liquidity.mode(),
             has_rules: config.fees.is_some(),
-            in_group: DataDir::new(&config.data_dir).has_group() || !liquidity.rings.is_empty(),
+            announces_limits: liquidity.announces_limits(),
+            has_lowered_limits: limits.any(|record| record.needs_restoring()),
+            in_group: directory.has_group() || !liquidity.rings.is_empty(),
             legs: lightning.is_some_and(|node| node.settle) && config.is_version_1(),
             finds_peers: lightning.is_some_and(|node| node.find_peers),
             swaps: liquidity.has_swaps(),
@@ -38,6 +45,11 @@ impl Requirements {
 
     fn acts(&self) -> bool {
         matches!(self.mode, Some(Mode::Suggest | Mode::Act))
+    }
+
+    /// The same without fee changes and announced limits.
+    pub(crate) const fn without_policies(self) -> Self {
+        Self { has_rules: false, announces_limits: false, has_lowered_limits: false, ..self }
     }
 
     /// Whether it pays for a group's cycles and rebates.
@@ -49,7 +61,10 @@ impl Requirements {
     pub(crate) fn tasks(&self) -> Vec<Task> {
         let is_needed = |task: &Task| match task {
             Task::Observe => !self.legs || self.mode.is_some() || self.swaps,
-            Task::Fees => self.acts() && self.has_rules,
+            Task::Fees => {
+                self.has_lowered_limits
+                    || (self.acts() && (self.has_rules || self.announces_limits))
+            }
             Task::Settle => self.acts() || self.legs || self.joins_cycles(),
             Task::Join => self.finds_peers || self.in_group,
         };
@@ -111,9 +126,10 @@ impl MissingPermissions {
             is_missing.then(|| format!("lnd's macaroon does not allow {what}. {advice}"))
         };
         let of_group = ["SubscribeCustomMessages", "SendCustomMessage", "SendPaymentV2"];
+        let policies = if requirements.has_rules { "fee changes" } else { "announced limits" };
         Self {
             payments: check(&["SendToRouteV2", "AddHoldInvoice", "SettleInvoice"], "payments"),
-            fees: check(&["UpdateChannelPolicy"], "fee changes"),
+            fees: check(&["UpdateChannelPolicy"], policies),
             group: check(&of_group, "the group's messages and rebates")
                 .filter(|_| requirements.in_group),
         }

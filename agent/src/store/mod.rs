@@ -15,7 +15,8 @@ pub(crate) use trusted::{GroupTrust, StoredKey, Trusted};
 pub(crate) use writer::HistoryWriter;
 
 use debal_crypto::SeedFile;
-use debal_fees_history::FeeHistory;
+use debal_fees::announced::LimitRecord;
+use debal_fees_history::{FeeHistory, HistoryError};
 use debal_keeper::{Book, BookError};
 use debal_store::{DirLock, LockError};
 use std::io;
@@ -96,6 +97,15 @@ impl DataDir {
     pub(crate) fn fee_history_owner(&self) -> Option<String> {
         let history = FeeHistory::open_read_only(&self.fee_history()).ok()?;
         Some(history.owner().ok()??.pubkey)
+    }
+
+    /// The records of announced limits; none before a first pass has created the history.
+    pub(crate) fn limit_records(
+        &self,
+    ) -> Result<impl Iterator<Item = LimitRecord> + use<>, HistoryError> {
+        let path = self.fee_history();
+        let records = path.exists().then(|| FeeHistory::open_read_only(&path)?.limit_records());
+        Ok(records.transpose()?.unwrap_or_default().into_values())
     }
 
     /// The directory in which commands keep the books of a node that has no agent.

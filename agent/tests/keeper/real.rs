@@ -11,7 +11,7 @@ use std::path::Path;
 use std::time::Duration;
 
 /// The `[lightning]` table for node 0 of a ring, with exactly the permissions of these tasks.
-fn real(lab: &lab::Lab, place: &Path, tasks: &[Task]) -> String {
+pub fn real(lab: &lab::Lab, place: &Path, tasks: &[Task]) -> String {
     let file = place.join(format!("{}.macaroon", tasks.len()));
     let line = bake_macaroon(tasks);
     let save = format!("--save_to={}", file.display());

@@ -4,6 +4,7 @@ import * as activity from "./activity.js";
 import { allow, isAdmin } from "./admin.js";
 import { ask, door, enter, follow, leave, member, tryAsk } from "./agent.js";
 import * as capacity from "./capacity.js";
+import * as failures from "./failures.js";
 import * as channelView from "./channel.js";
 import * as channels from "./channels.js";
 import * as cluster from "./cluster.js";
@@ -112,6 +113,7 @@ function render() {
   const selected = rings.show(status, views.current().view);
   network.show(selected.cycles?.network, selected.group?.members, rings.selectedLabel());
   capacity.show(status);
+  failures.show(status);
   earnings.show(known, status, all, names);
   panels.requests(status);
   panels.htlcs(status, names);

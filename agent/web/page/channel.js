@@ -4,6 +4,7 @@ import { tryAsk } from "./agent.js";
 import { standing } from "./channels.js";
 import { chart, dayName } from "./chart.js";
 import { costs, income } from "./earnings.js";
+import { failedText, limitText } from "./failures.js";
 import { age, byId, capitalized, el, keep, number, percent, ppm, put, sat, span, spaced } from "./words.js";
 
 const part = name => byId("channel").querySelector(name);
@@ -26,6 +27,8 @@ function facts(channel, why, earned) {
     channel.fee_ppm != null && ["Our fee", `${ppm(channel.fee_ppm)} + ${number(channel.base_fee_msat)} msat`],
     channel.peer_fee_ppm != null && ["Peer's fee", `${ppm(channel.peer_fee_ppm)} + ${number(channel.peer_base_fee_msat)} msat`],
     channel.splice && ["Splice", channel.splice.incoming_msat > 0 ? `Pending; it will add ${sat(channel.splice.incoming_msat)} of local balance` : "Pending; the capacity and the balance allow for it"],
+    channel.limit && ["Our max_htlc", limitText(channel.limit)],
+    ["Failed for lack of balance", failedText(channel.failed_forwards)],
     channel.locked_msat > 0 && ["In flight", sat(channel.locked_msat)],
     forecast?.depletion_s?.[0] != null && ["Depleted in (10 / 50 / 90 %)", times(forecast.depletion_s)],
     forecast?.saturation_s?.[0] != null && ["Full in (10 / 50 / 90 %)", times(forecast.saturation_s)],

@@ -2,6 +2,8 @@
 //!
 //! Names come from other nodes: here they are text and nothing else.
 
+#[doc(hidden)]
+pub mod failures;
 mod group;
 #[doc(hidden)]
 pub mod ring;

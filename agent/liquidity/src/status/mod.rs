@@ -7,6 +7,7 @@ mod capacity;
 mod election;
 mod explanation;
 mod group;
+mod limits;
 mod network;
 mod proposals;
 mod scid;
@@ -20,6 +21,7 @@ pub use group::{
     BidSummary, CycleStatus, CycleSummary, CycleTotals, EstimatorScores, GroupMember, GroupState,
     GroupStatus, INVITED_GROUP, MemberTrust, UnverifiedRebate,
 };
+pub use limits::{FailedForwards, LimitStatus};
 pub use network::{ImbalanceSample, NetworkChannel, NetworkNode, NetworkStatus};
 pub use proposals::{Change, FeePolicy, FeeProposal, Proposals, Proposed, RebalanceProposal};
 pub use scid::Scid;
@@ -98,6 +100,8 @@ pub struct Status {
     pub has_own_payments: bool,
     /// Why the agent cannot see those payments, unless a warning says so.
     pub unread_payments: Option<String>,
+    /// The forwards that failed for lack of balance; `None` if they are unknown.
+    pub failed_forwards: Option<FailedForwards>,
     /// The open channels.
     pub channels: Vec<ChannelStatus>,
     /// The HTLCs that expire first.
@@ -208,6 +212,10 @@ pub struct ChannelStatus {
     pub peer_fee_ppm: Option<i64>,
     /// The peer's base fee.
     pub peer_base_fee_msat: Option<i64>,
+    /// Our largest HTLC; `None` until the graph has our policy.
+    pub limit: Option<LimitStatus>,
+    /// The forwards that failed for lack of its balance; `None` if they are unknown.
+    pub failed_forwards: Option<FailedForwards>,
 }
 
 impl ChannelStatus {

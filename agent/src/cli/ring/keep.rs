@@ -6,8 +6,8 @@ use super::{AgentState, Host, parse_name};
 use crate::cli::group::{confirm, print_stderr};
 use crate::cli::{Failure, Shown, older_agent, permissions};
 use crate::config::{
-    AgentConfig, Changes, GOAL, LiquidityConfig, MODE, NewList, Placement, PlacementError,
-    RingName, Sources,
+    ANNOUNCE_LIMITS, AgentConfig, Changes, GOAL, LiquidityConfig, MODE, NewList, Placement,
+    PlacementError, RingName, Sources,
 };
 use crate::group::RingChange;
 use crate::node::{MissingPermissions, NodeClient, Requirements};
@@ -41,6 +41,9 @@ pub(super) fn run(
     // Loans need no approval, so an operator who approves purchases can go on doing so.
     let mode = liquidity.mode().filter(|mode| *mode == Mode::Suggest).unwrap_or(Mode::Act);
     let mut changes = node_settings(host, &liquidity, &placement, mode)?;
+    if options.announce_limits {
+        changes.insert(ANNOUNCE_LIMITS.to_owned(), Some("true".to_owned()));
+    }
     let settings = changed_settings(host, &changes);
     changes.insert(placement.ring.key(), Some(entries.join(",")));
 

@@ -39,6 +39,7 @@ pub fn file(name: &str) -> Option<File> {
         "cluster.css" => (STYLE, include_str!("../../page/cluster.css")),
         "cluster.js" => (SCRIPT, include_str!("../../page/cluster.js")),
         "admin.js" => (SCRIPT, include_str!("../../page/admin.js")),
+        "failures.js" => (SCRIPT, include_str!("../../page/failures.js")),
         "capacity.js" => (SCRIPT, include_str!("../../page/capacity.js")),
         "channel.js" => (SCRIPT, include_str!("../../page/channel.js")),
         "chart.js" => (SCRIPT, include_str!("../../page/chart.js")),

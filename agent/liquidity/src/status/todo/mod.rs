@@ -5,6 +5,7 @@ mod capacity;
 mod fees;
 mod gains;
 mod item;
+mod limits;
 mod payments;
 mod trust;
 mod voters;
@@ -13,6 +14,7 @@ mod voters;
 mod tests;
 
 pub use item::{Priority, Remedy, TodoItem, TodoKind, TodoPeer};
+pub use limits::LimitFindings;
 pub use payments::{PaymentFindings, RecentSwap};
 pub use voters::third_voter_item;
 
@@ -46,6 +48,8 @@ pub struct Findings {
     pub has_fee_rules: bool,
     /// The fee learner's question on the origin of the initial rates.
     pub start_question: Option<String>,
+    /// The state of announced limits.
+    pub limits: LimitFindings,
     /// Swaps, and the rebalances of other tools.
     pub payments: PaymentFindings,
     /// The errors of `debal doctor`, each with its fix.
@@ -142,6 +146,7 @@ impl Status {
         items.extend(rules.limits());
         items.extend(rules.learning_start());
         items.extend(rules.unequal_fees());
+        items.extend(rules.announced_limits());
         items.extend(rules.overdue_rebates());
         items.extend(rules.unverified_rebates());
         items.extend(rules.for_each_group(GroupStatus::third_voter_todo));

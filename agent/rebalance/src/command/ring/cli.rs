@@ -104,6 +104,10 @@ pub struct SetupOptions {
     /// channels are balanced at once. The limits also apply to your other rings.
     #[arg(long, requires = "set_up")]
     pub one_owner: bool,
+    /// Also lower the max_htlc of each depleted public channel, so that senders avoid it. Everyone
+    /// then sees roughly how much such a channel holds.
+    #[arg(long, requires = "set_up")]
+    pub announce_limits: bool,
     /// Skip the confirmation prompt of --write, which is shown only on a terminal.
     #[arg(long, short, requires = "set_up")]
     pub yes: bool,

@@ -208,6 +208,7 @@ pub(super) const WITHOUT_LIMIT: &[&str] = &[
     "rebalancing.fees_peer_sat",
     "rebalancing.cooldown_h",
     // Fee policies.
+    "policy.announce_limits",
     "fees.rules",
     "fees.auto_rollback",
     "fees.circuitbreaker",

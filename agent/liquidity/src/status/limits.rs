@@ -1,0 +1,40 @@
+//! The forwards that fail for lack of balance, and the limit that keeps them away.
+
+use serde::{Deserialize, Serialize};
+
+/// The forwards that have failed for lack of balance, as of the last pass.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FailedForwards {
+    /// Those of today and the six UTC days before.
+    pub week: u64,
+    /// Those of the seven days before that; `None` if recording began later.
+    pub previous_week: Option<u64>,
+    /// When recording began.
+    pub since_unix_ms: u64,
+}
+
+impl FailedForwards {
+    /// The sum of two channels' counts.
+    #[must_use]
+    pub fn plus(self, other: Self) -> Self {
+        let previous_weeks = self.previous_week.zip(other.previous_week);
+        Self {
+            week: self.week.saturating_add(other.week),
+            previous_week: previous_weeks.map(|(own, other)| own.saturating_add(other)),
+            ..self
+        }
+    }
+}
+
+/// The largest HTLC that a channel announces.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LimitStatus {
+    /// The limit in force.
+    pub max_htlc_msat: u64,
+    /// The operator's own limit.
+    pub ceiling_msat: u64,
+    /// Why it is lowered or not, for people.
+    pub reason: String,
+}

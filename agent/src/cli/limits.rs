@@ -1,0 +1,194 @@
+//! `debal limits`: lists the lowered limits, and restores them without the agent.
+
+use super::report::{Entry, paragraph, table};
+use super::show::sat;
+use super::{Failure, Shown, agent};
+use crate::config::{AgentConfig, Baking, LiquidityConfig, NodeAccess};
+use crate::daemon::configured_node;
+use crate::liquidity::{is_excluded, now_s};
+use crate::node::{MissingPermissions, NodeClient, Requirements};
+use crate::store::DataDir;
+use debal_fees::announced::Reason;
+use debal_fees::state::Channel;
+use debal_fees_history::FeeHistory;
+use debal_fees_manager::{Announcer, Treatment};
+use debal_liquidity::Settings;
+use debal_store::LockError;
+use debal_types::ChannelId;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Restore your own limits, as the agent does when it stops.
+    #[arg(long)]
+    restore: bool,
+    /// Also raise each limit that looks lowered and has no record, as after a lost data directory.
+    /// It becomes the channel's maximum. This also works while the agent runs.
+    #[arg(long, requires = "restore")]
+    unrecorded: bool,
+    /// The configuration file [default: debal.toml in the data directory].
+    #[arg(long, value_name = "FILE", value_parser = super::args::home_path())]
+    config: Option<PathBuf>,
+    /// The agent's data directory.
+    #[arg(long, value_name = "DIR", env = "DEBAL_DATA_DIR")]
+    #[arg(value_parser = super::args::home_path())]
+    data_dir: Option<PathBuf>,
+}
+
+/// A channel's limit, and the one that it returns to.
+struct Row {
+    channel: ChannelId,
+    lowered_msat: u64,
+    ceiling_msat: u64,
+}
+
+fn failed(error: impl std::fmt::Display) -> Failure {
+    Failure::failed(error.to_string())
+}
+
+pub(super) fn run(args: Args) -> Result<Shown, Failure> {
+    let path = agent::existing_config(args.config, args.data_dir)?;
+    let sources = agent::sources(Some(path), Vec::new());
+    let config = AgentConfig::load(sources.clone())?;
+    let directory = DataDir::new(&config.data_dir);
+    if !args.restore {
+        return list(&directory);
+    }
+
+    if !directory.is_owned_by_us() {
+        return Err(failed("run this command as the user that owns the data directory"));
+    }
+    let lock = match directory.lock() {
+        Err(LockError::Held { .. }) if args.unrecorded => None,
+        Err(LockError::Held { .. }) => {
+            return Err(failed(
+                "the agent is running; `debal stop` or `debal set policy.announce_limits false` \
+                 restores the limits",
+            ));
+        }
+        lock => Some(lock.map_err(failed)?),
+    };
+
+    let restoration = Restoration {
+        node: writing_node(&config)?,
+        settings: LiquidityConfig::load(&sources)?.settings,
+        directory,
+        includes_unrecorded: args.unrecorded,
+        is_agent_running: lock.is_none(),
+    };
+    super::node_books::block_on(restoration.run())
+}
+
+/// The paragraph of `debal privacy`.
+pub(super) fn privacy() -> String {
+    let text = "With policy.announce_limits, everyone can see which of your public channels are \
+                depleted, their balance to within a factor of about two, and when it changes. \
+                Among parallel channels that is the largest balance, even a private one's. \
+                `debal limits` lists the lowered limits.";
+    format!("\n{}", debal_text::wrapped(text, 0))
+}
+
+fn list(directory: &DataDir) -> Result<Shown, Failure> {
+    let records = directory.limit_records().map_err(failed)?;
+    let lowered = records.filter(|record| record.is_lowered() && record.missing_since_s.is_none());
+    let rows = lowered.map(|record| Row {
+        channel: ChannelId(record.channel),
+        lowered_msat: record.announced_msat,
+        ceiling_msat: record.ceiling_msat,
+    });
+
+    let (json, text) = show(&rows.collect::<Vec<_>>(), "own limit sat");
+    let text = text.unwrap_or_else(|| "No limit is lowered.\n".to_owned());
+    Ok(Shown::new(json!({ "lowered": json }), text))
+}
+
+fn show(rows: &[Row], ceiling_heading: &str) -> (Value, Option<String>) {
+    let object = |row: &Row| {
+        let Row { channel, lowered_msat, ceiling_msat } = row;
+        let channel = channel.to_string();
+        json!({ "channel": channel, "lowered_msat": lowered_msat, "ceiling_msat": ceiling_msat })
+    };
+    let cells = |row: &Row| {
+        let amounts = [row.lowered_msat, row.ceiling_msat].map(|msat| Entry::Number(sat(msat)));
+        [Entry::Text(row.channel.to_string())].into_iter().chain(amounts).collect()
+    };
+
+    let cells: Vec<Vec<Entry>> = rows.iter().map(cells).collect();
+    let headings = ["channel", "lowered to sat", ceiling_heading];
+    (rows.iter().map(object).collect(), (!rows.is_empty()).then(|| table(&headings, &cells)))
+}
+
+/// The node, with lnd's admin macaroon if the agent's cannot set policies.
+fn writing_node(config: &AgentConfig) -> Result<NodeClient, Failure> {
+    let node = configured_node(config)?;
+    let needs = Requirements { has_lowered_limits: true, ..Requirements::default() };
+    let is_missing = MissingPermissions::of(&node, &needs).fees.is_some();
+    let (NodeAccess::Lnd(place), true) = (&node.access, is_missing) else { return Ok(node) };
+
+    super::group::print_stderr(
+        "The agent's macaroon cannot set policies; trying admin.macaroon.\n",
+    );
+    let place = debal_lnd::Place { macaroon: None, ..place.clone() };
+    let admin = Baking { place, file: PathBuf::new() }.admin_place();
+    Ok(NodeClient::new(NodeAccess::Lnd(admin)))
+}
+
+struct Restoration {
+    node: NodeClient,
+    settings: Settings,
+    directory: DataDir,
+    includes_unrecorded: bool,
+    is_agent_running: bool,
+}
+
+impl Restoration {
+    async fn run(mut self) -> Result<Shown, Failure> {
+        let history = FeeHistory::open(&self.directory.fee_history()).map_err(failed)?;
+        let ids = history.channel_ids().map_err(failed)?;
+        self.settings.follow_channels(|id| ids.current(id));
+        let mut announcer = Announcer::new(self.node.fees().await.map_err(failed)?, history);
+
+        let records = self.directory.limit_records().map_err(failed)?;
+        let of_agent = records.filter(|record| self.is_agent_running && record.is_in_use());
+        let of_agent: BTreeSet<u64> = of_agent.map(|record| record.channel).collect();
+        let treatment = |channel: &Channel| {
+            if of_agent.contains(&channel.chan_id) {
+                Treatment::Skip
+            } else if is_excluded(&self.settings, channel) {
+                Treatment::Restore(Reason::Excluded)
+            } else if self.includes_unrecorded {
+                Treatment::Reset
+            } else {
+                Treatment::Restore(Reason::Disabled)
+            }
+        };
+        let no_failures = BTreeSet::new();
+        let now_s = now_s().cast_signed();
+        let sent = announcer.update(treatment, &no_failures, now_s).await.map_err(failed)?;
+        let read_back = announcer.update(treatment, &no_failures, now_s).await.map_err(failed)?;
+
+        let restored = sent.iter().filter(|limit| limit.has_changed()).map(|limit| Row {
+            channel: ChannelId(limit.graph_id),
+            lowered_msat: limit.previous_msat,
+            ceiling_msat: limit.announced_msat,
+        });
+        let (restored, text) = show(&restored.collect::<Vec<_>>(), "restored to sat");
+        let mut text = text.unwrap_or_else(|| "No limit was restored.\n".to_owned());
+
+        let mut notes = Vec::new();
+        for limit in &read_back {
+            let channel = ChannelId(limit.graph_id);
+            if let Some(error) = &limit.error {
+                notes.push(format!("{channel} was not restored: {error}"));
+            } else if limit.reason == Reason::Unrecorded {
+                notes.push(format!("{channel}: {}; --unrecorded raises it", limit.reason));
+            }
+        }
+        text.extend(notes.iter().map(|note| paragraph(note)));
+
+        let code = u8::from(read_back.iter().any(|limit| limit.error.is_some()));
+        Ok(Shown { json: json!({ "restored": restored, "notes": notes }), text, code })
+    }
+}

@@ -108,7 +108,7 @@ impl Harness {
 
     /// Writes a node's macaroon for `task`, less some methods.
     pub fn bake(&self, node: usize, task: &str, without: &[&str]) {
-        let printed = self.json(node, &["permissions", task]);
+        let printed = self.agents[node].json(&format!("permissions {task}"));
         let line = printed["bake_macaroon"].as_str().unwrap();
         let save = format!("--save_to={}", self.data_dir(node).join("debal.macaroon").display());
         let uris = line.split(' ').filter(|word| word.starts_with("uri:"));

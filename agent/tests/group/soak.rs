@@ -3,8 +3,10 @@
 
 use crate::cycles::{has_htlcs, number, total};
 use crate::harness::{Harness, channel};
+use debal_fees::announced::is_step;
 use debal_test_support::{needs, seed};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 const MEMBERS: [usize; 4] = [0, 1, 2, 3];
@@ -13,6 +15,8 @@ const EPOCH_MS: u64 = 5_000;
 const BUDGET_SAT: i64 = 1_000;
 /// Customers' payments between two disturbances.
 const PAYMENTS_PER_STEP: usize = 5;
+/// The longest that an announced limit may stay below the balance while agent and node run.
+const LOW_LIMIT_MAX: Duration = Duration::from_secs(120);
 
 struct Soak {
     harness: Harness,
@@ -22,6 +26,10 @@ struct Soak {
     root_keys: [u64; 4],
     /// The point of the additional channel, while it is open.
     extra_channel: Option<String>,
+    /// By member and channel point: since when the limit has been below the balance.
+    low_limits: [BTreeMap<String, Instant>; 4],
+    /// How often a channel was seen with a lowered limit.
+    lowered_readings: usize,
 }
 
 /// What an agent's process holds.
@@ -39,16 +47,24 @@ impl Soak {
         ring.iter_mut().for_each(|channel| channel.policies[1].ppm = 600);
         let customers = [channel(4, 0, 600_000, 300), channel(2, 5, 600_000, 300)];
         let mut harness = Harness::new(6, &[&ring[..], &customers].concat());
+        // Rebalancing keeps the channels above the default theta, where no limit would be lowered.
         let settings = format!(
             "[rebalancing]\nmode = \"act\"\nenforce_target = true\nbudget_day_sat = {BUDGET_SAT}\n\
-             cooldown_h = 0\n"
+             cooldown_h = 0\n[policy]\nannounce_limits = true\ntheta = 0.45\n"
         );
         for member in MEMBERS {
-            harness.configure(member, "group", &settings);
+            harness.configure(member, "group fees", &settings);
             harness.start(member);
         }
         harness.form_group(&MEMBERS, EPOCH_MS);
-        Self { harness, random: seed(), root_keys: [0; 4], extra_channel: None }
+        Self {
+            harness,
+            random: seed(),
+            root_keys: [0; 4],
+            extra_channel: None,
+            low_limits: Default::default(),
+            lowered_readings: 0,
+        }
     }
 
     fn below(&mut self, limit: usize) -> usize {
@@ -78,10 +94,12 @@ impl Soak {
                     agent.kill()
                 }
                 agent.start();
+                self.low_limits[member].clear();
             }
             0..=2 => {
                 self.harness.stop_node(member);
                 self.harness.start_node(member);
+                self.low_limits[member].clear();
             }
             3 => self.revoke_macaroon(member),
             _ => self.open_or_close_channel(),
@@ -115,6 +133,34 @@ impl Soak {
         let Harness { runtime, network, .. } = &self.harness;
         self.harness.until("the close", || network.ground(|ground| ground.cli(1, &close)).is_ok());
         runtime.block_on(network.mine(6)).unwrap();
+    }
+
+    fn check_limits(&mut self, member: usize) {
+        let key = self.harness.key(member);
+        let node = self.harness.lncli(member, &["getnodeinfo", "--include_channels", key]);
+        let listed = self.harness.lncli(member, &["listchannels"]);
+        let mut low = BTreeMap::new();
+
+        for channel in listed["channels"].as_array().unwrap() {
+            let point = channel["channel_point"].as_str().unwrap();
+            let mut edges = node["channels"].as_array().unwrap().iter();
+            let Some(edge) = edges.find(|edge| edge["chan_point"] == point) else { continue };
+            let policy =
+                &edge[if edge["node1_pub"] == key { "node1_policy" } else { "node2_policy" }];
+            if policy.is_null() {
+                continue;
+            }
+
+            let limit_msat = number(&policy["max_htlc_msat"]);
+            let reserve_sat = number(&channel["local_constraints"]["chan_reserve_sat"]);
+            self.lowered_readings += usize::from(is_step(limit_msat.unsigned_abs()));
+            if limit_msat / 1_000 < number(&channel["local_balance"]) - reserve_sat {
+                let since = self.low_limits[member].remove(point).unwrap_or_else(Instant::now);
+                assert!(since.elapsed() < LOW_LIMIT_MAX, "member {member}: {policy} {channel}");
+                low.insert(point.to_owned(), since);
+            }
+        }
+        self.low_limits[member] = low;
     }
 
     fn usage(&self) -> Usage {
@@ -183,6 +229,7 @@ fn a_group_keeps_exact_books_through_restarts_and_changes() {
         for _ in 0..PAYMENTS_PER_STEP {
             soak.pay(CUSTOMERS[payer], CUSTOMERS[1 - payer]);
             std::thread::sleep(Duration::from_secs(2));
+            MEMBERS.into_iter().for_each(|member| soak.check_limits(member));
         }
         let third = usize::try_from(3 * started.elapsed().as_secs() / length.as_secs()).unwrap();
         let Some(peak) = peaks.get_mut(third) else { break };
@@ -197,6 +244,8 @@ fn a_group_keeps_exact_books_through_restarts_and_changes() {
     let cycles = MEMBERS.map(|member| total(&soak.harness, member, "committed"));
     let epoch = &soak.harness.group_status(0)["epoch"];
     println!("epoch {epoch}, cycles {cycles:?}, peaks {peaks:?}");
+    println!("{} readings of a lowered limit", soak.lowered_readings);
+    assert!(soak.lowered_readings > 0);
     assert!(cycles.iter().any(|count| *count > 0));
     let [_, middle, last] = peaks;
     assert!(last.heap_kb <= middle.heap_kb * 11 / 10 && last.files <= middle.files + 4);

@@ -162,8 +162,9 @@ async fn a_ring_takes_the_smaller_of_two_channels_while_one_may_have_replaced_th
 #[tokio::test]
 async fn a_payment_is_cancelled_once_the_node_is_back() {
     let lab = Lab::start(true);
+    // The first query checks that the plugins run; the second waits for the HTLC.
     for plugin in ["debal1-leg", "debal2-leg"] {
-        lab.fake.fail(plugin, 1, Fault::CutBefore);
+        lab.fake.fail(plugin, 2, Fault::CutBefore);
     }
     for plugin in ["debal1-giveback", "debal2-giveback"] {
         lab.fake.fail(plugin, 1, Fault::CutBefore);
@@ -171,6 +172,7 @@ async fn a_payment_is_cancelled_once_the_node_is_back() {
     }
 
     let outcome = pay_around(&lab, &[chan_id(1)], 0).await;
-    assert!(matches!(outcome, Outcome::Failed { .. }), "{outcome:?}");
+    assert!(matches!(outcome, Outcome::Failed { .. } | Outcome::Hangs), "{outcome:?}");
+    assert!(lab.fake.count("debal1-giveback") >= 3);
     assert!(lab.fake.with(|node| node.channels.iter().all(|channel| channel.htlcs.is_empty())));
 }

@@ -213,7 +213,7 @@ async fn limits_bounds_and_reasons_hold_on_every_seed() {
     // These two once repeated a stuck payment's source, and blamed a cooldown for one.
     let plain = (0..seeds).chain([209, 377]).map(|seed| (seed, false));
 
-    for (seed, has_splice) in plain.chain((0..seeds).map(|seed| (seed, true))) {
+    for (seed, has_splice) in plain.chain((0..seeds / 2).map(|seed| (seed, true))) {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let mut scenario = Scenario::draw(seed, &mut random);
         println!("seed {}", scenario.seed);

@@ -10,8 +10,10 @@ const CRATES: [(&str, &str); 5] = [
     ("debal_bench", "sim-cluster/lab/bench/src/"),
     ("debal_lab", "sim-cluster/lab/src/"),
 ];
-/// The command lines that start the commands of both generations.
-const SEAMS: [&str; 3] = [
+/// The command lines that start the commands of both generations, and a released error type that
+/// has variants for both.
+const SEAMS: [&str; 4] = [
+    "sim-cluster/lab/bench/src/error.rs",
     "sim-cluster/lab/train/src/cli/",
     "sim-cluster/lab/src/bench.rs",
     "sim-cluster/lab/src/tools/mod.rs",

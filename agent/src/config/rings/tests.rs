@@ -93,3 +93,19 @@ fn a_name_cannot_be_a_path_an_option_or_another_spelling() {
         assert!(name.parse::<RingName>().is_err(), "{name:?}");
     }
 }
+
+#[test]
+fn only_the_last_ring_leaves_a_remainder() {
+    let directory = tempfile::tempdir().unwrap();
+    let text = "[lightning]\ncln_rpc = 'a'\n[rebalancing]\nmode = 'act'\ngoal = 'balance'\n\
+                [group]\nprivate_channels = true\nshare_demand = false\n";
+    let file = SettingsFile::new(with_file(&directory, text));
+    file.set(&[("group.rings.east".to_owned(), Some(list(&[0, 1])))].into()).unwrap();
+
+    let remainder = |ended: &str| file.remainder_after(&ended.parse().unwrap()).unwrap();
+    assert!(remainder("west").is_none());
+    assert_eq!(
+        remainder("east").unwrap().command,
+        "debal set mode observe --unset rebalancing.goal --unset group.private_channels"
+    );
+}

@@ -73,6 +73,12 @@ fn false_verdict(screen: &Screen<'_>, group: &GroupStatus) -> Option<String> {
         _ if verdict.cause == RingCause::Paused => Some("it is not paused"),
         RingState::Working => is_short.then_some("one of its channels stays short"),
         RingState::Forming => is_complete.then_some("all have joined"),
+        // A member of every loop may be offline.
+        _ if verdict.cause == RingCause::Offline
+            && group.members.iter().any(|member| !member.online) =>
+        {
+            None
+        }
         _ => (is_balanced && is_complete).then_some("all channels are within their thresholds"),
     };
     Some(format!("\"{}. {}\", although {}", verdict.title, verdict.reason, truth?))

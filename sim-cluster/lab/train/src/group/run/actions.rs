@@ -12,9 +12,7 @@ use debal_cycles::limits::{INVOICE_EXPIRY_S, OBSERVATIONS};
 use debal_cycles::participant::{
     Action, CheckedRoutes, GroupReading, Participant, PassReading, Payload, Update,
 };
-use debal_cycles::{
-    Cycle, Effect, Input, InvoiceTerms, Member, NodeKey, OwnCycle, Plan, Statement,
-};
+use debal_cycles::{Cycle, Effect, Input, InvoiceTerms, Member, NodeKey, Plan, Statement};
 use debal_types::Now;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -233,13 +231,11 @@ impl<M: Manager> Run<'_, M> {
 
             let opener = self.places[&cycle.parties[0].node];
             self.agents[opener].update_graph(&self.world, self.now_s);
-            match self.agents[opener].planner.route(cycle) {
-                Ok(route) => {
-                    let nodes = route.iter().map(|hop| hop.to.into()).collect();
-                    let own = OwnCycle::new(nodes, self.hash());
-                    parts.entry(opener).or_default().routes.own.insert(id, own);
-                }
-                Err(error) => _ = self.invalid_route.get_or_insert(error),
+            let hash = self.hash();
+            let routes = &mut parts.entry(opener).or_default().routes;
+            if let Err(error) = self.agents[opener].planner.check_own_cycle(id, cycle, hash, routes)
+            {
+                self.invalid_route.get_or_insert(error);
             }
         }
         parts

@@ -321,8 +321,10 @@ fn an_opener_refuses_the_route_of_its_stuck_payment() {
         OwnCycle { is_blocked: true, ..OwnCycle::new([X, B, Y, A].map(key).into(), [7; 32]) };
     let routes = plan.identified().map(|(id, _)| (id, route.clone())).collect();
 
+    pair.give(B, Input::Plan(plan.clone(), BTreeMap::new()));
     pair.give(A, Input::Plan(plan, routes));
-    assert_eq!(pair.refusals(), [(key(A), Refusal::Credit)]);
+    // The forwarder gets a reason that every release knows.
+    assert_eq!(pair.refusals(), [(key(A), Refusal::Credit), (key(A), Refusal::StuckPayment)]);
 }
 
 #[test]

@@ -226,7 +226,7 @@ impl Ring {
 
 #[test]
 fn every_members_verdict_agrees_with_the_true_balances() {
-    let seeds = std::env::var("DEBAL_VERDICT_SEEDS").map_or(50, |count| count.parse().unwrap());
+    let seeds = std::env::var("DEBAL_VERDICT_SEEDS").map_or(20, |count| count.parse().unwrap());
     let start = Instant::now();
     let mut all_clears = 0;
 

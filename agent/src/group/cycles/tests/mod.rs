@@ -208,15 +208,21 @@ async fn a_summary_outlasts_failed_polls_of_the_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_private_channel_is_counted_only_while_its_other_end_consents() {
-    let mut operator = Operator::new();
-    let mut agent = operator.start().await;
-    operator.group.consent_to_counts(&agent.link, Peer::Carol);
-
+async fn a_private_channel_is_counted_only_if_its_other_end_consents() {
     for peers in [&[Peer::Bob, Peer::Carol][..], &[Peer::Bob]] {
+        let mut operator = Operator::new();
+        let mut agent = Agent::start(&operator.sources, &operator.group);
+        agent
+            .run_until(&mut operator.group, "descriptions", |_, group| group.descriptions() == 4)
+            .await;
+        if peers.contains(&Peer::Carol) {
+            operator.group.consent_to_counts(&agent.link, Peer::Carol);
+        }
+
         let published = agent.observe(&mut operator.group, 2, "counts").await;
-        let counted: Vec<_> = published[0].counts.iter().map(|count| count.channel).collect();
-        assert_eq!(counted, Vec::from_iter(peers.iter().map(|peer| peer.published_id())));
+        let counts = published.iter().flat_map(|sent| &sent.counts);
+        let counted: BTreeSet<_> = counts.map(|count| count.channel).collect();
+        assert_eq!(counted, peers.iter().map(|peer| peer.published_id()).collect());
+        agent.stop().await;
     }
-    agent.stop().await;
 }

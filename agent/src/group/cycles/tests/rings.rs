@@ -173,7 +173,7 @@ async fn a_drained_channel_that_is_not_shared_is_never_called_balanced() {
 
     cycles.group_state(ID).lock().empty_reason = Some(EmptyPlan::Balanced);
     let reason = cycles.empty_reason(group, Some(&network)).unwrap_or_default();
-    assert!(reason.contains("holds 90 % of its channel"), "{reason}");
+    assert!(reason.contains("held 90 % of its channel"), "{reason}");
     agent.stop().await;
 }
 

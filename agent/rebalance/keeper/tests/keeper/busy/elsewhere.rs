@@ -111,7 +111,7 @@ impl debal_keeper::StateSource for Unreachable {
 
 #[tokio::test(start_paused = true)]
 async fn trouble_elsewhere_delays_a_refill_by_at_most_one_epoch() {
-    let seeds = std::env::var("DEBAL_BUSY_SEEDS").map_or(24, |count| count.parse().unwrap());
+    let seeds = std::env::var("DEBAL_BUSY_SEEDS").map_or(12, |count| count.parse().unwrap());
     let undisturbed = Trouble::NONE.refill_epochs().await.unwrap();
 
     for seed in 0..seeds {

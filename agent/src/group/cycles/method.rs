@@ -257,11 +257,12 @@ impl Method for Handle {
         for group in self.state().groups.values() {
             private.extend(group.lock().private().own_names.keys());
         }
-        // If the node does not say which channels are public, none is offered.
+        // No announced channel becomes private, so the last list serves if this reading fails.
         if let Ok(public) = self.rebates.public_channels().await {
-            terms.public = private.iter().map(|own| own.0).chain(public.iter().copied()).collect();
             self.state().public = public;
         }
+        let public = self.state().public.clone();
+        terms.public = private.iter().map(|own| own.0).chain(public).collect();
 
         terms.partners = self.partners(&groups);
         terms.support = self.peer_support(&groups);

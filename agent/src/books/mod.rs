@@ -7,6 +7,7 @@
 pub(crate) mod advice;
 pub(crate) mod commands;
 mod entries;
+pub(crate) mod failed_forwards;
 pub(crate) mod group;
 pub(crate) mod payback;
 pub(crate) mod peers;

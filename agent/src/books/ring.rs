@@ -3,6 +3,7 @@
 //! As in `debal profit`, a forward earns for its outgoing channel, and a rebalance costs its
 //! target.
 
+use super::failed_forwards::FailureCounts;
 use super::{Books, DAY_MS, Result};
 use crate::store::reader::{ON_CHAIN, REBATES, Selection, net_msat, signed};
 use debal_cycles::NodeKey;
@@ -35,6 +36,10 @@ impl Books {
                     week.earned_msat = week.earned_msat.saturating_add_signed(earning.fee_msat);
                 }
             }
+
+            let failures = FailureCounts::read(history, signed(now_ms / 1_000))?;
+            let is_in_ring = |channel: ChannelId| channels.contains_key(&channel.to_string());
+            week.failed_forwards = failures.map(|failures| failures.sum(is_in_ring));
         }
 
         let time_ms = first_day * DAY_MS..u64::MAX;

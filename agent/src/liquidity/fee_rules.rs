@@ -5,12 +5,13 @@
 //! in `suggest` mode after approval, and in `observe` mode never.
 
 use super::Shared;
-use super::failed_forwards::FailureCounts;
 use super::fee_rates::FeeRates;
 use super::warnings::Topic;
+use crate::books::failed_forwards::FailureCounts;
 use crate::config::FeeOptions;
 use crate::fees::{Approvals, Report, keys_not_in_force};
 use debal_fees::learned::RefillCosts;
+use debal_fees::state::Node;
 use debal_fees::{Needs, NodeState, Options, Rules};
 use debal_fees_cli::read_rule_file;
 use debal_fees_history::{FeeHistory, ForwardRow, HistoryError};
@@ -299,7 +300,7 @@ impl<'a> FeeRules<'a> {
         };
         self.recent = std::mem::take(manager.recent_forwards());
         self.read_sales(manager.history(), now_s)?;
-        self.read_failures(&manager, node.state())?;
+        self.count_failures(manager.history(), &node.state().node)?;
         if let Some(approved) = self.approvals.approved(&digest, now_s.unsigned_abs()) {
             manager.only_approved(approved);
         }
@@ -427,11 +428,11 @@ impl<'a> FeeRules<'a> {
             || approvals.book(|book| book.read().capacity.warnings().next().is_some())
     }
 
-    fn read_failures(&self, manager: &Manager<'_>, state: &NodeState) -> Result<(), HistoryError> {
-        let keeps_failures = self.node.keeps_failures();
-        let counts =
-            FailureCounts::read(manager.history(), manager.channel_ids(), state, keeps_failures)?;
-        self.shared.failure_counts.send_replace(counts);
+    fn count_failures(&self, history: &FeeHistory, node: &Node) -> Result<(), HistoryError> {
+        if self.node.keeps_failures() {
+            history.count_kept_failures(&node.failed_forwards, node.now)?;
+        }
+        self.shared.failure_counts.send_replace(FailureCounts::read(history, node.now)?);
         Ok(())
     }
 

@@ -6,7 +6,6 @@
 
 mod connectivity;
 mod drains;
-mod failed_forwards;
 mod fee_rates;
 mod fee_rules;
 mod forecasts;
@@ -38,6 +37,7 @@ pub(crate) use method::{Method, MethodError, MethodKind, reserve_for_cycles};
 pub(crate) use outage::full_disk;
 pub(crate) use preview::group_terms;
 
+use crate::books::failed_forwards::FailureCounts;
 use crate::clock;
 use crate::config::{AgentConfig, ConfigError, FeeOptions, KeepingConfig, LiquidityConfig};
 use crate::doctor::Doctor;
@@ -221,7 +221,7 @@ struct Shared {
     forecasts: Mutex<Forecasts>,
     fee_rates: fee_rates::FeeRates,
     limits: limits::Limits,
-    failure_counts: watch::Sender<Option<failed_forwards::FailureCounts>>,
+    failure_counts: watch::Sender<Option<FailureCounts>>,
     htlcs: htlcs::PendingHtlcs,
     idle_capital: Mutex<Option<idle::IdleCapital>>,
     fee_metrics: FeeMetrics,

@@ -1,6 +1,5 @@
 //! The manager's part of the status, of a channel's explanation and of the to-do list.
 
-use super::failed_forwards::FailureCounts;
 use super::warnings::Topic;
 use super::{LiquidityManager, now_s};
 use crate::config::NodeAccess;
@@ -43,7 +42,7 @@ impl LiquidityManager {
         status.unread_payments =
             self.unread_payments().filter(|why| !status.warnings.contains(why));
         status.failed_forwards =
-            self.shared.failure_counts.borrow().as_ref().map(FailureCounts::total);
+            self.shared.failure_counts.borrow().as_ref().map(|counts| counts.sum(|_| true));
         status.pending_htlcs = self.shared.htlcs.list();
         status
     }
@@ -116,6 +115,7 @@ impl LiquidityManager {
         self.shared.fee_rates.add_to(channel);
         self.shared.limits.add_to(channel);
         let counts = self.shared.failure_counts.borrow();
-        channel.failed_forwards = counts.as_ref().map(|counts| counts.of(channel));
+        channel.failed_forwards =
+            counts.as_ref().map(|counts| counts.sum(|id| id.0 == channel.channel.0));
     }
 }

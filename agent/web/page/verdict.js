@@ -1,6 +1,7 @@
 // Presents a ring's verdict: whether it works, why, what to do, and the week's result. The agent decides and words it.
 
 import { order } from "./admin.js";
+import { period } from "./failures.js";
 import { confirmed, say } from "./panels.js";
 import { age, ago, el, keep, number, put, sat, withCode } from "./words.js";
 
@@ -10,6 +11,7 @@ import { age, ago, el, keep, number, put, sat, withCode } from "./words.js";
  * @property {number} forwards
  * @property {number} earned_msat
  * @property {number} forwards_unix_ms
+ * @property {import("./failures.js").Failed | null} [failed_forwards]
  * @property {number} moved_msat
  * @property {number} cost_msat
  * @property {{ unix_ms: number, amount_msat: number } | null} last_correction
@@ -28,12 +30,13 @@ import { age, ago, el, keep, number, put, sat, withCode } from "./words.js";
 const part = selector => /** @type {HTMLElement} */ (document.querySelector(`#ring-verdict ${selector}`));
 
 /** @param {Week} week */
-function figures({ last_correction: last, forwards, earned_msat, forwards_unix_ms, moved_msat, cost_msat }) {
+function figures({ last_correction: last, forwards, earned_msat, forwards_unix_ms, failed_forwards: failed, moved_msat, cost_msat }) {
   const asOf = age(forwards_unix_ms);
   return [
     ["Last correction", last ? ago(last.unix_ms) : "None", last ? sat(last.amount_msat) : "in 7 days"],
     ["Payments forwarded", number(forwards), asOf ? `in 7 days, as of ${asOf}` : "in 7 days"],
     ["Fees earned", sat(earned_msat), "by those payments"],
+    ["Failed for lack of balance", failed ? number(failed.week) : "Unknown", failed ? period(failed) : "none are recorded"],
     ["Rebalanced", sat(moved_msat), "in 7 days"],
     [cost_msat < 0 ? "Rebalancing gain" : "Rebalancing cost", sat(Math.abs(cost_msat)), "after partners' rebates"],
   ];

@@ -14,19 +14,6 @@ pub struct FailedForwards {
     pub since_unix_ms: u64,
 }
 
-impl FailedForwards {
-    /// The sum of two channels' counts.
-    #[must_use]
-    pub fn plus(self, other: Self) -> Self {
-        let previous_weeks = self.previous_week.zip(other.previous_week);
-        Self {
-            week: self.week.saturating_add(other.week),
-            previous_week: previous_weeks.map(|(own, other)| own.saturating_add(other)),
-            ..self
-        }
-    }
-}
-
 /// The largest HTLC that a channel announces.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]

@@ -142,6 +142,8 @@ pub struct RingWeek {
     pub forwards: u64,
     /// Their fees.
     pub earned_msat: u64,
+    /// The forwards that failed for lack of their balance; `None` if they are unknown.
+    pub failed_forwards: Option<super::FailedForwards>,
     /// The time of that pass.
     pub forwards_unix_ms: u64,
     /// The amount that cycles and circular payments have moved into them.

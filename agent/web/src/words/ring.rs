@@ -45,8 +45,9 @@ pub fn results(week: &RingWeek) -> Vec<String> {
         sat(week.earned_msat),
         as_of.unwrap_or_default()
     );
+    let failed = format!("Failed: {}.", super::failures::counts(week.failed_forwards));
     let Some(last) = week.last_correction else {
-        return vec![format!("{forwards}; no correction.")];
+        return vec![format!("{forwards}; no correction."), failed];
     };
 
     let result = if week.cost_msat < 0 { "gain" } else { "cost" };
@@ -54,5 +55,6 @@ pub fn results(week: &RingWeek) -> Vec<String> {
     vec![
         format!("Last correction: {}, {} ago.", sat(last.amount_msat), span(age_s(last.unix_ms))),
         format!("{forwards}; {} rebalanced at a {result} of {amount}.", sat(week.moved_msat)),
+        failed,
     ]
 }

@@ -17,6 +17,7 @@ const DRAIN_EVERY: Duration = Duration::from_secs(1);
 
 /// `debal stop`.
 pub fn stop(target: &Target) -> Result<Shown, Failure> {
+    let directory = client::directory_of(target).ok().map(DataDir::new);
     // An older agent tells of no legs.
     let status = client::ask(target, &Op::Status).unwrap_or_default();
     let answer = match client::ask(target, &Op::Stop) {
@@ -38,6 +39,7 @@ pub fn stop(target: &Target) -> Result<Shown, Failure> {
         waited += LOOK_EVERY;
     }
     let mut text = "stopped\n".to_owned();
+    text.extend(directory.as_ref().and_then(super::limits::remaining_note));
     let legs = show::legs(&json!({ "legs": status["legs"] })) + &show::open_swaps(&status);
     if !legs.is_empty() {
         text += &legs;

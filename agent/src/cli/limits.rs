@@ -90,7 +90,13 @@ pub(super) fn privacy() -> String {
     format!("\n{}", debal_text::wrapped(text, 0))
 }
 
-fn list(directory: &DataDir) -> Result<Shown, Failure> {
+/// A note for `debal stop`, if the agent could not restore every limit.
+pub(super) fn remaining_note(directory: &DataDir) -> Option<String> {
+    let count = lowered(directory).ok().filter(|rows| !rows.is_empty())?.len();
+    Some(format!("Limits that stay lowered: {count}. Run `debal limits --restore`.\n"))
+}
+
+fn lowered(directory: &DataDir) -> Result<Vec<Row>, Failure> {
     let records = directory.limit_records().map_err(failed)?;
     let lowered = records.filter(|record| record.is_lowered() && record.missing_since_s.is_none());
     let rows = lowered.map(|record| Row {
@@ -98,8 +104,11 @@ fn list(directory: &DataDir) -> Result<Shown, Failure> {
         lowered_msat: record.announced_msat,
         ceiling_msat: record.ceiling_msat,
     });
+    Ok(rows.collect())
+}
 
-    let (json, text) = show(&rows.collect::<Vec<_>>(), "own limit sat");
+fn list(directory: &DataDir) -> Result<Shown, Failure> {
+    let (json, text) = show(&lowered(directory)?, "own limit sat");
     let text = text.unwrap_or_else(|| "No limit is lowered.\n".to_owned());
     Ok(Shown::new(json!({ "lowered": json }), text))
 }

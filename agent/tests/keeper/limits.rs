@@ -134,6 +134,17 @@ async fn a_stop_the_command_and_an_observers_start_each_restore_the_limit() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stop_that_cannot_restore_a_limit_names_the_command() {
+    let mut operator = Operator::new().await;
+    operator.agent.start();
+    operator.wait_for_limit(STEP_SAT);
+
+    operator.lnd.fail("/lnrpc.Lightning/UpdateChannelPolicy", 1, Fault::Refuse("no"));
+    assert!(operator.agent.text("stop").contains("`debal limits --restore`"));
+    assert_eq!(operator.limit_sat(), STEP_SAT);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_a_lost_data_directory_a_to_do_item_offers_the_command() {
     let mut operator = Operator::new().await;
     operator.lnd.with(|node| node.policy(chan_id(2)).max_htlc_msat = STEP_SAT * 1_000);

@@ -2,7 +2,6 @@
 
 use debal_cycles::NodeKey;
 use debal_cycles::lending::WAIT_EPOCHS;
-use debal_fees::announced::is_step;
 use debal_types::ChannelId;
 
 /// A longer list would hide the first step.
@@ -109,14 +108,11 @@ impl Limit {
     fn remedy(&self) -> String {
         let text = match self.kind {
             LimitKind::Disabled { .. } => "`lncli updatechanstatus --action enable` enables it",
-            LimitKind::MaxHtlc { sat, .. } if is_step(sat.saturating_mul(1_000)) => {
-                "an agent raises such a limit with the balance, and gossip takes some minutes; if \
-                 it lasts, that node's `debal why` has the reason"
+            LimitKind::MaxHtlc { .. } => {
+                "if its agent has lowered it, it rises with the balance within minutes; \
+                 otherwise `lncli updatechanpolicy` or the node's fee rules change that"
             }
-            LimitKind::MaxHtlc { .. }
-            | LimitKind::MinHtlc { .. }
-            | LimitKind::Fee { .. }
-            | LimitKind::TimeLock { .. } => {
+            LimitKind::MinHtlc { .. } | LimitKind::Fee { .. } | LimitKind::TimeLock { .. } => {
                 "`lncli updatechanpolicy` or the node's fee rules change that"
             }
             LimitKind::Failure { .. } => "a later epoch tries it again",

@@ -1,7 +1,7 @@
 //! Lowers and restores the channels' largest HTLC, by the rule of [`debal_fees::announced`].
 //!
-//! The operator's limit is on disk before a lower one is sent. Every reading of the node is compared
-//! with those records, so a crash at any point needs no recovery of its own.
+//! The operator's limit is on disk before a lower one is sent. Every reading of the node is
+//! compared with those records, so a crash at any point needs no recovery of its own.
 
 use crate::ceilings::record_key;
 use crate::error::{ManagerError, NodeError};

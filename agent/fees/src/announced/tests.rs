@@ -1,3 +1,5 @@
+//! The rule and the record, with given times.
+
 use super::*;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;

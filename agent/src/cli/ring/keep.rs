@@ -41,17 +41,13 @@ pub(super) fn run(
     // Loans need no approval, so an operator who approves purchases can go on doing so.
     let mode = liquidity.mode().filter(|mode| *mode == Mode::Suggest).unwrap_or(Mode::Act);
     let mut changes = node_settings(host, &liquidity, &placement, mode)?;
-    if options.announce_limits {
-        changes.insert(ANNOUNCE_LIMITS.to_owned(), Some("true".to_owned()));
-    }
+    changes.extend(options.announce_limits.then(|| setting(ANNOUNCE_LIMITS, true)));
     let settings = changed_settings(host, &changes);
     changes.insert(placement.ring.key(), Some(entries.join(",")));
 
     let old_limits = Limits::of(&liquidity.group(&host.config));
     let limits = if options.one_owner { raised(old_limits)? } else { old_limits };
-    for change in limits.changes_from(old_limits) {
-        changes.insert(change.key.to_owned(), Some(change.new_sat.to_string()));
-    }
+    changes.extend(limits.changes_from(old_limits).map(|limit| setting(limit.key, limit.new_sat)));
 
     let outcome = host.ring_state()?.plan(RingChange { settings: &changes, leaves: None })?;
     let outlook = Outlook::read(host, members);
@@ -101,6 +97,10 @@ pub(super) fn run(
         host.wait_for_ring(&placement.ring);
     }
     Ok(shown)
+}
+
+fn setting(key: &str, value: impl ToString) -> (String, Option<String>) {
+    (key.to_owned(), Some(value.to_string()))
 }
 
 /// The ring's name that a file suggests, unless every ring's file could be called so.

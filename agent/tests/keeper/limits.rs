@@ -164,7 +164,7 @@ async fn after_a_lost_data_directory_a_to_do_item_offers_the_command() {
 fn on_a_real_node_only_the_limit_changes() {
     let lab = real::ring();
     let policy = "updatechanpolicy --base_fee_msat=7 --fee_rate_ppm=2001 --time_lock_delta=41 \
-                  --inbound_fee_rate_ppm=-70 --max_htlc_msat=777000000";
+                  --inbound_base_fee_msat=-3 --inbound_fee_rate_ppm=-70 --max_htlc_msat=777000000";
     lab.try_cli(0, &policy.split_whitespace().collect::<Vec<_>>()).unwrap();
     let key = lab.try_cli(0, &["getinfo"]).unwrap()["identity_pubkey"].clone();
     let policies = || -> Vec<Value> {

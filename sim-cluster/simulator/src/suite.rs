@@ -8,8 +8,27 @@ mod keyed_hash;
 pub use keyed_hash::FastSuite;
 
 use debal_crypto::{Identity, NodeId, RealSuite, Suite, VrfError};
-use keyed_hash::hash32;
 use std::sync::Arc;
+
+fn hasher(tag: u8, parts: &[&[u8]]) -> blake3::Hasher {
+    let mut hasher = blake3::Hasher::new();
+    hasher.update(&[tag]);
+    for part in parts {
+        hasher.update(&(part.len() as u64).to_be_bytes());
+        hasher.update(part);
+    }
+    hasher
+}
+
+fn hash32(tag: u8, parts: &[&[u8]]) -> [u8; 32] {
+    *hasher(tag, parts).finalize().as_bytes()
+}
+
+fn hash64(tag: u8, parts: &[&[u8]]) -> [u8; 64] {
+    let mut bytes = [0; 64];
+    hasher(tag, parts).finalize_xof().fill(&mut bytes);
+    bytes
+}
 
 impl FastSuite {
     /// The suite of member `index` in the world of `seed`.

@@ -6,7 +6,24 @@ mod keyed_hash;
 pub(crate) use keyed_hash::FastSuite;
 
 use crate::roster::Member;
-use debal_crypto::{Binding, Digest, Domain, NodeId, Signature, Suite};
+use debal_crypto::{Binding, Digest, Domain, Hasher, NodeId, Signature, Suite};
+
+fn hash32(tag: u8, parts: &[&[u8]]) -> [u8; 32] {
+    let mut hasher = Hasher::new(Domain::MessageDigest);
+    hasher.part(&[tag]);
+    for part in parts {
+        hasher.part(part);
+    }
+    hasher.finish().0
+}
+
+fn hash64(tag: u8, parts: &[&[u8]]) -> [u8; 64] {
+    let first = hash32(tag, parts);
+    let mut bytes = [0; 64];
+    bytes[..32].copy_from_slice(&first);
+    bytes[32..].copy_from_slice(&hash32(9, &[&first]));
+    bytes
+}
 
 impl FastSuite {
     pub(crate) fn new(number: u8) -> Self {

@@ -1,5 +1,6 @@
-//! The stand-in itself. The tests of version 1's election include this file too.
+//! The stand-in itself. The tests of version 1's election include this file, with their own hashes.
 
+use super::{hash32, hash64};
 use debal_crypto::{
     Digest, Domain, NodeId, Secret, Signature, SignatureError, Suite, VrfError, VrfKey, VrfOutput,
     VrfPreout, VrfProof,
@@ -9,26 +10,6 @@ use debal_crypto::{
 #[derive(Clone, Copy, Debug)]
 pub struct FastSuite {
     pub(super) node: NodeId,
-}
-
-fn hasher(tag: u8, parts: &[&[u8]]) -> blake3::Hasher {
-    let mut hasher = blake3::Hasher::new();
-    hasher.update(&[tag]);
-    for part in parts {
-        hasher.update(&(part.len() as u64).to_be_bytes());
-        hasher.update(part);
-    }
-    hasher
-}
-
-pub(super) fn hash32(tag: u8, parts: &[&[u8]]) -> [u8; 32] {
-    *hasher(tag, parts).finalize().as_bytes()
-}
-
-fn hash64(tag: u8, parts: &[&[u8]]) -> [u8; 64] {
-    let mut bytes = [0; 64];
-    hasher(tag, parts).finalize_xof().fill(&mut bytes);
-    bytes
 }
 
 impl Suite for FastSuite {

@@ -75,6 +75,8 @@ pub(super) struct Comments {
     has_one_member_per_line: bool,
     /// Whether all members are numbered as `#1`, `#2` and so on.
     has_hash_numbers: bool,
+    /// Whether a member is written as `KEY alias ADDRESS`, or without the alias.
+    has_separate_addresses: bool,
 }
 
 impl Comments {
@@ -85,7 +87,11 @@ impl Comments {
             keyed.iter().copied().map(before_hash).filter(|text| has_key(text)).collect();
 
         let first_keys = members.iter().filter_map(|text| keys(text).next());
+        let has_address = |text: &&str| {
+            keys(text).next().is_some_and(|key| address::standalone(key.after).next().is_some())
+        };
         Self {
+            has_separate_addresses: members.iter().any(has_address),
             shapes: first_keys.filter_map(|key| LabelShape::of(key.before)).collect(),
             has_one_member_per_line: members.len() > 1
                 && !members.iter().copied().any(has_several_keys),
@@ -113,7 +119,8 @@ impl Comments {
                     let text = "this member seems to be struck out; delete the line, or its marks";
                     list.doubts.push(invalid(line, text));
                 }
-                &text[..text.len() - comment_after(&key, is_table_row).len()]
+                let comment = comment_after(&key, is_table_row, self.has_separate_addresses);
+                &text[..text.len() - comment.len()]
             }
         };
 
@@ -175,15 +182,19 @@ fn is_struck_out(key: &Word<'_>) -> bool {
 }
 
 /// The comment after a member's key, which may be empty. An alias there can precede the address.
-fn comment_after<'a>(key: &Word<'a>, is_table_row: bool) -> &'a str {
+fn comment_after<'a>(key: &Word<'a>, is_table_row: bool, expects_address: bool) -> &'a str {
     let (between, comment) = key.after.split_at(before_hash(key.after).len());
     let is_in_cell = comment.contains(SEPARATORS) && (is_table_row || between.contains(SEPARATORS));
     let first_word = comment.trim_start_matches('#').split(' ').next().unwrap_or_default();
 
-    // As in `KEY Hub#One` and `KEY C# node`, but not in `KEY@host#old`.
+    // As in `KEY Hub#One` and `KEY C# node`, but not in `KEY@host#old`. A longer word before
+    // `# ` is an alias only if other lines have an address there.
     let last_word = between.rsplit_once(char::is_whitespace).map_or("", |(_, word)| word);
-    let is_in_name =
-        last_word.ends_with(char::is_alphanumeric) && !last_word.contains(['@', ':', '.']);
+    let is_in_name = last_word.ends_with(char::is_alphanumeric)
+        && !last_word.contains(['@', ':', '.'])
+        && (first_word.starts_with(char::is_alphanumeric)
+            || last_word.len() == 1
+            || expects_address);
     // As in `KEY (Hub #2)`.
     let is_in_brackets = [('(', ')'), ('[', ']')].iter().any(|(open, close)| {
         between.rfind(*open) > between.rfind(*close) && comment.contains(*close)

@@ -57,7 +57,9 @@ fn is_waived(hops: &[Ends], sat: u64, flow_sat: u64) -> bool {
     let makes_progress = |hop: &Ends| {
         let is_short = hop.held_sat <= SHORTAGE_SHARE * hop.capacity_sat;
         let share = if is_short { PROGRESS_SHARE } else { LARGE_STEP_SHARE };
-        correction_sat as f64 >= hop.capacity_sat * share
+        // The small remainders of served requests would otherwise all be exempt.
+        let moved_sat = if is_short || hop.is_overdue { correction_sat } else { sat };
+        moved_sat as f64 >= hop.capacity_sat * share
     };
     // A member's own payment could take such a route, at the others' fees.
     let improves_every_hop = || hops.iter().all(|hop| hop.gain(0, sat) > 0.0);

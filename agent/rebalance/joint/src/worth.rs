@@ -121,6 +121,7 @@ pub(crate) struct Ends {
     sender_weight: f64,
     receiver_weight: f64,
     pub(crate) is_requested: bool,
+    pub(crate) is_overdue: bool,
 }
 
 impl Ends {
@@ -147,6 +148,7 @@ impl Ends {
             sender_weight: market.forecast.weight(direction.from, direction.to),
             receiver_weight: market.forecast.weight(direction.to, direction.from),
             is_requested: market.is_requested(arc),
+            is_overdue: market.request(arc).is_some_and(|request| request.is_overdue),
         })
     }
 

@@ -39,7 +39,7 @@ const AGENT_COMMANDS: &[&str] = &[
     "channel list",
 ];
 const CONFIG_COMMANDS: &[&str] =
-    &["agent --check", "doctor", "permissions", "permissions --bake", "set"];
+    &["agent --check", "doctor", "permissions", "permissions --bake", "set", "limits"];
 /// Commands that use an agent's node, or one that is named.
 const NODE_COMMANDS: &[&str] = &[REBALANCE, "profit", "advise", "fees snapshot"];
 /// Commands that know no agent.

@@ -11,7 +11,8 @@ pub(super) const NEEDS_RESTART: &str = "The running agent is of an older release
                                         key of this file. It needs a restart.";
 /// The beginning of every release's warning about a file that it has refused.
 const REFUSAL: &str = "Invalid configuration";
-/// An agent reads a saved file after two seconds. Until then, its warning may be about the last one.
+/// An agent reads a saved file after two seconds. Until then, its warning may be about the last
+/// one.
 const RELOAD_TIME: Duration = Duration::from_secs(3);
 /// A busy agent gets this many further seconds.
 const LATE_POLLS: u32 = 2;

@@ -177,8 +177,8 @@ impl CapacityWatch {
         }
     }
 
-    /// Whether a shortage is left to the loans, which happens once. A script would otherwise pay for
-    /// a swap one epoch before a free cycle.
+    /// Whether a shortage is left to the loans, which happens once. A script would otherwise pay
+    /// for a swap one epoch before a free cycle.
     fn awaits_loans(
         &mut self,
         direction: Direction,

@@ -49,8 +49,8 @@ pub(crate) fn least_sat(market: &Market<'_>, flow: &CycleFlow) -> Option<u64> {
 }
 
 /// A request that free cycles leave without progress makes its member pay alone (L6), so the price
-/// must not hold it up. A credit or an HTLC limit can split a correction, so the whole of it counts,
-/// as far as one epoch can carry it.
+/// must not hold it up. A credit or an HTLC limit can split a correction, so the whole of it
+/// counts, as far as one epoch can carry it.
 fn is_waived(hops: &[Ends], sat: u64, flow_sat: u64) -> bool {
     let epoch_sat = sat.saturating_mul(PLAN_CYCLES as u64 * u64::from(ROUNDS));
     let correction_sat = flow_sat.min(epoch_sat).max(sat);

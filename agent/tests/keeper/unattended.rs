@@ -128,10 +128,15 @@ async fn an_htlc_that_an_outage_left_held_keeps_drain_waiting_until_it_is_cancel
     let subscribe = "/invoicesrpc.Invoices/SubscribeSingleInvoice";
     let agent = start(&node.table, "mode = \"act\"\nbudget_day_sat = 0");
     wait_for("the marker", agent.limit, || node.fake.count(subscribe) > 0);
-    // The agent neither sees the HTLC arrive, nor can it cancel the invoice at first.
+    // The agent neither sees the HTLC arrive, nor can it cancel the invoice at first. A lost
+    // response would only be retried, so the node refuses.
     for nth in 1..=12 {
         node.fake.fail(subscribe, nth, Fault::Refuse("waiting to start"));
-        node.fake.fail("/invoicesrpc.Invoices/CancelInvoice", nth, Fault::Internal);
+        node.fake.fail(
+            "/invoicesrpc.Invoices/CancelInvoice",
+            nth,
+            Fault::Refuse("database is busy"),
+        );
     }
     let before = local_sat(&node.fake, 0);
     edit(&agent, "budget_day_sat = 0", "");

@@ -290,10 +290,9 @@ pub(crate) fn describe(
     };
     let attempt =
         |one: &Try| Some(Attempt { source: arc_id(one.ways.first())?, payment: one.clone() });
-    let attempts = tries.iter().filter_map(attempt).collect();
     RunResult {
         report,
-        attempts,
+        attempts: tries.iter().filter_map(attempt).collect(),
         shortfalls,
         was_superseded: ending.was_superseded,
         open_payments: 0,

@@ -209,6 +209,15 @@ fn pay_options(options: &Options) -> PayOptions {
     }
 }
 
+fn check_stuck_payments(journal: &Journal, read: &Read, circle: &Circle) -> Result<(), Failure> {
+    let stuck = StuckRoutes::new(&read.map, journal.stuck_routes());
+    if circle.links.iter().filter_map(|link| link.arc).any(|arc| stuck.barred.contains(&arc)) {
+        let text = "an earlier payment is stuck on this route; try again when it has failed back";
+        return Err(Failure::failed("hangs", text));
+    }
+    Ok(())
+}
+
 /// Journals and sends the payment around the ring. Returns its result and its fee in msat.
 pub(crate) async fn move_within(
     node: &dyn Payer,
@@ -217,11 +226,7 @@ pub(crate) async fn move_within(
     (sat, limits): (u64, Limits),
     options: &Options,
 ) -> Result<(Found, u64), Failure> {
-    let stuck = StuckRoutes::new(&read.map, journal.stuck_routes());
-    if circle.links.iter().filter_map(|link| link.arc).any(|arc| stuck.barred.contains(&arc)) {
-        let text = "an earlier payment is stuck on this route; try again when it has failed back";
-        return Err(Failure::failed("hangs", text));
-    }
+    check_stuck_payments(journal, read, circle)?;
 
     let terms = pay_options(options);
     let ends = circle.ends(read).map(|(out, back)| (out.id, back.id));

@@ -19,6 +19,9 @@ const SHORTAGE_SHARE: f64 = 0.2;
 const PROGRESS_SHARE: f64 = 0.01;
 /// The same above it. Most requests there have been served, and only stay open for some epochs.
 const LARGE_STEP_SHARE: f64 = 0.05;
+/// The cycles that count towards a shortage's progress until its request is overdue. Smaller parts
+/// cost many HTLCs, and customers' payments often end the shortage first.
+const PROMPT_CYCLES: u64 = 3;
 
 impl Market<'_> {
     /// The older worths have no price, as in the releases that introduced them.
@@ -52,13 +55,16 @@ pub(crate) fn least_sat(market: &Market<'_>, flow: &CycleFlow) -> Option<u64> {
 /// must not hold it up. A credit or an HTLC limit can split a correction, so the whole of it
 /// counts, as far as one epoch can carry it.
 fn is_waived(hops: &[Ends], sat: u64, flow_sat: u64) -> bool {
-    let epoch_sat = sat.saturating_mul(PLAN_CYCLES as u64 * u64::from(ROUNDS));
-    let correction_sat = flow_sat.min(epoch_sat).max(sat);
     let makes_progress = |hop: &Ends| {
         let is_short = hop.held_sat <= SHORTAGE_SHARE * hop.capacity_sat;
         let share = if is_short { PROGRESS_SHARE } else { LARGE_STEP_SHARE };
         // The small remainders of served requests would otherwise all be exempt.
-        let moved_sat = if is_short || hop.is_overdue { correction_sat } else { sat };
+        let cycles = match (hop.is_overdue, is_short) {
+            (true, _) => PLAN_CYCLES as u64 * u64::from(ROUNDS),
+            (false, true) => PROMPT_CYCLES,
+            (false, false) => 1,
+        };
+        let moved_sat = flow_sat.min(sat.saturating_mul(cycles)).max(sat);
         moved_sat as f64 >= hop.capacity_sat * share
     };
     // A member's own payment could take such a route, at the others' fees.

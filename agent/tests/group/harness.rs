@@ -60,9 +60,12 @@ impl Harness {
         for node in 0..nodes {
             let own = || channels.iter().filter(|channel| channel.ends.contains(&node));
             // An update leaves out a channel that is active, but not in the node's graph yet.
+            // The report fails while an edge is there without its policy.
             harness.until("the node's own edges", || {
-                let report = harness.lncli(node, &["feereport"]);
-                report["channel_fees"].as_array().unwrap().len() == own().count()
+                let report = harness.network.ground(|ground| ground.cli(node, &["feereport"]));
+                report.is_ok_and(|report| {
+                    report["channel_fees"].as_array().unwrap().len() == own().count()
+                })
             });
             let rate = format!("--fee_rate_ppm={}", own().next().unwrap().policies[0].ppm);
             let words = ["updatechanpolicy", "--base_fee_msat=0", &rate, "--time_lock_delta=40"];

@@ -64,6 +64,7 @@ struct Reading<'a> {
     /// The largest among the channels with its peer.
     spendable_msat: u64,
     has_failed_forward: bool,
+    fall_interval_s: u64,
 }
 
 struct Refusal {
@@ -133,6 +134,7 @@ impl Announcer {
         let owner = Owner { pubkey: state.node.pubkey.clone(), alias: state.node.alias.clone() };
         self.history.belongs_to(&owner)?;
 
+        let fall_interval_s = FALL_INTERVAL_S / u64::from(self.node.clock_scale().await?.max(1));
         let mut records = self.history.limit_records()?;
         let permanent_ids = self.node.permanent_ids();
         let spendable_msat = spendable_by_peer(&state.channels);
@@ -149,6 +151,7 @@ impl Announcer {
                     stored,
                     spendable_msat: spendable_msat[channel.remote_pubkey.as_str()],
                     has_failed_forward: failed.iter().any(|id| channel.is_named(*id)),
+                    fall_interval_s,
                 });
             }
         }
@@ -277,6 +280,7 @@ impl Announcer {
             ceiling_msat: record.ceiling_msat,
             announced_msat: record.announced_msat,
             has_failed_forward: reading.has_failed_forward,
+            fall_interval_s: reading.fall_interval_s,
         };
         let limit = next_limit(&liquidity, &record.updates, now_s);
 

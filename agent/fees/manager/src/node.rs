@@ -129,6 +129,12 @@ pub trait FeeNode: Send + Sync {
         Err(NodeError::Refused("this node cannot set the largest HTLC".to_owned()))
     }
 
+    /// How many times faster than real time its network runs. Only a test network's does.
+    #[doc(hidden)]
+    async fn clock_scale(&self) -> Result<u32, NodeError> {
+        Ok(1)
+    }
+
     /// Gives a node that keeps its failures the operator's limit of each channel whose announced
     /// one may be lower. An HTLC between the two has failed for lack of balance.
     #[doc(hidden)]

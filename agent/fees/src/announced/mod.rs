@@ -22,7 +22,7 @@ pub const FALL_INTERVAL_S: u64 = 600;
 pub const UPDATES_PER_DAY: usize = 48;
 
 /// The inputs of the rule for one direction of a channel.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 pub struct Liquidity {
     /// The local balance, with pending HTLCs.
     pub local_msat: u64,
@@ -38,6 +38,8 @@ pub struct Liquidity {
     pub announced_msat: u64,
     /// Whether a forward has just failed here for lack of balance.
     pub has_failed_forward: bool,
+    /// [`FALL_INTERVAL_S`], unless the node belongs to a test network whose time runs faster.
+    pub fall_interval_s: u64,
 }
 
 /// The recent updates of one direction, in Unix seconds.
@@ -63,8 +65,8 @@ impl Updates {
         count_within_a_day(&self.sent_s, now_s) + 1 < UPDATES_PER_DAY
     }
 
-    fn is_fall_due(&self, now_s: i64) -> bool {
-        self.last_fall_s.is_none_or(|fall_s| now_s.abs_diff(fall_s) >= FALL_INTERVAL_S)
+    fn is_fall_due(&self, interval_s: u64, now_s: i64) -> bool {
+        self.last_fall_s.is_none_or(|fall_s| now_s.abs_diff(fall_s) >= interval_s)
     }
 }
 
@@ -161,7 +163,7 @@ pub fn next_limit(channel: &Liquidity, updates: &Updates, now_s: i64) -> Limit {
         keep(Reason::Depleted)
     } else if !updates.has_spare(now_s) {
         keep(Reason::UpdatesSpent)
-    } else if channel.has_failed_forward || updates.is_fall_due(now_s) {
+    } else if channel.has_failed_forward || updates.is_fall_due(channel.fall_interval_s, now_s) {
         step
     } else {
         keep(Reason::FallNotDue)

@@ -16,6 +16,7 @@ fn channel(spendable_sat: u64, announced_sat: u64) -> Liquidity {
         ceiling_msat: CEILING_SAT * 1_000,
         announced_msat: announced_sat * 1_000,
         has_failed_forward: false,
+        fall_interval_s: FALL_INTERVAL_S,
     }
 }
 

@@ -9,7 +9,7 @@ use crate::wire::routing::{
 };
 use debal_htlc::Hold;
 use debal_protocol::htlc::PaymentSecret;
-use debal_protocol::{LockHash, Secret};
+use debal_protocol::{ChannelId, LockHash, Secret};
 
 type Result<T> = std::result::Result<T, crate::CallError>;
 
@@ -131,6 +131,24 @@ impl LdkNode {
     #[doc(hidden)]
     pub async fn resume(&self, amount_msat: u64) -> Result<()> {
         self.0.ask(&RoutingRequest::Resume { amount_msat }, LIMIT).await
+    }
+
+    /// Announces a channel's largest HTLC. LDK does not enforce it.
+    #[doc(hidden)]
+    pub async fn set_max_htlc(&self, channel: ChannelId, max_msat: u64) -> Result<()> {
+        self.0.ask(&RoutingRequest::SetMaxHtlc { channel, max_msat }, LIMIT).await
+    }
+
+    /// How many times faster than real time the node's network runs.
+    #[doc(hidden)]
+    pub async fn clock_scale(&self) -> Result<u32> {
+        self.0.ask(&RoutingRequest::ClockScale {}, LIMIT).await
+    }
+
+    /// Has the node's router forget the results of its earlier payments.
+    #[doc(hidden)]
+    pub async fn reset_scorer(&self) -> Result<()> {
+        self.0.ask(&RoutingRequest::ResetScorer {}, LIMIT).await
     }
 
     /// A fault: the node never pays a BOLT 11 invoice again.

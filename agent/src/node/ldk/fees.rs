@@ -1,7 +1,7 @@
 //! An LDK node's policies and settled forwards, from which needs are valued.
 //!
 //! LDK does not report the amount of a failed forward, so those do not count as demand. The
-//! cluster sets all fees, and fee rules cannot change them.
+//! cluster sets all fees, and fee rules cannot change them. Only the largest HTLC can be set.
 
 use async_trait::async_trait;
 use debal_fees::state::{
@@ -12,6 +12,7 @@ use debal_fees_history::ForwardRow;
 use debal_fees_manager::{FeeNode, NodeError, Target};
 use debal_ldk_client::wire::routing::{ChannelDetails, ChannelPolicy, SettledForward};
 use debal_ldk_client::{CallError, LdkNode};
+use debal_types::ChannelId;
 use std::collections::BTreeMap;
 
 pub(crate) struct LdkFees(pub(crate) LdkNode);
@@ -125,6 +126,24 @@ impl FeeNode for LdkFees {
 
     async fn update(&self, _: Target<'_>, _: &PolicyUpdate) -> Result<(), NodeError> {
         Err(read_only())
+    }
+
+    async fn replace_max_htlc(
+        &self,
+        target: Target<'_>,
+        _old_msat: u64,
+        new_msat: u64,
+    ) -> Result<(), NodeError> {
+        let result = self.0.set_max_htlc(ChannelId(target.chan_id), new_msat).await;
+        result.map_err(|error| match error {
+            CallError::Refused(_) => NodeError::Refused(error.to_string()),
+            CallError::NotAsked(..) => unavailable(error),
+            CallError::Lost(_) => NodeError::Unknown(error.to_string()),
+        })
+    }
+
+    async fn clock_scale(&self) -> Result<u32, NodeError> {
+        self.0.clock_scale().await.map_err(unavailable)
     }
 
     async fn switch(&self, _: Target<'_>, _: Status) -> Result<(), NodeError> {

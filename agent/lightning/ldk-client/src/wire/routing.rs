@@ -70,6 +70,15 @@ pub enum RoutingRequest {
     Resume {
         amount_msat: u64,
     },
+    #[doc(hidden)]
+    SetMaxHtlc {
+        channel: ChannelId,
+        max_msat: u64,
+    },
+    #[doc(hidden)]
+    ClockScale {},
+    #[doc(hidden)]
+    ResetScorer {},
 }
 
 /// The node's sent and received rebalancing payments.

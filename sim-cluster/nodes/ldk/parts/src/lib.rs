@@ -51,7 +51,7 @@ pub type Manager = ChannelManager<
 >;
 /// The public channels.
 pub type Graph = NetworkGraph<Arc<Log>>;
-/// Announcements are believed: every node here is ours, and so is the chain.
+/// Keeps the graph, and checks each announced channel against the chain.
 pub type Gossip = P2PGossipSync<Arc<Graph>, Arc<dyn UtxoLookup + Send + Sync>, Arc<Log>>;
 /// Connections with other nodes.
 pub type Peers = PeerManager<

@@ -46,16 +46,20 @@ pub struct Tried {
 pub struct Routes {
     search: Search,
     scorer: Arc<RwLock<Scorer>>,
+    graph: Arc<Graph>,
+    log: Arc<Log>,
     tried: Mutex<HashMap<PaymentId, Tried>>,
     clock_scale: AtomicU32,
+}
+
+fn new_scorer(graph: &Arc<Graph>, log: &Arc<Log>) -> Scorer {
+    Scorer::new(ProbabilisticScoringDecayParameters::default(), Arc::clone(graph), Arc::clone(log))
 }
 
 impl Routes {
     /// With nothing learned yet.
     pub fn new(graph: &Arc<Graph>, log: &Arc<Log>, keys: &Arc<KeysManager>) -> Self {
-        let decay = ProbabilisticScoringDecayParameters::default();
-        let scorer = Scorer::new(decay, Arc::clone(graph), Arc::clone(log));
-        let scorer = Arc::new(RwLock::new(scorer));
+        let scorer = Arc::new(RwLock::new(new_scorer(graph, log)));
         let search = Search::new(
             Arc::clone(graph),
             Arc::clone(log),
@@ -63,7 +67,26 @@ impl Routes {
             Arc::clone(&scorer),
             ProbabilisticScoringFeeParameters::default(),
         );
-        Self { search, scorer, tried: Mutex::default(), clock_scale: AtomicU32::new(1) }
+        Self {
+            search,
+            scorer,
+            graph: Arc::clone(graph),
+            log: Arc::clone(log),
+            tried: Mutex::default(),
+            clock_scale: AtomicU32::new(1),
+        }
+    }
+
+    /// Forgets the results of all earlier payments.
+    #[doc(hidden)]
+    pub fn reset_scorer(&self) {
+        *self.learn() = new_scorer(&self.graph, &self.log);
+    }
+
+    /// See [`Self::set_clock_scale`].
+    #[doc(hidden)]
+    pub fn clock_scale(&self) -> u32 {
+        self.clock_scale.load(Ordering::Relaxed)
     }
 
     /// Makes the scorer's clock run `scale` times as fast, so that it forgets sooner.
@@ -73,7 +96,7 @@ impl Routes {
 
     /// How long `elapsed` is on the scorer's clock.
     pub fn scaled(&self, elapsed: Duration) -> Duration {
-        elapsed.saturating_mul(self.clock_scale.load(Ordering::Relaxed))
+        elapsed.saturating_mul(self.clock_scale())
     }
 
     fn now(&self) -> Duration {

@@ -1,12 +1,13 @@
 //! Carries the agents' frames as custom messages, over the connections that the node has.
 
+use super::limits::LimitHandler;
 use super::pay::public_key;
 use super::{Node, lock, refused};
 use bitcoin::secp256k1::PublicKey;
 use debal_htlc::LightningKey;
 use debal_ldk_client::wire::Refusal;
 use debal_ldk_client::wire::peers::{FRAME_TYPE, Frame};
-use debal_ldk_parts::{Gossip, Log, Manager, Monitors};
+use debal_ldk_parts::{Gossip, Log, Manager};
 use lightning::ln::msgs::{DecodeError, Init, LightningError};
 use lightning::ln::peer_handler::{CustomMessageHandler, IgnoringMessageHandler, PeerManager};
 use lightning::ln::wire::{CustomMessageReader, Type};
@@ -31,7 +32,7 @@ pub(super) type Peers = PeerManager<
     Arc<Log>,
     Arc<FrameHandler>,
     Arc<KeysManager>,
-    Arc<Monitors>,
+    Arc<LimitHandler>,
 >;
 
 #[derive(Debug)]

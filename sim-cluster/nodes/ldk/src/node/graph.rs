@@ -1,8 +1,7 @@
 //! The public graph, and the node's own channels with their policies.
 
+use super::Node;
 use super::open::fields;
-use super::start::block;
-use super::{Node, NodeError, lock};
 use debal_htlc::LightningKey;
 use debal_ldk_client::wire::routing::{
     ChannelDetails, ChannelPolicy, Graph, GraphEdge, PendingHtlc,
@@ -10,7 +9,6 @@ use debal_ldk_client::wire::routing::{
 use debal_protocol::ChannelId;
 use lightning::ln::channel_state;
 use lightning::routing::gossip::{ChannelUpdateInfo, NodeId, NodeInfo};
-use lightning::util::scid_utils::{block_from_scid, tx_index_from_scid, vout_from_scid};
 
 pub(super) const fn policy(update: &ChannelUpdateInfo) -> ChannelPolicy {
     ChannelPolicy {
@@ -39,21 +37,12 @@ impl Node {
     }
 
     /// Announced channels and aliases.
-    pub(super) async fn public_graph(&self) -> Result<Graph, NodeError> {
-        let mut graph = self.gossip();
-        for edge in &mut graph.edges {
-            edge.capacity_sat = self.capacity_sat(edge.channel.0).await?;
-        }
-        Ok(graph)
-    }
-
-    /// The graph without capacities, which gossip does not carry.
-    fn gossip(&self) -> Graph {
+    pub(super) fn public_graph(&self) -> Graph {
         let graph = self.graph.read_only();
         let key = |node: &NodeId| LightningKey(*node.as_array());
         let edges = graph.channels().unordered_iter().map(|(id, channel)| GraphEdge {
             channel: ChannelId(*id),
-            capacity_sat: 0,
+            capacity_sat: channel.capacity_sats.unwrap_or_default(),
             ends: [key(&channel.node_one), key(&channel.node_two)],
             policies: [&channel.one_to_two, &channel.two_to_one].map(|it| it.as_ref().map(policy)),
         });
@@ -62,18 +51,6 @@ impl Node {
         let nodes = graph.nodes().unordered_iter();
         let aliases = nodes.filter_map(|(id, node)| Some((key(id), alias(node)?))).collect();
         Graph { edges, aliases }
-    }
-
-    async fn capacity_sat(&self, channel: u64) -> Result<u64, NodeError> {
-        if let Some(sat) = lock(&self.capacities_sat).get(&channel) {
-            return Ok(*sat);
-        }
-        let block = block(&self.chain, block_from_scid(channel)).await?;
-        let funding = block.txdata.get(tx_index_from_scid(channel) as usize);
-        let output = funding.and_then(|it| it.output.get(usize::from(vout_from_scid(channel))));
-        let sat = output.map_or(0, |output| output.value.to_sat());
-        lock(&self.capacities_sat).insert(channel, sat);
-        Ok(sat)
     }
 
     /// Open channels, ascending by id.
@@ -85,7 +62,9 @@ impl Node {
     }
 
     fn details(&self, channel: &channel_state::ChannelDetails) -> Option<ChannelDetails> {
-        let (fields, config, peer) = (fields(channel)?, channel.config?, &channel.counterparty);
+        let fields = fields(channel)?;
+        let policy = self.own_policy(channel)?;
+        let peer = &channel.counterparty;
         let capacity_msat = fields.capacity_msat.0;
         let htlc = |incoming, amount_msat, expiry| PendingHtlc { incoming, amount_msat, expiry };
         let incoming = channel.pending_inbound_htlcs.iter();
@@ -103,14 +82,7 @@ impl Node {
                 channel.unspendable_punishment_reserve.unwrap_or_default(),
                 peer.unspendable_punishment_reserve,
             ],
-            policy: ChannelPolicy {
-                base_msat: config.forwarding_fee_base_msat,
-                ppm: config.forwarding_fee_proportional_millionths,
-                cltv_delta: config.cltv_expiry_delta,
-                min_msat: peer.outbound_htlc_minimum_msat.unwrap_or_default(),
-                max_msat: peer.outbound_htlc_maximum_msat.unwrap_or(capacity_msat),
-                disabled: false,
-            },
+            policy,
             peer_policy: peer.forwarding_info.as_ref().map(|info| ChannelPolicy {
                 base_msat: info.fee_base_msat,
                 ppm: info.fee_proportional_millionths,

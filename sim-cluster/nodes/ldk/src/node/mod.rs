@@ -10,6 +10,8 @@
 //! | `route` | payments over a given route, and where they fail |
 //! | `invoices` | BOLT 11 invoices that it issues and pays |
 //! | `graph` | the public graph and its own policies |
+//! | `funding` | the capacities of announced channels |
+//! | `limits` | the largest HTLC that it announces |
 //! | `open`, `wallet` | channels and coins |
 //! | `frames` | custom messages between agents |
 //! | `events` | what LDK tells |
@@ -19,10 +21,12 @@
 mod books;
 mod events;
 mod frames;
+mod funding;
 mod graph;
 mod intercept;
 mod invoices;
 mod legs;
+mod limits;
 mod open;
 mod pay;
 mod route;
@@ -98,6 +102,7 @@ pub struct Node {
     monitors: Arc<Monitors>,
     peers: Arc<Peers>,
     frames: Arc<FrameHandler>,
+    limits: Arc<limits::LimitHandler>,
     graph: Arc<Graph>,
     routes: Arc<Routes>,
     persister: Arc<Persister>,
@@ -110,8 +115,6 @@ pub struct Node {
     payments: Mutex<HashMap<LockHash, pay::Payment>>,
     books: Mutex<Books>,
     invoices: Mutex<invoices::InvoiceStore>,
-    /// Capacities of announced channels, read from the chain once.
-    capacities_sat: Mutex<HashMap<u64, u64>>,
     addresses: Mutex<HashMap<PublicKey, SocketAddr>>,
     changes: broadcast::Sender<LockHash>,
     /// The last of them, for a reader that comes a moment too late.

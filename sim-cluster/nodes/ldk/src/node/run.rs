@@ -23,6 +23,8 @@ const SCORER_TICK: Duration = Duration::from_secs(10);
 /// The same for channels. LDK's own pace is a minute, and a payee gives the parts of a payment back
 /// after three: here they go back after one, when payers have stopped looking for routes as well.
 const CHANNELS_TICK: Duration = Duration::from_secs(20);
+/// How often the graph is compared with the limits that the node should announce.
+const LIMITS_TICK: Duration = Duration::from_millis(500);
 /// Pause before a peer that is away is dialled again.
 const DIAL_AGAIN: Duration = Duration::from_millis(500);
 /// Pause before a chain that does not answer is asked again.
@@ -47,6 +49,7 @@ impl Node {
     async fn work(self: Arc<Self>) {
         let (mut peers_at, mut channels_at) = (Instant::now(), Instant::now());
         let mut scorer_at = Instant::now();
+        let mut limits_at = Instant::now();
         while self.ended.borrow().is_none() {
             tokio::select! {
                 () = self.manager.get_event_or_persistence_needed_future() => {}
@@ -62,6 +65,10 @@ impl Node {
             if self.routes.scaled(scorer_at.elapsed()) > SCORER_TICK {
                 self.routes.time_passed();
                 scorer_at = Instant::now();
+            }
+            if limits_at.elapsed() > LIMITS_TICK {
+                self.announce_limits();
+                limits_at = Instant::now();
             }
             if channels_at.elapsed() > CHANNELS_TICK {
                 self.manager.timer_tick_occurred();

@@ -92,7 +92,7 @@ impl NodeService {
         let node = &self.0;
         match request {
             RoutingRequest::ChannelDetails {} => answer(&node.channel_details()),
-            RoutingRequest::Graph {} => answer(&node.public_graph().await.map_err(refusal)?),
+            RoutingRequest::Graph {} => answer(&node.public_graph()),
             RoutingRequest::Forwards { since_ms } => {
                 let forwards = &lock(&node.books).forwards;
                 let first = forwards.partition_point(|it| it.settled_us / 1_000 < since_ms);
@@ -136,6 +136,11 @@ impl NodeService {
             RoutingRequest::Intercept { enabled } => answer(&node.interceptor.set_enabled(enabled)),
             RoutingRequest::Intercepted {} => answer(&node.interceptor.held()),
             RoutingRequest::Resume { amount_msat } => answer(&node.interceptor.resume(amount_msat)),
+            RoutingRequest::SetMaxHtlc { channel, max_msat } => {
+                answer(&node.set_max_htlc(channel, max_msat)?)
+            }
+            RoutingRequest::ClockScale {} => answer(&node.routes.clock_scale()),
+            RoutingRequest::ResetScorer {} => answer(&node.routes.reset_scorer()),
             _ => Err(refusal("this node is older than its client")),
         }
     }

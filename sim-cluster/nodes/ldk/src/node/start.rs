@@ -6,8 +6,10 @@
 
 use super::books::Books;
 use super::frames::{FrameHandler, Peers};
+use super::funding::FundingLookup;
 use super::invoices::InvoiceStore;
 use super::legs::{Held, Legs};
+use super::limits::{LIMITS, LimitHandler};
 use super::wallet::Wallet;
 use super::{CHANGES_KEPT, Node, NodeError, Options, Store, lock, random};
 use bitcoin::consensus::encode::deserialize_hex;
@@ -97,7 +99,10 @@ impl Node {
             None => parts.first(&chain).await?,
         };
         let frames = Arc::default();
-        let peers = parts.peers(&manager, &graph, &frames, now.as_secs())?;
+        let limits = Arc::new(LimitHandler::new(Arc::clone(&kept), json(&store, LIMITS)?));
+        let (lookups, fundings) = mpsc::unbounded_channel();
+        let gossip = parts.gossip(&graph, FundingLookup(lookups));
+        let peers = parts.peers(&manager, &gossip, &frames, &limits)?;
         let key = kept_keys.get_node_id(Recipient::Node);
         let key = key.map_err(|()| NodeError::Damaged("no node key".to_owned()))?;
         let ledger = LedgerFields { closed: json(&store, CLOSED)?, ..Default::default() };
@@ -109,6 +114,7 @@ impl Node {
             monitors: kept,
             peers,
             frames,
+            limits,
             graph,
             routes,
             persister,
@@ -120,7 +126,6 @@ impl Node {
             payments: Mutex::default(),
             books: Mutex::new(Books::read(&store, ledger)?),
             invoices: Mutex::new(InvoiceStore::read(&store)?),
-            capacities_sat: Mutex::default(),
             addresses: Mutex::new(peer_addresses(&store)?),
             changes: broadcast::Sender::new(CHANGES_KEPT),
             recent: Mutex::default(),
@@ -131,6 +136,7 @@ impl Node {
             ended: watch::Sender::new(None),
         });
         node.settle_after_restart();
+        tokio::spawn(Arc::clone(&node).resolve_fundings(gossip, fundings));
         node.run(to_broadcast).await?;
         Ok(node)
     }
@@ -213,22 +219,25 @@ impl Parts {
         Ok(manager)
     }
 
+    fn gossip(&self, graph: &Arc<Graph>, lookup: FundingLookup) -> Arc<Gossip> {
+        Arc::new(Gossip::new(Arc::clone(graph), Some(Arc::new(lookup)), Arc::clone(&self.log)))
+    }
+
     fn peers(
         &self,
         manager: &Arc<Manager>,
-        graph: &Arc<Graph>,
+        gossip: &Arc<Gossip>,
         frames: &Arc<FrameHandler>,
-        now_s: u64,
+        limits: &Arc<LimitHandler>,
     ) -> Result<Arc<Peers>, NodeError> {
-        let gossip = Gossip::new(Arc::clone(graph), None, Arc::clone(&self.log));
         let handler = MessageHandler {
             chan_handler: Arc::clone(manager),
-            route_handler: Arc::new(gossip),
+            route_handler: Arc::clone(gossip),
             onion_message_handler: Arc::new(IgnoringMessageHandler {}),
             custom_message_handler: Arc::clone(frames),
-            send_only_message_handler: Arc::clone(&self.monitors),
+            send_only_message_handler: Arc::clone(limits),
         };
-        let now_s = u32::try_from(now_s).unwrap_or(u32::MAX);
+        let now_s = u32::try_from(super::since_epoch().as_secs()).unwrap_or(u32::MAX);
         let (random, log, keys) = (random()?, Arc::clone(&self.log), Arc::clone(&self.keys));
         Ok(Arc::new(Peers::new(handler, now_s, &random, log, keys)))
     }

@@ -113,6 +113,43 @@ async fn payments_cross_nodes_for_their_public_fees() {
     assert_eq!(audit.fees_msat, 6_000 + split.fee_msat);
 }
 
+#[tokio::test]
+async fn a_limit_reaches_senders_and_outlasts_a_new_fee_and_a_restart() {
+    let (_directory, mut network) = network(3, &[even(0, 1), even(1, 2)]).await;
+    let channels = network.members[2].node.list().await.unwrap();
+    let channel = channels[0].channel;
+    let forwarder = network.members[1].node.clone();
+
+    let sender = network.members[0].node.clone();
+    let forwarders_key = network.members[1].key;
+    let sender_knows = async |ppm: u32, max_msat: u64| {
+        let has_arrived = async || {
+            let edges = sender.graph().await.unwrap().edges;
+            let edge = edges.iter().find(|edge| edge.channel == channel).unwrap();
+            assert_eq!(edge.capacity_sat * 1_000, channels[0].capacity_msat.0);
+
+            let policy = edge.policies[usize::from(edge.ends[1] == forwarders_key)].unwrap();
+            policy.ppm == ppm && policy.max_msat == max_msat
+        };
+        wait_for_async("the update", LIMIT, has_arrived).await;
+    };
+
+    assert!(forwarder.set_max_htlc(channel, u64::MAX).await.is_err());
+    forwarder.set_max_htlc(channel, 40_000_000).await.unwrap();
+    forwarder.set_policy(channel, (0, 77), 48).await.unwrap();
+    sender_knows(77, 40_000_000).await;
+    let above = pay(&network, 0, 2, 50_000_000).await;
+    assert!(!above.succeeded && above.attempts == 0, "{above:?}");
+
+    network.restart(1).await.unwrap();
+    let details = forwarder.channel_details().await.unwrap();
+    assert!(details.iter().any(|details| details.policy.max_msat == 40_000_000));
+
+    forwarder.set_max_htlc(channel, 80_000_000).await.unwrap();
+    sender_knows(77, 80_000_000).await;
+    assert!(pay(&network, 0, 2, 50_000_000).await.succeeded);
+}
+
 /// How far a payment from node 0 to node 2 has come when node 1 is killed.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum KillPoint {

@@ -1,5 +1,6 @@
 //! Finds the settings that have no effect, or that another limit overrides.
 
+use super::models::{BALANCE_MODEL, DEMAND_MODEL};
 use super::raw::Value;
 use super::reader::Reader;
 use super::table::{self, KNOBS};
@@ -131,7 +132,13 @@ fn missing_condition(read: &Reader, key: &str) -> Option<String> {
         {
             "has no effect unless the goal is balance"
         }
-        "rebalancing.policy"
+        BALANCE_MODEL | DEMAND_MODEL if !read.switch("group.gnn") => {
+            "decides nothing while group.gnn is false"
+        }
+        DEMAND_MODEL if Goal::named(&read.text(GOAL)) != Some(Goal::Balance) => {
+            "decides nothing unless the goal is balance"
+        }
+        "rebalancing.policy" | "rebalancing.model"
             if Goal::named(&read.text(GOAL)) == Some(Goal::Balance)
                 && GoalScope::named(&read.text(GoalScope::KEY)) == Some(GoalScope::All) =>
         {

@@ -2,7 +2,7 @@
 
 use super::raw::ConfigError;
 use super::reader::Reader;
-use super::{AgentConfig, Ring};
+use super::{AgentConfig, ModelFiles, Ring};
 use crate::keys::LightningKey;
 use debal_cycles::{CreditLimits, NodeKey};
 use debal_joint::Prior;
@@ -94,6 +94,7 @@ pub(crate) struct GroupConfig {
     pub(crate) cycles_per_plan: usize,
     /// The planner's estimate of channels that nobody has observed.
     pub(crate) prior: Prior,
+    pub(crate) models: Arc<ModelFiles>,
 }
 
 impl super::Sources {
@@ -143,6 +144,7 @@ impl GroupConfig {
             max_cycle_sat: caps.cycle_max_msat.0 / 1_000,
             cycles_per_plan: caps.cycles_per_plan as usize,
             prior: if read.switch("group.gnn") { Prior::Model } else { Prior::Fixed },
+            models: Arc::new(ModelFiles::read(read)),
         }
     }
 }

@@ -8,7 +8,6 @@ use crate::keys::LightningKey;
 use debal_liquidity::capacity::Role;
 use debal_liquidity::payback::{PaybackLimits, Scope};
 use debal_liquidity::{Goal, GoalScope, Mode, Policy, Settings, Thresholds};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -135,10 +134,8 @@ impl LiquidityConfig {
         self.read.differences(&other.read).chain(rings_differ.then_some(rings::TABLE)).collect()
     }
 
-    /// The operator's own model of the learned policy.
-    pub(crate) fn model_file(&self) -> Option<PathBuf> {
-        let key = "rebalancing.model";
-        (!self.read.text(key).is_empty()).then(|| self.read.path(key))
+    pub(crate) fn model_files(&self) -> super::ModelFiles {
+        super::ModelFiles::read(&self.read)
     }
 
     /// A swap is quoted only for a channel whose local balance is below this, in ppm.

@@ -13,6 +13,7 @@ mod knobs;
 pub mod lightning;
 mod lines;
 mod liquidity;
+mod models;
 pub mod raw;
 mod reader;
 mod remainder;
@@ -35,6 +36,7 @@ pub(crate) use group::{GroupConfig, ListedNode, MEMBERS, is_node_address, read_m
 pub use keeping::KeepingConfig;
 pub use lightning::NodeAccess;
 pub(crate) use liquidity::{LiquidityConfig, SwapBudget};
+pub(crate) use models::ModelFiles;
 pub use raw::{ConfigError, Peer};
 pub(crate) use reader::Reader;
 pub(crate) use rings::overlap::Overlap;

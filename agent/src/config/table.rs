@@ -164,6 +164,8 @@ fn example(key: &str) -> &'static str {
         "rebalancing.fee_ratio" => "0.5",
         "rebalancing.mode" => "suggest",
         "rebalancing.model" => "needs.model",
+        "group.balances_model" => "balances.model",
+        "group.demand_model" => "demand.model",
         "web.listen" => "127.0.0.1:8088",
         "web.password" => "",
         // Neither Lightning's port nor one that its usual programs take.

@@ -68,6 +68,8 @@ impl WhenEmpty {
             | "log"
             | "metrics_listen"
             | "rebalancing.model"
+            | "group.balances_model"
+            | "group.demand_model"
             | "fees.rules"
             | "fees.circuitbreaker"
             | "web.listen"

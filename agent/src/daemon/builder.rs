@@ -68,6 +68,7 @@ impl Builder {
 
     /// The epoch length of a group that this daemon creates; ten minutes by default. A group that
     /// it joins has its own.
+    #[doc(alias = "delta_t")]
     pub const fn epoch_length(mut self, length: Duration) -> Self {
         self.epoch_length = Some(length);
         self

@@ -63,6 +63,15 @@ use tokio::task::JoinHandle;
 ///
 /// End it with [`Daemon::stop`]. Dropping it does not wait for a payment that is under way, which
 /// is then resolved at the next start.
+///
+/// The calls of DEBAL's original design have these names here, and a search finds both:
+///
+/// | in the design | here |
+/// | --- | --- |
+/// | `kappa`, `theta`, `tau` | [`Builder::kappa`], [`Builder::theta`], [`Builder::tau`] |
+/// | `delta_t` | [`Builder::epoch_length`] |
+/// | `handle_rebalancing_request` | [`Daemon::request_rebalance`] |
+/// | `execute_rebalancing` | [`Daemon::rebalance`] |
 #[doc(alias("DRL", "election", "GNN", "engine", "scheduler"))]
 pub struct Daemon {
     api: Arc<DaemonApi>,

@@ -136,6 +136,7 @@ impl Daemon {
     ///
     /// # Errors
     /// [`Error::Unavailable`] if the node does not respond.
+    #[doc(alias = "handle_rebalancing_request")]
     pub async fn request_rebalance(&self) -> Result<Status, Error> {
         self.api.manager.run_round().await?;
         Ok(self.status())
@@ -148,6 +149,7 @@ impl Daemon {
     /// # Errors
     /// [`Error::InvalidInput`] for an unknown channel; [`Error::Unavailable`] while another
     /// rebalance is under way. Finding no route is not an error.
+    #[doc(alias = "execute_rebalancing")]
     pub async fn rebalance(
         &self,
         from: Option<ChannelId>,

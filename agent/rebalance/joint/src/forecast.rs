@@ -79,7 +79,8 @@ impl Planner {
         let counts: Vec<Option<u32>> =
             directions.clone().map(|direction| published.get(&direction).copied()).collect();
 
-        let model = MODEL.as_ref().filter(|_| wanted == Forecaster::Gnn);
+        let model = self.scoring.demand_model.as_ref().or_else(|| MODEL.as_ref());
+        let model = model.filter(|_| wanted == Forecaster::Gnn);
         let predicted = model.and_then(|model| model.predict(&graph, &counts).ok());
         let source = if predicted.is_some() { Forecaster::Gnn } else { Forecaster::Counts };
         let demands = predicted.unwrap_or_else(|| from_counts(&counts));

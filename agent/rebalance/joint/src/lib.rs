@@ -89,7 +89,7 @@ pub use source::HopSource;
 pub use worth::Worth;
 
 use debal_cycles::{Cycle, NodeKey, Observation, PlanRequest, Summary, Urgency};
-use debal_rebalance::belief::{Beliefs, Way};
+use debal_rebalance::belief::{Beliefs, ModelGraph, Way};
 use debal_rebalance::journal::{self, JournalError};
 use debal_rebalance::moves;
 use debal_rebalance::node::Graph;
@@ -176,7 +176,11 @@ impl Planner {
     }
 
     fn estimate(&mut self, now_s: u64) {
-        self.beliefs.estimate(&self.network.model, self.prior, &self.own, now_s);
+        let built_in: &ModelGraph = &self.network.model;
+        let model = self.scoring.balance_model.clone();
+        let replaced = model.map(|model| built_in.clone().with_model(model));
+
+        self.beliefs.estimate(replaced.as_ref().unwrap_or(built_in), self.prior, &self.own, now_s);
         self.estimated = self.beliefs.known_channels().len();
         self.risks = Risks::default();
     }

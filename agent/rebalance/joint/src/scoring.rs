@@ -1,14 +1,16 @@
-//! The parts of a free cycle's score that benchmarks vary (L12). The agent has the defaults.
+//! The parts of a cycle's score that benchmarks vary (L12), and the models that replace ours.
 
 use crate::Planner;
 use debal_cycles::NodeKey;
 use debal_cycles::demand::Forecaster;
+use debal_learn::gnn::balances::BalanceModel;
+use debal_learn::gnn::demand::DemandGnn;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 const DEFAULT_HTLC_PRICE: u32 = 400_000;
 
-/// A leader's forecast and price.
+/// A leader's models, forecast and price.
 #[derive(Clone, Debug)]
 pub struct Scoring {
     /// `None` uses the GNN if the prior does, and otherwise the counts.
@@ -17,16 +19,26 @@ pub struct Scoring {
     pub exact_forwards: Option<Arc<BTreeMap<[NodeKey; 2], u32>>>,
     /// The score that each HTLC must bring, in units of worth.
     pub htlc_price: u32,
+    /// In place of the built-in estimator.
+    pub balance_model: Option<BalanceModel>,
+    /// In place of the built-in forecast.
+    pub demand_model: Option<DemandGnn>,
 }
 
 impl Default for Scoring {
     fn default() -> Self {
-        Self { forecaster: None, exact_forwards: None, htlc_price: DEFAULT_HTLC_PRICE }
+        Self {
+            forecaster: None,
+            exact_forwards: None,
+            htlc_price: DEFAULT_HTLC_PRICE,
+            balance_model: None,
+            demand_model: None,
+        }
     }
 }
 
 impl Planner {
-    /// The same planner with another forecast or price.
+    /// The same planner with other models, or another forecast or price.
     #[doc(hidden)]
     #[must_use]
     pub fn with_scoring(self, scoring: Scoring) -> Self {

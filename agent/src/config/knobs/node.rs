@@ -187,6 +187,21 @@ pub(super) const KNOBS: &[Knob] = &[
          channels, and the members' counts alone forecast the demand, for comparison.",
     ),
     knob(
+        "group.balances_model",
+        Kind::Path,
+        "",
+        "",
+        "A GNN from `debal learn train --what balances`, with which this node plans cycles as the \
+         leader. If the file cannot be used, the agent warns and uses the built-in one.",
+    ),
+    knob(
+        "group.demand_model",
+        Kind::Path,
+        "",
+        "",
+        "The same for a GNN from `debal learn train --what demand`.",
+    ),
+    knob(
         "swaps.enabled",
         Kind::Switch,
         "",

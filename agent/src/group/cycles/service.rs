@@ -244,8 +244,15 @@ impl<'a> Service<'a> {
 
     fn start_group(&mut self, group: JoinedGroup) -> GroupService<'a> {
         let me = group.view.me;
+        let config = self.handle.config();
+        let scoring = config.models.scoring(|error| {
+            let text = format!("Cannot use {}; using the built-in model: {error}", error.key);
+            report(&self.feed, "settings_problem", text);
+        });
+
         let planner = Planner::new(me, Some(&self.directory))
-            .with_prior(self.handle.config().prior)
+            .with_prior(config.prior)
+            .with_scoring(scoring)
             .with_inbound_fees(self.node.payer.sees_inbound_fees());
 
         let planner = self.planning().add(me, planner);

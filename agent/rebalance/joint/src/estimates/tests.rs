@@ -1,15 +1,13 @@
 //! Three members close their ring through one of two relays, of which only the fees are known.
 
 use super::*;
-use crate::Prior;
+use crate::{Prior, Scoring};
 use debal_cycles::{ChannelSummary, Credit, Cycle, HopFailure, Outcome, Summary, Tier};
 use debal_learn::gnn::balances::{BINS, BalanceModel, MODEL};
 use debal_learn::model::ModelFile;
-use debal_rebalance::belief::ModelGraph;
 use debal_rebalance::map::{Edge, Policy};
 use debal_rebalance::node::Graph;
 use debal_types::Bounded;
-use std::sync::Arc;
 
 const NOW_S: u64 = 1_800_000_000;
 const AMOUNT_SAT: u64 = 1_000_000;
@@ -102,10 +100,10 @@ fn other_weights_change_the_scores_and_the_route() {
     for readout in file.tensors.iter_mut().rev().take(2) {
         readout.values.chunks_mut(BINS).for_each(<[f32]>::reverse);
     }
-    let mut mirrored = leader(Prior::Model);
-    let network = Arc::make_mut(&mut mirrored.network);
-    let model = BalanceModel::new(&file).unwrap();
-    network.model = ModelGraph::new(&network.map).with_model(model).into();
+    let balance_model = Some(BalanceModel::new(&file).unwrap());
+    let scoring = Scoring { balance_model, ..Scoring::default() };
+    let mut mirrored = leader(Prior::Model).with_scoring(scoring);
+    mirrored.estimate(NOW_S);
 
     let mut shipped = leader(Prior::Model);
     let [usual, other] = [&mut shipped, &mut mirrored].map(first_cycle);

@@ -221,6 +221,8 @@ pub(super) const WITHOUT_LIMIT: &[&str] = &[
     "metrics_listen",
     "rebalancing.interval_s",
     "group.gnn",
+    "group.balances_model",
+    "group.demand_model",
     "history.keep_days",
     "web.listen",
     "web.hosts",

@@ -56,6 +56,31 @@ fn b12_balances_twelve_nodes_beside_its_rivals() {
 }
 
 #[test]
+fn b12_compares_the_levers_with_the_router_of_ldk() {
+    let command = "b12 --nodes 12 --seeds 1 --epochs 4 --senders ldk --start mainnet \
+                   --arms limits-only,limits --json";
+    let output = bench(&command.split(' ').collect::<Vec<_>>());
+    let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    let methods = report["traffic"][0]["methods"].as_array().unwrap();
+    let mean = |name: &str, figure: &str| {
+        let method = methods.iter().find(|method| method["name"] == name).unwrap();
+        method["second_half"][figure]["value"]["mean"].as_f64().unwrap()
+    };
+
+    assert_eq!(mean("no rebalancing", "updates_per_day"), 0.0);
+    for name in ["Eclair's steps, model", "limits alone", "DEBAL, with limits"] {
+        assert!(mean(name, "failed_htlcs") < mean("no rebalancing", "failed_htlcs"), "{name}");
+        assert!(mean(name, "infeasible") <= mean(name, "failed"), "{name}");
+    }
+    // Every node is a member, so the fees are their income.
+    let fee_ppm = mean("limits alone", "customer_fee_ppm");
+    assert!((mean("limits alone", "members_income_ppm") - fee_ppm).abs() < 1e-6);
+
+    let unseen = bench(&["b12", "--arms", "limits"]);
+    assert!(String::from_utf8(unseen.stderr).unwrap().contains("needs --senders ldk"));
+}
+
+#[test]
 fn b12_varies_the_forecast_and_the_price_of_an_arm() {
     let command = "b12 --nodes 12 --seeds 1 --epochs 3 --demands triples --routes 1 --no-rivals \
                    --arms uniform,counts,true-demand --prices uniform=4000000000 --json";

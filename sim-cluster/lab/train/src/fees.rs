@@ -63,6 +63,18 @@ impl FeeHistory {
         }
     }
 
+    /// Records whether an announced limit is lowered from now on.
+    pub(crate) fn note_limit(&mut self, channel: u64, is_lowered: bool, now_s: u64) {
+        let periods = &mut self.records.channels.entry(channel).or_default().lowered;
+        match periods.last_mut().filter(|period| period.to_s == i64::MAX) {
+            Some(open) if !is_lowered => open.to_s = now_s.cast_signed(),
+            None if is_lowered => {
+                periods.push(Span { from_s: now_s.cast_signed(), to_s: i64::MAX })
+            }
+            _ => {}
+        }
+    }
+
     /// Records the local balance.
     pub fn note_balance(&mut self, channel: u64, outbound_msat: u64, now_s: u64) {
         let at_s = now_s.cast_signed();

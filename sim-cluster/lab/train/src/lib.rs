@@ -19,6 +19,8 @@ pub mod experiment;
 pub mod fees;
 mod group;
 pub mod keeper;
+#[doc(hidden)]
+pub mod ldk;
 mod needs;
 pub mod nets;
 pub mod pool;

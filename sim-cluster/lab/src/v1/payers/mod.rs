@@ -15,7 +15,7 @@ use debal_bench::methods::exact::Exact;
 use debal_bench::methods::swaps::Autoloop;
 use debal_bench::report::{Column, Report};
 use debal_bench::states::{State, TUNING_SEEDS};
-use search::{Gossip, Payers};
+use search::Payers;
 use sim_cluster::cli::PayersOptions;
 use sim_cluster::demand::{Amounts, DemandOptions, Pattern, Payment, schedule};
 use sim_cluster::topology::{self, Graph};
@@ -49,7 +49,7 @@ pub const PLOTS: [(&str, &str); 2] = [
 struct Setting {
     state: State,
     payments: Vec<Payment>,
-    gossip: Gossip,
+    graph: Graph,
 }
 
 /// What a method's network did with the payments.
@@ -104,7 +104,7 @@ impl Experiment for Looking<'_> {
         };
         let payments = schedule(&graph, &demand, &Amounts::Fitted).map_err(BenchError::Usage)?;
         let state = State::draw(&graph, self.0.balances, seed)?;
-        Ok(Setting { state, payments, gossip: Gossip::of(&graph)? })
+        Ok(Setting { state, payments, graph })
     }
 
     fn reach(
@@ -114,7 +114,7 @@ impl Experiment for Looking<'_> {
         seed: u64,
     ) -> Result<Reached, BenchError> {
         let mut state = setting.state.clone();
-        let mut payers = Payers::new(&setting.gossip);
+        let mut payers = Payers::new(&setting.graph)?;
         let (mut reached, mut epoch) = (Reached::default(), 0);
         for payment in &setting.payments {
             let now = payment.at_ms / EPOCH_MS;

@@ -10,6 +10,7 @@ use super::world::{STEP_S, Scenario, is_due};
 use super::{Arm, Job};
 use crate::Error;
 use crate::fees::learned_rules;
+use crate::group::limits::{AnnouncedLimits, LimitRule};
 use crate::group::manager::{LiquidityManager, Quotes};
 use crate::group::run::Run;
 use crate::group::tally::Tally;
@@ -150,6 +151,10 @@ pub(super) fn simulate<'a>(
         | Arm::Market
         | Arm::LargeMarket
         | Arm::Requests => simulation.alone(&mut world)?,
+        Arm::Limits => {
+            simulation.traffic.limits = AnnouncedLimits::new(LimitRule::Debal, &world);
+            simulation.alone(&mut world)?;
+        }
     }
     Ok((simulation.finish(&world, &cycles), world))
 }

@@ -1,8 +1,12 @@
-//! The fee rates that each customer knows, which may be hours old.
+//! The fee rates and announced limits that each customer knows, which may be hours old.
 
 use super::world::STEP_S;
+use crate::group::limits::{AnnouncedLimits, LateGossip};
 use crate::group::world::Network;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
+
+/// The age of the limits in a graph whose rates are current.
+const LEAST_DELAY_S: u64 = 300;
 
 /// A rate as a share of the amount, which is how the route search uses it.
 pub(super) fn rate(ppm: u64) -> f32 {
@@ -22,6 +26,14 @@ struct Update {
     until_s: u64,
 }
 
+/// The announced limits in the graphs of one age.
+#[derive(Clone)]
+struct KnownLimits {
+    gossip: LateGossip,
+    /// By arc.
+    limits_sat: BTreeMap<usize, f32>,
+}
+
 #[derive(Clone)]
 pub(super) struct Gossip {
     /// The rates by arc in each of the last steps, newest first.
@@ -30,6 +42,8 @@ pub(super) struct Gossip {
     delays: Vec<usize>,
     /// By node.
     updates: Vec<Vec<Update>>,
+    /// By age in steps.
+    limits: Vec<KnownLimits>,
 }
 
 fn current_rates(network: &Network) -> Vec<f32> {
@@ -39,7 +53,12 @@ fn current_rates(network: &Network) -> Vec<f32> {
 impl Gossip {
     pub(super) fn new(network: &Network, delays: Vec<usize>) -> Self {
         let steps = delays.iter().max().map_or(1, |longest| longest + 1);
+        let known_limits = |age: usize| KnownLimits {
+            gossip: LateGossip::new(LEAST_DELAY_S.max(age as u64 * STEP_S)),
+            limits_sat: BTreeMap::new(),
+        };
         Self {
+            limits: (0..steps).map(known_limits).collect(),
             rates: vec![current_rates(network); steps].into(),
             updates: vec![Vec::new(); delays.len()],
             delays,
@@ -72,6 +91,20 @@ impl Gossip {
         for update in &self.updates[sender] {
             rates[update.arc] = self.rates[0][update.arc];
         }
+    }
+
+    /// By arc: the smallest amount that a limit in the graph of `sender` excludes.
+    pub(super) fn read_limits(
+        &mut self,
+        sender: usize,
+        announced: &AnnouncedLimits,
+        now_s: u64,
+    ) -> &BTreeMap<usize, f32> {
+        let known = &mut self.limits[self.delays[sender]];
+        for update in known.gossip.receive(announced, now_s) {
+            known.limits_sat.insert(update.arc, (update.max_msat / 1_000 + 1) as f32);
+        }
+        &known.limits_sat
     }
 
     /// Gives `sender` the current rate of an arc.

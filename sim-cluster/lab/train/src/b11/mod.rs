@@ -72,6 +72,8 @@ enum Arm {
     Market,
     /// Only the large members do that: the control for small members in `market`
     LargeMarket,
+    /// Each member alone, with announced limits
+    Limits,
 }
 
 impl Arm {

@@ -2,6 +2,8 @@
 
 use super::*;
 use crate::group::history::History;
+use crate::group::limits::{AnnouncedLimits, LimitRule};
+use crate::group::world::{Balances, Group, World};
 use clap::Parser;
 use std::sync::LazyLock;
 
@@ -149,6 +151,29 @@ fn a_late_sender_knows_an_old_rate_until_an_error_or_gossip_updates_it() {
     assert_eq!(known_ppm(&gossip), [4_999, 4_999, 100]);
     gossip.publish(&network, 2 * world::STEP_S);
     assert_eq!(known_ppm(&gossip), [4_999; 3]);
+}
+
+#[test]
+fn a_late_sender_keeps_a_limit_that_its_node_has_lifted() {
+    let network = small_network();
+    let mut world = World::new(&network, Balances::Bimodal, Group::Invited, 1, 1);
+    let arc = network.leaving[world.members[0]][0];
+    let capacity_msat = network.arcs[arc].capacity_sat * 1_000;
+    let mut limits = AnnouncedLimits::new(LimitRule::Debal, &world);
+
+    world.local_msat[arc] = network.arcs[arc].reserve_msat + 4_000_000;
+    limits.follow_balances(&world, 0);
+    assert_eq!(limits.enforced_msat(arc), 5_000_000);
+
+    world.local_msat[arc] = capacity_msat / 2;
+    limits.follow_balances(&world, world::STEP_S);
+    assert_eq!(limits.enforced_msat(arc), u64::MAX);
+
+    let mut gossip = gossip::Gossip::new(&network, vec![0, 1]);
+    let [current_sat, late_sat] =
+        [0, 1].map(|sender| gossip.read_limits(sender, &limits, world::STEP_S + 300)[&arc]);
+    assert!(current_sat * 1e3 >= capacity_msat as f32);
+    assert_eq!(late_sat, 5_001.0);
 }
 
 #[test]

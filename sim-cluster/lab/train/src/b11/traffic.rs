@@ -7,7 +7,8 @@ use super::world::is_due;
 use crate::group::DAY_S;
 use crate::group::demand::{Payment, WorldKind};
 use crate::group::history::Histories;
-use crate::group::world::{Network, World};
+use crate::group::limits::{AnnouncedLimits, LimitUpdate};
+use crate::group::world::{Network, World, channel};
 use debal_topology::random::{Weighted, stream};
 use rand::Rng;
 
@@ -34,7 +35,7 @@ pub(super) type Hops = Vec<(usize, u64)>;
 #[derive(Clone, Copy)]
 struct Failure {
     hop: usize,
-    /// Otherwise the channel lacks the balance.
+    /// Otherwise the channel lacks the balance, or its limit is lower.
     is_underpaid: bool,
 }
 
@@ -44,6 +45,7 @@ pub(super) struct Traffic {
     pub(super) totals: Totals,
     /// By node: the fees that customers and competitors have paid it.
     pub(super) income_msat: Vec<u64>,
+    pub(super) limits: AnnouncedLimits,
     router: Router,
     /// By node.
     scorers: Vec<Scorer>,
@@ -103,6 +105,7 @@ impl Traffic {
             histories: Histories::new(network),
             totals: Totals::default(),
             income_msat: vec![0; nodes],
+            limits: AnnouncedLimits::default(),
             scorers: (0..nodes).map(scorer).collect(),
             cautions,
             gossip: Gossip::new(network, delays),
@@ -130,6 +133,15 @@ impl Traffic {
         }
     }
 
+    /// Has the members follow their balances with their limits, and record that.
+    pub(super) fn update_limits(&mut self, world: &World<'_>, now_s: u64) {
+        for LimitUpdate { arc, max_msat, .. } in self.limits.follow_balances(world, now_s) {
+            let own = &world.network.arcs[*arc];
+            let history = &mut self.histories.nodes[own.from].fees;
+            history.note_limit(channel(*arc).0, *max_msat < own.policy.max_msat, now_s);
+        }
+    }
+
     /// Records an HTLC that has settled, and whose sender is no member.
     pub(super) fn settle(&mut self, network: &Network, hops: &Hops, now_s: u64) {
         self.histories.record(network, hops, None, now_s);
@@ -144,6 +156,12 @@ impl Traffic {
             return;
         }
         self.gossip.read(payment.sender, &mut self.known_rates);
+        for (arc, limit_sat) in self.gossip.read_limits(payment.sender, &self.limits, payment.at_s)
+        {
+            self.limits_sat[*arc] = self.limits_sat[*arc].min(*limit_sat);
+            self.limited.push(*arc);
+        }
+
         let mut parts = Vec::new();
         let is_complete = self.send_parts(world, payment, &mut parts);
         let own = &world.network.leaving[payment.sender];
@@ -206,8 +224,8 @@ impl Traffic {
         hops.iter().enumerate().find_map(|(hop, (arc, msat))| {
             let rate = gossip::rate(world.network.arcs[*arc].policy.ppm);
             let is_underpaid = hop > 0 && self.known_rates[*arc] < rate;
-            (is_underpaid || world.spendable_msat(*arc) < *msat)
-                .then_some(Failure { hop, is_underpaid })
+            let most_msat = world.spendable_msat(*arc).min(self.limits.enforced_msat(*arc));
+            (is_underpaid || most_msat < *msat).then_some(Failure { hop, is_underpaid })
         })
     }
 
@@ -234,6 +252,7 @@ impl Traffic {
         }
         if has_left && !failure.is_underpaid {
             self.histories.record(network, hops, Some(failure.hop), payment.at_s);
+            self.limits.note_failure(arc);
         }
     }
 

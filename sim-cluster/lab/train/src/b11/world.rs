@@ -118,8 +118,10 @@ impl Events {
         self.competitors.act(world, traffic, &members, now_s);
         traffic.histories.note_rates(world, now_s);
         traffic.publish_fees(&world.network, now_s);
+        traffic.update_limits(world, now_s);
         for payment in self.demand.payments(month, now_s..now_s + STEP_S) {
             traffic.pay(world, &payment);
+            traffic.update_limits(world, payment.at_s);
         }
         let rng = &mut stream(self.seed, "b11 churn", now_s);
         for arc in &self.churning {

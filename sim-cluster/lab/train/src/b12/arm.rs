@@ -1,8 +1,9 @@
 //! The variants of DEBAL that B12 compares.
 
-use super::{Options, world};
+use super::{Members, Options};
 use crate::group::balancing::{Lenders, Settings};
-use crate::group::world::Network;
+use crate::group::limits::LimitRule;
+use crate::group::world::{Network, World};
 use crate::{Error, failure};
 use clap::ValueEnum;
 use debal_cycles::NodeKey;
@@ -44,6 +45,10 @@ pub(super) enum Arm {
     Fixed,
     /// The same with the planner of the arm scarcity
     FixedScarcity,
+    /// The defaults, with announced limits
+    Limits,
+    /// Announced limits without cycles
+    LimitsOnly,
 }
 
 impl Arm {
@@ -61,17 +66,26 @@ impl Arm {
             Self::Uniform => "DEBAL, no forecast",
             Self::Counts => "DEBAL, counts alone",
             Self::TrueDemand => "DEBAL, true demand",
+            Self::Limits => "DEBAL, with limits",
+            Self::LimitsOnly => "limits alone",
         }
     }
 
-    pub(super) const fn has_non_members(self) -> bool {
+    pub(super) const fn limit_rule(self) -> LimitRule {
+        match self {
+            Self::Limits | Self::LimitsOnly => LimitRule::Debal,
+            _ => LimitRule::Fixed,
+        }
+    }
+
+    const fn compares_priors(self) -> bool {
         matches!(self, Self::Gnn | Self::Rule | Self::Fixed | Self::FixedScarcity)
     }
 
     fn settings(self) -> Settings {
         let mut settings = Settings { are_others_offline: false, ..Settings::default() };
         match self {
-            Self::Default | Self::Fixed => {}
+            Self::Default | Self::Fixed | Self::Limits | Self::LimitsOnly => {}
             Self::Credit => {
                 settings.credit.per_member_msat *= RAISED;
                 settings.credit.total_msat *= RAISED;
@@ -92,20 +106,22 @@ impl Arm {
         settings
     }
 
+    pub(super) fn start<'a>(self, network: &'a Network, options: &Options, seed: u64) -> World<'a> {
+        let members = if self.compares_priors() { Members::Third } else { options.members };
+        members.select(options.start.world(network, seed), seed)
+    }
+
     /// `exact_forwards` replace the members' counts.
     pub(super) fn lenders<'a>(
         self,
-        network: &'a Network,
+        start: World<'a>,
         options: &Options,
         exact_forwards: Option<BTreeMap<[NodeKey; 2], u32>>,
-        seed: u64,
     ) -> Result<Lenders<'a>, Error> {
-        let mut start = options.start.world(network, seed);
-        if self.has_non_members() {
-            world::keep_third_of_members(&mut start, seed);
-        }
-
         let mut settings = Settings { pays_alone: options.own_payments, ..self.settings() };
+        if options.members == Members::Third && !self.compares_priors() {
+            settings.prior = Prior::Model;
+        }
         settings.scoring.exact_forwards = exact_forwards.map(Arc::new);
         if let Some(given) = options.prices.iter().rfind(|given| given.arm == self) {
             settings.scoring.htlc_price = given.price;

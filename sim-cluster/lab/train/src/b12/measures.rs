@@ -65,17 +65,14 @@ impl Sample {
 impl GroupRun {
     pub(super) fn new(start: &World<'_>, lenders: &Lenders<'_>, removed_sat: Vec<f64>) -> Self {
         let run = &lenders.run;
-        let funds_msat = |world: &World<'_>| -> u64 {
-            world.members.iter().map(|node| world.funds_msat(*node)).sum()
-        };
+        let paid_msat = start.members_funds_msat().saturating_sub(run.world.members_funds_msat());
         let accounts = run.agents.iter().flat_map(|agent| agent.member.balances(run.now_s * 1_000));
         let debts_msat: i64 = accounts.map(|account| account.net_msat.max(0)).sum();
 
         Self {
             removed_sat,
             tally: run.tally.clone(),
-            external_fees_sat: funds_msat(start).saturating_sub(funds_msat(&run.world)) as f64
-                / 1e3,
+            external_fees_sat: paid_msat as f64 / 1e3,
             open_debts_sat: debts_msat as f64 / 1e3,
             members_at_fee_limit: lenders.members_at_fee_limit(),
         }

@@ -5,6 +5,7 @@
 
 mod arm;
 mod customers;
+mod demand;
 mod measures;
 mod report;
 mod traffic;
@@ -13,13 +14,15 @@ mod world;
 pub use report::Report;
 
 use crate::group::balancing::exact::{self, Objective};
+use crate::group::limits::LimitRule;
 use crate::group::world::Network;
 use crate::tables::word;
 use crate::world::State;
 use crate::{Error, Progress, Watch, failure, pool};
 use arm::{Arm, ArmPrice};
 use clap::{Args, ValueEnum, value_parser};
-use customers::{Customers, Demand, Senders, Workload};
+use customers::{Senders, Workload};
+use demand::Demand;
 use measures::{Effort, GroupRun, Sample};
 use std::path::PathBuf;
 use traffic::Trial;
@@ -31,6 +34,7 @@ const NOTHING: &str = "no rebalancing";
 const OPTIMUM: &str = "optimum";
 const OBJECTIVE: &str = "our objective, exact";
 const IDEAL_REVIVE: &str = "Revive, ideal";
+const ECLAIR: &str = "Eclair's steps, model";
 
 /// The selection of a piece's nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -49,6 +53,16 @@ enum Start {
     Depleted,
     /// Every channel is at half
     Balanced,
+    /// Three channels in five are within a tenth of one end, as on mainnet
+    Mainnet,
+}
+
+/// The nodes that run a method under traffic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, ValueEnum)]
+#[serde(rename_all = "snake_case")]
+enum Members {
+    All,
+    Third,
 }
 
 /// Options of `bench b12`.
@@ -67,6 +81,9 @@ pub struct Options {
     /// The channels' first balances
     #[arg(long, value_enum, default_value = "depleted")]
     start: Start,
+    /// The nodes that run each method under traffic
+    #[arg(long, value_enum, default_value = "all")]
+    members: Members,
     /// Runs of DEBAL
     #[arg(long, value_enum, value_delimiter = ',')]
     #[arg(default_value = "default,credit,gnn,rule,fixed")]
@@ -74,16 +91,26 @@ pub struct Options {
     /// The score that an HTLC must bring in these arms (separated by commas) [default: the agent's]
     #[arg(long, value_name = "ARM=N", value_delimiter = ',')]
     prices: Vec<ArmPrice>,
-    /// The customers' payments [default: none, and up to 50 nodes also triples and drifting]
+    /// The customers' payments [default: none, and up to 50 nodes also triples and drifting; for
+    /// LDK's senders, drifting]
     #[arg(long, value_enum, value_delimiter = ',')]
     demands: Vec<Demand>,
-    /// The most routes that a customer's payment tries (separated by commas)
+    /// The customers' payments for each node
+    #[arg(long, value_name = "N", default_value_t = 720)]
+    #[arg(value_parser = value_parser!(u16).range(1..=7_200))]
+    payments_per_day: u16,
+    /// The most routes that a customer's payment tries (separated by commas). For LDK's senders,
+    /// the most searches, and 6 by default
     #[arg(long, value_name = "N", value_delimiter = ',', default_value = "1,3")]
+    #[arg(default_value_if("senders", "ldk", "6"))]
     #[arg(value_parser = value_parser!(u8).range(1..=10))]
     routes: Vec<u8>,
     /// The customers' choice of routes
     #[arg(long, value_enum, default_value = "blind")]
     senders: Senders,
+    /// The time in which a new limit reaches LDK's senders
+    #[arg(long, value_name = "N", default_value_t = 5)]
+    gossip_minutes: u16,
     /// Epochs of payments that the members have counted before the run, all on their first routes
     #[arg(long, value_name = "N", default_value_t = 0)]
     #[arg(value_parser = value_parser!(u16).range(..=1_008))]
@@ -117,12 +144,29 @@ impl Options {
     fn has_demand(&self, demand: Demand, network: &Network) -> bool {
         if self.demands.is_empty() {
             match demand {
-                Demand::None => self.start == Start::Depleted,
+                _ if self.senders == Senders::Ldk => demand == Demand::Drifting,
+                Demand::None => self.start != Start::Balanced && self.members == Members::All,
                 Demand::Triples | Demand::Drifting => network.leaving.len() <= TRAFFIC_NODES,
                 Demand::Strangers | Demand::Mixed => false,
             }
         } else {
             self.demands.contains(&demand)
+        }
+    }
+
+    fn check(&self) -> Result<(), Error> {
+        let announcing = self.arms.iter().find(|arm| arm.limit_rule() != LimitRule::Fixed);
+        let is_at_rest = self.demands.contains(&Demand::None);
+
+        match announcing {
+            Some(arm) if self.senders != Senders::Ldk || is_at_rest => Err(failure(format!(
+                "the arm {} needs --senders ldk, and a demand other than none",
+                word(arm)
+            ))),
+            _ if self.members == Members::Third && is_at_rest => {
+                Err(failure("--members third needs customers; at rest, use --arms gnn"))
+            }
+            _ => Ok(()),
         }
     }
 
@@ -134,6 +178,8 @@ impl Options {
                 demand,
                 routes,
                 senders: self.senders,
+                payments_per_day: self.payments_per_day,
+                gossip_minutes: self.gossip_minutes,
             })
         };
         demands.filter(|demand| self.has_demand(*demand, network)).flat_map(with_routes).collect()
@@ -188,7 +234,7 @@ fn references(
 }
 
 fn run_arm(network: &Network, arm: Arm, options: &Options, seed: u64) -> Result<Sample, Error> {
-    let mut lenders = arm.lenders(network, options, None, seed)?;
+    let mut lenders = arm.lenders(arm.start(network, options, seed), options, None)?;
     lenders.mute_idle_planners(options.epochs.into());
     let start = lenders.run.world.clone();
 
@@ -241,6 +287,7 @@ impl Runner<'_, '_> {
 /// # Errors
 /// A graph that cannot be read, or that is smaller than a piece.
 pub fn run(options: &Options, rivals: &[Rival], watch: &mut Watch<'_>) -> Result<Report, Error> {
+    options.check()?;
     let graph = match &options.graph {
         Some(path) => debal_topology::load(path).map_err(failure)?,
         None => world::shipped_graph()?,
@@ -277,10 +324,7 @@ pub fn run(options: &Options, rivals: &[Rival], watch: &mut Watch<'_>) -> Result
         for workload in options.workloads(network) {
             let mut by_seed = Vec::new();
             for seed in seeds.iter().copied() {
-                let customers = Customers::new(network, workload, options.epochs, seed)?;
-                let earlier_forwards = customers.forwards_in(network, options.history, seed);
-                let trial = Trial { network, options, customers, earlier_forwards, seed };
-
+                let trial = Trial { network, options, workload, seed };
                 let mut samples = trial.references(rivals)?;
                 samples.extend(runner.run_arms(network, seed, |arm| trial.run_arm(arm))?);
                 by_seed.push(samples);

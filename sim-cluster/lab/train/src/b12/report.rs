@@ -5,7 +5,7 @@ mod traffic;
 use super::customers::Workload;
 use super::measures::{GroupRun, PAYMENT_SAT, Sample};
 use super::traffic::TrafficSample;
-use super::{Arm, IDEAL_REVIVE, OBJECTIVE, OPTIMUM, Options, Start};
+use super::{Arm, IDEAL_REVIVE, Members, OBJECTIVE, OPTIMUM, Options, Start};
 use crate::group::world::Network;
 use crate::stats::{interval, ratio};
 use crate::tables::{number, table};
@@ -25,6 +25,7 @@ pub struct Report {
     first_seed: u32,
     epochs: u16,
     start: Start,
+    members: Members,
     /// At rest.
     pieces: Vec<Piece>,
     traffic: Vec<Traffic>,
@@ -261,13 +262,14 @@ impl PriorRow {
 
 impl Report {
     pub(super) const fn new(options: &Options) -> Self {
-        let Options { seeds, first_seed, epochs, start, .. } = *options;
+        let Options { seeds, first_seed, epochs, start, members, .. } = *options;
         Self {
             experiment: "b12",
             seeds,
             first_seed,
             epochs,
             start,
+            members,
             pieces: Vec::new(),
             traffic: Vec::new(),
         }

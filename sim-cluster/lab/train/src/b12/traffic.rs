@@ -1,11 +1,12 @@
 //! The methods of B12 while customers keep paying.
 
-use super::customers::{Customers, FIRST_PAYMENT_S, PaymentTotals};
-use super::{Arm, IDEAL_REVIVE, NOTHING, Options, Rival, world};
+use super::customers::{Customers, FIRST_PAYMENT_S, PaymentTotals, Senders, Workload};
+use super::{Arm, ECLAIR, IDEAL_REVIVE, Members, NOTHING, Options, Rival, world};
 use crate::Error;
-use crate::group::EPOCH_S;
 use crate::group::balancing::exact::{self, Objective};
+use crate::group::limits::LimitRule;
 use crate::group::world::{Network, World, key};
+use crate::group::{DAY_S, EPOCH_S};
 use debal_cycles::NodeKey;
 use std::collections::BTreeMap;
 
@@ -13,39 +14,70 @@ use std::collections::BTreeMap;
 const TRUE_DEMAND_EPOCHS: u16 = 288;
 
 /// The totals of a run up to the end of an epoch.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
 struct Totals {
     payments: PaymentTotals,
     /// Those of rebalancing; `None` for an exact solution, which is not cut into cycles.
     htlcs: Option<u64>,
     /// The rebates' part of those; `None` for all methods but DEBAL.
     rebate_htlcs: Option<u64>,
+    /// The members' funds, apart from their own payments as customers.
+    members_funds_msat: i64,
+    limit_updates: usize,
 }
 
-/// Figures for each customer's payment.
+/// Figures for each customer's payment, unless they name another unit.
 pub(super) struct Rates {
     pub(super) failed_first_attempts: f64,
     pub(super) failed: f64,
+    pub(super) infeasible: f64,
+    pub(super) failed_htlcs: f64,
+    pub(super) failed_htlcs_at_members: f64,
+    pub(super) customer_fee_ppm: f64,
+    /// Routing fees less the costs of rebalancing, as a share of all that was delivered.
+    pub(super) members_income_ppm: f64,
     pub(super) htlcs: Option<f64>,
     pub(super) rebate_htlcs: Option<f64>,
+    /// The channel updates of each of the members' directions in a day.
+    pub(super) updates_per_day: f64,
 }
 
 impl Totals {
-    fn rates_since(self, earlier: Self) -> Rates {
-        let sent = (self.payments.sent - earlier.payments.sent) as f64;
-        let share = |now: usize, before: usize| (now - before) as f64 / sent;
+    fn new(world: &World<'_>, customers: &Customers) -> Self {
+        let payments = customers.totals;
+        Self {
+            payments,
+            htlcs: None,
+            rebate_htlcs: None,
+            members_funds_msat: world.members_funds_msat().cast_signed()
+                - payments.members_receipts_msat,
+            limit_updates: customers.limits.updates.len(),
+        }
+    }
+
+    /// `direction_days` is the time between the two, times the number of the members' directions.
+    fn rates_since(self, earlier: Self, direction_days: f64) -> Rates {
+        let added = |total: fn(PaymentTotals) -> u64| {
+            (total(self.payments) - total(earlier.payments)) as f64
+        };
+        let sent = added(|totals| totals.sent);
+        let delivered_msat = added(|totals| totals.delivered_msat);
+        let income_msat = (self.members_funds_msat - earlier.members_funds_msat) as f64;
         let rate = |now: Option<u64>, before: Option<u64>| {
             Some((now? - before.unwrap_or(0)) as f64 / sent)
         };
 
         Rates {
-            failed_first_attempts: share(
-                self.payments.failed_first_attempts,
-                earlier.payments.failed_first_attempts,
-            ),
-            failed: share(self.payments.failed, earlier.payments.failed),
+            failed_first_attempts: added(|totals| totals.failed_first_attempts) / sent,
+            failed: added(|totals| totals.failed) / sent,
+            infeasible: added(|totals| totals.infeasible) / sent,
+            failed_htlcs: added(|totals| totals.failed_htlcs) / sent,
+            failed_htlcs_at_members: added(|totals| totals.failed_htlcs_at_members) / sent,
+            customer_fee_ppm: 1e6 * added(|totals| totals.fees_msat) / delivered_msat,
+            members_income_ppm: 1e6 * income_msat / delivered_msat,
             htlcs: rate(self.htlcs, earlier.htlcs),
             rebate_htlcs: rate(self.rebate_htlcs, earlier.rebate_htlcs),
+            updates_per_day: (self.limit_updates - earlier.limit_updates) as f64 / direction_days,
         }
     }
 }
@@ -64,15 +96,22 @@ pub(super) struct TrafficSample {
 
 impl TrafficSample {
     /// `totals` has those before the first payment, and after each epoch of payments.
-    fn new(name: &'static str, totals: &[Totals], fees_msat: Option<u64>) -> Self {
+    fn new(name: &'static str, world: &World<'_>, totals: &[Totals]) -> Self {
         let epochs = totals.len() - 1;
         let end = totals[epochs];
+
+        let directions =
+            world.members.iter().flat_map(|node| &world.network.leaving[*node]).count();
+        let since = |epoch: usize| {
+            let days = ((epochs - epoch) as u64 * EPOCH_S) as f64 / DAY_S as f64;
+            end.rates_since(totals[epoch], directions as f64 * days)
+        };
         Self {
             name,
-            failed: end.rates_since(totals[0]).failed,
+            failed: since(0).failed,
             htlcs: end.htlcs,
-            fees_msat,
-            second_half: end.rates_since(totals[epochs / 2]),
+            fees_msat: None,
+            second_half: since(epochs / 2),
         }
     }
 }
@@ -81,26 +120,24 @@ impl TrafficSample {
 pub(super) struct Trial<'a> {
     pub(super) network: &'a Network,
     pub(super) options: &'a Options,
-    pub(super) customers: Customers,
-    /// By arc: the forwards that its sender has counted before the run.
-    pub(super) earlier_forwards: Vec<u32>,
+    pub(super) workload: Workload,
     pub(super) seed: u64,
 }
 
 impl<'a> Trial<'a> {
     /// The methods that need no simulation.
     pub(super) fn references(&self, rivals: &[Rival]) -> Result<Vec<TrafficSample>, Error> {
-        let mut samples = vec![
-            self.run_instant(NOTHING, |_| Ok(None))?,
-            self.run_instant(IDEAL_REVIVE, |world| {
+        let mut samples = vec![self.run_instant(NOTHING, LimitRule::Fixed, |_| Ok(None))?];
+        if self.options.members == Members::All {
+            samples.push(self.run_instant(IDEAL_REVIVE, LimitRule::Fixed, |world| {
                 *world = exact::best(world, Objective::TowardsHalf)?;
                 Ok(None)
-            })?,
-        ];
+            })?);
+        }
 
         for rival in rivals {
             let mut htlcs = 0;
-            let sample = self.run_instant(rival.name, |world| {
+            let sample = self.run_instant(rival.name, LimitRule::Fixed, |world| {
                 let result = (rival.rebalance)(&world::state(world), self.seed)?;
                 htlcs += result.htlcs;
                 *world = world::with_balances(world, &result.held_msat);
@@ -108,43 +145,58 @@ impl<'a> Trial<'a> {
             })?;
             samples.push(sample);
         }
+
+        if self.workload.senders == Senders::Ldk && !self.options.no_rivals {
+            samples.push(self.run_instant(ECLAIR, LimitRule::Eclair, |_| Ok(None))?);
+        }
         Ok(samples)
+    }
+
+    fn customers(&self, start: &World<'_>, rule: LimitRule) -> Result<Customers, Error> {
+        Customers::new(start, self.workload, rule, self.options.epochs, self.seed)
     }
 
     /// A method that moves at once, before each epoch's payments. It returns its HTLCs so far.
     fn run_instant(
         &self,
         name: &'static str,
+        rule: LimitRule,
         mut rebalance: impl FnMut(&mut World<'a>) -> Result<Option<u64>, Error>,
     ) -> Result<TrafficSample, Error> {
-        let mut world = self.options.start.world(self.network, self.seed);
-        let mut customers = self.customers.clone();
+        let mut world = Arm::Default.start(self.network, self.options, self.seed);
+        let mut customers = self.customers(&world, rule)?;
 
-        let mut totals = vec![Totals::default()];
+        let mut totals = vec![Totals::new(&world, &customers)];
         for epoch in 1..=u64::from(self.options.epochs) {
             let htlcs = rebalance(&mut world)?;
-            customers.pay_until(&mut world, FIRST_PAYMENT_S + epoch * EPOCH_S);
-            totals.push(Totals { payments: customers.totals, htlcs, rebate_htlcs: None });
+            customers.pay_until(&mut world, FIRST_PAYMENT_S + epoch * EPOCH_S)?;
+            totals.push(Totals { htlcs, ..Totals::new(&world, &customers) });
         }
-        Ok(TrafficSample::new(name, &totals, None))
+        Ok(TrafficSample::new(name, &world, &totals))
     }
 
     /// By sender and receiver: the forwards of a long series of the customers' payments.
-    fn true_demand(&self) -> BTreeMap<[NodeKey; 2], u32> {
-        let forwards = self.customers.forwards_in(self.network, TRUE_DEMAND_EPOCHS, self.seed);
+    fn true_demand(&self, customers: &Customers) -> BTreeMap<[NodeKey; 2], u32> {
+        let forwards = customers.forwards_in(self.network, TRUE_DEMAND_EPOCHS, self.seed);
         let directions = self.network.arcs.iter().map(|arc| [key(arc.from), key(arc.to)]);
         directions.zip(forwards).collect()
     }
 
     pub(super) fn run_arm(&self, arm: Arm) -> Result<TrafficSample, Error> {
+        if arm == Arm::LimitsOnly {
+            return self.run_instant(arm.name(), arm.limit_rule(), |_| Ok(None));
+        }
+
         let epochs = u64::from(self.options.epochs) + 1;
-        let mut customers = self.customers.clone();
-        let exact_forwards = (arm == Arm::TrueDemand).then(|| self.true_demand());
-        let mut lenders = arm.lenders(self.network, self.options, exact_forwards, self.seed)?;
+        let start = arm.start(self.network, self.options, self.seed);
+        let mut customers = self.customers(&start, arm.limit_rule())?;
+        let exact_forwards = (arm == Arm::TrueDemand).then(|| self.true_demand(&customers));
+        let mut lenders = arm.lenders(start, self.options, exact_forwards)?;
         lenders.mute_idle_planners(epochs);
+
+        let earlier_forwards = customers.forwards_in(self.network, self.options.history, self.seed);
         for manager in lenders.run.agents.iter_mut().map(|agent| &mut agent.lone) {
-            let count =
-                |arc: &usize| (key(self.network.arcs[*arc].to), self.earlier_forwards[*arc]);
+            let count = |arc: &usize| (key(self.network.arcs[*arc].to), earlier_forwards[*arc]);
             manager.earlier_forwards =
                 self.network.leaving[manager.node].iter().map(count).collect();
         }
@@ -153,11 +205,13 @@ impl<'a> Trial<'a> {
         for _ in 0..epochs {
             lenders.step_with(|world, now_s| customers.pay_until(world, now_s))?;
             totals.push(Totals {
-                payments: customers.totals,
                 htlcs: Some(lenders.run.tally.htlcs),
                 rebate_htlcs: Some(lenders.run.tally.rebate_htlcs),
+                ..Totals::new(&lenders.run.world, &customers)
             });
         }
-        Ok(TrafficSample::new(arm.name(), &totals, Some(lenders.fees_msat())))
+
+        let sample = TrafficSample::new(arm.name(), &lenders.run.world, &totals);
+        Ok(TrafficSample { fees_msat: Some(lenders.fees_msat()), ..sample })
     }
 }

@@ -1,6 +1,6 @@
 //! The start of B12: a piece of a public graph, and its balances.
 
-use super::{Cut, Start};
+use super::{Cut, Members, Start};
 use crate::group::world::{Network, World};
 use crate::world::{Channel, State};
 use crate::{Error, failure};
@@ -19,6 +19,8 @@ static SHIPPED: &[u8] =
 const FULL_PERCENT: u64 = 97;
 /// The share of channels whose cheaper end is the full one, as on mainnet.
 const CHEAPER_END_FULL: f64 = 0.8;
+/// The share of mainnet's channels that are within a tenth of one end.
+const MAINNET_DEPLETED: f64 = 0.6;
 
 pub(super) fn shipped_graph() -> Result<Graph, Error> {
     let name = "ln-2026-02-03-0200-walk-1 (shipped)";
@@ -65,6 +67,12 @@ pub(super) fn piece(graph: &Graph, cut: Cut, nodes: usize) -> Result<Network, Er
     Ok(network)
 }
 
+/// The share of a channel's capacity that its emptier end holds.
+fn mainnet_share(rng: &mut impl Rng) -> f64 {
+    let depth: f64 = rng.random();
+    if rng.random_bool(MAINNET_DEPLETED) { 0.01 + 0.09 * depth * depth } else { 0.1 + 0.4 * depth }
+}
+
 impl Start {
     /// Every node is a member.
     pub(super) fn world(self, network: &Network, seed: u64) -> World<'_> {
@@ -74,13 +82,17 @@ impl Start {
         for [there, back] in network.arcs.as_chunks::<2>().0 {
             let is_first_cheaper = there.policy.ppm < back.policy.ppm;
             let is_first_full = rng.random_bool(CHEAPER_END_FULL) == is_first_cheaper;
-            let percent = match self {
-                Self::Balanced => 50,
-                Self::Depleted if is_first_full => FULL_PERCENT,
-                Self::Depleted => 100 - FULL_PERCENT,
+            let percent_sat = |percent: u64| there.capacity_sat * percent / 100;
+            let first_sat = match self {
+                Self::Balanced => percent_sat(50),
+                Self::Depleted if is_first_full => percent_sat(FULL_PERCENT),
+                Self::Depleted => percent_sat(100 - FULL_PERCENT),
+                Self::Mainnet => {
+                    let emptier_sat = (there.capacity_sat as f64 * mainnet_share(rng)) as u64;
+                    if is_first_full { there.capacity_sat - emptier_sat } else { emptier_sat }
+                }
             };
 
-            let first_sat = there.capacity_sat * percent / 100;
             local_msat.extend([first_sat * 1_000, (there.capacity_sat - first_sat) * 1_000]);
         }
 
@@ -89,12 +101,27 @@ impl Start {
     }
 }
 
-pub(super) fn keep_third_of_members(world: &mut World<'_>, seed: u64) {
-    world.members.shuffle(&mut stream(seed, "b12 members", 0));
-    world.members.truncate(world.members.len().div_ceil(3));
+impl Members {
+    /// `world` has every node as a member.
+    pub(super) fn select(self, mut world: World<'_>, seed: u64) -> World<'_> {
+        if self == Self::Third {
+            world.members.shuffle(&mut stream(seed, "b12 members", 0));
+            world.members.truncate(world.members.len().div_ceil(3));
+        }
+        world
+    }
 }
 
-/// The world as the models of other methods take it.
+/// The first arc of each channel between two members.
+fn inner_channels<'w>(world: &'w World<'_>) -> impl Iterator<Item = usize> + 'w {
+    let is_inner = |number: &usize| {
+        let arc = world.network.arcs[*number];
+        world.members.contains(&arc.from) && world.members.contains(&arc.to)
+    };
+    (0..world.local_msat.len()).step_by(2).filter(is_inner)
+}
+
+/// The channels between members, as the models of other methods take them.
 pub(super) fn state(world: &World<'_>) -> State {
     let channel = |number: usize| {
         let arc = world.network.arcs[number];
@@ -104,15 +131,16 @@ pub(super) fn state(world: &World<'_>) -> State {
             held_msat: world.local_msat[number],
         }
     };
-    let channels = (0..world.local_msat.len()).step_by(2).map(channel).collect();
+    let channels = inner_channels(world).map(channel).collect();
     State { nodes: world.network.leaving.len() as u32, channels }
 }
 
-/// `held_msat` has the balance of each channel's first end.
+/// `held_msat` has the balance of the first end of each channel of [`state`].
 pub(super) fn with_balances<'a>(world: &World<'a>, held_msat: &[u64]) -> World<'a> {
-    let mut local_msat = Vec::new();
-    for (arc, first_msat) in world.network.arcs.iter().step_by(2).zip(held_msat) {
-        local_msat.extend([*first_msat, arc.capacity_sat * 1_000 - first_msat]);
+    let mut changed = world.clone();
+    for (arc, first_msat) in inner_channels(world).zip(held_msat) {
+        changed.local_msat[arc] = *first_msat;
+        changed.local_msat[arc + 1] = world.network.arcs[arc].capacity_sat * 1_000 - first_msat;
     }
-    World { local_msat, ..world.clone() }
+    changed
 }

@@ -4,6 +4,7 @@
 pub(crate) mod balancing;
 pub(crate) mod demand;
 pub(crate) mod history;
+pub(crate) mod limits;
 pub(crate) mod manager;
 mod rebates;
 pub(crate) mod routes;

@@ -9,6 +9,8 @@ use debal_rebalance::node::Graph;
 use debal_topology::generate::Generator;
 use debal_topology::random::{beta, normal, stream};
 use debal_types::ChannelId;
+use petgraph::algo::ford_fulkerson;
+use petgraph::graph::{DiGraph, NodeIndex};
 use rand::Rng;
 use rand::seq::IndexedRandom;
 use serde::Serialize;
@@ -273,6 +275,21 @@ impl<'a> World<'a> {
 
     pub(crate) fn funds_msat(&self, node: usize) -> u64 {
         self.network.leaving[node].iter().map(|arc| self.local_msat[*arc]).sum()
+    }
+
+    pub(crate) fn members_funds_msat(&self) -> u64 {
+        self.members.iter().map(|node| self.funds_msat(*node)).sum()
+    }
+
+    /// Whether any flow could carry an amount, whatever its fees and its number of parts.
+    pub(crate) fn can_carry(&self, sender: usize, recipient: usize, msat: u64) -> bool {
+        let arcs = self.network.arcs.iter().enumerate();
+        let arcs = arcs.map(|(number, arc)| (arc.from, arc.to, self.spendable_msat(number)));
+
+        // One more node before the sender, so that the search ends at the amount.
+        let source = self.network.leaving.len();
+        let graph = DiGraph::<(), u64, usize>::from_edges(arcs.chain([(source, sender, msat)]));
+        ford_fulkerson(&graph, NodeIndex::new(source), NodeIndex::new(recipient)).0 == msat
     }
 
     /// The arcs of a cycle that `opener` sends.

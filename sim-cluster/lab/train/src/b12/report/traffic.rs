@@ -1,9 +1,9 @@
 //! The figures of B12 under traffic.
 
 use super::{Figure, row, whole};
-use crate::b12::Arm;
-use crate::b12::customers::Workload;
+use crate::b12::customers::{Senders, Workload};
 use crate::b12::traffic::TrafficSample;
+use crate::b12::{Arm, NOTHING};
 use crate::tables::{table, word};
 use serde::Serialize;
 use std::fmt;
@@ -36,6 +36,15 @@ struct Method {
 struct SecondHalf {
     failed_first_attempts: Compared,
     failed: Compared,
+    /// The failed payments that no flow could have carried.
+    infeasible: Compared,
+    failed_htlcs: Compared,
+    failed_htlcs_at_members: Compared,
+    customer_fee_ppm: Compared,
+    /// After the costs of rebalancing, as a share of all that was delivered.
+    members_income_ppm: Compared,
+    /// The channel updates of each of the members' directions.
+    updates_per_day: Compared,
     htlcs: Compared,
     /// The rebates' part of the HTLCs.
     rebate_htlcs: Compared,
@@ -48,6 +57,8 @@ struct Compared {
     value: Option<Figure>,
     /// The difference on the same seeds, if the default arm was run.
     less_debal: Option<Figure>,
+    /// The same from no rebalancing.
+    less_nothing: Option<Figure>,
     by_seed: Vec<f64>,
 }
 
@@ -66,13 +77,15 @@ impl Compared {
                 .collect()
         };
         let by_seed = values(name);
-        let differences =
-            by_seed.iter().zip(values(Arm::Default.name())).map(|(own, debals)| own - debals);
-        let is_compared = name != Arm::Default.name() && differences.len() > 0;
+        let less = |other: &str| {
+            let differences = by_seed.iter().zip(values(other)).map(|(own, others)| own - others);
+            (name != other && differences.len() > 0).then(|| Figure::mean(differences))
+        };
 
         Self {
             value: (!by_seed.is_empty()).then(|| Figure::mean(by_seed.iter().copied())),
-            less_debal: is_compared.then(|| Figure::mean(differences)),
+            less_debal: less(Arm::Default.name()),
+            less_nothing: less(NOTHING),
             by_seed,
         }
     }
@@ -102,6 +115,14 @@ impl Method {
                     Some(sample.second_half.failed_first_attempts)
                 }),
                 failed: compared(|sample| Some(sample.second_half.failed)),
+                infeasible: compared(|sample| Some(sample.second_half.infeasible)),
+                failed_htlcs: compared(|sample| Some(sample.second_half.failed_htlcs)),
+                failed_htlcs_at_members: compared(|sample| {
+                    Some(sample.second_half.failed_htlcs_at_members)
+                }),
+                customer_fee_ppm: compared(|sample| Some(sample.second_half.customer_fee_ppm)),
+                members_income_ppm: compared(|sample| Some(sample.second_half.members_income_ppm)),
+                updates_per_day: compared(|sample| Some(sample.second_half.updates_per_day)),
                 htlcs: compared(|sample| sample.second_half.htlcs),
                 rebate_htlcs: compared(|sample| sample.second_half.rebate_htlcs),
             },
@@ -121,6 +142,67 @@ impl Method {
     }
 }
 
+struct LeverTable {
+    title: &'static str,
+    columns: &'static [Column],
+}
+
+struct Column {
+    head: &'static str,
+    scale: f64,
+    digits: usize,
+    figure: fn(&SecondHalf) -> Option<Figure>,
+}
+
+impl Column {
+    const fn percent(head: &'static str, figure: fn(&SecondHalf) -> Option<Figure>) -> Self {
+        Self { head, scale: 100.0, digits: 1, figure }
+    }
+
+    const fn whole(head: &'static str, figure: fn(&SecondHalf) -> Option<Figure>) -> Self {
+        Self { head, scale: 1.0, digits: 0, figure }
+    }
+}
+
+const LEVER_TABLES: [LeverTable; 4] = [
+    LeverTable {
+        title: "Failed HTLCs for 100 payments:",
+        columns: &[
+            Column::percent("in all", |half| half.failed_htlcs.value),
+            Column::percent("change", |half| half.failed_htlcs.less_nothing),
+            Column::percent("at members", |half| half.failed_htlcs_at_members.value),
+            Column::percent("change", |half| half.failed_htlcs_at_members.less_nothing),
+        ],
+    },
+    LeverTable {
+        title: "Payments that fail, in %:",
+        columns: &[
+            Column::percent("first try", |half| half.failed_first_attempts.value),
+            Column::percent("change", |half| half.failed_first_attempts.less_nothing),
+            Column::percent("for good", |half| half.failed.value),
+            Column::percent("change", |half| half.failed.less_nothing),
+            Column::percent("no flow", |half| half.infeasible.value),
+        ],
+    },
+    LeverTable {
+        title: "Customers' fees and members' net income, in ppm of all that was delivered:",
+        columns: &[
+            Column::whole("fees", |half| half.customer_fee_ppm.value),
+            Column::whole("change", |half| half.customer_fee_ppm.less_nothing),
+            Column::whole("income", |half| half.members_income_ppm.value),
+            Column::whole("change", |half| half.members_income_ppm.less_nothing),
+        ],
+    },
+    LeverTable {
+        title: "Own HTLCs for 100 payments, and gossip for 100 of the members' directions:",
+        columns: &[
+            Column::percent("HTLCs", |half| half.htlcs.value),
+            Column::percent("of rebates", |half| half.rebate_htlcs.value),
+            Column::percent("updates a day", |half| half.updates_per_day.value),
+        ],
+    },
+];
+
 impl Traffic {
     /// Every seed has the same methods.
     pub(super) fn new(nodes: usize, workload: Workload, by_seed: &[Vec<TrafficSample>]) -> Self {
@@ -128,10 +210,42 @@ impl Traffic {
         let methods = first.map(|sample| Method::new(sample.name, by_seed)).collect();
         Self { nodes, workload, methods }
     }
+
+    /// One table for each few columns, so that it fits a terminal.
+    fn write_levers(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Workload { demand, payments_per_day, .. } = self.workload;
+        writeln!(
+            f,
+            "\n{} nodes, each with {payments_per_day} payments a day ({}) by LDK's router.\n\
+             The second half counts. A change is paired with no rebalancing.",
+            self.nodes,
+            word(&demand),
+        )?;
+
+        for LeverTable { title, columns } in &LEVER_TABLES {
+            let cells = |method: &Method| {
+                let cell = |column: &Column| {
+                    let figure = (column.figure)(&method.second_half);
+                    figure
+                        .map(|figure| figure.text(column.scale, column.digits))
+                        .unwrap_or_default()
+                };
+                row(method.name, columns.iter().map(cell))
+            };
+            let heads = columns.iter().map(|column| column.head);
+            let heads: Vec<&str> = std::iter::once("method").chain(heads).collect();
+            table(f, title, &heads, self.methods.iter().map(cells).collect())?;
+        }
+        Ok(())
+    }
 }
 
 impl fmt::Display for Traffic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.workload.senders == Senders::Ldk {
+            return self.write_levers(f);
+        }
+
         let cells = |method: &Method| {
             let cells = [
                 method.failed.percent(),

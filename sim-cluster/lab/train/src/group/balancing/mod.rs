@@ -21,6 +21,7 @@ use super::world::{World, key};
 use super::{EPOCH_S, START_S};
 use crate::Error;
 use crate::keeper::FIXED_FEES;
+use crate::ldk::PaymentAttempt;
 use debal_cycles::demand::Forecaster;
 use debal_cycles::{CreditLimits, Member, NodeKey};
 use debal_fees_learn::pricing::Tuning;
@@ -64,13 +65,6 @@ impl Default for Settings {
             pays_alone: false,
         }
     }
-}
-
-/// One route that a payment has tried.
-pub(crate) struct PaymentAttempt {
-    /// The arcs, with their amounts.
-    pub(crate) hops: Vec<(usize, u64)>,
-    pub(crate) failed_hop: Option<usize>,
 }
 
 /// Members that all trust each other.
@@ -132,13 +126,13 @@ impl<'a> Lenders<'a> {
 
     /// Runs the next epoch, and returns whether a cycle has committed.
     pub(crate) fn step(&mut self) -> Result<bool, Error> {
-        self.step_with(|_, _| Vec::new())
+        self.step_with(|_, _| Ok(Vec::new()))
     }
 
     /// The same while `customers` send the payments that are due at each time.
     pub(crate) fn step_with(
         &mut self,
-        mut customers: impl FnMut(&mut World<'a>, u64) -> Vec<PaymentAttempt>,
+        mut customers: impl FnMut(&mut World<'a>, u64) -> Result<Vec<PaymentAttempt>, Error>,
     ) -> Result<bool, Error> {
         self.epoch += 1;
         let moved_sat = self.run.tally.moved_sat;
@@ -159,7 +153,7 @@ impl<'a> Lenders<'a> {
             }
             self.run.advance();
 
-            let attempts = customers(&mut self.run.world, self.run.now_s);
+            let attempts = customers(&mut self.run.world, self.run.now_s)?;
             self.record(&attempts);
         }
         Ok(self.run.tally.moved_sat > moved_sat)

@@ -1,8 +1,9 @@
 //! The lenders' own circular payments, for the needs that no longer wait for cycles (L6).
 
-use super::{Lenders, PaymentAttempt};
+use super::Lenders;
 use crate::Error;
 use crate::group::world::World;
+use crate::ldk::PaymentAttempt;
 use debal_cycles::{Cycle, Outcome};
 use debal_rebalance::node::Graph;
 

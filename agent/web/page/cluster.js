@@ -4,7 +4,7 @@
 // channels: [{ ends, offset, capacity_msat, first_msat }], cycles: [{ id, path, amount_msat }], the newest last,
 // arms: [{ name, elapsed_ms, total_ms, payments, succeeded, imbalance, drained, cycles, moved_msat }] }.
 // Nodes go by their numbers; `first_msat` is what the first end owns, `side` the size of the picture.
-// A group adds `members`, `spare`, `slowdown`, `settings`, each arm's `succeeded_at_once` and final `earnings_msat`,
+// A group adds `members`, `spare`, `slowdown`, `settings`, each arm's `succeeded_at_once`, `failed_htlcs` and final `earnings_msat`,
 // and the fields of faults.js, imbalance.js and timeline.js.
 
 import { drawChannels, isDrained } from "./balances.js";
@@ -35,6 +35,7 @@ const VERSION_1_ROWS = [...PAYMENT_ROWS, ["Imbalance (0 is even)", arm => arm.im
 const GROUP_ROWS = [
   ...PAYMENT_ROWS,
   ["At the first attempt", arm => percentOf(arm.succeeded_at_once, arm.payments)],
+  ["Failed HTLCs", arm => number(arm.failed_htlcs ?? 0)],
   ["Imbalance before", imbalanceAt(0, "msat")],
   ["Imbalance now", imbalanceAt(-1, "msat")],
   ["No cycle can remove", imbalanceAt(-1, "irreducible_msat")],
@@ -47,7 +48,8 @@ const GOALS = {
 };
 const SENDERS = {
   fixed: "Each payment has one attempt on one fixed route. Senders that retry and split gain little from rebalancing.",
-  retrying: "These senders retry and split, so rebalancing adds few deliveries.",
+  retrying: "These senders retry and split, so rebalancing saves attempts, and rarely payments.",
+  fresh: "Each payment comes from a new customer, whose router retries and splits. Rebalancing saves attempts, and rarely payments.",
 };
 const ARMS = { off: "without rebalancing", on: "with rebalancing", alone: "with each member rebalancing alone", together: "with the members together in a group" };
 

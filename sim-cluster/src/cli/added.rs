@@ -176,6 +176,9 @@ fn network(purpose: Purpose, given: &ArgMatches) -> Result<Invocation, clap::Err
         Purpose::Run(_) if scenario == Some(Scenario::Network) => {
             Some("--scenario network".to_owned())
         }
+        Purpose::Run(_) if scenario == Some(Scenario::Routers) => {
+            Some("--scenario routers".to_owned())
+        }
         Purpose::Run(_) => first_given(&experiment::OPTIONS).or_else(|| first_given(&["members"])),
     };
     // By itself, `run --backend lnd` has always selected version 1.
@@ -191,7 +194,7 @@ fn network(purpose: Purpose, given: &ArgMatches) -> Result<Invocation, clap::Err
     }
     let needs_mainnet = needs_version_1.clone().or_else(|| first_given(&mainnet_options));
     let scenario = match (scenario, needs_mainnet) {
-        (Some(Scenario::Economy | Scenario::Network), Some(option)) => {
+        (Some(Scenario::Economy | Scenario::Network | Scenario::Routers), Some(option)) => {
             return conflict(format!(
                 "{option} needs --scenario mainnet: the others have their own network and workload"
             ));
@@ -328,11 +331,12 @@ mod tests {
     }
 
     #[test]
-    fn only_the_scenario_network_has_fixed_senders_by_default() {
+    fn each_scenario_has_its_members_and_senders() {
         for (line, members, senders) in [
             ("run --scenario network --backend lnd", 8, Senders::Fixed),
             ("run --scenario network --members all --senders retrying", 8, Senders::Retrying),
             ("run --members all --backend lnd", 12, Senders::Retrying),
+            ("run --scenario routers --backend lnd", 6, Senders::Fresh),
             ("up --senders fixed", 6, Senders::Fixed),
         ] {
             let experiment = group(line).prepare().unwrap().experiment;
@@ -345,12 +349,13 @@ mod tests {
     }
 
     #[test]
-    fn only_the_plain_economy_fails_a_hop_unasked() {
+    fn only_the_plain_economy_and_the_routers_fail_a_hop_unasked() {
         let faults = |line| {
             let faults = group(line).prepare().unwrap().experiment.faults;
             faults.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
         };
         assert_eq!(faults("run"), "fail-hop@20");
+        assert_eq!(faults("run --scenario routers"), "fail-hop@10");
         assert_eq!(faults("run --fault heal@9 --fault partition@3"), "partition@3 heal@9");
         for line in ["run --no-fault", "run --arms off,alone", "run --scenario mainnet", "up"] {
             assert_eq!(faults(line), "", "{line}");
@@ -363,5 +368,35 @@ mod tests {
         assert_eq!(pace("run"), Pace::Automatic);
         assert_eq!(pace("run --epoch-ms 2000"), Pace::Fixed { slowdown: 1 });
         assert_eq!(pace("run --epoch-ms 2000 --slowdown 3"), Pace::Fixed { slowdown: 3 });
+
+        assert_eq!(pace("run --delta-t 10m"), Pace::Fixed { slowdown: 1 });
+        assert_eq!(group("run --delta-t 10m").prepare().unwrap().plan.epoch_ms, 600_000);
+        assert!(parsed("run --delta-t 2 --epoch-ms 2000").is_none());
+        assert!(parsed("run --delta-t 11m").is_none());
+    }
+
+    #[test]
+    fn a_likely_mistake_is_a_warning() {
+        let warnings = |line: &str| group(line).prepare().unwrap().warnings.join("\n");
+        let directory = tempfile::tempdir().unwrap();
+        let model = directory.path().join("empty.model");
+        std::fs::write(&model, []).unwrap();
+
+        for line in ["run", "run --tau 2h", "run --tau 2s", "run --tau 60", "up --delta-t 10m"] {
+            assert_eq!(warnings(line), "", "{line}");
+        }
+        for (options, expected) in [
+            ("--tau 2.0", "--tau 2h"),
+            ("--delta-t 10m", "raise --duration"),
+            ("--set group.demand_model=FILE", "group.demand_model cannot be used"),
+            ("--nodes 5 --goal earnings --set rebalancing.model=FILE", "rebalancing.policy"),
+            ("--scenario routers --set group.balances_model=FILE", "two non-members"),
+            ("--nodes 5 --set group.demand_model=FILE", "group.share_demand"),
+            ("--arms off --set group.balances_model=FILE", "the arm together"),
+        ] {
+            let text =
+                warnings(&format!("run {}", options.replace("FILE", model.to_str().unwrap())));
+            assert!(text.contains(expected), "{options}: {text}");
+        }
     }
 }

@@ -13,13 +13,13 @@ use crate::report::SettingsReport;
 use crate::run::RunPlan;
 use crate::run::experiment::{Arm, Experiment};
 use crate::run::pace::{MAX_SLOWDOWN, Pace};
-use crate::scenario::{Scenario, economy, network};
+use crate::scenario::{Scenario, economy, network, routers};
 use clap::Args;
 
 /// The payments of an endless cluster repeat after this time.
 const LAP_S: f64 = 600.0;
-/// The part of the economy's run after which it fails a hop. Channels have drained by then.
-const DEMONSTRATION_AT: f64 = 0.4;
+/// The longest epoch, which is that of a real group.
+const MAX_EPOCH_S: u64 = 600;
 
 // A doc comment would replace the command's help.
 #[derive(Debug, Args)]
@@ -29,7 +29,8 @@ pub(super) struct ExperimentOptions {
     /// economy, or with rebalancing.policy or enforce_target]
     #[arg(long, value_enum)]
     goal: Option<Goal>,
-    /// How customers route payments [default: retrying; fixed in the scenario network]
+    /// How customers route payments [default: retrying; fixed in the scenario network, and fresh in
+    /// routers]
     #[arg(long, value_enum)]
     senders: Option<Senders>,
     /// Inject a fault: kill-leader, kill:NAME, restart:NAME, partition, heal or fail-hop; may be
@@ -47,8 +48,11 @@ pub(super) struct ExperimentOptions {
     theta: Option<f64>,
     /// A channel requests liquidity this long before its forecast depletion, such as 600 or 2h
     /// (policy.tau_s)
-    #[arg(long, value_name = "SECONDS", value_parser = seconds)]
-    tau: Option<u64>,
+    #[arg(long, value_name = "SECONDS", value_parser = tau)]
+    tau: Option<Tau>,
+    /// Length of an epoch, such as 5 or 10m; the same as --epoch-ms
+    #[arg(long, value_name = "SECONDS", value_parser = epoch_seconds, conflicts_with = "epoch_ms")]
+    delta_t: Option<u64>,
     /// Score cycles with the GNN, or with one fixed prior (group.gnn) [default: gnn]
     #[arg(long, value_enum)]
     scorer: Option<RouteScorer>,
@@ -63,15 +67,15 @@ pub(super) struct ComparisonOptions {
     /// The arms to run, separated by commas [default: all]
     #[arg(long, value_enum, value_delimiter = ',')]
     arms: Vec<Arm>,
-    /// Do not fail a hop on purpose, as the economy does unless --fault is given
+    /// Do not fail a hop on purpose, as the economy and the routers do unless --fault is given
     #[arg(long, conflicts_with = "fault")]
     no_fault: bool,
 }
 
 /// The ids of both sets of options.
-pub(super) const OPTIONS: [&str; 11] = [
-    "goal", "senders", "fault", "set", "kappa", "theta", "tau", "scorer", "slowdown", "arms",
-    "no_fault",
+pub(super) const OPTIONS: [&str; 12] = [
+    "goal", "senders", "fault", "set", "kappa", "theta", "tau", "delta_t", "scorer", "slowdown",
+    "arms", "no_fault",
 ];
 
 #[derive(Debug, Args)]
@@ -89,6 +93,21 @@ fn assignment(text: &str) -> Result<(String, String), &'static str> {
 
 fn seconds(text: &str) -> Result<u64, String> {
     debal_text::amount::in_unit(text, "s").map_err(|error| error.to_string())
+}
+
+fn epoch_seconds(text: &str) -> Result<u64, String> {
+    let length_s = Some(seconds(text)?).filter(|length_s| (1..=MAX_EPOCH_S).contains(length_s));
+    length_s.ok_or_else(|| "an epoch lasts from one second to ten minutes".to_owned())
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Tau {
+    seconds: u64,
+    has_unit: bool,
+}
+
+fn tau(text: &str) -> Result<Tau, String> {
+    Ok(Tau { seconds: seconds(text)?, has_unit: text.contains(char::is_alphabetic) })
 }
 
 #[derive(Debug)]
@@ -112,16 +131,18 @@ pub(super) struct Prepared {
     pub(super) plan: RunPlan,
     pub(super) settings: SettingsReport,
     pub(super) experiment: Experiment,
+    /// Options that probably do not do what the user expects.
+    pub(super) warnings: Vec<String>,
 }
 
 impl ExperimentOptions {
-    fn assignments(&self) -> Result<Vec<(String, String)>, ClusterError> {
+    fn assignments(&self, scenario: Scenario) -> Result<Vec<(String, String)>, ClusterError> {
         let mut all = self.set.clone();
         for (key, value) in [
             (Goal::KEY, self.goal.map(|goal| goal.name().to_owned())),
             ("policy.kappa", self.kappa.map(|share| share.to_string())),
             ("policy.theta", self.theta.map(|share| share.to_string())),
-            ("policy.tau_s", self.tau.map(|seconds| seconds.to_string())),
+            ("policy.tau_s", self.tau.map(|tau| tau.seconds.to_string())),
             ("group.gnn", self.scorer.map(|scorer| (scorer == RouteScorer::Gnn).to_string())),
         ] {
             let Some(value) = value else { continue };
@@ -132,6 +153,11 @@ impl ExperimentOptions {
             }
             all.push((key.to_owned(), value));
         }
+
+        // Of two values for a key, the later applies.
+        if scenario == Scenario::Routers {
+            all.insert(0, ("policy.announce_limits".to_owned(), "true".to_owned()));
+        }
         Ok(all)
     }
 }
@@ -141,19 +167,22 @@ impl GroupCommand {
     pub(super) fn prepare(&self) -> Result<Prepared, ClusterError> {
         let is_interactive = matches!(self.purpose, Purpose::Up(_));
         let is_endless = is_interactive && self.run.duration.is_none();
-        let run = RunOptions {
-            duration: if is_endless { Some(LAP_S) } else { self.run.duration },
-            ..self.run.clone()
-        };
+        let mut given = self.run.clone();
+        let delta_t_ms = self.options.delta_t.map(|seconds| seconds * 1_000);
+        given.network.epoch_ms = given.network.epoch_ms.or(delta_t_ms);
+        let duration = if is_endless { Some(LAP_S) } else { given.duration };
+        let run = RunOptions { duration, ..given.clone() };
+
         let ((mut plan, settings), mut members) = match self.scenario {
             Scenario::Economy => (economy_plan(run, is_interactive)?, economy::MEMBERS.collect()),
             Scenario::Network => (network_plan(run)?, (0..network::NODES).collect()),
+            Scenario::Routers => (routers_plan(run)?, routers::MEMBERS.collect()),
             Scenario::Mainnet => {
                 let network = topology::for_group(&run.network, self.overrides)?;
                 // A replayed trace repeats after its own length.
                 let mut workload = self.workload;
                 workload.lap_ms = is_endless.then_some(LAP_S as u64 * 1_000);
-                let (plan, settings) = plan_with(&self.run, workload, network.graph)?;
+                let (plan, settings) = plan_with(&given, workload, network.graph)?;
                 ((RunPlan { first_msat: network.first_msat, ..plan }, settings), network.members)
             }
         };
@@ -170,21 +199,39 @@ impl GroupCommand {
             arms: self.arms(),
             faults: self.faults(settings.duration_s),
             agents: AgentSettings::new(
-                self.options.assignments()?,
+                self.options.assignments(self.scenario)?,
                 tuning,
                 self.scenario.default_goal(),
             )?,
             senders: self.options.senders.unwrap_or(self.scenario.default_senders()),
-            pace: match self.options.slowdown.or(self.run.network.epoch_ms.and(Some(1))) {
+            pace: match self.options.slowdown.or(given.network.epoch_ms.and(Some(1))) {
                 Some(slowdown) => Pace::Fixed { slowdown },
                 None => Pace::Automatic,
             },
             is_interactive,
             is_endless,
         };
-        let prepared = Prepared { plan, settings, experiment };
+
+        let warnings = self.warnings(&plan, &experiment)?;
+        let prepared = Prepared { plan, settings, experiment, warnings };
         prepared.check_faults()?;
         Ok(prepared)
+    }
+
+    fn warnings(
+        &self,
+        plan: &RunPlan,
+        experiment: &Experiment,
+    ) -> Result<Vec<String>, ClusterError> {
+        let mut warnings = experiment.agents.unused_models(experiment, &plan.graph)?;
+
+        if let Some(Tau { seconds: seconds @ 1..60, has_unit: false }) = self.options.tau {
+            warnings.push(format!("--tau is {seconds} seconds; for hours, write --tau {seconds}h"));
+        }
+        if !experiment.is_endless && plan.duration_ms < 2 * plan.epoch_ms {
+            warnings.push("the payments end within two epochs; raise --duration".to_owned());
+        }
+        Ok(warnings)
     }
 
     fn arms(&self) -> Vec<Arm> {
@@ -198,16 +245,16 @@ impl GroupCommand {
     /// Whether it fails a hop unasked, so that everyone sees a rollback.
     pub(super) fn demonstrates_rollback(&self) -> bool {
         matches!(self.purpose, Purpose::Run(ComparisonOptions { no_fault: false, .. }))
-            && self.scenario == Scenario::Economy
+            && self.scenario.rollback_at().is_some()
             && self.options.fault.is_empty()
             && self.arms().contains(&Arm::Together)
     }
 
     fn faults(&self, duration_s: f64) -> Vec<ScheduledFault> {
-        if self.demonstrates_rollback() {
+        if let Some(part) = self.scenario.rollback_at().filter(|_| self.demonstrates_rollback()) {
             return vec![ScheduledFault {
                 fault: Fault::FailHop,
-                at_s: (duration_s * DEMONSTRATION_AT).floor(),
+                at_s: (duration_s * part).floor(),
             }];
         }
         let mut faults = self.options.fault.clone();
@@ -218,7 +265,7 @@ impl GroupCommand {
 
 impl Prepared {
     fn check_faults(&self) -> Result<(), ClusterError> {
-        let Self { plan, settings, experiment } = self;
+        let Self { plan, settings, experiment, .. } = self;
         for scheduled in &experiment.faults {
             let refuse = |reason| ClusterError::Usage(format!("--fault {scheduled}: {reason}"));
             if !experiment.arms.contains(&Arm::Together) {
@@ -249,6 +296,18 @@ fn network_plan(mut options: RunOptions) -> Result<(RunPlan, SettingsReport), Cl
     plan.first_msat = network::first_msat(&plan.graph, plan.seed);
     plan.payments = network::payments(plan.duration_ms, plan.seed);
     settings.amounts = format!("{} sat each", network::AMOUNT_SAT);
+    Ok((plan, settings))
+}
+
+fn routers_plan(mut options: RunOptions) -> Result<(RunPlan, SettingsReport), ClusterError> {
+    options.dag_share = 0.2;
+    options.payments_per_second = routers::PAYMENTS_PER_SECOND.into();
+    options.duration = options.duration.or(Some(routers::DURATION_S));
+
+    let (mut plan, mut settings) = plan_on(&options, routers::graph(options.network.seed))?;
+    plan.first_msat = routers::first_msat(&plan.graph, plan.seed);
+    plan.payments = routers::payments(plan.duration_ms, plan.seed);
+    settings.amounts = format!("log-normal, with a median of {} sat", routers::MEDIAN_SAT);
     Ok((plan, settings))
 }
 

@@ -15,7 +15,8 @@ use std::time::Instant;
 pub(super) async fn run(command: &GroupCommand) -> Result<(), ClusterError> {
     let started = Instant::now();
     let mut interrupts = Interrupts::listen()?;
-    let Prepared { plan, settings, experiment } = command.prepare()?;
+    let Prepared { plan, settings, experiment, warnings } = command.prepare()?;
+    warnings.iter().for_each(|warning| super::warn(warning));
     if plan.backend == Backend::Lnd {
         debal_lnd_network::programs().map_err(|error| ClusterError::Usage(error.0))?;
     }

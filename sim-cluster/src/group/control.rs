@@ -5,7 +5,9 @@ use crate::launch::{Agent, READ_LIMIT};
 use crate::nodes::{Hop, Htlc};
 use debal_cycles::Scorer;
 use debal_ldk_client::wire::routing::RouteHtlc;
-use debal_liquidity::status::{ElectionStatus, Explanation, GroupState, RequestStatus, Scid};
+use debal_liquidity::status::{
+    ElectionStatus, Explanation, GroupState, LimitStatus, RequestStatus, Scid,
+};
 use debal_protocol::ChannelId;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -205,12 +207,19 @@ pub(crate) struct LoneStatus {
     pub(crate) pid: u32,
     #[serde(default)]
     pub(crate) requests: Vec<RequestStatus>,
+    #[serde(default)]
+    channels: Vec<ChannelLimit>,
     pub(crate) rss_bytes: u64,
     pub(crate) budget_hour_msat: u64,
     cycles: Option<CycleCounts>,
     /// The oldest is first, and `cycles` describes it.
     #[serde(default)]
     groups: Vec<GroupCycles>,
+}
+
+#[derive(Deserialize)]
+struct ChannelLimit {
+    limit: Option<LimitStatus>,
 }
 
 #[derive(Deserialize)]
@@ -224,6 +233,11 @@ struct CycleCounts {
 }
 
 impl LoneStatus {
+    pub(crate) fn lowered_limits(&self) -> usize {
+        let limits = self.channels.iter().flat_map(|channel| &channel.limit);
+        limits.filter(|limit| limit.max_htlc_msat < limit.ceiling_msat).count()
+    }
+
     /// The cycles whose end the member still waits for.
     pub(crate) fn open_cycles(&self) -> u64 {
         let others = self.groups.iter().skip(1).flat_map(|group| &group.cycles);

@@ -2,10 +2,11 @@
 
 use crate::error::ClusterError;
 use crate::launch::{ProcessStarter, Starter, is_launcher_key};
-use crate::run::experiment::Arm;
+use crate::run::experiment::{Arm, Experiment};
+use crate::topology::{Channel, Graph};
 use clap::ValueEnum;
 use debal::config::table::KNOBS;
-use debal::config::{AgentConfig, Sources};
+use debal::config::{AgentConfig, ConfigError, Sources};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -53,6 +54,8 @@ impl Goal {
 #[derive(Clone, Debug)]
 pub(crate) struct AgentSettings {
     values: BTreeMap<String, String>,
+    /// The same with the inherited variables, as an agent could load them.
+    flags: Vec<String>,
     pub(crate) recorded: RecordedSettings,
 }
 
@@ -67,6 +70,10 @@ pub(crate) struct RecordedSettings {
     pub(crate) scorer: RouteScorer,
     /// Every key that an option or a `DEBAL_*` variable has set, without passwords.
     pub(crate) set: BTreeMap<String, String>,
+}
+
+fn invalid(error: ConfigError) -> ClusterError {
+    ClusterError::Usage(error.to_string())
 }
 
 impl AgentSettings {
@@ -91,8 +98,7 @@ impl AgentSettings {
             ["lightning.ldk=127.0.0.1:1", "lightning.ldk_token=token"].map(str::to_owned).to_vec();
         flags.extend(tuning.flags());
         flags.extend(set.iter().map(|(key, value)| format!("{key}={value}")));
-        let sources = Sources { flags, ..Sources::default() };
-        let invalid = |error: debal::config::ConfigError| ClusterError::Usage(error.to_string());
+        let sources = Sources { flags: flags.clone(), ..Sources::default() };
         let thresholds = AgentConfig::load(sources.clone()).map_err(invalid)?.liquidity;
         let uses_gnn = sources.plans_with_gnn().map_err(invalid)?;
 
@@ -105,7 +111,44 @@ impl AgentSettings {
             scorer: if uses_gnn { RouteScorer::Gnn } else { RouteScorer::Prior },
             set,
         };
-        Ok(Self { values, recorded })
+        Ok(Self { values, flags, recorded })
+    }
+
+    /// A sentence for each model file that would decide nothing in this experiment.
+    pub(crate) fn unused_models(
+        &self,
+        experiment: &Experiment,
+        graph: &Graph,
+    ) -> Result<Vec<String>, ClusterError> {
+        let RecordedSettings { goal, set, .. } = &self.recorded;
+        let last_arm = experiment.arms.last().copied().unwrap_or(Arm::Off);
+        let preset = experiment.scenario.preset(*goal, last_arm);
+
+        let mut flags = preset.map(super::Preset::flags).unwrap_or_default();
+        flags.push(format!("{}={}", Goal::KEY, goal.name()));
+        flags.extend(self.flags.iter().cloned());
+        let mut unused =
+            Sources { flags, ..Sources::default() }.unused_models().map_err(invalid)?;
+
+        let is_hidden =
+            |channel: &Channel| !channel.ends.iter().any(|end| experiment.members.contains(end));
+        let shares_demand =
+            preset == Some(super::Preset::Ring) || set.contains_key("group.share_demand");
+        for key in set.keys() {
+            let lack = match key.as_str() {
+                "rebalancing.model" if last_arm == Arm::Off => "the arm alone or together",
+                "group.balances_model" | "group.demand_model" if last_arm != Arm::Together => {
+                    "the arm together"
+                }
+                "group.balances_model" if !graph.channels.iter().any(is_hidden) => {
+                    "a channel between two non-members"
+                }
+                "group.demand_model" if !shares_demand => "--set group.share_demand=true",
+                _ => continue,
+            };
+            unused.push(format!("{key} decides nothing without {lack}"));
+        }
+        Ok(unused)
     }
 
     /// Starts agents with these settings. Whatever they are, the arm `off` only observes.

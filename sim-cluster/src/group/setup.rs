@@ -125,6 +125,18 @@ impl Preset {
             },
         }
     }
+
+    /// Its keys as `KEY=VALUE`.
+    pub(super) fn flags(self) -> Vec<String> {
+        let mut flags = Vec::new();
+        for (name, table) in [("rebalancing", self.rebalancing()), ("group", self.group())] {
+            for (key, value) in table {
+                let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+                flags.push(format!("{name}.{key}={text}"));
+            }
+        }
+        flags
+    }
 }
 
 #[derive(Clone, Copy)]

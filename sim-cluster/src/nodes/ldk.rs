@@ -52,6 +52,11 @@ impl Nodes for LdkNetwork {
         Some(pay_over_ldk(node(payment.from)?, node(payment.to)?, payment).boxed())
     }
 
+    fn reset_router(&self, node: usize) -> BoxFuture<'static, Result<(), ClusterError>> {
+        let sender = self.members[node].node.clone();
+        Box::pin(async move { sender.reset_scorer().await.map_err(failed_at(node)) })
+    }
+
     fn pay_route(
         &self,
         payment: Payment,

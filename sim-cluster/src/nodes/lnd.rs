@@ -22,7 +22,7 @@ use debal_lnd_network::{
 use debal_protocol::ChannelId;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
@@ -90,6 +90,13 @@ impl Nodes for LndNetwork {
     fn pay(&self, payment: Payment) -> Option<BoxFuture<'static, PaymentResult>> {
         let node = |number: usize| self.members.get(number).map(|member| member.rest.clone());
         Some(pay(node(payment.from)?, node(payment.to)?, payment).boxed())
+    }
+
+    fn reset_router(&self, node: usize) -> BoxFuture<'static, Result<(), ClusterError>> {
+        let sender = self.members[node].rest.clone();
+        Box::pin(async move {
+            sender.post("/v2/router/mc/reset", &json!({})).await.map(drop).map_err(failed)
+        })
     }
 
     fn pay_route(

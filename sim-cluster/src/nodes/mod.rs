@@ -39,6 +39,9 @@ pub(crate) trait Nodes: Send + Sync {
     /// Makes a payment from its payer's node; `None` if there is no such node.
     fn pay(&self, payment: Payment) -> Option<BoxFuture<'static, PaymentResult>>;
 
+    /// Has a node's router forget the results of its earlier payments.
+    fn reset_router(&self, node: usize) -> BoxFuture<'static, Result<(), ClusterError>>;
+
     /// Sends it once over exactly this route.
     fn pay_route(
         &self,

@@ -24,6 +24,8 @@ pub(crate) enum Senders {
     /// The node's own search, which retries and splits
     #[default]
     Retrying,
+    /// The same, but the node forgets its earlier payments, as if each came from a new customer
+    Fresh,
     /// One attempt on the shortest route, whatever its balances
     Fixed,
 }
@@ -51,38 +53,61 @@ impl Senders {
         graph: &Graph,
         payment: Payment,
     ) -> Option<BoxFuture<'static, PaymentResult>> {
-        if self == Self::Retrying {
-            return nodes.pay(payment);
+        match self {
+            Self::Retrying => nodes.pay(payment),
+            Self::Fresh => pay_as_new_customer(nodes, payment),
+            Self::Fixed => Some(pay_on_fixed_route(nodes, graph, payment)),
         }
-
-        let Some(route) = fixed_route(graph, &payment) else {
-            let unsent = came_to_nothing(payment, "no_route".to_owned(), Instant::now());
-            return Some(std::future::ready(unsent).boxed());
-        };
-        let hops = route.len() as u64;
-        let attempt = nodes.pay_route(payment, route);
-        let result = async move {
-            let started = Instant::now();
-            match attempt.await {
-                Ok(Attempt::Settled { fee_msat }) => PaymentResult {
-                    payment,
-                    succeeded: true,
-                    reason: None,
-                    fee_msat,
-                    hops,
-                    in_vain: 0,
-                    chance_ppm: 0,
-                    duration_ms: millis_since(started),
-                },
-                Ok(Attempt::Failed) => PaymentResult {
-                    in_vain: 1,
-                    ..came_to_nothing(payment, "hop_failed".to_owned(), started)
-                },
-                Err(error) => came_to_nothing(payment, error.to_string(), started),
-            }
-        };
-        Some(result.boxed())
     }
+}
+
+fn pay_as_new_customer(
+    nodes: &dyn Nodes,
+    payment: Payment,
+) -> Option<BoxFuture<'static, PaymentResult>> {
+    let paying = nodes.pay(payment)?;
+    let resetting = nodes.reset_router(payment.from);
+
+    Some(Box::pin(async move {
+        match resetting.await {
+            Ok(()) => paying.await,
+            Err(error) => came_to_nothing(payment, error.to_string(), Instant::now()),
+        }
+    }))
+}
+
+fn pay_on_fixed_route(
+    nodes: &dyn Nodes,
+    graph: &Graph,
+    payment: Payment,
+) -> BoxFuture<'static, PaymentResult> {
+    let Some(route) = fixed_route(graph, &payment) else {
+        let unsent = came_to_nothing(payment, "no_route".to_owned(), Instant::now());
+        return std::future::ready(unsent).boxed();
+    };
+    let hops = route.len() as u64;
+    let attempt = nodes.pay_route(payment, route);
+    let result = async move {
+        let started = Instant::now();
+        match attempt.await {
+            Ok(Attempt::Settled { fee_msat }) => PaymentResult {
+                payment,
+                succeeded: true,
+                reason: None,
+                fee_msat,
+                hops,
+                in_vain: 0,
+                chance_ppm: 0,
+                duration_ms: millis_since(started),
+            },
+            Ok(Attempt::Failed) => PaymentResult {
+                in_vain: 1,
+                ..came_to_nothing(payment, "hop_failed".to_owned(), started)
+            },
+            Err(error) => came_to_nothing(payment, error.to_string(), started),
+        }
+    };
+    result.boxed()
 }
 
 /// One direction of a channel, by positions in the graph.

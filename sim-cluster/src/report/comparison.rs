@@ -3,12 +3,12 @@
 use super::contributions::Contribution;
 use super::data::{ArmReport, Report};
 use super::group::{GroupReport, MemberFigures};
-use super::table::{dash, gini, number, percent, ppm, sat};
+use super::table::{dash, failed_htlcs, gini, number, percent, ppm, sat};
 use crate::group::Goal;
 use crate::nodes::Senders;
 use crate::run::experiment::Arm;
 use crate::run::imbalance::Imbalance;
-use crate::scenario::{Scenario, economy, network};
+use crate::scenario::{Scenario, economy, network, routers};
 use comfy_table::presets::ASCII_MARKDOWN;
 use comfy_table::{CellAlignment, Table};
 use debal_text::wrapped;
@@ -118,8 +118,12 @@ impl GroupReport {
                  gain little from rebalancing (--senders retrying)."
             }
             Senders::Retrying => {
-                "These senders retry and split, so rebalancing adds few deliveries. For one \
-                 attempt on one route, see --senders fixed."
+                "These senders retry and split, so rebalancing saves attempts, and rarely \
+                 payments. For one attempt on one route, see --senders fixed."
+            }
+            Senders::Fresh => {
+                "Each payment came from a new customer, whose router retried and split. Customers \
+                 that remember their failures have fewer (--senders retrying)."
             }
         });
         conditions
@@ -127,26 +131,52 @@ impl GroupReport {
 
     /// The rows that both the terminal and the page show.
     pub(super) fn main_rows(&self, report: &Report) -> Vec<Row> {
-        let mut rows = self.network_rows(report);
+        let mut rows = self.payment_rows(report);
+        rows.extend(self.network_rows());
         rows.extend(self.member_rows(report));
         rows
     }
 
-    fn network_rows(&self, report: &Report) -> Vec<Row> {
+    /// A payment without a route sends no HTLC, so the failed payments stand beside the HTLCs.
+    fn payment_rows(&self, report: &Report) -> Vec<Row> {
+        let each = |value: fn(&ArmReport) -> String| self.customers(report).map(value).collect();
+        let mut rows = vec![
+            Row {
+                name: "failed HTLCs",
+                values: each(|arm| number(arm.failed_attempts)),
+                description: "the customers' routes and parts that failed at a hop",
+            },
+            Row {
+                name: "failed HTLCs for each payment",
+                values: each(failed_htlcs),
+                description: "the same, over all payments",
+            },
+            Row {
+                name: "first attempts that fail",
+                values: each(|arm| percent(1.0 - arm.at_once_ratio)),
+                description: "of all payments, those with a failed HTLC or without a route",
+            },
+            Row {
+                name: "payments that fail",
+                values: each(|arm| percent(1.0 - arm.success_ratio)),
+                description: "of all payments, those that were never delivered",
+            },
+        ];
+
+        rows.extend(report.gain.as_ref().map(|gain| Row {
+            name: "payments no flow could carry",
+            values: self.each_arm(|_| percent(1.0 - gain.ideal_ratio)),
+            description: "those that would fail even if senders knew every balance, and split \
+                          without limit; no cycle changes that",
+        }));
+        rows
+    }
+
+    fn network_rows(&self) -> Vec<Row> {
         let imbalance = |ratio: fn(&[Imbalance]) -> Option<f64>| {
             self.each_arm(|arm| ratio(&arm.imbalance_over_time).map_or("-".to_owned(), percent))
         };
         vec![
-            Row {
-                name: "payments delivered",
-                values: self.customers(report).map(|arm| percent(arm.success_ratio)).collect(),
-                description: "of all payments",
-            },
-            Row {
-                name: "delivered at the first attempt",
-                values: self.customers(report).map(|arm| percent(arm.at_once_ratio)).collect(),
-                description: "of all payments, those without a failed route or part",
-            },
             Row {
                 name: "imbalance before",
                 values: imbalance(|samples| samples.first().map(Imbalance::ratio)),
@@ -284,6 +314,11 @@ impl GroupReport {
                 "This is one run on a generated network, in which payments of {} sat circulate \
                  among triples of nodes. --seed draws another.",
                 number(network::AMOUNT_SAT),
+            ),
+            Scenario::Routers => format!(
+                "This is one run on a constructed drain: three customers pay each other in a \
+                 circle, through six members, with a median of {} sat. --seed draws another.",
+                number(routers::MEDIAN_SAT),
             ),
             Scenario::Mainnet => {
                 "This is one run of one workload, so the arms also differ by chance.".to_owned()

@@ -1,17 +1,20 @@
 //! The closing lines of a group's run: what each component did.
 //!
-//! A component that decided nothing gets no line.
+//! One that decided nothing has the reason, and a command that shows it at work.
 
-use super::data::Report;
+use super::data::{CycleReport, Report};
 use super::estimates::{mean_loss, sample_size};
 use super::group::GroupReport;
 use super::table::sat;
 use super::timeline::chance;
-use crate::group::Outcome;
+use crate::group::{Goal, Outcome, RouteScorer};
 use crate::run::experiment::Arm;
 use crate::run::timeline::{CycleRecord, EpochRecord, LearnedNeed, Timeline};
 use debal_cycles::Scorer;
 use debal_cycles::demand::Forecaster;
+
+/// The run in which the policy and the estimator decide.
+const ECONOMY: &str = "`sim-cluster run --scenario economy`";
 
 pub(super) struct Contribution {
     pub(super) component: &'static str,
@@ -25,15 +28,40 @@ impl GroupReport {
         }
 
         let timeline = &self.group.timeline;
-        let gossip = gossip(timeline, self.group.members.len());
-        [policy(timeline), gossip, Some(election(report)), forecast(timeline), estimator(timeline)]
-            .into_iter()
-            .flatten()
-            .collect()
+        let agents = self.settings.experiment.as_ref().map(|settings| &settings.agents);
+        let has_goal_balance = agents.is_some_and(|agents| agents.goal == Goal::Balance);
+        let is_gnn_off = agents.is_some_and(|agents| agents.scorer == RouteScorer::Prior);
+
+        let line = |component, text| Contribution { component, text };
+        let mut lines = vec![
+            line("requests", requests(timeline, has_goal_balance)),
+            line("gossip", gossip(timeline, self.group.members.len())),
+            line("election", election(report)),
+            line("GNN", gnn(timeline, is_gnn_off)),
+            line("engine", engine(report)),
+        ];
+        lines.extend(limits(timeline).map(|text| line("limits", text)));
+        lines
     }
 }
 
-fn policy(timeline: &Timeline) -> Option<Contribution> {
+fn requests(timeline: &Timeline, has_goal_balance: bool) -> String {
+    let most = timeline.epochs.iter().map(|record| record.requests.len()).max().unwrap_or(0);
+    if most == 0 {
+        return "No channel crossed a threshold; to see one do so, add --theta 0.4.".to_owned();
+    }
+
+    let policy = policy(timeline).unwrap_or_else(|| {
+        let cause = match has_goal_balance {
+            true => "the goal balance needs no price",
+            false => "rebalancing.policy is not learned, or no channel was below its target",
+        };
+        format!("The DRL policy sized none, because {cause}; see {ECONOMY}.")
+    });
+    format!("The thresholds raised up to {most} at a time. {policy}")
+}
+
+fn policy(timeline: &Timeline) -> Option<String> {
     let requests = timeline.epochs.iter().flat_map(|record| &record.requests);
     let needs: Vec<&LearnedNeed> =
         requests.filter_map(|request| request.learned_need.as_ref()).collect();
@@ -42,44 +70,84 @@ fn policy(timeline: &Timeline) -> Option<Contribution> {
         total_msat.checked_div(needs.len() as u64).map(sat)
     };
 
-    let text = format!(
-        "The learned policy sized {count} requests, at {learned} sat on average. The rule would \
-         have chosen {rule} sat.",
+    Some(format!(
+        "The DRL policy sized {count} requests, at {learned} sat on average. The rule would have \
+         chosen {rule} sat.",
         count = needs.len(),
         learned = mean_sat(|need| need.amount_msat)?,
         rule = mean_sat(|need| need.rule_amount_msat)?,
-    );
-    Some(Contribution { component: "policy", text })
+    ))
 }
 
-fn gossip(timeline: &Timeline, members: usize) -> Option<Contribution> {
-    let complete = timeline.epochs.iter().filter(|record| record.summaries >= members).count();
-    let text =
-        format!("The watched agent held all {members} signed summaries in {complete} epochs.");
-    (complete > 0).then_some(Contribution { component: "gossip", text })
+fn gossip(timeline: &Timeline, members: usize) -> String {
+    match timeline.epochs.iter().filter(|record| record.summaries >= members).count() {
+        0 => "No epoch brought every member's summary; see a longer --duration without faults."
+            .to_owned(),
+        epochs => {
+            format!("The watched agent held all {members} signed summaries in {epochs} epochs.")
+        }
+    }
 }
 
-/// The GNN forecasts nothing until the members have counted a payment.
-fn forecast(timeline: &Timeline) -> Option<Contribution> {
-    let scores: Vec<_> = timeline.cycles().filter_map(|(_, cycle)| cycle.loan_score).collect();
-    let by_gnn = scores.iter().filter(|score| score.forecast == Forecaster::Gnn).count();
-    let text =
-        format!("{by_gnn} of {} cycles of loans were scored by the GNN's forecast.", scores.len());
-    (by_gnn > 0).then_some(Contribution { component: "demand", text })
-}
-
-fn election(report: &Report) -> Contribution {
-    let text = format!(
-        "{} of {} epochs had a leader, and {} of the members led.",
+fn election(report: &Report) -> String {
+    format!(
+        "{} of {} epochs had a leader by VRF, and {} of the members led.",
         report.elections.certified,
         report.epochs,
         report.leaders.len(),
-    );
-    Contribution { component: "election", text }
+    )
+}
+
+fn engine(report: &Report) -> String {
+    let CycleReport { committed, rolled_back, refused, .. } = report.cycles;
+    if committed + rolled_back + refused == 0 {
+        return "No cycle was planned; see `sim-cluster run --scenario routers`.".to_owned();
+    }
+
+    format!(
+        "Of the planned cycles, {committed} settled on every hop, {rolled_back} rolled back, and \
+         {refused} lacked a member's consent."
+    )
+}
+
+fn limits(timeline: &Timeline) -> Option<String> {
+    let most = timeline.epochs.iter().map(|record| record.lowered_limits).max()?;
+    let last = timeline.epochs.last()?.lowered_limits;
+    (most > 0).then(|| {
+        format!("Up to {most} depleted channels announced a lower max_htlc, and {last} at the end.")
+    })
+}
+
+fn gnn(timeline: &Timeline, is_off: bool) -> String {
+    let mut sentences = Vec::from_iter(forecast(timeline));
+    match estimator(timeline) {
+        Some(text) => sentences.push(text),
+        None if is_off => {}
+        None => sentences.push(format!("No cycle crossed a hidden balance; see {ECONOMY}.")),
+    }
+
+    if is_off {
+        sentences.push("The GNN was disabled; see --scorer gnn.".to_owned());
+    }
+    sentences.join(" ")
+}
+
+/// The GNN forecasts nothing until the members have counted a payment.
+fn forecast(timeline: &Timeline) -> Option<String> {
+    let scores: Vec<_> = timeline.cycles().filter_map(|(_, cycle)| cycle.loan_score).collect();
+    let by_gnn = scores.iter().filter(|score| score.forecast == Forecaster::Gnn).count();
+
+    (by_gnn > 0).then(|| {
+        format!(
+            "Its forecast of the demand scored {by_gnn} of {} free cycles. A score is the expected \
+             gain over the price of the HTLCs; a cycle that serves a request needs none.",
+            scores.len()
+        )
+    })
 }
 
 /// The GNN's cycles, or else those of its fallbacks.
-fn estimator(timeline: &Timeline) -> Option<Contribution> {
+fn estimator(timeline: &Timeline) -> Option<String> {
     let cycles = timeline.cycles().map(|(_, cycle)| cycle);
     let mut scored: Vec<&CycleRecord> = cycles.filter(|cycle| cycle.has_hidden_hop()).collect();
     let is_by_gnn = scored.iter().any(|cycle| cycle.scorer == Scorer::Model);
@@ -87,17 +155,17 @@ fn estimator(timeline: &Timeline) -> Option<Contribution> {
 
     let factors = scored.iter().filter_map(|cycle| cycle.factors);
     let has_failed = |cycle: &CycleRecord| cycle.outcome == Outcome::RolledBack && !cycle.injected;
-    let text = format!(
-        "It gave {count} cycles a chance of {liquidity} to pass their hidden balances, and \
+    Some(format!(
+        "{scorer} gave {count} cycles a chance of {liquidity} to pass their hidden balances, and \
          {failed} failed without an injected fault. A fixed allowance for offline nodes multiplies \
          each score by {online}.{losses}",
+        scorer = if is_by_gnn { "It" } else { "A simpler prior" },
         count = scored.len(),
         liquidity = range(factors.clone().map(|factors| factors.liquidity_ppm))?,
         failed = scored.iter().filter(|cycle| has_failed(cycle)).count(),
         online = range(factors.map(|factors| factors.online_ppm))?,
         losses = losses(timeline).filter(|_| is_by_gnn).unwrap_or_default(),
-    );
-    Some(Contribution { component: if is_by_gnn { "GNN" } else { "prior" }, text })
+    ))
 }
 
 fn range(chances_ppm: impl Iterator<Item = u32> + Clone) -> Option<String> {
@@ -144,8 +212,8 @@ mod tests {
 
         let requests = json!([unsized_request, sized(2_000), sized(4_000)]);
         assert_eq!(
-            policy(&timeline(requests, json!([]))).unwrap().text,
-            "The learned policy sized 2 requests, at 3 sat on average. The rule would have chosen \
+            policy(&timeline(requests, json!([]))).unwrap(),
+            "The DRL policy sized 2 requests, at 3 sat on average. The rule would have chosen \
              5 sat."
         );
     }
@@ -162,7 +230,7 @@ mod tests {
         assert!(forecast(&timeline(json!([]), json!([scored("counts")]))).is_none());
 
         let both = timeline(json!([]), json!([scored("uniform"), scored("gnn")]));
-        assert!(forecast(&both).unwrap().text.starts_with("1 of 2 cycles"));
+        assert!(forecast(&both).unwrap().contains("1 of 2 free cycles"));
     }
 
     #[test]
@@ -177,8 +245,8 @@ mod tests {
         };
         let cycles = json!([rolled_back(400_000, false), rolled_back(990_000, true)]);
 
-        let Contribution { component, text } = estimator(&timeline(json!([]), cycles)).unwrap();
-        assert_eq!(component, "prior");
+        let text = estimator(&timeline(json!([]), cycles)).unwrap();
+        assert!(text.starts_with("A simpler prior"), "{text}");
         assert!(text.contains("2 cycles a chance of 40 to 99 %") && text.contains("and 1 failed"));
         assert!(text.ends_with("by 90 %."), "{text}");
     }

@@ -114,6 +114,8 @@ pub(super) struct MemberFigures {
     pub(super) mean_imbalance_ratio: Option<f64>,
     /// The mean over all customers' payments. Earlier reports lack it.
     pub(super) attempts_per_payment: Option<f64>,
+    /// Their routes and parts that failed, likewise.
+    failed_htlcs_per_payment: Option<f64>,
     #[serde(flatten)]
     pub(super) rebalancing: RebalancingFigures,
 }
@@ -130,6 +132,7 @@ impl MemberFigures {
             mean_imbalance_ratio: Some(build::rounded(arm.mean_imbalance_ratio)),
             was_overloaded: arm.was_overloaded,
             attempts_per_payment: attempts_per_payment(&arm.outcome.payments),
+            failed_htlcs_per_payment: mean(&arm.outcome.payments, |result| result.in_vain),
             rebalancing: arm.rebalancing.clone(),
         }
     }
@@ -138,11 +141,12 @@ impl MemberFigures {
 /// Each failed route or part is an attempt, and so is the delivery. A payment that was never sent,
 /// for lack of a route, counts as one failed attempt.
 fn attempts_per_payment(payments: &[PaymentResult]) -> Option<f64> {
-    let attempts_of =
-        |result: &PaymentResult| result.in_vain.saturating_add(result.succeeded.into()).max(1);
-    let attempts = payments.iter().map(attempts_of).fold(0, u64::saturating_add);
+    mean(payments, |result| result.in_vain.saturating_add(result.succeeded.into()).max(1))
+}
 
-    (!payments.is_empty()).then(|| build::rounded(attempts as f64 / payments.len() as f64))
+fn mean(payments: &[PaymentResult], count: fn(&PaymentResult) -> u64) -> Option<f64> {
+    let total = payments.iter().map(count).fold(0, u64::saturating_add);
+    (!payments.is_empty()).then(|| build::rounded(total as f64 / payments.len() as f64))
 }
 
 impl MoreDetail {

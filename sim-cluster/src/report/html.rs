@@ -10,7 +10,7 @@ use super::figures::{DrawingError, imbalance, leadership, members_imbalance, suc
 use super::group::{ExperimentSettings, GroupReport};
 use super::network::network;
 use super::svg::{ALONE, BALANCED, OFF, ON, ONE_SIDED, css, escape};
-use super::table::{dash, gini, number, percent, ppm, rounded, sat, share};
+use super::table::{dash, failed_htlcs, gini, number, percent, ppm, rounded, sat, share};
 use super::timeline::TimelineWriter;
 use crate::group::RouteScorer;
 use crate::nodes::Senders;
@@ -124,7 +124,7 @@ fn group_summary(
         write!(page, "<p>{condition}</p>")?;
     }
     for Contribution { component, text } in group.contributions(report) {
-        write!(page, "<p><strong>{component}:</strong> {text}</p>")?;
+        write!(page, "<p><strong>{component}:</strong> {}</p>", escape(&text))?;
     }
     Ok(())
 }
@@ -263,6 +263,7 @@ fn numbers(page: &mut String, report: &Report) -> Result<(), DrawingError> {
             arm(|a| number(a.failed_attempts)),
             "routes and parts that failed at a hop; lower is better",
         ),
+        ("failed HTLCs for each payment", arm(failed_htlcs), "the same, over all payments"),
         ("price, ppm", arm(ppm), "fees paid per million delivered; lower is better"),
         (
             "predicted success ratio",
@@ -553,6 +554,9 @@ fn settings(
     }
     let routes = match experiment.map(|experiment| experiment.senders) {
         Some(Senders::Fixed) => "each sent once on one fixed route".to_owned(),
+        Some(Senders::Fresh) => {
+            "retried and split by nodes that forget their earlier payments".to_owned()
+        }
         _ if group.is_some() => "retried and split by the senders' nodes".to_owned(),
         _ => format!("up to {} route(s) each", set.attempts),
     };

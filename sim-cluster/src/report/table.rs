@@ -46,6 +46,7 @@ fn arm_rows(report: &Report) -> Vec<[String; 3]> {
             format!("{} ({points:+.1})", percent(on.at_once_ratio))
         }),
         row("failed attempts", number(off.failed_attempts), number(on.failed_attempts)),
+        row("failed HTLCs for each payment", failed_htlcs(off), failed_htlcs(on)),
         row("fees paid, ppm", ppm(off), ppm(on)),
         row("predicted success ratio", percent(off.expected_ratio), percent(on.expected_ratio)),
         row("volume delivered, sat", sat(off.volume_msat), sat(on.volume_msat)),
@@ -126,6 +127,11 @@ fn run_rows(report: &Report) -> Vec<[String; 3]> {
         ]);
     }
     rows
+}
+
+/// The routes and parts that failed, for each payment.
+pub(super) fn failed_htlcs(arm: &ArmReport) -> String {
+    format!("{:.2}", ratio(arm.failed_attempts, arm.payments))
 }
 
 /// What payers paid for a million delivered.

@@ -33,8 +33,14 @@ pub(super) async fn poll(testbed: &Testbed<'_>) -> Vec<CycleRow> {
     let epoch = timeline.borrow().current_epoch();
     if let Some(epoch) = epoch.filter(|_| epoch != last_epoch) {
         let agents = testbed.running_agents().into_iter();
-        let requests = join_all(agents.map(|agent| requests_of(testbed, agent))).await;
-        timeline.borrow_mut().epoch_mut(epoch).requests = requests.into_iter().flatten().collect();
+        let readings = join_all(agents.map(|agent| read_member(testbed, agent))).await;
+        for MemberReading { requests, lowered_limits } in readings {
+            let mut timeline = timeline.borrow_mut();
+            let record = timeline.epoch_mut(epoch);
+            record.requests.extend(requests);
+            record.lowered_limits += lowered_limits;
+        }
+
         // Cycles can end after their epoch.
         cycles.extend(testbed.recent_cycles().await);
     }
@@ -66,17 +72,24 @@ async fn record_election(testbed: &Testbed<'_>, witness: &Agent) {
     }
 }
 
-async fn requests_of(testbed: &Testbed<'_>, agent: &Agent) -> Vec<RequestRecord> {
+#[derive(Default)]
+struct MemberReading {
+    requests: Vec<RequestRecord>,
+    lowered_limits: usize,
+}
+
+async fn read_member(testbed: &Testbed<'_>, agent: &Agent) -> MemberReading {
     let node = agent.index();
     let peer_in = |id: u64| {
         let channel = testbed.graph.channels.iter().find(|channel| channel.id.0 == id)?;
         channel.ends.into_iter().find(|end| *end != node)
     };
-    let requests = agent.lone_status().await.map(|status| status.requests).unwrap_or_default();
+    let Ok(status) = agent.lone_status().await else { return MemberReading::default() };
+    let lowered_limits = status.lowered_limits();
     let has_policy = testbed.session.experiment.agents.recorded.goal == Goal::Earnings;
 
     let mut records = Vec::new();
-    for request in requests {
+    for request in status.requests {
         let learned_need = match request.channel {
             Some(channel) if has_policy => learned_need(agent, channel).await,
             _ => None,
@@ -84,7 +97,7 @@ async fn requests_of(testbed: &Testbed<'_>, agent: &Agent) -> Vec<RequestRecord>
         let peer = request.channel.and_then(|channel| peer_in(channel.0));
         records.push(RequestRecord { node, peer, cause: request.cause, learned_need });
     }
-    records
+    MemberReading { requests: records, lowered_limits }
 }
 
 /// `None` unless the channel is below its target, and the learned policy decides.

@@ -195,6 +195,7 @@ impl Page {
         shown["payments"] = json!(payments);
         shown["succeeded"] = json!(succeeded);
         shown["succeeded_at_once"] = json!(tally.succeeded_at_once());
+        shown["failed_htlcs"] = json!(tally.failed_htlcs());
 
         let points = imbalance.iter().step_by(imbalance.len() / POINTS_SHOWN + 1);
         shown["imbalance_over_time"] = json!(points.chain(imbalance.last()).collect::<Vec<_>>());

@@ -45,6 +45,7 @@ pub struct Tally {
     ended: AtomicU64,
     succeeded: AtomicU64,
     succeeded_at_once: AtomicU64,
+    failed_htlcs: AtomicU64,
     started: AtomicU64,
     /// Of the last payments that needed one attempt, and so waited only for the machine.
     latencies_ms: Mutex<VecDeque<u64>>,
@@ -62,6 +63,10 @@ impl Tally {
         self.succeeded_at_once.load(Ordering::Relaxed)
     }
 
+    pub(super) fn failed_htlcs(&self) -> u64 {
+        self.failed_htlcs.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn in_flight(&self) -> u64 {
         self.started.load(Ordering::Relaxed).saturating_sub(self.ended.load(Ordering::Relaxed))
     }
@@ -75,6 +80,7 @@ impl Tally {
     fn count(&self, result: &PaymentResult) {
         self.ended.fetch_add(1, Ordering::Relaxed);
         self.succeeded.fetch_add(u64::from(result.succeeded), Ordering::Relaxed);
+        self.failed_htlcs.fetch_add(result.in_vain, Ordering::Relaxed);
         if result.succeeded && result.in_vain == 0 {
             self.succeeded_at_once.fetch_add(1, Ordering::Relaxed);
             let mut latencies_ms = self.latencies_ms.lock().unwrap_or_else(PoisonError::into_inner);

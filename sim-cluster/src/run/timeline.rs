@@ -38,6 +38,9 @@ pub(crate) struct EpochRecord {
     /// The summaries that the watched member has held. Earlier reports lack the number.
     #[serde(default)]
     pub(crate) summaries: usize,
+    /// The members' directions with a lowered `max_htlc`, when the epoch began.
+    #[serde(default)]
+    pub(crate) lowered_limits: usize,
     pub(crate) election: Option<ElectionStatus>,
     /// The election on the smaller side of a partition.
     pub(crate) minority_election: Option<ElectionStatus>,

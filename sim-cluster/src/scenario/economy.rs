@@ -6,11 +6,11 @@
 //! and gets the payments that nobody else can forward. The members' capacities and rates, and the
 //! relays' capacities, are medians of real routing nodes; the rest is chosen.
 
+use super::generated_channel;
 use crate::balances::StartingBalances;
 use crate::demand::{Amounts, Payment, arrivals};
 use crate::random;
-use crate::topology::{Channel, Graph, InboundFee, Node, Policy};
-use debal_protocol::ChannelId;
+use crate::topology::{Channel, Graph, Node};
 use rand::Rng as _;
 use std::cmp::Ordering;
 use std::ops::{Range, RangeInclusive};
@@ -70,21 +70,7 @@ fn graph_with_relays_of(relay_capacity_sat: u64) -> Graph {
     let node = |(index, alias): (usize, String)| Node { pubkey: format!("02{index:064x}"), alias };
     let mut channels = Vec::new();
     let mut open = |ends: [usize; 2], capacity_sat: u64, rates_ppm: [u32; 2]| {
-        let policy = |ppm| Policy {
-            base_msat: 0,
-            ppm,
-            min_msat: 1_000,
-            max_msat: capacity_sat * 1_000,
-            cltv: 80,
-            disabled: false,
-        };
-        channels.push(Channel {
-            id: ChannelId(channels.len() as u64 + 1),
-            ends,
-            capacity_sat,
-            policies: rates_ppm.map(policy),
-            inbound: [InboundFee::default(); 2],
-        });
+        channels.push(generated_channel(channels.len(), ends, capacity_sat, rates_ppm));
     };
 
     for business in [EXCHANGE, WALLET, SHOP, SUPPLIER] {

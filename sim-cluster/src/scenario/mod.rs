@@ -2,11 +2,15 @@
 
 pub(crate) mod economy;
 pub(crate) mod network;
+pub(crate) mod routers;
 
 use crate::group::{Goal, Preset};
 use crate::nodes::Senders;
 use crate::run::experiment::Arm;
+use crate::topology::{Channel, InboundFee, Policy};
 use clap::ValueEnum;
+use debal_protocol::ChannelId;
+use rand::Rng;
 use serde::{Deserialize, Serialize};
 
 /// An epoch of a real group.
@@ -19,6 +23,8 @@ pub(crate) enum Scenario {
     Economy,
     /// Eight generated nodes, all members, whose channels start one-sided
     Network,
+    /// Six members with announced limits, and three customers that pay through them
+    Routers,
     /// A piece of a real graph, with a workload that options can change
     #[default]
     Mainnet,
@@ -28,7 +34,7 @@ impl Scenario {
     pub(crate) const fn default_goal(self) -> Goal {
         match self {
             Self::Economy => Goal::Earnings,
-            Self::Network | Self::Mainnet => Goal::Balance,
+            Self::Network | Self::Routers | Self::Mainnet => Goal::Balance,
         }
     }
 
@@ -36,7 +42,7 @@ impl Scenario {
     pub(crate) const fn preset(self, goal: Goal, arm: Arm) -> Option<Preset> {
         match (self, goal, arm) {
             (Self::Economy, Goal::Earnings, _) => Some(Preset::LearnedPolicy),
-            (Self::Network, Goal::Balance, Arm::Together) => Some(Preset::Ring),
+            (Self::Network | Self::Routers, Goal::Balance, Arm::Together) => Some(Preset::Ring),
             _ => None,
         }
     }
@@ -44,9 +50,43 @@ impl Scenario {
     pub(crate) const fn default_senders(self) -> Senders {
         match self {
             Self::Network => Senders::Fixed,
+            Self::Routers => Senders::Fresh,
             Self::Economy | Self::Mainnet => Senders::Retrying,
         }
     }
+
+    /// The part of a run after which it fails a hop unasked, so that everyone sees a rollback.
+    pub(crate) const fn rollback_at(self) -> Option<f64> {
+        match self {
+            // Channels have drained by then.
+            Self::Economy => Some(0.4),
+            Self::Routers => Some(0.25),
+            Self::Network | Self::Mainnet => None,
+        }
+    }
+}
+
+fn one_of<T: Copy>(choices: &[T], rng: &mut impl Rng) -> T {
+    choices[rng.random_range(0..choices.len())]
+}
+
+/// The channel at `position` of a scenario's graph.
+fn generated_channel(
+    position: usize,
+    ends: [usize; 2],
+    capacity_sat: u64,
+    rates_ppm: [u32; 2],
+) -> Channel {
+    let policies = rates_ppm.map(|ppm| Policy {
+        base_msat: 0,
+        ppm,
+        min_msat: 1_000,
+        max_msat: capacity_sat * 1_000,
+        cltv: 80,
+        disabled: false,
+    });
+    let inbound = [InboundFee::default(); 2];
+    Channel { id: ChannelId(position as u64 + 1), ends, capacity_sat, policies, inbound }
 }
 
 /// How much faster than real time the senders' scorers forget. At real speed, a sender that has

@@ -3,10 +3,10 @@
 //! Payments circulate among triples of nodes, so no node's total drifts and cycles can sustain
 //! them. The seed draws everything but the sizes below.
 
+use super::{generated_channel, one_of};
 use crate::demand::Payment;
 use crate::random;
-use crate::topology::{Channel, Graph, InboundFee, Node, Policy};
-use debal_protocol::ChannelId;
+use crate::topology::{Channel, Graph, Node};
 use rand::Rng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 
@@ -21,10 +21,6 @@ const REWIRED_SHARE: f64 = 0.25;
 pub(crate) const AMOUNT_SAT: u64 = 300_000;
 pub(crate) const PAYMENTS_PER_SECOND: u32 = 4;
 pub(crate) const DURATION_S: f64 = 40.0;
-
-fn one_of<T: Copy>(choices: &[T], rng: &mut impl Rng) -> T {
-    choices[rng.random_range(0..choices.len())]
-}
 
 /// A ring with a chord from every node.
 fn small_world(rng: &mut impl Rng) -> Vec<[usize; 2]> {
@@ -47,18 +43,10 @@ fn small_world(rng: &mut impl Rng) -> Vec<[usize; 2]> {
 pub(crate) fn graph(seed: u64) -> Graph {
     let mut rng = random::stream(seed, "small world", 0);
     let mut channels = Vec::new();
-    for (number, ends) in (1..).zip(small_world(&mut rng)) {
+    for ends in small_world(&mut rng) {
         let capacity_sat = one_of(&CAPACITIES_SAT, &mut rng);
-        let policies = ends.map(|_| Policy {
-            base_msat: 0,
-            ppm: one_of(&RATES_PPM, &mut rng),
-            min_msat: 1_000,
-            max_msat: capacity_sat * 1_000,
-            cltv: 80,
-            disabled: false,
-        });
-        let inbound = [InboundFee::default(); 2];
-        channels.push(Channel { id: ChannelId(number), ends, capacity_sat, policies, inbound });
+        let rates_ppm = ends.map(|_| one_of(&RATES_PPM, &mut rng));
+        channels.push(generated_channel(channels.len(), ends, capacity_sat, rates_ppm));
     }
 
     let node = |(index, alias): (usize, &str)| Node {

@@ -94,13 +94,18 @@ fn assert_the_stored_report_shows_the_run(run: &Run) {
     assert_eq!(run.number("/cycles/scored_by_model"), 0);
     // No balance is hidden, so the GNN may only have forecast the demand.
     assert!(page.contains("loan score"), "{page}");
-    for text in [page, table].map(|text| {
-        text.replace("by the GNN's forecast", "").replace("by the GNN&#39;s forecast", "")
-    }) {
-        assert!(text.contains("imbalance no cycle can remove"), "{text}");
-        assert!(text.contains("imbalance under traffic"), "{text}");
-        assert!(text.contains("had a leader") && !text.contains("learned policy"), "{text}");
-        assert!(!text.contains("GNN") && !text.contains("neural"), "{text}");
+    let table = table.split_whitespace().collect::<Vec<_>>().join(" ");
+    for text in [page, table] {
+        for expected in [
+            "failed HTLCs for each payment",
+            "imbalance no cycle can remove",
+            "imbalance under traffic",
+            "had a leader",
+            "The DRL policy sized none",
+            "No cycle crossed a hidden balance",
+        ] {
+            assert!(text.contains(expected), "{expected}: {text}");
+        }
     }
 }
 
@@ -129,6 +134,7 @@ fn a_group_is_compared_with_its_members_alone_and_with_no_rebalancing() {
     assert_a_cycle_rolls_back_and_a_later_one_commits(&run.report["group"]["timeline"]);
 
     assert_eq!(run.report["settings"]["theta"], 0.3);
+    assert_eq!(run.report["group"]["off"]["failed_htlcs_per_payment"], 0.5);
     assert_all_arms_get_the_same_payments(&run);
     assert_the_stored_report_shows_the_run(&run);
     released::check_report("run-group", &run.output);

@@ -12,6 +12,7 @@ use std::time::Duration;
 /// The members have the goal `balance`, and trust each other. They have no budget for circular
 /// payments of their own, so only cycles rebalance. The duration ends an orphaned group.
 const COMMAND: &str = "up --topology network.csv --goal balance --set rebalancing.fees_peer_sat=0 \
+                       --set policy.announce_limits=true \
                        --trace payments.csv --senders fixed --duration 600";
 /// The launcher needs a customer. This one's payment fits no channel.
 const NO_TRAFFIC: &str = "sender,recipient,amount_sat\nalice,bob,100000000\n";

@@ -153,6 +153,23 @@ fn the_imbalance_falls() {
     });
 }
 
+/// It holds the cycles back, which would disturb the other tests.
+#[test]
+fn a_depleted_channel_announces_a_limit_until_a_cycle_refills_it() {
+    let group = Group::fully_connected(&["alice", "bob", "carol"]);
+    let [alice, bob, carol] = ["alice", "bob", "carol"].map(|alias| group.member(alias));
+    let own_limit_msat = carol.known_limit_msat(alice, bob);
+
+    // Alice keeps about 400,000 sat, less her reserve. The next step is 640,000.
+    group.hold_cycles(true);
+    group::pay(&[alice, bob, carol, alice], 1_600_000);
+    group.wait_for("the limit", || carol.known_limit_msat(alice, bob) == 640_000_000);
+
+    group.hold_cycles(false);
+    group.wait_for("her own limit", || carol.known_limit_msat(alice, bob) == own_limit_msat);
+    assert!(alice.channel_with(bob).local_msat.0 > 800_000_000);
+}
+
 /// A fault would disturb the other tests, so each of these has a group of its own.
 mod under_faults {
     use crate::group::{self, Group};

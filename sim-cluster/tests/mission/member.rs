@@ -46,6 +46,14 @@ impl Member {
         self.channels().into_iter().find(|channel| channel.peer == peer.key).unwrap()
     }
 
+    /// The largest HTLC that this node's graph has for the direction from `sender` to `receiver`.
+    pub fn known_limit_msat(&self, sender: &Self, receiver: &Self) -> u64 {
+        let channel = sender.channel_with(receiver).channel;
+        let edges = RUNTIME.block_on(self.node.graph()).unwrap().edges;
+        let edge = edges.iter().find(|edge| edge.channel == channel).unwrap();
+        edge.policies[usize::from(edge.ends[1] == sender.key)].unwrap().max_msat
+    }
+
     /// The payments that the node has sent for its agent.
     pub fn payments(&self) -> History {
         RUNTIME.block_on(self.node.history()).unwrap()

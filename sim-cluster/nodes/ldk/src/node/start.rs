@@ -72,51 +72,41 @@ impl Node {
     ) -> Result<Arc<Self>, NodeError> {
         regtest_only(&chain).await?;
         let (seed, store) = (seed(&store)?, Arc::new(store));
-        let now = super::since_epoch();
-        let keys = Arc::new(KeysManager::new(&seed, now.as_secs(), now.subsec_nanos(), true));
         let log = Arc::new(Log(log_level()));
-        let (transactions, to_broadcast) = mpsc::unbounded_channel();
-        let (broadcaster, fees) = (Arc::new(Broadcaster(transactions)), Arc::new(Fees));
-        let persister = Arc::new(Persister::new(Arc::clone(&store), Arc::new(Notify::new())));
-        let monitors = Arc::new(Monitors::new(
-            None,
-            Arc::clone(&broadcaster),
-            Arc::clone(&log),
-            Arc::clone(&fees),
-            Arc::clone(&persister),
-            Arc::clone(&keys),
-            keys.get_peer_storage_key(),
-        ));
         let graph = Arc::new(Graph::new(Network::Regtest, Arc::clone(&log)));
-        let routes = Arc::new(Routes::new(&graph, &log, &keys));
+        let (transactions, to_broadcast) = mpsc::unbounded_channel();
+        let persister = Arc::new(Persister::new(Arc::clone(&store), Arc::new(Notify::new())));
+        let parts = Parts::new(&seed, &graph, &persister, Broadcaster(transactions), log);
+
         let legs = Legs::read(&store)?;
         // Makes the folder on the first start.
         let known = store.list(MONITORS)?;
-        let (kept, kept_keys) = (Arc::clone(&monitors), Arc::clone(&keys));
-        let parts = Parts { keys, monitors, broadcaster, fees, routes: Arc::clone(&routes), log };
         let manager = match store.read(MANAGER)? {
             Some(bytes) => parts.again(&store, &chain, (&bytes, known), &legs).await?,
             None => parts.first(&chain).await?,
         };
+
         let frames = Arc::default();
-        let limits = Arc::new(LimitHandler::new(Arc::clone(&kept), json(&store, LIMITS)?));
+        let limits = LimitHandler::new(Arc::clone(&parts.monitors), json(&store, LIMITS)?);
+        let limits = Arc::new(limits);
         let (lookups, fundings) = mpsc::unbounded_channel();
         let gossip = parts.gossip(&graph, FundingLookup(lookups));
         let peers = parts.peers(&manager, &gossip, &frames, &limits)?;
-        let key = kept_keys.get_node_id(Recipient::Node);
+
+        let key = parts.keys.get_node_id(Recipient::Node);
         let key = key.map_err(|()| NodeError::Damaged("no node key".to_owned()))?;
         let ledger = LedgerFields { closed: json(&store, CLOSED)?, ..Default::default() };
         let node = Arc::new(Self {
             key,
             options,
-            keys: kept_keys,
+            keys: parts.keys,
             manager,
-            monitors: kept,
+            monitors: parts.monitors,
             peers,
             frames,
             limits,
             graph,
-            routes,
+            routes: parts.routes,
             persister,
             wallet: Wallet::new(wallet_key(&seed)?),
             chain,
@@ -143,6 +133,31 @@ impl Node {
 }
 
 impl Parts {
+    fn new(
+        seed: &[u8; 32],
+        graph: &Arc<Graph>,
+        persister: &Arc<Persister>,
+        broadcaster: Broadcaster,
+        log: Arc<Log>,
+    ) -> Self {
+        let now = super::since_epoch();
+        let keys = Arc::new(KeysManager::new(seed, now.as_secs(), now.subsec_nanos(), true));
+        let broadcaster = Arc::new(broadcaster);
+        let fees = Arc::new(Fees);
+
+        let monitors = Arc::new(Monitors::new(
+            None,
+            Arc::clone(&broadcaster),
+            Arc::clone(&log),
+            Arc::clone(&fees),
+            Arc::clone(persister),
+            Arc::clone(&keys),
+            keys.get_peer_storage_key(),
+        ));
+        let routes = Arc::new(Routes::new(graph, &log, &keys));
+        Self { keys, monitors, broadcaster, fees, routes, log }
+    }
+
     /// A manager without channels.
     async fn first(&self, chain: &Chain) -> Result<Arc<Manager>, NodeError> {
         let height = chain.tip().await?;

@@ -369,10 +369,10 @@ mod tests {
         assert_eq!(pace("run --epoch-ms 2000"), Pace::Fixed { slowdown: 1 });
         assert_eq!(pace("run --epoch-ms 2000 --slowdown 3"), Pace::Fixed { slowdown: 3 });
 
-        assert_eq!(pace("run --delta-t 10m"), Pace::Fixed { slowdown: 1 });
-        assert_eq!(group("run --delta-t 10m").prepare().unwrap().plan.epoch_ms, 600_000);
+        assert_eq!(pace("run --delta-t 10min"), Pace::Fixed { slowdown: 1 });
+        assert_eq!(group("run --delta-t 10min").prepare().unwrap().plan.epoch_ms, 600_000);
         assert!(parsed("run --delta-t 2 --epoch-ms 2000").is_none());
-        assert!(parsed("run --delta-t 11m").is_none());
+        assert!(parsed("run --delta-t 11min").is_none());
     }
 
     #[test]
@@ -382,12 +382,12 @@ mod tests {
         let model = directory.path().join("empty.model");
         std::fs::write(&model, []).unwrap();
 
-        for line in ["run", "run --tau 2h", "run --tau 2s", "run --tau 60", "up --delta-t 10m"] {
+        for line in ["run", "run --tau 2h", "run --tau 2s", "run --tau 60", "up --delta-t 10min"] {
             assert_eq!(warnings(line), "", "{line}");
         }
         for (options, expected) in [
             ("--tau 2.0", "--tau 2h"),
-            ("--delta-t 10m", "raise --duration"),
+            ("--delta-t 10min", "raise --duration"),
             ("--set group.demand_model=FILE", "group.demand_model cannot be used"),
             ("--nodes 5 --goal earnings --set rebalancing.model=FILE", "rebalancing.policy"),
             ("--scenario routers --set group.balances_model=FILE", "two non-members"),

@@ -50,7 +50,7 @@ pub(super) struct ExperimentOptions {
     /// (policy.tau_s)
     #[arg(long, value_name = "SECONDS", value_parser = tau)]
     tau: Option<Tau>,
-    /// Length of an epoch, such as 5 or 10m; the same as --epoch-ms
+    /// Length of an epoch, such as 5 or 10min; the same as --epoch-ms
     #[arg(long, value_name = "SECONDS", value_parser = epoch_seconds, conflicts_with = "epoch_ms")]
     delta_t: Option<u64>,
     /// Score cycles with the GNN, or with one fixed prior (group.gnn) [default: gnn]
@@ -92,7 +92,8 @@ fn assignment(text: &str) -> Result<(String, String), &'static str> {
 }
 
 fn seconds(text: &str) -> Result<u64, String> {
-    debal_text::amount::in_unit(text, "s").map_err(|error| error.to_string())
+    debal_text::amount::in_unit(text, "s")
+        .map_err(|error| format!("{error}; write a time as 600, 10min or 2h"))
 }
 
 fn epoch_seconds(text: &str) -> Result<u64, String> {

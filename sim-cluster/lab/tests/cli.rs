@@ -57,7 +57,7 @@ fn b12_balances_twelve_nodes_beside_its_rivals() {
 
 #[test]
 fn b12_compares_the_levers_with_the_router_of_ldk() {
-    let command = "b12 --nodes 12 --seeds 1 --epochs 4 --senders ldk --start mainnet \
+    let command = "b12 --nodes 20 --seeds 1 --epochs 4 --senders ldk --start mainnet \
                    --arms limits-only,limits --json";
     let output = bench(&command.split(' ').collect::<Vec<_>>());
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();

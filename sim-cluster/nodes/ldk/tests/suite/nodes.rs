@@ -73,7 +73,7 @@ async fn pay(network: &LdkNetwork, from: usize, to: usize, msat: u64) -> Paid {
 async fn payments_cross_nodes_for_their_public_fees() {
     let fee = |base_msat, ppm| Fee { base_msat, ppm, cltv: 48 };
     let fees = [fee(1_000, 100), fee(0, 0)];
-    let toll = NewChannel { first_msat: 300_000_000, fees, ..even(1, 2) };
+    let toll = NewChannel { first_msat: 350_000_000, fees, ..even(1, 2) };
     let (_directory, network) = network(3, &[even(0, 1), toll, even(2, 0)]).await;
     let ids: Vec<_> = network.members[0].node.network().await.unwrap().channels;
     assert_eq!(ids.len(), 3);
@@ -95,7 +95,7 @@ async fn payments_cross_nodes_for_their_public_fees() {
     let paid = network.members[0].node.pay_route(own, route).await.unwrap();
     assert!(paid.succeeded && paid.fee_msat == 6_000 && paid.hops == 3, "{paid:?}");
 
-    // Node 1 has 250,000 sat left towards 2: more is refused there, and that is told.
+    // Node 1 has 300,000 sat left towards 2: more is refused there, and that is told.
     let invoice = network.members[2].node.invoice(400_000_000).await.unwrap();
     let route = vec![hop(0, 1, 41_000), hop(1, 2, 0)];
     let refused = network.members[0].node.pay_route(invoice, route).await.unwrap();
@@ -103,7 +103,8 @@ async fn payments_cross_nodes_for_their_public_fees() {
     let failure = &refused.failures[0];
     assert_eq!((failure.hop, failure.channel), (Some(1), Some(between(1, 2))));
 
-    // What one channel cannot carry goes in parts: 0 has 550,000 sat towards 2.
+    // What one channel cannot carry goes in parts: 0 has 550,000 sat towards 2. LDK sends a quarter
+    // of the toll channel's capacity through node 1.
     let split = pay(&network, 0, 2, 700_000_000).await;
     assert!(split.succeeded && split.parts > 1 && split.chance_ppm > 0, "{split:?}");
     let too_much = pay(&network, 0, 2, 900_000_000).await;
@@ -240,7 +241,7 @@ async fn a_payer_that_is_told_of_an_empty_channel_does_not_try_it() {
 /// Nodes 0, 1 and 2 in a line. Node 1 has 300,000 sat towards 2, and charges 1 sat.
 async fn line() -> (tempfile::TempDir, LdkNetwork) {
     let fees = [Fee { base_msat: 1_000, ppm: 0, cltv: 48 }; 2];
-    network(3, &[even(0, 1), NewChannel { first_msat: 300_000_000, fees, ..even(1, 2) }]).await
+    network(3, &[even(0, 1), NewChannel { first_msat: 350_000_000, fees, ..even(1, 2) }]).await
 }
 
 #[tokio::test]

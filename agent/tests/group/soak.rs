@@ -5,7 +5,7 @@ use crate::cycles::{has_htlcs, number, total};
 use crate::harness::{Harness, channel};
 use debal_fees::announced::is_step;
 use debal_test_support::{needs, seed};
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -17,6 +17,8 @@ const BUDGET_SAT: i64 = 1_000;
 const PAYMENTS_PER_STEP: usize = 5;
 /// The longest that an announced limit may stay below the balance while agent and node run.
 const LOW_LIMIT_MAX: Duration = Duration::from_secs(120);
+/// A smaller sum of rebates is never billed (D3).
+const MIN_INVOICE_MSAT: i64 = 1_000;
 
 struct Soak {
     harness: Harness,
@@ -195,7 +197,9 @@ impl Soak {
         MEMBERS.iter().for_each(|member| _ = harness.text(*member, &["drain"]));
         for member in MEMBERS {
             let agent = &harness.agents[member];
-            agent.until("rebates --settle", |rebates| rebates["accounts"] == json!([]));
+            agent.until("rebates --settle", |rebates| {
+                open_rebates_msat(rebates).all(|msat| msat.abs() < MIN_INVOICE_MSAT)
+            });
         }
         for member in MEMBERS {
             harness.until("the last HTLC", || !has_htlcs(harness, member));
@@ -206,12 +210,19 @@ impl Soak {
                 let profit = agent.json("profit");
                 let rows = profit.as_array().unwrap().iter();
                 let books_msat: i64 = rows.map(|row| number(&row["net_msat"])).sum();
-                let lnd_msat = self.lnd_net_msat(member);
+                let unbilled_msat: i64 = open_rebates_msat(&agent.json("rebates")).sum();
+                let lnd_msat = self.lnd_net_msat(member) + unbilled_msat;
                 let text = format!("member {member}: books {books_msat} msat, lnd {lnd_msat} msat");
                 if books_msat == lnd_msat { Ok(()) } else { Err(text) }
             });
         }
     }
+}
+
+/// Each other member's debt; negative if we owe.
+fn open_rebates_msat(rebates: &Value) -> impl Iterator<Item = i64> {
+    let accounts = rebates["accounts"].as_array().unwrap();
+    accounts.iter().map(|account| number(&account["net_msat"]))
 }
 
 #[needs(lnd, DEBAL_SOAK_MINUTES)]

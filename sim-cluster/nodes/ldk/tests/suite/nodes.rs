@@ -241,7 +241,7 @@ async fn a_payer_that_is_told_of_an_empty_channel_does_not_try_it() {
 /// Nodes 0, 1 and 2 in a line. Node 1 has 300,000 sat towards 2, and charges 1 sat.
 async fn line() -> (tempfile::TempDir, LdkNetwork) {
     let fees = [Fee { base_msat: 1_000, ppm: 0, cltv: 48 }; 2];
-    network(3, &[even(0, 1), NewChannel { first_msat: 350_000_000, fees, ..even(1, 2) }]).await
+    network(3, &[even(0, 1), NewChannel { first_msat: 300_000_000, fees, ..even(1, 2) }]).await
 }
 
 #[tokio::test]

@@ -49,6 +49,8 @@ struct State {
     records: BTreeMap<u64, LimitRecord>,
     /// Whether the last pass saw a limit that looks like one of our steps.
     has_seen_step: bool,
+    /// Whether the task has yet to read the limits after that pass.
+    has_unread_step: bool,
     /// Whether the task may lower limits, and so needs the balances and the failures.
     is_following: bool,
     failed: BTreeSet<u64>,
@@ -104,9 +106,13 @@ impl Limits {
         let is_at_step =
             |channel: &Channel| is_step(channel.local_policy.max_htlc_msat.unsigned_abs());
         let has_step = node.channels.iter().any(is_at_step);
-        if std::mem::replace(&mut self.state().has_seen_step, has_step) != has_step {
+
+        let mut state = self.state();
+        if has_step || state.has_seen_step {
             self.wake();
         }
+        state.has_seen_step = has_step;
+        state.has_unread_step = has_step;
     }
 
     /// An HTLC that only our own limit has refused would have lacked the balance.
@@ -237,9 +243,14 @@ impl LimitTask<'_> {
         {
             let mut state = self.shared.limits.state();
             state.is_following = may_lower;
-            if !may_lower && state.records.is_empty() && !state.has_seen_step {
-                state.channels.clear();
-                self.shared.warnings.set(Topic::Limits, None);
+            let has_unread_step = std::mem::take(&mut state.has_unread_step);
+
+            // A step may be the operator's own limit, so it costs only one reading for each pass.
+            if !may_lower && state.records.is_empty() && !has_unread_step {
+                if !state.has_seen_step {
+                    state.channels.clear();
+                    self.shared.warnings.set(Topic::Limits, None);
+                }
                 return false;
             }
         }

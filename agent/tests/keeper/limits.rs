@@ -153,7 +153,10 @@ async fn after_a_lost_data_directory_a_to_do_item_offers_the_command() {
 
     let status =
         operator.agent.until("status", |status| todo(status, "unrecorded-limits").is_some());
-    let command = todo(&status, "unrecorded-limits").unwrap()["command"].as_str().unwrap();
+    let item = todo(&status, "unrecorded-limits").unwrap();
+    assert_eq!(item["priority"], "normal");
+
+    let command = item["command"].as_str().unwrap();
     operator.agent.text(command.strip_prefix("debal ").unwrap());
     assert_eq!(operator.limit_sat(), CEILING_SAT);
     operator.agent.until("status", |status| todo(status, "unrecorded-limits").is_none());

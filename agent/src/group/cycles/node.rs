@@ -206,8 +206,10 @@ impl Lightning<'_> {
         // Our own edges are in the node's graph, under ids that it sends by.
         let mut edges = self.edges_of(&nodes).await?;
         edges.extend(private.edges().filter(|edge| !edge.ends.contains(&info.key)));
-        let total_msat = terms.amount_msat.saturating_add(max_fee_msat);
         for own in self.payer.channels().await? {
+            // An HTLC that a pending splice does not cover would jam the channel, and not fail.
+            let fee_msat = own.splice().map_or(0, |_| max_fee_msat);
+            let total_msat = terms.amount_msat.saturating_add(fee_msat);
             if !own.usable || own.can_send_sat.saturating_mul(1_000) < total_msat {
                 edges.retain(|edge| edge.id != own.id);
             }

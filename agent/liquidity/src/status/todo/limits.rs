@@ -46,8 +46,11 @@ impl Rules<'_> {
         let title =
             format!("{} may have kept a lowered max_htlc", counted(channels.len(), "channel"));
 
+        // Without the key, the limit is more likely the operator's own round number.
+        let is_enabled = self.findings.limits.is_enabled;
+
         Some(TodoItem {
-            priority: Priority::Urgent,
+            priority: if is_enabled { Priority::Urgent } else { Priority::Normal },
             dismissible: true,
             detail: format!(
                 "The limit of {} looks like one that DEBAL announces, but the data directory has no \

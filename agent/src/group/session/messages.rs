@@ -56,7 +56,7 @@ impl Session {
         false
     }
 
-    /// Signs and sends a payload of the cycle service.
+    /// Sends a payload of the cycle service. Gossip is signed by the network layer.
     pub(super) fn send(&mut self, message: Outbound) {
         let now = self.clock.now();
         let sent = match message {

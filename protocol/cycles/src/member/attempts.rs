@@ -319,6 +319,16 @@ impl Turn<'_> {
         lapsed.into_iter().for_each(|id| self.release(id));
     }
 
+    /// Journals a cycle that now binds us. The journal of a node with a single group stays readable
+    /// by earlier releases.
+    fn open(&mut self, attempt: Attempt) {
+        let group = self.member.group_of(attempt.id);
+        match group.filter(|_| self.member.conditions.has_several_groups) {
+            Some(group) => self.record(Change::OpenedIn { group, attempt }),
+            None => self.record(Change::Opened(attempt)),
+        }
+    }
+
     fn commit(&mut self, id: CycleId) {
         self.book(id, Change::Committed { id, at_ms: self.now_ms });
     }

@@ -1,15 +1,14 @@
 //! The part of a member's state that each of its groups has for itself (M1, M2).
 
+use super::Member;
 use super::corrections::Correction;
 use super::loans::Loans;
-use super::{Member, Turn};
 use crate::conduct::Conduct;
 use crate::cycle_limit::CycleLimit;
 use crate::key::NodeKey;
 use crate::message::Message;
 use crate::offers::Offers;
 use crate::plan::CycleId;
-use crate::state::{Attempt, Change};
 use crate::tag::AmountTag;
 use debal_crypto::Digest;
 use std::collections::BTreeMap;
@@ -105,17 +104,5 @@ impl Member {
     pub(super) fn conduct_for(&mut self, cycle: CycleId) -> Option<&mut Conduct> {
         let id = self.group_of(cycle);
         self.groups_mut().find(|group| group.id == id).map(|group| &mut group.conduct)
-    }
-}
-
-impl Turn<'_> {
-    /// Journals a cycle that now binds us. The journal of a node with a single group stays readable
-    /// by earlier releases.
-    pub(super) fn open(&mut self, attempt: Attempt) {
-        let group = self.member.group_of(attempt.id);
-        match group.filter(|_| self.member.conditions.has_several_groups) {
-            Some(group) => self.record(Change::OpenedIn { group, attempt }),
-            None => self.record(Change::Opened(attempt)),
-        }
     }
 }

@@ -125,7 +125,7 @@ impl Participant {
         })
     }
 
-    /// Takes another member's payload, whose signature the group layer has verified.
+    /// Takes another member's payload, whose sender the lower layers have authenticated.
     #[must_use]
     pub fn receive(
         &mut self,

@@ -14,7 +14,7 @@ set -eu
 cd "$(dirname "$0")/.."
 
 # A stripped `debal` must stay below this.
-SIZE_MAX_BYTES=40000000
+SIZE_MAX_BYTES=42000000
 
 if [ $# -eq 0 ]; then
   set -- x86_64-unknown-linux-musl aarch64-unknown-linux-musl

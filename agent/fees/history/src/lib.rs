@@ -38,7 +38,7 @@ pub use rows::{
     RunId, SampleRow,
 };
 
-use rusqlite::{Connection, OpenFlags, TransactionBehavior};
+use rusqlite::{Connection, MAIN_DB, OpenFlags, TransactionBehavior};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -63,14 +63,7 @@ impl FeeHistory {
     /// # Errors
     /// [`HistoryError`] names file and reason.
     pub fn open(path: &Path) -> Result<Self, HistoryError> {
-        let made = std::fs::File::options()
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .mode(FILE_MODE)
-            .open(path);
-        made.map_err(|source| HistoryError::Create { path: path.to_owned(), source })?;
-        let mut history = Self::connect(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
+        let mut history = Self::connect_for_writing(path)?;
         // A transaction that reads first would fail without waiting if the books write meanwhile.
         history.connection.set_transaction_behavior(TransactionBehavior::Immediate);
         let pragma = |name, value| history.connection.pragma_update(None, name, value);
@@ -125,6 +118,27 @@ impl FeeHistory {
         let history = Self { connection, path: path.to_owned(), lasts: true };
         history.wrap(history.connection.busy_timeout(BUSY_TIMEOUT))?;
         Ok(history)
+    }
+
+    /// Only SQLite may open a file that is in use. Closing any other descriptor would release the
+    /// locks of this process's connections, and another process could then delete their log.
+    fn connect_for_writing(path: &Path) -> Result<Self, HistoryError> {
+        if let Ok(history) = Self::connect(path, OpenFlags::SQLITE_OPEN_READ_WRITE)
+            && history.connection.is_readonly(MAIN_DB) == Ok(false)
+        {
+            return Ok(history);
+        }
+
+        // This creates the file with our mode, or names the reason why it cannot be written.
+        std::fs::File::options()
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .mode(FILE_MODE)
+            .open(path)
+            .map_err(|source| HistoryError::Create { path: path.to_owned(), source })?;
+
+        Self::connect(path, OpenFlags::SQLITE_OPEN_READ_WRITE)
     }
 
     /// Opens a file for reading; also the name by which SQLite takes it.

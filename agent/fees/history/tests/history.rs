@@ -487,3 +487,22 @@ fn a_resumed_start_is_kept_until_any_release_replaces_its_start() {
     assert_eq!(starts[&1], start);
     assert_eq!((starts[&2].resumed, starts[&3].resumed), (None, None));
 }
+
+/// Without its lock, a connection's log is deleted by the next process that closes the history.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_second_connection_leaves_the_lock_of_the_first() {
+    let (_directory, first) = history();
+    let path = first.path().canonicalize().unwrap();
+    let is_locked = || {
+        std::fs::read_dir("/proc/self/fd").unwrap().flatten().any(|descriptor| {
+            let details = std::path::Path::new("/proc/self/fdinfo").join(descriptor.file_name());
+            descriptor.path().read_link().is_ok_and(|target| target == path)
+                && std::fs::read_to_string(details).is_ok_and(|text| text.contains("POSIX"))
+        })
+    };
+    assert!(is_locked());
+
+    drop(FeeHistory::open(&path).unwrap());
+    assert!(is_locked());
+}

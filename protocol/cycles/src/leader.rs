@@ -34,6 +34,8 @@ pub struct Leader {
     rounds: u8,
     /// The first round of the present turn; 0 until one follows refreshes.
     first_round: u8,
+    /// The first round of the last turn that may have preceded a restart; otherwise 0.
+    earlier_first_round: u8,
     turn_began_ms: u64,
     /// The refreshes that have taken the place of the summaries.
     refreshes: BTreeMap<NodeKey, Refresh>,
@@ -50,6 +52,11 @@ pub struct Leader {
 }
 
 impl Leader {
+    /// A leader that skips the numbers of its first turns, because members accept a round once.
+    pub(crate) fn after_turns(earlier_turns: u8) -> Self {
+        Self { earlier_first_round: earlier_turns.saturating_mul(ROUNDS), ..Self::default() }
+    }
+
     /// Takes a member's summary. Once a plan is out, a newer one could count a cycle twice.
     pub fn add(&mut self, member: NodeKey, summary: Summary) {
         let is_new = self.rounds == 0 || !self.published.contains_key(&member);
@@ -128,7 +135,7 @@ impl Leader {
         }
 
         let is_spaced = now_ms.saturating_sub(self.turn_began_ms) >= spacing_ms;
-        let first_round = self.first_round.saturating_add(ROUNDS);
+        let first_round = self.first_round.max(self.earlier_first_round).saturating_add(ROUNDS);
         if (is_spaced || !self.is_refreshing()) && first_round < ALL_ROUNDS {
             self.first_round = first_round;
             self.rounds = first_round;

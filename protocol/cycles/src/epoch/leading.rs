@@ -43,7 +43,7 @@ impl Epoch {
                 return;
             }
 
-            let leader = current.leader.insert(Leader::default());
+            let leader = current.leader.insert(Leader::after_turns(current.earlier_turns));
             summaries.for_each(|(member, summary)| leader.add(*member, summary.clone()));
         }
 

@@ -13,7 +13,7 @@ use crate::key::NodeKey;
 use crate::leader::Leader;
 use crate::lending::Lending;
 use crate::message::Message;
-use crate::refresh::{Refresh, Refreshes};
+use crate::refresh::{Refresh, Refreshes, possible_turns};
 use crate::summary::Summary;
 use following::Parked;
 use size::fitted;
@@ -36,6 +36,8 @@ struct Progress {
     /// Whether our published needs still wait for the plans.
     is_groups_turn: bool,
     prepared_next: bool,
+    /// The turns that we may have led in this epoch before a restart.
+    earlier_turns: u8,
     leader: Option<Leader>,
     /// Whether the planner has yet to return the round that we have requested.
     is_planning: bool,
@@ -162,8 +164,14 @@ impl Epoch {
 
     fn begin(&mut self, view: &EpochView, now_ms: u64) {
         self.end_turn();
-        self.current =
-            Some(Progress { epoch: view.epoch, began_ms: now_ms, ..Progress::default() });
+
+        let earlier_turns = if self.current.is_none() { possible_turns(view) } else { 0 };
+        self.current = Some(Progress {
+            epoch: view.epoch,
+            began_ms: now_ms,
+            earlier_turns,
+            ..Progress::default()
+        });
         self.refreshes.begin_epoch();
         let recent = view.epoch.saturating_sub(1)..=view.epoch;
         self.leaders.retain(|epoch, _| recent.contains(epoch));

@@ -361,3 +361,21 @@ fn members_that_refresh_all_the_time_get_four_rounds_a_minute() {
     let turns_s: Vec<u64> = rounds.iter().step_by(4).map(|(second, _)| *second).collect();
     assert!(turns_s.windows(2).all(|pair| pair[1] - pair[0] >= 60), "{turns_s:?}");
 }
+
+#[test]
+fn a_restarted_leader_skips_the_turns_that_it_may_have_led() {
+    let first_turn = |restart_ms: u64| {
+        let mut driver = Driver::new(Some(A));
+        driver.epoch = Epoch::new(key(A));
+        driver.pass(restart_ms);
+        driver.give(refresh(B, false));
+        driver.give(refresh(X, false));
+
+        let (ordinary_round, _) = driver.requested(20_000).unwrap();
+        driver.give(EpochInput::Planned(Plan::new(1, ordinary_round, [])));
+        let (round, _) = driver.requested(0).unwrap();
+        round
+    };
+
+    assert_eq!([0, 5_000, 61_000, 550_000].map(first_turn), [4, 8, 12, 40]);
+}

@@ -113,9 +113,18 @@ impl Leader {
         }
     }
 
-    /// The rounds before this number have been planned.
-    pub(crate) const fn rounds(&self) -> u8 {
-        self.rounds
+    /// The first round whose cycles a member's refresh does not show, given the one that it claims.
+    pub(crate) fn first_unseen_round(&self, member: NodeKey, claimed_round: u8) -> u8 {
+        // A member cannot have seen a round that is not planned yet.
+        if claimed_round > 0 {
+            return claimed_round.min(self.rounds);
+        }
+
+        // After a restart it remembers no round, but its balances show its committed cycles.
+        let committed = self.cycles.values().filter(|planned| {
+            planned.outcome == Some(Outcome::Committed) && planned.cycle.party(member).is_some()
+        });
+        committed.map(|planned| planned.round.saturating_add(1)).max().unwrap_or(0)
     }
 
     /// Whether the epoch's ordinary rounds are over, and refreshes have replaced the summaries.

@@ -232,9 +232,10 @@ impl Epoch {
         let current = self.current.as_ref().filter(|current| current.epoch == refresh.epoch());
         let Some(current) = current else { return };
 
-        // A member cannot have seen a round that is not planned yet.
-        let rounds = current.leader.as_ref().map_or(0, Leader::rounds);
-        refresh.next_round = refresh.next_round.min(rounds);
+        let leader = current.leader.as_ref();
+        refresh.next_round =
+            leader.map_or(0, |leader| leader.first_unseen_round(from, refresh.next_round));
+
         if self.refreshes.receive(self.me, from, refresh.clone(), now_ms) {
             self.announcements.add_refresh(from, &refresh);
             self.effects.push(EpochEffect::LearnRefresh(from, refresh));

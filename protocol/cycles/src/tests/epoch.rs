@@ -1,7 +1,7 @@
 //! The epochs of member a, in a group with b and x.
 
 use super::*;
-use crate::lending::Lending;
+use crate::lending::{Lending, Loan};
 use crate::limits::{BUSY_CYCLES, KEPT_TURNS, ROUNDS, SUMMARY_CHANNELS};
 use crate::refresh::{ALL_ROUNDS, Lender, Refresh, RefreshCause, spacing_ms};
 
@@ -378,4 +378,40 @@ fn a_restarted_leader_skips_the_turns_that_it_may_have_led() {
     };
 
     assert_eq!([0, 5_000, 61_000, 550_000].map(first_turn), [4, 8, 12, 40]);
+}
+
+#[test]
+fn a_restarted_member_keeps_its_loans_after_the_cycles_that_it_has_forgotten() {
+    let remaining_sat = |outcome: Outcome| {
+        let mut driver = Driver::after_ordinary_rounds();
+        driver.give(refresh(B, false));
+        driver.give(refresh(X, false));
+        let (round, _) = driver.requested(10_000).unwrap();
+        let plan = Plan::new(1, round, [cycle(500_000, 0, 60)]);
+        let (id, _) = plan.identified().next().unwrap();
+        driver.give(EpochInput::Planned(plan));
+        driver.give(EpochInput::Reported(id, outcome));
+
+        let loan = Loan {
+            channel: ChannelId(3),
+            capacity_sat: 2_000_000,
+            local_sat: 1_600_000,
+            send_sat: 600_000,
+            receive_sat: 0,
+        };
+        let after_restart = Refresh {
+            summary: summary(1),
+            lending: Lending::new(1, true, &BTreeSet::new(), [loan]),
+            participation: None,
+            next_round: 0,
+            asks_circle: false,
+        };
+        driver.give(EpochInput::Refresh(key(B), after_restart));
+
+        let [EpochEffect::Plan(request)] = &driver.pass(60_000)[..] else { panic!("no plan") };
+        request.lending[&key(B)].loans()[0].send_sat
+    };
+
+    assert_eq!(remaining_sat(Outcome::Committed), 600_000);
+    assert_eq!(remaining_sat(Outcome::Stuck), 99_950, "it may still settle");
 }

@@ -16,6 +16,7 @@ use crate::relax::Relaxation;
 use crate::score::loans::LoanArcs;
 use debal_cycles::lending::{Lending, Loan};
 use debal_cycles::limits::ROUNDS;
+use debal_cycles::private::is_private_name;
 use debal_cycles::{NodeKey, PlanRequest, Summary};
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -231,6 +232,17 @@ impl<'a> Diagnosis<'a> {
         })
     }
 
+    /// A public channel that our graph lacks, although two members of a circle lend on it.
+    fn unknown_channel(&self, circle: &Circle<'_>) -> Option<ChannelId> {
+        let is_unknown = |channel: &ChannelId| {
+            !is_private_name(*channel) && self.planner.network.number((channel.0, false)).is_none()
+        };
+        let loans = circle.members.values().flat_map(|lending| lending.loans());
+
+        let mut seen = BTreeSet::new();
+        loans.map(|loan| loan.channel).filter(is_unknown).find(|channel| !seen.insert(*channel))
+    }
+
     /// `None` if loans have nothing to do with the empty plan.
     pub(crate) fn reason(&self) -> Option<EmptyPlan> {
         let me = self.planner.me;
@@ -260,6 +272,10 @@ impl<'a> Diagnosis<'a> {
         }
 
         let circle = self.circles.first()?;
+        if let Some(channel) = self.unknown_channel(circle) {
+            return Some(EmptyPlan::UnknownChannel { channel });
+        }
+
         let beyond_bands = || {
             let unbounded = circle::unbounded(circle, &self.planner.network);
             self.blocked(&Circle::of(&unbounded))

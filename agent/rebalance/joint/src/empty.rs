@@ -103,6 +103,15 @@ pub enum EmptyPlan {
         /// The first such channel.
         channel: ChannelId,
     },
+    /// Our graph lacks a channel on which two members of a circle lend.
+    #[error(
+        "no cycle over the known channels improves the balances, and channel {channel} is not in \
+         this node's graph; a new or spliced channel is announced after six blocks"
+    )]
+    UnknownChannel {
+        /// The first such channel.
+        channel: ChannelId,
+    },
     /// No cycle of loans adds enough worth.
     #[error(
         "no cycle over the members' shared channels improves the balances, and no bid pays for \

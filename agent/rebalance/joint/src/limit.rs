@@ -23,6 +23,8 @@ pub struct Limit {
 pub enum LimitKind {
     /// The direction is disabled.
     Disabled { channel: ChannelId },
+    /// Our graph has the channel, but no policy for the direction.
+    MissingPolicy { channel: ChannelId, capacity_sat: u64 },
     /// Its largest HTLC.
     MaxHtlc { channel: ChannelId, sat: u64 },
     /// Its smallest HTLC, which a cycle or a rebate must reach.
@@ -60,6 +62,9 @@ impl Limit {
         let member = name(self.member);
         match self.kind {
             LimitKind::Disabled { channel } => format!("{member} has disabled channel {channel}"),
+            LimitKind::MissingPolicy { channel, .. } => {
+                format!("this node's graph lacks the policy of {member} for channel {channel}")
+            }
             LimitKind::MaxHtlc { channel, sat } => {
                 format!("{member} has a max_htlc of {} sat on channel {channel}", thousands(sat))
             }
@@ -81,6 +86,9 @@ impl Limit {
             ),
             LimitKind::Failure { channel } => {
                 format!("{member} has recently failed an HTLC on channel {channel}")
+            }
+            LimitKind::Band { channel, sat: 0 } => {
+                format!("{member} lends no more on channel {channel}")
             }
             LimitKind::Band { channel, sat } => {
                 format!("{member} lends only {} sat more on channel {channel}", thousands(sat))
@@ -107,27 +115,41 @@ impl Limit {
 
     fn remedy(&self) -> String {
         let text = match self.kind {
-            LimitKind::Disabled { .. } => "`lncli updatechanstatus --action enable` enables it",
+            LimitKind::Disabled { .. } => {
+                "it is enabled when the peers reconnect, or on lnd with lncli updatechanstatus"
+            }
+            LimitKind::MissingPolicy { channel, capacity_sat } => {
+                return format!(
+                    "after a splice-out, Core Lightning keeps a max_htlc above the capacity, which \
+                     lnd rejects; `lightning-cli -k setchannel id={channel} \
+                     htlcmax={capacity_sat}sat` on that member's node corrects it"
+                );
+            }
             LimitKind::MaxHtlc { .. } => {
                 "if its agent has lowered it, it rises with the balance within minutes; \
-                 otherwise `lncli updatechanpolicy` or the node's fee rules change that"
+                 otherwise the node's fee rules, lnd's updatechanpolicy or Core Lightning's \
+                 setchannel change that"
             }
             LimitKind::MinHtlc { .. } | LimitKind::Fee { .. } | LimitKind::TimeLock { .. } => {
-                "`lncli updatechanpolicy` or the node's fee rules change that"
+                "the node's fee rules, lnd's updatechanpolicy or Core Lightning's setchannel \
+                 change that"
             }
             LimitKind::Failure { .. } => "a later epoch tries it again",
             LimitKind::Band { .. } => {
-                "`debal set policy.lend_band` widens loans, as far as the channel's target, floor \
-                 and exclusions allow"
+                "a wider band lends more, as with `debal set policy.lend_band 0.3`, as far as the \
+                 channel's target, floor and exclusions allow"
             }
             LimitKind::Credit { left_sat, limit_sat } if left_sat < limit_sat / 2 => {
                 "`debal rebates --settle` frees credit"
             }
             LimitKind::Credit { .. } => {
-                "every member raises it with `debal set group.credit_member_sat` and \
-                 `group.credit_total_sat`, and a restart"
+                "every member raises group.credit_member_sat and group.credit_total_sat, and \
+                 restarts its agent"
             }
-            LimitKind::MinAmount { .. } => "`debal set rebalancing.min_payment_sat` lowers it",
+            LimitKind::MinAmount { sat } => {
+                let half_sat = sat.div_ceil(2);
+                return format!("`debal set rebalancing.min_payment_sat {half_sat}` halves it");
+            }
             LimitKind::OpensOnly => {
                 "its `debal status` names the cause: lnd's rejecthtlc, or group.rebate_fees_sat"
             }
@@ -165,5 +187,28 @@ impl Limit {
             }
         }
         parts.join("; ")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn describe(kind: LimitKind) -> String {
+        Limit::describe(&[Limit { member: [2; 33].into(), kind }], &|_| "ada".to_owned())
+    }
+
+    #[test]
+    fn each_key_of_a_printed_command_has_a_value() {
+        let band = describe(LimitKind::Band { channel: ChannelId(0), sat: 0 });
+        assert!(band.starts_with("ada lends no more on channel 0x0x0;"), "{band}");
+
+        let credit = describe(LimitKind::Credit { left_sat: 9, limit_sat: 9 });
+        for text in [band, credit, describe(LimitKind::MinAmount { sat: 50_000 })] {
+            let commands = text.split('`').filter_map(|part| part.strip_prefix("debal set "));
+            for arguments in commands {
+                assert_eq!(arguments.split(' ').count(), 2, "{text}");
+            }
+        }
     }
 }

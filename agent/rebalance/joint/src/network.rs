@@ -2,7 +2,7 @@
 
 use debal_cycles::NodeKey;
 use debal_rebalance::belief::{ModelGraph, Way};
-use debal_rebalance::map::{Arc, Map, Policy};
+use debal_rebalance::map::{Arc, Edge, Map, Policy};
 use debal_rebalance::node::Graph;
 use debal_types::ChannelId;
 use std::collections::HashMap;
@@ -39,9 +39,23 @@ pub(crate) fn fee_ppm(arc: &Arc) -> f64 {
     arc.policy.ppm as f64 + arc.counted.1.max(0) as f64 + base_msat * 1e3 / TYPICAL_SAT
 }
 
+/// The substitute for a policy that the graph lacks. No route is forwarded over such a direction,
+/// but a lender can open a cycle over it, because a first hop needs no policy (L8).
+pub(crate) fn missing_policy(capacity_sat: u64) -> Policy {
+    Policy { disabled: true, max_msat: capacity_sat.saturating_mul(1_000), ..Policy::default() }
+}
+
+/// lnd drops a policy whose `max_htlc` exceeds the capacity, and Core Lightning announces such
+/// policies after a splice-out. The channel itself works.
+fn with_missing_policies(edge: &Edge) -> Edge {
+    let substitute = (edge.capacity_sat > 0).then(|| missing_policy(edge.capacity_sat));
+    Edge { policies: edge.policies.map(|policy| policy.or(substitute)), ..*edge }
+}
+
 impl Network {
     pub(crate) fn new(graph: &Graph) -> Self {
-        let map = Map::new([0; 33], &graph.edges);
+        let edges: Vec<Edge> = graph.edges.iter().map(with_missing_policies).collect();
+        let map = Map::new([0; 33], &edges);
         let arcs =
             (0u32..).zip(map.arcs()).step_by(2).map(|(number, arc)| (arc.id, number)).collect();
         let model = ModelGraph::new(&map).into();

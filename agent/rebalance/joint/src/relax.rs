@@ -8,18 +8,20 @@ use crate::circle::Circle;
 use crate::cut::CycleFlow;
 use crate::limit::{Limit, LimitKind};
 use crate::market::Market;
-use crate::network::Network;
+use crate::network::{Network, missing_policy};
 use crate::terms;
 use debal_cycles::lending::{Lending, Loan};
 use debal_cycles::limits::HOP_MSAT;
 use debal_cycles::participation::Participation;
 use debal_cycles::{Credit, NodeKey, PlanRequest, rebate_fee_cap_msat};
-use debal_rebalance::map::Policy;
+use debal_rebalance::map::{Arc, Policy};
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A rebate may pay 1 % for all of its hops, so a fee above this is the cause, and not the credit.
 const USUAL_FEE_PPM: u64 = 10_000;
+/// The smallest CLTV delta that lnd lets its operator set.
+const LEAST_DELTA: u32 = 18;
 
 /// A route, and a copy of the graph in which its policies can be changed.
 pub(crate) struct Relaxation<'a> {
@@ -47,9 +49,14 @@ fn oddity(limit: &Limit) -> (u8, u64) {
     }
 }
 
-fn policy_limits(channel: ChannelId, policy: Policy) -> [Option<LimitKind>; 5] {
+fn policy_limits(&Arc { id, capacity_sat, policy, .. }: &Arc) -> Vec<Option<LimitKind>> {
+    let channel = ChannelId(id);
+    if policy == missing_policy(capacity_sat) {
+        return vec![Some(LimitKind::MissingPolicy { channel, capacity_sat })];
+    }
+
     let base_sat = policy.base_msat / 1_000;
-    [
+    vec![
         policy.disabled.then_some(LimitKind::Disabled { channel }),
         Some(LimitKind::MaxHtlc { channel, sat: policy.max_msat / 1_000 }),
         Some(LimitKind::MinHtlc { channel, sat: policy.min_msat.div_ceil(1_000) }),
@@ -63,9 +70,15 @@ impl LimitKind {
     pub fn lift(self, id: ChannelId, policy: &mut Policy) {
         match self {
             Self::Disabled { channel } if channel == id => policy.disabled = false,
+            Self::MissingPolicy { channel, .. } if channel == id => {
+                policy.disabled = false;
+                policy.delta = LEAST_DELTA;
+            }
             Self::MaxHtlc { channel, .. } if channel == id => policy.max_msat = HOP_MSAT,
             Self::MinHtlc { channel, .. } if channel == id => policy.min_msat = 0,
-            Self::TimeLock { channel, .. } if channel == id => policy.delta = policy.delta.min(18),
+            Self::TimeLock { channel, .. } if channel == id => {
+                policy.delta = policy.delta.min(LEAST_DELTA)
+            }
             Self::Fee { channel, .. } if channel == id => {
                 policy.base_msat = 0;
                 policy.ppm = 0;
@@ -127,7 +140,7 @@ impl<'a> Relaxation<'a> {
         for arc in self.directions() {
             let member = self.network.sender(arc);
             let channel = ChannelId(self.network.arc(arc).id);
-            let mut kinds: Vec<_> = policy_limits(channel, self.network.arc(arc).policy).into();
+            let mut kinds = policy_limits(self.network.arc(arc));
 
             let sends = self.cycle.arcs.contains(&arc);
             let loan = self.loan(self.request.lending.get(&member), arc);

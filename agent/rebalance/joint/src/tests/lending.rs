@@ -2,6 +2,7 @@
 
 mod demand;
 mod scarcity;
+mod splices;
 
 use super::*;
 use debal_cycles::lending::{Band, Lending, Loan};

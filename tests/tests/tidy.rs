@@ -6,6 +6,8 @@
 
 #[path = "tidy/agent_layers.rs"]
 mod agent_layers;
+#[path = "tidy/cycle_rooms.rs"]
+mod cycle_rooms;
 #[path = "tidy/docs.rs"]
 mod docs;
 #[path = "tidy/features.rs"]

@@ -85,10 +85,10 @@ impl DaemonApi {
         let mut explained =
             self.manager.explain(id).ok_or_else(|| ApiError::unknown_channel(id))?;
         if let Some(cycles) = &self.cycles {
-            explained.in_group = !cycles.groups().is_empty();
-            explained.bid = cycles.bid_result(id);
-            explained.has_untrusted_members = cycles.has_untrusted_members();
-            for verdict in cycles.verdicts() {
+            explained.in_group = !cycles.groups.running().is_empty();
+            explained.bid = cycles.status.bid_result(id);
+            explained.has_untrusted_members = cycles.status.has_untrusted_members();
+            for verdict in cycles.status.verdicts() {
                 verdict.apply_to(&mut explained.channel, explained.request.as_mut_slice());
             }
         }
@@ -103,10 +103,10 @@ impl DaemonApi {
     pub(crate) fn node_status(&self) -> Status {
         let mut status = self.manager.status();
         if let Some(cycles) = &self.cycles {
-            let spent = cycles.spent();
+            let spent = cycles.policy.spent();
             status.fees_hour_msat = status.fees_hour_msat.saturating_add(spent.hour_msat);
             status.fees_day_msat = status.fees_day_msat.saturating_add(spent.day_msat);
-            status.cycles = cycles.status();
+            status.cycles = cycles.status.overview();
         }
         if let Some(teller) = &*self.teller.borrow() {
             status.messages = teller.services().into_iter().map(str::to_owned).collect();
@@ -163,7 +163,10 @@ impl DaemonApi {
                 json!({ "id": id, "kind": "swap_retry", "what": title, "approved": true })
             }
             Some(item)
-                if self.cycles.as_ref().is_some_and(|cycles| cycles.decide_rebate(id, approve)) =>
+                if self
+                    .cycles
+                    .as_ref()
+                    .is_some_and(|cycles| cycles.policy.decide_rebate(id, approve)) =>
             {
                 json!({ "id": id, "kind": "rebates", "what": item.title, "approved": approve })
             }
@@ -213,7 +216,7 @@ impl Answers for DaemonApi {
             }
             // `debal drain` waits until nothing is open.
             (Op::Audit, _) => {
-                let cycle = self.cycles.as_ref().is_some_and(|cycles| cycles.is_busy());
+                let cycle = self.cycles.as_ref().is_some_and(|cycles| cycles.policy.is_busy());
                 let paying = self.manager.has_open_payments();
                 let open = [paying.then_some("refill"), cycle.then_some("cycle")];
                 let open: Vec<&str> = open.into_iter().flatten().collect();

@@ -109,7 +109,9 @@ impl Extensions {
         };
 
         match addressed.request {
-            Extension::GroupCycles { last } => Ok(cycles()?.cycles(last.unwrap_or(usize::MAX))),
+            Extension::GroupCycles { last } => {
+                Ok(cycles()?.status.cycles(last.unwrap_or(usize::MAX)))
+            }
             Extension::GroupPlan {} => groups()?.plan(name),
             Extension::GroupCertificate { epoch } => groups()?.certificate(name, epoch).await,
             Extension::EndRing { ring } => {

@@ -28,7 +28,7 @@ impl Groups<'_> {
     pub(super) fn without_rosters(&self) -> Vec<GroupStatus> {
         let status = |membership: &Arc<Membership>| GroupStatus {
             label: membership.label(),
-            cycles: self.cycles.status_of(membership.link().slot()),
+            cycles: self.cycles.status.overview_of(membership.link().slot()),
             ..GroupStatus::default()
         };
         self.memberships.all().iter().map(status).collect()
@@ -36,11 +36,11 @@ impl Groups<'_> {
 
     pub(super) fn plan(&self, name: Option<&str>) -> Result {
         if name.is_none() && self.memberships.all().len() < 2 {
-            return self.cycles.plan();
+            return self.cycles.status.plan();
         }
 
         let membership = self.named_or_oldest(name)?;
-        let mut plan = self.cycles.plan_of(membership.link().slot())?;
+        let mut plan = self.cycles.status.plan_of(membership.link().slot())?;
         plan["label"] = json!(membership.label());
         Ok(plan)
     }
@@ -53,11 +53,11 @@ impl Groups<'_> {
     pub(super) fn privacy(&self) -> Option<Value> {
         let all = self.memberships.all();
         if all.len() < 2 {
-            return self.cycles.privacy();
+            return self.cycles.status.privacy();
         }
 
         let published = |membership: &Arc<Membership>| {
-            let mut privacy = self.cycles.privacy_of(membership.link().slot())?;
+            let mut privacy = self.cycles.status.privacy_of(membership.link().slot())?;
             privacy["label"] = json!(membership.label());
             Some(privacy)
         };

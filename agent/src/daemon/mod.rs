@@ -123,7 +123,7 @@ impl Daemon {
         let paused = starts_paused(&config, &context);
         let Rebalancing { manager, cycles } =
             Rebalancing::start(&context, &config, liquidity, links, cycle_config)?;
-        let monitor = Arc::clone(&cycles).monitor_rings(context.store.directory.clone());
+        let monitor = Arc::clone(&cycles.status).monitor_rings(context.store.directory.clone());
         services.spawn(Task::RingMonitor, monitor);
 
         let api = Arc::new(DaemonApi {

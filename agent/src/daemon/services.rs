@@ -138,13 +138,15 @@ pub(super) async fn serve_metrics(
 ) {
     let elections = Arc::clone(&metrics).count_elections(api.feed.clone());
     let text = move || {
-        let view = api.cycles.as_ref().and_then(|cycles| cycles.view());
+        let view = api.cycles.as_ref().and_then(|cycles| cycles.groups.view());
         let others_online = view.as_ref().map_or(0, |view| {
             view.members.iter().filter(|member| member.online && member.key != view.me).count()
         });
         let led_epoch = view.filter(|view| view.leader.is_some()).map(|view| view.epoch);
         metrics.observe_group(others_online, led_epoch);
-        metrics.observe_network(api.cycles.as_ref().and_then(|cycles| cycles.network()).as_ref());
+        metrics.observe_network(
+            api.cycles.as_ref().and_then(|cycles| cycles.status.network()).as_ref(),
+        );
         metrics.observe_rings(&ring_samples(&api));
         let api = Arc::clone(&api);
         let metrics = Arc::clone(&metrics);
@@ -174,7 +176,7 @@ fn ring_samples(api: &DaemonApi) -> Vec<RingSample> {
             members: members().count(),
             members_online: members().filter(|member| member.online).count(),
             has_leader: view.as_ref().is_some_and(|view| view.leader.is_some()),
-            network: api.cycles.as_ref().and_then(|cycles| cycles.network_of(link.slot())),
+            network: api.cycles.as_ref().and_then(|cycles| cycles.status.network_of(link.slot())),
         }
     };
     api.group.iter().flat_map(|memberships| memberships.all()).map(sample).collect()

@@ -214,7 +214,7 @@ fn ring_status(membership: &Membership) -> Option<RingStatus> {
 
 fn group_status(cycles: &Handle, membership: &Membership) -> Option<GroupStatus> {
     let view = membership.link().view().borrow().clone()?;
-    let balances = cycles.balances();
+    let balances = cycles.policy.balances();
     let members = view.members.into_iter().map(|member| {
         let balance = balances.iter().find(|balance| balance.member == member.key);
         MemberStatus {
@@ -231,7 +231,7 @@ fn group_status(cycles: &Handle, membership: &Membership) -> Option<GroupStatus>
         epoch_length: Duration::from_millis(view.epoch_ms),
         leader: view.leader,
         members: members.collect(),
-        network: cycles.network_of(membership.link().slot()).as_ref().map(network),
+        network: cycles.status.network_of(membership.link().slot()).as_ref().map(network),
     })
 }
 

@@ -29,7 +29,7 @@ impl Admin {
         max_amount_sat: u64,
         max_fee_sat: u64,
     ) -> Result {
-        let quote = self.cycles.ring_quote(ring)?;
+        let quote = self.cycles.status.ring_quote(ring)?;
         self.log(&format!(
             "a payment around ring {ring} was ordered, for at most {max_fee_sat} sat"
         ));

@@ -1,19 +1,22 @@
 //! The node's groups as they are now, and the group that each peer belongs to (M3).
 
-use super::Handle;
-use crate::config::{ListedNode, Ring};
+use crate::clock;
+use crate::config::{GroupConfig, ListedNode, Ring};
 use crate::group::assignment::{Assignment, GroupNodes};
-use crate::group::link::{GroupLink, GroupSlot, GroupView, MemberView};
+use crate::group::link::{GroupLink, GroupLinks, GroupSlot, GroupView, MemberView};
 use debal_cycles::{Capability, NodeKey};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use tokio::sync::watch;
 
 /// Groups with this many members in common can plan the same cycle.
 const SHORTEST_CYCLE: usize = 3;
+/// For this long after a replacement, a creditor may bill rebates from before it (D10).
+const LOST_RECORDS_MS: u64 = 30 * 86_400_000;
 
 /// The nodes of one ring. A group without a list has none.
 #[derive(Clone, Debug, Default)]
-pub(super) struct List(pub(super) Arc<[ListedNode]>);
+pub(crate) struct List(pub(super) Arc<[ListedNode]>);
 
 impl List {
     pub(super) fn of(link: &GroupLink, rings: &[Ring]) -> Self {
@@ -96,13 +99,28 @@ fn nodes_of(link: &GroupLink, rings: &[Ring]) -> GroupNodes<GroupSlot> {
     GroupNodes { slot: link.slot(), listed, roster, takes_unlisted: link.takes_unlisted() }
 }
 
-impl Handle {
+/// The links to the node's groups, and the settings that apply to them.
+#[derive(Clone)]
+pub(crate) struct NodeGroups {
+    pub(super) links: GroupLinks,
+    pub(super) config: watch::Sender<GroupConfig>,
+}
+
+impl NodeGroups {
+    pub(super) const fn new(links: GroupLinks, config: watch::Sender<GroupConfig>) -> Self {
+        Self { links, config }
+    }
+
+    pub(super) fn config(&self) -> GroupConfig {
+        self.config.borrow().clone()
+    }
+
     pub(super) fn rings(&self) -> Arc<[Ring]> {
         Arc::clone(&self.config.borrow().rings)
     }
 
     /// The running groups, oldest first.
-    pub(crate) fn groups(&self) -> Vec<JoinedGroup> {
+    pub(crate) fn running(&self) -> Vec<JoinedGroup> {
         let rings = self.rings();
         self.links.all().into_iter().filter_map(|link| JoinedGroup::of(link, &rings)).collect()
     }
@@ -111,7 +129,7 @@ impl Handle {
         self.links.all().into_iter().find(|link| link.slot() == slot)
     }
 
-    pub(super) fn group(&self, slot: GroupSlot) -> Option<JoinedGroup> {
+    pub(super) fn get(&self, slot: GroupSlot) -> Option<JoinedGroup> {
         JoinedGroup::of(self.link(slot)?, &self.rings())
     }
 
@@ -127,6 +145,24 @@ impl Handle {
         found
     }
 
+    pub(super) fn online_members(&self) -> BTreeSet<NodeKey> {
+        self.members_where(|member| member.online)
+    }
+
+    /// The nodes that a statement can reach, in the group or directly.
+    pub(super) fn online(&self) -> BTreeSet<NodeKey> {
+        let mut online = self.online_members();
+        online.extend(self.links.direct.online());
+        online
+    }
+
+    pub(super) fn has_lost_records(&self) -> bool {
+        let links = self.links.all();
+        let replaced_at_ms =
+            links.iter().filter_map(|link| link.view().borrow().as_ref()?.replaced_at_ms).max();
+        replaced_at_ms.is_some_and(|at_ms| clock::unix_ms().saturating_sub(at_ms) < LOST_RECORDS_MS)
+    }
+
     /// The groups that the node is in, running or not.
     pub(super) fn membership_count(&self) -> usize {
         self.links.all().iter().filter(|link| link.is_member()).count()
@@ -138,27 +174,13 @@ impl Handle {
 
     /// The oldest group.
     pub(crate) fn view(&self) -> Option<GroupView> {
-        self.group(self.oldest_slot()?).map(|group| group.view)
+        self.get(self.oldest_slot()?).map(|group| group.view)
     }
 
     pub(super) fn assignment(&self) -> Assignment<GroupSlot> {
         let rings = self.rings();
         let links = self.links.all().into_iter().filter(GroupLink::is_member);
         Assignment::new(links.map(|link| nodes_of(&link, &rings)).collect(), listed_keys(&rings))
-    }
-
-    /// The peers that the goal covers under the scope `members`. A ring that the node has left
-    /// adds none.
-    pub(super) fn peers_in_scope(&self) -> BTreeSet<NodeKey> {
-        let mut rings = self.rings().to_vec();
-        for link in self.links.all().iter().filter(|link| link.is_withdrawn()) {
-            let left = link.last_listed_keys();
-            rings.retain(|ring| ring.members.iter().map(|node| &node.key).ne(&left));
-        }
-
-        let listed = listed_keys(&rings).filter(|node| self.trust.is_trusted_anywhere(*node));
-        let groups = self.groups();
-        listed.chain(groups.iter().flat_map(|group| self.trust.trusted_members(group))).collect()
     }
 
     /// Whether the ring that is, or will be, the home of `peer` is still forming (M6).

@@ -246,7 +246,7 @@ impl NetworkMap {
     }
 
     /// Adds a sample to the history if anything has changed.
-    pub(in crate::group::cycles) fn sample(&mut self, group: &JoinedGroup, now_ms: u64) {
+    pub(crate) fn sample(&mut self, group: &JoinedGroup, now_ms: u64) {
         if !std::mem::take(&mut self.has_changed) {
             return;
         }

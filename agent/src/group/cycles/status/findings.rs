@@ -1,12 +1,13 @@
 //! Collects the conditions of one ring for its verdict, and words them.
 
+use super::Status;
 use super::sentences::{capitalized, member_name};
 use super::shortages::{RingBalances, Shortage};
 use super::verdict::{Finding, Findings};
 use crate::clock;
 use crate::group::DEFAULT_EPOCH_MS;
+use crate::group::cycles::DAY_MS;
 use crate::group::cycles::groups::{JoinedGroup, List};
-use crate::group::cycles::{DAY_MS, Handle};
 use crate::group::link::{GroupLink, ListProgress, Role};
 use crate::group::status::list;
 use debal_cycles::NodeKey;
@@ -30,7 +31,7 @@ const KEPT_MS: u64 = 7 * DAY_MS;
 
 /// A ring, or an invited group, as this node sees it now.
 pub(super) struct RingView<'a> {
-    handle: &'a Handle,
+    status: &'a Status,
     link: &'a GroupLink,
     pub(super) role: Role,
     pub(super) list: List,
@@ -47,20 +48,21 @@ pub(super) struct RingView<'a> {
 
 impl<'a> RingView<'a> {
     /// `None` for a membership that gets no verdict.
-    pub(super) fn new(handle: &'a Handle, link: &'a GroupLink) -> Option<Self> {
+    pub(super) fn new(status: &'a Status, link: &'a GroupLink) -> Option<Self> {
         let role = link.role().borrow().clone();
-        let lends = handle.config().goal == Goal::Balance;
+        let lends = status.groups.config().goal == Goal::Balance;
         if role.ring.is_none() && !(lends && link.is_member()) {
             return None;
         }
 
-        let list = List::of(link, &handle.rings());
-        let group = handle.group(link.slot());
+        let list = List::of(link, &status.groups.rings());
+        let group = status.groups.get(link.slot());
         let nodes = group.as_ref().map_or_else(|| list.keys().collect(), JoinedGroup::nodes);
-        let channels = handle.approvals.current_channels(|own| nodes.contains(&own.peer.into()));
-        let me = handle.approvals.picture(|pass| pass.info.key.into());
+        let channels =
+            status.policy.approvals.current_channels(|own| nodes.contains(&own.peer.into()));
+        let me = status.policy.approvals.picture(|pass| pass.info.key.into());
         let progress = link.progress();
-        Some(Self { handle, link, role, list, group, progress, nodes, channels, me, lends })
+        Some(Self { status, link, role, list, group, progress, nodes, channels, me, lends })
     }
 
     pub(super) fn name(&self) -> String {
@@ -101,7 +103,7 @@ impl<'a> RingView<'a> {
             at_rest: self.at_rest(),
             epoch: self.epoch(),
             last_cycle_ms: self.group.as_ref().and_then(|group| {
-                self.handle.group_state(group.view.id).lock().network.last_cycle_ms
+                self.status.group_record(group.view.id).lock().network.last_cycle_ms
             }),
         }
     }
@@ -113,7 +115,7 @@ impl<'a> RingView<'a> {
 
     /// `None` without any.
     fn names(&self, nodes: impl Iterator<Item = NodeKey>) -> Option<String> {
-        let mut names: Vec<String> = nodes.map(|node| self.handle.alias(node)).collect();
+        let mut names: Vec<String> = nodes.map(|node| self.status.alias(node)).collect();
         names.sort();
         (!names.is_empty()).then(|| list(names.into_iter()))
     }
@@ -123,29 +125,29 @@ impl<'a> RingView<'a> {
     }
 
     fn halt(&self) -> Option<Finding> {
-        let handle = self.handle;
-        if let Some(failure) = &handle.state().failure {
+        let status = self.status;
+        if let Some(failure) = &status.policy.state().failure {
             return Some(Finding::new(RingCause::Outage, capitalized(failure)));
         }
         if self.role.is_withdrawn {
             let left = Finding::new(RingCause::Membership, "This node has left, or was removed");
             return Some(left.with_command("To return", self.role.bare_command("rejoin")));
         }
-        if handle.approvals.is_paused() {
+        if status.policy.approvals.is_paused() {
             let paused = Finding::new(RingCause::Paused, "Rebalancing is paused on this node");
             return Some(paused.with_command("To take part again", "debal resume"));
         }
-        if handle.config().cycle_mode() == Mode::Observe {
+        if status.groups.config().cycle_mode() == Mode::Observe {
             let observing = Finding::new(RingCause::Observing, "This node is in observe mode");
             return Some(observing.with_command("To take part", "debal set mode act"));
         }
 
-        let cycle = handle.open_cycle(self.group.as_ref()?, STUCK_AFTER.min(self.epoch() * 2))?;
+        let cycle = status.open_cycle(self.group.as_ref()?, STUCK_AFTER.min(self.epoch() * 2))?;
         Some(stuck(&cycle))
     }
 
     fn fault(&self) -> Option<Finding> {
-        if self.handle.approvals.is_node_failing() || self.me.is_none() {
+        if self.status.policy.approvals.is_node_failing() || self.me.is_none() {
             let outage = Finding::new(RingCause::Outage, "The agent cannot manage its node");
             return Some(outage.with_command("To find the cause", "debal doctor"));
         }
@@ -219,19 +221,19 @@ impl<'a> RingView<'a> {
             return RingBalances { links: Some(BTreeSet::new()), ..RingBalances::default() };
         };
 
-        let policy = self.handle.approvals.policy();
-        let height = self.handle.approvals.picture(|pass| pass.info.height).unwrap_or(0);
+        let policy = self.status.policy.approvals.policy();
+        let height = self.status.policy.approvals.picture(|pass| pass.info.height).unwrap_or(0);
         let own = self.channels.iter().map(|own| channel_state(own, height, &BTreeSet::new()));
         let own: Vec<_> = own.collect();
 
-        let state = self.group.as_ref().map(|group| self.handle.group_state(group.view.id));
-        let state = state.unwrap_or_default();
-        let state = state.lock();
-        RingBalances::read(me, &policy, &own, &state.network, &self.nodes, clock::unix_ms())
+        let record = self.group.as_ref().map(|group| self.status.group_record(group.view.id));
+        let record = record.unwrap_or_default();
+        let record = record.lock();
+        RingBalances::read(me, &policy, &own, &record.network, &self.nodes, clock::unix_ms())
     }
 
     pub(super) fn aliases(&self) -> BTreeMap<NodeKey, String> {
-        self.nodes.iter().map(|node| (*node, self.handle.alias(*node))).collect()
+        self.nodes.iter().map(|node| (*node, self.status.alias(*node))).collect()
     }
 
     /// `names` has the aliases of the ring's nodes.
@@ -254,7 +256,7 @@ impl<'a> RingView<'a> {
     }
 
     fn obstacle(&self) -> Option<Finding> {
-        let held = self.handle.held_channel(&self.nodes).map(|held| stuck(&held));
+        let held = self.status.held_channel(&self.nodes).map(|held| stuck(&held));
         held.or_else(|| self.offline_channel())
             .or_else(|| self.offline_members())
             .or_else(|| self.payback_limit())
@@ -263,7 +265,7 @@ impl<'a> RingView<'a> {
 
     fn offline_channel(&self) -> Option<Finding> {
         let channel = self.channels.iter().find(|channel| !channel.usable)?;
-        let peer = self.handle.alias(channel.peer.into());
+        let peer = self.status.alias(channel.peer.into());
         let offline =
             Finding::new(RingCause::Offline, format!("The channel with {peer} is offline"));
         Some(offline.with_remedy(format!("Ask the operator of {peer} to check the node")))
@@ -272,7 +274,7 @@ impl<'a> RingView<'a> {
     fn silent_members(&self) -> BTreeSet<NodeKey> {
         let Some(group) = &self.group else { return BTreeSet::new() };
         let members = group.other_members().map(|member| member.key);
-        members.filter(|member| self.handle.is_silent(group, *member)).collect()
+        members.filter(|member| self.status.is_silent(group, *member)).collect()
     }
 
     fn offline_members(&self) -> Option<Finding> {
@@ -313,7 +315,7 @@ impl<'a> RingView<'a> {
 
     fn payback_limit(&self) -> Option<Finding> {
         let reason =
-            format!("{}. {}", self.missing_agents()?, self.handle.payback_line(&self.list)?);
+            format!("{}. {}", self.missing_agents()?, self.status.payback_line(&self.list)?);
         let remedy = "Ask the other operators to join, which makes corrections free";
         Some(Finding::new(RingCause::MissingAgents, reason).with_remedy(remedy))
     }
@@ -321,7 +323,7 @@ impl<'a> RingView<'a> {
     /// Paid cycles wait for the next epoch, so with missing agents an empty plan proves nothing.
     fn empty_plan(&self) -> Option<Finding> {
         let group = self.group.as_ref().filter(|_| self.progress.silent.is_empty())?;
-        let reason = self.handle.group_state(group.view.id).lock().empty_reason.clone()?;
+        let reason = self.status.group_record(group.view.id).lock().empty_reason.clone()?;
         if matches!(reason, EmptyPlan::NoRequest | EmptyPlan::Balanced) {
             return None;
         }
@@ -331,8 +333,8 @@ impl<'a> RingView<'a> {
             return self.failed_cycle();
         }
 
-        let network = self.handle.network_of(self.link.slot());
-        let text = self.handle.empty_reason(group, network.as_ref())?;
+        let network = self.status.network_of(self.link.slot());
+        let text = self.status.empty_reason(group, network.as_ref())?;
         let finding = Finding::new(RingCause::NoCycle, capitalized(&text));
         let EmptyPlan::Blocked(limits) = reason else { return Some(finding) };
 
@@ -360,7 +362,7 @@ impl<'a> RingView<'a> {
     fn failed_cycle(&self) -> Option<Finding> {
         let since_ms = clock::unix_ms().saturating_sub(self.epoch().as_secs() * 2_000);
         let failure =
-            self.handle.state().log.last_setback(self.group.as_ref()?.view.id, since_ms)?;
+            self.status.records().log.last_setback(self.group.as_ref()?.view.id, since_ms)?;
         let finding = Finding::new(RingCause::NoCycle, format!("The last cycle failed: {failure}"));
         Some(finding.with_command("For its route", "debal cycles"))
     }
@@ -374,14 +376,14 @@ impl<'a> RingView<'a> {
             return limit;
         }
 
-        let theta_percent = self.handle.approvals.policy().thresholds.theta_sat(100);
+        let theta_percent = self.status.policy.approvals.policy().thresholds.theta_sat(100);
         let mut reason = format!(
             "No correction is due. The next starts when a channel of the ring falls below \
              {theta_percent} % on either side"
         );
         let offline = self.offline_channel().or_else(|| self.offline_members());
         let caveats = offline.iter().map(|offline| offline.reason.clone());
-        let held = self.handle.held_channel(&self.nodes).map(|held| capitalized(&held));
+        let held = self.status.held_channel(&self.nodes).map(|held| capitalized(&held));
         let caveats = caveats.chain(held).chain(self.missing_channel());
         reason.extend(caveats.chain(self.missing_agents()).map(|caveat| format!(". {caveat}")));
         reason.extend(self.dial_advice());

@@ -1,9 +1,8 @@
 //! The log of cycles, for display. Nothing here is read to decide anything.
 
-use super::log_entry::{Entry, Stage};
+use super::log_entry::{Entry, Route, Stage};
 use super::sentences::{member_name, name, rebate_news, sat, suspended};
 use crate::clock;
-use crate::group::cycles::planning::Route;
 use crate::group::link::GroupView;
 use debal_cycles::demand::PlanScores;
 use debal_cycles::{Attempt, CycleId, Event, GroupId, Member, NodeKey, Outcome, Plan};
@@ -82,7 +81,7 @@ impl Log {
         self.entries.iter_mut().rfind(|entry| entry.id == id)
     }
 
-    pub(in crate::group::cycles) fn planned(
+    pub(super) fn planned(
         &mut self,
         group: GroupId,
         plan: &Plan,
@@ -101,7 +100,7 @@ impl Log {
     }
 
     /// Adds the leader's scores to the cycles of a logged plan.
-    pub(in crate::group::cycles) fn scored(&mut self, plan: &Plan, scores: &PlanScores) {
+    pub(super) fn scored(&mut self, plan: &Plan, scores: &PlanScores) {
         for ((id, cycle), score) in plan.identified().zip(scores.scores.iter()) {
             if let Some((entry, score)) = self.find(id).zip(*score) {
                 entry.set_score(cycle, score, scores.forecaster);

@@ -3,7 +3,6 @@
 use super::sentences::{name, sat};
 use crate::clock;
 use crate::events::detail::{CycleReport, Detail};
-use crate::group::cycles::planning::Route;
 use debal_cycles::demand::{CycleScore, Forecaster};
 use debal_cycles::{Cycle, CycleId, HopFailure, NodeKey, Scorer};
 use debal_joint::HopSource;
@@ -12,6 +11,15 @@ use serde::{Deserialize, Serialize};
 
 /// The digits of a cycle's id that messages show.
 pub(super) const SHORT_ID: usize = 8;
+
+/// A planned cycle in our own graph.
+pub(crate) struct Route {
+    /// The sender of each hop with its alias; empty if the graph lacks a channel.
+    pub(crate) senders: Vec<(NodeKey, String)>,
+    /// Our own estimate for each hop that no party has offered.
+    pub(crate) probabilities_ppm: Vec<Option<u32>>,
+    pub(crate) sources: Vec<HopSource>,
+}
 
 /// A hop and the node that sends it. Earlier agents stored only the first four fields.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -1,19 +1,93 @@
-//! Reports on the cycles for the commands, the dashboard and the history.
+//! Records the driver's reports, and describes the cycles for the commands, the dashboard and the
+//! history. No cycle depends on anything here.
 
-pub(super) mod balance_map;
-pub(super) mod bid_results;
+mod balance_map;
+mod bid_results;
 mod findings;
-pub(super) mod history;
-pub(super) mod log;
+mod group_record;
+mod history;
+mod log;
 mod log_entry;
-pub(super) mod monitor;
+mod monitor;
 mod observer;
-pub(super) mod plan_report;
+mod plan_report;
 mod privacy_report;
 mod queries;
-pub(super) mod sentences;
+mod sentences;
 mod shortages;
 mod situation;
 #[cfg(test)]
 mod tests;
+mod trust;
 mod verdict;
+
+pub(super) use group_record::SharedGroupRecord;
+pub(super) use history::Books;
+pub(super) use log_entry::Route;
+
+use super::groups::NodeGroups;
+use super::policy::CyclePolicy;
+use crate::events::Feed;
+use crate::liquidity::Context;
+use debal_cycles::{GroupId, NodeKey};
+use debal_joint::Calibration;
+use debal_keeper::graph::GraphCache;
+use debal_types::ChannelId;
+use log::Log;
+use monitor::Monitor;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// The source of every view of the cycles.
+pub(crate) struct Status {
+    groups: NodeGroups,
+    policy: Arc<CyclePolicy>,
+    graph: GraphCache,
+    feed: Feed,
+    records: Mutex<Records>,
+    monitor: Monitor,
+}
+
+/// The driver's reports so far.
+#[derive(Default)]
+struct Records {
+    log: Log,
+    groups: BTreeMap<GroupId, SharedGroupRecord>,
+    /// The name of each of our private channels that has been read, shared or not.
+    known_names: BTreeMap<ChannelId, ChannelId>,
+    calibration: Option<Calibration>,
+}
+
+impl Status {
+    pub(super) fn new(context: &Context, policy: Arc<CyclePolicy>, log: Log) -> Self {
+        Self {
+            groups: policy.groups.clone(),
+            policy,
+            graph: context.node.graph.clone(),
+            feed: context.feed.clone(),
+            records: Mutex::new(Records { log, ..Records::default() }),
+            monitor: Monitor::default(),
+        }
+    }
+
+    fn records(&self) -> MutexGuard<'_, Records> {
+        // Every change under this lock is complete in itself.
+        self.records.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A group's record, which is empty if the driver has not begun to run that group.
+    pub(super) fn group_record(&self, id: GroupId) -> SharedGroupRecord {
+        self.records().groups.get(&id).cloned().unwrap_or_default()
+    }
+
+    /// The name of a present or former member, or of any node in the graph.
+    pub(super) fn alias(&self, node: NodeKey) -> String {
+        let group = self.groups.running().into_iter().find(|group| group.member(node).is_some());
+        if group.is_none()
+            && let Some(announced) = self.graph.alias_of(&node.into())
+        {
+            return sentences::name(&announced, &node.to_string());
+        }
+        self.records().log.name_of(group.as_ref().map(|group| &group.view), node)
+    }
+}

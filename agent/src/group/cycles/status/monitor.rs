@@ -2,13 +2,13 @@
 //!
 //! The books and the graph are read in the background, so that no view waits for them.
 
+use super::Status;
 use super::findings::RingView;
 use super::verdict::{Finding, Findings, Judge};
 use crate::books::Books;
 use crate::config::ListedNode;
 use crate::error::ApiError;
 use crate::events::{RING_BLOCKED, RING_WORKING, report};
-use crate::group::cycles::Handle;
 use crate::group::link::{GroupLink, GroupSlot};
 use crate::store::DataDir;
 use crate::{clock, task};
@@ -54,9 +54,8 @@ pub(super) struct Record {
     open_alerts: Vec<RingCause>,
 }
 
-/// No other lock is taken while this one is held.
 #[derive(Default)]
-pub(crate) struct Monitor(Mutex<BTreeMap<GroupSlot, Record>>);
+pub(super) struct Monitor(Mutex<BTreeMap<GroupSlot, Record>>);
 
 impl Monitor {
     fn records(&self) -> MutexGuard<'_, BTreeMap<GroupSlot, Record>> {
@@ -116,14 +115,15 @@ fn payment(directory: &DataDir, ring: &str, quote: &RingQuote) -> Option<RingPay
     Some(RingPayment { amount_sat, max_fee_sat, command })
 }
 
-impl Handle {
+impl Status {
     /// The verdict that every view, the metrics and the library show.
     pub(crate) fn verdict(&self, link: &GroupLink) -> Option<RingVerdict> {
         let ring = RingView::new(self, link)?;
         let findings = ring.findings();
         let kept_since_ms = clock::unix_ms().saturating_sub(ring.kept_ms());
-        let cycled = self.state().log.cycled_peers(kept_since_ms);
-        let trusted = ring.nodes.iter().filter(|node| self.trust.is_trusted_anywhere(**node));
+        let cycled = self.records().log.cycled_peers(kept_since_ms);
+        let trusted =
+            ring.nodes.iter().filter(|node| self.policy.trust.is_trusted_anywhere(**node));
         let mut kept_peers: Vec<String> = trusted.map(ToString::to_string).collect();
         let entries: Vec<String> = ring.list.0.iter().map(list_entry).collect();
         let aliases = ring.aliases();
@@ -156,13 +156,13 @@ impl Handle {
 
     /// Those of all rings, the oldest first.
     pub(crate) fn verdicts(&self) -> Vec<RingVerdict> {
-        self.links.all().iter().filter_map(|link| self.verdict(link)).collect()
+        self.groups.links.all().iter().filter_map(|link| self.verdict(link)).collect()
     }
 
     /// The quote behind the payment in a ring's verdict.
     pub(crate) fn ring_quote(&self, ring: &str) -> Result<RingQuote, ApiError> {
         let is_named = |link: &GroupLink| link.ring().is_some_and(|name| name.as_str() == ring);
-        let link = self.links.all().into_iter().find(is_named);
+        let link = self.groups.links.all().into_iter().find(is_named);
         let quote = link.and_then(|link| self.monitor.with(&link, |record| record.quote.clone()));
         quote.ok_or_else(|| ApiError::new("refused", "no payment is offered for this ring now"))
     }
@@ -172,18 +172,18 @@ impl Handle {
         let mut pause = TICK;
         loop {
             tokio::time::sleep(pause).await;
-            let links = self.links.all();
+            let links = self.groups.links.all();
             self.monitor.records().retain(|slot, _| links.iter().any(|link| link.slot() == *slot));
             // A thread that waits for a manager that hangs would delay the agent's exit.
             let has_group = links.iter().any(|link| link.is_member() || link.ring().is_some());
-            if !has_group || self.approvals.is_locked() {
+            if !has_group || self.policy.approvals.is_locked() {
                 continue;
             }
 
             let started = Instant::now();
-            let handle = Arc::clone(&self);
+            let status = Arc::clone(&self);
             let directory = directory.clone();
-            let tick = move || links.iter().for_each(|link| handle.monitor_ring(link, &directory));
+            let tick = move || links.iter().for_each(|link| status.monitor_ring(link, &directory));
             if task::spawn_blocking(tick).await.is_err() {
                 // The supervisor reports the end of this task.
                 return;
@@ -206,7 +206,7 @@ impl Handle {
 
         let needs_quote = self.monitor.with(link, |record| record.needs_quote);
         let inputs = Inputs {
-            pass_s: self.approvals.picture(|pass| pass.at_s),
+            pass_s: self.policy.approvals.picture(|pass| pass.at_s),
             local_sat: ring.channels.iter().map(|channel| channel.local_sat).collect(),
             needs_quote,
         };
@@ -226,7 +226,8 @@ impl Handle {
         needs_quote: bool,
         directory: &DataDir,
     ) {
-        let Some((info, pass_s)) = self.approvals.picture(|pass| (pass.info.clone(), pass.at_s))
+        let Some((info, pass_s)) =
+            self.policy.approvals.picture(|pass| (pass.info.clone(), pass.at_s))
         else {
             return;
         };
@@ -240,7 +241,7 @@ impl Handle {
         let edges = self.graph.edges_among(&nodes);
         if let Some(group) = &ring.group {
             let pairs = edges.iter().map(|edge| edge.ends.map(Into::into));
-            self.group_state(group.view.id).lock().network.note_graph(pairs);
+            self.group_record(group.view.id).lock().network.note_graph(pairs);
         }
 
         let graph = Graph { edges, names: Vec::new() };

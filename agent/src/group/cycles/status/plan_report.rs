@@ -1,10 +1,9 @@
 //! The current epoch, for `debal group plan`, and the result of a channel's bid, for `debal why`.
 
-use super::bid_results::BidResult;
 use super::log_entry::Entry;
 use super::sentences::{member_name, slow_correction};
+use super::{Status, bid_results};
 use crate::error::ApiError;
-use crate::group::cycles::Handle;
 use crate::group::link::{GroupSlot, MemberView};
 use debal_cycles::{NodeKey, Summary, Tier};
 use debal_joint::EmptyPlan;
@@ -19,13 +18,13 @@ use std::time::Instant;
 
 /// The hidden balances as we estimated them for the first plan of the last epoch that we led.
 #[derive(Serialize)]
-pub(crate) struct LeaderEstimates {
+pub(super) struct LeaderEstimates {
     epoch: u64,
     channels: BTreeMap<Scid, BalanceEstimate>,
 }
 
 impl LeaderEstimates {
-    pub(crate) fn new(epoch: u64, estimates: BTreeMap<ChannelId, BalanceEstimate>) -> Self {
+    pub(super) fn new(epoch: u64, estimates: BTreeMap<ChannelId, BalanceEstimate>) -> Self {
         let channels = estimates.into_iter().map(|(id, estimate)| (Scid(id.0), estimate));
         Self { epoch, channels: channels.collect() }
     }
@@ -63,28 +62,30 @@ fn no_group() -> ApiError {
     ApiError::new("unsupported", "this agent is not in a group")
 }
 
-impl Handle {
+impl Status {
     /// That of the oldest group.
     pub(crate) fn plan(&self) -> Result<Value, ApiError> {
-        self.plan_of(self.oldest_slot().ok_or_else(no_group)?)
+        self.plan_of(self.groups.oldest_slot().ok_or_else(no_group)?)
     }
 
     /// The members' offers and the leader's cycles in this epoch.
     pub(crate) fn plan_of(&self, slot: GroupSlot) -> Result<Value, ApiError> {
-        let group = self.group(slot).ok_or_else(no_group)?;
+        let group = self.groups.get(slot).ok_or_else(no_group)?;
         let reason = self.empty_reason(&group, self.network_of(slot).as_ref());
         let view = group.view;
-        let open_channels = self.approvals.picture(|pass| pass.channels.len()).unwrap_or(0);
-        let lends = self.config().goal == Goal::Balance
-            && self.approvals.policy().group_mode != Mode::Observe;
+        let open_channels = self.policy.approvals.picture(|pass| pass.channels.len()).unwrap_or(0);
+        let lends = self.groups.config().goal == Goal::Balance
+            && self.policy.approvals.policy().group_mode != Mode::Observe;
 
         let id = view.id.to_string();
         let is_current = |entry: &&Entry| entry.epoch == view.epoch && entry.is_in(&id);
         let cycles: Vec<Entry> =
-            self.state().log.entries.iter().filter(is_current).cloned().collect();
+            self.records().log.entries.iter().filter(is_current).cloned().collect();
 
-        let state = self.group_state(view.id);
+        let state = self.policy.group_state(view.id);
         let state = state.lock();
+        let record = self.group_record(view.id);
+        let record = record.lock();
         let member = |member: &MemberView| {
             let summary = state.latest().summaries.get(&member.key);
             json!({
@@ -93,7 +94,7 @@ impl Handle {
                 "offers": summary.filter(|summary| summary.epoch == view.epoch).map(offers),
             })
         };
-        let planned = state.plan_epoch == Some(view.epoch);
+        let planned = record.plan_epoch == Some(view.epoch);
         let shared = state.published.as_ref().map_or(open_channels, |own| own.channels.len());
         let explained =
             |(reason, text)| explanation(reason, text, open_channels.saturating_sub(shared));
@@ -113,24 +114,24 @@ impl Handle {
             "leader_alias": view.leader.map(|leader| member_name(Some(&view), leader)),
             "planned": planned,
             "lends": lends,
-            "empty_reason": state.empty_reason.as_ref().zip(reason).filter(|_| is_current).map(explained),
-            "slowed_by": slow_correction(&state.slowing_limits, &view).filter(|_| planned),
-            "estimates": state.estimates,
+            "empty_reason": record.empty_reason.as_ref().zip(reason).filter(|_| is_current).map(explained),
+            "slowed_by": slow_correction(&record.slowing_limits, &view).filter(|_| planned),
+            "estimates": record.estimates,
             "members": view.members.iter().map(member).collect::<Vec<_>>(),
             "cycles": cycles,
-            "loans": state.borrowed_sat.iter().filter(|_| planned).map(loan).collect::<Vec<_>>(),
-            "bids": state.bids.iter().map(BidResult::to_json).collect::<Vec<_>>(),
+            "loans": record.borrowed_sat.iter().filter(|_| planned).map(loan).collect::<Vec<_>>(),
+            "bids": record.bids.iter().map(bid_results::to_json).collect::<Vec<_>>(),
         }))
     }
 
     /// The result of the channel's bid in the last turn of the group; `null` if it had none.
     pub(crate) fn bid_result(&self, channel: ChannelId) -> Option<BidSummary> {
-        let shared = self.state();
-        shared.groups.values().find_map(|group| {
-            let state = group.lock();
-            let result = state.bids.iter().find(|result| result.channels.contains(&channel));
-            let result = result.filter(|result| !result.is_superseded(&shared.member))?;
-            serde_json::from_value(result.to_json()).ok()
+        let state = self.policy.state();
+        self.records().groups.values().find_map(|group| {
+            let record = group.lock();
+            let result = record.bids.iter().find(|result| result.channels.contains(&channel));
+            let result = result.filter(|result| !result.is_superseded(&state.member))?;
+            serde_json::from_value(bid_results::to_json(result)).ok()
         })
     }
 }

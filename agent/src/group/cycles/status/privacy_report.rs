@@ -1,7 +1,7 @@
 //! All that this node publishes to a group, for `debal privacy`.
 
+use super::Status;
 use super::sentences::member_name;
-use crate::group::cycles::Handle;
 use crate::group::link::GroupSlot;
 use debal_cycles::ChannelSummary;
 use debal_cycles::demand::{Demand, ForwardCount};
@@ -38,18 +38,18 @@ fn participation_rows(participation: Participation) -> Value {
     json!({ "opens_only": participation.opens_only(), "requests": requests })
 }
 
-impl Handle {
+impl Status {
     /// That of the oldest group.
     pub(crate) fn privacy(&self) -> Option<Value> {
-        self.privacy_of(self.oldest_slot()?)
+        self.privacy_of(self.groups.oldest_slot()?)
     }
 
     /// The last summary, its extensions and the described private channels; `None` outside a group.
     pub(crate) fn privacy_of(&self, slot: GroupSlot) -> Option<Value> {
-        let view = self.group(slot)?.view;
-        let state = self.group_state(view.id);
+        let view = self.groups.get(slot)?.view;
+        let state = self.policy.group_state(view.id);
         let channels =
-            self.approvals.picture(|it| it.channels.iter().map(|it| it.0.clone()).collect());
+            self.policy.approvals.picture(|it| it.channels.iter().map(|it| it.0.clone()).collect());
         let channels: Vec<debal_rebalance::node::Channel> = channels.unwrap_or_default();
         let summary = state.lock().published.clone().unwrap_or_default();
         let urgency = state.lock().participant.own_urgency(summary.epoch).cloned();
@@ -59,7 +59,7 @@ impl Handle {
         let demand = state.lock().participant.own_demand().to_vec();
         let has_partial_loans = state.lock().latest().has_partial_loans(view.me);
         // The summary can still name a channel whose sharing has ended.
-        let private_names = self.state().known_names.clone();
+        let private_names = self.records().known_names.clone();
         let disclosures = state.lock().private().disclosures.clone();
         let published_id = |own: &debal_rebalance::node::Channel| {
             private_names.get(&debal_types::ChannelId(own.id)).map_or(own.id, |name| name.0)
@@ -97,7 +97,7 @@ impl Handle {
         });
         Some(json!({
             "group": view.name,
-            "ring": self.link(slot).and_then(|link| link.ring()),
+            "ring": self.groups.link(slot).and_then(|link| link.ring()),
             "epoch": summary.epoch,
             "shared": summary.channels.iter().map(shared).collect::<Vec<_>>(),
             "not_shared": kept.collect::<Vec<_>>(),

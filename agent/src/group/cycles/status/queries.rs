@@ -1,15 +1,19 @@
-//! The service's answers on the control socket.
+//! The status's responses on the control socket.
 
+use super::Status;
 use super::log_entry::Entry;
-use super::sentences::{member_name, sat, suspended};
+use super::sentences::{member_name, private_channel_lines, sat, suspended};
 use super::situation::NO_NEED;
 use crate::clock;
+use crate::group::alerts::PROBLEM;
 use crate::group::cycles::groups::{JoinedGroup, List};
-use crate::group::cycles::{Handle, private};
+use crate::group::cycles::policy::{Pause, approval_id};
 use crate::group::link::GroupSlot;
 use debal_cycles::{Balance, Suspension};
 use debal_liquidity::Goal;
-use debal_liquidity::status::{CycleStatus, EstimatorScores, MemberTrust, NetworkStatus};
+use debal_liquidity::status::{
+    CycleStatus, EstimatorScores, MemberTrust, NetworkStatus, UnverifiedRebate,
+};
 use serde_json::{Value, json};
 
 fn sum(balances: &[Balance], of: impl Fn(&Balance) -> u64) -> u64 {
@@ -33,22 +37,23 @@ const fn scores(calibration: debal_joint::Calibration) -> EstimatorScores {
     }
 }
 
-impl Handle {
+impl Status {
     /// That of the oldest group.
-    pub(crate) fn status(&self) -> Option<CycleStatus> {
-        self.status_of(self.oldest_slot()?)
+    pub(crate) fn overview(&self) -> Option<CycleStatus> {
+        self.overview_of(self.groups.oldest_slot()?)
     }
 
     /// `None` outside a group, unless there is anything to tell. The totals and the rebates are
     /// those of the whole node.
-    pub(crate) fn status_of(&self, slot: GroupSlot) -> Option<CycleStatus> {
-        let group = self.group(slot);
-        let link = self.link(slot)?;
-        let mut limits = self.pause_lines(&link);
-        limits.extend(self.payback_line(&List::of(&link, &self.rings())));
-        let is_oldest = self.oldest_slot() == Some(slot);
-        let has_accounts = (is_oldest || group.is_some()) && !self.balances().is_empty();
-        let has_history = is_oldest && !self.state().log.entries.is_empty();
+    pub(crate) fn overview_of(&self, slot: GroupSlot) -> Option<CycleStatus> {
+        let group = self.groups.get(slot);
+        let link = self.groups.link(slot)?;
+        let pauses = self.policy.pauses(&link);
+        let mut limits: Vec<String> = pauses.iter().map(|pause| self.pause_text(pause)).collect();
+        limits.extend(self.payback_line(&List::of(&link, &self.groups.rings())));
+        let is_oldest = self.groups.oldest_slot() == Some(slot);
+        let has_accounts = (is_oldest || group.is_some()) && !self.policy.balances().is_empty();
+        let has_history = is_oldest && !self.records().log.entries.is_empty();
         if group.is_none() && limits.is_empty() && !has_accounts && !has_history {
             return None;
         }
@@ -72,7 +77,8 @@ impl Handle {
 
         // The dashboard has a place for everything that the advice names a command for. And this
         // node bids only for what is approved, which would contradict a waiting proposal.
-        let awaits_approval = self.approvals.book(|book| book.read().waiting().next().is_some());
+        let awaits_approval =
+            self.policy.approvals.book(|book| book.read().waiting().next().is_some());
         let summary = situation.split("; see `debal ").next().map(str::to_owned);
         status.summary = summary.filter(|text| !(awaits_approval && text == NO_NEED));
         status.state = Some(situation);
@@ -82,26 +88,27 @@ impl Handle {
     /// The node's accounts and its cycles, except those that another running group shows.
     fn node_status(&self, group: Option<&JoinedGroup>) -> CycleStatus {
         let unverified = self.unverified_rebates();
-        let balances = self.balances();
+        let balances = self.policy.balances();
         let claim_msat = |balance: &Balance| balance.net_msat.max(0).unsigned_abs();
 
-        let state = self.state();
+        let state = self.policy.state();
+        let records = self.records();
         let others = state.groups.keys().filter(|id| group.is_none_or(|own| own.view.id != **id));
         let others: Vec<Option<String>> = others.map(|id| Some(id.to_string())).collect();
         let is_shown = |entry: &&Entry| !others.contains(&entry.group);
-        let elsewhere = state.log.open(&state.member).filter(|entry| !is_shown(entry)).count();
+        let elsewhere = records.log.open(&state.member).filter(|entry| !is_shown(entry)).count();
         let summarize = |entry: &Entry| serde_json::from_value(entry.with_age()).ok();
 
         CycleStatus {
-            totals: state.log.totals,
+            totals: records.log.totals,
             open: state.member.in_flight().count().saturating_sub(elsewhere),
-            open_cycles: state
+            open_cycles: records
                 .log
                 .open(&state.member)
                 .filter(is_shown)
                 .filter_map(summarize)
                 .collect(),
-            last_failure: state.log.failures().find(is_shown).and_then(summarize),
+            last_failure: records.log.failures().find(is_shown).and_then(summarize),
             owed_to_us_msat: sum(&balances, claim_msat),
             owed_by_us_msat: sum(&balances, |balance| balance.net_msat.min(0).unsigned_abs()),
             disputed_msat: sum(&balances, |balance| balance.disputed_msat),
@@ -111,9 +118,35 @@ impl Handle {
             ),
             unverified,
             failure: state.failure.clone(),
-            estimator: state.calibration.map(scores),
+            estimator: records.calibration.map(scores),
             ..CycleStatus::default()
         }
+    }
+
+    /// The debts from before this node lost its data, which await the operator's decision.
+    pub(crate) fn unverified_rebates(&self) -> Vec<UnverifiedRebate> {
+        let debts: Vec<_> = self.policy.state().member.unverified_debts().collect();
+        let describe = |(creditor, amount_msat)| UnverifiedRebate {
+            id: approval_id(creditor),
+            alias: self.alias(creditor),
+            amount_msat,
+        };
+        debts.into_iter().map(describe).collect()
+    }
+
+    /// Warns the operator of a pause that has just begun.
+    pub(crate) fn report_pause(&self, pause: &Pause) {
+        pause.ring.report(&self.feed, PROBLEM, self.pause_text(pause));
+    }
+
+    fn pause_text(&self, Pause { ring, peer, left_s }: &Pause) -> String {
+        format!(
+            "A rebalance of the channel with {} was reversed, perhaps by another agent of the ring, \
+             and is not repeated for {} h. In a group the agents plan together: run {} on one host",
+            self.alias(*peer),
+            left_s.div_ceil(3_600),
+            ring.role().borrow().command("create ring")
+        )
     }
 
     /// Adds the members' trust, private channels and suspensions.
@@ -123,14 +156,15 @@ impl Handle {
         status.lines.extend(trust_line(&status.trust));
 
         let suspensions: Vec<Suspension> = self
+            .policy
             .state()
             .member
             .in_group(view.id, |member| member.suspensions(view.epoch).collect());
-        let delisted = self.trust.delisted(group);
-        let state = self.group_state(view.id);
+        let delisted = self.policy.trust.delisted(group);
+        let state = self.policy.group_state(view.id);
         let state = state.lock();
         let shared = state.private().own_names.len();
-        status.lines.extend(private::status_lines(
+        status.lines.extend(private_channel_lines(
             shared,
             &state.private().obstacles,
             &delisted,
@@ -150,12 +184,12 @@ impl Handle {
 
     /// That of the oldest group.
     pub(crate) fn network(&self) -> Option<NetworkStatus> {
-        self.network_of(self.oldest_slot()?)
+        self.network_of(self.groups.oldest_slot()?)
     }
 
     /// The channels among a group's members and listed nodes, under the goal `balance`.
     pub(crate) fn network_of(&self, slot: GroupSlot) -> Option<NetworkStatus> {
-        let group = self.group(slot).filter(|_| self.config().goal == Goal::Balance)?;
+        let group = self.groups.get(slot).filter(|_| self.groups.config().goal == Goal::Balance)?;
         let nodes = group.nodes();
         let own = self.own_balances(|peer| nodes.contains(&peer));
 
@@ -164,7 +198,7 @@ impl Handle {
             None => self.alias(node),
         };
         let aliases = nodes.iter().map(|node| (*node, alias(*node))).collect();
-        self.group_state(group.view.id).lock().network.status(
+        self.group_record(group.view.id).lock().network.status(
             &group,
             &aliases,
             &own,
@@ -174,14 +208,14 @@ impl Handle {
 
     /// Whether any member pays for this node's liquidity under the goal `balance`.
     pub(crate) fn has_untrusted_members(&self) -> bool {
-        let groups = self.groups();
+        let groups = self.groups.running();
         groups.iter().flat_map(|group| self.member_trust(group)).any(|member| !member.trusted)
     }
 
     /// The newest cycles of all groups, oldest first.
     pub(crate) fn cycles(&self, last: usize) -> Value {
-        let state = self.state();
-        let entries = &state.log.entries;
+        let records = self.records();
+        let entries = &records.log.entries;
         json!({ "cycles": entries.iter().skip(entries.len().saturating_sub(last)).collect::<Vec<_>>() })
     }
 }

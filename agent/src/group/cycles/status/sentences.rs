@@ -1,12 +1,14 @@
-//! Names, and the sentences about plans, suspensions and rebates.
+//! Names, and the sentences about plans, private channels, suspensions and rebates.
 
 use crate::group::link::GroupView;
+use debal_cycles::private::Obstacle;
 use debal_cycles::{Event, NodeKey, PartyRole, Suspension};
 use debal_joint::{EmptyPlan, Limit};
 use debal_liquidity::thousands;
 use debal_web::words;
+use std::collections::BTreeSet;
 
-pub(crate) fn name(alias: &str, key: &str) -> String {
+pub(super) fn name(alias: &str, key: &str) -> String {
     if alias.trim().is_empty() {
         return key.chars().take(8).collect();
     }
@@ -16,7 +18,7 @@ pub(crate) fn name(alias: &str, key: &str) -> String {
 }
 
 /// A member's alias, or the start of its key.
-pub(crate) fn member_name(view: Option<&GroupView>, member: NodeKey) -> String {
+pub(super) fn member_name(view: Option<&GroupView>, member: NodeKey) -> String {
     let found = view.into_iter().flat_map(|view| &view.members).find(|it| it.key == member);
     name(found.map_or("", |it| &it.alias), &member.to_string())
 }
@@ -49,6 +51,38 @@ pub(super) fn suspended(suspension: &Suspension, view: Option<&GroupView>) -> St
         _ => ("a forwarder", "it did not respond, or failed its own hop"),
     };
     format!("{name} is suspended as {role} until epoch {}: {reason}", suspension.until_epoch)
+}
+
+/// The status's lines on our private channels with members.
+pub(super) fn private_channel_lines(
+    shared: usize,
+    obstacles: &BTreeSet<Obstacle>,
+    delisted: &BTreeSet<NodeKey>,
+    view: &GroupView,
+) -> impl Iterator<Item = String> {
+    let obstacle = move |obstacle: &Obstacle| match *obstacle {
+        Obstacle::Untrusted(member) if delisted.contains(&member) => format!(
+            "Private channels are not shared until the voters have removed {}, whose key you deleted",
+            member_name(Some(view), member)
+        ),
+        Obstacle::Untrusted(member) => format!(
+            "Private channels are not shared while you do not trust {}; see `debal group trust`",
+            member_name(Some(view), member)
+        ),
+        Obstacle::Withheld(peer) => format!(
+            "No private channel is shared while share = false covers a private channel with {}, or \
+             that peer, because its agent would describe the channel",
+            member_name(Some(view), peer)
+        ),
+        Obstacle::NotAgreed(peer) => format!(
+            "A private channel is not shared until {} sets group.private_channels, has the goal \
+             balance and trusts every member",
+            member_name(Some(view), peer)
+        ),
+    };
+    let shared =
+        (shared > 0).then(|| format!("Private channels shared with the members: {shared}"));
+    shared.into_iter().chain(obstacles.iter().map(obstacle))
 }
 
 fn unverified(creditor: &str, msat: u64) -> String {

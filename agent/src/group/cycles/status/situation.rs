@@ -1,11 +1,12 @@
 //! Says what a group's cycles are doing, or why there are none, and what the operator can do.
 
+use super::Status;
 use super::balance_map::OwnBalance;
+use super::group_record::GroupRecord;
 use super::log_entry::SHORT_ID;
 use super::sentences::{empty_plan, sat, slow_correction};
-use crate::group::cycles::Handle;
-use crate::group::cycles::group_state::GroupState;
 use crate::group::cycles::groups::{JoinedGroup, List};
+use crate::group::cycles::policy::GroupState;
 use debal_cycles::{ChannelSummary, NodeKey, Tier, Tiers};
 use debal_joint::EmptyPlan;
 use debal_liquidity::payback::{Level, Scope};
@@ -28,7 +29,7 @@ const SHORT_PERCENT: u64 = 40;
 const USED_UP_PERCENT: u64 = 10;
 
 /// The situation of a member that only buys and sells.
-fn trading(state: &GroupState, has_leader: bool, mode: Mode) -> &'static str {
+fn trading(state: &GroupState, record: &GroupRecord, has_leader: bool, mode: Mode) -> &'static str {
     let tiers = |of: fn(&ChannelSummary) -> &Tiers| -> Vec<Tier> {
         let channels = state.published.iter().flat_map(|summary| summary.channels.iter());
         channels.flat_map(|channel| of(channel).iter()).copied().collect()
@@ -41,7 +42,7 @@ fn trading(state: &GroupState, has_leader: bool, mode: Mode) -> &'static str {
         NO_NEED
     } else if !has_leader {
         NO_LEADER
-    } else if !state.plan_was_empty {
+    } else if !record.plan_was_empty {
         NEXT_EPOCH
     } else if bids.iter().any(|tier| tier.price_ppm > 0) {
         "the leader found no cycle within the members' prices"
@@ -52,7 +53,7 @@ fn trading(state: &GroupState, has_leader: bool, mode: Mode) -> &'static str {
     }
 }
 
-impl Handle {
+impl Status {
     /// `status` has the open cycles and the network.
     pub(super) fn situation(&self, group: Option<&JoinedGroup>, status: &CycleStatus) -> String {
         if let Some(failure) = &status.failure {
@@ -67,21 +68,24 @@ impl Handle {
         }
 
         let view = &group.view;
-        let mode = self.approvals.policy().group_mode;
-        let lends = self.config().goal == Goal::Balance;
+        let mode = self.policy.approvals.policy().group_mode;
+        let lends = self.groups.config().goal == Goal::Balance;
         let reason = self.empty_reason(group, status.network.as_ref());
-        let state = self.group_state(view.id);
+        let state = self.policy.group_state(view.id);
         let state = state.lock();
+        let record = self.group_record(view.id);
+        let record = record.lock();
 
         let text = if state.published.is_none() {
             "waiting for the first poll of the node"
-        } else if lends && (state.awaits_plan || state.own_lending(view).is_none()) {
+        } else if lends && (record.awaits_plan || state.own_lending(view).is_none()) {
             "waiting for a plan with the members' new loans"
         } else if state.own_lending(view).is_none() {
-            trading(&state, view.leader.is_some(), mode)
+            trading(&state, &record, view.leader.is_some(), mode)
         } else if view.leader.is_none() {
             NO_LEADER
-        } else if let Some(text) = reason.or_else(|| slow_correction(&state.slowing_limits, view)) {
+        } else if let Some(text) = reason.or_else(|| slow_correction(&record.slowing_limits, view))
+        {
             return text;
         } else {
             "no cycle is open; the next request or epoch starts a plan"
@@ -95,9 +99,9 @@ impl Handle {
         let is_ring = group.list.keys().next().is_some();
         let is_alone = group.other_members().next().is_none();
 
-        if self.approvals.is_paused() {
+        if self.policy.approvals.is_paused() {
             Some("rebalancing is paused")
-        } else if self.approvals.policy().group_mode == Mode::Observe {
+        } else if self.policy.approvals.policy().group_mode == Mode::Observe {
             Some("nothing is offered in observe mode")
         } else if is_alone && is_ring {
             Some("no other listed node has joined, so this node rebalances by its own payments")
@@ -105,7 +109,7 @@ impl Handle {
             Some("no other member yet; see `debal group invite`")
         } else if group.other_members().all(|member| !member.online) {
             Some("all other members are offline")
-        } else if self.assignment().home_of_unlisted() != Some(group.link.slot())
+        } else if self.groups.assignment().home_of_unlisted() != Some(group.link.slot())
             && self.own_balances(|peer| nodes.contains(&peer)).is_empty()
         {
             Some(
@@ -118,12 +122,12 @@ impl Handle {
 
     /// Why the last plan had no cycle. The planner sees only the loans from before that plan, and
     /// knows no list, so its reason is checked against the `network` as it is now.
-    pub(in crate::group::cycles) fn empty_reason(
+    pub(crate) fn empty_reason(
         &self,
         group: &JoinedGroup,
         network: Option<&NetworkStatus>,
     ) -> Option<String> {
-        let reason = self.group_state(group.view.id).lock().empty_reason.clone()?;
+        let reason = self.group_record(group.view.id).lock().empty_reason.clone()?;
         // Both withhold loans, which the planner takes for a lack of trust or of offers.
         let pending = self.open_cycle(group, Duration::ZERO);
         if let Some(pending) = pending.or_else(|| self.held_channel(&group.nodes())) {
@@ -162,9 +166,9 @@ impl Handle {
 
     /// Whether a member's agent has stopped. The roster has it online for an epoch longer.
     pub(super) fn is_silent(&self, group: &JoinedGroup, node: NodeKey) -> bool {
-        let state = self.group_state(group.view.id);
+        let record = self.group_record(group.view.id);
         let lacks_answer =
-            || state.lock().network.is_silent(node, group.view.me, crate::clock::unix_ms());
+            || record.lock().network.is_silent(node, group.view.me, crate::clock::unix_ms());
         let mut others = group.other_members().filter(|member| member.key == node);
         others.any(|member| !member.online || (!member.connected && lacks_answer()))
     }
@@ -172,8 +176,9 @@ impl Handle {
     /// Describes our oldest cycle in a group that has been open for at least `min_age`.
     pub(super) fn open_cycle(&self, group: &JoinedGroup, min_age: Duration) -> Option<String> {
         let id = group.view.id.to_string();
-        let state = self.state();
-        let oldest = state.log.open(&state.member).find(|entry| entry.is_in(&id))?;
+        let state = self.policy.state();
+        let records = self.records();
+        let oldest = records.log.open(&state.member).find(|entry| entry.is_in(&id))?;
         let age = Duration::from_millis(crate::clock::unix_ms().saturating_sub(oldest.unix_ms));
 
         let expiry =
@@ -193,8 +198,8 @@ impl Handle {
     /// Describes one of our channels with `nodes` that its pending HTLCs keep from cycles.
     pub(super) fn held_channel(&self, nodes: &BTreeSet<NodeKey>) -> Option<String> {
         let channels =
-            self.approvals.current_channels(|channel| nodes.contains(&channel.peer.into()));
-        let held = self.approvals.held_among(&channels);
+            self.policy.approvals.current_channels(|channel| nodes.contains(&channel.peer.into()));
+        let held = self.policy.approvals.held_among(&channels);
         let channel = channels.iter().find(|channel| held.contains(&channel.id))?;
         let expiry = channel.htlcs().map(|htlc| htlc.expiry).min()?;
         Some(format!(
@@ -205,7 +210,7 @@ impl Handle {
 
     /// Describes a channel of the network that has a side below theta.
     fn drained_channel(&self, network: &NetworkStatus) -> Option<String> {
-        let thresholds = self.approvals.policy().thresholds;
+        let thresholds = self.policy.approvals.policy().thresholds;
         let channel = network.channels.iter().find(|channel| {
             let remote_sat = channel.capacity_sat.saturating_sub(channel.local_sat);
             channel.local_sat.min(remote_sat) < thresholds.theta_sat(channel.capacity_sat)
@@ -225,8 +230,10 @@ impl Handle {
     /// Our balance with each of the selected peers.
     pub(super) fn own_balances(&self, is_selected: impl Fn(NodeKey) -> bool) -> Vec<OwnBalance> {
         let mut by_peer = BTreeMap::new();
-        let read_ms = self.approvals.balances_read_ms().unwrap_or(0);
-        for channel in self.approvals.current_channels(|channel| is_selected(channel.peer.into())) {
+        let read_ms = self.policy.approvals.balances_read_ms().unwrap_or(0);
+        for channel in
+            self.policy.approvals.current_channels(|channel| is_selected(channel.peer.into()))
+        {
             let sum = by_peer.entry(channel.peer).or_insert(OwnBalance {
                 peer: channel.peer.into(),
                 channel: ChannelId(channel.id),
@@ -241,8 +248,8 @@ impl Handle {
     }
 
     /// Names the payback limit where it leaves a channel with a listed node short.
-    pub(in crate::group::cycles) fn payback_line(&self, list: &List) -> Option<String> {
-        let policy = self.approvals.policy();
+    pub(crate) fn payback_line(&self, list: &List) -> Option<String> {
+        let policy = self.policy.approvals.policy();
         if !policy.lends() || policy.payback.scope == Scope::Off {
             return None;
         }
@@ -252,7 +259,7 @@ impl Handle {
         short.retain(|own| own.local_sat < own.capacity_sat / 100 * SHORT_PERCENT);
 
         short.iter().find_map(|own| {
-            let accounts = self.approvals.book(|book| {
+            let accounts = self.policy.approvals.book(|book| {
                 let book = book.read();
                 [
                     book.peer_payback(&own.peer.to_string(), &policy.payback, now_s),

@@ -246,7 +246,7 @@ impl Agent {
 
     /// Whether a plan could still use the offers of the last summary.
     pub(super) fn has_offers(&self) -> bool {
-        let state = self.parts.cycles.state();
+        let state = self.parts.cycles.policy.state();
         state
             .member
             .all_offers()
@@ -260,6 +260,7 @@ impl Agent {
         let now_s = clock::unix_ms() / 1_000;
         self.parts
             .cycles
+            .policy
             .approvals
             .update(|book| book.mirror_rebate_fees(fees.to_vec(), &fees, now_s))
             .unwrap();
@@ -325,12 +326,13 @@ impl Agent {
     ) -> Vec<Published> {
         let is_settled = |agent: &Self, group: &Group| {
             let cycles = &agent.parts.cycles;
-            let shared = cycles.group_state(ID).lock().private().own_names.len();
+            let shared = cycles.policy.group_state(ID).lock().private().own_names.len();
             group.descriptions() == 2 * private
                 && shared == private
                 && cycles
+                    .policy
                     .current_pass()
-                    .is_some_and(|pass| pass.covers(&cycles.group_state(ID).lock()))
+                    .is_some_and(|pass| pass.covers(&cycles.policy.group_state(ID).lock()))
         };
         self.run_until(group, &format!("{case}: private channels"), is_settled).await;
 
@@ -347,7 +349,7 @@ impl Agent {
         self.run_until(group, &format!("{case}: summary"), has(false)).await;
 
         let lends = self.published.last().is_some_and(|sent| sent.lending.is_some());
-        if lends && !self.parts.cycles.approvals.is_paused() {
+        if lends && !self.parts.cycles.policy.approvals.is_paused() {
             group.request_refresh(&self.link);
             self.run_until(group, &format!("{case}: refresh"), has(true)).await;
         }

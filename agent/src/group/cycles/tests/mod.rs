@@ -153,7 +153,7 @@ async fn the_limit_on_rebate_fees_needs_no_pass() {
     let mut operator = Operator::new();
     let agent = operator.start().await;
     let opens_only = || {
-        let terms = agent.parts.cycles.with_budget(|state| state.member.participation(1));
+        let terms = agent.parts.cycles.policy.with_budget(|state| state.member.participation(1));
         terms.is_some_and(|terms| terms.opens_only())
     };
 
@@ -168,7 +168,7 @@ async fn privacy_lists_the_descriptions_of_both_ends_until_one_channel_is_withhe
     let mut operator = Operator::new();
     let mut agent = operator.start().await;
     let counts = |agent: &Agent| {
-        let privacy = agent.parts.cycles.privacy().unwrap();
+        let privacy = agent.parts.cycles.status.privacy().unwrap();
         ["shared", "private_channels", "not_shared"]
             .map(|list| privacy[list].as_array().unwrap().len())
     };
@@ -177,7 +177,7 @@ async fn privacy_lists_the_descriptions_of_both_ends_until_one_channel_is_withhe
     operator.set(&format!("channels.{}.share", Peer::Carol.channel()), "false");
     agent.observe(&mut operator.group, 0, "share").await;
     assert_eq!(counts(&agent), [3, 0, 2]);
-    assert!(agent.parts.cycles.status().unwrap().lines.concat().contains("share = false"));
+    assert!(agent.parts.cycles.status.overview().unwrap().lines.concat().contains("share = false"));
     agent.stop().await;
 }
 

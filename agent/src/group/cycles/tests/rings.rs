@@ -26,7 +26,7 @@ async fn add_ring(operator: &mut Operator, agent: &mut Agent) -> LinkEnd {
     view.id = SECOND;
     view.epoch = 900;
     view.members[2].key = Peer::Shop.key();
-    let (_, link) = agent.parts.cycles.links.add(Some("second".parse().unwrap()));
+    let (_, link) = agent.parts.cycles.groups.links.add(Some("second".parse().unwrap()));
     link.view.send_replace(Some(view));
 
     agent.run_until(&mut operator.group, "its summary", |agent, _| summary(agent).is_some()).await;
@@ -34,7 +34,7 @@ async fn add_ring(operator: &mut Operator, agent: &mut Agent) -> LinkEnd {
 }
 
 fn summary(agent: &Agent) -> Option<Summary> {
-    agent.parts.cycles.group_state(SECOND).lock().published.clone()
+    agent.parts.cycles.policy.group_state(SECOND).lock().published.clone()
 }
 
 fn peers_where(test: impl Fn(Peer) -> bool) -> Vec<Peer> {
@@ -52,7 +52,7 @@ fn lent_peers(lending: &Lending) -> Vec<Peer> {
 /// The peers whose priced offers a plan could use now.
 fn priced_peers(agent: &Agent, group: Digest) -> Vec<Peer> {
     let offers =
-        agent.parts.cycles.state().member.in_group(group, |member| member.offers().clone());
+        agent.parts.cycles.policy.state().member.in_group(group, |member| member.offers().clone());
     peers_where(|peer| {
         offers
             .peers
@@ -75,7 +75,8 @@ async fn a_new_ring_takes_only_its_own_peers_and_leaves_the_other_offers_in_forc
     assert_eq!(priced_peers(&agent, ID), priced);
 
     let me = operator.group.view().me;
-    let lending = agent.parts.cycles.group_state(SECOND).lock().latest().lending[&me].clone();
+    let lending =
+        agent.parts.cycles.policy.group_state(SECOND).lock().latest().lending[&me].clone();
     assert_eq!(published_peers(&summary(&agent).unwrap()), [Peer::Bob, Peer::Shop]);
     assert_eq!(priced_peers(&agent, SECOND), [Peer::Shop]);
     assert_eq!(lent_peers(&lending), [Peer::Bob, Peer::Shop]);
@@ -95,7 +96,7 @@ async fn a_new_ring_takes_only_its_own_peers_and_leaves_the_other_offers_in_forc
 async fn only_a_recent_notice_of_other_groups_opens_a_members_channels() {
     let mut operator = Operator::new();
     let mut agent = operator.start().await;
-    assert_eq!(agent.parts.cycles.privacy().unwrap()["partial_loans"], false);
+    assert_eq!(agent.parts.cycles.status.privacy().unwrap()["partial_loans"], false);
     let link = add_ring(&mut operator, &mut agent).await;
 
     let notice = PartialLoans { epoch: 899 }.to_payload();
@@ -103,7 +104,7 @@ async fn only_a_recent_notice_of_other_groups_opens_a_members_channels() {
     let from_shop = |payload| Inbound { from: Peer::Shop.key(), payload };
     let loans = |epoch| from_shop(Lending::new(epoch, false, &BTreeSet::new(), []).to_payload());
     let is_open = |agent: &Agent| {
-        let partners = agent.parts.cycles.partners(&agent.parts.cycles.groups());
+        let partners = agent.parts.cycles.policy.partners(&agent.parts.cycles.groups.running());
         partners.partial_lenders.contains_key(&Peer::Shop.key())
     };
 
@@ -125,11 +126,12 @@ async fn a_revocation_in_one_ring_holds_in_all() {
     let _link = add_ring(&mut operator, &mut agent).await;
 
     let cycles = &agent.parts.cycles;
-    let groups = cycles.groups();
+    let groups = cycles.groups.running();
     cycles.set_trust(Some(groups[1].link.slot()), Some(Peer::Bob.key().to_string()), true).unwrap();
 
-    let trusted =
-        |group| peers_where(|peer| cycles.trust.trusted_members(group).contains(&peer.key()));
+    let trusted = |group| {
+        peers_where(|peer| cycles.policy.trust.trusted_members(group).contains(&peer.key()))
+    };
     assert_eq!(trusted(&groups[0]), [Peer::Carol, Peer::Dave]);
     assert_eq!(trusted(&groups[1]), [Peer::Shop]);
     agent.run_until(&mut operator.group, "the offers' end", |agent, _| !agent.has_offers()).await;
@@ -142,8 +144,11 @@ async fn a_ring_that_forms_or_floods_holds_up_no_other() {
     let mut agent = operator.start().await;
     let link = add_ring(&mut operator, &mut agent).await;
 
-    agent.parts.cycles.groups()[1].link.set_forming(true);
-    assert_eq!(peers_where(|peer| agent.parts.cycles.is_home_forming(peer.key())), [Peer::Shop]);
+    agent.parts.cycles.groups.running()[1].link.set_forming(true);
+    assert_eq!(
+        peers_where(|peer| agent.parts.cycles.groups.is_home_forming(peer.key())),
+        [Peer::Shop]
+    );
 
     // It keeps its queue full, and each message is also a job for the planner.
     let payload = RefusedChannels::new([ChannelId(1)]).unwrap().to_payload();
@@ -166,13 +171,13 @@ async fn a_drained_channel_that_is_not_shared_is_never_called_balanced() {
     agent.observe(&mut operator.group, 0, "the start").await;
 
     let cycles = &agent.parts.cycles;
-    let group = &cycles.groups()[0];
-    let network = cycles.network_of(group.link.slot()).unwrap();
+    let group = &cycles.groups.running()[0];
+    let network = cycles.status.network_of(group.link.slot()).unwrap();
     // 90, 90 and 50 %; the channels with the two non-members do not count.
     assert_eq!([network.channels.len(), network.imbalance_ppm as usize / 10_000], [3, 53]);
 
-    cycles.group_state(ID).lock().empty_reason = Some(EmptyPlan::Balanced);
-    let reason = cycles.empty_reason(group, Some(&network)).unwrap_or_default();
+    cycles.status.group_record(ID).lock().empty_reason = Some(EmptyPlan::Balanced);
+    let reason = cycles.status.empty_reason(group, Some(&network)).unwrap_or_default();
     assert!(reason.contains("held 90 % of its channel"), "{reason}");
     agent.stop().await;
 }
@@ -182,15 +187,22 @@ async fn the_status_names_a_payback_limit_that_leaves_a_listed_channel_short() {
     let mut operator = Operator::new();
     operator.set("group.members", &member_list(&[Peer::Bob, Peer::Carol, Peer::Dave, Peer::Sink]));
     let agent = operator.start().await;
-    let line =
-        |agent: &Agent| agent.parts.cycles.payback_line(&agent.parts.cycles.groups()[0].list);
+    let line = |agent: &Agent| {
+        agent.parts.cycles.status.payback_line(&agent.parts.cycles.groups.running()[0].list)
+    };
     assert_eq!(line(&agent), None);
 
     let now_s = crate::clock::unix_ms() / 1_000;
     let bought = Bought::new(1_000_000, 100_000_000);
     let mut cycle = CyclePurchase::new("1".into(), Peer::Sink.key().into(), Origin::Demand, bought);
     cycle.committed_s = Some(now_s);
-    agent.parts.cycles.approvals.update(|book| book.mirror_cycles(vec![cycle], now_s)).unwrap();
+    agent
+        .parts
+        .cycles
+        .policy
+        .approvals
+        .update(|book| book.mirror_cycles(vec![cycle], now_s))
+        .unwrap();
 
     let text = line(&agent).unwrap();
     assert!(text.contains("payback_peer_sat"), "{text}");
@@ -207,15 +219,16 @@ async fn a_younger_invited_group_gets_only_its_members_channels_and_no_trust() {
     view.id = SECOND;
     view.members.remove(2);
     view.members[1].key = Peer::Shop.key();
-    let (invited, link) = cycles.links.add(None);
+    let (invited, link) = cycles.groups.links.add(None);
     link.view.send_replace(Some(view));
 
-    let peers =
-        |slot, access| peers_where(|peer| cycles.assignment().access(slot, peer.key()) == access);
+    let peers = |slot, access| {
+        peers_where(|peer| cycles.groups.assignment().access(slot, peer.key()) == access)
+    };
     assert_eq!(peers(invited.slot(), Access::Home), [Peer::Shop]);
     assert_eq!(peers(invited.slot(), Access::Loans), [Peer::Bob]);
-    assert_eq!(peers(cycles.oldest_slot().unwrap(), Access::None), [Peer::Shop]);
-    assert_eq!(cycles.trust.trusted_members(&cycles.groups()[1]), BTreeSet::new());
+    assert_eq!(peers(cycles.groups.oldest_slot().unwrap(), Access::None), [Peer::Shop]);
+    assert_eq!(cycles.policy.trust.trusted_members(&cycles.groups.running()[1]), BTreeSet::new());
     agent.stop().await;
 }
 
@@ -246,7 +259,7 @@ async fn a_bid_for_a_new_members_channel_waits_as_long_as_an_own_payment() {
     let recently = Instant::now() + Duration::from_secs(3_600);
     let earlier = Instant::now().checked_sub(Duration::from_secs(60)).unwrap();
     for (regrouped_at, has_bid) in [(recently, false), (earlier, true)] {
-        agent.parts.cycles.group_state(ID).lock().regrouped_at = Some(regrouped_at);
+        agent.parts.cycles.policy.group_state(ID).lock().regrouped_at = Some(regrouped_at);
         let published = agent.observe(&mut operator.group, 2, "the bids").await;
         let bids = |peer: Peer| {
             let mut channels = published[0].summary.channels.iter();

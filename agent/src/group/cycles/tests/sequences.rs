@@ -160,9 +160,9 @@ impl Host {
         let all = self.memberships.all();
         let observed: Vec<_> = all.iter().map(|entry| self.run_session(entry, step)).collect();
         self.memberships.review();
-        self.cycles.follow_rosters(&self.cycles.groups());
+        self.cycles.policy.follow_rosters(&self.cycles.groups.running());
 
-        let assignment = self.cycles.assignment();
+        let assignment = self.cycles.groups.assignment();
         let groups = all.iter().zip(observed).map(|(membership, observed)| {
             let slot = membership.link.slot();
             let sees = peers_where(|peer| assignment.access(slot, peer) != Access::None);
@@ -170,8 +170,8 @@ impl Host {
         });
         State {
             groups: groups.collect(),
-            trusted: peers_where(|peer| self.cycles.trust.is_trusted_anywhere(peer)),
-            scope: peers_where(|peer| self.cycles.peers_in_scope().contains(&peer)),
+            trusted: peers_where(|peer| self.cycles.policy.trust.is_trusted_anywhere(peer)),
+            scope: peers_where(|peer| self.cycles.policy.peers_in_scope().contains(&peer)),
         }
     }
 

@@ -15,9 +15,18 @@ async fn a_revoked_members_channel_is_not_lent_until_the_stored_trust_is_lost() 
 
     for is_revoked in [true, false] {
         let mut agent = Agent::start(&operator.sources, &operator.group);
-        let me = agent.parts.cycles.view().unwrap().me;
+        let me = agent.parts.cycles.groups.view().unwrap().me;
         let lending = |agent: &Agent| {
-            agent.parts.cycles.group_state(member::ID).lock().latest().lending.get(&me).cloned()
+            agent
+                .parts
+                .cycles
+                .policy
+                .group_state(member::ID)
+                .lock()
+                .latest()
+                .lending
+                .get(&me)
+                .cloned()
         };
         agent.run_until(&mut operator.group, "loans", |agent, _| lending(agent).is_some()).await;
         let lending = lending(&agent).unwrap();
@@ -67,8 +76,9 @@ async fn a_list_reports_each_change_of_trust_once_and_an_absent_node_can_be_revo
     assert!(reports(&agent)[0].contains(&expected), "{:?}", reports(&agent));
 
     // The sink is listed, and runs no agent.
-    let has_goal =
-        |agent: &Agent| agent.parts.cycles.approvals.policy().balances(&Peer::Sink.key().into());
+    let has_goal = |agent: &Agent| {
+        agent.parts.cycles.policy.approvals.policy().balances(&Peer::Sink.key().into())
+    };
     assert!(has_goal(&agent));
 
     agent.parts.cycles.set_trust(None, Some(short(Peer::Sink)), true).unwrap();

@@ -3,15 +3,14 @@
 //! Only the operator adds to them: by a list, by choosing the goal without any list, which confirms
 //! the present members, or by naming one. Nothing that a group sends does.
 
-mod operator;
 mod rules;
 
 pub(super) use rules::Occasion;
 
-use super::Handle;
-use super::groups::{JoinedGroup, listed_keys};
+use super::CyclePolicy;
 use crate::config::GroupConfig;
 use crate::events::{Feed, report};
+use crate::group::cycles::groups::{JoinedGroup, listed_keys};
 use crate::group::status::stored_group;
 use crate::store::{DataDir, StoredKey, Trusted};
 use debal_cycles::NodeKey;
@@ -22,20 +21,27 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The operator's decision on a node, in one group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(crate) enum Standing {
     Trusted,
     Revoked,
 }
 
-/// The stored keys. Its lock is held only within its own methods.
-pub(super) struct TrustStore {
+/// The nodes that are trusted in any group, at the last report to the operator and now.
+#[derive(Default)]
+pub(crate) struct TrustChange {
+    pub(crate) before: BTreeSet<StoredKey>,
+    pub(crate) now: BTreeSet<StoredKey>,
+}
+
+/// The stored keys.
+pub(crate) struct TrustStore {
     directory: DataDir,
     feed: Feed,
     trusted: Mutex<Trusted>,
 }
 
 impl TrustStore {
-    pub(super) fn open(directory: DataDir, feed: Feed, config: &GroupConfig) -> Self {
+    pub(crate) fn open(directory: DataDir, feed: Feed, config: &GroupConfig) -> Self {
         let listed = || listed_keys(&config.rings).map(StoredKey).collect();
         let mut trusted = directory.trusted().unwrap_or_else(|error| {
             let path = directory.trusted_file();
@@ -60,16 +66,16 @@ impl TrustStore {
         self.trusted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn is_trusted_anywhere(&self, node: NodeKey) -> bool {
+    pub(crate) fn is_trusted_anywhere(&self, node: NodeKey) -> bool {
         self.trusted().contains(StoredKey(node))
     }
 
-    pub(super) fn is_revoked(&self, node: NodeKey) -> bool {
+    pub(crate) fn is_revoked(&self, node: NodeKey) -> bool {
         self.trusted().revoked.contains(&StoredKey(node))
     }
 
     /// The other members and listed nodes of a group on which the operator has decided.
-    pub(super) fn standings(&self, group: &JoinedGroup) -> BTreeMap<NodeKey, Standing> {
+    pub(crate) fn standings(&self, group: &JoinedGroup) -> BTreeMap<NodeKey, Standing> {
         let trusted = self.trusted();
         let stored = trusted.group(group.view.id);
         let standing = |node: NodeKey| {
@@ -90,7 +96,7 @@ impl TrustStore {
             .collect()
     }
 
-    pub(super) fn trusted_members(&self, group: &JoinedGroup) -> BTreeSet<NodeKey> {
+    pub(crate) fn trusted_members(&self, group: &JoinedGroup) -> BTreeSet<NodeKey> {
         let standings = self.standings(group);
         let mut members = group.roster();
         members.retain(|member| standings.get(member) == Some(&Standing::Trusted));
@@ -98,18 +104,28 @@ impl TrustStore {
     }
 
     /// The members whose keys the operator has deleted from the group's list.
-    pub(super) fn delisted(&self, group: &JoinedGroup) -> BTreeSet<NodeKey> {
+    pub(crate) fn delisted(&self, group: &JoinedGroup) -> BTreeSet<NodeKey> {
         let trusted = self.trusted();
         let keys = trusted.group(group.view.id).into_iter().flat_map(|stored| &stored.delisted);
         keys.map(|key| key.0).collect()
     }
 
-    pub(super) fn has_unreported_change(&self) -> bool {
+    pub(crate) fn has_unreported_change(&self) -> bool {
         let trusted = self.trusted();
         trusted.reported != Some(trusted.nodes())
     }
 
-    pub(super) fn configure(&self, config: &GroupConfig, occasion: Occasion) {
+    /// Marks the trusted nodes as reported, and returns them beside those of the last report.
+    pub(crate) fn take_change(&self) -> TrustChange {
+        let mut change = TrustChange::default();
+        self.change_or_report(|trusted| {
+            change.now = trusted.nodes();
+            change.before = trusted.reported.replace(change.now.clone()).unwrap_or_default();
+        });
+        change
+    }
+
+    pub(crate) fn configure(&self, config: &GroupConfig, occasion: Occasion) {
         self.change_or_report(|trusted| {
             trusted.all_listed = listed_keys(&config.rings).map(StoredKey).collect();
             if trusted.goal != Some(config.goal) {
@@ -149,17 +165,44 @@ impl TrustStore {
         }
     }
 
-    fn failure_text(&self, error: &io::Error) -> String {
+    pub(crate) fn failure_text(&self, error: &io::Error) -> String {
         let path = self.directory.trusted_file();
         format!("A change of trust lasts only until a restart: {}: {error}", path.display())
     }
 }
 
-impl Handle {
+impl CyclePolicy {
+    /// Trusts the `named` nodes in `groups`, or revokes their trust everywhere. The change is in
+    /// force even if it cannot be stored.
+    pub(crate) fn set_trust(
+        &self,
+        named: &BTreeSet<NodeKey>,
+        groups: &[JoinedGroup],
+        revoke: bool,
+    ) -> io::Result<()> {
+        let stored = self.trust.change(|trusted| {
+            if revoke {
+                return named.iter().for_each(|node| trusted.revoke(StoredKey(*node)));
+            }
+
+            trusted.revoked.retain(|StoredKey(node)| !named.contains(node));
+            for JoinedGroup { view, .. } in groups {
+                for member in view.members.iter().filter(|member| named.contains(&member.key)) {
+                    trusted.group_mut(view.id).confirm(view.me, member.key, member.profile);
+                }
+            }
+        });
+
+        // A new policy outdates the published offers, and with them the loans.
+        self.approvals.update_policy(|_| ());
+        self.approvals.wake();
+        stored
+    }
+
     /// Applies the running groups' lists and rosters to the confirmed trust.
-    pub(super) fn follow_rosters(&self, groups: &[JoinedGroup]) {
+    pub(crate) fn follow_rosters(&self, groups: &[JoinedGroup]) {
         // A group whose session has yet to start must keep its record.
-        let is_complete = groups.len() == self.membership_count();
+        let is_complete = groups.len() == self.groups.membership_count();
 
         self.trust.change_or_report(|trusted| {
             for JoinedGroup { view, list, .. } in groups {

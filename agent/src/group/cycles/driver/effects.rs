@@ -5,10 +5,9 @@ use super::outbox::{Outbox, is_billing};
 use super::refusals::Call;
 use super::service::{Done, Result, Service};
 use crate::clock;
-use crate::events::report_with;
 use debal_cycles::{
-    CycleId, Effect, Event, FeePolicy, GroupId, HopFailure, Input, Member, Message, NodeKey,
-    Outcome, PaymentHash, Refusal,
+    CycleId, Effect, Event, FeePolicy, GroupId, HopFailure, Input, Message, NodeKey, Outcome,
+    PaymentHash, Refusal,
 };
 use debal_rebalance::Stop;
 use debal_rebalance::engine::node::FailureReason;
@@ -32,37 +31,26 @@ impl Service<'_> {
         self.log_rebate(&input);
 
         let is_failed_rebate = matches!(input, Input::RebateFailed(_));
-        let step = self.handle.with_budget(|state| {
-            if let Input::InvoicePaid(hash) | Input::RebatePaid(hash, _) = input {
-                state.rebate_hashes.insert(hash);
-            }
-            let handle = |member: &mut Member| member.handle(input, clock::unix_ms());
-            let step = match source {
-                Some(group) => state.member.in_group(group, handle),
-                None => handle(&mut state.member),
-            };
-            state.failed.remember(&step.effects);
-            step
-        });
-        self.journal.write(&step.records, || self.handle.state().member.snapshot())?;
+        let step = self.policy.handle(source, input);
+        self.journal.write(&step.records, || self.policy.state().member.snapshot())?;
 
         let mut outbox = Outbox::default();
         for effect in step.effects {
             let group = self.group_of(effect.cycle(), source);
-            let _span = effect.cycle().map(|id| self.handle.cycle_span(id).entered());
+            let _span = effect.cycle().map(|id| self.cycle_span(id).entered());
             log_effect(&effect);
 
             match effect {
                 Effect::Send(to, message) if is_billing(&message) => {
                     if is_failed_rebate {
-                        self.handle.state().unroutable.insert(to);
+                        self.policy.state().unroutable.insert(to);
                     }
                     self.send_billing(to, message);
                 }
                 Effect::Send(to, message) => outbox.push(group, Some(to), message),
                 Effect::Publish(message) => outbox.push(group, None, message),
                 Effect::Pay(id, deadline_ms) => self.pay(id, deadline_ms),
-                Effect::Event(event) => self.note(&event, group),
+                Effect::Event(event) => self.on_event(&event, group),
                 _ => {}
             }
         }
@@ -72,8 +60,8 @@ impl Service<'_> {
 
     /// The group that may hear of a cycle: its own, or else the one that has asked, or the oldest.
     fn group_of(&self, cycle: Option<CycleId>, source: Option<GroupId>) -> Option<GroupId> {
-        let own = cycle.and_then(|cycle| self.handle.state().member.group_of(cycle));
-        own.or(source).or_else(|| self.group_at(self.handle.oldest_slot()?))
+        let own = cycle.and_then(|cycle| self.policy.state().member.group_of(cycle));
+        own.or(source).or_else(|| self.group_at(self.policy.groups.oldest_slot()?))
     }
 
     pub(super) fn me(&self) -> Option<NodeKey> {
@@ -81,20 +69,21 @@ impl Service<'_> {
     }
 
     /// Sends a cycle that we open. It is failed back unless it returns by `deadline_ms` and before
-    /// a shutdown. Without its order, it is resolved as after a restart.
+    /// a shutdown. Without its order, it is resolved as after a restart. The service
+    /// calls [`Self::finish_payment`] with the result.
     fn pay(&mut self, id: CycleId, deadline_ms: u64) {
         let order = self.groups.values_mut().find_map(|group| group.orders.remove(&id));
         let Some((order, me)) = order.zip(self.me()) else { return };
         self.paying.insert(id, order.preimage.hash());
 
-        let handle = self.handle;
-        let policy = handle.approvals.policy();
-        let label = (handle.state().member.in_flight())
+        let policy = self.policy.approvals.policy();
+        let label = (self.policy.state().member.in_flight())
             .find(|attempt| attempt.id == id)
             .map(|attempt| debal_keeper::payback::cycle_mark(attempt, &policy).to_string());
 
         let node = self.node;
-        let mut shutdown = handle.stop.subscribe();
+        let graph = self.graph;
+        let mut shutdown = self.policy.stop.subscribe();
         self.spawn(async move {
             let left_ms = deadline_ms.saturating_sub(clock::unix_ms() + STOP_MARGIN_MS);
             let stop = Stop::new();
@@ -110,7 +99,7 @@ impl Service<'_> {
                 resolution = pay(node.payer, &order, &options) => resolution,
                 never = watch => never,
             };
-            handle.graph.note_result(&order.hops, &resolution);
+            graph.note_result(&order.hops, &resolution);
 
             let ended = engine::Outcome::from(resolution);
             match &ended {
@@ -119,6 +108,14 @@ impl Service<'_> {
             }
             Done::PaymentEnded { id, input: Input::CycleEnded(id, outcome(ended, me)) }
         });
+    }
+
+    /// Gives the member the result of a cycle that [`Self::pay`] has sent.
+    pub(super) fn finish_payment(&mut self, id: CycleId, input: Input) -> Result {
+        match self.paying.remove(&id) {
+            Some(hash) => self.end_payment(hash, input),
+            None => self.apply(input),
+        }
     }
 
     /// Journals the end of a payment, and then deletes a failed one from the node.
@@ -148,33 +145,18 @@ impl Service<'_> {
             _ => return,
         };
 
-        let cycles = self.handle.state().member.billed_cycles(hash);
+        let cycles = self.policy.state().member.billed_cycles(hash);
         for id in cycles {
-            self.handle.cycle_span(id).in_scope(|| tracing::debug!("rebate {result}"));
+            self.cycle_span(id).in_scope(|| tracing::debug!("rebate {result}"));
         }
     }
 
-    /// Passes an event to its group's participant, the metrics, the books and the operator.
-    fn note(&mut self, event: &Event, group: Option<GroupId>) {
+    /// Passes an event to its group's participant, and to the status.
+    fn on_event(&mut self, event: &Event, group: Option<GroupId>) {
         if let Some(group) = group.and_then(|id| self.groups.get_mut(&id)) {
             group.drive(|participant, member, now| participant.on_event(member, event, now));
         }
-
-        self.metrics.cycle_event(event);
-        let view_of = |node| {
-            let mut groups = self.groups.values().map(|service| &service.group);
-            groups.find(|group| group.member(node).is_some()).map(|group| &group.view)
-        };
-        let entry = {
-            let state = &mut *self.handle.state();
-            state.log.note(event, &state.member, &view_of)
-        };
-
-        entry.ended.iter().for_each(|ended| self.books.write_entry(ended));
-        self.books.write(event);
-        if let Some((kind, text)) = entry.news {
-            report_with(&self.feed, kind, text, entry.ended.and_then(|ended| ended.detail()));
-        }
+        self.report_event(event);
     }
 }
 

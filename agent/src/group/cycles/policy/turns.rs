@@ -3,9 +3,8 @@
 //! They know nothing of each other's balances, modes or budgets. So they pay in the order of their
 //! keys, move little more than ends a request, and do not repeat a payment that has not lasted.
 
-use super::Handle;
-use super::groups::List;
-use crate::group::alerts::PROBLEM;
+use super::CyclePolicy;
+use crate::group::cycles::groups::List;
 use crate::group::link::GroupLink;
 use debal_cycles::NodeKey;
 use debal_liquidity::{Goal, Method, Origin, Policy, Proposal};
@@ -48,6 +47,13 @@ enum Turn {
         pause_s: u64,
     },
     Paused,
+}
+
+/// A time without payments for a channel, because the last one was reversed.
+pub(crate) struct Pause {
+    pub(crate) ring: GroupLink,
+    pub(crate) peer: NodeKey,
+    pub(crate) left_s: u64,
 }
 
 /// The most that a proposal may move now.
@@ -197,19 +203,23 @@ fn reduce(proposal: &mut Proposal, sat: u64) {
     proposal.need.amount_sat = sat;
 }
 
-impl Handle {
-    /// Reduces the automatic payments for such rings, and drops those that must wait.
-    pub(super) fn take_turns(&self, proposals: &mut Vec<Proposal>) {
+impl CyclePolicy {
+    /// Reduces the automatic payments for such rings, and drops those that must wait. Returns the
+    /// pauses that begin now.
+    pub(crate) fn take_turns(&self, proposals: &mut Vec<Proposal>) -> Vec<Pause> {
         self.state().turns.end_shortages(|channel| {
             proposals.iter().any(|proposal| channels_of(proposal).contains(&channel))
         });
-        if self.config().goal != Goal::Balance {
-            return;
+        if self.groups.config().goal != Goal::Balance {
+            return Vec::new();
         }
 
+        let mut pauses = Vec::new();
         let mut causes = BTreeMap::new();
         proposals.retain_mut(|proposal| {
-            let Some(Allowance { sat, cause }) = self.allowance(proposal) else { return true };
+            let Some(Allowance { sat, cause }) = self.allowance(proposal, &mut pauses) else {
+                return true;
+            };
             if sat < proposal.quote.amount_sat {
                 causes.insert(proposal.need.channel, cause);
             }
@@ -219,10 +229,11 @@ impl Handle {
         for (channel, cause) in causes {
             self.approvals.revise_decision(channel, proposals, cause);
         }
+        pauses
     }
 
     /// `None` for a proposal that concerns no such ring.
-    fn allowance(&self, proposal: &Proposal) -> Option<Allowance> {
+    fn allowance(&self, proposal: &Proposal, pauses: &mut Vec<Pause>) -> Option<Allowance> {
         if proposal.quote.method != Method::Circular || proposal.need.origin != Origin::Target {
             return None;
         }
@@ -240,7 +251,8 @@ impl Handle {
             match turn {
                 Turn::Wait { seconds } => self.wake_after(seconds),
                 Turn::Reversed { pause_s } => {
-                    link.report(&self.feed, PROBLEM, self.pause_text(&link, channel, pause_s));
+                    let peer = channel.peer.into();
+                    pauses.push(Pause { ring: link.clone(), peer, left_s: pause_s });
                 }
                 Turn::Pay { .. } | Turn::Paused => {}
             }
@@ -249,49 +261,45 @@ impl Handle {
         Some(Allowance::of(&turns))
     }
 
-    pub(super) fn note_turn(&self, proposal: &Proposal, moved_sat: u64) {
+    pub(crate) fn note_turn(&self, proposal: &Proposal, moved_sat: u64) {
         let now_s = self.started_at.elapsed().as_secs();
         for channel in channels_of(proposal) {
             self.state().turns.note_payment(channel, moved_sat, now_s);
         }
     }
 
-    /// A status line for each of the ring's channels whose payments are paused.
-    pub(super) fn pause_lines(&self, link: &GroupLink) -> Vec<String> {
+    /// The pauses of a ring's channels that have not ended.
+    pub(crate) fn pauses(&self, link: &GroupLink) -> Vec<Pause> {
         let now_s = self.started_at.elapsed().as_secs();
         let left_s: BTreeMap<u64, u64> = (self.state().turns.records.iter())
             .filter(|(_, record)| record.paused_until_s > now_s)
             .map(|(channel, record)| (*channel, record.paused_until_s - now_s))
             .collect();
 
-        let list = List::of(link, &self.rings());
+        let list = List::of(link, &self.groups.rings());
         let mut channels = self.own_channels(&Vec::from_iter(left_s.keys().copied()));
         channels
             .retain(|channel| link.payment_rank().is_some() && list.contains(channel.peer.into()));
-        channels.iter().map(|channel| self.pause_text(link, channel, left_s[&channel.id])).collect()
-    }
-
-    fn pause_text(&self, link: &GroupLink, channel: &Channel, left_s: u64) -> String {
-        format!(
-            "A rebalance of the channel with {} was reversed, perhaps by another agent of the ring, \
-             and is not repeated for {} h. In a group the agents plan together: run {} on one host",
-            self.alias(channel.peer.into()),
-            left_s.div_ceil(3_600),
-            link.role().borrow().command("create ring")
-        )
+        let pause = |channel: &Channel| Pause {
+            ring: link.clone(),
+            peer: channel.peer.into(),
+            left_s: left_s[&channel.id],
+        };
+        channels.iter().map(pause).collect()
     }
 
     /// The ring that lists `peer` and has other agents, unless a group plans for that peer.
     fn ring_with_turns(&self, peer: NodeKey) -> Option<GroupLink> {
-        let rings = self.rings();
+        let rings = self.groups.rings();
         let has_turns = |link: &GroupLink| {
             link.payment_rank().is_some() && List::of(link, &rings).contains(peer)
         };
-        self.links
+        self.groups
+            .links
             .all()
             .into_iter()
             .find(has_turns)
-            .filter(|_| self.assignment().home(peer).is_none())
+            .filter(|_| self.groups.assignment().home(peer).is_none())
     }
 
     /// As of the last pass.

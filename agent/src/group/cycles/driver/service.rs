@@ -1,25 +1,27 @@
 //! The service's loop: it waits for messages, timers and results, and starts and stops the groups.
 
-use super::group_service::{AfterPoll, Continuation, GroupService};
-use super::groups::JoinedGroup;
+use super::actions::{AfterPoll, Continuation};
+use super::group_service::GroupService;
 use super::journal::{self, Journal};
 use super::link_events::{LinkEvent, LinkEvents};
 use super::node::{CheckedStatement, Lightning};
 use super::node_calls::NodeCalls;
 use super::outbox::is_billing;
 use super::planning::Planning;
-use super::private::OwnChannel;
+use super::rebate_channels::RebateChannels;
 use super::refusals::Refusals;
-use super::status::history::Books;
-use super::{Command, Handle, spans};
+use super::reports::Reports;
+use super::{Command, spans};
 use crate::clock;
 use crate::events::{Feed, report};
+use crate::group::cycles::groups::JoinedGroup;
+use crate::group::cycles::policy::{CyclePolicy, OwnChannel};
 use crate::group::link::{GroupSlot, Inbound};
-use crate::metrics::Metrics;
 use crate::node::NodeClient;
-use crate::supervisor;
+use crate::supervisor::{self, Supervisor};
 use debal_cycles::{CycleId, GroupId, Input, Message, NodeKey, NodeState, PaymentHash, Task};
 use debal_joint::Planner;
+use debal_keeper::graph::GraphCache;
 use debal_rebalance::engine::Payer;
 use futures::future::LocalBoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -36,14 +38,15 @@ const TICK: Duration = Duration::from_millis(250);
 const IDLE_TICK: Duration = Duration::from_secs(60);
 
 pub(super) struct Parts {
-    pub(super) handle: Arc<Handle>,
+    pub(super) policy: Arc<CyclePolicy>,
+    pub(super) reports: Reports,
     pub(super) payer: Box<dyn Payer>,
     pub(super) node: NodeClient,
     pub(super) directory: PathBuf,
     pub(super) journal: Journal,
-    pub(super) books: Books,
+    pub(super) rebate_channels: RebateChannels,
     pub(super) feed: Feed,
-    pub(super) metrics: Arc<Metrics>,
+    pub(super) supervisor: Supervisor,
 }
 
 /// The result of an asynchronous task.
@@ -74,13 +77,14 @@ pub(super) enum Done {
 }
 
 pub(super) struct Service<'a> {
-    pub(super) handle: &'a Handle,
+    pub(super) policy: &'a CyclePolicy,
+    pub(super) reports: &'a Reports,
+    pub(super) graph: &'a GraphCache,
     pub(super) node: Lightning<'a>,
     directory: PathBuf,
     pub(super) journal: Journal,
-    pub(super) books: Books,
-    pub(super) feed: Feed,
-    pub(super) metrics: Arc<Metrics>,
+    feed: Feed,
+    supervisor: Supervisor,
     pub(super) groups: BTreeMap<GroupId, GroupService<'a>>,
     /// Its thread starts with the first group.
     planning: Option<Planning>,
@@ -92,22 +96,33 @@ pub(super) struct Service<'a> {
 
 /// Runs until it is stopped or the journal fails.
 pub(super) async fn run(parts: Parts, mut commands: mpsc::Receiver<Command>) {
-    let Parts { handle, payer, node, directory, journal, books, feed, metrics } = parts;
-    let calls = NodeCalls::resume(handle.state().member.tasks());
-    let refusals = Refusals::new(feed.clone(), node);
+    let Parts {
+        policy,
+        reports,
+        payer,
+        node,
+        directory,
+        journal,
+        rebate_channels,
+        feed,
+        supervisor,
+    } = parts;
+    let calls = NodeCalls::resume(policy.state().member.tasks());
+    let refusals = Refusals::new(feed.clone(), node.clone());
     let mut service = Service {
-        handle: &handle,
+        policy: &policy,
+        reports: &reports,
+        graph: &node.graph,
         node: Lightning {
             payer: &*payer,
-            rebates: &*handle.rebates,
-            rebate_channels: &handle.rebate_channels,
+            rebates: &*policy.node,
+            rebate_channels: &rebate_channels,
             refusals: &refusals,
         },
         directory,
         journal,
-        books,
         feed,
-        metrics,
+        supervisor,
         groups: BTreeMap::new(),
         planning: None,
         pending: FuturesUnordered::new(),
@@ -117,10 +132,10 @@ pub(super) async fn run(parts: Parts, mut commands: mpsc::Receiver<Command>) {
     if let Err(error) = service.serve(&mut commands).await {
         // The member is ahead of its journal now, and must take no further input.
         let text = format!("Cycles have stopped until the agent is restarted: {error}");
-        handle.state().failure = Some(text.clone());
-        report(&service.feed, "cycles_stopped", text);
-        handle.supervisor.fail(supervisor::Task::Cycles, error);
-        handle.request_stop();
+        policy.state().failure = Some(text.clone());
+        reports.failure(text);
+        service.supervisor.fail(supervisor::Task::Cycles, error);
+        policy.request_stop();
         while !service.paying.is_empty() {
             if let Some(Done::PaymentEnded { id, .. }) = service.pending.next().await {
                 service.paying.remove(&id);
@@ -133,11 +148,11 @@ pub(super) type Result<T = ()> = std::result::Result<T, journal::Error>;
 
 impl<'a> Service<'a> {
     async fn serve(&mut self, commands: &mut mpsc::Receiver<Command>) -> Result {
-        let links = &self.handle.links;
+        let links = &self.policy.groups.links;
         let mut link_events = LinkEvents::new(links);
         let mut direct = links.direct.take_inbound().unwrap_or_else(|| mpsc::channel(1).1);
-        let mut config = self.handle.config.subscribe();
-        let mut stop = self.handle.stop.subscribe();
+        let mut config = self.policy.groups.config.subscribe();
+        let mut stop = self.policy.stop.subscribe();
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut idle_ticks = interval(IDLE_TICK);
@@ -146,14 +161,14 @@ impl<'a> Service<'a> {
         while !(*stop.borrow_and_update() && self.paying.is_empty()) {
             let idle = self.groups.is_empty()
                 && !self.calls.has_tasks()
-                && !self.handle.is_busy()
-                && !self.handle.trust.has_unreported_change()
-                && self.handle.online().is_empty();
+                && !self.policy.is_busy()
+                && !self.policy.trust.has_unreported_change()
+                && self.policy.groups.online().is_empty();
             tokio::select! {
                 Some(event) = link_events.next() => match event {
                     LinkEvent::Changed => self.follow_groups(),
                     // Own payments may have waited.
-                    LinkEvent::Forming => self.handle.approvals.wake(),
+                    LinkEvent::Forming => self.policy.approvals.wake(),
                     LinkEvent::Message { slot, message } => self.receive(slot, message),
                 },
                 Ok(()) = config.changed() => self.follow_groups(),
@@ -174,8 +189,8 @@ impl<'a> Service<'a> {
     }
 
     fn tick(&mut self) -> Result {
-        self.handle.update_contacts();
-        self.handle.report_trust_once_named();
+        self.policy.update_contacts();
+        self.reports.trust_changes();
         self.groups.values_mut().for_each(GroupService::tick);
         self.run_actions()?;
 
@@ -185,9 +200,9 @@ impl<'a> Service<'a> {
 
     /// Keeps the node's own payments off the routes of the stuck cycles that it has opened.
     fn share_stuck_cycles(&self) {
-        let mut cycles = self.handle.state().member.stuck_cycles(clock::unix_ms());
+        let mut cycles = self.policy.state().member.stuck_cycles(clock::unix_ms());
         cycles.retain(debal_cycles::Attempt::is_opener);
-        self.handle.approvals.set_stuck_cycles(cycles);
+        self.policy.approvals.set_stuck_cycles(cycles);
     }
 
     /// Does what is due in each group, and runs the tasks that follow from it.
@@ -211,9 +226,8 @@ impl<'a> Service<'a> {
 
     /// Starts, updates and stops the groups' services.
     fn follow_groups(&mut self) {
-        let handle = self.handle;
-        let joined = handle.groups();
-        handle.follow_rosters(&joined);
+        let joined = self.policy.groups.running();
+        self.policy.follow_rosters(&joined);
 
         let mut ended = std::mem::take(&mut self.groups);
         let mut has_new_group = false;
@@ -233,18 +247,18 @@ impl<'a> Service<'a> {
         if has_new_group || !ended.is_empty() {
             ended.into_values().for_each(GroupService::stop);
             self.store_private_channels();
-            handle.approvals.update_policy(|policy| {
-                let of_member = handle.config().cycle_mode();
+            self.policy.approvals.update_policy(|policy| {
+                let of_member = self.policy.groups.config().cycle_mode();
                 policy.group_mode = if self.groups.is_empty() { policy.mode } else { of_member };
             });
-            handle.approvals.wake();
+            self.policy.approvals.wake();
         }
-        handle.update_contacts();
+        self.policy.update_contacts();
     }
 
     fn start_group(&mut self, group: JoinedGroup) -> GroupService<'a> {
         let me = group.view.me;
-        let config = self.handle.config();
+        let config = self.policy.groups.config();
         let scoring = config.models.scoring(|error| {
             let text = format!("Cannot use {}; using the built-in model: {error}", error.key);
             report(&self.feed, "settings_problem", text);
@@ -256,11 +270,11 @@ impl<'a> Service<'a> {
             .with_inbound_fees(self.node.payer.sees_inbound_fees());
 
         let planner = self.planning().add(me, planner);
-        GroupService::start(self.handle, group, planner)
+        GroupService::start(self.policy, self.reports, group, planner)
     }
 
     fn planning(&mut self) -> &Planning {
-        self.planning.get_or_insert_with(|| Planning::start(&self.handle.supervisor))
+        self.planning.get_or_insert_with(|| Planning::start(&self.supervisor))
     }
 
     pub(super) fn group_at(&self, slot: GroupSlot) -> Option<GroupId> {
@@ -270,7 +284,7 @@ impl<'a> Service<'a> {
     fn on_command(&mut self, command: Command) -> Result {
         match command {
             Command::Pass(graph) => {
-                let public = self.handle.state().public.clone();
+                let public = self.policy.state().public.clone();
                 self.planning().set_graph(graph, public);
                 self.read_private_channels();
             }
@@ -309,15 +323,11 @@ impl<'a> Service<'a> {
                     spans::epoch(id, group.group.view.epoch).in_scope(|| then(group));
                 }
             }
-            Done::PaymentEnded { id, input } => match self.paying.remove(&id) {
-                Some(hash) => self.end_payment(hash, input)?,
-                None => self.apply(input)?,
-            },
+            Done::PaymentEnded { id, input } => self.finish_payment(id, input)?,
             Done::Checked { creditor, statement } => self.finish_check(creditor, statement)?,
             Done::Task { task, input } => self.finish_task(&task, input)?,
             Done::PrivateChannels(own) => {
-                self.handle.state().known_names =
-                    own.iter().map(|channel| (channel.id, channel.name)).collect();
+                self.reports.private_channels(&own);
                 for group in self.groups.values_mut() {
                     group.sharing.own.clone_from(&own);
                 }

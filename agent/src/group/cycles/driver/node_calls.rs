@@ -1,6 +1,6 @@
 //! Schedules the calls to the node: its polls, the member's tasks, and the checks of invoices.
 
-use super::group_service::AfterPoll;
+use super::actions::AfterPoll;
 use super::node::CheckedStatement;
 use super::service::{Done, Result, Service};
 use super::spans;
@@ -70,7 +70,7 @@ impl Service<'_> {
         self.start_poll();
         self.start_tasks();
 
-        let state = self.handle.state();
+        let state = self.policy.state();
         for group in self.groups.values_mut() {
             group.orders.retain(|id, _| state.member.in_flight().any(|attempt| attempt.id == *id));
         }
@@ -79,7 +79,7 @@ impl Service<'_> {
     fn start_poll(&mut self) {
         let Some(polled_at) = self.calls.polled_at else { return };
         let now_ms = clock::unix_ms();
-        let state = self.handle.state();
+        let state = self.policy.state();
 
         let mut open = state.member.in_flight();
         let is_fresh = open.any(|attempt| now_ms.saturating_sub(attempt.started_ms) < FRESH_MS);
@@ -126,7 +126,7 @@ impl Service<'_> {
     }
 
     fn start_tasks(&mut self) {
-        let mut tasks: BTreeSet<Task> = self.handle.state().member.tasks().into_iter().collect();
+        let mut tasks: BTreeSet<Task> = self.policy.state().member.tasks().into_iter().collect();
         tasks.retain(
             |task| !matches!(task, Task::ResolveCycle(id, _) if self.paying.contains_key(id)),
         );
@@ -152,10 +152,10 @@ impl Service<'_> {
 
     fn task_span(&self, task: &Task) -> Span {
         match *task {
-            Task::ResolveCycle(id, _) => self.handle.cycle_span(id),
+            Task::ResolveCycle(id, _) => self.cycle_span(id),
             Task::WatchInvoice(hash)
             | Task::CancelInvoice(hash)
-            | Task::PayInvoice { hash, .. } => self.handle.rebate_span(hash),
+            | Task::PayInvoice { hash, .. } => self.rebate_span(hash),
             _ => Span::none(),
         }
     }
@@ -197,7 +197,7 @@ impl Service<'_> {
         self.calls.checking.remove(&creditor);
         let Some(CheckedStatement { input, own_key }) = statement else { return Ok(()) };
 
-        self.handle.state().member.set_key(own_key);
+        self.policy.state().member.set_key(own_key);
         self.apply(input)
     }
 }

@@ -3,10 +3,11 @@
 //! Each group has its own planner, so that no plan shows what another group has published (M5).
 //! They share one indexed graph, which is rebuilt for a group that has other private channels.
 
+use super::reports::Route;
 use crate::clock;
 use crate::supervisor::{Supervisor, Task};
 use debal_cycles::{Attempt, Cycle, NodeKey, Outcome, PlanRequest, RefusedChannels, Summary};
-use debal_joint::{Calibration, EmptyPlan, HopSource, IndexedGraph, Limit, Planner, PrivateGraph};
+use debal_joint::{Calibration, EmptyPlan, IndexedGraph, Limit, Planner, PrivateGraph};
 use debal_rebalance::map::{Edge, Hop};
 use debal_rebalance::node::Graph;
 use debal_types::ChannelId;
@@ -58,15 +59,6 @@ pub(super) struct Worker {
 }
 
 type Job = Box<dyn FnOnce(&mut Worker, u64) + Send>;
-
-/// A planned cycle in our own graph, for the status.
-pub(super) struct Route {
-    /// The sender of each hop with its alias; empty if the graph lacks a channel.
-    pub(super) senders: Vec<(NodeKey, String)>,
-    /// Our own estimate for each hop that no party has offered.
-    pub(super) probabilities_ppm: Vec<Option<u32>>,
-    pub(super) sources: Vec<HopSource>,
-}
 
 pub(super) struct Planning {
     /// One for each group that the node enters.

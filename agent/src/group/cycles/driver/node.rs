@@ -1,10 +1,10 @@
 //! Calls to the Lightning node for cycles. Each function turns the node's responses into an input
 //! of the member, or into none if nothing is certain yet.
 
-use super::private::OwnChannel;
 use super::rebate_channels::RebateChannels;
 use super::refusals::{Call, Refusals};
 use crate::clock;
+use crate::group::cycles::policy::OwnChannel;
 use debal_cycles::limits::{INVOICE_BYTES, INVOICE_EXPIRY_S};
 use debal_cycles::{
     ChannelState, CycleId, Forward, HopFailure, Input, InvoiceTerms, NodeKey, NodeState, Outcome,

@@ -13,7 +13,7 @@ const ID: [u8; 16] = *b"debal cycles  v1";
 const SEGMENT_BYTES: u64 = 16 << 20;
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Error {
+pub(crate) enum Error {
     #[error("{}: {source}", path.display())]
     Io { path: PathBuf, source: std::io::Error },
     #[error(transparent)]
@@ -23,14 +23,14 @@ pub(super) enum Error {
 }
 
 /// Created with its first record, so that an agent which never joins a group has none.
-pub(super) struct Journal {
+pub(crate) struct Journal {
     path: PathBuf,
     open: Option<debal_store::Journal>,
 }
 
 impl Journal {
     /// The journal and the member that it describes. The member learns its own key on joining.
-    pub(super) fn open(path: PathBuf, credit: CreditLimits) -> Result<(Self, Member), Error> {
+    pub(crate) fn open(path: PathBuf, credit: CreditLimits) -> Result<(Self, Member), Error> {
         let mut journal = Self { path, open: None };
         let records = if journal.path.exists() { journal.create_or_read()? } else { Vec::new() };
         Ok((journal, Member::new(NodeKey::from([0; 33]), credit, records)))

@@ -1,7 +1,7 @@
 //! The node without the forwards that were cycles. Fee rules, forecasts and the books read it, so
 //! none of them takes a cycle for customer demand or income.
 
-use super::Handle;
+use super::CyclePolicy;
 use async_trait::async_trait;
 use debal_cycles::{Effect, Event, Forward};
 use debal_fees::ids::Fundings;
@@ -35,7 +35,7 @@ impl FailedCycles {
     }
 }
 
-impl Handle {
+impl CyclePolicy {
     /// Whether a failed forward of this amount was a cycle. Its tag makes a cycle's amount rare.
     fn is_failed_cycle(&self, msat: i64) -> bool {
         let (state, msat) = (self.state(), msat.unsigned_abs());
@@ -46,7 +46,7 @@ impl Handle {
 
 pub(crate) struct CustomerForwards {
     pub(crate) node: Box<dyn FeeNode>,
-    pub(crate) cycles: Arc<Handle>,
+    pub(crate) cycles: Arc<CyclePolicy>,
 }
 
 impl CustomerForwards {

@@ -62,7 +62,7 @@ impl Service<'_> {
         };
 
         // A group may still list a node as online that has left it.
-        let direct = &self.handle.links.direct;
+        let direct = &self.policy.groups.links.direct;
         if direct.online().contains(&to) {
             return direct.send(to, &payload);
         }

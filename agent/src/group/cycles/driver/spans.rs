@@ -3,7 +3,7 @@
 //! They have the highest level, so that a warning names its cycle under any filter. They have no
 //! parent, because the work for one group often ends a cycle of another group or epoch.
 
-use super::Handle;
+use super::service::Service;
 use debal_cycles::{CycleId, GroupId, PaymentHash};
 use tracing::Span;
 use tracing::field::display;
@@ -17,16 +17,16 @@ pub(super) fn cycle(group: Option<GroupId>, epoch: Option<u64>, id: CycleId) -> 
     tracing::error_span!(parent: None, "cycle", group, epoch, cycle = ?id)
 }
 
-impl Handle {
+impl Service<'_> {
     /// The group and the epoch are omitted once the member has forgotten them.
     pub(super) fn cycle_span(&self, id: CycleId) -> Span {
-        let state = self.state();
+        let state = self.policy.state();
         cycle(state.member.group_of(id), state.member.epoch_of(id), id)
     }
 
     /// The span of an invoice, which can settle the rebates of cycles in several groups.
     pub(super) fn rebate_span(&self, hash: PaymentHash) -> Span {
-        let cycles = self.state().member.billed_cycles(hash);
+        let cycles = self.policy.state().member.billed_cycles(hash);
         tracing::error_span!(parent: None, "rebate", ?cycles)
     }
 }

@@ -1,0 +1,221 @@
+//! The part of the service that runs once for each group: its roster, its planner and its turns.
+
+use super::actions::{AfterPoll, Continuation};
+use super::planning::GroupPlanner;
+use super::private::Sharing;
+use super::reports::{GroupReports, Reports};
+use crate::clock::{self, Clock};
+use crate::group::cycles::groups::JoinedGroup;
+use crate::group::cycles::policy::{BidResult, CyclePolicy, Offering, SharedGroupState};
+use debal_cycles::participant::{Action, GroupReading, Participant, Update};
+use debal_cycles::{Capability, CycleId, GroupId, NodeKey, PlanRequest};
+use debal_keeper::graph::GraphCache;
+use debal_rebalance::belief::FADE_S;
+use debal_rebalance::engine::pay::Order;
+use debal_types::ChannelId;
+use futures::future::{FutureExt as _, LocalBoxFuture};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::{Duration, Instant};
+use tracing::Instrument as _;
+
+pub(super) struct GroupService<'a> {
+    pub(super) policy: &'a CyclePolicy,
+    pub(super) reports: GroupReports<'a>,
+    pub(super) group: JoinedGroup,
+    pub(super) state: SharedGroupState,
+    pub(super) planner: GroupPlanner,
+    pub(super) sharing: Sharing,
+    pub(super) clock: Clock,
+    values_scarcity: bool,
+    values_payments: bool,
+    pub(super) offering: Offering<'a>,
+    /// When each node was last seen to be foreign to this group.
+    foreign_at: BTreeMap<NodeKey, Instant>,
+    /// The participant's actions that the service has yet to execute.
+    pub(super) actions: VecDeque<Action>,
+    /// The tasks that the service has yet to take.
+    pub(super) spawned: Vec<LocalBoxFuture<'a, Option<Continuation>>>,
+    /// The same for the work that needs a poll.
+    pub(super) awaiting_poll: Vec<AfterPoll>,
+    /// The payments of the cycles that we may open.
+    pub(super) orders: BTreeMap<CycleId, Order>,
+}
+
+impl<'a> GroupService<'a> {
+    pub(super) fn start(
+        policy: &'a CyclePolicy,
+        reports: &'a Reports,
+        group: JoinedGroup,
+        planner: GroupPlanner,
+    ) -> Self {
+        let me = group.view.me;
+        let state = SharedGroupState::default();
+        state.lock().participant = Participant::new(me, Some(group.view.id), 0);
+        state.lock().regrouped_at = Some(Instant::now());
+        policy.state().groups.insert(group.view.id, state.clone());
+        policy.state().member.set_key(me);
+
+        Self {
+            policy,
+            reports: reports.add_group(group.view.id),
+            group,
+            state,
+            planner,
+            sharing: Sharing::default(),
+            clock: Clock::start(),
+            values_scarcity: false,
+            values_payments: false,
+            offering: Offering::new(policy),
+            foreign_at: BTreeMap::new(),
+            actions: VecDeque::new(),
+            spawned: Vec::new(),
+            awaiting_poll: Vec::new(),
+            orders: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn stop(self) {
+        self.report_stop();
+        let mut state = self.policy.state();
+        state.groups.remove(&self.id());
+        state.member.leave_group(self.id());
+    }
+
+    pub(super) const fn id(&self) -> GroupId {
+        self.group.view.id
+    }
+
+    pub(super) fn spawn(&mut self, task: impl Future<Output = ()> + 'a) {
+        self.spawned.push(Box::pin(task.map(|()| None).in_current_span()));
+    }
+
+    /// The remaining time of the group's epoch.
+    pub(super) fn epoch_left(&self) -> Duration {
+        self.group.view.epoch_ends.saturating_duration_since(Instant::now())
+    }
+
+    /// Takes the group's newest roster, leader and list. `all` has the node's groups.
+    pub(super) fn follow(&mut self, group: JoinedGroup, all: &[JoinedGroup]) {
+        let trust = &self.policy.trust;
+        if trust.trusted_members(&group) != trust.trusted_members(&self.group) {
+            // A listed node has joined, and the loans must name it.
+            self.policy.approvals.wake();
+
+            let mut state = self.state.lock();
+            state.participant.note_new_partners(self.clock.now());
+            state.regrouped_at = Some(Instant::now());
+        }
+
+        self.values_scarcity = group.agrees_on(Capability::Scarcity, all);
+        self.values_payments = group.agrees_on(Capability::Demand, all);
+        self.group = group;
+        self.update_private_channels();
+    }
+
+    /// The nodes that only the other lists and rosters have (M5). One that has left them counts
+    /// until the bounds on its channels have expired.
+    pub(super) fn foreign_nodes(&mut self) -> BTreeSet<NodeKey> {
+        let own = self.group.nodes();
+        let all = self.policy.groups.assignment().nodes();
+
+        self.foreign_at.extend(all.into_iter().map(|node| (node, Instant::now())));
+        self.foreign_at.retain(|node, at| !own.contains(node) && at.elapsed().as_secs() < FADE_S);
+        self.foreign_at.keys().copied().collect()
+    }
+
+    pub(super) fn tick(&mut self) {
+        self.update_private_channels();
+        self.offering.withdraw_outdated(&self.group);
+        self.report_tick();
+    }
+
+    pub(super) fn reading(&self) -> GroupReading {
+        let view = &self.group.view;
+        let online = view.members.iter().filter(|member| member.online);
+        let capabilities = view.members.iter().map(|member| (member.key, member.capabilities));
+
+        GroupReading {
+            epoch: view.epoch,
+            length_ms: view.epoch_ms,
+            remaining_ms: u64::try_from(self.epoch_left().as_millis()).unwrap_or(u64::MAX),
+            leader: view.leader,
+            members: self.group.roster(),
+            online: online.map(|member| member.key).collect(),
+            capabilities: capabilities.collect(),
+            values_scarcity: self.values_scarcity,
+            values_payments: self.values_payments,
+            is_forming: self.group.link.is_forming(),
+        }
+    }
+
+    /// Passes news to the estimator.
+    pub(super) fn learn(&mut self, update: Update, graph: &GraphCache) {
+        match update {
+            Update::Summary { member, summary } => self.planner.learn_summary(member, summary),
+            Update::Refresh { member, summary } => {
+                if member == self.group.view.me {
+                    self.state.lock().refresh_published(&summary);
+                }
+                self.planner.learn_balances(member, summary);
+            }
+            Update::Outcome { cycle, outcome } => self.planner.learn_outcome(cycle, outcome),
+            Update::Loans { .. } => {}
+            Update::RefusedChannels { opener, refused } => {
+                // Either graph may be the outdated one.
+                refused.channels().iter().for_each(|channel| graph.suspect(channel.0));
+                self.planner.learn_refused(opener, refused);
+            }
+            Update::PrivateChannels => {
+                self.planner.set_private_graph(self.private_graph());
+                self.sharing.is_unsaved = true;
+            }
+        }
+    }
+
+    pub(super) fn share_stuck_cycles(&self) {
+        let cycles = self.policy.state().member.stuck_cycles(clock::unix_ms());
+        self.planner.set_stuck_cycles(cycles, self.policy.trust.trusted_members(&self.group));
+    }
+
+    /// Returns the unserved needs to the manager, with the prices that cycles would have needed.
+    pub(super) fn end_turn(&mut self) {
+        let policy = self.policy;
+        let id = self.id();
+        let epoch = self.state.lock().published.as_ref().map_or(0, |summary| summary.epoch);
+
+        let corrections = policy.with_member(id, |member| member.corrections());
+        let mut bids = self.offering.end_turn(&self.group, epoch);
+
+        let foreign = self.foreign_nodes();
+        let synced = self.planner.sync(foreign);
+        let leader = self.leader_of(epoch).unwrap_or(self.group.view.me);
+        let is_open = !corrections.is_empty() || !bids.iter().all(BidResult::is_served);
+        let needed = is_open.then(|| self.planner.needed_bids(self.known_request(epoch), leader));
+        let reports = self.reports.clone();
+        self.spawn(async move {
+            reports.calibration(synced.await.ok());
+            // Only now do the node's own payments know what this epoch's cycles have shown.
+            policy.approvals.wake();
+
+            if let Some(needed) = needed {
+                let Ok(needed_ppm) = needed.await else { return };
+                let needed_ppm = policy.with_member(id, |member| {
+                    member.note_needed_prices(&needed_ppm);
+                    let by_own_id =
+                        |(id, ppm): (ChannelId, u32)| Some((member.offers().own_id(id)?, ppm));
+                    needed_ppm.into_iter().filter_map(by_own_id).collect()
+                });
+                bids.iter_mut().for_each(|bid| bid.set_needed(&needed_ppm));
+            }
+            reports.bids(bids);
+        });
+    }
+
+    pub(super) fn leader_of(&self, epoch: u64) -> Option<NodeKey> {
+        self.state.lock().participant.leader_of(epoch)
+    }
+
+    pub(super) fn known_request(&self, epoch: u64) -> PlanRequest {
+        self.state.lock().participant.known_request(epoch)
+    }
+}

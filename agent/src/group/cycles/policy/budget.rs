@@ -1,0 +1,96 @@
+//! The budget that cycles share with the node's own payments, and the member's inputs under it.
+
+use super::{CyclePolicy, State};
+use crate::clock;
+use crate::group::cycles::{DAY_MS, HOUR_MS};
+use debal_cycles::{Conditions, GroupId, Input, Member, Step};
+use debal_keeper::payback;
+use debal_liquidity::{Book, Method, Policy, Spent};
+use std::collections::BTreeSet;
+
+impl CyclePolicy {
+    /// Gives the member an input from the group `source`, or one that concerns the whole node.
+    /// The caller must journal the step's records before it executes the effects.
+    pub(crate) fn handle(&self, source: Option<GroupId>, input: Input) -> Step {
+        self.with_budget(|state| {
+            if let Input::InvoicePaid(hash) | Input::RebatePaid(hash, _) = input {
+                state.rebate_hashes.insert(hash);
+            }
+            let handle = |member: &mut Member| member.handle(input, clock::unix_ms());
+            let step = match source {
+                Some(group) => state.member.in_group(group, handle),
+                None => handle(&mut state.member),
+            };
+            state.failed.remember(&step.effects);
+            step
+        })
+    }
+
+    /// Runs `act` with the member's conditions up to date, and books what it reserves. The approval
+    /// queue stays locked throughout, so no other method can reserve the same budget.
+    pub(crate) fn with_budget<T>(&self, act: impl FnOnce(&mut State) -> T) -> T {
+        let (policy, now_ms) = (self.approvals.policy(), clock::unix_ms());
+        let mut conditions = Conditions::default();
+        conditions.paused = self.approvals.is_paused() || *self.stop.borrow();
+        conditions.read_only = self.is_read_only();
+        conditions.online = self.groups.online();
+        conditions.disconnected = &self.groups.members_where(|_| true)
+            - &self.groups.members_where(|member| member.connected);
+        conditions.has_several_groups = self.groups.membership_count() > 1;
+        conditions.has_lost_records = self.groups.has_lost_records();
+        self.approvals.book(|book| {
+            let mut state = self.state();
+            let mirror = |book: &mut debal_keeper::Book, state: &State| {
+                let spent = spent(&state.member, now_ms);
+                // A book that cannot be written allows nothing.
+                book.update(|book| {
+                    book.mirror_cycle_fees(spent);
+                    payback::mirror_cycles(book, &state.member, &policy, now_ms / 1_000);
+                    let is_trusted = |creditor| self.trust.is_trusted_anywhere(creditor);
+                    payback::mirror_rebate_fees(book, &state.member, is_trusted, now_ms / 1_000);
+                    allowance(book, &policy, now_ms / 1_000)
+                })
+                .unwrap_or_default()
+            };
+            let refilling;
+            (conditions.budget_msat, refilling) = mirror(book, &state);
+            if let Some(pass) = &state.pass {
+                let offers = pass.offers.peers.iter();
+                let busy =
+                    offers.filter(|(_, it)| it.channels.iter().any(|id| refilling.contains(&id.0)));
+                conditions.busy =
+                    busy.map(|(peer, _)| *peer).chain(state.held.values().copied()).collect();
+            }
+            // `act` may replace the published offers with those of the last pass.
+            let next = state.pass.iter().flat_map(|pass| &pass.offers.peers);
+            let offers = state.member.all_offers().flat_map(|offers| &offers.peers).chain(next);
+            conditions.payback = payback::cycle_room(book.read(), &policy, offers, now_ms / 1_000);
+            conditions.opens_only = book.read().exceeds_rebate_fees(&policy, now_ms / 1_000);
+            state.member.set_conditions(conditions);
+            let result = act(&mut state);
+            mirror(book, &state);
+            result
+        })
+    }
+
+    /// The cost of cycles in the last hour and day, including those in flight.
+    pub(crate) fn spent(&self) -> Spent {
+        spent(&self.state().member, clock::unix_ms())
+    }
+}
+
+fn spent(member: &Member, now_ms: u64) -> Spent {
+    let over = |span_ms| member.spent_msat(now_ms.saturating_sub(span_ms));
+    Spent::new(over(HOUR_MS), over(DAY_MS))
+}
+
+/// The budget available to cycles, and the channels that other methods are rebalancing.
+fn allowance(book: &Book, policy: &Policy, now_s: u64) -> (u64, BTreeSet<u64>) {
+    // An approved price is set aside for cycles, so it does not count against them.
+    let mut others = book.clone();
+    let (approved, refilling): (Vec<_>, Vec<_>) =
+        book.reservations().partition(|it| it.method == Method::Cycle);
+    approved.iter().for_each(|it| others.finish(it.id, debal_liquidity::Outcome::Released, now_s));
+    let left = others.remaining(&policy.limits, Method::Cycle, "", now_s);
+    (left.msat, refilling.iter().map(|it| it.channel).collect())
+}

@@ -1,0 +1,60 @@
+//! One group's participant, and what this node has published to that group.
+
+use crate::group::link::GroupView;
+use debal_cycles::Summary;
+use debal_cycles::lending::Lending;
+use debal_cycles::participant::{Latest, Participant, SharedChannels};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+pub(crate) struct GroupState {
+    /// Only the driver's thread gives it inputs.
+    pub(crate) participant: Participant,
+    /// The summary that was last published.
+    pub(crate) published: Option<Summary>,
+    /// The last change of the trusted members or of their terms; `None` before the group runs.
+    pub(crate) regrouped_at: Option<Instant>,
+}
+
+/// A group that the driver has not begun to run, and of which it knows nothing.
+impl Default for GroupState {
+    fn default() -> Self {
+        Self {
+            participant: Participant::new([0; 33].into(), None, 0),
+            published: None,
+            regrouped_at: None,
+        }
+    }
+}
+
+impl GroupState {
+    pub(crate) const fn latest(&self) -> &Latest {
+        self.participant.latest()
+    }
+
+    pub(crate) const fn private(&self) -> &SharedChannels {
+        self.participant.private_channels()
+    }
+
+    /// Replaces the published summary by that of our refresh, which has no observations.
+    pub(crate) fn refresh_published(&mut self, summary: &Summary) {
+        let observations = self.published.take().unwrap_or_default().observations;
+        self.published.insert(summary.clone()).observations = observations;
+    }
+
+    /// The loans that were published with the last summary.
+    pub(crate) fn own_lending(&self, view: &GroupView) -> Option<&Lending> {
+        let epoch = self.published.as_ref()?.epoch;
+        self.latest().lending.get(&view.me).filter(|lending| lending.epoch() == epoch)
+    }
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct SharedGroupState(Arc<Mutex<GroupState>>);
+
+impl SharedGroupState {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, GroupState> {
+        // Every change under this lock is complete in itself.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,144 @@
+//! Decides what the node offers, lends and spends in cycles, and whom it trusts.
+//!
+//! The liquidity manager and the driver both call it, from their own threads. So it keeps the
+//! `Member` and each group's `Participant`, which the driver gives their inputs, under its locks.
+
+mod budget;
+mod customers;
+mod group_state;
+mod offers;
+mod own_payments;
+mod passes;
+mod private;
+mod rebates;
+mod trust;
+mod turns;
+mod unserved;
+
+pub(super) use customers::CustomerForwards;
+pub(super) use group_state::{GroupState, SharedGroupState};
+pub(super) use offers::Offering;
+pub(super) use private::OwnChannel;
+pub(super) use rebates::{Unsettled, approval_id};
+pub(super) use trust::{Standing, TrustChange};
+pub(super) use turns::Pause;
+pub(super) use unserved::BidResult;
+
+use super::groups::NodeGroups;
+use crate::config::ConfigError;
+use crate::liquidity::Context;
+use debal_cycles::{GroupId, Member, NodeKey};
+use debal_keeper::ApprovalQueue;
+use debal_rebalance::rebates::RebateNode;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+use tokio::sync::watch;
+
+/// The operator's settings, trust and budget, as they apply to the cycles of all groups.
+pub(crate) struct CyclePolicy {
+    state: Mutex<State>,
+    pub(super) groups: NodeGroups,
+    pub(super) approvals: Arc<ApprovalQueue>,
+    pub(super) trust: trust::TrustStore,
+    pub(super) node: Arc<dyn RebateNode>,
+    pub(super) started_at: Instant,
+    /// Whether the agent is stopping, and so begins no cycle.
+    pub(super) stop: watch::Sender<bool>,
+}
+
+/// The member, and all that must change together with it.
+pub(crate) struct State {
+    /// Only the driver's thread gives the member an input, so the journal has its records in order.
+    pub(super) member: Member,
+    pub(super) groups: BTreeMap<GroupId, SharedGroupState>,
+    /// The node's announced channels, as of the last pass.
+    pub(super) public: BTreeSet<u64>,
+    /// The creditors that our node has failed to pay since the operator last settled.
+    pub(super) unroutable: BTreeSet<NodeKey>,
+    /// The error that stopped the driver, if any.
+    pub(super) failure: Option<String>,
+    /// The channel that another method is about to rebalance, and its peer.
+    held: BTreeMap<u64, NodeKey>,
+    pass: Option<Arc<offers::Pass>>,
+    /// The inputs of the pass that is under way.
+    pass_inputs: Option<offers::PassInputs>,
+    list_change: Option<own_payments::ListChange>,
+    turns: turns::Turns,
+    /// The reloads that have changed no list. Any setting can enter a price, so they end
+    /// all offers.
+    reloads: u64,
+    /// Channels whose bids an epoch's plans have seen, until the manager takes note.
+    planned: BTreeSet<u64>,
+    failed: customers::FailedCycles,
+    /// The rebates that the books do not know as such yet.
+    rebate_hashes: BTreeSet<[u8; 32]>,
+}
+
+impl State {
+    fn new(member: Member) -> Self {
+        Self {
+            member,
+            groups: BTreeMap::new(),
+            public: BTreeSet::new(),
+            unroutable: BTreeSet::new(),
+            failure: None,
+            held: BTreeMap::new(),
+            pass: None,
+            pass_inputs: None,
+            list_change: None,
+            turns: turns::Turns::default(),
+            reloads: 0,
+            planned: BTreeSet::new(),
+            failed: customers::FailedCycles::default(),
+            rebate_hashes: BTreeSet::new(),
+        }
+    }
+}
+
+impl CyclePolicy {
+    /// Reads the stored trust, and books the journal's cycles in the budget.
+    pub(super) fn open(
+        Context { node, store, feed, .. }: &Context,
+        groups: NodeGroups,
+        approvals: Arc<ApprovalQueue>,
+        member: Member,
+    ) -> Result<Self, ConfigError> {
+        let policy = Self {
+            state: Mutex::new(State::new(member)),
+            node: node.rebates()?.into(),
+            trust: trust::TrustStore::open(store.directory.clone(), feed.clone(), &groups.config()),
+            groups,
+            approvals,
+            started_at: Instant::now(),
+            stop: watch::Sender::new(false),
+        };
+        policy.with_budget(|_| ());
+        Ok(policy)
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+        // Every change under this lock is complete in itself.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Runs `act` on the member, with the offers and the epoch of one group selected.
+    pub(super) fn with_member<T>(&self, group: GroupId, act: impl FnOnce(&mut Member) -> T) -> T {
+        self.state().member.in_group(group, act)
+    }
+
+    /// Empty for a group that the driver has not begun to run.
+    pub(super) fn group_state(&self, id: GroupId) -> SharedGroupState {
+        self.state().groups.get(&id).cloned().unwrap_or_default()
+    }
+
+    /// Whether a cycle of ours has not ended.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.state().member.in_flight().next().is_some()
+    }
+
+    /// Begins nothing new, and cancels the payments that are under way.
+    pub(super) fn request_stop(&self) {
+        self.stop.send_replace(true);
+    }
+}

@@ -1,0 +1,111 @@
+//! Keeps the node's own payments from buying what a cycle is moving, or is about to move for free.
+
+use super::CyclePolicy;
+use crate::group::cycles::groups::JoinedGroup;
+use crate::liquidity::MethodKind;
+use debal_cycles::{Attempt, NodeKey};
+use debal_liquidity::{Proposal, Reason};
+use debal_types::ChannelId;
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+/// The time that members get to agree on a private channel, and for a pass to offer it (G33).
+const AGREEMENT_TIME: Duration = Duration::from_secs(60);
+/// The pass after a reload can come before the ring of a changed list has begun to form.
+const LIST_START_TIME: Duration = Duration::from_secs(5);
+const AWAITS_MEMBERS: &str = "the members are forming their group, or agreeing on a channel";
+
+/// The nodes on the lists that a reload has added or edited.
+pub(super) struct ListChange {
+    pub(super) nodes: BTreeSet<NodeKey>,
+    pub(super) at: Instant,
+}
+
+impl CyclePolicy {
+    /// Keeps cycles from a channel and its parallel ones, while another method rebalances it.
+    pub(crate) fn hold(&self, channel: u64) -> Result<(), Reason> {
+        if self.awaits_members(channel) {
+            let text = AWAITS_MEMBERS.to_owned();
+            return Err(Reason::Unavailable { method: MethodKind::Cycle, text });
+        }
+        if self.has_left_scope(channel) {
+            self.approvals.wake();
+            let text = "the goal no longer covers this channel".to_owned();
+            return Err(Reason::Unavailable { method: MethodKind::Cycle, text });
+        }
+        self.with_budget(|state| {
+            let peers = state.pass.iter().flat_map(|pass| &pass.offers.peers);
+            let peer = peers
+                .filter(|it| it.1.channels.contains(&ChannelId(channel)))
+                .map(|it| *it.0)
+                .next();
+            let refills = |it: &Attempt| Some(it.peers[0]) == peer || it.channels[0].0 == channel;
+            if state.member.in_flight().any(refills) {
+                return Err(Reason::InProgress(MethodKind::Cycle));
+            }
+            if let Some(peer) = peer {
+                state.held.insert(channel, peer);
+            }
+            Ok(())
+        })
+    }
+
+    pub(crate) fn release(&self, channel: u64) {
+        self.state().held.remove(&channel);
+    }
+
+    /// Revises the decisions on proposals that `hold` will refuse, so that no view announces them.
+    pub(crate) fn defer_to_members(&self, proposals: &[Proposal]) {
+        let channels = proposals.iter().map(|proposal| proposal.need.channel);
+        for channel in channels.filter(|channel| self.awaits_members(*channel)) {
+            self.approvals.revise_decision(channel, &[], AWAITS_MEMBERS);
+        }
+    }
+
+    fn peer_of(&self, channel: u64) -> Option<NodeKey> {
+        self.own_channels(&[channel]).first().map(|own| own.peer.into())
+    }
+
+    /// Whether an own payment into a channel would buy what is about to be free.
+    fn awaits_members(&self, channel: u64) -> bool {
+        let Some(peer) = self.peer_of(channel) else {
+            return self.groups.links.all().iter().any(|link| link.is_forming());
+        };
+
+        let is_newly_listed = (self.state().list_change.as_ref()).is_some_and(|change| {
+            change.at.elapsed() < LIST_START_TIME && change.nodes.contains(&peer)
+        });
+        if is_newly_listed || self.groups.is_home_forming(peer) {
+            return true;
+        }
+
+        let Some(slot) = self.groups.assignment().home(peer) else { return false };
+        let Some(home) = self.groups.get(slot) else {
+            // Its session has yet to start.
+            return self.started_at.elapsed() < AGREEMENT_TIME
+                && self.trust.is_trusted_anywhere(peer);
+        };
+        self.awaits_loans(&home, peer, channel)
+    }
+
+    /// Whether the members of `home` may still offer a loan for a channel. Bids and own payments
+    /// both wait for that (G33).
+    pub(super) fn awaits_loans(&self, home: &JoinedGroup, peer: NodeKey, channel: u64) -> bool {
+        let is_private = !self.state().public.contains(&channel);
+        let regrouped_at = self.group_state(home.view.id).lock().regrouped_at;
+        // A proposal can be from a pass before the last member joined.
+        let may_join_loans =
+            home.link.ring().is_some() || (is_private && self.shares_private_channels());
+        may_join_loans
+            && regrouped_at.is_none_or(|at| at.elapsed() < AGREEMENT_TIME)
+            && self.trust.trusted_members(home).contains(&peer)
+    }
+
+    /// Whether the goal has ceased to cover a channel since the last pass.
+    fn has_left_scope(&self, channel: u64) -> bool {
+        self.peer_of(channel).is_some_and(|peer| {
+            self.approvals.policy().members.contains(&<[u8; 33]>::from(peer))
+                && !self.peers_in_scope().contains(&peer)
+        })
+    }
+}

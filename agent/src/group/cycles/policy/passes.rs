@@ -1,0 +1,244 @@
+//! The groups' part in a pass of the liquidity manager: its settings, its terms and its result.
+
+use super::CyclePolicy;
+use super::offers::{OfferLimits, Pass, PassInputs};
+use super::own_payments::ListChange;
+use super::trust::Occasion;
+use crate::config::GroupConfig;
+use crate::group::DEFAULT_EPOCH_MS;
+use crate::group::assignment::Access;
+use crate::group::cycles::groups::{JoinedGroup, List, listed_keys};
+use crate::liquidity::group_terms;
+use debal_cycles::{Attempt, NodeKey};
+use debal_keeper::graph::PlanningGroup;
+use debal_keeper::lending::{Corrections, FormingRing, GroupSupport, Partners, PeerSupport};
+use debal_keeper::{GroupOffers, GroupTerms, note_cycle_purchases};
+use debal_liquidity::{Goal, GoalScope, Mode};
+use debal_types::ChannelId;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Instant;
+
+/// A member's last loans guide our own payments for this many epochs, as while its agent restarts.
+const LOANS_KEPT_EPOCHS: u64 = 12;
+
+impl CyclePolicy {
+    /// Applies reloaded settings. Returns the mode of cycles, if the node is in a running group.
+    pub(crate) fn reconfigure(&self, fresh: GroupConfig) -> Option<Mode> {
+        self.trust.configure(&fresh, Occasion::Reload);
+        let shared_before = self.shares_private_channels();
+        let before = self.groups.config.send_replace(fresh.clone());
+        let groups = self.groups.running();
+        self.follow_rosters(&groups);
+
+        let has_new_sharing = self.shares_private_channels() != shared_before;
+        let mut changed = fresh.rings.to_vec();
+        changed.retain(|ring| !before.rings.contains(ring));
+
+        let mut state = self.state();
+        state.member.set_credit_limits(fresh.credit);
+        state.reloads += u64::from(fresh.rings == before.rings);
+        if !changed.is_empty() {
+            state.list_change =
+                Some(ListChange { nodes: listed_keys(&changed).collect(), at: Instant::now() });
+        }
+        for group in state.groups.values().filter(|_| has_new_sharing) {
+            group.lock().regrouped_at = Some(Instant::now());
+        }
+        (!groups.is_empty()).then(|| fresh.cycle_mode())
+    }
+
+    /// Tells the budget what cycles have paid for, so that it is not sold for less, and tells the
+    /// manager's policy whom the goal covers.
+    pub(crate) fn prepare_pass(&self) {
+        // A budget that cannot be written fails the pass.
+        let _ = self.approvals.update(|book| note_cycle_purchases(book, &self.state().member));
+        self.update_goal_scope();
+        self.approvals.set_forming_ring(self.forming_ring());
+    }
+
+    /// The groups' input to a pass; `None` outside any group.
+    pub(crate) async fn pass_terms(&self) -> Option<GroupTerms> {
+        let groups = self.groups.running();
+        if groups.is_empty() {
+            return None;
+        }
+
+        let config = self.groups.config();
+        let limits = OfferLimits::of(&config, self.state().reloads);
+        let mut terms = group_terms(&config);
+        let mut private = BTreeSet::<ChannelId>::new();
+        for group in self.state().groups.values() {
+            private.extend(group.lock().private().own_names.keys());
+        }
+        // No announced channel becomes private, so the last list serves if this reading fails.
+        if let Ok(public) = self.node.public_channels().await {
+            self.state().public = public;
+        }
+        let public = self.state().public.clone();
+        terms.public = private.iter().map(|own| own.0).chain(public).collect();
+
+        terms.partners = self.partners(&groups);
+        terms.support = self.peer_support(&groups);
+        terms.has_partners =
+            groups.iter().any(|group| self.group_support(group) != GroupSupport::None);
+
+        let mut state = self.state();
+        state.pass_inputs = Some(PassInputs { limits, private });
+        // No turn ends once the service has stopped, so needs must not wait for one.
+        terms.has_partners &= state.failure.is_none();
+        let recent = state.member.committed_since(0).chain(state.member.in_flight());
+        let cost = |it: &Attempt| {
+            (it.peers[0], it.started_ms / 1_000, u64::try_from(it.cost_msat()).unwrap_or(0))
+        };
+        terms.costs = recent.map(cost).collect();
+        Some(terms)
+    }
+
+    /// Keeps a pass's offers for the groups. Returns `false` if no pass has had the groups' terms.
+    pub(crate) fn accept_pass(&self, offers: &GroupOffers, started_ms: u64) -> bool {
+        let Some(inputs) = self.state().pass_inputs.clone() else { return false };
+        let pass = Pass { offers: offers.clone(), inputs, started_ms };
+        self.state().pass = Some(Arc::new(pass));
+        true
+    }
+
+    pub(crate) fn planning_group(&self) -> Option<PlanningGroup> {
+        let groups = self.groups.running();
+        let me = groups.first()?.view.me;
+        let online = self.groups.members_where(|member| member.online && member.key != me);
+
+        let members = online.into_iter().map(Into::into).collect();
+        Some(PlanningGroup { members, epoch_s: shortest_epoch_s(&groups)? })
+    }
+
+    /// Tells the policy which peers are trusted, if the scope of the goal depends on that.
+    fn update_goal_scope(&self) {
+        let policy = self.approvals.policy();
+        let mut members = BTreeSet::new();
+        if policy.goal_scope == GoalScope::Members {
+            members = self.peers_in_scope().into_iter().map(Into::into).collect();
+        }
+
+        if policy.members != members {
+            self.approvals.update_policy(|policy| policy.members = members);
+        }
+    }
+
+    /// The peers that the goal covers under the scope `members`. A ring that the node has left
+    /// adds none.
+    pub(crate) fn peers_in_scope(&self) -> BTreeSet<NodeKey> {
+        let mut rings = self.groups.rings().to_vec();
+        for link in self.groups.links.all().iter().filter(|link| link.is_withdrawn()) {
+            let left = link.last_listed_keys();
+            rings.retain(|ring| ring.members.iter().map(|node| &node.key).ne(&left));
+        }
+
+        let listed = listed_keys(&rings).filter(|node| self.trust.is_trusted_anywhere(*node));
+        let groups = self.groups.running();
+        listed.chain(groups.iter().flat_map(|group| self.trust.trusted_members(group))).collect()
+    }
+
+    fn forming_ring(&self) -> FormingRing {
+        let config = self.groups.config();
+        let lends = config.goal == Goal::Balance && config.cycle_mode() != Mode::Observe;
+        let forming = self.groups.links.all().into_iter().filter(|link| lends && link.is_forming());
+        let lists: Vec<List> = forming.map(|link| List::of(&link, &config.rings)).collect();
+
+        FormingRing {
+            nodes: lists.iter().flat_map(List::keys).collect(),
+            epoch_s: shortest_epoch_s(&self.groups.running()).unwrap_or(DEFAULT_EPOCH_MS / 1_000),
+        }
+    }
+
+    /// The progress of each open request, in its peer's home alone (M3).
+    pub(super) fn corrections(&self) -> Corrections {
+        let assignment = self.groups.assignment();
+        let mut all = Corrections::new();
+        for JoinedGroup { link, view, .. } in self.groups.running() {
+            let mut own = self.state().member.in_group(view.id, |member| member.corrections());
+            own.retain(|peer, _| assignment.home(*peer) == Some(link.slot()));
+            all.extend(own);
+        }
+        all
+    }
+
+    /// The members of all groups. Each group later keeps its own part of the pass.
+    pub(crate) fn partners(&self, groups: &[JoinedGroup]) -> Partners {
+        let mut partners = Partners::default();
+        if self.groups.config().goal != Goal::Balance {
+            return partners;
+        }
+
+        for group in groups {
+            let trusted = self.trust.trusted_members(group);
+            let state = self.group_state(group.view.id);
+            let state = state.lock();
+            for (member, lending) in &state.latest().lending {
+                let is_recent = lending.epoch().abs_diff(group.view.epoch) <= LOANS_KEPT_EPOCHS;
+                if is_recent && trusted.contains(member) {
+                    let known = partners.loans.entry(*member);
+                    known
+                        .and_modify(|known| known.merge(lending))
+                        .or_insert_with(|| lending.clone());
+                    if state.latest().has_partial_loans(*member)
+                        && let Some(summary) = state.latest().summaries.get(member)
+                    {
+                        let named = summary.channels.iter().map(|shared| shared.channel.0);
+                        partners.partial_lenders.entry(*member).or_default().extend(named);
+                    }
+                }
+            }
+            drop(state);
+
+            partners.trusted.extend(trusted);
+            partners.untrusted.extend(group.other_members().map(|member| member.key));
+            partners
+                .revoked
+                .extend(group.nodes().into_iter().filter(|node| self.trust.is_revoked(*node)));
+        }
+
+        partners.untrusted = &partners.untrusted - &partners.trusted;
+        partners.has_old_member = groups.iter().all(JoinedGroup::has_old_member);
+        partners.corrections = self.corrections();
+        partners.epoch_s = shortest_epoch_s(groups).unwrap_or(0);
+        partners
+    }
+
+    fn group_support(&self, group: &JoinedGroup) -> GroupSupport {
+        // After a restart, trusted members must have the time to come online.
+        if !self.trust.trusted_members(group).is_empty() {
+            GroupSupport::Loans
+        } else if group.other_members().any(|member| member.online) {
+            GroupSupport::Bids
+        } else {
+            GroupSupport::None
+        }
+    }
+
+    fn peer_support(&self, groups: &[JoinedGroup]) -> PeerSupport {
+        let assignment = self.groups.assignment();
+        let by_slot: BTreeMap<_, _> =
+            groups.iter().map(|group| (group.link.slot(), self.group_support(group))).collect();
+
+        // A need also waits for another ring's loans, but only its home can end that wait.
+        let support = |node: NodeKey| {
+            let of_home = *by_slot.get(&assignment.home(node)?)?;
+            let can_borrow = by_slot.iter().any(|(slot, support)| {
+                *support == GroupSupport::Loans && assignment.access(*slot, node) != Access::None
+            });
+            Some(if can_borrow { GroupSupport::Loans } else { of_home })
+        };
+
+        let nodes = assignment.nodes().into_iter();
+        let others = assignment.home_of_unlisted().and_then(|slot| by_slot.get(&slot).copied());
+        PeerSupport {
+            listed: nodes.map(|node| (node, support(node).unwrap_or(GroupSupport::None))).collect(),
+            others: others.unwrap_or(GroupSupport::None),
+        }
+    }
+}
+
+fn shortest_epoch_s(groups: &[JoinedGroup]) -> Option<u64> {
+    groups.iter().map(|group| group.view.epoch_ms / 1_000).min()
+}

@@ -2,7 +2,7 @@
 
 use super::{
     Attempt, Balances, Hop, Htlc, Interceptor, Nodes, PAY_LIMIT, PlannedHtlc, came_to_nothing,
-    max_fee_msat, millis_since, rss_bytes,
+    max_fee_msat, millis_since, pay_or_release, rss_bytes,
 };
 use crate::demand::Payment;
 use crate::error::ClusterError;
@@ -224,7 +224,15 @@ pub(crate) async fn pay_over_ldk(
 ) -> PaymentResult {
     let started = Instant::now();
     let paid = match payee.invoice(payment.amount_msat).await {
-        Ok(invoice) => payer.pay(invoice, PAY_LIMIT, max_fee_msat(&payment)).await,
+        Ok(invoice) => {
+            let hash = invoice.hash;
+            let release = || async {
+                if payer.is_abandoned(hash).await == Ok(true) {
+                    drop(payee.cancel_invoice(hash).await);
+                }
+            };
+            pay_or_release(payer.pay(invoice, PAY_LIMIT, max_fee_msat(&payment)), release).await
+        }
         Err(error) => Err(error),
     };
     match paid {

@@ -2,7 +2,7 @@
 
 use super::{
     Attempt, Balances, Hop, Htlc, Interceptor, Nodes, PAY_LIMIT, PlannedHtlc, came_to_nothing,
-    max_fee_msat, millis_since, rss_bytes,
+    max_fee_msat, millis_since, pay_or_release, rss_bytes,
 };
 use crate::demand::Payment;
 use crate::error::ClusterError;
@@ -25,7 +25,6 @@ use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::pin::pin;
 use std::time::{Duration, Instant};
 
 /// The network's name, for lnd and for agents.
@@ -359,20 +358,30 @@ fn audit(found: LndAudit, graph: &Graph) -> ClusterAudit {
     }
 }
 
+/// Whether lnd has given up one of its latest payments, which then has a reason while in flight.
+async fn is_abandoned(payer: &Rest, request: &str) -> bool {
+    let latest = "/v1/payments?include_incomplete=true&reversed=true&max_payments=16";
+    payer.get(latest).await.is_ok_and(|listed| {
+        list(&listed, "payments").any(|payment| {
+            text(payment, "payment_request") == request
+                && !matches!(text(payment, "failure_reason"), "" | "FAILURE_REASON_NONE")
+        })
+    })
+}
+
 /// Asks the payee's node for an invoice and the payer's to pay it.
 async fn pay(payer: Rest, payee: Rest, payment: Payment) -> PaymentResult {
     let started = Instant::now();
     let paid = match payee.invoice(payment.amount_msat).await {
         Ok(invoice) => {
-            let mut paying = pin!(payer.pay(&invoice.request, PAY_LIMIT, max_fee_msat(&payment)));
-            if let Ok(paid) = tokio::time::timeout(PAY_LIMIT, &mut paying).await {
-                paid
-            } else {
-                // lnd would hold the parts that arrived for another minute, when no more can come.
-                // If it refuses, the payment has just arrived, and the payer says so.
-                drop(payee.withdraw(&invoice).await);
-                paying.await
-            }
+            let release = || async {
+                if started.elapsed() > PAY_LIMIT || is_abandoned(&payer, &invoice.request).await {
+                    // If lnd refuses, the payment has just arrived, and the payer reports that.
+                    drop(payee.withdraw(&invoice).await);
+                }
+            };
+            let paying = payer.pay(&invoice.request, PAY_LIMIT, max_fee_msat(&payment));
+            pay_or_release(paying, release).await
         }
         Err(error) => Err(error),
     };

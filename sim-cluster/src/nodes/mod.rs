@@ -21,6 +21,8 @@ use std::time::{Duration, Instant};
 
 /// Time a payer looks for new routes, as lnd does.
 const PAY_LIMIT: Duration = Duration::from_secs(60);
+/// How often a slow payment's sender is asked whether it has given up.
+const ABANDONED_POLL: Duration = Duration::from_millis(500);
 /// Most fee of a payment: a twentieth of its amount, and never less than ten satoshi. The agents'
 /// own payments have the same limit.
 const FEE_MAX_SHARE: u64 = 20;
@@ -138,6 +140,24 @@ pub(crate) async fn audit_at_rest(
             return Ok((audit, figures));
         }
         before = after;
+    }
+}
+
+/// Awaits a payment, and meanwhile runs `release` now and then. A recipient holds the parts that
+/// have arrived for a minute, which is most of a run, so `release` cancels an abandoned invoice.
+async fn pay_or_release<T, F: Future<Output = ()>>(
+    paying: impl Future<Output = T>,
+    release: impl Fn() -> F,
+) -> T {
+    let releasing = async {
+        loop {
+            tokio::time::sleep(ABANDONED_POLL).await;
+            release().await;
+        }
+    };
+    tokio::select! {
+        paid = paying => paid,
+        never = releasing => never,
     }
 }
 

@@ -4,8 +4,8 @@
 use crate::node::{LIMIT, LdkNode};
 use crate::wire::Ready;
 use crate::wire::routing::{
-    ChannelDetails, Graph, History, InvoiceStatus, InvoiceTerms, PaymentStatus, RouteFailure,
-    RouteHtlc, RoutingRequest, SettledForward,
+    ChannelDetails, FailedForward, Graph, History, InvoiceStatus, InvoiceTerms, PaymentStatus,
+    RouteFailure, RouteHtlc, RoutingRequest, SettledForward,
 };
 use debal_htlc::Hold;
 use debal_protocol::htlc::PaymentSecret;
@@ -73,7 +73,7 @@ impl LdkNode {
         self.0.ask(&RoutingRequest::InvoiceState { hash, cancel: false }, LIMIT).await
     }
 
-    /// Cancels such an invoice unless it is paid, and returns its state.
+    /// Cancels an invoice unless it is paid, fails its parts back, and returns its state.
     pub async fn cancel_invoice(&self, hash: LockHash) -> Result<Option<InvoiceStatus>> {
         self.0.ask(&RoutingRequest::InvoiceState { hash, cancel: true }, LIMIT).await
     }
@@ -149,6 +149,18 @@ impl LdkNode {
     #[doc(hidden)]
     pub async fn reset_scorer(&self) -> Result<()> {
         self.0.ask(&RoutingRequest::ResetScorer {}, LIMIT).await
+    }
+
+    /// Waits a while for forwards that fail after a Unix microsecond, and returns them in order.
+    #[doc(hidden)]
+    pub async fn failed_forwards(&self, since_us: u64) -> Result<Vec<FailedForward>> {
+        self.0.ask(&RoutingRequest::FailedForwards { since_us }, LIMIT).await
+    }
+
+    /// Whether the node has given a payment up, and only waits for its parts to return.
+    #[doc(hidden)]
+    pub async fn is_abandoned(&self, hash: LockHash) -> Result<bool> {
+        self.0.ask(&RoutingRequest::IsAbandoned { hash }, LIMIT).await
     }
 
     /// A fault: the node never pays a BOLT 11 invoice again.

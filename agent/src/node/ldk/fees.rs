@@ -1,18 +1,19 @@
-//! An LDK node's policies and settled forwards, from which needs are valued.
+//! An LDK node's policies and forwards, from which needs are valued.
 //!
-//! LDK does not report the amount of a failed forward, so those do not count as demand. The
-//! cluster sets all fees, and fee rules cannot change them. Only the largest HTLC can be set.
+//! The cluster sets all fees, and fee rules cannot change them. Only the largest HTLC can be set.
 
+use crate::clock;
 use async_trait::async_trait;
 use debal_fees::state::{
     Channel, Constraints, Funds, Lack, Node, NodeState, PendingHtlc, Policy, Switches,
 };
 use debal_fees::{Needs, PolicyUpdate, Status};
-use debal_fees_history::ForwardRow;
-use debal_fees_manager::{FeeNode, NodeError, Target};
-use debal_ldk_client::wire::routing::{ChannelDetails, ChannelPolicy, SettledForward};
+use debal_fees_history::{FailedForward, ForwardRow, INSUFFICIENT_BALANCE};
+use debal_fees_manager::{Failures, FeeNode, NodeError, Target};
+use debal_ldk_client::wire::routing::{self, ChannelDetails, ChannelPolicy, SettledForward};
 use debal_ldk_client::{CallError, LdkNode};
 use debal_types::ChannelId;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use std::collections::BTreeMap;
 
 pub(crate) struct LdkFees(pub(crate) LdkNode);
@@ -87,6 +88,18 @@ fn row(forward: SettledForward) -> ForwardRow {
     }
 }
 
+fn failed_row(forward: routing::FailedForward) -> FailedForward {
+    FailedForward {
+        timestamp_ns: signed(forward.failed_us.saturating_mul(1_000)),
+        channel_in: forward.channel_in.0,
+        channel_out: forward.channel_out.0,
+        htlc_in: forward.htlc_in,
+        amount_msat: signed(forward.amount_out_msat),
+        offered_msat: signed(forward.fee_msat),
+        reason: INSUFFICIENT_BALANCE.to_owned(),
+    }
+}
+
 #[async_trait]
 impl FeeNode for LdkFees {
     async fn state(&self, now_s: i64, _: &Needs) -> Result<NodeState, NodeError> {
@@ -119,9 +132,21 @@ impl FeeNode for LdkFees {
         Ok(rows.filter(|row| row.timestamp_ns / 1_000_000_000 <= to_s).collect())
     }
 
-    /// There is no stream of failed forwards to listen to.
-    fn keeps_failures(&self) -> bool {
-        true
+    async fn failures(&self) -> Result<Failures, NodeError> {
+        let node = self.0.clone();
+        let next_batch = move |since_us| {
+            let node = node.clone();
+            async move {
+                let batch = node.failed_forwards(since_us).await.map_err(unavailable)?;
+                let last_us = batch.last().map_or(since_us, |forward| forward.failed_us);
+                Ok::<_, NodeError>(Some((stream::iter(batch).map(failed_row).map(Ok), last_us)))
+            }
+        };
+
+        // The stream must not count as open while the node is down.
+        self.0.about().await.map_err(unavailable)?;
+        let now_us = clock::unix_ms().saturating_mul(1_000);
+        Ok(stream::try_unfold(now_us, next_batch).try_flatten().boxed())
     }
 
     async fn update(&self, _: Target<'_>, _: &PolicyUpdate) -> Result<(), NodeError> {

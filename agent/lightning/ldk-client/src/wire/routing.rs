@@ -79,6 +79,15 @@ pub enum RoutingRequest {
     ClockScale {},
     #[doc(hidden)]
     ResetScorer {},
+    #[doc(hidden)]
+    FailedForwards {
+        since_us: u64,
+    },
+    #[doc(hidden)]
+    IsAbandoned {
+        #[serde(with = "hex32")]
+        hash: LockHash,
+    },
 }
 
 /// The node's sent and received rebalancing payments.
@@ -177,6 +186,21 @@ pub struct SettledForward {
     pub fee_msat: u64,
     /// Settlement time, in Unix microseconds.
     pub settled_us: u64,
+}
+
+/// A forward that has failed for lack of local balance.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedForward {
+    pub channel_in: ChannelId,
+    pub channel_out: ChannelId,
+    /// The HTLC's number in the incoming channel.
+    pub htlc_in: u64,
+    pub amount_out_msat: u64,
+    /// The fee that the forward would have earned.
+    pub fee_msat: u64,
+    /// The time of the failure, in Unix microseconds.
+    pub failed_us: u64,
 }
 
 /// One HTLC of a route.

@@ -10,9 +10,16 @@ use debal_htlc::LightningKey;
 use debal_ldk_client::wire::Closed;
 use debal_ldk_client::wire::routing::{PaymentStatus, SettledForward};
 use debal_protocol::{LockHash, Secret};
-use lightning::events::{ClosureReason, Event, EventsProvider as _};
+use lightning::events::{
+    ClosureReason, Event, EventsProvider as _, HTLCHandlingFailureReason, HTLCHandlingFailureType,
+};
+use lightning::ln::LocalHTLCFailureReason;
 use lightning::ln::types::ChannelId as LdkChannel;
 use std::sync::Arc;
+
+/// LDK's maximum is what the channel can send at present, and not an announced limit.
+const LACK_OF_BALANCE: HTLCHandlingFailureReason =
+    HTLCHandlingFailureReason::Local { reason: LocalHTLCFailureReason::HTLCMaximum };
 
 impl Node {
     /// Takes in everything that LDK has to tell.
@@ -35,6 +42,13 @@ impl Node {
                     outbound_amount_forwarded_msat,
                     total_fee_earned_msat.unwrap_or_default(),
                 ),
+                Event::HTLCHandlingFailed {
+                    prev_channel_id,
+                    failure_type: HTLCHandlingFailureType::Forward { channel_id, .. },
+                    failure_reason: Some(LACK_OF_BALANCE),
+                } => {
+                    self.forward_failed(prev_channel_id, channel_id);
+                }
                 other => self.channel_event(other),
             }
             Ok(())

@@ -1,6 +1,6 @@
 //! Carries the agents' frames as custom messages, over the connections that the node has.
 
-use super::limits::LimitHandler;
+use super::announced_limits::LimitHandler;
 use super::pay::public_key;
 use super::{Node, lock, refused};
 use bitcoin::secp256k1::PublicKey;

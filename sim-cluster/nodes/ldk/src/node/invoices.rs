@@ -168,7 +168,16 @@ impl Node {
         if cancel {
             self.written(store.close(hash, InvoiceStatus::Cancelled))?;
         }
-        Ok(store.issued.get(&hash).map(Issued::status))
+        let status = store.issued.get(&hash).map(Issued::status);
+        drop(store);
+
+        // The parts that have arrived would wait a minute for the rest. A leg has its own rules.
+        let is_leg = lock(&self.legs).get(hash).is_some();
+        if cancel && status != Some(InvoiceStatus::Paid) && !is_leg {
+            self.manager.fail_htlc_backwards(&PaymentHash(hash.0));
+            self.send_out();
+        }
+        Ok(status)
     }
 
     /// The preimage for a payment that has arrived in full. A paid invoice takes its payment again

@@ -11,22 +11,24 @@
 //! | `invoices` | BOLT 11 invoices that it issues and pays |
 //! | `graph` | the public graph and its own policies |
 //! | `funding` | the capacities of announced channels |
-//! | `limits` | the largest HTLC that it announces |
+//! | `announced_limits` | the largest HTLC that it announces |
+//! | `failed_forwards` | the forwards that lacked local balance |
 //! | `open`, `wallet` | channels and coins |
 //! | `frames` | custom messages between agents |
 //! | `events` | what LDK tells |
 //! | `run` | the tasks that keep it going |
 //! | `service` | the node behind its port |
 
+mod announced_limits;
 mod books;
 mod events;
+mod failed_forwards;
 mod frames;
 mod funding;
 mod graph;
 mod intercept;
 mod invoices;
 mod legs;
-mod limits;
 mod open;
 mod pay;
 mod route;
@@ -102,7 +104,7 @@ pub struct Node {
     monitors: Arc<Monitors>,
     peers: Arc<Peers>,
     frames: Arc<FrameHandler>,
-    limits: Arc<limits::LimitHandler>,
+    limits: Arc<announced_limits::LimitHandler>,
     graph: Arc<Graph>,
     routes: Arc<Routes>,
     persister: Arc<Persister>,
@@ -114,6 +116,7 @@ pub struct Node {
     openings: Mutex<HashMap<u128, open::Opening>>,
     payments: Mutex<HashMap<LockHash, pay::Payment>>,
     books: Mutex<Books>,
+    failed_forwards: failed_forwards::FailedForwards,
     invoices: Mutex<invoices::InvoiceStore>,
     addresses: Mutex<HashMap<PublicKey, SocketAddr>>,
     changes: broadcast::Sender<LockHash>,

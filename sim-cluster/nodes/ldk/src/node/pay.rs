@@ -7,7 +7,8 @@ use debal_ldk_client::wire::{Hop, HopFailure, Invoice, Paid, Refusal};
 use debal_protocol::{ChannelId, LockHash};
 use lightning::events::{PathFailure, PaymentFailureReason};
 use lightning::ln::channelmanager::{
-    MIN_FINAL_CLTV_EXPIRY_DELTA, PaymentId, RecipientOnionFields, Retry, RetryableSendFailure,
+    MIN_FINAL_CLTV_EXPIRY_DELTA, PaymentId, RecentPaymentDetails, RecipientOnionFields, Retry,
+    RetryableSendFailure,
 };
 use lightning::routing::gossip::NetworkUpdate;
 use lightning::routing::router::{Path, PaymentParameters, Route, RouteHop, RouteParameters};
@@ -131,6 +132,14 @@ impl Node {
         }
         self.send_out();
         ended.await.or_else(|_| refused("the node stopped; payment status unknown"))
+    }
+
+    /// Whether LDK has given a payment up. The payment only ends once all its parts are back.
+    pub(super) fn is_abandoned(&self, hash: LockHash) -> bool {
+        self.manager.list_recent_payments().iter().any(|payment| {
+            matches!(payment, RecentPaymentDetails::Abandoned { payment_hash, .. }
+                if payment_hash.0 == hash.0)
+        })
     }
 
     /// A part came back.

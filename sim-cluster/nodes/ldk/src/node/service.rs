@@ -98,6 +98,10 @@ impl NodeService {
                 let first = forwards.partition_point(|it| it.settled_us / 1_000 < since_ms);
                 answer(&forwards.get(first..).unwrap_or_default())
             }
+            RoutingRequest::FailedForwards { since_us } => {
+                answer(&node.failed_forwards.after(since_us).await)
+            }
+            RoutingRequest::IsAbandoned { hash } => answer(&node.is_abandoned(hash)),
             RoutingRequest::HoldFromPeer(hold) => answer(&node.hold(hold, true)?),
             RoutingRequest::SendToRoute { hash, payment_secret, htlcs } => {
                 if let Some(first) = htlcs.first() {

@@ -4,12 +4,12 @@
 //! and peers last. Claims that were decided come before the manager's blocks: a leg that can still
 //! be claimed must not go back because the node was away.
 
+use super::announced_limits::{LIMITS, LimitHandler};
 use super::books::Books;
 use super::frames::{FrameHandler, Peers};
 use super::funding::FundingLookup;
 use super::invoices::InvoiceStore;
 use super::legs::{Held, Legs};
-use super::limits::{LIMITS, LimitHandler};
 use super::wallet::Wallet;
 use super::{CHANGES_KEPT, Node, NodeError, Options, Store, lock, random};
 use bitcoin::consensus::encode::deserialize_hex;
@@ -115,6 +115,7 @@ impl Node {
             openings: Mutex::default(),
             payments: Mutex::default(),
             books: Mutex::new(Books::read(&store, ledger)?),
+            failed_forwards: Default::default(),
             invoices: Mutex::new(InvoiceStore::read(&store)?),
             addresses: Mutex::new(peer_addresses(&store)?),
             changes: broadcast::Sender::new(CHANGES_KEPT),

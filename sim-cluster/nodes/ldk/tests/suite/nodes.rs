@@ -305,6 +305,36 @@ async fn a_failed_route_names_its_hop_and_cause() {
     let underpaid = fail(3, 100_000_000, 999).await;
     assert!(matches!(underpaid, (1, FailureCause::Policy(it)) if it.base_msat == 1_000));
     assert_eq!(fail(4, 100_000_000, 1_000).await, (2, FailureCause::Payee));
+
+    // Only the second lacked the forwarder's balance.
+    let reported = network.members[1].node.failed_forwards(0).await.unwrap();
+    let [forward] = reported[..] else { panic!("{reported:?}") };
+    assert_eq!(forward.channel_out, htlc(1, 0, 0).channel);
+    assert_eq!([forward.amount_out_msat, forward.fee_msat], [400_000_000, 1_000]);
+}
+
+#[tokio::test]
+async fn cancelling_the_invoice_of_an_abandoned_payment_frees_its_parts() {
+    let empty = NewChannel { first_msat: 20_000_000, ..even(1, 2) };
+    let (_directory, network) = network(3, &[even(0, 1), empty, even(0, 2)]).await;
+    let [payer, _, payee] = [0, 1, 2].map(|node| network.members[node].node.clone());
+    let invoice = payee.invoice(700_000_000).await.unwrap();
+    let hash = invoice.hash;
+
+    // One part reaches the payee, and the other fails at the empty channel.
+    let cancel = async {
+        let is_abandoned = async || payer.is_abandoned(hash).await.unwrap();
+        wait_for_async("the sender to give up", LIMIT, is_abandoned).await;
+        while is_abandoned().await {
+            payee.cancel_invoice(hash).await.unwrap();
+        }
+    };
+    let (paid, ()) = tokio::join!(payer.pay(invoice, LIMIT, 0), cancel);
+
+    // A part that had timed out would not count as refused.
+    let paid = paid.unwrap();
+    assert_eq!(paid.reason.as_deref(), Some("no_more_routes"));
+    assert!(paid.failures.iter().any(|failure| failure.reason == "payee_refused"), "{paid:?}");
 }
 
 #[tokio::test]

@@ -89,7 +89,7 @@ impl Trap<'_> {
     async fn fail(&mut self, htlc: Htlc, caught: Caught) -> Result<String, ClusterError> {
         let Caught { cycle, hop_to_fail } = caught;
         let testbed = self.testbed;
-        let _paused = testbed.customers.pause().await;
+        let _paused = testbed.customers.pause();
         let before = self.balances_at_rest().await?;
         self.interceptor.fail_at(htlc, hop_to_fail).await?;
         let ended = self.reported(&cycle).await?;

@@ -34,6 +34,8 @@ pub(crate) struct RebalancingFigures {
     pub(crate) settled_htlcs: Option<u64>,
     /// Circular payments that failed; `None` if the nodes do not keep them.
     pub(crate) failed_htlcs: Option<u64>,
+    /// All routing fees of circular payments, before rebates. Earlier reports lack the sum.
+    pub(crate) route_fees_msat: Option<u64>,
     /// The fees that circular payments paid to non-members, and all routing fees of rebates.
     pub(crate) external_fees_msat: u64,
     pub(crate) rebates_paid_msat: u64,
@@ -178,8 +180,11 @@ impl Accounts {
 
     pub(crate) fn figures(&self) -> RebalancingFigures {
         let routes = self.members.iter().flat_map(|member| &member.history.succeeded);
-        let settled_htlcs = Some(routes.map(|route| route.len() as u64).sum());
-        let mut figures = RebalancingFigures { settled_htlcs, ..RebalancingFigures::default() };
+        let settled_htlcs = Some(routes.clone().map(|route| route.len() as u64).sum());
+        let route_fees_msat =
+            Some(routes.flat_map(|route| fees(route)).map(|(_, msat)| msat).sum());
+        let mut figures =
+            RebalancingFigures { settled_htlcs, route_fees_msat, ..RebalancingFigures::default() };
 
         let is_member = |key| self.members.iter().any(|member| member.key == key);
         for member in &self.members {
@@ -374,6 +379,7 @@ mod tests {
             (550, 100)
         );
         assert_eq!(paid.figures().settled_htlcs, Some(3));
+        assert_eq!(paid.figures().route_fees_msat, Some(600));
         assert_eq!(paid.costs_msat().collect::<Vec<_>>(), [50, 50]);
         assert_eq!(violations(&accounts(1_100, 0)), 2, "paid twice");
         assert_eq!(violations(&accounts(0, 0)), 2, "forgotten");

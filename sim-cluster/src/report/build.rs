@@ -7,7 +7,6 @@ use super::data::{
     GossipReport, LightningReport, NodeDetail, Report, SettingsReport, TopologyReport,
 };
 use super::ideal;
-use crate::launch::Backend;
 use crate::measure::{drained, quantile};
 use crate::run::{ArmOutcome, CycleOutcome, CycleSeen, Observations, RunOutcome, RunPlan};
 use std::collections::BTreeMap;
@@ -77,8 +76,7 @@ fn gain(
     knowing: Option<&ArmOutcome>,
     Arms { off, on }: &Arms,
 ) -> GainReport {
-    // LDK and lnd both ask their peer to keep a hundredth of a channel.
-    let reserve_percent = u64::from(plan.backend != Backend::Ledger);
+    let reserve_percent = ideal::reserve_percent(plan);
     let ideal = ideal::delivered(&plan.graph, &plan.first_msat, &plan.payments, reserve_percent);
     let ideal_ratio = ratio(count(ideal), count(plan.payments.len()));
     GainReport {
@@ -227,6 +225,16 @@ fn success_over_time(duration_ms: u64, outcome: &ArmOutcome) -> Vec<(f64, f64)> 
         (all > 0).then(|| (seconds(middle), ratio(delivered, all)))
     };
     (0..=POINTS).filter_map(point).collect()
+}
+
+/// Seconds, and the failed HTLCs of the payments that had been sent by then.
+pub(super) fn failed_htlcs_over_time(duration_ms: u64, outcome: &ArmOutcome) -> Vec<(f64, u64)> {
+    let point = |number: u64| {
+        let at_ms = duration_ms.saturating_mul(number) / POINTS;
+        let sent = outcome.payments.iter().filter(|result| result.payment.at_ms <= at_ms);
+        (seconds(at_ms), sent.map(|result| result.in_vain).sum())
+    };
+    (0..=POINTS).map(point).collect()
 }
 
 fn seconds(ms: u64) -> f64 {

@@ -44,7 +44,10 @@ impl GroupReport {
         self.finished_arms().map(value).collect()
     }
 
-    fn customers<'a>(&'a self, report: &'a Report) -> impl Iterator<Item = &'a ArmReport> {
+    pub(super) fn customers<'a>(
+        &'a self,
+        report: &'a Report,
+    ) -> impl Iterator<Item = &'a ArmReport> {
         self.finished_arms().map(|arm| match arm {
             Arm::Off => &report.arms.off,
             Arm::Alone => &self.arms.alone,
@@ -176,7 +179,7 @@ impl GroupReport {
         let imbalance = |ratio: fn(&[Imbalance]) -> Option<f64>| {
             self.each_arm(|arm| ratio(&arm.imbalance_over_time).map_or("-".to_owned(), percent))
         };
-        vec![
+        let mut rows = vec![
             Row {
                 name: "imbalance before",
                 values: imbalance(|samples| samples.first().map(Imbalance::ratio)),
@@ -200,7 +203,23 @@ impl GroupReport {
                 description: "what the best cycles would leave of that, even without fees, \
                               because none changes a node's total",
             },
-        ]
+        ];
+
+        let between_members = |sample: fn(&[Imbalance]) -> Option<&Imbalance>| {
+            let ratio = |arm| Some(sample(self.figures(arm)?.between_members()?)?.ratio());
+            self.finished_arms().map(|arm| ratio(arm).map(percent)).collect::<Option<Vec<_>>>()
+        };
+        rows.extend(between_members(<[_]>::first).map(|values| Row {
+            name: "between members, before",
+            values,
+            description: "the imbalance of only the channels between two members",
+        }));
+        rows.extend(between_members(<[_]>::last).map(|values| Row {
+            name: "between members, after",
+            values,
+            description: "the same once everything had settled",
+        }));
+        rows
     }
 
     fn member_rows(&self, report: &Report) -> Vec<Row> {
@@ -243,7 +262,7 @@ impl GroupReport {
                               owed at the end",
             },
             Row {
-                name: "lost, msat",
+                name: "funds missing, msat",
                 values: self.each_arm(|arm| arm.lost_msat.to_string()),
                 description: "missing from the channels at the end; anything but 0 is a bug",
             },
@@ -377,6 +396,7 @@ impl GroupReport {
         for column in table.column_iter_mut().skip(1) {
             column.set_cell_alignment(CellAlignment::Right);
         }
+        let verdict = self.verdict_text(report);
         let mut prose = wrapped(&self.introduction(), 0);
         for Explanation { arm, text } in self.explanations(report) {
             prose += &wrapped(&format!("{arm:<10}{text}"), 10);
@@ -395,7 +415,7 @@ impl GroupReport {
             prose += &format!("\n{remarks}");
         }
         format!(
-            "{table}\n\n{prose}\n\
+            "{verdict}\n{table}\n\n{prose}\n\
              {members} members among {nodes} nodes, {payments} payments per arm, {epochs} epochs, \
              {wall_s:.0} s in total\n\
              {checks} checks, {violations} failed",

@@ -48,17 +48,21 @@ impl GroupReport {
 fn requests(timeline: &Timeline, has_goal_balance: bool) -> String {
     let most = timeline.epochs.iter().map(|record| record.requests.len()).max().unwrap_or(0);
     if most == 0 {
-        return "No channel crossed a threshold; to see one do so, add --theta 0.4.".to_owned();
+        return "No member ran low enough to ask for liquidity; for that, add --theta 0.4."
+            .to_owned();
     }
 
     let policy = policy(timeline).unwrap_or_else(|| {
         let cause = match has_goal_balance {
-            true => "the goal balance needs no price",
+            true => "these members lend free of charge",
             false => "rebalancing.policy is not learned, or no channel was below its target",
         };
-        format!("The DRL policy sized none, because {cause}; see {ECONOMY}.")
+        format!("Reinforcement learning chose no amount, because {cause}; see {ECONOMY}.")
     });
-    format!("The thresholds raised up to {most} at a time. {policy}")
+    format!(
+        "Members ask for liquidity when a channel is low or draining, and had up to {most} such \
+         requests at a time. {policy}"
+    )
 }
 
 fn policy(timeline: &Timeline) -> Option<String> {
@@ -71,8 +75,8 @@ fn policy(timeline: &Timeline) -> Option<String> {
     };
 
     Some(format!(
-        "The DRL policy sized {count} requests, at {learned} sat on average. The rule would have \
-         chosen {rule} sat.",
+        "Reinforcement learning chose the amount of {count}, {learned} sat on average. A fixed \
+         rule would have chosen {rule} sat.",
         count = needs.len(),
         learned = mean_sat(|need| need.amount_msat)?,
         rule = mean_sat(|need| need.rule_amount_msat)?,
@@ -80,18 +84,18 @@ fn policy(timeline: &Timeline) -> Option<String> {
 }
 
 fn gossip(timeline: &Timeline, members: usize) -> String {
-    match timeline.epochs.iter().filter(|record| record.summaries >= members).count() {
-        0 => "No epoch brought every member's summary; see a longer --duration without faults."
-            .to_owned(),
-        epochs => {
-            format!("The watched agent held all {members} signed summaries in {epochs} epochs.")
-        }
-    }
+    let complete = timeline.epochs.iter().filter(|record| record.summaries >= members).count();
+    let advice = if complete == 0 { "; try a longer --duration without faults" } else { "" };
+    format!(
+        "Members share their rounded balances in each epoch, which is a round of planning. Those \
+         of all {members} arrived in {complete} epochs{advice}."
+    )
 }
 
 fn election(report: &Report) -> String {
     format!(
-        "{} of {} epochs had a leader by VRF, and {} of the members led.",
+        "A lottery that every member can verify (VRF) picks the leader, who plans. {} of {} epochs \
+         had a leader, and {} of the members had a turn.",
         report.elections.certified,
         report.epochs,
         report.leaders.len(),
@@ -105,8 +109,8 @@ fn engine(report: &Report) -> String {
     }
 
     format!(
-        "Of the planned cycles, {committed} settled on every hop, {rolled_back} rolled back, and \
-         {refused} lacked a member's consent."
+        "A cycle is one circular payment that rebalances several members: {committed} settled, \
+         {rolled_back} failed and moved nothing, and {refused} lacked a member's consent."
     )
 }
 
@@ -114,7 +118,10 @@ fn limits(timeline: &Timeline) -> Option<String> {
     let most = timeline.epochs.iter().map(|record| record.lowered_limits).max()?;
     let last = timeline.epochs.last()?.lowered_limits;
     (most > 0).then(|| {
-        format!("Up to {most} depleted channels announced a lower max_htlc, and {last} at the end.")
+        format!(
+            "Up to {most} depleted channels warned senders by announcing a smaller largest payment \
+             (max_htlc), and {last} still did at the end."
+        )
     })
 }
 
@@ -123,11 +130,13 @@ fn gnn(timeline: &Timeline, is_off: bool) -> String {
     match estimator(timeline) {
         Some(text) => sentences.push(text),
         None if is_off => {}
-        None => sentences.push(format!("No cycle crossed a hidden balance; see {ECONOMY}.")),
+        None => sentences.push(format!(
+            "No cycle needed an estimate of other nodes' balances; for that, see {ECONOMY}."
+        )),
     }
 
     if is_off {
-        sentences.push("The GNN was disabled; see --scorer gnn.".to_owned());
+        sentences.push("The neural network was disabled; see --scorer gnn.".to_owned());
     }
     sentences.join(" ")
 }
@@ -139,8 +148,8 @@ fn forecast(timeline: &Timeline) -> Option<String> {
 
     (by_gnn > 0).then(|| {
         format!(
-            "Its forecast of the demand scored {by_gnn} of {} free cycles. A score is the expected \
-             gain over the price of the HTLCs; a cycle that serves a request needs none.",
+            "A graph neural network predicted where customers would pay next, and the leader \
+             ranked {by_gnn} of {} free cycles by that.",
             scores.len()
         )
     })
@@ -156,10 +165,10 @@ fn estimator(timeline: &Timeline) -> Option<String> {
     let factors = scored.iter().filter_map(|cycle| cycle.factors);
     let has_failed = |cycle: &CycleRecord| cycle.outcome == Outcome::RolledBack && !cycle.injected;
     Some(format!(
-        "{scorer} gave {count} cycles a chance of {liquidity} to pass their hidden balances, and \
-         {failed} failed without an injected fault. A fixed allowance for offline nodes multiplies \
-         each score by {online}.{losses}",
-        scorer = if is_by_gnn { "It" } else { "A simpler prior" },
+        "{scorer} estimated other nodes' balances, and gave {count} cycles a chance of {liquidity} \
+         to pass them; {failed} failed without an injected fault. Nodes may also be offline, so \
+         the leader multiplies each chance by {online}.{losses}",
+        scorer = if is_by_gnn { "The neural network" } else { "A simple rule" },
         count = scored.len(),
         liquidity = range(factors.clone().map(|factors| factors.liquidity_ppm))?,
         failed = scored.iter().filter(|cycle| has_failed(cycle)).count(),
@@ -181,8 +190,8 @@ fn range(chances_ppm: impl Iterator<Item = u32> + Clone) -> Option<String> {
 fn losses(timeline: &Timeline) -> Option<String> {
     let epochs: Vec<&EpochRecord> = timeline.epochs.iter().collect();
     Some(format!(
-        " On {}, leaving out constructed balances, its log loss was {:.2}, against {:.2} for a \
-         one-line rule and {:.2} for the fixed prior; lower is better.",
+        " On {} with random balances, its error (log loss) was {:.2}, against {:.2} for a one-line \
+         rule and {:.2} for a guess that ignores fees; lower is better.",
         sample_size(&epochs),
         mean_loss(&epochs, |losses| losses.gnn)?,
         mean_loss(&epochs, |losses| Some(losses.rule))?,
@@ -213,8 +222,8 @@ mod tests {
         let requests = json!([unsized_request, sized(2_000), sized(4_000)]);
         assert_eq!(
             policy(&timeline(requests, json!([]))).unwrap(),
-            "The DRL policy sized 2 requests, at 3 sat on average. The rule would have chosen \
-             5 sat."
+            "Reinforcement learning chose the amount of 2, 3 sat on average. A fixed rule would \
+             have chosen 5 sat."
         );
     }
 
@@ -246,8 +255,8 @@ mod tests {
         let cycles = json!([rolled_back(400_000, false), rolled_back(990_000, true)]);
 
         let text = estimator(&timeline(json!([]), cycles)).unwrap();
-        assert!(text.starts_with("A simpler prior"), "{text}");
-        assert!(text.contains("2 cycles a chance of 40 to 99 %") && text.contains("and 1 failed"));
+        assert!(text.starts_with("A simple rule"), "{text}");
+        assert!(text.contains("2 cycles a chance of 40 to 99 %") && text.contains("; 1 failed"));
         assert!(text.ends_with("by 90 %."), "{text}");
     }
 

@@ -3,7 +3,7 @@
 //! Figures take their numbers from the report as they are; they never smooth or fill gaps.
 
 use super::data::{ArmReport, Report};
-use super::group::GroupReport;
+use super::group::{GroupReport, MemberFigures};
 use super::svg::{ALONE, INK, OFF, ON, inline};
 use crate::run::experiment::Arm;
 use crate::run::imbalance::Imbalance;
@@ -33,13 +33,37 @@ struct Curves<'a> {
     label: &'a str,
     axis: &'a str,
     top: f64,
-    percent: bool,
+    format: fn(&f64) -> String,
     off: &'a [(f64, f64)],
     /// Empty unless the run has such an arm.
     alone: &'a [(f64, f64)],
     on: &'a [(f64, f64)],
     /// A lower bound, drawn as a thin line.
     floor: &'a [(f64, f64)],
+}
+
+fn as_percent(share: &f64) -> String {
+    format!("{:.0} %", share * 100.0)
+}
+
+/// The customers' failed HTLCs so far, in each arm.
+pub(super) fn failed_htlcs_so_far(group: &GroupReport) -> Result<String, DrawingError> {
+    let [off, alone, on] = Arm::ALL.map(|arm| -> Vec<(f64, f64)> {
+        let points = group.figures(arm).into_iter().flat_map(|arm| &arm.failed_htlcs_over_time);
+        points.map(|(at_s, count)| (*at_s, *count as f64)).collect()
+    });
+    let counts = off.iter().chain(&alone).chain(&on).map(|(_, count)| *count);
+
+    curves(&Curves {
+        label: "Failed HTLCs so far, in each arm",
+        axis: "failed HTLCs so far",
+        top: counts.fold(5.0, f64::max) * 1.1,
+        format: |count| format!("{count:.0}"),
+        off: &off,
+        alone: &alone,
+        on: &on,
+        floor: &[],
+    })
 }
 
 /// Share of payments delivered over time, both arms.
@@ -51,7 +75,7 @@ pub fn success(report: &Report, alone: Option<&ArmReport>) -> Result<String, Dra
         label: "Share of payments delivered over time, rebalancing off and on",
         axis: "payments delivered",
         top: 1.0,
-        percent: true,
+        format: as_percent,
         off: &report.arms.off.success_over_time,
         alone: alone.map_or(&[], |arm| &arm.success_over_time),
         on: &report.arms.on.success_over_time,
@@ -71,7 +95,7 @@ pub fn imbalance(report: &Report, alone: Option<&ArmReport>) -> Result<String, D
         label: "Imbalance over time, rebalancing off and on",
         axis: "imbalance (Gini)",
         top: (highest * 1.15).min(1.0),
-        percent: false,
+        format: |gini| format!("{gini:.2}"),
         off,
         alone,
         on,
@@ -79,20 +103,25 @@ pub fn imbalance(report: &Report, alone: Option<&ArmReport>) -> Result<String, D
     })
 }
 
-/// The imbalance of the members' channels over time, above the irreducible part of one arm's.
+/// The imbalance between members over time, above the irreducible part of one arm's. Without a
+/// channel between two members, all their channels count.
 pub(super) fn members_imbalance(
     group: &GroupReport,
     floor_of: Arm,
 ) -> Result<String, DrawingError> {
+    fn charted(arm: &MemberFigures) -> &[Imbalance] {
+        arm.between_members().unwrap_or(&arm.imbalance_over_time)
+    }
+
     let points = |arm, ratio: fn(&Imbalance) -> f64| -> Vec<(f64, f64)> {
-        let samples = group.figures(arm).into_iter().flat_map(|arm| &arm.imbalance_over_time);
+        let samples = group.figures(arm).into_iter().flat_map(charted);
         samples.map(|sample| (sample.at_ms as f64 / 1e3, ratio(sample))).collect()
     };
     curves(&Curves {
         label: "Imbalance of the members' channels over time, in each arm",
         axis: "imbalance",
         top: 1.0,
-        percent: true,
+        format: as_percent,
         off: &points(Arm::Off, Imbalance::ratio),
         alone: &points(Arm::Alone, Imbalance::ratio),
         on: &points(Arm::Together, Imbalance::ratio),
@@ -112,7 +141,6 @@ fn curves(chart: &Curves<'_>) -> Result<String, DrawingError> {
             .y_label_area_size(64)
             .build_cartesian_2d(0.0..end, 0.0..chart.top)?;
         let text = ("sans-serif", 14).into_font().color(&INK);
-        let percent = chart.percent;
         drawn
             .configure_mesh()
             .axis_style(INK.mix(0.5))
@@ -125,9 +153,7 @@ fn curves(chart: &Curves<'_>) -> Result<String, DrawingError> {
             .x_desc("seconds since payments started")
             .y_desc(chart.axis)
             .x_label_formatter(&|seconds| format!("{seconds:.0}"))
-            .y_label_formatter(&|value| {
-                if percent { format!("{:.0} %", value * 100.0) } else { format!("{value:.2}") }
-            })
+            .y_label_formatter(&chart.format)
             .draw()?;
         if !chart.floor.is_empty() {
             drawn.draw_series(LineSeries::new(chart.floor.iter().copied(), INK.stroke_width(1)))?;

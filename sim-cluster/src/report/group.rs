@@ -5,6 +5,7 @@
 use super::build;
 use super::data::{ArmReport, Report, SettingsReport, null_as_default};
 use super::epoch::ExampleEpoch;
+use super::verdict::FailedPayments;
 use crate::fault::ScheduledFault;
 use crate::group::{CycleRow, RebalancingFigures, RecordedSettings};
 use crate::nodes::Senders;
@@ -12,7 +13,7 @@ use crate::run::arm::GroupArm;
 use crate::run::experiment::{Arm, ArmFailure, Experiment, Results};
 use crate::run::imbalance::Imbalance;
 use crate::run::timeline::Timeline;
-use crate::run::{PaymentResult, RunOutcome};
+use crate::run::{PaymentResult, RunOutcome, RunPlan};
 use crate::scenario::Scenario;
 use debal_cycles::Scorer;
 use serde::{Deserialize, Serialize};
@@ -112,16 +113,24 @@ pub(super) struct MemberFigures {
     pub(super) imbalance_over_time: Vec<Imbalance>,
     /// Its mean while payments ran.
     pub(super) mean_imbalance_ratio: Option<f64>,
+    /// The imbalance of only the channels between two members. Earlier reports lack it.
+    #[serde(default)]
+    pub(super) imbalance_between_members_over_time: Vec<Imbalance>,
     /// The mean over all customers' payments. Earlier reports lack it.
     pub(super) attempts_per_payment: Option<f64>,
     /// Their routes and parts that failed, likewise.
     failed_htlcs_per_payment: Option<f64>,
+    /// Seconds, and the failed HTLCs so far. Earlier reports lack them.
+    #[serde(default)]
+    pub(super) failed_htlcs_over_time: Vec<(f64, u64)>,
+    /// Earlier reports lack the single payments.
+    pub(super) failed_payments: Option<FailedPayments>,
     #[serde(flatten)]
     pub(super) rebalancing: RebalancingFigures,
 }
 
 impl MemberFigures {
-    fn of(arm: &GroupArm) -> Self {
+    fn of(plan: &RunPlan, arm: &GroupArm) -> Self {
         Self {
             shortfall_msat: arm.shortfall_msat,
             depleted_ratio: Some(build::rounded(arm.depleted_ratio)),
@@ -129,12 +138,21 @@ impl MemberFigures {
             net_earnings_msat: arm.net_earnings_msat,
             lost_msat: arm.outcome.audit.lost_msat,
             imbalance_over_time: arm.imbalance.clone(),
+            imbalance_between_members_over_time: arm.imbalance_between_members.clone(),
             mean_imbalance_ratio: Some(build::rounded(arm.mean_imbalance_ratio)),
             was_overloaded: arm.was_overloaded,
             attempts_per_payment: attempts_per_payment(&arm.outcome.payments),
             failed_htlcs_per_payment: mean(&arm.outcome.payments, |result| result.in_vain),
+            failed_htlcs_over_time: build::failed_htlcs_over_time(plan.duration_ms, &arm.outcome),
+            failed_payments: Some(FailedPayments::new(plan, &arm.outcome.payments)),
             rebalancing: arm.rebalancing.clone(),
         }
+    }
+
+    /// The imbalance between members; `None` if no two of them share a channel.
+    pub(super) fn between_members(&self) -> Option<&[Imbalance]> {
+        let samples = &self.imbalance_between_members_over_time;
+        samples.first()?.has_channels().then_some(samples)
     }
 }
 
@@ -189,7 +207,7 @@ pub(crate) fn of_results(
         plan.duration_ms = last.at_ms;
         settings.duration_s = (last.at_ms / 1_000 / u64::from(slowdown)) as f64;
     }
-    let figures = |arm| arms.get(&arm).map(MemberFigures::of);
+    let figures = |arm| arms.get(&arm).map(|arm| MemberFigures::of(&plan, arm));
     let group = GroupReport {
         arms: MoreArms {
             alone: arms
@@ -290,6 +308,11 @@ impl GroupReport {
         Arm::ALL.into_iter().filter(|arm| self.has(*arm))
     }
 
+    pub(super) fn has_failed_htlcs_over_time(&self) -> bool {
+        let mut arms = Arm::ALL.into_iter().filter_map(|arm| self.figures(arm));
+        arms.any(|arm| arm.failed_htlcs_over_time.last().is_some_and(|(_, count)| *count > 0))
+    }
+
     pub(crate) fn failure(&self) -> Option<&str> {
         self.group.failure.as_deref()
     }
@@ -301,16 +324,8 @@ mod tests {
     use crate::demand::Payment;
 
     fn result(succeeded: bool, failed_attempts: u64) -> PaymentResult {
-        PaymentResult {
-            payment: Payment { at_ms: 0, from: 0, to: 1, amount_msat: 1_000 },
-            succeeded,
-            reason: None,
-            fee_msat: 0,
-            hops: 0,
-            in_vain: failed_attempts,
-            chance_ppm: 0,
-            duration_ms: 0,
-        }
+        let payment = Payment { at_ms: 0, from: 0, to: 1, amount_msat: 1_000 };
+        PaymentResult { succeeded, in_vain: failed_attempts, ..PaymentResult::delivered(payment) }
     }
 
     #[test]

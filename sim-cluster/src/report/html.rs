@@ -6,7 +6,9 @@
 use super::comparison::{Explanation, Row};
 use super::contributions::Contribution;
 use super::data::{ArmReport, ChannelDetail, GainReport, Report};
-use super::figures::{DrawingError, imbalance, leadership, members_imbalance, success};
+use super::figures::{
+    DrawingError, failed_htlcs_so_far, imbalance, leadership, members_imbalance, success,
+};
 use super::group::{ExperimentSettings, GroupReport};
 use super::network::network;
 use super::svg::{ALONE, BALANCED, OFF, ON, ONE_SIDED, css, escape};
@@ -40,6 +42,7 @@ pub(super) fn page_with(
     if let Some(group) = group {
         group_summary(&mut page, report, group)?;
         findings(&mut page, report)?;
+        group.write_failed_payments(&mut page, report)?;
         if group.finished_arms().next().is_some() {
             curves(&mut page, report, Some(group))?;
         }
@@ -91,6 +94,7 @@ fn group_summary(
 ) -> Result<(), DrawingError> {
     let members = group.group.members.iter().filter_map(|node| report.detail.nodes.get(*node));
     let members: Vec<String> = members.map(|node| escape(&node.alias)).collect();
+    group.write_verdict(page, report)?;
     for remark in group.remarks(report) {
         write!(page, "<p class=\"verdict\">{}</p>", escape(&remark))?;
     }
@@ -105,7 +109,7 @@ fn group_summary(
     }
     write!(
         page,
-        "<p class=\"verdict\">{introduction}</p><p>{channels} channels connected {nodes} \
+        "<p>{introduction}</p><p>{channels} channels connected {nodes} \
          Lightning nodes, {count} of them with an agent: {members}. Each arm sent the same \
          {payments} payments from the same balances: {arms}.</p>",
         arms = arms.join("; "),
@@ -405,6 +409,15 @@ fn curves(
 ) -> Result<(), DrawingError> {
     let legend = group.map_or_else(|| LEGEND.to_owned(), group_legend);
     let alone = group.map(|group| &group.arms.alone);
+    if let Some(group) = group.filter(|group| group.has_failed_htlcs_over_time()) {
+        write!(
+            page,
+            "<h2>Failed HTLCs over time</h2>{legend}<figure>{}<figcaption>Each step is a \
+             customer's attempt that failed at a hop. Lower is better.</figcaption></figure>",
+            failed_htlcs_so_far(group)?
+        )?;
+    }
+
     if !is_success_flat([&report.arms.off, &report.arms.on].into_iter().chain(alone)) {
         write!(
             page,
@@ -417,13 +430,17 @@ fn curves(
 
     if let Some(group) = group
         && let Some(last) = group.finished_arms().last()
-        && group.figures(last).is_some_and(|arm| !arm.imbalance_over_time.is_empty())
+        && let Some(arm) = group.figures(last).filter(|arm| !arm.imbalance_over_time.is_empty())
     {
+        let channels = match arm.between_members() {
+            Some(_) => "channels between members",
+            None => "members' channels",
+        };
         write!(
             page,
-            "<h2>Imbalance over time</h2>{legend}<figure>{}<figcaption>How far the members' \
-             channels are from half. The thin line is the imbalance that no cycle can remove, in \
-             the arm {}.</figcaption></figure>",
+            "<h2>Imbalance over time</h2>{legend}<figure>{}<figcaption>How far the \
+             {channels} are from half. The thin line is the imbalance that no cycle can remove, \
+             in the arm {}.</figcaption></figure>",
             members_imbalance(group, last)?,
             last.name(),
         )?;

@@ -4,9 +4,14 @@
 //! cycles (decision 014). It shows how much there is to gain without swaps.
 
 use crate::demand::Payment;
+use crate::launch::Backend;
+use crate::run::{PaymentResult, RunPlan};
 use crate::topology::Graph;
 use petgraph::algo::ford_fulkerson;
 use petgraph::graph::{DiGraph, NodeIndex};
+
+/// The delivered payments that wait for a flow at one time, which bounds the work of a long run.
+const MAX_OVERTAKEN: usize = 16;
 
 /// Makes the payments one after the other, each as a maximum flow, and counts those that arrive.
 /// Every end keeps `reserve_percent` of its channel's capacity.
@@ -16,11 +21,43 @@ pub fn delivered(
     payments: &[Payment],
     reserve_percent: u64,
 ) -> usize {
+    let mut owned = both_ends(graph, first_msat);
+    payments.iter().filter(|payment| pay(graph, &mut owned, payment, reserve_percent)).count()
+}
+
+/// LDK and lnd both ask their peer to keep a hundredth of a channel.
+pub(super) fn reserve_percent(plan: &RunPlan) -> u64 {
+    u64::from(plan.backend != Backend::Ledger)
+}
+
+/// For each of an arm's payments, whether a flow could carry it after those that were delivered.
+pub(super) fn feasibility(
+    graph: &Graph,
+    first_msat: &[u64],
+    results: &[PaymentResult],
+    reserve_percent: u64,
+) -> Vec<bool> {
+    let mut owned = both_ends(graph, first_msat);
+    // A payment may have been delivered with the funds of a later one that overtook it.
+    let mut unbooked = Vec::new();
+
+    let is_feasible = |result: &PaymentResult| {
+        if !result.succeeded {
+            return pay(graph, &mut owned.clone(), &result.payment, reserve_percent);
+        }
+        unbooked.insert(0, result.payment);
+        unbooked.retain(|payment| !pay(graph, &mut owned, payment, reserve_percent));
+        unbooked.truncate(MAX_OVERTAKEN);
+        true
+    };
+    results.iter().map(is_feasible).collect()
+}
+
+fn both_ends(graph: &Graph, first_msat: &[u64]) -> Vec<[u64; 2]> {
     let both = |(channel, first): (&crate::topology::Channel, &u64)| {
         [*first, channel.capacity_msat().saturating_sub(*first)]
     };
-    let mut owned: Vec<[u64; 2]> = graph.channels.iter().zip(first_msat).map(both).collect();
-    payments.iter().filter(|payment| pay(graph, &mut owned, payment, reserve_percent)).count()
+    graph.channels.iter().zip(first_msat).map(both).collect()
 }
 
 fn pay(graph: &Graph, owned: &mut [[u64; 2]], payment: &Payment, reserve_percent: u64) -> bool {
@@ -69,5 +106,17 @@ mod tests {
             assert_eq!(delivered(&graph, &[turned; 3], &payments, 0), 3);
         }
         assert_eq!(delivered(&graph, &[50_000; 3], &payments[..1], 1), 0, "reserves stay");
+
+        let feasible = |succeeded: [bool; 4]| {
+            let results = payments.into_iter().zip(succeeded);
+            let results = results.map(|(payment, succeeded)| PaymentResult {
+                succeeded,
+                ..PaymentResult::delivered(payment)
+            });
+            feasibility(&graph, &[50_000; 3], &results.collect::<Vec<_>>(), 0)
+        };
+        assert_eq!(feasible([true, false, true, false]), [true, false, true, true]);
+        assert_eq!(feasible([false; 4]), [true; 4], "a failed payment moves nothing");
+        assert!(!feasible([true, true, true, false])[3], "the second is booked after the third");
     }
 }

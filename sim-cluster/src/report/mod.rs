@@ -17,6 +17,7 @@ mod network;
 mod svg;
 mod table;
 mod timeline;
+mod verdict;
 
 pub use build::build;
 pub(crate) use build::build_with;

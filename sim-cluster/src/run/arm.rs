@@ -2,7 +2,7 @@
 
 use super::estimates::EstimateRecorder;
 use super::experiment::{Arm, ArmError, Session};
-use super::imbalance::Imbalance;
+use super::imbalance::{Imbalance, Scope};
 use super::observe::{CycleOutcome, CycleSeen, EpochSeen, Observations, Observer};
 use super::payments::PaymentResult;
 use super::restored::{RestoredLiquidity, depleted_ratio, ends, shortfall_msat};
@@ -43,7 +43,9 @@ pub(crate) struct GroupArm {
     pub(crate) net_earnings_msat: i64,
     /// From before the first payment until everything has settled.
     pub(crate) imbalance: Vec<Imbalance>,
-    /// The mean of its samples while payments ran. Cycles go on afterwards, and lower the last one.
+    /// The imbalance of the channels between two members, at the same times.
+    pub(crate) imbalance_between_members: Vec<Imbalance>,
+    /// The mean of `imbalance` while payments ran. Cycles go on afterwards, and lower the last.
     pub(crate) mean_imbalance_ratio: f64,
     /// Whether payments queued for the CPU.
     pub(crate) was_overloaded: bool,
@@ -157,6 +159,7 @@ struct Sampler<'a> {
     testbed: &'a Testbed<'a>,
     samples: Vec<Sample>,
     imbalance: Vec<Imbalance>,
+    imbalance_between_members: Vec<Imbalance>,
     shortfalls_msat: Vec<u64>,
     depleted_ratios: Vec<f64>,
     /// It reads each node's whole history, which an endless arm cannot afford.
@@ -175,6 +178,7 @@ impl<'a> Sampler<'a> {
             testbed,
             samples: Vec::new(),
             imbalance: Vec::new(),
+            imbalance_between_members: Vec::new(),
             shortfalls_msat: Vec::new(),
             depleted_ratios: Vec::new(),
             restored: (!testbed.session.experiment.is_endless).then_some(restored),
@@ -196,7 +200,8 @@ impl<'a> Sampler<'a> {
         loop {
             testbed.check_processes()?;
             self.check_speed()?;
-            let at_ms = u64::try_from(testbed.began.elapsed().as_millis()).unwrap_or(u64::MAX);
+            let elapsed = testbed.customers.elapsed(testbed.began);
+            let at_ms = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX);
             self.sample(at_ms, &observer).await?;
             if *controls.stop.borrow() || (at_ms >= plan.duration_ms && !experiment.is_endless) {
                 break;
@@ -256,7 +261,10 @@ impl<'a> Sampler<'a> {
 
     fn record_imbalance(&mut self, at_ms: u64, first_msat: &[u64]) -> Result<Sample, ClusterError> {
         let graph = &self.testbed.graph;
-        self.imbalance.push(Imbalance::measure(graph, self.testbed.members(), first_msat, at_ms)?);
+        let members = self.testbed.members();
+        let measure = |scope| Imbalance::measure(graph, members, scope, first_msat, at_ms);
+        self.imbalance.push(measure(Scope::OfMembers)?);
+        self.imbalance_between_members.push(measure(Scope::BetweenMembers)?);
 
         let sample = Sample { at_ms, imbalance: gini(graph, first_msat) };
         self.samples.push(sample);
@@ -364,6 +372,7 @@ impl<'a> Sampler<'a> {
             restored_msat: self.restored.map(|restored| restored.msat),
             net_earnings_msat,
             imbalance: self.imbalance,
+            imbalance_between_members: self.imbalance_between_members,
             mean_imbalance_ratio,
             was_overloaded: self.has_warned,
             cycles,

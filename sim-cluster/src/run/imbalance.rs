@@ -6,7 +6,16 @@ use crate::topology::{Channel, Graph};
 use debal_planner::simplex::{self, Arc, Problem};
 use serde::{Deserialize, Serialize};
 
-/// The imbalance of all channels that have a member at one end or both.
+/// The channels whose imbalance is measured.
+#[derive(Clone, Copy)]
+pub(super) enum Scope {
+    /// A member is at one end, or at both.
+    OfMembers,
+    /// Members are at both ends. The large channels of customers would hide these in a sum.
+    BetweenMembers,
+}
+
+/// The imbalance of the channels in a [`Scope`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Imbalance {
     /// The time since the first payment.
@@ -23,6 +32,7 @@ impl Imbalance {
     pub(super) fn measure(
         graph: &Graph,
         members: &[usize],
+        scope: Scope,
         first_msat: &[u64],
         at_ms: u64,
     ) -> Result<Self, ClusterError> {
@@ -30,7 +40,10 @@ impl Imbalance {
         let mut max_msat = 0;
         let mut arcs = Vec::new();
         for (channel, first_msat) in graph.channels.iter().zip(first_msat) {
-            let is_counted = channel.ends.iter().any(|node| members.contains(node));
+            let is_counted = match scope {
+                Scope::OfMembers => channel.ends.iter().any(|node| members.contains(node)),
+                Scope::BetweenMembers => channel.ends.iter().all(|node| members.contains(node)),
+            };
             if is_counted {
                 msat += first_msat.abs_diff(channel.capacity_msat() / 2);
                 max_msat += channel.capacity_msat() / 2;
@@ -45,6 +58,10 @@ impl Imbalance {
         })?;
         let irreducible_msat = (i128::from(msat) + best.objective) as u64;
         Ok(Self { at_ms, msat, irreducible_msat, max_msat })
+    }
+
+    pub(crate) const fn has_channels(&self) -> bool {
+        self.max_msat > 0
     }
 
     /// 0 if every channel is at half, and 1 if every channel is one-sided.
@@ -88,13 +105,17 @@ mod tests {
 
     /// The imbalance of a triangle of 100 sat channels, and its irreducible part, in sat.
     fn of_triangle(first_sat: [u64; 3], members: &[usize]) -> [u64; 2] {
+        within(Scope::OfMembers, first_sat, members)
+    }
+
+    fn within(scope: Scope, first_sat: [u64; 3], members: &[usize]) -> [u64; 2] {
         let mut graph = crate::scenario::network::graph(1);
         graph.channels.truncate(3);
         graph.channels[2].ends = [2, 0];
         graph.channels.iter_mut().for_each(|channel| channel.capacity_sat = 100);
 
         let first_msat = first_sat.map(|sat| sat * 1_000);
-        let imbalance = Imbalance::measure(&graph, members, &first_msat, 0).unwrap();
+        let imbalance = Imbalance::measure(&graph, members, scope, &first_msat, 0).unwrap();
         [imbalance.msat / 1_000, imbalance.irreducible_msat / 1_000]
     }
 
@@ -113,6 +134,11 @@ mod tests {
         assert!(is_irreducible(50, 47));
         assert!(!is_irreducible(50, 40));
         assert!(!is_irreducible(5, 5));
+    }
+
+    #[test]
+    fn the_channels_between_members_leave_out_those_of_customers() {
+        assert_eq!(within(Scope::BetweenMembers, [90, 70, 10], &[0, 1]), [40, 30]);
     }
 
     #[test]

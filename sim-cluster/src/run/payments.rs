@@ -1,7 +1,8 @@
 //! Sends the scheduled payments at their times and records what became of each.
 //!
 //! The schedule is kept whatever the network does: a slow payment must never delay the next one,
-//! except when very many are under way at once.
+//! except when very many are under way at once. A pause shifts all later payments, so that every
+//! arm gets them at the same intervals.
 
 use crate::demand::Payment;
 use std::collections::VecDeque;
@@ -9,7 +10,7 @@ use std::future::Future;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::sync::{MutexGuard, Semaphore};
+use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -105,13 +106,56 @@ pub(crate) async fn drive_by<F: Future<Output = PaymentResult> + Send + 'static>
 #[derive(Default)]
 pub(crate) struct Customers {
     pub(crate) tally: Arc<Tally>,
-    gate: tokio::sync::Mutex<()>,
+    pauses: watch::Sender<Pauses>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Pauses {
+    ended: Duration,
+    current_since: Option<Instant>,
+}
+
+impl Pauses {
+    fn total(self) -> Duration {
+        self.ended + self.current_since.map_or(Duration::ZERO, |since| since.elapsed())
+    }
+}
+
+/// The customers' clock stands still until this guard is dropped.
+pub(crate) struct PauseGuard<'a>(&'a watch::Sender<Pauses>);
+
+impl Drop for PauseGuard<'_> {
+    fn drop(&mut self) {
+        self.0
+            .send_modify(|pauses| *pauses = Pauses { ended: pauses.total(), current_since: None });
+    }
 }
 
 impl Customers {
-    /// Payments that fall due while the guard lives are sent afterwards.
-    pub(crate) async fn pause(&self) -> MutexGuard<'_, ()> {
-        self.gate.lock().await
+    /// Stops the schedule. Only one guard may exist at a time.
+    pub(crate) fn pause(&self) -> PauseGuard<'_> {
+        self.pauses.send_modify(|pauses| pauses.current_since = Some(Instant::now()));
+        PauseGuard(&self.pauses)
+    }
+
+    /// The time since `start` on the customers' clock.
+    pub(crate) fn elapsed(&self, start: Instant) -> Duration {
+        let paused = self.pauses.borrow().total();
+        start.elapsed().saturating_sub(paused)
+    }
+
+    async fn wait_until(&self, start: Instant, due: Duration) {
+        let mut pauses = self.pauses.subscribe();
+        loop {
+            // The sender is part of `self`, so the channel stays open.
+            drop(pauses.wait_for(|pauses| pauses.current_since.is_none()).await);
+
+            let remaining = due.saturating_sub(self.elapsed(start));
+            if remaining.is_zero() {
+                return;
+            }
+            tokio::time::sleep(remaining).await;
+        }
     }
 
     /// As [`drive_by`], but starts no payment after `stop`.
@@ -129,10 +173,9 @@ impl Customers {
         for (number, payment) in payments.enumerate() {
             let Some(paying) = pay(payment) else { continue };
             tokio::select! {
-                () = tokio::time::sleep_until(start + Duration::from_millis(payment.at_ms)) => {}
+                () = self.wait_until(start, Duration::from_millis(payment.at_ms)) => {}
                 () = &mut stop => break,
             }
-            drop(self.gate.lock().await);
             results.extend(std::iter::from_fn(|| under_way.try_join_next()).flatten());
             // The semaphore is never closed, so a missing permit cannot happen.
             let slot = Arc::clone(&slots).acquire_owned().await.ok();
@@ -154,24 +197,62 @@ impl Customers {
 }
 
 #[cfg(test)]
+impl PaymentResult {
+    pub(crate) const fn delivered(payment: Payment) -> Self {
+        Self {
+            payment,
+            succeeded: true,
+            reason: None,
+            fee_msat: 0,
+            hops: 1,
+            in_vain: 0,
+            chance_ppm: 0,
+            duration_ms: 0,
+        }
+    }
+}
+
+#[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_pause_shifts_every_later_payment() {
+        const PAUSE: Duration = Duration::from_millis(300);
+        let customers = Customers::default();
+        let start = Instant::now();
+        let schedule = [0, 100, 200].map(|at_ms| Payment { at_ms, from: 0, to: 1, amount_msat: 1 });
+        let pay = |payment| {
+            Some(async move {
+                PaymentResult {
+                    duration_ms: start.elapsed().as_millis() as u64,
+                    ..PaymentResult::delivered(payment)
+                }
+            })
+        };
+
+        let guard = customers.pause();
+        let resume = async move {
+            tokio::time::sleep(PAUSE).await;
+            drop(guard);
+        };
+        let paying = customers.pay(schedule.into_iter(), pay, std::future::pending());
+        let (results, ()) = tokio::join!(paying, resume);
+
+        assert_eq!(results.len(), schedule.len());
+        for PaymentResult { payment, duration_ms: sent_ms, .. } in results {
+            let due = PAUSE + Duration::from_millis(payment.at_ms);
+            assert!(Duration::from_millis(sent_ms) >= due, "{payment:?} left at {sent_ms} ms");
+        }
+    }
 
     #[test]
     fn only_lasting_delays_of_first_attempts_mean_a_slow_machine() {
         let tally = Tally::default();
         let is_slow_after = |payments, in_vain, duration_ms| {
             let payment = Payment { at_ms: 0, from: 0, to: 1, amount_msat: 1 };
-            let result = PaymentResult {
-                payment,
-                succeeded: true,
-                reason: None,
-                fee_msat: 0,
-                hops: 1,
-                in_vain,
-                chance_ppm: 0,
-                duration_ms,
-            };
+            let result =
+                PaymentResult { in_vain, duration_ms, ..PaymentResult::delivered(payment) };
             (0..payments).for_each(|_| tally.count(&result));
             tally.is_slower_than(1_000)
         };

@@ -88,6 +88,7 @@ fn assert_the_stored_report_shows_the_run(run: &Run) {
 
     let page = fs::read_to_string(directory.join("out/report.html")).unwrap();
     assert!(page.contains("liquidity restored") && !page.contains("_COLOUR"));
+    assert!(table.starts_with("off ") && page.contains("Failed HTLCs over time"), "{table}");
     assert!(page.contains("✕ failed") && page.contains("Every balance is unchanged"));
     assert!(page.contains("all balances known") && page.contains("The goal is balance"));
 
@@ -101,8 +102,12 @@ fn assert_the_stored_report_shows_the_run(run: &Run) {
             "imbalance no cycle can remove",
             "imbalance under traffic",
             "had a leader",
-            "The DRL policy sized none",
-            "No cycle crossed a hidden balance",
+            "Reinforcement learning chose no amount",
+            "No cycle needed an estimate",
+            "between members, after",
+            "1 HTLC failed, and 1 of 2 payments, of which 1 fit no flow.",
+            "on routes that charged",
+            "4,100,000 sat from bob to dave: its only route failed at a hop",
         ] {
             assert!(text.contains(expected), "{expected}: {text}");
         }
@@ -135,6 +140,7 @@ fn a_group_is_compared_with_its_members_alone_and_with_no_rebalancing() {
 
     assert_eq!(run.report["settings"]["theta"], 0.3);
     assert_eq!(run.report["group"]["off"]["failed_htlcs_per_payment"], 0.5);
+    assert_eq!(run.number("/group/off/failed_payments/infeasible"), 1);
     assert_all_arms_get_the_same_payments(&run);
     assert_the_stored_report_shows_the_run(&run);
     released::check_report("run-group", &run.output);

@@ -3,7 +3,7 @@
 //! A label must never be written anywhere else, reused for a second purpose, or be a prefix of
 //! another one: two statements about different things must never share signed bytes.
 
-/// What a hash or a signature is about. The label is hashed first, with its length in front.
+/// The purpose of a hash or a signature. The label is hashed first, with its length in front.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Domain {
     /// Signature over a message envelope.

@@ -33,7 +33,7 @@ pub enum SeedFileError {
     Permissions {
         /// The file.
         path: PathBuf,
-        /// Its permission bits.
+        /// The file's permission bits.
         mode: u32,
     },
     /// The content is not one line of 64 hex characters.

@@ -19,10 +19,11 @@ pub struct Signature {
 }
 
 impl Signature {
-    /// From the standard 64-byte form.
+    /// Splits the standard 64-byte form into a signature's two halves.
     #[must_use]
     pub fn from_bytes(bytes: &[u8; 64]) -> Self {
-        let (mut point, mut scalar) = ([0u8; 32], [0u8; 32]);
+        let mut point = [0u8; 32];
+        let mut scalar = [0u8; 32];
         point.iter_mut().chain(scalar.iter_mut()).zip(bytes).for_each(|(to, from)| *to = *from);
         Self { point, scalar }
     }

@@ -16,7 +16,7 @@ use crate::vrf::{self, VrfError, VrfOutput, VrfPreout, VrfProof};
 pub trait Suite: Send + Sync {
     /// The member this suite signs for.
     fn node(&self) -> NodeId;
-    /// Its VRF key.
+    /// The member's public VRF key.
     fn vrf_key(&self) -> VrfKey;
     /// Signs `(domain, bytes)`.
     fn sign(&self, domain: Domain, bytes: &[u8]) -> Signature;

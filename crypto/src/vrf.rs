@@ -39,7 +39,8 @@ impl VrfProof {
     /// Splits the 64-byte form.
     #[must_use]
     pub fn from_bytes(bytes: &[u8; 64]) -> Self {
-        let (mut challenge, mut response) = ([0u8; 32], [0u8; 32]);
+        let mut challenge = [0u8; 32];
+        let mut response = [0u8; 32];
         let halves = challenge.iter_mut().chain(response.iter_mut());
         halves.zip(bytes).for_each(|(to, from)| *to = *from);
         Self { challenge, response }
@@ -53,7 +54,7 @@ impl VrfProof {
     }
 }
 
-/// What a verified claim yields: one expansion ranks claims, the other feeds the seed chain.
+/// The output of a verified claim: one expansion ranks claims, the other feeds the seed chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VrfOutput {
     /// Uniform bytes that rank the claim in its epoch.

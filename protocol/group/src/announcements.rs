@@ -8,7 +8,7 @@ use debal_types::Bounded;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Gossiped with each ticket.
+/// A member's capabilities and the starts that it knows. It is gossiped with each ticket.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Announcement {
     pub(crate) capabilities: Capabilities,
@@ -22,7 +22,7 @@ impl Extension for Announcement {
 /// The epoch from which the rules of a capability apply.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Start {
-    /// Its number, which this build may not know.
+    /// The capability's number, which this build may not know.
     pub(crate) capability: u8,
     pub(crate) epoch: u64,
 }
@@ -38,9 +38,9 @@ pub(crate) enum Rules {
 /// The part of [`Announcements`] that survives a restart.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Known {
-    /// Of the other members.
+    /// The other members' capabilities.
     capabilities: BTreeMap<NodeId, Capabilities>,
-    /// By the number of the capability.
+    /// The epoch in which each capability starts, by the capability's number.
     starts: BTreeMap<u8, u64>,
 }
 
@@ -49,7 +49,7 @@ pub(crate) struct Known {
 struct Recent {
     starts: Bounded<Start, CAPABILITIES>,
     in_this_epoch: bool,
-    /// Epochs in a row in which its ticket came without one.
+    /// The consecutive epochs in which the member's ticket came without an announcement.
     missed: u8,
 }
 
@@ -66,7 +66,8 @@ impl Announcements {
         Self { me, own, known: Known::default(), recent: BTreeMap::new() }
     }
 
-    /// `None` until the member has announced them, or has shown that it does not announce any.
+    /// A member's capabilities; `None` until it has announced them, or has shown that it announces
+    /// none.
     pub(crate) fn capabilities(&self, member: &NodeId) -> Option<Capabilities> {
         if *member == self.me {
             return Some(self.own);

@@ -14,7 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct Budget {
     remaining_bytes: usize,
     min_bytes: usize,
-    /// Eight bytes of each digest suffice, because only the author can make its messages collide.
+    /// The digests of the charged messages. Eight bytes of each suffice, because only the author
+    /// can make its messages collide.
     charged: BTreeSet<[u8; 8]>,
 }
 
@@ -34,7 +35,7 @@ impl Budget {
         fits
     }
 
-    /// Whether [`Budget::admit`] would.
+    /// Whether [`Budget::admit`] would accept `message`.
     pub(crate) fn would_admit(&self, message: &[u8]) -> bool {
         message.len().max(self.min_bytes) <= self.remaining_bytes
             && !self.charged.contains(&fingerprint(message))
@@ -52,11 +53,11 @@ impl Budget {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Delivery {
     Gossip,
-    /// Includes the responses.
+    /// Direct messages, including the responses to them.
     Direct,
 }
 
-/// Of the previous, the current and the next epoch.
+/// The members' budgets for the previous, the current and the next epoch.
 #[derive(Default)]
 pub(crate) struct Budgets(BTreeMap<u64, BTreeMap<(NodeId, Delivery), Budget>>);
 

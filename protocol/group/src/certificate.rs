@@ -51,7 +51,7 @@ pub struct VerifiedCertificate {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CertificateError {
-    /// Not the text form.
+    /// The file does not have a certificate's text form.
     #[error("this is not a certificate, or it has been changed")]
     Format,
     /// The roster does not follow from the charter.
@@ -90,7 +90,8 @@ pub fn verify(crypto: &Crypto, file: &str) -> Result<VerifiedCertificate, Certif
 
 fn verify_roster(crypto: &Crypto, stored: StoredRoster) -> Option<Roster> {
     stored.charter.check().ok()?;
-    let (mut roster, length) = (Roster::new(stored.charter), stored.decisions.len());
+    let mut roster = Roster::new(stored.charter);
+    let length = stored.decisions.len();
     roster.merge_decisions(crypto, stored.decisions, 0);
     for record in stored.records {
         (roster.judge(crypto, &record) == Merged::New).then(|| roster.add(record))?;
@@ -110,7 +111,8 @@ pub(crate) fn verify_tally(
     let is_candidate = candidates(&electorate, &barred_voters(roster, epoch)).contains(&leader);
     let winner = roster.member(&leader).filter(|_| is_candidate)?;
     ticket.rank(crypto, election, &winner.admitted.admission.profile.vrf)?;
-    let (mut nodes, mut votes) = (Vec::new(), Vec::new());
+    let mut nodes = Vec::new();
+    let mut votes = Vec::new();
     for (member, signature) in counted {
         let node = roster.member(member)?.node();
         nodes.push(node);

@@ -22,9 +22,9 @@ pub(crate) struct Clock {
 pub(crate) struct Timekeepers<'a> {
     pub(crate) me: NodeId,
     pub(crate) roster: &'a Roster,
-    /// By seniority; all members, if no voter is present.
+    /// The voters by seniority, or all members if no voter is present.
     pub(crate) voters: Vec<NodeId>,
-    /// The number of them that have not lapsed.
+    /// The number of `voters` that have not lapsed.
     pub(crate) present: usize,
     pub(crate) rules: Rules,
 }
@@ -98,7 +98,8 @@ impl Clock {
         members.filter_map(|member| self.clock_ms(member, me, now)).collect()
     }
 
-    /// Of two middle clocks, the one that more witnesses share counts, or else the senior's.
+    /// The median of the voters' clocks. Of two middle clocks, the one that more witnesses share
+    /// counts, or else the senior voter's.
     fn median_ms(&self, keepers: &Timekeepers, now: Now) -> Option<u64> {
         let Timekeepers { me, roster, rules, .. } = *keepers;
         let reading = |(seniority, voter): (usize, &NodeId)| {

@@ -11,9 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// An admission with its ids, which are costly to compute.
 #[derive(Clone, Debug)]
 pub(crate) struct Admitted {
-    /// Of the profile.
+    /// The id of the admitted profile.
     pub(crate) id: Digest,
-    /// Of the admission.
+    /// The digest of the admission.
     pub(crate) digest: Digest,
     /// Whether the profile names this inviter.
     pub(crate) is_named: bool,
@@ -42,7 +42,7 @@ pub(crate) struct Council {
     pub(crate) decisions: Vec<Decision>,
     /// The id of each decision.
     pub(crate) ids: Vec<Digest>,
-    /// Oldest first.
+    /// The voters' admissions, oldest first.
     pub(crate) seats: Vec<Admitted>,
     /// Profiles whose membership was ended, with the chain's length after that decision.
     pub(crate) ended: BTreeMap<Digest, usize>,
@@ -160,7 +160,8 @@ impl Council {
                 if has_approved_by(replacement, seat) {
                     return false;
                 }
-                let (voter, member) = (seat.identity(), seat.id);
+                let voter = seat.identity();
+                let member = seat.id;
                 // G8: a departure is its author's approval, on every base.
                 Motion { base: *base, change: *change, voter, signature }.verify(crypto)
                     || (*change == Change::Remove(member)

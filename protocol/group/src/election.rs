@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 /// Results kept for `debal certificate`.
 const RESULTS_KEPT: usize = 16;
-/// From this round on recent leaders do not yield: members may disagree on who they were.
+/// The first round in which recent leaders do not yield: members may disagree on who they were.
 const FIRST_ROUND_WITHOUT_REST: u8 = 2;
 const LAST_ROUND: u8 = ROUNDS - 1;
 
@@ -33,7 +33,7 @@ impl Ticket {
         Self { preout, proof }
     }
 
-    /// Its rank, if it is genuine; the lowest wins.
+    /// The ticket's rank, or `None` if its proof does not verify. The lowest rank wins.
     pub(crate) fn rank(
         &self,
         crypto: &Crypto,
@@ -129,7 +129,7 @@ impl Ballots {
 pub(crate) struct Election {
     pub(crate) epoch: u64,
     pub(crate) rules: Rules,
-    /// Of the previous, the current and the next epoch.
+    /// The ballots of the previous, the current and the next epoch.
     ballots: BTreeMap<u64, Ballots>,
     /// Epochs begun since each member was last seen.
     pub(crate) silence: BTreeMap<NodeId, u8>,
@@ -255,7 +255,7 @@ impl Election {
         Merged::New
     }
 
-    /// Only a member's first vote in a round counts.
+    /// Records a member's vote. Only its first vote in a round counts.
     pub(crate) fn add_vote(
         &mut self,
         crypto: &Crypto,

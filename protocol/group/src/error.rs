@@ -40,10 +40,10 @@ pub enum GroupError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum JoinRefusal {
-    /// It was never issued, or has expired.
+    /// The invitation was never issued, or has expired.
     #[error("the invitation has expired")]
     Expired,
-    /// Another node has used it.
+    /// Another node has used the invitation.
     #[error("the invitation has been used")]
     Used,
     /// The signatures of the profile do not verify.

@@ -1,4 +1,4 @@
-//! Which decisions can still lose to a competing branch (G6).
+//! Tracks the decisions that can still lose to a competing branch (G6).
 
 use crate::limits::PROVISIONAL_MS;
 use debal_types::Now;
@@ -10,16 +10,17 @@ struct Reached {
     tick_ms: u64,
 }
 
-/// Counts heights and not decisions, so that changing branches cannot keep a height provisional.
-/// Nothing is stored: after a restart every decision is final.
+/// The boundary between final and provisional decisions. It counts heights and not decisions, so
+/// that changing branches cannot keep a height provisional. Nothing is stored: after a restart
+/// every decision is final.
 pub(crate) struct Finality {
     final_height: usize,
-    /// Oldest first.
+    /// The heights that are not final yet, oldest first.
     provisional: VecDeque<Reached>,
 }
 
 impl Finality {
-    /// For a chain whose `height` decisions are all final.
+    /// Starts with a chain whose `height` decisions are all final.
     pub(crate) const fn new(height: usize) -> Self {
         Self { final_height: height, provisional: VecDeque::new() }
     }

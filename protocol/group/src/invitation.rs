@@ -12,7 +12,8 @@ use std::str::FromStr;
 
 const PREFIX: &str = "debal1";
 const CHECKSUM_BYTES: usize = 4;
-/// Longer than any invitation, even with a line break after every few characters.
+/// The longest text that is parsed. Any invitation fits, even with a line break after every few
+/// characters.
 const TEXT_MAX_BYTES: usize = 4_096;
 
 /// Everything that a newcomer needs to reach its inviter and be admitted.
@@ -35,13 +36,13 @@ pub struct Invitation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum InvitationError {
-    /// It has another beginning.
+    /// The text does not begin with an invitation's prefix.
     #[error("this is not an invitation; invitations begin with \"{PREFIX}\"")]
     Prefix,
     /// The checksum does not match.
     #[error("the invitation is incomplete or mistyped; copy all of it again")]
     Damaged,
-    /// It is intact, and not understood.
+    /// The checksum matches, but this build cannot decode the content.
     #[error("unsupported invitation format; it may be from a newer version of DEBAL")]
     Unsupported,
 }
@@ -74,8 +75,8 @@ fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {
 impl FromStr for Invitation {
     type Err = InvitationError;
 
-    /// Ignores changes made by chat and mail clients: line breaks, quotes, hyphens, invisible
-    /// characters, case.
+    /// Parses an invitation. Changes made by chat and mail clients are ignored: line breaks,
+    /// quotes, hyphens, invisible characters and case.
     fn from_str(text: &str) -> Result<Self, InvitationError> {
         let letters = text.bytes().take(TEXT_MAX_BYTES).filter(u8::is_ascii_alphanumeric);
         let letters: Vec<u8> = letters.map(|letter| letter.to_ascii_uppercase()).collect();

@@ -42,7 +42,7 @@ pub const GOSSIP_BYTES_PER_EPOCH: usize = 512 << 10;
 pub const DIRECT_BYTES_PER_EPOCH: usize = 4 << 20;
 /// Least charge for a gossip message, which bounds the number of them that is remembered.
 pub(crate) const GOSSIP_MIN_BYTES: usize = 128;
-/// The same for a direct payload.
+/// Least charge for a direct payload, which bounds the number of them that is remembered.
 pub(crate) const DIRECT_MIN_BYTES: usize = 1 << 10;
 /// Capabilities that the protocol can have.
 pub(crate) const CAPABILITIES: usize = 64;

@@ -58,7 +58,7 @@ impl MemberList {
         &self.keys
     }
 
-    /// Equal for two lists with the same keys.
+    /// The list's digest, which is equal for two lists with the same keys.
     #[must_use]
     pub const fn digest(&self) -> Digest {
         self.digest
@@ -68,18 +68,18 @@ impl MemberList {
 /// A node's place with respect to any group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Position {
-    /// It is in no group, and would join one.
+    /// The node is in no group, and would join one.
     Outside,
-    /// It is founding or joining a group, or has one that it cannot take part in now.
+    /// The node is founding or joining a group, or has one that it cannot take part in now.
     #[default]
     Busy,
-    /// It has left or was removed, and waits for its operator.
+    /// The node has left or was removed, and waits for its operator.
     Withdrawn,
-    /// It is a member.
+    /// The node is a member of a group.
     Member {
         /// The group's id.
         group: Digest,
-        /// Whether it is a voter, in a group that suits its list.
+        /// Whether the node is a voter, in a group that suits its list.
         can_invite: bool,
     },
 }
@@ -102,21 +102,21 @@ impl Position {
 /// This node's membership at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Situation {
-    /// Its own position.
+    /// This node's position.
     pub position: Position,
-    /// The nodes on its roster.
+    /// The nodes on this node's roster.
     pub members: BTreeSet<NodeKey>,
     /// The members whose keys were deleted from the list.
     pub deleted: BTreeSet<NodeKey>,
     /// The former members that the list must not invite.
     pub removed: BTreeSet<NodeKey>,
-    /// Those of them that this node's operator has voted against.
+    /// The nodes of `removed` that this node's operator has voted against.
     pub opposed: BTreeSet<NodeKey>,
     /// Whether at least half of the online voters are unlisted.
     pub has_strangers: bool,
-    /// Whether it has admitted nobody to its own group, and awaits nobody.
+    /// Whether this node has admitted nobody to its own group, and awaits nobody.
     pub is_lone_founder: bool,
-    /// Whether it was a guest, and its admission no longer applies.
+    /// Whether this node was a guest, and its admission no longer applies.
     pub is_off_roster: bool,
 }
 
@@ -193,23 +193,23 @@ pub enum JoinFailure {
 /// The reason that a listed node is not in this node's group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Absence {
-    /// It sends no report: it runs no agent with a list that has this node, or is unreachable.
+    /// The listed node sends no report: it is unreachable, or runs no agent whose list has our key.
     Silent,
-    /// Its list has other keys.
+    /// The listed node's list has other keys than ours.
     OtherList,
-    /// It is a member of another group.
+    /// The listed node is a member of another group.
     OtherGroup,
-    /// It keeps reporting this group, but is not on this node's roster.
+    /// The listed node keeps reporting our group, but is not on our roster.
     OtherRoster,
-    /// It has left, or was removed.
+    /// The listed node has left, or was removed.
     Withdrawn,
-    /// It is a voter, and says that this node was removed.
+    /// The listed node is a voter, and reports that we were removed.
     HasRemovedUs,
-    /// No member of its group that can invite has reported.
+    /// The listed node is in a group, but no member that can invite has reported.
     CannotInvite,
-    /// It is in one of several groups, and this node is in none.
+    /// The listed node is in one of several groups, and we are in none.
     Split(Digest),
-    /// This node has joined its group, and found mostly unlisted voters.
+    /// We have joined the listed node's group, and found mostly unlisted voters.
     AmongStrangers,
 }
 
@@ -224,14 +224,14 @@ struct Report {
 #[derive(Clone, Copy, Debug, Default)]
 struct Peer {
     report: Option<Report>,
-    /// The last of our rounds that it has answered.
+    /// The last of our rounds that the peer has answered.
     answered: Option<u64>,
     invited_ms: Option<u64>,
-    /// Whether we have asked it for an invitation since our last join.
+    /// Whether we have asked the peer for an invitation since our last join.
     is_asked: bool,
     has_removed_us: bool,
     opposed_ms: Option<u64>,
-    /// Consecutive rounds in which it has reported our group without being on our roster.
+    /// Consecutive rounds in which the peer has reported our group without being on our roster.
     rounds_apart: u8,
 }
 
@@ -240,7 +240,7 @@ impl Peer {
         self.report.filter(|report| now_ms.saturating_sub(report.heard_ms) < SILENT_MS)
     }
 
-    /// Its position, if that counts (G29).
+    /// The peer's position, if its report is recent and its list equals ours (G29).
     fn position(&self, now_ms: u64) -> Option<Position> {
         self.recent(now_ms).filter(|report| report.has_equal_list).map(|report| report.position)
     }
@@ -276,12 +276,13 @@ pub struct Formation {
     is_confirming: bool,
     /// Consecutive rounds in which most of the list was outside, and nobody in a group.
     majority_rounds: u64,
-    /// Since when this founder, being alone, has known of another group.
+    /// The time since which this founder, being alone, has known of another group.
     other_group_ms: Option<u64>,
     off_roster_ms: Option<u64>,
     /// The groups of strangers, each with the time until which it is passed over.
     avoided: BTreeMap<Digest, u64>,
-    /// `None` after a refusal that no further attempt can change.
+    /// The earliest time to request an invitation; `None` after a refusal that no further attempt
+    /// can change.
     next_request_ms: Option<u64>,
     requests: usize,
     pause_ms: u64,
@@ -289,8 +290,8 @@ pub struct Formation {
 }
 
 impl Formation {
-    /// `None` if the list lacks `me`. `entropy` keeps the answers to an earlier process from
-    /// counting. All times are of one monotonic clock.
+    /// Starts the formation; `None` if the list lacks `me`. `entropy` keeps the answers to an
+    /// earlier process from counting. All times are of one monotonic clock.
     #[must_use]
     pub fn new(me: NodeKey, list: MemberList, entropy: u64, now_ms: u64) -> Option<Self> {
         let others = list.keys.iter().filter(|key| **key != me);

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Message {
-    /// For the layer above; gossiped or direct. The nonce keeps a repetition from being dropped as
-    /// a duplicate.
+    /// A payload of the layer above, gossiped or direct. The nonce keeps a repetition from being
+    /// dropped as a duplicate.
     Payload {
         epoch: u64,
         nonce: u64,
@@ -88,7 +88,7 @@ impl Message {
         codec::decode(bytes, MESSAGE_BYTES).ok()
     }
 
-    /// Whether only agents with the capability `replacement` can decode it.
+    /// Whether only agents with the capability `replacement` can decode this message.
     pub(crate) fn concerns_replacement(&self) -> bool {
         match self {
             Self::SignReplacement { .. } | Self::Rejoin { .. } | Self::ReplacementRefused(_) => {

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Charter {
-    /// For people.
+    /// The group's name, for display.
     pub name: String,
     /// Length of an epoch.
     pub epoch_ms: u64,
@@ -77,7 +77,7 @@ impl Charter {
 pub struct Profile {
     /// The Lightning node.
     pub node: NodeKey,
-    /// Its agent.
+    /// The identity of the node's agent.
     pub identity: NodeId,
     /// The Lightning node's signature of the identity and the group, as `signmessage` prints it.
     pub node_signature: String,
@@ -99,7 +99,8 @@ impl Profile {
         (node_signature, binding_signature): (String, Signature),
         created_ms: u64,
     ) -> Self {
-        let (identity, vrf) = (crypto.suite.node(), crypto.suite.vrf_key());
+        let identity = crypto.suite.node();
+        let vrf = crypto.suite.vrf_key();
         let signature = crypto.sign(Purpose::Profile, &(group, node, vrf, created_ms));
         Self {
             node,
@@ -131,8 +132,8 @@ impl Profile {
         (salt << 32) | u64::from(mark)
     }
 
-    /// Leaves out the signatures: a node's signature has several spellings, and a removed member
-    /// must not come back under another.
+    /// The profile's id. It leaves out the signatures: a node's signature has several spellings,
+    /// and a removed member must not come back under another.
     pub(crate) fn id(&self) -> Digest {
         self.name().id(self.node)
     }
@@ -311,12 +312,12 @@ pub(crate) struct Decision {
     pub(crate) base: Digest,
     pub(crate) change: Change,
     pub(crate) evidence: Evidence,
-    /// By ascending number of the seat.
+    /// The voters' signatures, by ascending number of the seat.
     pub(crate) approvals: Bounded<(u8, Signature), MEMBERS>,
 }
 
 impl Decision {
-    /// Leaves out the approvals, of which members hold different majorities.
+    /// The decision's id. It leaves out the approvals, of which members hold different majorities.
     pub(crate) fn id(&self) -> Digest {
         digest(Purpose::Motion, &(self.base, self.change))
     }
@@ -350,7 +351,7 @@ pub(crate) enum Record {
 }
 
 impl Record {
-    /// A signature that verifies belongs to one statement.
+    /// The record's id. A signature that verifies belongs to one statement.
     pub(crate) fn id(&self) -> Digest {
         let signature = match self {
             Self::Admission(Admission { signature, .. })
@@ -362,7 +363,7 @@ impl Record {
         checksum(&signature.to_bytes())
     }
 
-    /// Whether only agents with the capability `replacement` can decode it.
+    /// Whether only agents with the capability `replacement` can decode this record.
     pub(crate) const fn concerns_replacement(&self) -> bool {
         matches!(
             self,

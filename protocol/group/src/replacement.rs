@@ -11,7 +11,8 @@ use debal_types::Bounded;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a node signs. Profiles are named relative to that node, so it can speak for no other.
+/// The statement that a node signs to replace its identity. Profiles are named relative to that
+/// node, so it can speak for no other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Terms {
     /// The profile that was on the roster, if there was one.
@@ -108,7 +109,7 @@ impl Replacement {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReplacementRefusal {
-    /// These members lack the capability. The names are untrusted text.
+    /// The named members lack the capability `replacement`. The names are untrusted text.
     #[error("these members must upgrade first: {}", .0.join(", "))]
     MustUpgrade(Bounded<String, NAMES_LISTED>),
     /// The seat has had all its replacements.

@@ -30,7 +30,7 @@ impl Member {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Merged {
     New,
-    /// Known, outdated, or about an unknown node.
+    /// The record is known, outdated, or about an unknown node.
     Unused,
     Forged,
 }
@@ -62,7 +62,7 @@ pub(crate) struct Roster {
     slots: BTreeMap<(u8, NodeId), Admitted>,
     departures: BTreeMap<Digest, Departure>,
     contacts: BTreeMap<Digest, Contact>,
-    /// The newest of each node.
+    /// The newest replacement of each node.
     replacements: BTreeMap<NodeKey, Replacement>,
     /// Voters by seniority, then guests.
     members: Vec<Member>,
@@ -82,7 +82,7 @@ impl Roster {
         }
     }
 
-    /// From our own storage, so without verifying.
+    /// Rebuilds a roster from our own storage, and therefore verifies nothing.
     pub(crate) fn restore(stored: StoredRoster) -> Self {
         let mut roster = Self::new(stored.charter);
         stored.decisions.into_iter().for_each(|decision| roster.council.apply(decision));
@@ -226,7 +226,8 @@ impl Roster {
             .chain(contacts.map(Record::Contact))
     }
 
-    /// Equal at two members if and only if they have the same voters and guests.
+    /// The roster's digest, which is equal at two members if and only if they have the same voters
+    /// and guests.
     pub(crate) fn digest(&self) -> Digest {
         let members: Vec<_> = self.members.iter().map(|it| (it.admitted.id, it.voter)).collect();
         digest(Purpose::Roster, &(self.council.head(), members))
@@ -330,8 +331,9 @@ impl Roster {
         let mut replacements = std::mem::take(&mut self.replacements);
         replacements.retain(|_, replacement| self.is_relevant(replacement));
         self.replacements = replacements;
-        let (mut members, mut positions, mut nodes) =
-            (Vec::new(), BTreeMap::new(), BTreeSet::new());
+        let mut members = Vec::new();
+        let mut positions = BTreeMap::new();
+        let mut nodes = BTreeSet::new();
         let seats: BTreeSet<_> = self.council.seats.iter().map(|seat| seat.id).collect();
         let rightful = self.rightful_admissions();
         let applies = |admitted: &&Admitted| {

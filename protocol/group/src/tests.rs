@@ -104,7 +104,8 @@ impl World {
     }
 
     fn deliver(&mut self) {
-        let (online, mut busy) = (self.online(), true);
+        let online = self.online();
+        let mut busy = true;
         while std::mem::take(&mut busy) {
             for (from, effect) in self.effects() {
                 busy = true;
@@ -159,7 +160,8 @@ impl World {
     fn connect(&mut self, member: u8) {
         self.offline.remove(&member);
         for other in self.online().into_iter().filter(|other| *other != member) {
-            let (one, two) = (self.id(member), self.id(other));
+            let one = self.id(member);
+            let two = self.id(other);
             self.at(member, |group, now| group.connected(two, now));
             self.at(other, |group, now| group.connected(one, now));
         }
@@ -302,7 +304,8 @@ fn the_absent_lapse_from_elections_only_and_are_back_on_contact() {
 #[test]
 fn an_invitation_works_once_expires_and_admits_a_node_once() {
     let mut world = World::of(2);
-    let (first, second) = (world.invite(0).unwrap(), world.invite(0).unwrap());
+    let first = world.invite(0).unwrap();
+    let second = world.invite(0).unwrap();
     let refused = Standing::Refused;
     world.old.insert(9);
     assert_eq!(world.join(&first, 9, node(1)), refused(JoinRefusal::AlreadyMember));
@@ -493,9 +496,12 @@ fn an_invitation_survives_a_chat_and_a_damaged_one_is_never_misread() {
 #[test]
 fn damaged_messages_from_a_member_change_no_roster() {
     let mut world = World::of(3);
-    let (before, sender, now) = (world.groups[&0].roster_digest(), world.id(1), world.now(0));
+    let before = world.groups[&0].roster_digest();
+    let sender = world.id(1);
+    let now = world.now(0);
     let ask = Message::Inventory { word: 0, ids: Default::default(), wants_inventory: true };
-    let (asker, invitation) = (world.id(0), world.invite(1).unwrap());
+    let asker = world.id(0);
+    let invitation = world.invite(1).unwrap();
     let newcomer = profile(5, node(5), &invitation.charter, now);
     let join = Message::Join { secret: invitation.secret, profile: newcomer.clone() };
     world.at(1, |group, now| {

@@ -91,7 +91,9 @@ impl Planner {
     pub(crate) fn arcs(&self, cycle: &Cycle) -> Result<Vec<u32>, RouteError> {
         let opener = cycle.opener().ok_or(CycleError::Parties)?.node;
         let start = self.network.node(opener).ok_or(RouteError::Misplaced(opener))?;
-        let (mut at, mut visited, mut arcs) = (start, BTreeSet::new(), Vec::new());
+        let mut at = start;
+        let mut visited = BTreeSet::new();
+        let mut arcs = Vec::new();
         for hop in &cycle.hops {
             let arc = self.network.leaving_by(hop.channel, at);
             let arc = arc.ok_or(RouteError::Disconnected(hop.channel))?;
@@ -127,8 +129,9 @@ impl Planner {
             }
         }
         for index in 1..arcs.len() {
-            let (into, out, policy) =
-                (cycle.hops[index - 1], cycle.hops[index], arcs[index].policy);
+            let into = cycle.hops[index - 1];
+            let out = cycle.hops[index];
+            let policy = arcs[index].policy;
             if policy.disabled || !(policy.min_msat..=policy.max_msat).contains(&out.amount_msat) {
                 return Err(RouteError::Unusable(out.channel));
             }

@@ -32,9 +32,9 @@ pub(crate) fn peers<'a>(
 
 /// The members that would lend in one leader's plan.
 struct Candidates {
-    /// In the order in which circles take them.
+    /// The candidates, in the order in which circles take them.
     order: Vec<NodeKey>,
-    /// By member: those with which its trust is mutual.
+    /// Each member's partners, which are the members that it trusts and that trust it.
     partners: BTreeMap<NodeKey, BTreeSet<NodeKey>>,
     peers: BTreeSet<(NodeKey, NodeKey)>,
 }

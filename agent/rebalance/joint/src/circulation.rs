@@ -15,14 +15,14 @@ pub(crate) struct Edge {
     pub(crate) sat: u64,
     from: usize,
     to: usize,
-    /// The cost of its first sat.
+    /// The cost of the arc's first sat.
     cost: f64,
 }
 
 pub(crate) struct Circulation {
     /// The arcs that carry at least the smallest cycle, those with the largest gain first.
     pub(crate) edges: Vec<Edge>,
-    /// By node: the indices of the edges that leave it.
+    /// The indices of the edges that leave each node.
     leaving: Vec<Vec<usize>>,
 }
 

@@ -1,4 +1,4 @@
-//! For a lender: what stops or slows the correction of its network.
+//! Finds the reasons that stop or slow the correction of a lender's network.
 //!
 //! Only the needed bids enter a decision: they say when a bid must cut its amount (L2).
 
@@ -34,7 +34,7 @@ pub(crate) struct Diagnosis<'a> {
     leader: NodeKey,
     /// The leader's circles that have this member.
     circles: Vec<Circle<'a>>,
-    /// Our own, which is the leader's if both have the same counts and settings.
+    /// Our own forecast, which equals the leader's if both have the same counts and settings.
     forecast: Rc<Forecast>,
     now_s: u64,
 }
@@ -154,7 +154,7 @@ impl<'a> Diagnosis<'a> {
         })
     }
 
-    /// What keeps a request from buying a route through nodes outside its circle.
+    /// The reason that no request buys a route through nodes outside `circle`.
     fn unpaid_route(&self, circle: &Circle<'_>) -> Option<EmptyPlan> {
         let offers = circle.offers(&self.request.offers);
         let mut market = self.market(circle, &offers);
@@ -200,7 +200,7 @@ impl<'a> Diagnosis<'a> {
         })
     }
 
-    /// By our channel: the bid that its cheapest cycle in a circle needs.
+    /// The bid that each of our channels needs for its cheapest cycle in a circle.
     pub(crate) fn needed_bids_ppm(&self) -> BTreeMap<ChannelId, u32> {
         let mut needed_ppm = BTreeMap::new();
         let network = &self.planner.network;
@@ -243,7 +243,7 @@ impl<'a> Diagnosis<'a> {
         loans.map(|loan| loan.channel).filter(is_unknown).find(|channel| !seen.insert(*channel))
     }
 
-    /// `None` if loans have nothing to do with the empty plan.
+    /// The reason for the empty plan; `None` if loans have nothing to do with it.
     pub(crate) fn reason(&self) -> Option<EmptyPlan> {
         let me = self.planner.me;
         let own = self.request.lending.get(&me)?;

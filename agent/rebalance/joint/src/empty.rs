@@ -65,7 +65,7 @@ pub enum EmptyPlan {
          `debal ring` can send longer ones"
     )]
     HopLimit {
-        /// Its length.
+        /// The number of hops of the shortest useful cycle.
         hops: usize,
     },
     /// Members would lend, but none has crossed a threshold.

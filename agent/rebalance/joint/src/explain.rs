@@ -15,9 +15,9 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 struct Reached {
     /// Fees and asks.
     cost_ppm: f64,
-    /// The bids of the other members on it, which bear a part of the cost.
+    /// The bids of the other members on the route, which bear a part of the cost.
     bids_ppm: f64,
-    /// Whether it has passed a node that is no party, and a bystander among those.
+    /// Whether the route has passed a node that is no party, and a bystander among those.
     passes_others: bool,
     bystander: Option<u32>,
 }
@@ -25,9 +25,9 @@ struct Reached {
 /// The cheapest cycle into one of a member's channels.
 #[derive(Clone, Copy)]
 pub(crate) struct NeededBid {
-    /// The bid that pays for it.
+    /// The bid that pays for the cycle.
     pub(crate) ppm: u32,
-    /// Whether it passes a node that is no party.
+    /// Whether the cycle passes a node that is no party.
     pub(crate) passes_others: bool,
     pub(crate) bystander: Option<u32>,
 }
@@ -77,7 +77,7 @@ fn cheapest_routes(market: &Market<'_>, start: u32) -> Vec<Option<Reached>> {
     reached
 }
 
-/// By arc into a member: the bid that its cheapest cycle needs.
+/// The bid that each arc into `member` needs for its cheapest cycle.
 pub(crate) fn needed_bids(market: &Market<'_>, member: u32) -> BTreeMap<u32, NeededBid> {
     let reached = cheapest_routes(market, member);
     let needed = |number: &u32| {
@@ -106,8 +106,8 @@ impl Planner {
         needed.map(|(arc, needed)| (ChannelId(self.network.arc(arc).id), needed.ppm)).collect()
     }
 
-    /// The same for everything that `leader` knew. A lender's channels are priced in its circle,
-    /// where that has a route.
+    /// [`Self::needed_bids_ppm`], given everything that `leader` knew. A lender's channels are
+    /// priced in its circle, where that has a route.
     #[doc(hidden)]
     #[must_use]
     pub fn needed_bids_in(

@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 
 /// Another member's report holds for this long.
 pub(crate) const REPORTED_S: u64 = 600;
-/// Our own failure limits a direction for this long. Each further one doubles it, up to the next.
+/// Our own failure limits a direction for this long. Each further one doubles the time, up to
+/// [`LONGEST_S`].
 const LIMIT_S: u64 = 120;
 const LONGEST_S: u64 = 6 * 3_600;
 /// A policy from our own failure message overrides the graph for this long.
@@ -32,7 +33,7 @@ struct Limit {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FailureHistory {
     limits: BTreeMap<(Side, Source), Limit>,
-    /// Each with the end of its validity.
+    /// The policies from failure messages, each with the end of its validity.
     corrections: BTreeMap<(Side, Source), (Policy, u64)>,
 }
 

@@ -54,7 +54,8 @@ impl Planner {
         if self.network.node(member).is_none() {
             return;
         }
-        let (order, witness) = ((summary.epoch, summary.sequence), Witness::of(&member.into()));
+        let order = (summary.epoch, summary.sequence);
+        let witness = Witness::of(&member.into());
         let (last, seen) = self.heard.get(&member).cloned().unzip();
         if last.is_some_and(|last| order <= last) {
             return;
@@ -83,7 +84,8 @@ impl Planner {
             let way = self.network.way(arc);
             let edge =
                 |bucket: u8| way.capacity_sat.saturating_mul(bucket.into()) / u64::from(BUCKETS);
-            let (low_sat, high_sat) = (edge(channel.bucket), edge(channel.bucket + 1));
+            let low_sat = edge(channel.bucket);
+            let high_sat = edge(channel.bucket + 1);
             self.beliefs.hear_balance(way, (low_sat, high_sat), witness, now_s);
             self.failures.renew(way.id);
             balances.push((way, low_sat.midpoint(high_sat)));
@@ -188,7 +190,8 @@ impl Planner {
         };
 
         let (Some(arc), Some(htlc)) = (arcs.get(hop).copied(), cycle.hops.get(hop)) else { return };
-        let (side, sat) = (self.network.side(arc), htlc.amount_msat / 1_000);
+        let side = self.network.side(arc);
+        let sat = htlc.amount_msat / 1_000;
         match finding {
             Finding::AmountRefused { .. } => self.failures.limit(side, source(by), sat / 2, now_s),
             Finding::Liquidity { .. } => {

@@ -9,19 +9,19 @@ use debal_cycles::{NodeKey, PlanRequest, Tier};
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Nodes are named by their numbers in the graph.
+/// The loans, requests and bystanders of a market. Nodes are named by their numbers in the graph.
 #[derive(Default)]
 pub(crate) struct Lenders {
     pub(crate) worth: Worth,
-    /// By member and peer, if this is the market of one circle.
+    /// The loans by member and peer, if this is the market of one circle.
     pub(crate) loans: BTreeMap<(u32, u32), Loan>,
-    /// By member and peer.
+    /// The open requests, by member and peer.
     requests: BTreeMap<(u32, u32), OpenRequest>,
     /// The members that have a request but name no channel, as for a surplus.
     unnamed_requests: BTreeSet<u32>,
     /// The members that would be a hop of a cycle without being a party.
     bystanders: BTreeSet<u32>,
-    /// Whether the cycles of a circle may pass them.
+    /// Whether the cycles of a circle may pass the bystanders.
     pays_bystanders: bool,
     opens_only: BTreeSet<u32>,
     failed_forwarders: BTreeSet<u32>,

@@ -115,9 +115,9 @@ pub struct Planner {
     risks: Risks,
     /// Our channels and their balances, by our last summary.
     own: Vec<(Way, u64)>,
-    /// By member: the epoch and sequence of its last summary, and that summary's observations.
+    /// The epoch, sequence and observations of each member's last summary.
     heard: BTreeMap<NodeKey, ((u64, u64), Vec<Observation>)>,
-    /// By channel: the time and the moved amount of the last own finding that the group has.
+    /// The time and the moved amount of the last own finding that the group has, by channel.
     published: BTreeMap<u64, (u64, i64)>,
     synced: bool,
     failures: FailureHistory,
@@ -150,13 +150,13 @@ impl Planner {
         }
     }
 
-    /// The same with another prior, from the next [`Self::set_graph`] on.
+    /// Sets the prior, which applies from the next [`Self::set_graph`] on.
     #[must_use]
     pub fn with_prior(self, prior: Prior) -> Self {
         Self { prior, ..self }
     }
 
-    /// The same for a node whose graph has inbound fees, or lacks them; see
+    /// Sets whether the node's graph has inbound fees; see
     /// [`debal_rebalance::node::Node::sees_inbound_fees`].
     #[must_use]
     pub fn with_inbound_fees(self, sees_inbound_fees: bool) -> Self {
@@ -230,7 +230,8 @@ impl Planner {
         self.plan_with_urgency(offers, &BTreeMap::new(), avoid, entropy, now_s)
     }
 
-    /// The same, but of equally good plans it takes the one that serves `urgent` bids.
+    /// Plans like [`Self::plan`], but of equally good plans takes the one that serves `urgent`
+    /// bids.
     pub fn plan_with_urgency(
         &mut self,
         offers: &BTreeMap<NodeKey, Summary>,

@@ -10,13 +10,13 @@ const DESCRIBED: usize = 3;
 /// A member's setting, or the state of one of its channels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limit {
-    /// The member that can lift it.
+    /// The member that can lift the limit.
     pub member: NodeKey,
     /// The setting and its value.
     pub kind: LimitKind,
 }
 
-/// What a [`Limit`] is. A channel stands for the member's direction of it.
+/// The setting or state behind a [`Limit`]. A channel stands for the member's direction of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the fields are the channel and the value")]
@@ -25,15 +25,15 @@ pub enum LimitKind {
     Disabled { channel: ChannelId },
     /// Our graph has the channel, but no policy for the direction.
     MissingPolicy { channel: ChannelId, capacity_sat: u64 },
-    /// Its largest HTLC.
+    /// The direction's largest HTLC.
     MaxHtlc { channel: ChannelId, sat: u64 },
-    /// Its smallest HTLC, which a cycle or a rebate must reach.
+    /// The direction's smallest HTLC, which a cycle or a rebate must reach.
     MinHtlc { channel: ChannelId, sat: u64 },
-    /// Its fee, which the member must rebate, or a rebate must pay.
+    /// The direction's fee, which the member must rebate, or a rebate must pay.
     Fee { channel: ChannelId, base_sat: u64, ppm: u64 },
-    /// Its CLTV delta.
+    /// The direction's CLTV delta.
     TimeLock { channel: ChannelId, blocks: u32 },
-    /// A recent cycle has failed there.
+    /// A recent cycle has failed in this direction.
     Failure { channel: ChannelId },
     /// The member's loan in the direction of the cycle.
     Band { channel: ChannelId, sat: u64 },
@@ -47,7 +47,8 @@ pub enum LimitKind {
     Trust { other: NodeKey },
     /// The only route passes this member, which does not lend.
     Bystander,
-    /// The same, where no request has a bid that would pay it.
+    /// The only route passes this member, which does not lend, and no request bids enough to pay
+    /// it.
     UnpaidBystander,
     /// The member's bid does not pay for the cheapest route.
     Bid { channel: ChannelId, bid_ppm: u32, needed_ppm: u32 },

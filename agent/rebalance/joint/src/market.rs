@@ -23,18 +23,18 @@ pub(crate) struct Member<'a> {
     pub(crate) summary: &'a Summary,
 
     pub(crate) budget_msat: u64,
-    /// Rebates that this plan's cycles owe it.
+    /// The rebates that this plan's cycles owe the member.
     owed_msat: BTreeMap<NodeKey, u64>,
-    /// Its highest bid for any peer.
+    /// The member's highest bid for any peer.
     pub(crate) top_bid_ppm: u32,
-    /// The further cycles that it accepts in this plan.
+    /// The further cycles that the member accepts in this plan.
     cycles_left: usize,
-    /// The probability that its offers hold.
+    /// The probability that the member's offers hold.
     reliability: f64,
 }
 
 impl Member<'_> {
-    /// Its remaining credit for `debtor`, or for all members together.
+    /// The member's remaining credit for `debtor`, or for all members together.
     pub(crate) fn credit_msat(&self, debtor: Option<&Self>) -> u64 {
         let Some(credit) = &self.summary.credit else { return 0 };
         let (limit_sat, owed_msat) = match debtor {
@@ -47,13 +47,13 @@ impl Member<'_> {
         limit_sat.saturating_mul(1_000).saturating_sub(owed_msat)
     }
 
-    /// The most that it owes one opener: as much as it would lend itself, or the default.
+    /// The most that the member owes one opener: as much as it would lend itself, or the default.
     pub(crate) fn debt_limit_sat(&self) -> u64 {
         let own_sat = self.summary.credit.as_ref().map_or(0, |own| own.per_member_sat);
         own_sat.max(DEBT_MSAT / 1_000)
     }
 
-    /// The debt that `debtor` has with it already, rounded up, with that of this plan.
+    /// The debt that `debtor` already has with the member, rounded up, plus that of this plan.
     pub(crate) fn claim_msat(&self, debtor: NodeKey) -> u64 {
         let published_sat = self.summary.credit.as_ref().and_then(|credit| {
             let (_, left_sat) = credit.reduced.iter().find(|(member, _)| *member == debtor)?;
@@ -81,10 +81,10 @@ pub(crate) struct Market<'a> {
     pub(crate) refusals: &'a Refusals,
     pub(crate) now_s: u64,
     pub(crate) scorer: Scorer,
-    /// By node: whether it has an offer. Such a node is a party of every cycle that passes it.
+    /// Whether each node has an offer. Such a node is a party of every cycle that passes it.
     pub(crate) is_member: Vec<bool>,
     pub(crate) members: BTreeMap<u32, Member<'a>>,
-    /// By member and peer.
+    /// The offers, by member and peer.
     pub(crate) offers: BTreeMap<(u32, u32), Offer>,
     /// The arcs with a member at either end that cycles use: one per peer and direction.
     pub(crate) offered: BTreeSet<u32>,
@@ -242,7 +242,8 @@ impl<'a> Market<'a> {
         }
     }
 
-    /// Of parallel channels, the one with the most room in each direction.
+    /// Recomputes `offered`. Of parallel channels, it keeps the one with the most room in each
+    /// direction.
     pub(crate) fn update_offered(&mut self) {
         let mut offered = BTreeSet::new();
         for ((_, peer), offer) in &self.offers {
@@ -343,7 +344,8 @@ impl<'a> Market<'a> {
     /// Adds a cycle to the plan; `arcs` are its hops.
     pub(crate) fn add(&mut self, arcs: &[u32], cycle: Cycle) {
         for (number, hop) in arcs.iter().zip(&cycle.hops) {
-            let (arc, sat) = (self.network.arc(*number), hop.amount_msat.div_ceil(1_000));
+            let arc = self.network.arc(*number);
+            let sat = hop.amount_msat.div_ceil(1_000);
             if self.chance(*number, sat) < SURE {
                 self.banned.insert(*number);
             }

@@ -23,12 +23,13 @@ pub(crate) struct Link {
 
 #[derive(Clone, Debug)]
 pub(crate) struct Network {
-    /// Its own node is none of the graph's: any member may open a cycle, so every policy applies.
+    /// The graph, in which no node is our own: any member may open a cycle, so every policy
+    /// applies.
     pub(crate) map: Map,
     pub(crate) model: std::sync::Arc<ModelGraph>,
-    /// By channel: the arc that leaves its smaller key.
+    /// The arc that leaves each channel's smaller key.
     arcs: HashMap<u64, u32>,
-    /// By node, cheapest first.
+    /// The links that leave each node, cheapest first.
     pub(crate) leaving: Vec<Vec<Link>>,
     pub(crate) entering: Vec<Vec<Link>>,
 }
@@ -70,7 +71,8 @@ impl Network {
     /// The links that enter a node, or with `flip` 1 those that leave it. Dead ends are left out.
     fn links(&self, node: u32, flip: u32) -> Vec<Link> {
         let link = |into: &u32| {
-            let (arc, other) = (self.arc(into ^ flip), self.arc(*into).from);
+            let arc = self.arc(into ^ flip);
+            let other = self.arc(*into).from;
             let usable = !arc.policy.disabled && self.map.entering(other).len() > 1;
             usable.then(|| Link { arc: into ^ flip, other, ppm: fee_ppm(arc) })
         };

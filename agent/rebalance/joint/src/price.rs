@@ -13,18 +13,20 @@ use debal_cycles::limits::{PLAN_CYCLES, ROUNDS};
 use debal_cycles::{Cycle, PlanRequest};
 use debal_types::Bounded;
 
-/// The default of `policy.theta`.
+/// An end with at most this share of the capacity is short. It is the default of `policy.theta`.
 const SHORTAGE_SHARE: f64 = 0.2;
-/// Below that, this share of the capacity is enough for an exemption. It is L2's progress.
+/// The share of the capacity that exempts a cycle from the price if the receiver is short. It is
+/// L2's progress.
 const PROGRESS_SHARE: f64 = 0.01;
-/// The same above it. Most requests there have been served, and only stay open for some epochs.
+/// The share of the capacity that exempts a cycle if the receiver is not short. Most such requests
+/// have been served, and only stay open for some epochs.
 const LARGE_STEP_SHARE: f64 = 0.05;
 /// The cycles that count towards a shortage's progress until its request is overdue. Smaller parts
 /// cost many HTLCs, and customers' payments often end the shortage first.
 const PROMPT_CYCLES: u64 = 3;
 
 impl Market<'_> {
-    /// The older worths have no price, as in the releases that introduced them.
+    /// The price of an HTLC. The older worths have none, as in the releases that introduced them.
     pub(crate) fn htlc_price(&self) -> Option<f64> {
         (self.lenders.worth == Worth::Payments).then_some(self.scoring.htlc_price.into())
     }

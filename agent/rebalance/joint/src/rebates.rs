@@ -73,7 +73,7 @@ pub fn rebate_route(
 }
 
 enum Found<'a> {
-    /// From the debtor on.
+    /// The route's arcs, from the debtor on.
     Route(Vec<&'a Arc>),
     /// The search has reached [`SEARCHED_ARCS`].
     ManyWays,
@@ -83,9 +83,9 @@ enum Found<'a> {
 /// A route from a node to the creditor.
 #[derive(Clone, Copy)]
 struct PartialRoute<'a> {
-    /// `None` at the creditor.
+    /// The route's first arc; `None` at the creditor.
     first: Option<&'a Arc>,
-    /// The index of the route that continues it.
+    /// The index of the route that continues this one.
     rest: usize,
     hops: usize,
 }
@@ -94,7 +94,7 @@ struct PartialRoute<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Order {
     Cheapest,
-    /// No long route can then displace a dearer one that is within [`MAX_HOPS`].
+    /// Fewest hops first, so that no long route displaces a dearer one that is within [`MAX_HOPS`].
     Shortest,
 }
 

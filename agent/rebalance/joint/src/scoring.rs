@@ -13,15 +13,15 @@ const DEFAULT_HTLC_PRICE: u32 = 400_000;
 /// A leader's models, forecast and price.
 #[derive(Clone, Debug)]
 pub struct Scoring {
-    /// `None` uses the GNN if the prior does, and otherwise the counts.
+    /// The source of the forecast. `None` uses the GNN if the prior does, and otherwise the counts.
     pub forecaster: Option<Forecaster>,
     /// Exact counts by sender and receiver, in place of those that the members publish.
     pub exact_forwards: Option<Arc<BTreeMap<[NodeKey; 2], u32>>>,
     /// The score that each HTLC must bring, in units of worth.
     pub htlc_price: u32,
-    /// In place of the built-in estimator.
+    /// A model of balances that replaces the built-in estimator.
     pub balance_model: Option<BalanceModel>,
-    /// In place of the built-in forecast.
+    /// A model of demand that replaces the built-in forecast.
     pub demand_model: Option<DemandGnn>,
 }
 
@@ -38,7 +38,7 @@ impl Default for Scoring {
 }
 
 impl Planner {
-    /// The same planner with other models, or another forecast or price.
+    /// Sets the planner's models, forecast and price.
     #[doc(hidden)]
     #[must_use]
     pub fn with_scoring(self, scoring: Scoring) -> Self {

@@ -16,7 +16,7 @@ pub enum HopSource {
     Observed,
     /// The GNN's estimate.
     Model,
-    /// That of the fixed prior, or of the rule on fees.
+    /// The estimate of the fixed prior, or of the rule on fees.
     Fallback,
 }
 

@@ -21,9 +21,9 @@ const HOPELESS: f64 = 0.01;
 const SURPLUS_PER_FAILURE_MSAT: f64 = 1_000.0;
 /// A cycle with less surplus must be at least this likely to succeed.
 const UNLIKELY: f64 = 0.08;
-/// Such a cycle must also be expected to move this much for each failed HTLC.
+/// A cycle with less surplus must also be expected to move this much for each failed HTLC.
 const MOVED_PER_FAILURE_SAT: f64 = 200_000.0;
-/// For a small need, this share of it is enough.
+/// The share of a small need that is enough in place of [`MOVED_PER_FAILURE_SAT`].
 const NEED_SHARE_PER_FAILURE: f64 = 0.2;
 /// Each amount that is tried is this part of the one before.
 const SMALLER: f64 = 0.7;
@@ -36,9 +36,9 @@ const SPREAD_SAT: u64 = 255;
 
 /// The reason that a route yields no cycle.
 pub(crate) enum SkipReason {
-    /// Earlier cycles of the plan have taken its liquidity.
+    /// Earlier cycles of the plan have taken the route's liquidity.
     Taken,
-    /// It is too expensive, too unlikely or beyond a limit, and this arc is most to blame.
+    /// The route is too expensive, too unlikely or beyond a limit, and this arc is most to blame.
     Because(u32),
 }
 
@@ -48,9 +48,9 @@ struct Participant<'a> {
     member: &'a Member<'a>,
     receive: &'a Tiers,
     send: &'a Tiers,
-    /// Whether its bid counts on this route (L7).
+    /// Whether the member's bid counts on this route (L7).
     pays: bool,
-    /// The amount to which its rebate is raised, so that it has a route (D11).
+    /// The amount to which the member's rebate is raised, so that it has a route (D11).
     least_rebate_msat: u64,
 }
 
@@ -73,7 +73,7 @@ struct Proposal {
 
 /// A cycle that is ready for the plan.
 pub(crate) struct PricedCycle {
-    /// Its hops, from the opener on.
+    /// The cycle's hops, from the opener on.
     pub(crate) arcs: Vec<u32>,
     pub(crate) cycle: Cycle,
 }
@@ -162,7 +162,8 @@ fn blame(market: &Market<'_>, arcs: &[u32], sat: u64) -> SkipReason {
 }
 
 impl<'a> Route<'a> {
-    /// `None` unless the sender of `arcs[start]` opens cycles, and the others forward them.
+    /// The route from `arcs[start]` on; `None` unless that arc's sender opens cycles, and the other
+    /// members forward them.
     fn new(market: &'a Market<'a>, arcs: &[u32], start: usize) -> Option<Self> {
         let sender = |arc: u32| market.members.get(&market.network.arc(arc).from);
         sender(arcs[start])?.summary.credit.as_ref()?;

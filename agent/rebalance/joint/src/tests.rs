@@ -55,7 +55,8 @@ impl World {
             let end = edge.ends.iter().position(|end| *end == [node; 33])?;
             let local = if end == 0 { *first } else { CAPACITY_SAT - first };
             let mut channel = ChannelSummary::new(ChannelId(edge.id), local, CAPACITY_SAT);
-            let (lack, spare) = (half.saturating_sub(local), local.saturating_sub(half));
+            let lack = half.saturating_sub(local);
+            let spare = local.saturating_sub(half);
             let receive = [Tier::new(lack, bid, true), Tier::new((half - spare) / 2, 0, false)];
             let send = [Tier::new(spare, 0, true), Tier::new((half - lack) / 2, ask, false)];
             (channel.receive, channel.send) =
@@ -84,17 +85,20 @@ impl World {
     }
 
     fn consent(&self, planner: &Planner, mut offers: BTreeMap<NodeKey, Summary>, cycles: &[Cycle]) {
-        let (mut owed, mut spent, mut sent) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
+        let mut owed = BTreeMap::new();
+        let mut spent = BTreeMap::new();
+        let mut sent = BTreeSet::new();
         for cycle in cycles {
             assert_eq!(planner.route(cycle).unwrap().len(), cycle.hops.len());
             let opener = cycle.opener().unwrap().node;
             let credit = offers[&opener].credit.clone().unwrap();
             for party in &cycle.parties {
-                let ((into, out), summary) =
-                    (cycle.hops_of(party).unwrap(), offers.get_mut(&party.node).unwrap());
+                let (into, out) = cycle.hops_of(party).unwrap();
+                let summary = offers.get_mut(&party.node).unwrap();
                 let mut channels = summary.channels.to_vec();
                 let at = |id| channels.iter().position(|it| it.channel == id).unwrap();
-                let (from, to) = (at(into.channel), at(out.channel));
+                let from = at(into.channel);
+                let to = at(out.channel);
                 assert!(
                     party.share_msat
                         <= channels[from].receive.price_msat(into.amount_msat).unwrap()
@@ -123,9 +127,11 @@ impl World {
     }
 
     fn pay(&mut self, planner: &mut Planner, cycle: &Cycle) -> Outcome {
-        let (mut after, mut outcome) = (self.local_sat.clone(), Outcome::Committed);
+        let mut after = self.local_sat.clone();
+        let mut outcome = Outcome::Committed;
         for ((hop, htlc), sender) in (0..).zip(&cycle.hops).zip(planner.nodes(cycle).unwrap()) {
-            let (index, sat) = (htlc.channel.0 as usize, htlc.amount_msat / 1_000);
+            let index = htlc.channel.0 as usize;
+            let sat = htlc.amount_msat / 1_000;
             let forward = NodeKey::from(self.edges[index].ends[0]) == sender;
             let left =
                 if forward { after[index].checked_sub(sat) } else { Some(after[index] + sat) };
@@ -283,7 +289,8 @@ fn a_failure_is_planned_around() {
 
 #[test]
 fn offline_hops_new_policies_and_stuck_channels_change_the_next_plan() {
-    let (world, offers) = (apart(90), apart(90).offers(0));
+    let world = apart(90);
+    let offers = world.offers(0);
     let mut first = world.planner(2, None);
     let cycle = world.plan(&mut first, &offers).remove(0);
     let after = |outcome| {
@@ -306,7 +313,8 @@ fn offline_hops_new_policies_and_stuck_channels_change_the_next_plan() {
 
 #[test]
 fn another_members_report_steers_plans_for_one_epoch_and_no_route_check() {
-    let (world, offers) = (apart(90), apart(90).offers(0));
+    let world = apart(90);
+    let offers = world.offers(0);
     let mut planner = world.planner(1, None);
     let cycle = world.plan(&mut planner, &offers).remove(0);
     let mut policy = FeePolicy::default();
@@ -356,7 +364,8 @@ fn an_opener_rejects_routes_that_differ_from_its_graph() {
     assert_eq!(with(|edge| policy(edge).max_msat = 9), RouteError::Unusable(channel));
     assert_eq!(with(|edge| edge.id = 99), RouteError::Disconnected(channel));
     assert_eq!(with(|edge| edge.ends[1] = [6; 33]), RouteError::NotACycle);
-    let (hops, mut parties) = (cycle.hops.to_vec(), cycle.parties.to_vec());
+    let hops = cycle.hops.to_vec();
+    let mut parties = cycle.parties.to_vec();
     parties[1].node = key(4);
     let forged = Cycle::new(hops, parties, 0, Scorer::Bounds).unwrap();
     assert_eq!(world.planner(2, None).route(&forged), Err(RouteError::Misplaced(key(4))));
@@ -496,7 +505,8 @@ fn no_observation_names_a_private_channel_of_other_members() {
 
 #[test]
 fn findings_pass_from_one_members_lone_path_to_anothers() {
-    let (world, state) = (apart(1), tempfile::tempdir().unwrap());
+    let world = apart(1);
+    let state = tempfile::tempdir().unwrap();
     let place = |node: u8| moves::place(state.path(), &[node; 33]);
     let way = |id| Way { id, capacity_sat: CAPACITY_SAT, back: false };
     let [mut one, mut two] = [1, 2].map(|node| world.planner(node, Some(state.path())));
@@ -529,7 +539,8 @@ fn findings_pass_from_one_members_lone_path_to_anothers() {
 
 #[test]
 fn random_networks_and_extreme_offers_give_only_plans_that_members_accept() {
-    let (mut state, mut planned) = (1_u64, 0);
+    let mut state = 1_u64;
+    let mut planned = 0;
     let mut draw = |values: &[u64]| {
         state =
             state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);

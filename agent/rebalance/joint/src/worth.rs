@@ -39,7 +39,7 @@ pub enum Worth {
     /// One minus the share of the capacity that the end holds. Release 0.1.5 knows no other.
     #[default]
     Share,
-    /// The same, and more where the end can pay little or is depleted.
+    /// [`Self::Share`], plus a premium where the end can pay little or is depleted.
     Scarcity,
     /// The share, and the payments that the end can carry. A cycle must also score its HTLCs.
     Payments,
@@ -125,7 +125,7 @@ pub(crate) struct Ends {
 }
 
 impl Ends {
-    /// `None` if neither end lends on this arc.
+    /// The ends of `arc`; `None` if neither lends on it.
     pub(crate) fn of(market: &Market<'_>, arc: u32) -> Option<Self> {
         // A loan's capacity is its member's claim, so a loan gives only the share.
         let [sender, receiver] = market.loans(arc);
@@ -165,7 +165,7 @@ impl Ends {
         (after(end_sat) - after(start_sat)) / end_sat.saturating_sub(start_sat).max(1) as f64
     }
 
-    /// The same with each end's payments weighted by the forecast.
+    /// [`Self::gain`], with each end's payments weighted by the forecast.
     pub(crate) fn score(&self, start_sat: u64, end_sat: u64) -> f64 {
         let Self { capacity_sat, .. } = *self;
         let correction = |sat: u64| {

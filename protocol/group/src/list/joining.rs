@@ -1,4 +1,4 @@
-//! Which group an agent joins, and through which voter (G30, G31).
+//! Chooses the group that an agent joins, and the voter that it asks for an invitation (G30, G31).
 
 use super::{
     Body, Formation, INVITE_EVERY_MS, JoinFailure, ListEffect, Position, ROUND_MS, Situation,
@@ -73,7 +73,7 @@ impl Formation {
         (is_due && !is_opposed).then_some(nodes)
     }
 
-    /// The newcomer chooses one voter at a time, so it gets one invitation.
+    /// Asks one voter at a time for an invitation, so that the newcomer gets only one.
     pub(super) fn request_invitation(&mut self, situation: &Situation, now_ms: u64) {
         let Some(mut voters) = self.destination(situation, now_ms) else { return };
         let has_reports = now_ms.saturating_sub(self.moved_ms) >= REPORTS_WAIT_MS

@@ -5,15 +5,15 @@ use crate::certificate::{VerifiedCertificate, verify_tally};
 use debal_crypto::NodeId;
 use debal_cycles::NodeKey;
 
-/// What this node has received from one member of the electorate in the current epoch.
+/// The ticket and the vote that one member of the electorate has sent in the current epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Ballot {
     /// The member.
     pub node: NodeKey,
-    /// Its verified VRF output; the lowest wins.
+    /// The member's verified VRF output; the lowest wins.
     pub rank: Option<[u8; 32]>,
-    /// Its vote in the round that elected the leader, or its newest vote until then.
+    /// The member's vote in the round that elected the leader, or its newest vote until then.
     pub vote: Option<NodeKey>,
 }
 

@@ -87,7 +87,7 @@ impl Group {
     }
 }
 
-/// The member that does not know it.
+/// The member that does not know the returned node's new identity.
 impl Group {
     /// Takes a message of `size` bytes from a peer that is not on the roster. A successor may
     /// exchange decisions and records, which are verified as any member's are.

@@ -18,7 +18,8 @@ type Votes = BTreeMap<NodeKey, Digest>;
 pub(super) struct ListState {
     /// The list that the group last followed. Empty if it never had one.
     pub(super) keys: BTreeSet<NodeKey>,
-    /// By the digest of its secret: the one node that an invitation of the list admits.
+    /// The one node that each invitation of the list admits, by the digest of the invitation's
+    /// secret.
     pub(super) invited: BTreeMap<Digest, NodeKey>,
     /// The deleted keys. One that is listed again stays here, and lets its node return.
     deleted: Votes,
@@ -165,7 +166,8 @@ impl Group {
         }
     }
 
-    /// Or a member could end the votes on its removal by leaving and returning.
+    /// Moves the votes against a node to its present profile. Otherwise a member could end the
+    /// votes on its removal by leaving and returning.
     pub(super) fn pass_on_votes_against_nodes(&mut self) {
         let mut list = std::mem::take(&mut self.list);
         let returned = |node: NodeKey, profile: Digest| {

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 
 /// A newcomer leaves a group of strangers this long after its admission.
 const LEAVE_AFTER_MS: u64 = 10_000;
-/// It takes an unlisted voter for offline only after this time, which covers a slow link.
+/// A newcomer takes an unlisted voter for offline only after this time, which covers a slow link.
 const OFFLINE_AFTER_MS: u64 = 30_000;
 
 fn are_mostly_listed<'a>(voters: impl Iterator<Item = &'a Member>, list: &MemberList) -> bool {

@@ -83,7 +83,8 @@ impl Group {
         let (founder, profile) = members.first().ok_or(GroupError::UnknownMember)?;
         let mut roster = Self::found(founder.clone(), charter.clone(), profile.clone())?.roster;
         for (seats, (_, profile)) in members.iter().enumerate().take(MEMBERS).skip(1) {
-            let (group, base) = (roster.council.group, roster.council.head());
+            let group = roster.council.group;
+            let base = roster.council.head();
             let admission = Admission::new(founder, &group, profile.clone(), 0, charter.created_ms);
             let change = Change::Promote(admission.digest());
             let majority = (0..=u8::MAX).zip(&members).take((seats / 2).saturating_add(1));
@@ -213,7 +214,8 @@ impl Group {
 
     fn admit(&mut self, request: JoinRequest, now: Now) -> Result<(), AdmissionError> {
         let JoinRequest { secret, profile, replacement } = request;
-        let (secret, time_ms) = (checksum(&secret), self.clock.time_ms(now));
+        let secret = checksum(&secret);
+        let time_ms = self.clock.time_ms(now);
         let is_it = |issued: &Issued| issued.secret == secret && issued.expires_ms > time_ms;
         let issued = self.invitations.iter().find(|it| is_it(it)).ok_or(JoinRefusal::Expired)?;
         if !self.admits(&secret, profile.node) {
@@ -277,7 +279,8 @@ impl Group {
     /// Tells the others this node's alias and addresses, if they have changed.
     pub fn set_contact(&mut self, alias: &str, addresses: &[String], now: Now) {
         let alias = (0..=NAME_BYTES).rev().find_map(|end| alias.get(..end)).unwrap_or_default();
-        let (addresses, old) = (records::addresses(addresses), self.roster.contact(&self.id));
+        let addresses = records::addresses(addresses);
+        let old = self.roster.contact(&self.id);
         let unchanged = old.is_some_and(|old| old.alias == alias && old.addresses == addresses);
         if unchanged || self.standing() != super::Standing::Member {
             return;

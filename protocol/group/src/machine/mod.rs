@@ -56,11 +56,11 @@ pub enum Effect {
 /// Whether a gossip message travels on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Forward it.
+    /// Forward the message.
     Accept,
-    /// Drop it.
+    /// Drop the message.
     Ignore,
-    /// Drop it; no honest member would have forwarded it.
+    /// Drop the message; no honest member would have forwarded it.
     Reject,
 }
 
@@ -68,15 +68,15 @@ pub enum Verdict {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Standing {
-    /// It waits for the inviter.
+    /// This node waits for its inviter.
     Joining,
-    /// The inviter did not admit it.
+    /// The inviter did not admit this node.
     Refused(JoinRefusal),
-    /// It is on the roster.
+    /// This node is on the roster.
     Member,
-    /// It was a guest, and its inviter has lost its seat or has withdrawn the admission.
+    /// This node was a guest, and its inviter has lost its seat or has withdrawn the admission.
     Unlisted,
-    /// It has left or was removed.
+    /// This node has left or was removed.
     Ended,
 }
 
@@ -84,39 +84,41 @@ pub enum Standing {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MemberStatus {
-    /// Its Lightning node.
+    /// The member's Lightning node.
     pub node: NodeKey,
-    /// Its agent.
+    /// The identity of the member's agent.
     pub identity: NodeId,
-    /// Its alias: untrusted text, and empty until announced.
+    /// The member's alias: untrusted text, and empty until announced.
     pub alias: String,
-    /// Whether it has announced its alias and addresses.
+    /// Whether the member has announced its alias and addresses.
     pub has_contact: bool,
-    /// Its announced addresses.
+    /// The member's announced addresses.
     pub addresses: Vec<String>,
-    /// The voter that admitted it.
+    /// The voter that admitted the member.
     pub inviter: NodeId,
-    /// Whether it has a seat; otherwise it is a guest.
+    /// Whether the member has a seat; otherwise it is a guest.
     pub voter: bool,
-    /// Whether it has been seen in this epoch, or still has time for that.
+    /// Whether the member has been seen in this epoch, or still has time for that.
     pub online: bool,
-    /// Whether elections no longer wait for it.
+    /// Whether elections no longer wait for the member.
     pub lapsed: bool,
-    /// Whether the last leader was elected without it, because it keeps elections from succeeding.
+    /// Whether the last leader was elected without the member, because it keeps elections from
+    /// succeeding.
     pub bypassed: bool,
-    /// Voters who approve its promotion. The votes that others have queued are unknown (G28).
+    /// Voters who approve the member's promotion. The votes that others have queued are unknown
+    /// (G28).
     pub promotion_votes: usize,
-    /// Voters who approve its removal.
+    /// Voters who approve the member's removal.
     pub removal_votes: usize,
-    /// The capabilities that it announces; `None` until they are known.
+    /// The capabilities that the member announces; `None` until they are known.
     pub capabilities: Option<Capabilities>,
-    /// Whether it cannot be elected, because its identity was replaced again within a week.
+    /// Whether the member cannot be elected, because its identity was replaced again within a week.
     #[doc(hidden)]
     pub barred: bool,
-    /// The id of its profile. A node that leaves and joins again gets another.
+    /// The id of the member's profile. A node that leaves and joins again gets another.
     #[doc(hidden)]
     pub profile: Digest,
-    /// The profile of the lost identity that it has succeeded without leaving (G23).
+    /// The profile of the lost identity that the member has succeeded without leaving (G23).
     #[doc(hidden)]
     pub replaced_profile: Option<Digest>,
 }
@@ -127,7 +129,7 @@ pub struct Group {
     profile: Profile,
     /// The id of `profile`.
     id: Digest,
-    /// Shared with the results of past elections.
+    /// The current roster, which is shared with the results of past elections.
     roster: Arc<Roster>,
     finality: Finality,
     motions: Motions,
@@ -142,14 +144,15 @@ pub struct Group {
     /// The inviter and the secret, until this node is admitted.
     joining: Option<(NodeId, [u8; 16])>,
     refusal: Option<JoinRefusal>,
-    /// Set once the inviter has found this node on the roster under another identity.
+    /// The progress of this node's replacement, once the inviter has found the node on the roster
+    /// under another identity.
     rejoining: Option<Rejoining>,
     own_invitation: Option<OwnInvitation>,
     neighbours: BTreeSet<NodeId>,
     /// For each node, the proof of a neighbour that was not on the roster.
     introductions: BTreeMap<NodeKey, Introduction>,
     budgets: Budgets,
-    /// Cached; see `sync`.
+    /// The cached ids of all decisions and records; see `sync`.
     inventory: Option<Arc<[Digest]>>,
     former: Option<Arc<BTreeMap<NodeId, (NodeKey, usize)>>>,
     /// Whether the motions must be evaluated again.
@@ -315,7 +318,8 @@ impl Group {
         let electorate = self.election.electorate(&self.roster);
         self.election.count(&self.roster, &electorate, self.rounds_passed);
         if let Some((round, leader)) = self.election.due_vote(me, &electorate, self.rounds_passed) {
-            let (group, epoch) = (self.group_id(), self.epoch());
+            let group = self.group_id();
+            let epoch = self.epoch();
             let vote = Vote::new(&self.crypto, (&group, epoch), round, leader);
             self.election.add_vote(&self.crypto, (&group, epoch), me, vote);
             self.publish(&Message::Vote { epoch, vote });
@@ -325,7 +329,8 @@ impl Group {
 
     fn publish_ticket(&mut self, now: Now) {
         let Some(me) = self.roster.member(&self.profile.identity) else { return };
-        let (group, epoch) = (self.group_id(), self.epoch());
+        let group = self.group_id();
+        let epoch = self.epoch();
         let ticket = Ticket::draw(&self.crypto, &group, epoch);
         self.election.add_ticket(&self.crypto, (&group, epoch), me, ticket);
         self.announce_capabilities(now);
@@ -371,7 +376,7 @@ impl Group {
         &self.profile
     }
 
-    /// Equal at two members if they have the same voters and guests.
+    /// The roster's digest, which is equal at two members if they have the same voters and guests.
     #[must_use]
     pub fn roster_digest(&self) -> Digest {
         self.roster.digest()

@@ -57,7 +57,7 @@ impl Group {
         matches!(self.rejoining, Some(Rejoining::Unsigned(_) | Rejoining::Signed(_)))
     }
 
-    /// The inviter's reason for not replacing it.
+    /// The inviter's reason for not replacing this node's earlier identity.
     #[doc(hidden)]
     #[must_use]
     pub const fn replacement_refusal(&self) -> Option<&ReplacementRefusal> {
@@ -214,7 +214,8 @@ impl Group {
         approved.map(|pending| pending.change()).collect()
     }
 
-    /// Or a member could end the votes on its removal by returning with another identity.
+    /// Moves the operator's votes against a replaced profile to its successor. Otherwise a member
+    /// could end the votes on its removal by returning with another identity.
     pub(super) fn pass_on_removal_votes(&mut self) {
         for replacement in self.roster.replacements() {
             let Some(replaced) = replacement.replaced() else { continue };

@@ -26,7 +26,7 @@ struct Snapshot {
     motions: Vec<Motion>,
     wishes: Vec<Change>,
     invitations: Vec<Issued>,
-    /// So that a restart does not wait again for members who are long gone.
+    /// The lapsed members, so that a restart does not wait again for those who are long gone.
     lapsed: Vec<NodeId>,
 }
 

@@ -82,7 +82,8 @@ impl Group {
         Arc::clone(self.inventory.insert(ids))
     }
 
-    /// Equal at two members that have nothing to send each other.
+    /// A short digest of the inventory, which is equal at two members that have nothing to
+    /// exchange.
     pub(super) fn state(&mut self) -> u64 {
         let ids: Vec<[u8; 32]> = self.inventory().iter().map(|id| id.0).collect();
         short(&checksum(ids.as_flattened()), 0)
@@ -158,8 +159,9 @@ impl Group {
         }
     }
 
-    /// The first page of these, if there are any. An earlier agent drops a whole page over one
-    /// replacement, so a peer that may be one also gets a page without any (G27).
+    /// The first page of `decisions` and `records`, if there are any. An earlier agent drops a
+    /// whole page over one replacement, so a peer that may be one also gets a page without any
+    /// (G27).
     fn pages_for(&self, peer: NodeId, decisions: &[&Decision], records: &[Record]) -> Vec<Message> {
         let mut pages = Vec::from_iter(first_page(decisions.iter().copied(), records.iter()));
         if !self.knows_replacement(&peer) && pages.iter().any(Message::concerns_replacement) {

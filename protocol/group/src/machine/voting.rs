@@ -1,4 +1,4 @@
-//! Which motions a voter signs, and when (G5, G7, G28).
+//! Chooses the motions that a voter signs, and the time to sign them (G5, G7, G28).
 //!
 //! Each decision voids all other motions. A voter that signed every approved promotion on every
 //! head would make a group's formation cubic in its size, so promotions wait in a queue.

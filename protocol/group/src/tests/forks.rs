@@ -106,7 +106,8 @@ fn one_voter_cannot_replace_provisional_decisions_with_anothers_departure() {
 #[test]
 fn the_founder_cannot_rewrite_the_chain_from_the_time_when_it_was_alone() {
     for voters in [2, 3] {
-        let (mut world, mut forged) = (World::of(voters), World::founded());
+        let mut world = World::of(voters);
+        let mut forged = World::founded();
         for member in 10..14 {
             assert_eq!(forged.admit(0, member), Standing::Member);
             for voter in [0].into_iter().chain(10..member) {

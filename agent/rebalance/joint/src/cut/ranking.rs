@@ -22,21 +22,21 @@ struct Hop {
     ends: Option<Ends>,
     /// The most that one cycle can carry if the sender opens it.
     opened_sat: u64,
-    /// The same if the sender forwards it, and so owes a rebate.
+    /// The most that one cycle can carry if the sender forwards it, and so owes a rebate.
     forwarded_sat: u64,
 }
 
 /// A cycle in the flow, before it is priced.
 struct Candidate {
     edges: Vec<usize>,
-    /// Its score for each HTLC.
+    /// The cycle's score for each HTLC.
     gain: u64,
 }
 
 /// The part of a circulation that no cycle has taken yet.
 struct Remainder {
     flow: Circulation,
-    /// By edge.
+    /// The terms of each edge of `flow`.
     hops: Vec<Hop>,
     htlc_price: Option<f64>,
 }
@@ -151,7 +151,7 @@ impl<'a> Ranking<'a> {
         Self { remainder: Remainder::new(flow, market), queue, attempts_left, planned }
     }
 
-    /// `None` once the plan is full, or no remaining cycle gains enough.
+    /// The best remaining cycle; `None` once the plan is full, or no cycle gains enough.
     pub(crate) fn next_cycle(&mut self, market: &Market<'_>) -> Option<RankedCycle> {
         while self.attempts_left > 0 && !market.is_full() {
             let first =

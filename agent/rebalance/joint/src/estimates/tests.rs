@@ -11,9 +11,9 @@ use debal_types::Bounded;
 
 const NOW_S: u64 = 1_800_000_000;
 const AMOUNT_SAT: u64 = 1_000_000;
-/// Its fees towards the exit are higher than those back, so it is probably empty.
+/// The channels of a relay that is probably empty, as it charges more towards the exit than back.
 const EMPTY_RELAY: [u64; 2] = [4, 5];
-/// The reverse. It costs a little more.
+/// The channels of a relay that is probably full, and costs a little more.
 const FULL_RELAY: [u64; 2] = [6, 7];
 
 /// Members 1 to 3, the gate 4, the relays 5 and 6, and the exit 7.

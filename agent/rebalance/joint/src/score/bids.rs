@@ -14,7 +14,7 @@ use debal_cycles::Tiers;
 const PULL_PPM: f64 = 0.1;
 /// The added value of an urgent bid. It outweighs [`PULL_PPM`], and loses to a bid of one ppm more.
 const URGENT_PPM: f64 = 0.25;
-/// Of two equal routes, the shorter is taken.
+/// The cost of a hop, so that of two equal routes the shorter is taken.
 const HOP_PPM: f64 = 0.000_2;
 /// Free tiers are valued in steps of this part of the capacity.
 const PULL_STEPS: u64 = 8;

@@ -16,7 +16,7 @@ const ROUTES: usize = 3;
 const CHANNELS: usize = 5;
 /// The most by which a cautious amount exceeds the balance that a channel is known to have.
 const CAUTIOUS_EXCESS_SAT: u64 = 1_000_000;
-/// The same for the largest amount that is tried.
+/// The most by which the largest amount that is tried exceeds a channel's known balance.
 const BOLD_EXCESS_SAT: u64 = 6_000_000;
 /// No channel is tried that is less likely to pass.
 const UNLIKELY: f64 = 0.1;
@@ -79,7 +79,8 @@ struct Gateway {
 /// The open offers with non-members.
 struct Gateways {
     exits: Vec<Gateway>,
-    /// Their costs are relative to the highest bid, so that none is negative.
+    /// The peers at which routes return. Their costs are relative to the highest bid, so that none
+    /// is negative.
     entries: Vec<Gateway>,
     top_bid_ppm: f64,
 }
@@ -116,17 +117,17 @@ impl Gateways {
     }
 }
 
-/// By arc: the risk of its first step, once it was needed. For a channel without bounds it stays
-/// the same from plan to plan.
+/// The risk of each arc's first step, once it was needed. For a channel without bounds it stays the
+/// same from plan to plan.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Risks {
     by_arc: Vec<f32>,
-    /// The inputs that they were computed from.
+    /// The inputs that the risks were computed from.
     basis: Option<(Scorer, u64)>,
 }
 
 pub(crate) struct Search {
-    /// By arc; NaN until it is needed.
+    /// The risk of each arc; NaN until it is needed.
     risks: Vec<f32>,
     caution_ppm: f64,
     /// The cost beyond which no bid pays for a route.

@@ -12,7 +12,7 @@ const STEPS: usize = 24;
 
 /// A member that forwards the cycle.
 pub(crate) struct Forwarder {
-    /// The hop that it sends.
+    /// The hop that the member sends.
     pub(crate) hop: usize,
     pub(crate) tag: Option<AmountTag>,
 }
@@ -23,7 +23,7 @@ pub(crate) struct Amounts<'a> {
     arriving_msat: u64,
     /// Whether the opener accepts inbound discounts.
     discounts: bool,
-    /// By hop: the amount that its sender gets on top of its fee.
+    /// The amount that each hop's sender gets on top of its fee.
     pub(crate) extras_msat: Vec<u64>,
 }
 

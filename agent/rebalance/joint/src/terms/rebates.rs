@@ -28,8 +28,8 @@ impl Route<'_> {
         rebates.filter(move |(position, msat)| !is_payable(&self.seats[*position], *msat))
     }
 
-    /// The same route with each of those rebates raised until it has a route. The opener advances
-    /// the difference, so this is only for members that trust each other.
+    /// Raises each rebate of `cycle` that has no route until it has one. The opener advances the
+    /// difference, so this is only for members that trust each other.
     pub(super) fn with_raised_rebates(mut self, cycle: &Cycle) -> Option<Self> {
         if !self.market.is_lending() {
             return None;

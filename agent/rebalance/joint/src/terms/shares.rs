@@ -12,22 +12,22 @@ const PASSES: usize = 4;
 
 /// A party's offer, applied to the amounts of one cycle.
 struct Quote {
-    /// The least that it charges for sending.
+    /// The least that the party charges for sending.
     ask_msat: u64,
-    /// The most that it pays for receiving.
+    /// The most that the party pays for receiving.
     bid_msat: u64,
 }
 
 /// A party's side of the agreement.
 struct Allocation {
-    /// Its income for sending.
+    /// The party's income for sending.
     price_msat: u64,
-    /// Its part of the cycle's cost.
+    /// The party's part of the cycle's cost.
     share_msat: u64,
 }
 
 struct Split {
-    /// In the order of the quotes.
+    /// The parties' allocations, in the order of their quotes.
     allocations: Vec<Allocation>,
     surplus_msat: u64,
 }
@@ -81,7 +81,7 @@ impl Participant<'_> {
         self.received_msat(hops).saturating_sub(hops[self.hop].amount_msat)
     }
 
-    /// `None` if the amounts exceed its offers.
+    /// The party's ask and bid for `hops`; `None` if the amounts exceed its offers.
     fn quote(&self, hops: &[Hop]) -> Option<Quote> {
         let sent_msat = hops[self.hop].amount_msat;
         let ask_msat = self.send.price_msat(sent_msat).filter(|msat| *msat <= HOP_MSAT)?;

@@ -18,7 +18,7 @@ pub(super) fn change_loans(
     }
 }
 
-/// The same shares of another capacity.
+/// Scales a loan to another capacity, and keeps its local share.
 fn scaled(loan: Loan, capacity_sat: u64) -> Loan {
     Loan { capacity_sat, local_sat: loan.local_sat * capacity_sat / loan.capacity_sat, ..loan }
 }

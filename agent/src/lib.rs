@@ -32,19 +32,21 @@
 //!
 //! # Components
 //!
-//! The daemon connects five components. The paths are those of the repository.
+//! The daemon connects six components. The paths are those of the repository.
 //!
 //! | component | code |
 //! | --- | --- |
 //! | node state and DRL | `agent/liquidity/src/request.rs`, `agent/learning/src/needs.rs` |
+//! | gossip | `agent/net/src/gossip.rs` |
 //! | leader election | `protocol/group/src/election.rs` |
 //! | graph neural network (GNN) | `agent/learning/src/gnn` |
 //! | engine | `agent/rebalance/joint`, `protocol/cycles/src/member`, `agent/rebalance/src/engine` |
 //! | scheduler | `protocol/cycles/src/epoch`, `agent/liquidity/src/trigger.rs` |
 //!
 //! Thresholds and a policy from deep reinforcement learning (DRL) decide which channels need
-//! liquidity. The elected leader estimates hidden balances with the GNN. The engine plans cycles,
-//! checks each member's part and pays them, and the scheduler decides when.
+//! liquidity, and members gossip their rounded balances. The elected leader estimates hidden
+//! balances with the GNN. The engine plans cycles, checks each member's part and pays them, and the
+//! scheduler decides when.
 //!
 //! # Other modules
 //!

@@ -14,6 +14,8 @@ mod docs;
 mod features;
 #[path = "tidy/isolation.rs"]
 mod isolation;
+#[path = "tidy/plain_code.rs"]
+mod plain_code;
 #[path = "tidy/released_node.rs"]
 mod released_node;
 #[path = "tidy/version_1.rs"]

@@ -5,6 +5,7 @@ use crate::books::update::OpenChannel;
 use crate::node::{Identity, NodeClient};
 use debal_rebalance::names::hex;
 use debal_text::shell_word;
+use debal_types::ChannelId;
 use std::net::SocketAddr;
 
 /// The command-line client of a node.
@@ -30,7 +31,7 @@ impl Commands {
         Self::new(node.access.kind() == "lnd", &identity.network)
     }
 
-    fn new(is_lnd: bool, network: &str) -> Self {
+    pub(crate) fn new(is_lnd: bool, network: &str) -> Self {
         let mut program = if is_lnd { "lncli" } else { "lightning-cli" }.to_owned();
         if !["", "mainnet", "bitcoin"].contains(&network) {
             program += &format!(" --network={}", shell_word(network));
@@ -48,6 +49,11 @@ impl Commands {
         } else {
             format!("{program} -k close id={id} unilateraltimeout=0")
         }
+    }
+
+    /// Sets a `max_htlc` on Core Lightning, which lowers it further to exclude the reserve.
+    pub(crate) fn set_cln_max_htlc(&self, channel: ChannelId, sat: u64) -> String {
+        format!("{} -k setchannel id={channel} htlcmax={sat}sat", self.program)
     }
 
     /// Opens a channel that charges the peer's price.

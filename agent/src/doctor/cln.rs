@@ -1,7 +1,10 @@
-//! The checks of a Core Lightning node: version, sync, hold plugins and settings.
+//! The checks of a Core Lightning node: version, sync, hold plugins, settings and policies.
 
 use super::{Check, Doctor, Finding, Severity};
+use crate::books::commands::Commands;
 use crate::node::Task;
+use debal_liquidity::thousands;
+use debal_types::ChannelId;
 use std::path::Path;
 
 /// With more than this, lightningd's deadline leaves no time to claim the last leg of a cycle.
@@ -55,7 +58,31 @@ pub(super) async fn examine(doctor: &Doctor, socket: &Path) -> Vec<Finding> {
             )),
         }
     }
+
+    // A node that does not list its channels fails every pass, which is reported.
+    let channels = crate::node::cln_channels(socket).await.unwrap_or_default();
+    let commands = Commands::new(false, &info.network);
+    findings.extend(channels.iter().filter_map(|channel| oversized_htlc(channel, &commands)));
     findings
+}
+
+/// lightningd 26.06 keeps a channel's `max_htlc` through a splice-out, and lnd rejects an update
+/// whose `max_htlc` exceeds the capacity.
+fn oversized_htlc(channel: &debal_cln::Channel, commands: &Commands) -> Option<Finding> {
+    if channel.private || channel.our_policy.max_htlc_msat <= channel.capacity_msat {
+        return None;
+    }
+
+    let id = ChannelId(channel.channel_id);
+    let capacity_sat = channel.capacity_msat / 1_000;
+    let text = format!(
+        "Channel {id} announces a max_htlc of {} sat, above its capacity of {} sat, so lnd nodes \
+         do not route over it",
+        thousands(channel.our_policy.max_htlc_msat / 1_000),
+        thousands(capacity_sat)
+    );
+    let fix = format!("Run `{}`", commands.set_cln_max_htlc(id, capacity_sat));
+    Some(Finding::new(Check::Policies, Severity::Warning, text, fix))
 }
 
 fn settings(cltv_delta: u32, retention_s: Option<u64>) -> Vec<Finding> {

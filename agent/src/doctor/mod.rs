@@ -42,6 +42,8 @@ pub(crate) enum Check {
     Permissions,
     Services,
     Settings,
+    /// The announced policies. These warnings are on the to-do list, like errors.
+    Policies,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

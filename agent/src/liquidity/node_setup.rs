@@ -36,12 +36,18 @@ pub(super) async fn watch(shared: &Shared) {
 /// The errors that no other alert reports; `None` if the node did not respond.
 fn errors(findings: Vec<Finding>, has_permission_alert: bool) -> Option<Vec<String>> {
     let mut errors = Vec::new();
-    for finding in findings.into_iter().filter(|finding| finding.severity == Severity::Error) {
+    let is_listed =
+        |finding: &Finding| finding.severity == Severity::Error || finding.check == Check::Policies;
+    for finding in findings.into_iter().filter(is_listed) {
         match finding.check {
             Check::Connection => return None,
             Check::Sync => {}
             Check::Permissions if has_permission_alert => {}
-            Check::Permissions | Check::Version | Check::Services | Check::Settings => {
+            Check::Permissions
+            | Check::Version
+            | Check::Services
+            | Check::Settings
+            | Check::Policies => {
                 errors.push(format!("{}. {}", finding.text, finding.fix.unwrap_or_default()));
             }
         }

@@ -267,6 +267,11 @@ pub(crate) fn cln_reader(socket: &Path) -> debal_cln::payments::Payments {
     debal_cln::payments::Payments::new(socket.to_owned(), Limits::default())
 }
 
+/// The open channels of a Core Lightning node, with their policies.
+pub(crate) async fn cln_channels(socket: &Path) -> debal_cln::Result<Vec<debal_cln::Channel>> {
+    debal_cln::Cln::new(socket.to_owned(), Limits::default()).list_channels().await
+}
+
 /// Lets the next agent in at once. If the node does not answer now, that one waits some seconds.
 pub async fn vacate(node: &dyn HtlcNode) {
     let _ = tokio::time::timeout(VACATE_MAX, node.vacate()).await;

@@ -154,3 +154,23 @@ async fn a_missing_hold_plugin_is_an_alert_while_the_mode_needs_it() {
     wait_for_async("its end", LIMIT, async || alert().await.is_none()).await;
     daemon.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_max_htlc_above_the_capacity_is_an_alert_with_its_command() {
+    let user = Agent::new();
+    let fake = debal_cln_fake::Fake::start(debal_cln_fake::sample());
+    let command = fake.with(|node| {
+        let channel = node.channel(0);
+        channel.most_msat = channel.total_msat + 1;
+        format!("-k setchannel id={} htlcmax={}sat`", channel.scid, channel.total_msat / 1_000)
+    });
+    user.write("debal.toml", &format!("[lightning]\ncln_rpc = {:?}\n", fake.socket()));
+    assert!(user.json("doctor").to_string().contains(&command));
+
+    let daemon = Daemon::builder().config_file(user.path("debal.toml")).start().await.unwrap();
+    let alert = async || first(&daemon, TodoKind::NodeSetup).await;
+    wait_for_async("the alert", LIMIT, async || alert().await.is_some()).await;
+    assert!(alert().await.unwrap().detail.contains(&command));
+    assert_eq!(fake.count("setchannel"), 0);
+    daemon.stop().await;
+}

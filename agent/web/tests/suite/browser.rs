@@ -451,12 +451,19 @@ fn shop(browser: &mut Browser, runtime: &Runtime) {
     fake.set("can_send_msat", json!(2_000_000_000));
     fake.set("capacity_warnings", json!([shortage]));
     fake.set("unusable", json!([unusable]));
+    for (index, msat) in [(0, 80_000_000), (1, 990_000_000)] {
+        let limit = json!({ "max_htlc_msat": msat, "ceiling_msat": 990_000_000, "reason": "" });
+        fake.set_in_channel(index, "limit", limit);
+    }
     let door = serve(runtime, &fake);
     let page = enter(browser, &door, PHONE, false);
     browser.shows(&page, "#capacity", "Can receive\n9,000 sat");
     browser.shows(&page, "#todo li", "Swap out");
     browser.click(&page, "#capacity summary");
     browser.shows(&page, "#capacity", HOSTILE);
+    browser.shows(&page, "#capacity", "Lowered max_htlc on 1 channel");
+    browser.click(&page, "#capacity .lowered summary");
+    browser.shows(&page, "#capacity .lowered li", "80,000 sat");
     fits(browser, &page, "phone-shop");
     browser.visit(&page, "channels");
     browser.click(&page, ".name");

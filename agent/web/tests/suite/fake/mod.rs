@@ -166,6 +166,10 @@ impl Fake {
         self.state.lock().unwrap().status[field] = value;
     }
 
+    pub fn set_in_channel(&self, index: usize, field: &str, value: Value) {
+        self.state.lock().unwrap().status["channels"][index][field] = value;
+    }
+
     /// Moves an amount out of one channel and into another, as a cycle does, and tells of it.
     pub fn move_between(&self, from: usize, to: usize, amount_msat: u64) {
         let mut state = self.state.lock().unwrap();

@@ -215,7 +215,8 @@ macro_rules! impl_released_node {
                     Ok(payer(self).ready().await?)
                 }
                 async fn channels(&self) -> Result<Vec<node::Channel>> {
-                    Ok(payer(self).channels().await?)
+                    let channels = payer(self).channels().await?;
+                    Ok(channels.into_iter().map(node::Channel::with_htlcs_only).collect())
                 }
                 async fn channel_aliases(&self) -> Result<Vec<node::ChannelAliases>> {
                     Ok(payer(self).channel_aliases().await?)

@@ -3,6 +3,7 @@
 //! [`Channel`] is released and cannot gain a field, so it lists a pending splice in `open`, as an
 //! amount that may become ours and never expires. Sums over `open` then count it towards targets
 //! and ceilings, and never towards a floor. Code about HTLCs themselves uses [`Channel::htlcs`].
+//! The released [`crate::node::Node`] omits the entry.
 
 use super::node::{Channel, OpenHtlc};
 use crate::search::graph::{Edge, Hop, Key};
@@ -31,6 +32,13 @@ impl Channel {
         let sat = splice.local_gain_msat / 1_000;
         self.open.push(OpenHtlc { incoming: true, sat, expiry: SPLICE_EXPIRY });
         self
+    }
+
+    /// Removes the entry of a pending splice from `open`, for programs that take it for an HTLC.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_htlcs_only(self) -> Self {
+        Self { open: self.htlcs().copied().collect(), ..self }
     }
 
     /// The pending splice, if any.

@@ -5,7 +5,9 @@
 
 use crate::core_lightning::{Lab, pay_around};
 use debal_cln_fake::{BETWEEN, Fault, PEERS, chan_id};
+use debal_rebalance::cln::ClnPayer;
 use debal_rebalance::engine::node::FailureReason;
+use debal_rebalance::node::Node;
 use debal_rebalance::pay::Outcome;
 use debal_rebalance::rebates::{ClnRebates, PaymentState, RebateNode};
 use debal_rebalance::run::Terms;
@@ -69,6 +71,16 @@ async fn both_commands_aim_at_the_balances_that_a_splice_leaves() {
             assert!(text.contains(&format!("The splice of 800000x{}x1", 101 + channel)), "{text}");
         }
     }
+}
+
+#[tokio::test]
+async fn the_released_trait_lists_no_htlc_for_a_splice() {
+    let lab = Lab::start(true);
+    lab.fake.begin_splice(SOURCE, -1_800_000, 0);
+
+    let channels = Node::channels(&ClnPayer::new(lab.fake.socket())).await.unwrap();
+    assert_eq!(channels[SOURCE].open, []);
+    assert!(channels[SOURCE].can_send_sat <= 100_000);
 }
 
 #[tokio::test]

@@ -136,6 +136,11 @@ impl Comments {
         } else if has_key(kept) && address::standalone(&comment.replace('@', " ")).next().is_some()
         {
             list.comment_notes.push(format!("line {line}: an address in a comment was skipped"));
+        } else if let Some(address) = address_after_hash(kept) {
+            list.comment_notes.push(format!(
+                "line {line}: the # was read as part of the alias, and {address} as the member's \
+                 address; a space before the # would start a comment"
+            ));
         }
         Ok(kept)
     }
@@ -174,6 +179,13 @@ fn strip_after_alias(line: usize, text: &str) -> Result<&str, Failure> {
         return Err(ambiguous(line, "use the node's key, or put spaces around the #"));
     }
     Ok(name)
+}
+
+/// The address in `KEY C# node ADDRESS`, where `# ` could also have been meant as a comment.
+fn address_after_hash(kept: &str) -> Option<&str> {
+    let (alias, rest) = keys(kept).next()?.after.split_once("# ")?;
+    let is_in_cell = alias.contains(SEPARATORS) && rest.contains(SEPARATORS);
+    address::standalone(rest).next().filter(|_| !is_in_cell)
 }
 
 fn is_struck_out(key: &Word<'_>) -> bool {

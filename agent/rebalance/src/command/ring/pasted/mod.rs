@@ -48,7 +48,7 @@ pub(super) struct Prose {
 pub(super) struct PastedList {
     pub(super) entries: Vec<Entry>,
     pub(super) prose: Vec<Prose>,
-    /// The notes on keys and addresses that were skipped because they are in a comment.
+    /// The notes on keys and addresses that are in a comment, or may be.
     comment_notes: Vec<String>,
     /// Problems, such as an invalid address, that allow a payment around the ring but prevent using
     /// the list as `group.members`.

@@ -169,6 +169,17 @@ fn a_hash_inside_an_alias_does_not_hide_the_address() {
 }
 
 #[test]
+fn an_address_after_a_hash_that_may_start_a_comment_is_named() {
+    let notes = |text: &str| MemberList::read(&filled(text)).unwrap().notes;
+
+    for text in ["$A bob# was 192.0.2.9\n$B ada 192.0.2.7", "$A b# was 192.0.2.9"] {
+        let [note] = &notes(text)[..] else { panic!("{text}") };
+        assert!(note.starts_with("line 1") && note.contains("192.0.2.9 as the member's"), "{note}");
+    }
+    assert_eq!(notes("$A,C# node,192.0.2.9"), [""; 0]);
+}
+
+#[test]
 fn the_first_of_two_addresses_is_saved_and_named() {
     for text in [
         "$A@192.0.2.7 $A@abc.onion",

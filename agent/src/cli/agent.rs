@@ -171,6 +171,12 @@ impl Launch {
             None => node.check_files()?,
         }
         let mut warnings = self.fee_warnings(&node.access);
+        for error in self.liquidity.model_files().errors() {
+            if error.is_missing_file() {
+                return Err(Failure::invalid(error.describe()));
+            }
+            warnings.push(error.describe());
+        }
         warnings.extend(self.liquidity.sources.ignored_variables().iter().map(ToString::to_string));
         let is_paused = !config.rebalancing || DataDir::new(&config.data_dir).is_paused();
         let mode = self.liquidity.mode();

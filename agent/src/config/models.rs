@@ -24,6 +24,17 @@ pub(crate) struct ModelError {
     cause: Cause,
 }
 
+impl ModelError {
+    pub(crate) fn is_missing_file(&self) -> bool {
+        let io_error = self.cause.downcast_ref::<std::io::Error>();
+        io_error.is_some_and(|error| error.kind() == std::io::ErrorKind::NotFound)
+    }
+
+    pub(crate) fn describe(&self) -> String {
+        format!("{} cannot be used: {self}", self.key)
+    }
+}
+
 /// The files that the operator has set.
 #[derive(Clone, Debug)]
 pub(crate) struct ModelFiles {
@@ -67,6 +78,13 @@ impl ModelFiles {
         load(POLICY_MODEL, self.policy.as_deref(), |bytes| Ok(NeedModel::read(bytes)?))
     }
 
+    /// An error for each file that cannot be used.
+    pub(crate) fn errors(&self) -> Vec<ModelError> {
+        let mut errors = Vec::from_iter(self.policy().err());
+        self.scoring(|error| errors.push(error));
+        errors
+    }
+
     /// The leader's models. The built-in one stands in for a file that is passed to `refused`.
     pub(crate) fn scoring(&self, mut refused: impl FnMut(ModelError)) -> Scoring {
         let balances = load(BALANCE_MODEL, self.balances.as_deref(), |bytes| {
@@ -91,10 +109,8 @@ impl Sources {
     /// Any value of the configuration is invalid.
     #[doc(hidden)]
     pub fn unused_models(&self) -> Result<Vec<String>, ConfigError> {
-        let files = ModelFiles::read(&Reader::of(self)?);
-        let mut errors = Vec::from_iter(files.policy().err());
-        files.scoring(|error| errors.push(error));
-        let refused = errors.iter().map(|error| format!("{} cannot be used: {error}", error.key));
+        let errors = ModelFiles::read(&Reader::of(self)?).errors();
+        let refused = errors.iter().map(ModelError::describe);
 
         let mut ineffective = self.ineffective()?;
         let keys = [POLICY_MODEL, BALANCE_MODEL, DEMAND_MODEL];

@@ -89,3 +89,17 @@ fn an_app_with_an_invalid_file_shows_a_notice_and_starts_once_it_is_corrected() 
     agent.until("status", |_| true);
     agent.stop();
 }
+
+#[test]
+fn the_check_refuses_a_missing_model_file_and_warns_of_an_unusable_one() {
+    let agent = Agent::new();
+    agent.write("debal.toml", "[lightning]\ncln_rpc = \"socket\"\n");
+    agent.write("empty.model", "");
+
+    for key in ["rebalancing.model", "group.balances_model", "group.demand_model"] {
+        let problem = format!("{key} cannot be used");
+        let check = |file: &str| format!("agent --check --config debal.toml --set {key}={file}");
+        assert!(agent.refusal(&check("missing.model")).contains(&problem));
+        assert!(agent.json(&check("empty.model"))["warnings"].to_string().contains(&problem));
+    }
+}

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use std::io::{ErrorKind, IsTerminal, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Longest answer accepted.
 const ANSWER_MAX_BYTES: usize = 64 << 20;
@@ -38,11 +38,20 @@ fn timeout(op: &str) -> Duration {
 /// # Errors
 /// [`Failure`] with the next step.
 pub fn ask(target: &Target, op: &impl Serialize) -> Result<Value, Failure> {
+    ask_within(target, op, Duration::MAX)
+}
+
+/// Sends `op` like [`ask`], but waits no longer than `limit`.
+pub(super) fn ask_within(
+    target: &Target,
+    op: &impl Serialize,
+    limit: Duration,
+) -> Result<Value, Failure> {
     let path = socket_of(target)?;
     let mut stream = UnixStream::connect(&path).map_err(|error| no_agent(&path, &error))?;
     let mut request = serde_json::to_value(op).map_err(|e| Failure::failed(e.to_string()))?;
     request["id"] = json!(1);
-    let timeout = timeout(request["op"].as_str().unwrap_or_default());
+    let timeout = timeout(request["op"].as_str().unwrap_or_default()).min(limit);
     let lost = |error: std::io::Error| {
         if matches!(error.kind(), ErrorKind::TimedOut | ErrorKind::WouldBlock) {
             let text = format!(
@@ -77,31 +86,35 @@ pub fn runs(target: &Target) -> Result<bool, Failure> {
 }
 
 fn read_line(stream: &mut UnixStream, timeout: Duration) -> std::io::Result<Vec<u8>> {
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(PATIENCE.min(timeout)))?;
+    let started = Instant::now();
     let shown = std::io::stderr().is_terminal();
-    let (mut line, mut waits) = (Vec::new(), 0u32);
+    let mut line = Vec::new();
+    let mut has_waited = false;
     let mut chunk = [0; 16 * 1024];
     loop {
         match stream.read(&mut chunk) {
             Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
             Ok(read) => line.extend_from_slice(chunk.get(..read).unwrap_or_default()),
             Err(e) if matches!(e.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
-                waits = waits.saturating_add(2);
-                let is_late = u64::from(waits) >= timeout.as_secs();
+                has_waited = true;
+                let waited = started.elapsed();
+                let remaining = timeout.saturating_sub(waited);
                 if shown {
-                    let end = if is_late { "\n" } else { "" };
-                    eprint!("\rwaiting for the agent ... {waits} s{end}");
+                    let end = if remaining.is_zero() { "\n" } else { "" };
+                    eprint!("\rwaiting for the agent ... {} s{end}", waited.as_secs());
                 }
-                if is_late {
+                if remaining.is_zero() {
                     return Err(ErrorKind::TimedOut.into());
                 }
+                stream.set_read_timeout(Some(PATIENCE.min(remaining)))?;
                 continue;
             }
             Err(error) if error.kind() == ErrorKind::Interrupted => continue,
             Err(error) => return Err(error),
         }
         if line.ends_with(b"\n") {
-            if shown && waits > 0 {
+            if shown && has_waited {
                 eprintln!();
             }
             return Ok(line);

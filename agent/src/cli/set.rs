@@ -187,11 +187,12 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
         None => is_version_1 && key.starts_with("tell."),
     };
     let target = Target { data_dir: Some(config.data_dir.clone()), ..Target::default() };
-    let is_refused = !is_version_1 && older_agent::refuses_file(&target);
+    let obstacle = if is_version_1 { None } else { older_agent::obstacle(&target) };
+    let is_refused = obstacle == Some(older_agent::Obstacle::RefusesFile);
     let restart: Vec<&String> =
         changes.keys().filter(|key| is_refused || needs_restart(key)).collect();
     let mut notes = ineffective(&file)?;
-    notes.extend(is_refused.then(|| older_agent::NEEDS_RESTART.to_owned()));
+    notes.extend(obstacle.map(|obstacle| obstacle.note().to_owned()));
     for (key, pasted) in changes.iter().filter(|(key, _)| RingName::of_key(key).is_some()) {
         notes.extend(read_members(key, pasted.as_deref().unwrap_or_default())?.notes);
     }

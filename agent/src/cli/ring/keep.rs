@@ -87,13 +87,13 @@ pub(super) fn run(
 
     host.file.set(&changes)?;
     let mut shown = report(host, &placement, &changes, &effects)?;
-    let is_refused = host.state == AgentState::Running && older_agent::refuses_file(&host.target);
+    let is_running = host.state == AgentState::Running;
+    let obstacle = if is_running { older_agent::obstacle(&host.target) } else { None };
+    let is_refused = obstacle == Some(older_agent::Obstacle::RefusesFile);
     shown.json["needs_restart"] = json!(Vec::from_iter(changes.keys().filter(|_| is_refused)));
-    if is_refused {
-        shown.text += &wrapped(older_agent::NEEDS_RESTART, 0);
-    }
+    shown.text.extend(obstacle.map(|obstacle| wrapped(obstacle.note(), 0)));
     shown.text += &outlook.next_steps(host, &placement.ring, members);
-    if !is_refused {
+    if obstacle.is_none() {
         host.wait_for_ring(&placement.ring);
     }
     Ok(shown)

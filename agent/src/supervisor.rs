@@ -25,6 +25,7 @@ const HANGS_AFTER: Duration = Duration::from_secs(600);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Task {
     Manager,
+    Limits,
     Watchdog,
     Marker,
     Cycles,
@@ -53,6 +54,7 @@ impl Task {
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Manager => "liquidity manager",
+            Self::Limits => "limit announcer",
             Self::Watchdog => "watchdog",
             Self::Marker => "node marker",
             Self::Cycles => "cycle service",

@@ -7,6 +7,8 @@
 
 #[path = "keeper/accidents.rs"]
 mod accidents;
+#[path = "keeper/announced_limits.rs"]
+mod announced_limits;
 #[path = "keeper/books.rs"]
 mod books;
 mod common;
@@ -16,8 +18,6 @@ mod connection;
 mod fee_pass;
 #[path = "keeper/health.rs"]
 mod health;
-#[path = "keeper/limits.rs"]
-mod limits;
 #[path = "keeper/moves.rs"]
 mod moves;
 #[path = "keeper/node_matrix.rs"]

@@ -327,6 +327,10 @@ pub(crate) fn would_refuse(
     let current = &channel.local_policy;
     let smallest = update.min_htlc_msat.unwrap_or(current.min_htlc_msat.into());
     let largest = match update.max_htlc_msat {
+        // An announced limit rises with the minimum.
+        0 if crate::announced::is_marked(current.max_htlc_msat.unsigned_abs()) => {
+            channel.local_constraints.max_pending_amt_msat.into()
+        }
         0 => current.max_htlc_msat.into(),
         largest => largest,
     };

@@ -3,6 +3,7 @@
 use crate::books::peers::Candidate;
 use crate::books::update::OpenChannel;
 use crate::node::{Identity, NodeClient};
+use debal_fees::state::{Channel, Policy};
 use debal_rebalance::names::hex;
 use debal_text::shell_word;
 use debal_types::ChannelId;
@@ -54,6 +55,21 @@ impl Commands {
     /// Sets a `max_htlc` on Core Lightning, which lowers it further to exclude the reserve.
     pub(crate) fn set_cln_max_htlc(&self, channel: ChannelId, sat: u64) -> String {
         format!("{} -k setchannel id={channel} htlcmax={sat}sat", self.program)
+    }
+
+    /// Sets a channel's largest HTLC. lnd requires the present fees and CLTV delta with it.
+    pub(crate) fn set_max_htlc(&self, channel: &Channel, msat: u64) -> String {
+        let Self { is_lnd, program } = self;
+        if !is_lnd {
+            return self.set_cln_max_htlc(ChannelId(channel.chan_id), msat / 1_000);
+        }
+
+        let Policy { base_fee_msat, fee_ppm, time_lock_delta, .. } = channel.local_policy;
+        format!(
+            "{program} updatechanpolicy --base_fee_msat {base_fee_msat} --fee_rate_ppm {fee_ppm} \
+             --time_lock_delta {time_lock_delta} --max_htlc_msat {msat} --chan_point {}",
+            shell_word(&channel.channel_point)
+        )
     }
 
     /// Opens a channel that charges the peer's price.

@@ -102,7 +102,7 @@ pub enum Command {
     /// Check the node's version, sync state, permissions and settings.
     Doctor(super::doctor::Args),
     /// List the lowered HTLC limits, or restore your own.
-    Limits(super::limits::Args),
+    Limits(super::announced_limits::Args),
     /// Show, create or join the groups that rebalance together.
     Group(super::group::Args),
     /// Show, settle or clear the rebates between members.

@@ -39,7 +39,7 @@ pub fn stop(target: &Target) -> Result<Shown, Failure> {
         waited += LOOK_EVERY;
     }
     let mut text = "stopped\n".to_owned();
-    text.extend(directory.as_ref().and_then(super::limits::remaining_note));
+    text.extend(directory.as_ref().and_then(super::announced_limits::remaining_note));
     let legs = show::legs(&json!({ "legs": status["legs"] })) + &show::open_swaps(&status);
     if !legs.is_empty() {
         text += &legs;

@@ -7,6 +7,7 @@
 mod advise;
 pub(crate) mod agent;
 mod agent_node;
+mod announced_limits;
 mod approvals;
 pub(crate) mod args;
 mod books;
@@ -29,7 +30,6 @@ mod init;
 mod join_progress;
 pub mod lab;
 mod leaving;
-mod limits;
 mod locate;
 mod log;
 mod manual;
@@ -232,7 +232,7 @@ fn dispatch(command: Command) -> Result<Shown, Failure> {
         Command::Set(args) => set::run(args),
         Command::Agent(args) => run_agent(args).map_err(agent::with_unknown_variables),
         Command::Doctor(args) => doctor::run(args).map_err(agent::with_unknown_variables),
-        Command::Limits(args) => limits::run(args),
+        Command::Limits(args) => announced_limits::run(args),
         Command::Verify { file } => verify(&file),
         Command::Status { check, verbose, target } => {
             let shown = show_status(&target, verbose)?;
@@ -308,7 +308,7 @@ fn look(command: Command) -> Result<Shown, Failure> {
                 None if privacy.get("group").is_some() => cycles::privacy(&privacy),
                 None => show::privacy(&privacy),
             };
-            Ok(Shown::new(privacy, text + &cycles::learned_rates() + &limits::privacy()))
+            Ok(Shown::new(privacy, text + &cycles::learned_rates() + &announced_limits::privacy()))
         }
         Command::Certificate { epoch, selection, target } => {
             let answer = if selection.is_named() {

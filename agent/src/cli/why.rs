@@ -71,6 +71,9 @@ pub(crate) fn forecast_lines(why: &Explanation, verbose: bool) -> String {
         _ if why.channel.kept_by_ring => "The ring rebalances it as it drains or fills".to_owned(),
         (Some((0, text)), _) => text,
         (Some((_, text)), _) => format!("{text} {AT_USUAL_TRAFFIC}"),
+        (None, Some(_)) if why.request.is_some() => {
+            format!("The remaining balance lasts over a week {AT_USUAL_TRAFFIC}")
+        }
         (None, Some(_)) => format!("Lasts over a week {AT_USUAL_TRAFFIC}"),
         (None, None) => return String::new(),
     };

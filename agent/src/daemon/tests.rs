@@ -84,6 +84,7 @@ async fn the_panic_of_each_task_is_notified_and_that_of_a_core_task_ends_the_dae
     use Task::*;
     let tasks = [
         Manager,
+        Limits,
         Watchdog,
         Marker,
         Cycles,

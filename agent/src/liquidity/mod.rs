@@ -4,8 +4,10 @@
 //! payments itself, and knows every other way to rebalance as a [`Method`]. Nothing here decides
 //! what a rebalance is worth.
 
+mod announced_limits;
 mod connectivity;
 mod drains;
+mod failed_forwards;
 mod fee_rates;
 mod fee_rules;
 mod forecasts;
@@ -14,7 +16,6 @@ mod history;
 mod htlcs;
 mod idle;
 mod inputs;
-mod limits;
 pub(crate) mod manual;
 mod method;
 mod node_setup;
@@ -30,9 +31,9 @@ mod status;
 mod warnings;
 mod worker;
 
+pub(crate) use announced_limits::is_excluded;
 pub use forecasts::{DepletionForecast, Forecasts};
 pub(crate) use heartbeat::{overdue_message, wait_for_queue};
-pub(crate) use limits::is_excluded;
 pub(crate) use method::{Method, MethodError, MethodKind, reserve_for_cycles};
 pub(crate) use outage::full_disk;
 pub(crate) use preview::group_terms;
@@ -162,7 +163,7 @@ impl ManagerBuilder {
         self.methods.0.push(method);
     }
 
-    /// Starts the thread.
+    /// Starts the threads of the passes and of the announced limits.
     pub(crate) fn start(self) -> Result<Arc<LiquidityManager>, ConfigError> {
         let Self { context, config, payer, approvals, fee_approvals, methods } = self;
         let manual =
@@ -186,7 +187,7 @@ impl ManagerBuilder {
             manual: Arc::new(manual),
             forecasts: Mutex::default(),
             fee_rates: fee_rates::FeeRates::default(),
-            limits: limits::Limits::default(),
+            limits: announced_limits::AnnouncedLimits::default(),
             failure_counts: watch::Sender::new(None),
             htlcs: htlcs::PendingHtlcs::default(),
             idle_capital: Mutex::default(),
@@ -199,13 +200,24 @@ impl ManagerBuilder {
         shared.warn_of_permissions();
         let (stop, stopping) = watch::channel(false);
         let (ending, ended) = watch::channel(false);
-        // If the thread cannot be started, dropping the manager stops the methods.
-        let manager = LiquidityManager { shared: Arc::clone(&shared), stop, ended };
+        let (restoring, restored) = watch::channel(());
+        // If a thread cannot be started, dropping the manager stops the methods.
+        let manager = LiquidityManager { shared: Arc::clone(&shared), stop, ended, restored };
+        let supervisor = &manager.shared.context.supervisor;
+
+        let for_limits = Arc::clone(&shared);
+        let limits_stopping = stopping.clone();
+        let follow_limits = async move || {
+            announced_limits::run(&for_limits, limits_stopping).await;
+            drop(restoring);
+        };
+        supervisor.spawn_thread(Task::Limits, follow_limits).map_err(invalid)?;
+
         let work = async move || {
             worker::run(&shared, &*payer, stopping).await;
             ending.send_replace(true);
         };
-        manager.shared.context.supervisor.spawn_thread(Task::Manager, work).map_err(invalid)?;
+        supervisor.spawn_thread(Task::Manager, work).map_err(invalid)?;
         Ok(Arc::new(manager))
     }
 }
@@ -220,7 +232,7 @@ struct Shared {
     manual: Arc<Manual>,
     forecasts: Mutex<Forecasts>,
     fee_rates: fee_rates::FeeRates,
-    limits: limits::Limits,
+    limits: announced_limits::AnnouncedLimits,
     failure_counts: watch::Sender<Option<FailureCounts>>,
     htlcs: htlcs::PendingHtlcs,
     idle_capital: Mutex<Option<idle::IdleCapital>>,
@@ -294,6 +306,8 @@ pub(crate) struct LiquidityManager {
     shared: Arc<Shared>,
     stop: watch::Sender<bool>,
     ended: watch::Receiver<bool>,
+    /// Closes once a stop has restored the announced limits, or has given up.
+    restored: watch::Receiver<()>,
 }
 
 impl LiquidityManager {
@@ -309,22 +323,18 @@ impl LiquidityManager {
                 method.stopped().await;
             }
         };
-        let mut restored = self.shared.limits.has_ended.subscribe();
-        let mut thread = self.ended.clone();
-        let limits_restored = async {
-            tokio::select! {
-                _ = restored.wait_for(|ended| *ended) => {}
-                _ = thread.wait_for(|ended| *ended) => {}
-            }
-        };
+        let mut restored = self.restored.clone();
         self.shared.limits.read_records(&self.shared.context.store.directory);
-        let restoring_time =
-            if self.shared.limits.is_in_use() { limits::RESTORE_WITHIN } else { Duration::ZERO };
+        let restoring_time = if self.shared.limits.is_in_use() {
+            announced_limits::RESTORE_WITHIN
+        } else {
+            Duration::ZERO
+        };
 
         // Payments that are cut off are resolved at the next start.
         let _ = tokio::join!(
             tokio::time::timeout(patience, all_ended),
-            tokio::time::timeout(restoring_time + Duration::from_secs(1), limits_restored),
+            tokio::time::timeout(restoring_time + Duration::from_secs(1), restored.changed()),
         );
     }
 

@@ -2,9 +2,10 @@
 //!
 //! It only reads balances and events, so no customer's HTLC ever waits for it.
 
+use super::failed_forwards::{FailureJudge, HTLC_EXCEEDS_MAX};
 use super::{LiquidityManager, Shared};
 use crate::clock;
-use debal_fees_history::INSUFFICIENT_BALANCE;
+use debal_fees_history::{FailedForward, INSUFFICIENT_BALANCE};
 use debal_fees_manager::Heard;
 use debal_keeper::judge::channel_state;
 use debal_liquidity::{ChannelState, PassCause, PassTrigger, Request};
@@ -23,6 +24,8 @@ const LIMITS_READ_EVERY: Duration = Duration::from_secs(15);
 const PAUSE_PER_CHANNEL: Duration = Duration::from_millis(20);
 /// The pause is at least this many times as long as the node took to list its channels.
 const PAUSE_PER_READ: u32 = 20;
+/// At most so many failed forwards are judged by one reading.
+const FAILURES_PER_READ: usize = 10_000;
 
 pub(super) struct RequestWatcher<'a> {
     shared: &'a Shared,
@@ -38,17 +41,51 @@ impl<'a> RequestWatcher<'a> {
 
     /// Passes the node's failed forwards on to the history, and notes those that start a pass.
     pub(super) async fn relay(&self, mut from: mpsc::Receiver<Heard>, to: mpsc::Sender<Heard>) {
-        while let Some(mut heard) = from.recv().await {
-            if let Heard::Failed(forward) = &mut heard {
-                self.shared.limits.correct_reason(forward);
-                if forward.reason == INSUFFICIENT_BALANCE {
-                    self.forward_failed(ChannelId(forward.channel_out));
+        let limits = &self.shared.limits;
+        let is_doubtful = |forward: &FailedForward| {
+            forward.reason == HTLC_EXCEEDS_MAX
+                && limits.ceiling(ChannelId(forward.channel_out)).is_some()
+        };
+
+        let mut batch = Vec::new();
+        while from.recv_many(&mut batch, FAILURES_PER_READ).await > 0 {
+            let asked = Instant::now();
+            let needs_reading =
+                batch.iter().any(|heard| matches!(heard, Heard::Failed(one) if is_doubtful(one)));
+            let channels = if needs_reading { self.present_channels().await } else { Vec::new() };
+            let pause = asked.elapsed().saturating_mul(PAUSE_PER_READ).min(READ_EVERY);
+
+            let judge = FailureJudge { limits, channels: &channels };
+            for mut heard in batch.drain(..) {
+                if let Heard::Failed(forward) = &mut heard {
+                    let id = ChannelId(forward.channel_out);
+                    if needs_reading
+                        && is_doubtful(forward)
+                        && judge.lacks_balance(id, forward.amount_msat.unsigned_abs())
+                    {
+                        INSUFFICIENT_BALANCE.clone_into(&mut forward.reason);
+                    }
+                    if forward.reason == INSUFFICIENT_BALANCE {
+                        self.forward_failed(id);
+                    }
+                }
+                if to.send(heard).await.is_err() {
+                    return;
                 }
             }
-            if to.send(heard).await.is_err() {
-                return;
+
+            // Failures cost their sender nothing, and must not keep the node busy.
+            if needs_reading {
+                tokio::time::sleep(pause).await;
             }
         }
+    }
+
+    /// The channels with a new reading if limits depend on it, and otherwise with the last one.
+    async fn present_channels(&self) -> Vec<Channel> {
+        let is_following = self.shared.limits.is_following();
+        let read = if is_following { self.read_channels().await } else { None };
+        read.unwrap_or_else(|| self.shared.approvals.current_channels(|_| true))
     }
 
     /// The same for a node that lists its failed forwards instead of streaming them.
@@ -60,15 +97,13 @@ impl<'a> RequestWatcher<'a> {
         loop {
             let asked = Instant::now();
             // The next pass reports a node that does not respond.
-            for (id, sat) in failures.poll().await.unwrap_or_default() {
-                // The node uses the same code for its HTLC limits, and for an offline peer.
-                let lacks_balance = self.shared.approvals.picture(|last| {
-                    let mut channels = last.channels.iter().map(|(channel, _)| channel);
-                    let channel = channels.find(|channel| channel.id == id.0);
-                    channel.is_none_or(|channel| channel.usable && sat > channel.can_send_sat)
-                });
-                if lacks_balance != Some(false) {
-                    self.forward_failed(id);
+            let failed = failures.poll().await.unwrap_or_default();
+            let channels =
+                if failed.is_empty() { Vec::new() } else { self.present_channels().await };
+            let judge = FailureJudge { limits: &self.shared.limits, channels: &channels };
+            for forward in failed {
+                if judge.lacks_balance(forward.channel, forward.amount_msat) {
+                    self.forward_failed(forward.channel);
                 }
             }
             tokio::time::sleep(READ_EVERY.max(asked.elapsed().saturating_mul(PAUSE_PER_READ)))

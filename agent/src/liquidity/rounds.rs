@@ -190,6 +190,7 @@ impl<'a> Rounds<'a> {
     async fn plan(&mut self) -> Result<Vec<Proposal>, KeeperError> {
         self.inputs.started_ms = crate::clock::unix_ms();
         let chosen = self.keeper.plan(&mut self.inputs, now_s()).await;
+        self.shared.limits.wake();
         // Fees are decided first, and a failed route search must not hold them up.
         self.inputs.apply_fees().await;
         let chosen = chosen?;

@@ -5,7 +5,7 @@ use super::inputs::Inputs;
 use super::own_payments::OwnPayments;
 use super::requests::RequestWatcher;
 use super::rounds::Rounds;
-use super::{FeeAccess, RoundEnd, Shared, limits, node_setup, outage, reload};
+use super::{FeeAccess, RoundEnd, Shared, node_setup, outage, reload};
 use crate::events::report;
 use crate::node::Probe;
 use debal_fees_history::FeeHistory;
@@ -27,10 +27,8 @@ const FAILED_FORWARDS_QUEUE: usize = 10_000;
 
 pub(super) async fn run(shared: &Shared, node: &dyn Payer, stopping: watch::Receiver<bool>) {
     let probe = shared.context.node.probe();
-    let managing = manage(shared, node, &probe, stopping.clone());
-    let work = futures::future::join(managing, limits::run(shared, stopping));
     tokio::select! {
-        _ = work => {}
+        () = manage(shared, node, &probe, stopping) => {}
         () = outage::watch(shared, &probe) => {}
         () = node_setup::watch(shared) => {}
         () = reload::watch(shared) => {}
@@ -87,7 +85,7 @@ async fn manage(
                     fees.look_again().await;
                 }
             };
-            let (heard_tx, heard_rx) = mpsc::channel(1);
+            let (heard_tx, heard_rx) = mpsc::channel(FAILED_FORWARDS_QUEUE);
             let relay = watcher.relay(heard_rx, failures_tx);
             tokio::join!(listen(fees, heard_tx, FIRST_PAUSE), relay, poll, watcher.poll_failures());
         }

@@ -4,12 +4,17 @@ use super::NodeClient;
 use crate::config::NodeAccess;
 use debal_cln::{Cln, Limits};
 use debal_types::ChannelId;
-use std::collections::BTreeMap;
 
 /// BOLT 4's `temporary_channel_failure`.
 const NO_BALANCE: u32 = 0x1007;
 /// Failures cost their sender nothing. Beyond these pages, the rest is read by the next poll.
 const PAGES_PER_POLL: usize = 10;
+
+/// A forward that our node has failed on its outgoing channel.
+pub(crate) struct RefusedForward {
+    pub(crate) channel: ChannelId,
+    pub(crate) amount_msat: u64,
+}
 
 pub(crate) struct FailedForwards {
     cln: Cln,
@@ -28,27 +33,27 @@ impl NodeClient {
 }
 
 impl FailedForwards {
-    /// By outgoing channel: the largest failure since the last call, in sat.
-    pub(crate) async fn poll(&mut self) -> debal_cln::Result<BTreeMap<ChannelId, u64>> {
+    /// The failures since the last call.
+    pub(crate) async fn poll(&mut self) -> debal_cln::Result<Vec<RefusedForward>> {
         let mut last = match self.last {
             Some(last) => last,
             None => self.cln.refused_before(self.since_s).await?,
         };
-        let mut channels = BTreeMap::new();
+        let mut refused = Vec::new();
         for _ in 0..PAGES_PER_POLL {
             let page = self.cln.refused_after(last).await?;
             let missed =
                 page.forwards.iter().filter(|forward| forward.fail_code == Some(NO_BALANCE));
-            for forward in missed {
-                let largest_sat = channels.entry(ChannelId(forward.channel_out)).or_default();
-                *largest_sat = forward.amount_out_msat.div_ceil(1_000).max(*largest_sat);
-            }
+            refused.extend(missed.map(|forward| RefusedForward {
+                channel: ChannelId(forward.channel_out),
+                amount_msat: forward.amount_out_msat,
+            }));
             last = page.last;
             if !page.more {
                 break;
             }
         }
         self.last = Some(last);
-        Ok(channels)
+        Ok(refused)
     }
 }

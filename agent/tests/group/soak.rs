@@ -3,7 +3,7 @@
 
 use crate::cycles::{has_htlcs, number, total};
 use crate::harness::{Harness, channel};
-use debal_fees::announced::is_step;
+use debal_fees::announced::looks_lowered;
 use debal_test_support::{needs, seed};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -155,7 +155,7 @@ impl Soak {
 
             let limit_msat = number(&policy["max_htlc_msat"]);
             let reserve_sat = number(&channel["local_constraints"]["chan_reserve_sat"]);
-            self.lowered_readings += usize::from(is_step(limit_msat.unsigned_abs()));
+            self.lowered_readings += usize::from(looks_lowered(limit_msat.unsigned_abs()));
             if limit_msat / 1_000 < number(&channel["local_balance"]) - reserve_sat {
                 let since = self.low_limits[member].remove(point).unwrap_or_else(Instant::now);
                 assert!(since.elapsed() < LOW_LIMIT_MAX, "member {member}: {policy} {channel}");

@@ -195,6 +195,11 @@ fn difference(old: &Policy, new: &Policy) -> String {
     text
 }
 
+fn unknown_limit_note(change: &Change) -> &'static str {
+    let note = "  the old max_htlc was an announced limit; reverting sets the channel's maximum\n";
+    if debal_fees_manager::hides_old_limit(change) { note } else { "" }
+}
+
 /// The changes of the last run, and what was taken back.
 pub fn last_run(found: &[Change], undone: &[Undone], execute: bool, now_s: i64) -> String {
     let Some(first) = found.first() else {
@@ -205,6 +210,7 @@ pub fn last_run(found: &[Change], undone: &[Undone], execute: bool, now_s: i64) 
     for change in found {
         text += &format!("{}\n", scid::show(change.channel));
         text += &difference(&change.old, &change.new);
+        text += unknown_limit_note(change);
         let done = undone.iter().find(|one| one.change == change.id);
         if let Some(done) = done {
             let word = match &done.outcome {
@@ -254,6 +260,9 @@ pub fn judged(judged: &[Candidate], undone: &[Undone], execute: bool) -> String 
                 )
             }
         };
+        if matches!(verdict, Verdict::RollBack(_)) {
+            text += unknown_limit_note(change);
+        }
     }
     for one in undone {
         text += &format!("{:<14} {}\n", scid::show(one.chan_id), words(&one.outcome));

@@ -4,8 +4,8 @@
 
 use crate::channel_ids::{has_table, visit};
 use crate::rows::id;
-use crate::{FeeHistory, HistoryError};
-use debal_fees::announced::LimitRecord;
+use crate::{FeeHistory, HistoryError, Policy};
+use debal_fees::announced::{LimitRecord, is_marked};
 use debal_fees_learn::DAY_S;
 use debal_fees_learn::span::Span;
 use rusqlite::types::Type;
@@ -24,6 +24,8 @@ CREATE TABLE IF NOT EXISTS lowered_periods (
 ";
 /// No demand model reads older periods.
 const PERIODS_KEPT_S: i64 = 366 * DAY_S;
+/// So many of a channel's changes are searched for the one that set its limit.
+const CHANGES_SEARCHED: u32 = 10_000;
 
 impl FeeHistory {
     /// The records of announced limits, by key.
@@ -70,6 +72,30 @@ impl FeeHistory {
             transaction.commit()
         };
         self.wrap(store())
+    }
+
+    /// The limit in a channel's last recorded policy, if it can be the ceiling of a lowered one.
+    #[doc(hidden)]
+    pub fn last_ceiling_msat(
+        &self,
+        channel: u64,
+        lowered_msat: u64,
+    ) -> Result<Option<u64>, HistoryError> {
+        let policy = match self.confirmed(channel, 1)?.pop() {
+            Some(change) => Some(change.new),
+            None => self.seen_first(channel)?.map(|(_, policy)| policy),
+        };
+        let limit_msat = policy.map(|policy| policy.max_htlc_msat.unsigned_abs());
+        Ok(limit_msat.filter(|msat| *msat > lowered_msat && !is_marked(*msat)))
+    }
+
+    /// Whether a recorded change has set a channel's limit to this amount.
+    #[doc(hidden)]
+    pub fn has_set_limit(&self, channel: u64, msat: u64) -> Result<bool, HistoryError> {
+        let changes = self.confirmed(channel, CHANGES_SEARCHED)?;
+        let mut limits = changes.iter().map(|change| [change.old, change.new]);
+        let has_limit = |policy: Policy| policy.max_htlc_msat.unsigned_abs() == msat;
+        Ok(limits.any(|policies| policies.map(has_limit) == [false, true]))
     }
 
     /// Deletes the record of a closed channel.

@@ -1,10 +1,11 @@
 //! Hides announced limits from the fee rules: reads show the operator's limit, and writes leave a
-//! lowered one in place.
+//! lowered one in place. Without the agent's records, the mark shows that a limit is lowered.
 
+use crate::announcer::largest_msat;
 use crate::error::{ManagerError, NodeError};
 use crate::{Manager, Target};
-use debal_fees::announced::{LimitRecord, is_step};
-use debal_fees::state::{NodeState, Policy};
+use debal_fees::announced::{LimitRecord, is_lowered, is_marked, marked_from};
+use debal_fees::state::{Channel, NodeState, Policy};
 use debal_fees::{Needs, PolicyUpdate};
 use debal_fees_history::{HistoryError, Intent};
 use std::collections::BTreeMap;
@@ -18,8 +19,32 @@ pub(crate) fn record_key<'a>(
     permanent_ids.get(&chan_id).map_or(point, String::as_str)
 }
 
-fn show_ceiling(policy: &mut Policy, record: &LimitRecord) {
-    if record.is_own_step(policy.max_htlc_msat.unsigned_abs()) {
+/// A limit that an agent with another history has set.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct UnrecordedLimit {
+    msat: u64,
+    /// The last limit that this history knows, or else the channel's maximum.
+    ceiling_msat: u64,
+    /// The limit that the rules see. A marked one stays visible unless the ceiling is known.
+    shown_msat: u64,
+}
+
+impl UnrecordedLimit {
+    /// The limit to send with a change that sets none; zero keeps the one in force.
+    fn fitting_msat(self, min_htlc_msat: u64) -> u64 {
+        if min_htlc_msat <= self.msat {
+            return 0;
+        }
+        // The agent would take any other amount for the operator's, and forget the real ceiling.
+        let step_msat = marked_from(min_htlc_msat);
+        let fits_ceiling = min_htlc_msat <= self.ceiling_msat;
+        let needs_ceiling = fits_ceiling && !is_lowered(step_msat, self.ceiling_msat);
+        if needs_ceiling { self.ceiling_msat } else { step_msat }
+    }
+}
+
+fn show_ceiling(policy: &mut Policy, record: &LimitRecord, now_s: i64) {
+    if record.is_own(policy.max_htlc_msat.unsigned_abs(), now_s) {
         policy.max_htlc_msat = record.ceiling_msat.cast_signed();
     }
 }
@@ -30,7 +55,7 @@ fn unreadable(error: HistoryError) -> NodeError {
 
 impl Manager<'_> {
     pub(crate) async fn state_at_ceilings(
-        &self,
+        &mut self,
         now_s: i64,
         needs: &Needs,
     ) -> Result<NodeState, ManagerError> {
@@ -44,17 +69,42 @@ impl Manager<'_> {
         let later = self.history.limit_records()?;
 
         let permanent_ids = self.node.permanent_ids();
+        self.unrecorded_limits.clear();
         for channel in &mut state.channels {
             let key = record_key(&permanent_ids, channel.chan_id, &channel.channel_point);
-            if let Some(record) = later.get(key) {
-                let was_own =
-                    earlier.get(key).filter(|old| old.ceiling_msat == record.ceiling_msat);
-                for record in [record].into_iter().chain(was_own) {
-                    show_ceiling(&mut channel.local_policy, record);
-                }
+            let ceiling_msat = later.get(key).map(|record| record.ceiling_msat);
+            let records = [later.get(key), earlier.get(key)].into_iter().flatten();
+            let records = records.filter(|record| Some(record.ceiling_msat) == ceiling_msat);
+
+            let mut records = records.filter(|record| record.is_in_use()).peekable();
+            if records.peek().is_none() {
+                self.hide_unrecorded(channel, now_s)?;
+            }
+            for record in records {
+                show_ceiling(&mut channel.local_policy, record, now_s);
             }
         }
         Ok(state)
+    }
+
+    /// Notes a limit that an agent has set, and shows the last ceiling that this history knows.
+    fn hide_unrecorded(&mut self, channel: &mut Channel, now_s: i64) -> Result<(), HistoryError> {
+        let msat = channel.local_policy.max_htlc_msat.unsigned_abs();
+        // Each limit of an agent's has a mark, which makes it no whole number of sat.
+        if msat.is_multiple_of(1_000) {
+            return Ok(());
+        }
+
+        let known_msat = self.history.last_ceiling_msat(channel.chan_id, msat)?;
+        let ceiling_msat = known_msat.unwrap_or_else(|| largest_msat(channel));
+        if LimitRecord::new(channel.chan_id, ceiling_msat).is_own(msat, now_s) {
+            let shown_msat =
+                known_msat.unwrap_or(if is_marked(msat) { msat } else { ceiling_msat });
+            let limit = UnrecordedLimit { msat, ceiling_msat, shown_msat };
+            self.unrecorded_limits.insert(channel.chan_id, limit);
+            channel.local_policy.max_htlc_msat = shown_msat.cast_signed();
+        }
+        Ok(())
     }
 
     pub(crate) async fn policy_at_ceiling(
@@ -63,8 +113,13 @@ impl Manager<'_> {
     ) -> Result<Option<Policy>, NodeError> {
         let Some(mut policy) = self.node.policy(chan_id).await? else { return Ok(None) };
         let records = self.history.limit_records().map_err(unreadable)?;
-        if let Some(record) = records.values().find(|record| record.channel == chan_id) {
-            show_ceiling(&mut policy, record);
+        let msat = policy.max_htlc_msat.unsigned_abs();
+        if let Some(limit) = self.unrecorded_limits.get(&chan_id) {
+            let is_hidden = msat == limit.msat || is_marked(msat);
+            policy.max_htlc_msat = if is_hidden { limit.shown_msat } else { msat }.cast_signed();
+        } else if let Some(record) = records.values().find(|record| record.channel == chan_id) {
+            // This reading follows a write at once, so no earlier limit can have been resent.
+            show_ceiling(&mut policy, record, i64::MAX);
         }
         Ok(Some(policy))
     }
@@ -83,18 +138,26 @@ impl Manager<'_> {
             .ok()
             .filter(|msat| *msat != 0 && *msat != intent.old.max_htlc_msat.unsigned_abs());
 
-        let mut record = match (stored.clone(), new_ceiling_msat) {
-            (Some(record), _) => record,
-            // Without a record, a rule's limit would be taken for a forgotten step.
-            (None, Some(msat)) if is_step(msat) => LimitRecord::new(target.chan_id, msat),
-            (None, _) => return self.node.update(target, update).await,
+        let min_htlc_msat = intent.new.min_htlc_msat.unsigned_abs();
+        if let Some(limit) = self.unrecorded_limits.get(&target.chan_id) {
+            let max_htlc_msat =
+                new_ceiling_msat.unwrap_or_else(|| limit.fitting_msat(min_htlc_msat)).into();
+            return self
+                .node
+                .update(target, &PolicyUpdate { max_htlc_msat, ..update.clone() })
+                .await;
+        }
+        let Some(mut record) = stored.clone() else {
+            return self.node.update(target, update).await;
         };
 
         // A node refuses a minimum above the limit.
-        let keeps_step = record.is_lowered()
-            && new_ceiling_msat.is_none_or(|msat| msat > record.announced_msat)
-            && intent.new.min_htlc_msat.unsigned_abs() <= record.announced_msat;
-        let sends_ceiling = !keeps_step && (record.is_lowered() || new_ceiling_msat.is_some());
+        let hides_ceiling = record.announced_msat != record.ceiling_msat;
+        let is_above_step = |msat| record.is_lowered() && is_lowered(record.announced_msat, msat);
+        let keeps_step = hides_ceiling
+            && new_ceiling_msat.is_none_or(is_above_step)
+            && min_htlc_msat <= record.announced_msat;
+        let sends_ceiling = !keeps_step && (hides_ceiling || new_ceiling_msat.is_some());
         record.ceiling_msat = new_ceiling_msat.unwrap_or(record.ceiling_msat);
         if sends_ceiling {
             record.announced_msat = record.ceiling_msat;
@@ -107,7 +170,7 @@ impl Manager<'_> {
 
         let is_applied = matches!(result, Ok(()) | Err(NodeError::Adjusted(_)));
         let may_be_applied = is_applied || matches!(result, Err(NodeError::Unknown(_)));
-        if let Some(stored) = stored.as_ref().filter(|stored| stored.is_lowered() && !is_applied) {
+        if let Some(stored) = stored.as_ref().filter(|_| hides_ceiling && !is_applied) {
             record.announced_msat = stored.announced_msat;
         }
         if may_be_applied && stored.as_ref() != Some(&record) {

@@ -37,7 +37,7 @@ mod trials;
 mod undo;
 
 #[doc(hidden)]
-pub use announcer::{Announcer, ChannelLimit, Treatment};
+pub use announcer::{Announcer, ChannelLimit, Following, Treatment};
 pub use apply::{Applied, ChannelRun, Outcome};
 pub use approval::Proposal;
 pub use cln::ClnNode;
@@ -50,6 +50,8 @@ pub use failures::{FIRST_PAUSE, Heard, Listener, listen};
 pub use limits::LimitRun;
 pub use lnd::LndNode;
 pub use metrics::FeeMetrics;
+#[doc(hidden)]
+pub use node::Settlements;
 pub use node::{Failures, FeeNode, Page, Place, Target};
 pub use pace::Pace;
 #[doc(hidden)]
@@ -58,6 +60,8 @@ pub use policy::{changed, recorded, wanted};
 pub use recent::RecentForwards;
 #[doc(hidden)]
 pub use sections::{SectionEffect, SectionReport, section_reports};
+#[doc(hidden)]
+pub use undo::hides_old_limit;
 pub use undo::{Candidate, Undone};
 
 use debal_fees_history::{FeeHistory, Part};
@@ -83,6 +87,8 @@ pub struct Manager<'a> {
     limits: (i64, BTreeMap<u64, i64>),
     /// Each channel's reserve in msat, by the last snapshot.
     reserves_msat: BTreeMap<u64, u64>,
+    /// The limits that an agent with another history has lowered, by the last snapshot.
+    unrecorded_limits: BTreeMap<u64, ceilings::UnrecordedLimit>,
     recent: RecentForwards,
     lineage: lineage::Lineage,
 }
@@ -108,6 +114,7 @@ impl<'a> Manager<'a> {
             unpriced: BTreeMap::new(),
             limits: (0, BTreeMap::new()),
             reserves_msat: BTreeMap::new(),
+            unrecorded_limits: BTreeMap::new(),
             recent: RecentForwards::EMPTY,
             lineage: lineage::Lineage::EMPTY,
         }

@@ -9,7 +9,7 @@ use debal_fees::state::{Channel, NodeState, Policy};
 use debal_fees::{Needs, PolicyUpdate, Status};
 use debal_fees_history::{FailedForward, ForwardRow};
 use futures::stream::BoxStream;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A channel as writes name it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,6 +42,10 @@ pub struct Page {
 
 /// Forwards that fail on the node's own links, as they fail. It ends with its first error.
 pub type Failures = BoxStream<'static, Result<FailedForward, NodeError>>;
+
+/// The channel of each incoming HTLC that settles. The stream ends with its first error.
+#[doc(hidden)]
+pub type Settlements = BoxStream<'static, Result<u64, NodeError>>;
 
 /// A node whose fees are managed.
 #[async_trait]
@@ -96,6 +100,19 @@ pub trait FeeNode: Send + Sync {
     #[doc(hidden)]
     fn permanent_ids(&self) -> BTreeMap<u64, String> {
         BTreeMap::new()
+    }
+
+    /// The channels of the last [`state`](FeeNode::state) that have a pending splice.
+    #[doc(hidden)]
+    fn splicing(&self) -> BTreeSet<u64> {
+        BTreeSet::new()
+    }
+
+    /// Opens the stream of settlements, each of which is already in its channel's balance. It stays
+    /// silent on a node that reports none.
+    #[doc(hidden)]
+    async fn settlements(&self) -> Result<Settlements, NodeError> {
+        Ok(Box::pin(futures::stream::pending()))
     }
 
     /// The fundings in the node's records; `None` if they cannot be read now.

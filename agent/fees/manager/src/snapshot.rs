@@ -9,6 +9,7 @@ use crate::node::Place;
 use crate::policy::{changed, opening};
 use crate::trials::tried;
 use debal_fees::Needs;
+use debal_fees::announced::is_marked;
 use debal_fees::state::{Channel, NodeState, Transaction};
 use debal_fees_history::{FailedForward, OpeningRow, Owner, Policy, SampleRow};
 use debal_fees_learn::DAY_S;
@@ -190,7 +191,10 @@ impl Manager<'_> {
             let last = last.map_or_else(|| Ok(seen()?.map(|(_, policy)| policy)), |l| Ok(Some(l)));
             let Some(last) = last.map_err(ManagerError::History)? else { continue };
             let now = channel.local_policy;
-            if changed(&last, &now) {
+            // A marked limit is an agent's, and says nothing of the operator's.
+            let is_unknown = is_marked(last.max_htlc_msat.unsigned_abs());
+            let max_htlc_msat = if is_unknown { now.max_htlc_msat } else { last.max_htlc_msat };
+            if changed(&Policy { max_htlc_msat, ..last }, &now) {
                 self.history.found_foreign(channel.chan_id, now_s, (last, now), digest)?;
                 found.push(channel.chan_id);
             }

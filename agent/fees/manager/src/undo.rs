@@ -9,6 +9,7 @@ use crate::error::ManagerError;
 use crate::policy::restoring;
 use crate::{Manager, Target};
 use debal_fees::Status;
+use debal_fees::announced::is_marked;
 use debal_fees_history::{Change, ChangeId, Intent, Origin, Policy};
 use debal_fees_learn::DAY_S;
 use debal_fees_learn::guard::{self, NodePast, Verdict, Watch};
@@ -38,6 +39,15 @@ pub struct Undone {
     /// What became of it.
     #[serde(flatten)]
     pub outcome: Outcome,
+}
+
+/// Whether a change has replaced a limit that an agent had lowered, so that a rollback has only the
+/// channel's maximum to return to.
+#[doc(hidden)]
+#[must_use]
+pub fn hides_old_limit(change: &Change) -> bool {
+    let old_msat = change.old.max_htlc_msat;
+    old_msat != change.new.max_htlc_msat && is_marked(old_msat.unsigned_abs())
 }
 
 impl Manager<'_> {
@@ -105,9 +115,14 @@ impl Manager<'_> {
     pub(crate) fn restored(&self, change: &Change) -> Policy {
         let (least, caps) = &self.limits;
         let cap = caps.get(&change.channel).filter(|cap| **cap > 0).copied().unwrap_or(i64::MAX);
+        // The operator's limit behind a marked one is unknown.
+        let max_htlc_msat = match change.old.max_htlc_msat {
+            _ if hides_old_limit(change) && cap < i64::MAX => cap,
+            msat => msat.min(cap),
+        };
         Policy {
             time_lock_delta: change.old.time_lock_delta.max(*least),
-            max_htlc_msat: change.old.max_htlc_msat.min(cap),
+            max_htlc_msat,
             ..change.old
         }
     }

@@ -1,30 +1,33 @@
 //! Announced limits: the `htlc_maximum_msat` by which a depleted channel tells senders what it can
 //! carry.
 //!
-//! [`next_limit`] is the whole rule. lnd and Core Lightning enforce a limit, also on the node's own
-//! payments, so the rule rounds up and never leaves one below the balance.
+//! [`next_limit`] is the whole rule. A lowered limit is a step near the balance plus a mark of a few
+//! msat. The mark shows that an agent has set it, and makes each update differ from the last ones.
 
 mod record;
+mod steps;
 #[cfg(test)]
 mod tests;
+mod updates;
 
 pub use record::LimitRecord;
+pub use steps::{Rounding, is_lowered, is_marked, is_unmarked_step, looks_lowered, marked_from};
+pub use updates::{UPDATES_PER_DAY, Updates};
 
-use debal_fees_learn::DAY_S;
-use serde::{Deserialize, Serialize};
+use steps::whole_sat;
 
-/// Every lowered limit is this amount times a power of two.
-const FIRST_STEP_MSAT: u64 = 1_250_000;
-/// The least time between two falls, unless a forward has failed.
+/// The least time between two falls, unless a forward has failed. An update has reached the relays
+/// after this time.
 pub const FALL_INTERVAL_S: u64 = 600;
-/// The most updates of one direction in any 24 hours. lnd drops those of a busier one, and a
-/// dropped rise would leave the channel closed.
-pub const UPDATES_PER_DAY: usize = 48;
+/// A limit that is rounded down rises once the balance is this far above a higher step.
+const RISE_MARGIN_PERCENT: u64 = 15;
+/// A balance is at most this share of a limit that is rounded down: 1,750 to 2,500, and the margin.
+pub const BALANCE_PER_LIMIT_PERCENT: u64 = 170;
 
 /// The inputs of the rule for one direction of a channel.
 #[derive(Clone, Copy, Debug)]
 pub struct Liquidity {
-    /// The local balance, with pending HTLCs.
+    /// The settled local balance, which includes pending outgoing HTLCs.
     pub local_msat: u64,
     /// The channel is depleted below this balance. Zero restores the ceiling.
     pub theta_msat: u64,
@@ -36,47 +39,11 @@ pub struct Liquidity {
     pub ceiling_msat: u64,
     /// The limit in force.
     pub announced_msat: u64,
+    pub rounding: Rounding,
     /// Whether a forward has just failed here for lack of balance.
     pub has_failed_forward: bool,
     /// [`FALL_INTERVAL_S`], unless the node belongs to a test network whose time runs faster.
     pub fall_interval_s: u64,
-}
-
-/// The recent updates of one direction, in Unix seconds.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Updates {
-    sent_s: Vec<i64>,
-    last_fall_s: Option<i64>,
-}
-
-impl Updates {
-    /// Counts an update from one limit to another.
-    pub fn add(&mut self, old_msat: u64, new_msat: u64, now_s: i64) {
-        self.sent_s.retain(|sent_s| is_within_a_day(*sent_s, now_s));
-        self.sent_s.push(now_s);
-        if new_msat < old_msat {
-            self.last_fall_s = Some(now_s);
-        }
-    }
-
-    /// Whether an update would still leave one for restoring the ceiling.
-    fn has_spare(&self, now_s: i64) -> bool {
-        count_within_a_day(&self.sent_s, now_s) + 1 < UPDATES_PER_DAY
-    }
-
-    fn is_fall_due(&self, interval_s: u64, now_s: i64) -> bool {
-        self.last_fall_s.is_none_or(|fall_s| now_s.abs_diff(fall_s) >= interval_s)
-    }
-}
-
-/// The clock may have been set back, so the time can also lie ahead.
-const fn is_within_a_day(at_s: i64, now_s: i64) -> bool {
-    now_s.abs_diff(at_s) < DAY_S.unsigned_abs()
-}
-
-fn count_within_a_day(times_s: &[i64], now_s: i64) -> usize {
-    times_s.iter().filter(|at_s| is_within_a_day(**at_s, now_s)).count()
 }
 
 /// Why a channel has its limit. The rule gives the first five.
@@ -87,6 +54,9 @@ pub enum Reason {
     BelowNextStep,
     FallNotDue,
     UpdatesSpent,
+    AwaitsPass,
+    AwaitsDemand,
+    Splicing,
     Disabled,
     Excluded,
     InvalidPolicy,
@@ -97,16 +67,19 @@ pub enum Reason {
 impl std::fmt::Display for Reason {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Self::Funded => "the channel is not depleted",
-            Self::Depleted => "the channel is depleted, and the limit follows its balance",
+            Self::Funded => "the balance is above policy.theta",
+            Self::Depleted => "the balance is low, and the limit follows it",
             Self::BelowNextStep => "the spendable balance with this peer needs no lower limit",
             Self::FallNotDue => "it will fall within ten minutes",
             Self::UpdatesSpent => "the channel has used its updates for the day",
+            Self::AwaitsPass => "it can fall after the next pass",
+            Self::AwaitsDemand => "it falls once forwards have established the channel's demand",
+            Self::Splicing => "it is not lowered while a splice is pending",
             Self::Disabled => "lowering it needs policy.announce_limits, and mode suggest or act",
             Self::Excluded => "private and unmanaged channels keep their limit",
             Self::InvalidPolicy => "the node would refuse an update with its CLTV delta or minimum",
             Self::Contested => "another tool keeps rewriting it, so it is left alone for a day",
-            Self::Unrecorded => "it looks like a lowered limit, but has no record",
+            Self::Unrecorded => "an agent has lowered it, but this data directory has no record",
         })
     }
 }
@@ -118,53 +91,99 @@ pub struct Limit {
     pub reason: Reason,
 }
 
-/// Whether the rule can choose this amount for a depleted channel.
-#[must_use]
-pub const fn is_step(msat: u64) -> bool {
-    msat.is_multiple_of(FIRST_STEP_MSAT) && (msat / FIRST_STEP_MSAT).is_power_of_two()
-}
-
-fn round_up_to_step(msat: u64) -> u64 {
-    let multiple = msat.div_ceil(FIRST_STEP_MSAT).next_power_of_two();
-    multiple.saturating_mul(FIRST_STEP_MSAT)
-}
-
 /// A balance must be clear of a threshold by a quarter, or one that hovers there would flap.
 const fn with_margin(msat: u64) -> u64 {
     msat.saturating_add(msat / 4)
 }
 
+impl Liquidity {
+    const fn is_lowered(&self) -> bool {
+        is_lowered(self.announced_msat, self.ceiling_msat)
+    }
+
+    /// The step that a balance calls for; `None` if the ceiling serves as well.
+    fn step_msat(&self, balance_msat: u64) -> Option<u64> {
+        let step_msat = self.rounding.step_msat(balance_msat, self.min_htlc_msat);
+        let is_lower = is_lowered(step_msat.saturating_add(1_000), self.ceiling_msat);
+        (is_lower && balance_msat < self.ceiling_msat).then_some(step_msat)
+    }
+
+    /// The balance by which a lowered limit rises.
+    const fn rising_msat(&self) -> u64 {
+        match self.rounding {
+            Rounding::Up => self.spendable_msat,
+            Rounding::Down => self.spendable_msat.saturating_mul(100) / (100 + RISE_MARGIN_PERCENT),
+        }
+    }
+
+    /// The balance by which a lowered limit falls.
+    const fn falling_msat(&self) -> u64 {
+        match self.rounding {
+            Rounding::Up => with_margin(self.spendable_msat),
+            Rounding::Down => self.spendable_msat,
+        }
+    }
+
+    /// The limit that restores the ceiling.
+    ///
+    /// A sender can learn of a fall from a failed HTLC, before any relay does. A relay that still
+    /// has the ceiling drops it as a duplicate, and that sender would keep the lowered limit for a
+    /// day. So the ceiling less a mark stands in, until the relays have that.
+    #[must_use]
+    pub fn restored_msat(&self, updates: &Updates, now_s: i64) -> u64 {
+        let is_interim = !self.is_lowered() && self.announced_msat < self.ceiling_msat;
+        if is_interim && updates.has_changed_within(self.fall_interval_s, now_s) {
+            return self.announced_msat;
+        }
+
+        if self.is_lowered() && updates.has_fallen_within(self.fall_interval_s, now_s) {
+            let interim = |mark_msat| self.ceiling_msat.saturating_sub(mark_msat);
+            return updates.unused_msat(interim, now_s).max(self.min_htlc_msat);
+        }
+        self.ceiling_msat
+    }
+}
+
 /// The limit that a direction should announce now. The caller counts a change in `updates`.
 #[must_use]
 pub fn next_limit(channel: &Liquidity, updates: &Updates, now_s: i64) -> Limit {
-    let Liquidity { spendable_msat, min_htlc_msat, ceiling_msat, .. } = *channel;
-    let current_msat = channel.announced_msat.min(ceiling_msat);
-    let is_lowered = current_msat < ceiling_msat;
-    let restore = |reason| Limit { msat: ceiling_msat, reason };
-    let keep = |reason| Limit { msat: current_msat, reason };
+    let is_lowered = channel.is_lowered();
+    let restore = |reason| Limit { msat: channel.restored_msat(updates, now_s), reason };
+    let keep = |reason| {
+        if is_lowered { Limit { msat: channel.announced_msat, reason } } else { restore(reason) }
+    };
+    let announce = |step_msat: u64| Limit {
+        msat: updates.unused_msat(|mark_msat| step_msat.saturating_add(mark_msat), now_s),
+        reason: Reason::Depleted,
+    };
 
     let theta_msat = if is_lowered { with_margin(channel.theta_msat) } else { channel.theta_msat };
     if channel.local_msat >= theta_msat {
         return restore(Reason::Funded);
     }
 
-    let step_msat = round_up_to_step(spendable_msat.max(min_htlc_msat));
-    if step_msat >= ceiling_msat {
-        return restore(Reason::BelowNextStep);
+    if is_lowered {
+        let current_msat = whole_sat(channel.announced_msat);
+        let Some(higher_msat) = channel.step_msat(channel.rising_msat()) else {
+            return restore(Reason::BelowNextStep);
+        };
+        if higher_msat > current_msat {
+            let has_spare = updates.has_spare(now_s);
+            return if has_spare { announce(higher_msat) } else { restore(Reason::UpdatesSpent) };
+        }
+        if channel.step_msat(channel.falling_msat()).is_none_or(|msat| msat >= current_msat) {
+            return keep(Reason::Depleted);
+        }
     }
 
-    let step = Limit { msat: step_msat, reason: Reason::Depleted };
-    if step_msat > current_msat {
-        return if updates.has_spare(now_s) { step } else { restore(Reason::UpdatesSpent) };
-    }
-
-    let is_near_step = is_lowered && round_up_to_step(with_margin(spendable_msat)) >= current_msat;
-    if step_msat == current_msat || is_near_step {
-        keep(Reason::Depleted)
-    } else if !updates.has_spare(now_s) {
+    let Some(step_msat) = channel.step_msat(channel.spendable_msat) else {
+        return keep(Reason::BelowNextStep);
+    };
+    let is_due = !updates.has_fallen_within(channel.fall_interval_s, now_s);
+    if !updates.has_spare(now_s) {
         keep(Reason::UpdatesSpent)
-    } else if channel.has_failed_forward || updates.is_fall_due(channel.fall_interval_s, now_s) {
-        step
+    } else if channel.has_failed_forward || is_due {
+        announce(step_msat)
     } else {
         keep(Reason::FallNotDue)
     }

@@ -1,6 +1,7 @@
-//! The stored state of one channel's limit, which tells the operator's limit from our own steps.
+//! The stored state of one channel's limit, which tells the operator's limit from our own.
 
-use super::{Updates, count_within_a_day, is_step};
+use super::steps::{is_lowered, is_mark, is_marked, whole_sat};
+use super::updates::{Updates, count_within_a_day};
 use serde::{Deserialize, Serialize};
 
 /// So many changes by others within a day show that a tool manages the limit.
@@ -8,7 +9,7 @@ const MAX_REWRITES: usize = 3;
 /// An update without a response may still take effect for this long.
 const UNCONFIRMED_S: u64 = 60;
 
-/// It is stored before each update, and outlives a lowered limit.
+/// A channel's record is stored before each update, and outlives a lowered limit.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LimitRecord {
@@ -18,8 +19,7 @@ pub struct LimitRecord {
     pub ceiling_msat: u64,
     /// The limit that the node last reported or acknowledged.
     pub announced_msat: u64,
-    /// Whether an agent may lower the limit. Any step then counts as its own, because other tools
-    /// resend policies that they have read earlier.
+    /// Whether an agent may lower the limit.
     pub is_active: bool,
     /// Since when the node has not listed the channel.
     pub missing_since_s: Option<i64>,
@@ -43,13 +43,13 @@ impl LimitRecord {
 
     #[must_use]
     pub const fn is_lowered(&self) -> bool {
-        self.announced_msat != self.ceiling_msat
+        is_lowered(self.announced_msat, self.ceiling_msat)
     }
 
     /// Whether the node has yet to be seen at the ceiling.
     #[must_use]
     pub const fn needs_restoring(&self) -> bool {
-        self.is_lowered() || self.unconfirmed.is_some()
+        self.announced_msat != self.ceiling_msat || self.unconfirmed.is_some()
     }
 
     /// Whether the limit is lowered, or may be at any moment.
@@ -58,10 +58,30 @@ impl LimitRecord {
         self.is_active || self.needs_restoring()
     }
 
-    /// Whether a limit that the node reports is one of our steps, and hides the ceiling.
+    /// Whether a limit that the node reports is ours, and hides the ceiling.
+    ///
+    /// Ours has a mark, unless release 0.1.8 has set it, or a tool has resent it in whole sat. Such
+    /// a tool has read it lately, so only the limit in force and those of the last hour count.
     #[must_use]
-    pub const fn is_own_step(&self, msat: u64) -> bool {
-        is_step(msat) && msat != self.ceiling_msat && self.is_in_use()
+    pub fn is_own(&self, msat: u64, now_s: i64) -> bool {
+        if msat == self.ceiling_msat {
+            return false;
+        }
+
+        let unconfirmed_msat = self.unconfirmed.map(|update| update.msat);
+        let is_recorded = msat == self.announced_msat || unconfirmed_msat == Some(msat);
+
+        let recent_msat = unconfirmed_msat.into_iter().chain(self.updates.replaced_msat(now_s));
+        let mut recent_msat = recent_msat.chain([self.announced_msat]);
+        let is_resent = msat < self.ceiling_msat
+            && recent_msat.any(|own_msat| self.has_mark(own_msat) && whole_sat(own_msat) == msat);
+
+        self.has_mark(msat) || is_recorded || is_resent
+    }
+
+    /// Whether a limit is a marked step, or the interim one below this ceiling.
+    fn has_mark(&self, msat: u64) -> bool {
+        is_marked(msat) || is_mark(self.ceiling_msat.saturating_sub(msat))
     }
 
     /// Whether another tool keeps rewriting the limit.
@@ -70,17 +90,23 @@ impl LimitRecord {
         count_within_a_day(&self.rewrites_s, now_s) >= MAX_REWRITES
     }
 
-    /// Takes in the node's limit. Unless it is one of our steps, it is the new ceiling.
+    /// Takes in the node's limit. Unless it is ours, it is the new ceiling.
     pub fn observe(&mut self, msat: u64, now_s: i64) {
-        let is_own_step = self.is_own_step(msat);
+        let is_own = self.is_own(msat, now_s);
         let is_confirmed = self.unconfirmed.is_some_and(|update| update.msat == msat);
-        let is_rewritten = msat != self.announced_msat && !is_confirmed;
-        if is_rewritten && (self.is_lowered() || is_own_step) {
-            self.rewrites_s.insert(0, now_s);
-            self.rewrites_s.truncate(MAX_REWRITES);
+        if msat != self.announced_msat && !is_confirmed {
+            let is_resent = whole_sat(msat) == whole_sat(self.announced_msat) && is_own;
+            let is_step = is_own && is_lowered(msat, self.ceiling_msat);
+            if !is_resent && (self.is_lowered() || is_step) {
+                self.rewrites_s.insert(0, now_s);
+                self.rewrites_s.truncate(MAX_REWRITES);
+            }
+            // A lower ceiling is no fall that a later lift would have to undo.
+            let new_msat = if is_own { msat } else { u64::MAX };
+            self.updates.note_change(self.announced_msat, new_msat, now_s);
         }
 
-        if !is_own_step {
+        if !is_own {
             self.ceiling_msat = msat;
         }
         self.announced_msat = msat;

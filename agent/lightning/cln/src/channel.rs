@@ -9,7 +9,7 @@ use crate::method::{LIST_PEER_CHANNELS, SET_CHANNEL};
 use crate::number::{Msat, channel_number, channel_text, is_key, text};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use time::{Date, Month};
 
 /// What one end of a channel asks for forwarding over it.
@@ -77,6 +77,8 @@ pub struct Channel {
 pub struct ListedChannels {
     pub channels: Vec<Channel>,
     pub permanent_ids: BTreeMap<u64, String>,
+    /// The channels that have a pending splice.
+    pub splicing: BTreeSet<u64>,
     pub may_have_splices: bool,
 }
 
@@ -289,8 +291,12 @@ impl Cln {
         let listed: Listed = self.call(LIST_PEER_CHANNELS, json!({})).await?;
         let mut channels = Vec::new();
         let mut permanent_ids = BTreeMap::new();
+        let mut splicing = BTreeSet::new();
         for raw in &listed.channels {
             let Some(channel) = raw.channel() else { continue };
+            if raw.state == "CHANNELD_AWAITING_SPLICE" {
+                splicing.insert(channel.channel_id);
+            }
             if let Some(permanent_id) = &raw.channel_id {
                 permanent_ids.insert(channel.channel_id, text(permanent_id, 64));
             }
@@ -302,7 +308,7 @@ impl Cln {
             raw.state_changes.is_empty()
                 || raw.state_changes.iter().any(|change| is_splice(&change.new_state))
         });
-        Ok(ListedChannels { channels, permanent_ids, may_have_splices })
+        Ok(ListedChannels { channels, permanent_ids, splicing, may_have_splices })
     }
 
     /// Sets a channel's policy, all its members together.

@@ -3,17 +3,18 @@
 //! Their serialisation is the JSON of the control socket, so a released field keeps its name.
 //! Missing fields are read as defaults, because a command may talk to an older agent.
 
+mod announced_limits;
 mod capacity;
 mod election;
 mod explanation;
 mod group;
-mod limits;
 mod network;
 mod proposals;
 mod scid;
 pub mod todo;
 mod verdict;
 
+pub use announced_limits::{FailedForwards, LimitStatus};
 pub use capacity::{Shortage, Unusable};
 pub use election::{CertificateCheck, Claim, ElectionStatus};
 pub use explanation::{Explanation, FeeValue, Forecast, Obstacle, PolicyAdvice, PolicyRequest};
@@ -21,7 +22,6 @@ pub use group::{
     BidSummary, CycleStatus, CycleSummary, CycleTotals, EstimatorScores, GroupMember, GroupState,
     GroupStatus, INVITED_GROUP, MemberTrust, UnverifiedRebate,
 };
-pub use limits::{FailedForwards, LimitStatus};
 pub use network::{ImbalanceSample, NetworkChannel, NetworkNode, NetworkStatus};
 pub use proposals::{Change, FeePolicy, FeeProposal, Proposals, Proposed, RebalanceProposal};
 pub use scid::Scid;

@@ -184,6 +184,14 @@ impl ApprovalQueue {
         self.state().capacity.clone()
     }
 
+    /// The last pass's facts for a channel's announced limit.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn limit_basis(&self, channel: u64) -> crate::announced_limits::LimitBasis {
+        let basis = self.capacity().and_then(|report| report.limit_bases.get(&channel).copied());
+        basis.unwrap_or_default()
+    }
+
     pub(crate) fn set_capacity(&self, report: CapacityReport) {
         self.state().capacity = Some(Arc::new(report));
     }

@@ -1,11 +1,13 @@
 //! The liquidity reserved for the node's own payments, and its total send and receive capacity.
 
+use crate::announced_limits::LimitBasis;
 use crate::lending::FormingRing;
 use crate::outages::{Link, Outages};
 use crate::pass::{Deletion, OwnRecords};
 use crate::survey::{Survey, channel_state};
 use crate::{Event, GroupOffers, GroupTerms};
 use debal_cycles::lending::WAIT_EPOCHS;
+use debal_fees::announced::{BALANCE_PER_LIMIT_PERCENT, is_marked};
 use debal_fees_learn::traffic::{OwnDemand, OwnFlow};
 use debal_liquidity::capacity::{
     Access, ByDirection, CapacityWatch, Direction, Doubt, NodeCapacity, OwnFlows, PeerTerms,
@@ -36,6 +38,7 @@ pub struct CapacityReport {
     pub flows: BTreeMap<u64, OwnFlows>,
     /// The role that the node's payments and invoices suggest; `None` if one is declared.
     pub proposed_role: Option<RoleProposal>,
+    pub(crate) limit_bases: BTreeMap<u64, LimitBasis>,
     /// The channels whose peers were offline.
     offline: BTreeSet<u64>,
     /// The channels with a pending splice.
@@ -123,6 +126,7 @@ impl CapacityReport {
 pub(crate) struct CapacityReading {
     reading: Reading,
     flows: BTreeMap<u64, OwnFlows>,
+    limit_bases: BTreeMap<u64, LimitBasis>,
     offline: BTreeSet<u64>,
     splicing: BTreeSet<u64>,
     uncounted_sent_sat: u64,
@@ -176,6 +180,7 @@ impl CapacityReading {
             proposed_role: self.proposed_role(&totals),
             totals,
             flows: self.flows,
+            limit_bases: self.limit_bases,
             offline: self.offline,
             splicing: self.splicing,
             sending_sat: is_low
@@ -248,6 +253,12 @@ fn peer_terms(policy: debal_fees::state::Policy) -> ByDirection<PeerTerms> {
             cltv_delta: positive(policy.time_lock_delta),
         },
     }
+}
+
+/// Whether a peer's limit matches its balance. An announced one may be rounded down.
+fn covers(limit_msat: u64, channel: &Channel) -> bool {
+    let percent = if is_marked(limit_msat) { BALANCE_PER_LIMIT_PERCENT } else { 100 };
+    (limit_msat / 1_000).saturating_mul(percent) / 100 >= channel.can_receive_sat
 }
 
 fn max_htlc_sat(edge: &Edge, peer: &Key) -> ByDirection<Option<u64>> {
@@ -409,9 +420,7 @@ impl Survey<'_> {
         outages.update(&listed().map(|channel| (channel.id, self.link(channel))).collect(), now_s);
         let is_covered = |channel: &&Channel| {
             let limit_msat = self.peer_policy(channel.id).map(|policy| policy.max_htlc_msat);
-            channel.usable
-                && limit_msat
-                    .is_some_and(|msat| msat.unsigned_abs() / 1_000 >= channel.can_receive_sat)
+            channel.usable && limit_msat.is_some_and(|msat| covers(msat.unsigned_abs(), channel))
         };
         outages.note_covering_limits(listed().filter(is_covered).map(|channel| channel.id), now_s);
 
@@ -419,7 +428,9 @@ impl Survey<'_> {
         let whole = self.demand().own;
         let flows =
             channels.iter().map(|access| (access.channel.id, self.own_flows(&access.channel)));
+        let limit_basis = |access: &Access| (access.channel.id, self.limit_basis(access, records));
         CapacityReading {
+            limit_bases: channels.iter().map(limit_basis).collect(),
             flows: flows.filter(|(_, flows)| *flows != OwnFlows::default()).collect(),
             offline: listed().filter(|channel| !channel.usable).map(|channel| channel.id).collect(),
             splicing: splicing(&self.node.channels),

@@ -92,6 +92,10 @@ impl Survey<'_> {
         self.demand().channel(id).filter(|_| !self.stays_disabled(id))
     }
 
+    pub(crate) fn has_established_demand(&self, id: u64) -> bool {
+        self.demand().channel(id).is_some_and(is_established)
+    }
+
     /// The mean daily demand, assuming that the channel has the liquidity to serve it.
     pub(crate) fn expected_demand(&self, id: u64) -> Demand {
         self.channel_demand(id).map_or_else(Demand::default, |demand| Demand {

@@ -88,7 +88,7 @@ fn age_s(then_s: u64, now_s: u64) -> u64 {
 
 /// For each direction: whether its largest HTLC has the form of an announced limit.
 fn lowered_sides(edge: &Edge) -> [bool; 2] {
-    let is_lowered = |policy: Policy| debal_fees::announced::is_step(policy.max_msat);
+    let is_lowered = |policy: Policy| debal_fees::announced::looks_lowered(policy.max_msat);
     edge.policies.map(|policy| policy.is_some_and(is_lowered))
 }
 

@@ -19,6 +19,8 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 mod advice;
+#[doc(hidden)]
+pub mod announced_limits;
 mod approvals;
 mod balances;
 pub mod book;

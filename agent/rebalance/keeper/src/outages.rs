@@ -83,7 +83,7 @@ impl Outages {
 
     /// Whether a peer's limit has the form of an announced one, and may still rise in time.
     pub(crate) fn expects_higher_limit(&self, id: u64, limit_msat: u64) -> bool {
-        debal_fees::announced::is_step(limit_msat) && self.limits_covered_s.contains_key(&id)
+        debal_fees::announced::looks_lowered(limit_msat) && self.limits_covered_s.contains_key(&id)
     }
 
     /// Whether a channel that is not up is expected back soon.

@@ -60,6 +60,7 @@ pub(super) fn run(
             || liquidity.group(&host.config).shares_private_channels,
         shares_demand: changes.contains_key(SHARE_DEMAND)
             || liquidity.group(&host.config).shares_demand,
+        announces_limits: options.announce_limits || liquidity.announces_limits(),
         host,
         liquidity: &liquidity,
         members,

@@ -57,6 +57,7 @@ pub(super) struct Terms<'a> {
     pub(super) settings: &'a [String],
     pub(super) shares_private_channels: bool,
     pub(super) shares_demand: bool,
+    pub(super) announces_limits: bool,
     pub(super) mode: Mode,
     pub(super) old_limits: Limits,
     pub(super) limits: Limits,
@@ -74,6 +75,7 @@ impl Terms<'_> {
             self.changed_keys(),
             self.trust(&policy.thresholds, &group)
                 + &self.shared_counts()
+                + &self.public_balances()
                 + &self.spending(&policy, &group),
             self.changed_settings(),
             self.raised_limits(),
@@ -87,6 +89,13 @@ impl Terms<'_> {
                     many payments you forward to each of its members. \
                     `debal set group.share_demand false` ends that.";
         if self.shares_demand { bullets(&[text.to_owned()]) } else { String::new() }
+    }
+
+    fn public_balances(&self) -> String {
+        let text = "With announced limits, everyone can see which of your public channels are \
+                    depleted, and their balance to within a factor of two or less. A sender with \
+                    an old graph can miss a channel that has been rebalanced.";
+        if self.announces_limits { bullets(&[text.to_owned()]) } else { String::new() }
     }
 
     fn heading(&self) -> String {

@@ -5,6 +5,7 @@
 
 use super::signed;
 use debal_cln::{Channel, Cln};
+use debal_fees::announced::is_marked;
 use debal_fees::state::FailedForward;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -34,11 +35,13 @@ impl Observed {
         let margin_msat = if channel.initiator { channel.capacity_msat / 100 } else { 0 };
         let kept_msat =
             held_msat.saturating_add(channel.reserves_msat.0).saturating_add(margin_msat);
+        let limit_msat = channel.our_policy.max_htlc_msat;
+        let unrecorded_msat = is_marked(limit_msat).then_some(channel.max_in_flight_msat);
         Self {
             is_connected: channel.active,
             spendable_msat: channel.ours_msat.saturating_sub(kept_msat),
             min_htlc_msat: channel.our_policy.min_htlc_msat,
-            max_htlc_msat: channel.our_policy.max_htlc_msat.max(ceiling_msat.unwrap_or(0)),
+            max_htlc_msat: limit_msat.max(ceiling_msat.or(unrecorded_msat).unwrap_or(0)),
         }
     }
 

@@ -18,7 +18,7 @@ use debal_fees::state::{
 };
 use debal_fees::{Needs, PolicyUpdate, Status};
 use debal_fees_history::ForwardRow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
@@ -38,6 +38,7 @@ pub struct ClnNode {
     /// When each channel came into use, by the last look.
     in_use_s: Mutex<BTreeMap<u64, u64>>,
     permanent_ids: Mutex<BTreeMap<u64, String>>,
+    splicing: Mutex<BTreeSet<u64>>,
     /// Each channel's policy as it was last read. A write removes it.
     policies: Mutex<BTreeMap<u64, debal_cln::Policy>>,
     may_have_splices: AtomicBool,
@@ -57,6 +58,7 @@ impl ClnNode {
             own,
             in_use_s: Mutex::default(),
             permanent_ids: Mutex::default(),
+            splicing: Mutex::default(),
             policies: Mutex::default(),
             may_have_splices: AtomicBool::new(true),
             remarks: Mutex::default(),
@@ -135,8 +137,7 @@ impl ClnNode {
         if !needs.peers && !needs.alternatives {
             return Ok(peers);
         }
-        let keys: std::collections::BTreeSet<&String> =
-            channels.iter().map(|channel| &channel.peer).collect();
+        let keys: BTreeSet<&String> = channels.iter().map(|channel| &channel.peer).collect();
         for key in keys {
             let node =
                 self.of_one(&format!("the peer {key}"), self.cln.graph_node(key).await).await?;
@@ -296,10 +297,11 @@ impl FeeNode for ClnNode {
 
     async fn state(&self, now_s: i64, needs: &Needs) -> Result<NodeState, NodeError> {
         let identity = self.cln.get_info().await?;
-        let ListedChannels { channels: listed, permanent_ids, may_have_splices } =
+        let ListedChannels { channels: listed, permanent_ids, splicing, may_have_splices } =
             self.cln.list_channels_with_permanent_ids().await?;
         self.may_have_splices.store(may_have_splices, Ordering::Relaxed);
         *self.permanent_ids.lock().unwrap_or_else(PoisonError::into_inner) = permanent_ids;
+        *self.splicing.lock().unwrap_or_else(PoisonError::into_inner) = splicing;
         self.remember_policies(&listed);
         let version = identity.version;
         let node = self.node(identity, &listed, needs, now_s).await?;
@@ -363,6 +365,10 @@ impl FeeNode for ClnNode {
 
     fn permanent_ids(&self) -> BTreeMap<u64, String> {
         self.permanent_ids.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn splicing(&self) -> BTreeSet<u64> {
+        self.splicing.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     async fn fundings(&self) -> Result<Option<Fundings>, NodeError> {

@@ -1,9 +1,21 @@
-//! The update that changes only a channel's largest HTLC.
+//! The update that changes only a channel's largest HTLC, and the settlements that call for one.
 
+use super::convert::cut;
 use crate::error::NodeError;
-use crate::node::Target;
+use crate::node::{Settlements, Target};
 use debal_fees::state::Policy;
-use debal_lnd::PolicyUpdate;
+use debal_lnd::{HtlcEvent, HtlcEventKind, Lnd, PolicyUpdate};
+use futures::{StreamExt, TryStreamExt, future};
+
+/// lnd's event `Settled` precedes the commitment that credits the balance, and `Final` follows it.
+pub(super) async fn settlements(lnd: &Lnd) -> Result<Settlements, NodeError> {
+    let settled_channel = |event: HtlcEvent| {
+        let is_settled = matches!(event.event, HtlcEventKind::Final { settled: true, .. });
+        future::ok(is_settled.then_some(event.channel_in))
+    };
+    let events = lnd.subscribe_htlc_events().await.map_err(cut)?;
+    Ok(events.map_err(cut).try_filter_map(settled_channel).boxed())
+}
 
 /// lnd always overwrites the base fee, the rate and the CLTV delta, so `policy` must have just been
 /// read. It keeps the inbound fee and the smallest HTLC, which are left out.

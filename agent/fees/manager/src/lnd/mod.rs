@@ -8,7 +8,7 @@ mod max_htlc;
 
 use crate::behind::Behind;
 use crate::error::NodeError;
-use crate::node::{Failures, FeeNode, Page, Place, Target};
+use crate::node::{Failures, FeeNode, Page, Place, Settlements, Target};
 use async_trait::async_trait;
 use convert::{
     constraints, cut, funds, graph_id, is_rejected_forward, missed, policy, row, signed,
@@ -477,6 +477,10 @@ impl FeeNode for LndNode {
 
     fn rejects_forwards(&self) -> bool {
         self.rejects_forwards.load(Ordering::Relaxed)
+    }
+
+    async fn settlements(&self) -> Result<Settlements, NodeError> {
+        max_htlc::settlements(&self.lnd).await
     }
 
     async fn failures(&self) -> Result<Failures, NodeError> {

@@ -1,11 +1,11 @@
 //! Builds and ranks the one to-do list. Every view only presents it.
 
 mod alerts;
+mod announced_limits;
 mod capacity;
 mod fees;
 mod gains;
 mod item;
-mod limits;
 mod payments;
 mod trust;
 mod voters;
@@ -13,8 +13,8 @@ mod voters;
 #[cfg(test)]
 mod tests;
 
+pub use announced_limits::{LimitFindings, RefusingLimit};
 pub use item::{Priority, Remedy, TodoItem, TodoKind, TodoPeer};
-pub use limits::LimitFindings;
 pub use payments::{PaymentFindings, RecentSwap};
 pub use voters::third_voter_item;
 

@@ -4,7 +4,7 @@
 //! balance, and the model of Eclair's has no cycles.
 
 use super::world::World;
-use debal_fees::announced::{FALL_INTERVAL_S, Liquidity, Updates, next_limit};
+use debal_fees::announced::{FALL_INTERVAL_S, Liquidity, Rounding, Updates, next_limit};
 
 /// The default of `policy.theta`.
 const THETA_PERCENT: u64 = 20;
@@ -122,6 +122,7 @@ impl Direction {
             min_htlc_msat: arc.policy.min_msat,
             ceiling_msat: arc.policy.max_msat,
             announced_msat: self.lowered_msat.unwrap_or(arc.policy.max_msat),
+            rounding: Rounding::Up,
             has_failed_forward: self.has_failed_forward,
             fall_interval_s: FALL_INTERVAL_S,
         };

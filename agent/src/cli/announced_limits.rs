@@ -8,7 +8,8 @@ use crate::daemon::configured_node;
 use crate::liquidity::{is_excluded, now_s};
 use crate::node::{MissingPermissions, NodeClient, Requirements};
 use crate::store::DataDir;
-use debal_fees::announced::Reason;
+use debal_fees::Needs;
+use debal_fees::announced::{is_marked, is_unmarked_step};
 use debal_fees::state::Channel;
 use debal_fees_history::FeeHistory;
 use debal_fees_manager::{Announcer, Treatment};
@@ -18,13 +19,17 @@ use debal_types::ChannelId;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::time::Duration;
+
+/// The list needs no node, so it waits only this long for one.
+const LIST_WITHIN: Duration = Duration::from_secs(3);
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Restore your own limits, as the agent does when it stops.
     #[arg(long)]
     restore: bool,
-    /// Also raise each limit that looks lowered and has no record, as after a lost data directory.
+    /// Also raise each limit of 1,250 sat times a power of two, as release 0.1.8 may have left one.
     /// It becomes the channel's maximum. This also works while the agent runs.
     #[arg(long, requires = "restore")]
     unrecorded: bool,
@@ -54,7 +59,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     let config = AgentConfig::load(sources.clone())?;
     let directory = DataDir::new(&config.data_dir);
     if !args.restore {
-        return list(&directory);
+        return list(&config, &directory);
     }
 
     if !directory.is_owned_by_us() {
@@ -84,7 +89,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
 /// The paragraph of `debal privacy`.
 pub(super) fn privacy() -> String {
     let text = "With policy.announce_limits, everyone can see which of your public channels are \
-                depleted, their balance to within a factor of about two, and when it changes. \
+                depleted, their balance to within a factor of two or less, and when it changes. \
                 Among parallel channels that is the largest balance, even a private one's. \
                 `debal limits` lists the lowered limits.";
     format!("\n{}", debal_text::wrapped(text, 0))
@@ -107,10 +112,35 @@ fn lowered(directory: &DataDir) -> Result<Vec<Row>, Failure> {
     Ok(rows.collect())
 }
 
-fn list(directory: &DataDir) -> Result<Shown, Failure> {
-    let (json, text) = show(&lowered(directory)?, "own limit sat");
-    let text = text.unwrap_or_else(|| "No limit is lowered.\n".to_owned());
-    Ok(Shown::new(json!({ "lowered": json }), text))
+fn list(config: &AgentConfig, directory: &DataDir) -> Result<Shown, Failure> {
+    let (json, table) = show(&lowered(directory)?, "own limit sat");
+    let recorded =
+        directory.limit_records().map_err(failed)?.map(|record| record.channel).collect();
+    let read = async { Ok(tokio::time::timeout(LIST_WITHIN, unrecorded(config, recorded)).await) };
+    let unrecorded = super::node_books::block_on(read)?.ok().flatten().unwrap_or_default();
+
+    let mut text = table.unwrap_or_default();
+    if !unrecorded.is_empty() {
+        text += &paragraph(&format!(
+            "An agent has lowered the limit of {}, but this data directory has no record of it. \
+             `debal limits --restore` raises it to the channel's maximum.",
+            unrecorded.join(", ")
+        ));
+    } else if text.is_empty() {
+        text += "No limit is lowered.\n";
+    }
+    Ok(Shown::new(json!({ "lowered": json, "unrecorded": unrecorded }), text))
+}
+
+/// The channels whose limit has the mark and no record; `None` if the node cannot be read.
+async fn unrecorded(config: &AgentConfig, recorded: BTreeSet<u64>) -> Option<Vec<String>> {
+    let node = configured_node(config).ok()?.fees().await.ok()?;
+    let state = node.state(now_s().cast_signed(), &Needs::default()).await.ok()?;
+    let unrecorded = state.channels.iter().filter(|channel| {
+        is_marked(channel.local_policy.max_htlc_msat.unsigned_abs())
+            && !recorded.contains(&channel.chan_id)
+    });
+    Some(unrecorded.map(|channel| ChannelId(channel.chan_id).to_string()).collect())
 }
 
 fn show(rows: &[Row], ceiling_heading: &str) -> (Value, Option<String>) {
@@ -160,17 +190,17 @@ impl Restoration {
         let mut announcer = Announcer::new(self.node.fees().await.map_err(failed)?, history);
 
         let records = self.directory.limit_records().map_err(failed)?;
-        let of_agent = records.filter(|record| self.is_agent_running && record.is_in_use());
+        let of_agent = records.filter(|record| {
+            self.is_agent_running && record.is_in_use() && !is_unmarked_step(record.ceiling_msat)
+        });
         let of_agent: BTreeSet<u64> = of_agent.map(|record| record.channel).collect();
         let treatment = |channel: &Channel| {
             if of_agent.contains(&channel.chan_id) {
                 Treatment::Skip
-            } else if is_excluded(&self.settings, channel) {
-                Treatment::Restore(Reason::Excluded)
-            } else if self.includes_unrecorded {
+            } else if self.includes_unrecorded && !is_excluded(&self.settings, channel) {
                 Treatment::Reset
             } else {
-                Treatment::Restore(Reason::Disabled)
+                Treatment::Recover
             }
         };
         let no_failures = BTreeSet::new();
@@ -179,21 +209,22 @@ impl Restoration {
         let read_back = announcer.update(treatment, &no_failures, now_s).await.map_err(failed)?;
 
         let restored = sent.iter().filter(|limit| limit.has_changed()).map(|limit| Row {
-            channel: ChannelId(limit.graph_id),
-            lowered_msat: limit.previous_msat,
+            channel: ChannelId(limit.graph_id()),
+            lowered_msat: limit.previous_msat(),
             ceiling_msat: limit.announced_msat,
         });
         let (restored, text) = show(&restored.collect::<Vec<_>>(), "restored to sat");
         let mut text = text.unwrap_or_else(|| "No limit was restored.\n".to_owned());
 
         let mut notes = Vec::new();
+        for limit in sent.iter().filter(|limit| limit.is_ceiling_assumed && limit.has_changed()) {
+            let channel = ChannelId(limit.graph_id());
+            notes.push(format!("{channel} had no record; if you had a lower limit, set it again"));
+        }
         for limit in &read_back {
-            let channel = ChannelId(limit.graph_id);
-            if let Some(error) = &limit.error {
-                notes.push(format!("{channel} was not restored: {error}"));
-            } else if limit.reason == Reason::Unrecorded {
-                notes.push(format!("{channel}: {}; --unrecorded raises it", limit.reason));
-            }
+            let channel = ChannelId(limit.graph_id());
+            notes
+                .extend(limit.error.iter().map(|why| format!("{channel} was not restored: {why}")));
         }
         text.extend(notes.iter().map(|note| paragraph(note)));
 

@@ -13,17 +13,39 @@ const CHANNELS_NAMED: usize = 3;
 pub struct LimitFindings {
     /// Whether the operator has enabled them.
     pub is_enabled: bool,
-    /// The channels whose limit looks lowered, and has no record.
+    /// The channels whose limit an agent has lowered, and that have no record.
     pub unrecorded: Vec<Scid>,
+    /// Such channels whose limit follows the balance again, below a ceiling that had to be assumed.
+    pub assumed: Vec<Scid>,
     /// The channels whose limit another tool keeps rewriting.
     pub contested: Vec<Scid>,
+    /// The operator's own limits that keep refusing forwards.
+    pub refusing: Vec<RefusingLimit>,
+}
+
+/// A limit of the operator's that has refused forwards which the balance could carry.
+#[derive(Clone, Debug)]
+pub struct RefusingLimit {
+    /// The outgoing channel.
+    pub channel: Scid,
+    /// The operator's limit.
+    pub ceiling_msat: u64,
+    /// The number of those forwards.
+    pub refusals: u64,
+    /// The node's command that raises the limit to the channel's maximum.
+    pub command: Option<String>,
 }
 
 impl Rules<'_> {
     pub(super) fn announced_limits(&self) -> impl Iterator<Item = TodoItem> {
-        [self.unrecorded_limits(), self.contested_limits(), self.offer_limits()]
-            .into_iter()
-            .flatten()
+        let items = [
+            self.unrecorded_limits(),
+            self.assumed_limits(),
+            self.contested_limits(),
+            self.offer_limits(),
+        ];
+        let refusing = self.findings.limits.refusing.iter().map(|limit| self.refusing_limit(limit));
+        items.into_iter().chain(refusing).flatten()
     }
 
     /// The first few channels, each with its peer; `None` without any.
@@ -43,22 +65,52 @@ impl Rules<'_> {
 
     fn unrecorded_limits(&self) -> Option<TodoItem> {
         let channels = &self.findings.limits.unrecorded;
-        let title =
-            format!("{} may have kept a lowered max_htlc", counted(channels.len(), "channel"));
+        let title = format!("{} kept a lowered max_htlc", counted(channels.len(), "channel"));
 
-        // Without the key, the limit is more likely the operator's own round number.
+        // Without the key, the limit may be that of another agent on this node.
         let is_enabled = self.findings.limits.is_enabled;
 
         Some(TodoItem {
             priority: if is_enabled { Priority::Urgent } else { Priority::Normal },
             dismissible: true,
             detail: format!(
-                "The limit of {} looks like one that DEBAL announces, but the data directory has no \
-                 record of it. Unless you chose it, raise it to the channel's maximum",
+                "An agent has lowered the limit of {}, but the data directory has no record of it. \
+                 Unless that agent still runs, raise it to the channel's maximum",
                 self.name_channels(channels)?
             ),
             command: Some("debal limits --restore --unrecorded".to_owned()),
             ..TodoItem::new(TodoKind::Warning, "unrecorded-limits", title)
+        })
+    }
+
+    fn assumed_limits(&self) -> Option<TodoItem> {
+        Some(TodoItem {
+            dismissible: true,
+            detail: format!(
+                "The limit of {} was lowered, and the data directory had no record of it. It \
+                 follows the balance again, up to the channel's maximum. If you had a lower \
+                 max_htlc there, set it again",
+                self.name_channels(&self.findings.limits.assumed)?
+            ),
+            ..TodoItem::new(TodoKind::Warning, "assumed-limits", "Your own max_htlc is unknown")
+        })
+    }
+
+    fn refusing_limit(&self, limit: &RefusingLimit) -> Option<TodoItem> {
+        let id = format!("own-limit-{}", limit.channel);
+        let ceiling_sat = crate::thousands(limit.ceiling_msat / 1_000);
+        let title = format!("Your max_htlc of {ceiling_sat} sat refuses forwards");
+
+        Some(TodoItem {
+            dismissible: true,
+            detail: format!(
+                "The balance of {} could have carried {}. Unless you want that limit, raise it, \
+                 also in any fee rule or tool that sets it",
+                self.name_channels(&[limit.channel])?,
+                counted(usize::try_from(limit.refusals).unwrap_or(usize::MAX), "refused forward")
+            ),
+            command: limit.command.clone(),
+            ..TodoItem::new(TodoKind::Warning, id, title)
         })
     }
 
@@ -69,7 +121,7 @@ impl Rules<'_> {
             dismissible: true,
             detail: format!(
                 "For a day, the agent leaves the limit of {} alone. To have it follow the balance, \
-                 remove the max_htlc setting from that tool",
+                 remove the max_htlc setting from that tool, and set the highest limit that you want",
                 self.name_channels(&self.findings.limits.contested)?
             ),
             ..TodoItem::new(TodoKind::Warning, "contested-limits", title)

@@ -11,12 +11,12 @@ use debal_test_support::{needs, wait_for};
 use serde_json::Value;
 
 const CEILING_SAT: u64 = 4_950_000;
-/// The step above the 50,000 sat that channel 2 can spend.
-const STEP_SAT: u64 = 80_000;
+/// The step below the 50,000 sat that channel 2 can spend.
+const STEP_SAT: u64 = 40_000;
 
 fn configured(lightning: &str, mut agent: Agent) -> Agent {
     let text = format!(
-        "[policy]\nannounce_limits = true\n[rebalancing]\nmode = \"suggest\"\ninterval_s = 1\n\
+        "[policy]\nannounce_limits = true\nrole = \"router\"\n[rebalancing]\nmode = \"suggest\"\ninterval_s = 1\n\
          [lightning]\n{lightning}\n"
     );
     agent.write("debal.toml", &text);
@@ -42,7 +42,7 @@ impl Operator {
     }
 
     fn limit_sat(&self) -> u64 {
-        self.lnd.with(|node| node.policy(chan_id(2)).max_htlc_msat) / 1_000
+        (self.lnd.with(|node| node.policy(chan_id(2)).max_htlc_msat) + 500) / 1_000
     }
 
     fn wait_for_limit(&self, sat: u64) {
@@ -87,21 +87,28 @@ async fn the_limit_follows_the_balance_and_its_refusals_count_as_failures() {
     operator.agent.text("pause");
     operator.wait_for_limit(STEP_SAT);
     operator.set_balance(600_000);
-    operator.wait_for_limit(640_000);
+    operator.wait_for_limit(448_000);
 
     let agent = &operator.agent;
     agent.until("status", |status| status["failed_forwards"]["week"] == 0);
-    operator.set_balance(55_000);
+    // The balance could carry this one, so it is no lack of balance.
+    operator.refuse_above_limit(11, 450_000);
+    operator.refuse_above_limit(12, 700_000);
+    agent.until("status", |status| status["failed_forwards"]["week"] == 1);
+
+    operator.set_balance(56_000);
     operator.refuse_above_limit(0, CEILING_SAT + 1);
-    (1..=10).for_each(|htlc_id| operator.refuse_above_limit(htlc_id, 700_000));
+    (1..=9).for_each(|htlc_id| operator.refuse_above_limit(htlc_id, 700_000));
     operator.wait_for_limit(5_000);
 
     let status = agent.until("status", |status| status["failed_forwards"]["week"] == 10);
     assert!(todo(&status, "announce-limits").is_none());
     assert!(agent.text("status").contains("(alias-peer2): 10\n"));
     let why = format!("why {}", chan_id(2));
-    agent.until(&why, |why| why["channel"]["limit"]["max_htlc_msat"] == 5_000_000);
-    assert!(agent.text(&why).contains("5,000 sat, lowered from your 4,950,000 sat"));
+    agent.until(&why, |why| why["channel"]["limit"]["max_htlc_msat"] == 5_000_003);
+    let why = agent.text(&why).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(why.contains("5,000 sat, lowered from your 4,950,000 sat"), "{why}");
+    assert!(why.contains("It rounds down"), "{why}");
 
     agent.text("set policy.announce_limits false");
     operator.wait_for_limit(CEILING_SAT);
@@ -134,20 +141,69 @@ async fn a_stop_the_command_and_an_observers_start_each_restore_the_limit() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stop_that_cannot_restore_a_limit_names_the_command() {
-    let mut operator = Operator::new().await;
-    operator.agent.start();
-    operator.wait_for_limit(STEP_SAT);
+async fn a_stop_retries_a_restore_and_names_the_command_if_it_keeps_failing() {
+    let stop = async |refusals: u32| {
+        let mut operator = Operator::new().await;
+        operator.agent.start();
+        operator.wait_for_limit(STEP_SAT);
 
-    operator.lnd.fail("/lnrpc.Lightning/UpdateChannelPolicy", 1, Fault::Refuse("no"));
-    assert!(operator.agent.text("stop").contains("`debal limits --restore`"));
-    assert_eq!(operator.limit_sat(), STEP_SAT);
+        operator.lnd.fail("/lnrpc.Lightning/UpdateChannelPolicy", refusals, Fault::Refuse("no"));
+        let names_command = operator.agent.text("stop").contains("`debal limits --restore`");
+        (names_command, operator.limit_sat())
+    };
+    assert_eq!(stop(2).await, (false, CEILING_SAT));
+    assert_eq!(stop(1_000).await, (true, STEP_SAT));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_payer_rounds_up_and_a_single_sale_keeps_its_channel_open_to_attempts() {
+    let mut operator = Operator::new().await;
+    let forwards = operator.lnd.with(|node| node.forwards.split_off(1));
+    operator.agent.start_with(&["policy.role=payer"]);
+
+    let why = format!("why {}", chan_id(2));
+    operator.agent.until(&why, |why| {
+        let reason = why["channel"]["limit"]["reason"].as_str().unwrap_or_default();
+        reason.contains("established the channel's demand") && reason.contains("policy.role")
+    });
+    assert_eq!(operator.limit_sat(), CEILING_SAT);
+
+    operator.lnd.with(|node| node.forwards.extend(forwards));
+    operator.wait_for_limit(80_000);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_own_limit_that_keeps_refusing_affordable_forwards_is_an_item_that_can_be_declined() {
+    let mut operator = Operator::new().await;
+    operator.lnd.with(|node| node.policy(chan_id(2)).max_htlc_msat = 80_000_000);
+    operator.set_balance(2_000_000);
+    operator.agent.start();
+
+    let agent = &operator.agent;
+    let id = format!("own-limit-{}", debal_types::ChannelId(chan_id(2)));
+    let has_command =
+        |status: &Value| todo(status, &id).is_some_and(|item| item["command"].is_string());
+    let htlc_ids = std::cell::Cell::new(0);
+    let status = agent.until("status", |status| {
+        operator.refuse_above_limit(htlc_ids.replace(htlc_ids.get() + 1), 500_000);
+        has_command(status)
+    });
+
+    let item = todo(&status, &id).unwrap();
+    assert_eq!(item["title"], "Your max_htlc of 80,000 sat refuses forwards");
+    assert!(item["command"].as_str().unwrap().contains("--max_htlc_msat 4950000000"));
+    assert!(todo(&status, "unrecorded-limits").is_none());
+    assert_eq!(status["failed_forwards"]["week"], 0);
+
+    agent.text(&format!("decline {id}"));
+    agent.until("status", |status| todo(status, &id).is_none());
+    assert_eq!(operator.limit_sat(), 80_000);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_a_lost_data_directory_a_to_do_item_offers_the_command() {
     let mut operator = Operator::new().await;
-    operator.lnd.with(|node| node.policy(chan_id(2)).max_htlc_msat = STEP_SAT * 1_000);
+    operator.lnd.with(|node| node.policy(chan_id(2)).max_htlc_msat = STEP_SAT * 1_000 + 3);
     operator.set_balance(2_000_000);
     operator.agent.start_with(&["policy.announce_limits=false"]);
 
@@ -155,6 +211,7 @@ async fn after_a_lost_data_directory_a_to_do_item_offers_the_command() {
         operator.agent.until("status", |status| todo(status, "unrecorded-limits").is_some());
     let item = todo(&status, "unrecorded-limits").unwrap();
     assert_eq!(item["priority"], "normal");
+    assert!(operator.agent.text("limits").contains("An agent has lowered"));
 
     let command = item["command"].as_str().unwrap();
     operator.agent.text(command.strip_prefix("debal ").unwrap());

@@ -1,0 +1,243 @@
+//! Announced limits in the running agent: the events that run the announcer, and its last report.
+//!
+//! Passes are too rare for limits, so they follow settlements and the readings of the balances.
+
+mod task;
+
+pub(crate) use task::is_excluded;
+pub(super) use task::run;
+
+use super::now_s;
+use crate::books::commands::Commands;
+use crate::store::DataDir;
+use debal_fees::announced::{LimitRecord, Reason, is_lowered, is_marked};
+use debal_fees::state::{Channel, NodeState};
+use debal_fees_manager::ChannelLimit;
+use debal_keeper::announced_limits::RoundingCause;
+use debal_liquidity::status::todo::{LimitFindings, RefusingLimit};
+use debal_liquidity::status::{ChannelStatus, LimitStatus, Scid};
+use debal_rebalance::node;
+use debal_types::ChannelId;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+use tokio::sync::{Notify, watch};
+
+/// The time that a stop allows for restoring. `debal stop` waits for 30 s, and systemd for 60.
+pub(super) const RESTORE_WITHIN: Duration = Duration::from_secs(20);
+/// The operator's own limit becomes a to-do item after so many refusals of affordable forwards.
+const REFUSALS_SHOWN: u64 = 3;
+/// Those refusals are forgotten once the last is this old.
+const REFUSALS_KEPT_S: u64 = 7 * 86_400;
+
+/// The state that the task shares with the passes and the views.
+#[derive(Default)]
+pub(super) struct AnnouncedLimits {
+    state: Mutex<State>,
+    wake: Notify,
+    /// Like `wake`, but without the pause that spares the node.
+    lift: Notify,
+    /// Whether the task may lower limits, and so needs the balances and the failures.
+    is_following: watch::Sender<bool>,
+    commands: OnceLock<Commands>,
+}
+
+#[derive(Default)]
+struct State {
+    /// By their ids in the graph; empty while the task has nothing to do.
+    channels: BTreeMap<u64, ChannelLimit>,
+    /// Both ids of the channels whose balance can lift a limit: the lowered and their parallel ones.
+    lifting: BTreeSet<u64>,
+    /// The channels whose ceiling has been assumed since the agent's start, and that ceiling.
+    assumed_msat: BTreeMap<u64, u64>,
+    /// The records of the channels whose limit is or may be lowered.
+    records: Vec<LimitRecord>,
+    /// Whether the last pass saw a marked limit, which a record would have hidden from it.
+    has_seen_mark: bool,
+    /// Whether the task has yet to read the limits after that pass.
+    has_unread_mark: bool,
+    failed: BTreeSet<u64>,
+    balances: BTreeMap<u64, SettledBalance>,
+    own_refusals: BTreeMap<u64, OwnRefusals>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct SettledBalance {
+    local_sat: u64,
+    is_splicing: bool,
+}
+
+/// The affordable forwards that one ceiling has refused.
+struct OwnRefusals {
+    ceiling_msat: u64,
+    count: u64,
+    last_s: u64,
+}
+
+impl State {
+    fn set_channels(&mut self, channels: Vec<ChannelLimit>) {
+        let lowered = channels.iter().filter(|limit| limit.is_lowered());
+        let peers: BTreeSet<&str> = lowered.map(|limit| &*limit.channel.remote_pubkey).collect();
+        let lifting = channels.iter().filter(|limit| peers.contains(&*limit.channel.remote_pubkey));
+        self.lifting =
+            lifting.flat_map(|limit| [limit.channel.chan_id, limit.graph_id()]).collect();
+
+        let assumed = channels.iter().filter(|limit| limit.is_ceiling_assumed);
+        self.assumed_msat.extend(assumed.map(|limit| (limit.graph_id(), limit.ceiling_msat)));
+        self.channels = channels.into_iter().map(|limit| (limit.graph_id(), limit)).collect();
+
+        let ceiling_msat = |id: &u64| self.channels.get(id).map(|limit| limit.ceiling_msat);
+        self.assumed_msat.retain(|id, assumed_msat| ceiling_msat(id) == Some(*assumed_msat));
+        self.own_refusals.retain(|id, refusals| {
+            ceiling_msat(id) == Some(refusals.ceiling_msat)
+                && now_s().abs_diff(refusals.last_s) < REFUSALS_KEPT_S
+        });
+    }
+}
+
+impl AnnouncedLimits {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn wake(&self) {
+        self.wake.notify_one();
+    }
+
+    pub(super) fn is_following(&self) -> bool {
+        *self.is_following.borrow()
+    }
+
+    /// A history that cannot be read fails the passes, which report it.
+    pub(super) fn read_records(&self, directory: &DataDir) {
+        if let Ok(records) = directory.limit_records() {
+            self.state().records = records.filter(LimitRecord::is_in_use).collect();
+        }
+    }
+
+    pub(super) fn is_in_use(&self) -> bool {
+        !self.state().records.is_empty()
+    }
+
+    pub(super) fn needs_restoring(&self) -> bool {
+        self.state().records.iter().any(LimitRecord::needs_restoring)
+    }
+
+    fn note_settlement(&self, channel: u64) {
+        if self.state().lifting.contains(&channel) {
+            self.lift.notify_one();
+        }
+    }
+
+    pub(super) fn note_balances(&self, channels: &[node::Channel]) {
+        let settled = |channel: &node::Channel| {
+            let outgoing = channel.htlcs().filter(|htlc| !htlc.incoming).map(|htlc| htlc.sat);
+            let local_sat = outgoing.fold(channel.local_sat, u64::saturating_add);
+            (channel.id, SettledBalance { local_sat, is_splicing: channel.splice().is_some() })
+        };
+        let balances: BTreeMap<u64, SettledBalance> = channels.iter().map(settled).collect();
+
+        let is_following = self.is_following();
+        let mut state = self.state();
+        let earlier = std::mem::replace(&mut state.balances, balances);
+        let has_changed = |id: &u64| earlier.get(id) != state.balances.get(id);
+
+        // A splice replaces a channel's id, which the views need at once.
+        if state.lifting.iter().any(has_changed) || !earlier.keys().eq(state.balances.keys()) {
+            self.lift.notify_one();
+        } else if is_following && earlier != state.balances {
+            self.wake();
+        }
+    }
+
+    /// Notes a forward that has failed for lack of balance.
+    pub(super) fn note_failure(&self, channel: ChannelId) {
+        if self.is_following() {
+            self.state().failed.insert(channel.0);
+            self.wake();
+        }
+    }
+
+    /// Has the task look for the limits that a lost data directory has left behind.
+    pub(super) fn note_policies(&self, node: &NodeState) {
+        let has_mark =
+            |channel: &Channel| is_marked(channel.local_policy.max_htlc_msat.unsigned_abs());
+        let has_mark = node.channels.iter().any(has_mark);
+
+        let mut state = self.state();
+        if has_mark || state.has_seen_mark {
+            self.wake();
+        }
+        state.has_seen_mark = has_mark;
+        state.has_unread_mark = has_mark;
+    }
+
+    /// A channel's id in the graph and its ceiling, if the last run has read it.
+    pub(super) fn ceiling(&self, channel: ChannelId) -> Option<(ChannelId, u64)> {
+        let state = self.state();
+        let by_alias = || state.channels.values().find(|limit| limit.channel.is_named(channel.0));
+        let limit = state.channels.get(&channel.0).or_else(by_alias)?;
+        Some((ChannelId(limit.graph_id()), limit.ceiling_msat))
+    }
+
+    /// Notes a forward that the balance could carry, and that the operator's limit has refused.
+    pub(super) fn note_own_refusal(&self, channel: ChannelId, ceiling_msat: u64) {
+        let first = OwnRefusals { ceiling_msat, count: 0, last_s: 0 };
+        let mut state = self.state();
+        let refusals = state.own_refusals.entry(channel.0).or_insert(first);
+        refusals.count = refusals.count.saturating_add(1);
+        refusals.last_s = now_s();
+        if refusals.count == 1 {
+            self.wake();
+        }
+    }
+
+    pub(super) fn add_to(&self, channel: &mut ChannelStatus, rounding: RoundingCause) {
+        let is_following = self.is_following();
+        let state = self.state();
+        let Some(limit) = state.channels.get(&channel.channel.0) else {
+            // A pass sees only the ceiling, and the task has yet to read this channel.
+            channel.limit.take_if(|_| is_following);
+            return;
+        };
+
+        let mut reason = limit.error.clone().unwrap_or_else(|| limit.reason.to_string());
+        if is_following && limit.reason != Reason::Excluded {
+            reason += &format!(". It {rounding}");
+        }
+        // An interim limit is the ceiling in all but a few msat.
+        let is_interim = !limit.is_lowered() && limit.announced_msat < limit.ceiling_msat;
+        channel.limit = Some(LimitStatus {
+            max_htlc_msat: if is_interim { limit.ceiling_msat } else { limit.announced_msat },
+            ceiling_msat: limit.ceiling_msat,
+            reason,
+        });
+    }
+
+    pub(super) fn findings(&self, is_enabled: bool) -> LimitFindings {
+        let state = self.state();
+        let with_reason = |reason: Reason| {
+            let limits = state.channels.values().filter(|limit| limit.reason == reason);
+            limits.map(|limit| Scid(limit.graph_id())).collect()
+        };
+        let refusing = |(id, refusals): (&u64, &OwnRefusals)| {
+            let limit = state.channels.get(id).filter(|_| refusals.count >= REFUSALS_SHOWN)?;
+            let largest_msat = limit.largest_msat();
+            let command = |commands: &Commands| commands.set_max_htlc(&limit.channel, largest_msat);
+            is_lowered(limit.ceiling_msat, largest_msat).then(|| RefusingLimit {
+                channel: Scid(*id),
+                ceiling_msat: limit.ceiling_msat,
+                refusals: refusals.count,
+                command: self.commands.get().map(command),
+            })
+        };
+
+        LimitFindings {
+            is_enabled,
+            unrecorded: with_reason(Reason::Unrecorded),
+            assumed: state.assumed_msat.keys().copied().map(Scid).collect(),
+            contested: with_reason(Reason::Contested),
+            refusing: state.own_refusals.iter().filter_map(refusing).collect(),
+        }
+    }
+}

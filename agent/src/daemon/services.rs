@@ -140,7 +140,7 @@ pub(super) async fn serve_metrics(
     let text = move || {
         let view = api.cycles.as_ref().and_then(|cycles| cycles.groups.view());
         let others_online = view.as_ref().map_or(0, |view| {
-            view.members.iter().filter(|member| member.online && member.key != view.me).count()
+            view.members.iter().filter(|member| member.responds() && member.key != view.me).count()
         });
         let led_epoch = view.filter(|view| view.leader.is_some()).map(|view| view.epoch);
         metrics.observe_group(others_online, led_epoch);
@@ -174,7 +174,7 @@ fn ring_samples(api: &DaemonApi) -> Vec<RingSample> {
             label: membership.label(),
             state: is_responsive.then(|| link.verdict()).flatten().map(|verdict| verdict.state),
             members: members().count(),
-            members_online: members().filter(|member| member.online).count(),
+            members_online: members().filter(|member| member.responds()).count(),
             has_leader: view.as_ref().is_some_and(|view| view.leader.is_some()),
             network: api.cycles.as_ref().and_then(|cycles| cycles.status.network_of(link.slot())),
         }

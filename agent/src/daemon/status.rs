@@ -216,11 +216,12 @@ fn group_status(cycles: &Handle, membership: &Membership) -> Option<GroupStatus>
     let view = membership.link().view().borrow().clone()?;
     let balances = cycles.policy.balances();
     let members = view.members.into_iter().map(|member| {
+        let online = member.responds();
         let balance = balances.iter().find(|balance| balance.member == member.key);
         MemberStatus {
             node: member.key,
             alias: member.alias,
-            online: member.online,
+            online,
             rebates_owed_msat: balance.map_or(0, |balance| balance.net_msat),
         }
     });

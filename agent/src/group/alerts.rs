@@ -80,7 +80,7 @@ impl Alerts {
     }
 
     /// The members cannot be reached then, and the liquidity manager reports the real cause.
-    fn is_own_node_offline(&self) -> bool {
+    pub(super) fn is_own_node_offline(&self) -> bool {
         self.own_node.as_ref().is_some_and(NodeClient::is_offline)
     }
 

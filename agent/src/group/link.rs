@@ -39,7 +39,10 @@ pub(crate) struct GroupView {
 pub(crate) struct MemberView {
     pub(crate) key: NodeKey,
     pub(crate) alias: String,
+    /// Whether the member has taken part in this epoch's election, or still has the time for that.
     pub(crate) online: bool,
+    /// Since when the member has been unreachable, if it has missed a roll call (G39).
+    pub(crate) silent_since: Option<Instant>,
     /// Whether this agent has a connection to it.
     pub(crate) connected: bool,
     /// Its own claim; none until it has announced them.
@@ -47,6 +50,14 @@ pub(crate) struct MemberView {
     /// The id of its profile, and of the one that it has replaced without leaving.
     pub(crate) profile: Digest,
     pub(crate) replaced_profile: Option<Digest>,
+}
+
+impl MemberView {
+    /// Whether the operator sees the member as online. Cycles go by `online` alone, because any
+    /// member can begin a roll call.
+    pub(crate) const fn responds(&self) -> bool {
+        self.online && self.silent_since.is_none()
+    }
 }
 
 /// A payload that a current member signed: a batch of messages, or an

@@ -151,7 +151,7 @@ impl Session {
                 alias: name_of(member),
                 role: if member.voter { "voter" } else { "guest" }.to_owned(),
                 me: member.node == me,
-                online: member.online,
+                online: member.online && self.silent_since(member).is_none(),
                 lapsed: member.lapsed,
                 bypassed: member.bypassed,
                 barred: member.barred,

@@ -372,6 +372,32 @@ async fn a_line_of_nodes_elects_and_relays_while_a_stranger_floods_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn all_see_within_the_epoch_that_a_member_is_gone_and_not_one_that_is_only_unconnected() {
+    let connected = [[0, 1], [0, 2], [1, 2], [2, 3]].into();
+    let wires = Arc::new(Mutex::new(Wires { connected, ..Wires::default() }));
+    let members = Member::founders(4, 86_400_000, &wires).await;
+    let is_known = |member: &MemberView| member.capabilities == Capabilities::supported();
+    for member in &members {
+        member.view_when(|view| view.members.iter().all(is_known)).await;
+    }
+    let silent = |view: &GroupView| -> Vec<NodeKey> {
+        view.members.iter().filter(|member| !member.responds()).map(|member| member.key).collect()
+    };
+
+    wires.lock().unwrap().connected = [[0, 2], [1, 2]].into();
+    for member in &members[..3] {
+        member.view_when(|view| silent(view) == [node(3)]).await;
+    }
+    let status = members[0].session.call(|session| session.status()).await.unwrap();
+    assert_eq!(status.members.iter().filter(|member| member.online).count(), 3);
+
+    wires.lock().unwrap().connected.insert([2, 3]);
+    for member in &members {
+        member.view_when(|view| silent(view).is_empty()).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_plan_reaches_members_whose_only_neighbour_is_a_hub() {
     const COUNT: u8 = 10;
     let connected = (1..COUNT).map(|spoke| pair(0, spoke)).collect();

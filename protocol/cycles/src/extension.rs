@@ -54,6 +54,9 @@ pub enum Capability {
     /// counts of forwards, and the scores of plans.
     #[doc(hidden)]
     Demand = 12,
+    /// Responds when a member that has lost its connection calls it by gossip.
+    #[doc(hidden)]
+    RollCall = 13,
 }
 
 impl Capability {
@@ -72,6 +75,7 @@ impl Capability {
         Self::Scarcity,
         Self::Rings,
         Self::Demand,
+        Self::RollCall,
     ];
 
     /// Its number on the wire.
@@ -97,6 +101,7 @@ impl Capability {
             Self::Scarcity => "scarcity",
             Self::Rings => "rings",
             Self::Demand => "demand",
+            Self::RollCall => "roll_call",
         }
     }
 

@@ -84,6 +84,7 @@ impl Payload {
             Capability::Announcements
             | Capability::Elections
             | Capability::Replacement
+            | Capability::RollCall
             | Capability::Scarcity => None,
         }
     }

@@ -1,11 +1,19 @@
 //! Carries messages between the network, the group's state machine and the cycle service.
 
+use super::roll_call::{PROBE, RollCallMessage};
 use super::{Observed, Session};
 use crate::group::link::{Inbound, Outbound};
 use debal_crypto::NodeId;
-use debal_group::{Effect, Verdict};
-use debal_net::{NetEvent, PeerKey, Topic};
+use debal_cycles::{Capability, Extension as _};
+use debal_group::{Effect, MemberStatus, Verdict};
+use debal_net::limits::STREAM_DEADLINE;
+use debal_net::{NetEvent, PeerKey, SendFailure, Topic};
 use std::time::Instant;
+
+/// Whether a member's release responds to a roll call, so that its silence means something.
+fn knows_roll_calls(member: &MemberStatus) -> bool {
+    member.capabilities.is_some_and(|theirs| theirs.contains(Capability::RollCall))
+}
 
 impl Session {
     pub(super) fn on_events(&mut self, batch: &mut Vec<NetEvent>) {
@@ -31,29 +39,69 @@ impl Session {
         match event {
             NetEvent::PeerUp(peer) => {
                 self.connected.insert(NodeId(peer.0), Instant::now());
+                self.roll_call.connected(NodeId(peer.0), Instant::now());
                 self.group.connected(NodeId(peer.0), now);
             }
             NetEvent::PeerDown(peer) => {
                 self.connected.remove(&NodeId(peer.0));
+                self.roll_call.disconnected(NodeId(peer.0), Instant::now());
                 self.group.disconnected(&NodeId(peer.0));
             }
             NetEvent::Direct { from, bytes } => {
+                self.roll_call.received_direct(NodeId(from.0), Instant::now());
                 let unused = self.group.invitations(now).0;
                 self.group.receive_direct(NodeId(from.0), &bytes, now);
                 return self.group.invitations(now).0 < unused;
             }
             NetEvent::Gossip { source, bytes, token, .. } => {
                 let verdict = match self.group.receive_gossip(NodeId(source.0), &bytes, now) {
-                    Verdict::Accept => debal_net::Verdict::Accept,
+                    Verdict::Accept => {
+                        self.roll_call.received_gossip(NodeId(source.0), Instant::now());
+                        debal_net::Verdict::Accept
+                    }
                     Verdict::Ignore => debal_net::Verdict::Ignore,
                     Verdict::Reject => debal_net::Verdict::Reject,
                 };
                 self.net.verdict(token, verdict);
             }
             NetEvent::Listening(address) => tracing::info!(%address, "listening for members"),
+            NetEvent::SendFailed { to, reason: SendFailure::Timeout } => {
+                tracing::debug!(%to, "a member has not acknowledged a message");
+                self.roll_call.missed(NodeId(to.0), STREAM_DEADLINE, Instant::now());
+            }
             NetEvent::SendFailed { .. } | NetEvent::Warning(_) => tracing::debug!(?event),
         }
         false
+    }
+
+    /// Probes idle connections, and publishes the roll call's next message.
+    pub(super) fn call_roll(&mut self) {
+        let now = Instant::now();
+        let members = &self.observed.members;
+        let find = |identity: &NodeId| members.iter().find(|member| member.identity == *identity);
+        self.roll_call.retain(|identity| find(identity).is_some());
+        if self.alerts.is_own_node_offline() {
+            self.roll_call.excuse(now);
+        }
+
+        for peer in self.roll_call.take_probes(now).iter().filter(|peer| find(peer).is_some()) {
+            // A probe that finds the queue full is repeated like any other.
+            let _ = self.net.send(PeerKey(peer.0), PROBE.to_vec());
+        }
+
+        // The election shows when a member that has missed it is back.
+        let may_respond = |identity: &NodeId| {
+            find(identity).is_some_and(|member| member.online && knows_roll_calls(member))
+        };
+        if let Some(message) = self.roll_call.take_message(self.group.epoch(), may_respond, now) {
+            self.send(Outbound::Publish(Topic::Receipts, message.to_payload()));
+        }
+    }
+
+    /// Since when a member has been unreachable, if it has left a roll call without a response.
+    pub(in crate::group) fn silent_since(&self, member: &MemberStatus) -> Option<Instant> {
+        let since = self.roll_call.silent_since(&member.identity, Instant::now());
+        since.filter(|_| knows_roll_calls(member))
     }
 
     /// Sends a payload of the cycle service. Gossip is signed by the network layer.
@@ -86,8 +134,11 @@ impl Session {
                 Effect::Publish(bytes) => self.net.publish(Topic::Election, bytes),
                 Effect::Send(peer, bytes) => self.net.send(PeerKey(peer.0), bytes),
                 Effect::Deliver(from, payload) if self.roster_check.has_passed() => {
-                    // Dropped if the reader is slow, as the network would drop it.
-                    let _ = self.link.inbound.try_send(Inbound { from, payload });
+                    match RollCallMessage::from_payload(&payload) {
+                        Some(message) => self.roll_call.receive(message, Instant::now()),
+                        // Dropped if the reader is slow, as the network would drop it.
+                        None => _ = self.link.inbound.try_send(Inbound { from, payload }),
+                    }
                     continue;
                 }
                 _ => continue,

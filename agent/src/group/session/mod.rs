@@ -1,6 +1,7 @@
 //! One membership at work: the task that runs the protocol's state machine on the network.
 
 mod messages;
+mod roll_call;
 mod roster;
 mod start;
 
@@ -21,6 +22,7 @@ use debal_crypto::NodeId;
 use debal_cycles::NodeKey;
 use debal_group::{Group, Invitation, MemberStatus, Standing};
 use debal_net::{NetEvent, NetHandle, PeerKey};
+use roll_call::RollCall;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio::sync::{OwnedMutexGuard, mpsc, oneshot, watch};
@@ -112,6 +114,7 @@ pub(super) struct Session {
     pub(super) alerts: Alerts,
     /// Peers, members or not, and since when.
     pub(super) connected: BTreeMap<NodeId, Instant>,
+    roll_call: RollCall,
     /// The invitation, until it has admitted this node and the roster has passed the check.
     pub(super) invitation: Option<Invitation>,
     pub(super) roster_check: RosterCheck,
@@ -211,6 +214,7 @@ impl Session {
             .iter()
             .filter(overstays)
             .for_each(|(peer, _)| self.net.disconnect(PeerKey(peer.0)));
+        self.call_roll();
         self.flush(false);
     }
 

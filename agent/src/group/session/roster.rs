@@ -89,6 +89,7 @@ impl Session {
             key: member.node,
             alias: name_of(member),
             online: member.online,
+            silent_since: self.silent_since(member),
             connected: self.connected.contains_key(&member.identity),
             capabilities: member.capabilities.unwrap_or_default(),
             profile: member.profile,

@@ -1,5 +1,6 @@
 //! Starts a session: its network, its dialer and its task.
 
+use super::roll_call::RollCall;
 use super::{BATCH, Observed, Session, SessionHandle};
 use crate::clock::Clock;
 use crate::group::addresses::AddressPolicy;
@@ -91,6 +92,7 @@ impl Session {
             _subscription: link.direct.subscribe(),
             alerts: parts.alerts,
             connected: BTreeMap::new(),
+            roll_call: RollCall::new(keys.identity()),
             invitation,
             roster_check: parts.roster_check,
             alias: parts.alias,

@@ -360,7 +360,7 @@ fn node(key: NodeKey, pairs: &Pairs, published: &[Link], group: &JoinedGroup) ->
     let mut node = NetworkNode {
         key: key.to_string(),
         me: key == group.view.me,
-        online: group.member(key).is_some_and(|member| member.online),
+        online: group.member(key).is_some_and(|member| member.responds()),
         ..NetworkNode::default()
     };
 

@@ -8,7 +8,7 @@ use crate::clock;
 use crate::group::DEFAULT_EPOCH_MS;
 use crate::group::cycles::DAY_MS;
 use crate::group::cycles::groups::{JoinedGroup, List};
-use crate::group::link::{GroupLink, ListProgress, Role};
+use crate::group::link::{GroupLink, ListProgress, MemberView, Role};
 use crate::group::status::list;
 use debal_cycles::NodeKey;
 use debal_group::list::FORMING_MS;
@@ -162,11 +162,15 @@ impl<'a> RingView<'a> {
             return Some(Finding::new(RingCause::Membership, problem));
         };
 
-        if group.view.leader.is_none() {
+        let Some(leader) = group.view.leader else {
             let leaderless = || Finding::new(RingCause::Membership, "No leader has been elected");
-            return Some(self.offline_members().unwrap_or_else(leaderless));
-        }
-        self.offline_members().filter(|_| group.other_members().all(|member| !member.online))
+            // Each epoch begins without a leader, however long a member has been offline.
+            let offline = self.offline_members().unwrap_or_else(leaderless);
+            return Some(Finding { age: Duration::ZERO, ..offline });
+        };
+        let has_lost_leader = group.member(leader).is_some_and(|leader| !leader.responds());
+        let is_alone = group.other_members().all(|member| !member.responds());
+        self.offline_members().filter(|_| has_lost_leader || is_alone)
     }
 
     fn formation(&self) -> Option<Finding> {
@@ -279,16 +283,19 @@ impl<'a> RingView<'a> {
 
     fn offline_members(&self) -> Option<Finding> {
         let group = self.group.as_ref()?;
-        let names = self.names(self.silent_members().into_iter())?;
+        let silent = self.silent_members();
+        let names = self.names(silent.iter().copied())?;
 
         let mut reason =
             format!("DEBAL does not respond at {names}, so no free cycle passes there");
-        if group.other_members().all(|member| member.online) {
+        if group.other_members().all(MemberView::responds) {
             reason += ". The member list takes an epoch or two to show that";
         }
 
         let remedy = format!("Ask {names} to check that `debal agent` is running");
-        Some(Finding::new(RingCause::Offline, reason).with_remedy(remedy))
+        let ages = silent.iter().map(|node| Some(group.member(*node)?.silent_since?.elapsed()));
+        let age = ages.min().flatten().unwrap_or_default();
+        Some(Finding { age, ..Finding::new(RingCause::Offline, reason).with_remedy(remedy) })
     }
 
     fn missing_agents(&self) -> Option<String> {

@@ -130,7 +130,7 @@ impl Status {
         let describe = |shortage| ring.describe(shortage, &aliases);
 
         self.monitor.with(link, |record| {
-            let Finding { cause, reason, remedy, command } =
+            let Finding { cause, reason, remedy, command, .. } =
                 record.judge.verdict(&findings, describe, Instant::now());
             record.needs_quote = needs_quote(&ring, &findings, cause);
             let state = cause.state();

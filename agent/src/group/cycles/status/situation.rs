@@ -7,7 +7,7 @@ use super::log_entry::SHORT_ID;
 use super::sentences::{empty_plan, sat, slow_correction};
 use crate::group::cycles::groups::{JoinedGroup, List};
 use crate::group::cycles::policy::GroupState;
-use debal_cycles::{ChannelSummary, NodeKey, Tier, Tiers};
+use debal_cycles::{Capability, ChannelSummary, NodeKey, Tier, Tiers};
 use debal_joint::EmptyPlan;
 use debal_liquidity::payback::{Level, Scope};
 use debal_liquidity::status::{CycleStatus, NetworkChannel, NetworkStatus};
@@ -107,7 +107,7 @@ impl Status {
             Some("no other listed node has joined, so this node rebalances by its own payments")
         } else if is_alone {
             Some("no other member yet; see `debal group invite`")
-        } else if group.other_members().all(|member| !member.online) {
+        } else if group.other_members().all(|member| !member.responds()) {
             Some("all other members are offline")
         } else if self.groups.assignment().home_of_unlisted() != Some(group.link.slot())
             && self.own_balances(|peer| nodes.contains(&peer)).is_empty()
@@ -164,13 +164,19 @@ impl Status {
         })
     }
 
-    /// Whether a member's agent has stopped. The roster has it online for an epoch longer.
+    /// Whether a member's agent has stopped. A release without roll calls shows that within the
+    /// epoch only by leaving our loans without an answer.
     pub(super) fn is_silent(&self, group: &JoinedGroup, node: NodeKey) -> bool {
+        let Some(member) = group.other_members().find(|member| member.key == node) else {
+            return false;
+        };
+        if member.connected || member.capabilities.contains(Capability::RollCall) {
+            return !member.responds();
+        }
+
         let record = self.group_record(group.view.id);
-        let lacks_answer =
-            || record.lock().network.is_silent(node, group.view.me, crate::clock::unix_ms());
-        let mut others = group.other_members().filter(|member| member.key == node);
-        others.any(|member| !member.online || (!member.connected && lacks_answer()))
+        let now_ms = crate::clock::unix_ms();
+        !member.responds() || record.lock().network.is_silent(node, group.view.me, now_ms)
     }
 
     /// Describes our oldest cycle in a group that has been open for at least `min_age`.

@@ -20,11 +20,13 @@ pub(super) struct Finding {
     pub(super) reason: String,
     pub(super) remedy: Option<String>,
     pub(super) command: Option<String>,
+    /// How long a fault or a cut is known to have lasted. That time counts towards [`GRACE`].
+    pub(super) age: Duration,
 }
 
 impl Finding {
     pub(super) fn new(cause: RingCause, reason: impl Into<String>) -> Self {
-        Self { cause, reason: reason.into(), remedy: None, command: None }
+        Self { cause, reason: reason.into(), ..Self::default() }
     }
 
     pub(super) fn with_remedy(self, remedy: impl Into<String>) -> Self {
@@ -96,9 +98,9 @@ pub(super) struct Judge {
     waits: Vec<Wait>,
 }
 
-/// Notes whether a condition holds, and returns whether it has for [`GRACE`].
-fn has_lasted(since: &mut Option<Instant>, holds: bool, now: Instant) -> bool {
-    *since = holds.then(|| since.unwrap_or(now));
+/// Notes whether a condition is found, and returns whether it has held for [`GRACE`].
+fn has_lasted(since: &mut Option<Instant>, found: Option<&Finding>, now: Instant) -> bool {
+    *since = found.map(|found| since.or(now.checked_sub(found.age)).unwrap_or(now));
     since.is_some_and(|since| now.duration_since(since) >= GRACE)
 }
 
@@ -121,10 +123,10 @@ impl Judge {
         describe: impl Fn(Shortage) -> String,
         now: Instant,
     ) -> Finding {
-        let is_lasting_cut = has_lasted(&mut self.cut_since, findings.cut.is_some(), now);
+        let is_lasting_cut = has_lasted(&mut self.cut_since, findings.cut.as_ref(), now);
         self.is_cut = is_lasting_cut || (findings.cut.is_some() && self.has_been_blocked);
 
-        let is_lasting_fault = has_lasted(&mut self.fault_since, findings.fault.is_some(), now);
+        let is_lasting_fault = has_lasted(&mut self.fault_since, findings.fault.as_ref(), now);
         let fault = findings.fault.as_ref().filter(|_| is_lasting_fault);
         if let Some(finding) = findings.halt.as_ref().or(fault).or(findings.formation.as_ref()) {
             self.has_been_blocked |= finding.cause.needs_alert();
@@ -280,6 +282,13 @@ mod tests {
             [after(9, Some(1)), after(9, None), after(5, Some(1))],
             [Correcting, NoCycle, NoCycle]
         );
+    }
+
+    #[test]
+    fn the_time_of_a_roll_call_counts_towards_the_90_seconds() {
+        let silent = Finding { age: Duration::from_secs(40), ..Finding::new(Offline, "") };
+        let cut = Findings { cut: Some(silent), ..ring(None) };
+        assert_eq!(causes([(40, &cut), (89, &cut), (90, &cut)]), [Balanced, Balanced, Offline]);
     }
 
     #[test]

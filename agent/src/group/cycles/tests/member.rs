@@ -139,6 +139,7 @@ impl Group {
             key,
             alias: String::new(),
             online: true,
+            silent_since: None,
             connected: true,
             capabilities: Capabilities::NONE,
             profile: Digest([1; 32]),

@@ -12,6 +12,7 @@ use debal_cycles::{Extension as _, Message, RefusedChannels, Summary};
 use debal_joint::EmptyPlan;
 use debal_liquidity::Origin;
 use debal_liquidity::payback::{Bought, CyclePurchase};
+use debal_liquidity::status::RingCause;
 use debal_types::ChannelId;
 use std::time::{Duration, Instant};
 
@@ -179,6 +180,25 @@ async fn a_drained_channel_that_is_not_shared_is_never_called_balanced() {
     cycles.status.group_record(ID).lock().empty_reason = Some(EmptyPlan::Balanced);
     let reason = cycles.status.empty_reason(group, Some(&network)).unwrap_or_default();
     assert!(reason.contains("held 90 % of its channel"), "{reason}");
+    agent.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_has_missed_its_roll_call_blocks_the_ring_and_an_unconnected_one_does_not() {
+    let mut operator = Operator::new();
+    let agent = operator.start().await;
+    let cause_with = |silent_since| {
+        let mut view = operator.group.view();
+        view.leader = Some(Peer::Bob.key());
+        let leader = view.members.iter_mut().find(|member| member.key == Peer::Bob.key()).unwrap();
+        leader.connected = false;
+        leader.silent_since = silent_since;
+        agent.link.view.send_replace(Some(view));
+        agent.parts.cycles.status.verdicts()[0].cause
+    };
+
+    assert_ne!(cause_with(None), RingCause::Offline);
+    assert_eq!(cause_with(Some(Instant::now() - Duration::from_secs(90))), RingCause::Offline);
     agent.stop().await;
 }
 

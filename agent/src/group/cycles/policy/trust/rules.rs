@@ -176,6 +176,7 @@ mod tests {
             key: key(number).0,
             alias: String::new(),
             online: true,
+            silent_since: None,
             connected: true,
             capabilities: debal_cycles::Capabilities::NONE,
             profile: Digest([profile; 32]),

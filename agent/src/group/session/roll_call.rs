@@ -1,0 +1,277 @@
+//! Notices within the epoch that a member's agent has stopped (G39).
+//!
+//! A member has only a few connections, so the lack of one proves nothing. Neighbours probe each
+//! other. One that loses a neighbour calls it by gossip, and every member judges the response.
+
+use debal_crypto::NodeId;
+use debal_cycles::{Capability, Extension};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// A direct message that no release decodes, and that the transport of each acknowledges.
+pub(super) const PROBE: [u8; 1] = [0xff];
+/// An idle connection is probed this often, because a crash sends nothing over custom messages.
+const PROBE_EVERY: Duration = Duration::from_secs(20);
+/// With more connections than this, each is probed less often, which bounds the traffic.
+const PROBES_PER_PERIOD: usize = 8;
+/// The delay of the first call, in which a neighbour can reconnect and its last gossip arrives.
+const CALL_AFTER: Duration = Duration::from_secs(3);
+/// The least pause before a call is repeated. Members add up to as much again, so that one repeats
+/// it for all.
+const REPEAT_S: u8 = 10;
+/// A member that has not responded for this long is offline. The time covers two calls.
+const RESPONSE_TIME: Duration = Duration::from_secs(25);
+/// The least pause between two of our responses, however often we are called.
+const RESPONSE_PAUSE: Duration = Duration::from_secs(5);
+/// The longest silence that another member's call can claim.
+const MAX_CLAIM_S: u8 = 30;
+/// Our calls and responses take at most an eighth of an epoch's gossip (G17).
+const MESSAGES_PER_EPOCH: u32 = 512;
+
+/// A gossip message of the roll call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum RollCallMessage {
+    /// Calls a member that has been unreachable for `silent_s` seconds.
+    Call { member: NodeId, silent_s: u8 },
+    /// The response of a member that was called. Any other gossip of that member serves too.
+    Response,
+}
+
+impl Extension for RollCallMessage {
+    const CAPABILITY: Capability = Capability::RollCall;
+}
+
+/// A member that has sent nothing since a neighbour lost it.
+struct Doubt {
+    /// When the member was first unreachable.
+    since: Instant,
+    /// When we learned of the loss.
+    opened_at: Instant,
+    /// The last call by any member.
+    called_at: Option<Instant>,
+}
+
+impl Doubt {
+    fn new(silent_for: Duration, now: Instant) -> Self {
+        Self { since: now.checked_sub(silent_for).unwrap_or(now), opened_at: now, called_at: None }
+    }
+
+    fn is_confirmed(&self, now: Instant) -> bool {
+        now >= self.opened_at + RESPONSE_TIME
+    }
+}
+
+/// One member's probes, calls and responses. The session supplies the network and the time.
+pub(super) struct RollCall {
+    me: NodeId,
+    /// The last probe or direct message on each connection.
+    probed_at: BTreeMap<NodeId, Instant>,
+    doubts: BTreeMap<NodeId, Doubt>,
+    owes_response: bool,
+    responded_at: Option<Instant>,
+    epoch: u64,
+    /// The number of our messages in `epoch`.
+    published: u32,
+}
+
+impl RollCall {
+    pub(super) const fn new(me: NodeId) -> Self {
+        Self {
+            me,
+            probed_at: BTreeMap::new(),
+            doubts: BTreeMap::new(),
+            owes_response: false,
+            responded_at: None,
+            epoch: 0,
+            published: 0,
+        }
+    }
+
+    pub(super) fn connected(&mut self, peer: NodeId, now: Instant) {
+        self.probed_at.insert(peer, now);
+        self.doubts.remove(&peer);
+    }
+
+    pub(super) fn disconnected(&mut self, peer: NodeId, now: Instant) {
+        self.probed_at.remove(&peer);
+        self.missed(peer, Duration::ZERO, now);
+    }
+
+    /// Notes that a neighbour has acknowledged nothing for `silent_for`.
+    pub(super) fn missed(&mut self, peer: NodeId, silent_for: Duration, now: Instant) {
+        self.doubts.entry(peer).or_insert_with(|| Doubt::new(silent_for, now));
+    }
+
+    /// Notes a direct message, which saves the next probe of that connection.
+    pub(super) fn received_direct(&mut self, peer: NodeId, now: Instant) {
+        self.probed_at.entry(peer).and_modify(|probed_at| *probed_at = now);
+    }
+
+    /// Notes new gossip that `member` has signed.
+    pub(super) fn received_gossip(&mut self, member: NodeId, now: Instant) {
+        // Gossip that arrives just after the loss may have been sent before it.
+        let is_newer =
+            |doubt: &Doubt| doubt.called_at.is_some() || now >= doubt.opened_at + CALL_AFTER;
+        if self.doubts.get(&member).is_some_and(is_newer) {
+            self.doubts.remove(&member);
+        }
+    }
+
+    pub(super) fn receive(&mut self, message: RollCallMessage, now: Instant) {
+        let RollCallMessage::Call { member, silent_s } = message else { return };
+        if member == self.me {
+            self.owes_response = true;
+            return;
+        }
+
+        let silent_for = Duration::from_secs(silent_s.min(MAX_CLAIM_S).into());
+        let doubt = self.doubts.entry(member).or_insert_with(|| Doubt::new(silent_for, now));
+        doubt.called_at = Some(now);
+    }
+
+    /// Forgets the doubts about all but current members.
+    pub(super) fn retain(&mut self, is_member: impl Fn(&NodeId) -> bool) {
+        self.doubts.retain(|member, _| is_member(member));
+    }
+
+    /// Restarts the open doubts, because no response can arrive while our own node is offline.
+    pub(super) fn excuse(&mut self, now: Instant) {
+        for doubt in self.doubts.values_mut().filter(|doubt| !doubt.is_confirmed(now)) {
+            *doubt = Doubt::new(Duration::ZERO, now);
+        }
+    }
+
+    /// The neighbours to send a [`PROBE`] to now.
+    pub(super) fn take_probes(&mut self, now: Instant) -> Vec<NodeId> {
+        let periods = self.probed_at.len().div_ceil(PROBES_PER_PERIOD);
+        let pause = PROBE_EVERY.saturating_mul(periods.try_into().unwrap_or(u32::MAX));
+
+        let mut due = Vec::new();
+        for (peer, probed_at) in &mut self.probed_at {
+            if now >= *probed_at + pause {
+                *probed_at = now;
+                due.push(*peer);
+            }
+        }
+        due
+    }
+
+    /// The message to publish now. Only a member that passes `may_respond` is called.
+    pub(super) fn take_message(
+        &mut self,
+        epoch: u64,
+        may_respond: impl Fn(&NodeId) -> bool,
+        now: Instant,
+    ) -> Option<RollCallMessage> {
+        if std::mem::replace(&mut self.epoch, epoch) != epoch {
+            self.published = 0;
+        }
+        if self.probed_at.is_empty() || self.published >= MESSAGES_PER_EPOCH {
+            return None;
+        }
+
+        let message = self.take_response(now).or_else(|| self.take_call(may_respond, now))?;
+        self.published += 1;
+        Some(message)
+    }
+
+    fn take_response(&mut self, now: Instant) -> Option<RollCallMessage> {
+        let has_paused = self.responded_at.is_none_or(|last| now >= last + RESPONSE_PAUSE);
+        (self.owes_response && has_paused).then(|| {
+            self.owes_response = false;
+            self.responded_at = Some(now);
+            RollCallMessage::Response
+        })
+    }
+
+    fn take_call(
+        &mut self,
+        may_respond: impl Fn(&NodeId) -> bool,
+        now: Instant,
+    ) -> Option<RollCallMessage> {
+        let [own_byte, ..] = self.me.0;
+        let pause = Duration::from_secs((REPEAT_S + own_byte % REPEAT_S).into());
+        let (member, doubt) = self.doubts.iter_mut().find(|(member, doubt)| {
+            let due = doubt.called_at.map_or(doubt.opened_at + CALL_AFTER, |last| last + pause);
+            now >= due && may_respond(member)
+        })?;
+
+        doubt.called_at = Some(now);
+        let silent_s = now.duration_since(doubt.since).as_secs().try_into().unwrap_or(u8::MAX);
+        Some(RollCallMessage::Call { member: *member, silent_s })
+    }
+
+    /// Since when a member has been unreachable, once it has had the time to respond.
+    pub(super) fn silent_since(&self, member: &NodeId, now: Instant) -> Option<Instant> {
+        self.doubts.get(member).filter(|doubt| doubt.is_confirmed(now)).map(|doubt| doubt.since)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ME: NodeId = NodeId([0; 32]);
+    const BOB: NodeId = NodeId([1; 32]);
+    const CAROL: NodeId = NodeId([2; 32]);
+
+    /// A member that is connected to Bob and Carol, and a clock that counts seconds from then on.
+    fn connected() -> (RollCall, impl Fn(u64) -> Instant) {
+        let start = Instant::now();
+        let mut roll_call = RollCall::new(ME);
+        roll_call.connected(BOB, start);
+        roll_call.connected(CAROL, start);
+        (roll_call, move |seconds| start + Duration::from_secs(seconds))
+    }
+
+    #[test]
+    fn only_gossip_that_is_newer_than_the_loss_shows_that_a_lost_neighbour_runs() {
+        let (mut roll_call, at) = connected();
+        roll_call.disconnected(BOB, at(0));
+        roll_call.received_gossip(BOB, at(1));
+
+        let calls = (0..30).filter(|now| roll_call.take_message(0, |_| true, at(*now)).is_some());
+        assert_eq!(calls.collect::<Vec<_>>(), [3, 13, 23]);
+        assert_eq!([24, 25].map(|now| roll_call.silent_since(&BOB, at(now))), [None, Some(at(0))]);
+
+        roll_call.received_gossip(BOB, at(99));
+        assert_eq!(roll_call.silent_since(&BOB, at(100)), None);
+    }
+
+    #[test]
+    fn a_caller_can_neither_skip_the_response_time_nor_use_up_our_gossip() {
+        let (mut roll_call, at) = connected();
+        roll_call.receive(RollCallMessage::Call { member: BOB, silent_s: u8::MAX }, at(100));
+        let silent_since = [124, 125].map(|now| roll_call.silent_since(&BOB, at(now)));
+        assert_eq!(silent_since, [None, Some(at(70))]);
+
+        let mut responses = |epoch, seconds: std::ops::Range<u64>| {
+            let responded = seconds.filter_map(|now| {
+                roll_call.receive(RollCallMessage::Call { member: ME, silent_s: 0 }, at(now));
+                roll_call.take_message(epoch, |_| false, at(now))
+            });
+            responded.count()
+        };
+        assert_eq!([responses(0, 0..600), responses(1, 600..86_400)], [120, 512]);
+    }
+
+    #[test]
+    fn an_outage_of_our_own_node_makes_nobody_offline_and_nobody_online() {
+        let (mut roll_call, at) = connected();
+        roll_call.disconnected(BOB, at(0));
+        roll_call.disconnected(CAROL, at(30));
+        (30..200).for_each(|now| roll_call.excuse(at(now)));
+
+        let silent_since = [BOB, CAROL].map(|member| roll_call.silent_since(&member, at(200)));
+        assert_eq!(silent_since, [Some(at(0)), None]);
+    }
+
+    #[test]
+    fn a_connection_is_probed_by_only_one_of_its_ends() {
+        let (mut roll_call, at) = connected();
+        roll_call.received_direct(BOB, at(19));
+        assert_eq!(roll_call.take_probes(at(20)), [CAROL]);
+        assert_eq!(roll_call.take_probes(at(39)), [BOB]);
+    }
+}

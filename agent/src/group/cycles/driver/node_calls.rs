@@ -114,6 +114,7 @@ impl Service<'_> {
             return Ok(());
         };
         self.apply(Input::Node(node.clone()))?;
+        self.reports.poll();
 
         for AfterPoll { group: id, work, .. } in waiting {
             if let Some(group) = self.groups.get_mut(&id) {
@@ -169,9 +170,12 @@ impl Service<'_> {
 
         let Some(input) = input else { return Ok(()) };
         match *task {
-            Task::ResolveCycle(_, hash) | Task::PayInvoice { hash, .. } => {
-                self.end_payment(hash, input)
+            Task::ResolveCycle(id, hash) => {
+                self.end_payment(hash, input)?;
+                self.reports.lookup(id);
+                Ok(())
             }
+            Task::PayInvoice { hash, .. } => self.end_payment(hash, input),
             _ => self.apply(input),
         }
     }

@@ -46,6 +46,14 @@ impl Reports {
         self.status.note_private_channels(own);
     }
 
+    pub(super) fn poll(&self) {
+        self.status.note_poll();
+    }
+
+    pub(super) fn lookup(&self, id: CycleId) {
+        self.status.note_lookup(id);
+    }
+
     pub(super) fn trust_changes(&self) {
         self.status.report_trust_once_named();
     }

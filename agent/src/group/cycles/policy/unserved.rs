@@ -63,6 +63,14 @@ impl BidResult {
             .any(|attempt| attempt.cycle.is_free() && self.channels.contains(&attempt.channels[0]))
     }
 
+    /// Whether a cycle that began after this result has refilled the channels, or is doing so.
+    pub(crate) fn has_later_cycle(&self, member: &Member) -> bool {
+        let mut attempts = member.committed_since(self.at_ms).chain(member.in_flight());
+        attempts.any(|attempt| {
+            attempt.started_ms >= self.at_ms && self.channels.contains(&attempt.channels[0])
+        })
+    }
+
     pub(crate) fn set_needed(&mut self, needed_ppm: &BTreeMap<ChannelId, u32>) {
         self.needed_ppm = self.channels.iter().filter_map(|id| needed_ppm.get(id)).min().copied();
     }

@@ -1,6 +1,7 @@
 //! Collects the conditions of one ring for its verdict, and words them.
 
 use super::Status;
+use super::log::Setback;
 use super::sentences::{capitalized, member_name};
 use super::shortages::{RingBalances, Shortage};
 use super::verdict::{Finding, Findings};
@@ -368,10 +369,10 @@ impl<'a> RingView<'a> {
 
     fn failed_cycle(&self) -> Option<Finding> {
         let since_ms = clock::unix_ms().saturating_sub(self.epoch().as_secs() * 2_000);
-        let failure =
+        let Setback { reason, command } =
             self.status.records().log.last_setback(self.group.as_ref()?.view.id, since_ms)?;
-        let finding = Finding::new(RingCause::NoCycle, format!("The last cycle failed: {failure}"));
-        Some(finding.with_command("For its route", "debal cycles"))
+        let finding = Finding::new(RingCause::NoCycle, format!("The last cycle failed: {reason}"));
+        Some(finding.with_command("For its route", command))
     }
 
     fn at_rest(&self) -> Finding {

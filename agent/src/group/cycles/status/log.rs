@@ -1,6 +1,6 @@
 //! The log of cycles, for display. Nothing here is read to decide anything.
 
-use super::log_entry::{Entry, Route, Stage};
+use super::log_entry::{Entry, Role, Route, SHORT_ID, Stage};
 use super::sentences::{member_name, name, rebate_news, sat, suspended};
 use crate::clock;
 use crate::group::link::GroupView;
@@ -19,6 +19,16 @@ type ViewOf<'a, 'view> = &'a dyn Fn(NodeKey) -> Option<&'view GroupView>;
 pub(crate) struct Log {
     pub(super) entries: VecDeque<Entry>,
     pub(super) totals: CycleTotals,
+    /// When this process last read the node's forwards.
+    pub(super) polled_ms: Option<u64>,
+}
+
+/// A cycle that was refused or has failed.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Setback {
+    pub(super) reason: String,
+    /// The command that shows the cycle. `debal cycles` alone omits one that never bound this node.
+    pub(super) command: String,
 }
 
 /// The history entry and notifications that result from an event.
@@ -135,18 +145,35 @@ impl Log {
         self.entries.iter().filter(move |entry| open.contains(&entry.id))
     }
 
+    /// The last time at which the node showed an open cycle as pending. `None` until this process
+    /// has queried the node, because the cycle may have ended while the agent was stopped.
+    pub(super) fn last_pending_ms(&self, open: &Entry, now_ms: u64) -> Option<u64> {
+        if open.role != Some(Role::Opener) {
+            return self.polled_ms;
+        }
+        // The node reports the end of a payment that this process has sent.
+        (!open.is_resumed || open.is_looked_up).then_some(now_ms)
+    }
+
+    pub(super) fn looked_up(&mut self, id: CycleId) {
+        if let Some(entry) = self.find(id) {
+            entry.is_looked_up = true;
+        }
+    }
+
     /// This node's cycles whose payments failed, newest first.
     pub(super) fn failures(&self) -> impl Iterator<Item = &Entry> {
         let newest_first = self.entries.iter().rev();
         newest_first.filter(|entry| entry.outcome == Stage::RolledBack && entry.role.is_some())
     }
 
-    /// Why a group's last cycle since a time was refused or has failed, if it was or has.
-    pub(super) fn last_setback(&self, group: GroupId, since_ms: u64) -> Option<String> {
+    /// A group's last cycle since `since_ms`, if that was refused or has failed.
+    pub(super) fn last_setback(&self, group: GroupId, since_ms: u64) -> Option<Setback> {
         let group = group.to_string();
         let has_ended = |entry: &&Entry| entry.is_in(&group) && entry.outcome != Stage::Pending;
         let last = self.entries.iter().rfind(has_ended)?;
-        last.reason.clone().filter(|_| last.unix_ms >= since_ms)
+        let reason = last.reason.clone().filter(|_| last.unix_ms >= since_ms)?;
+        Some(Setback { reason, command: format!("debal cycles {:.SHORT_ID$}", last.id) })
     }
 
     /// The keys of the peers whose channels our cycles have moved since a time.
@@ -292,7 +319,6 @@ impl Log {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::group::cycles::status::log_entry::SHORT_ID;
     use debal_cycles::{Cycle, Hop, HopFailure, Party, Scorer};
     use debal_types::ChannelId;
 
@@ -316,6 +342,35 @@ mod tests {
             assert!(log.reported(id, outcome, false, &|_| None).ended.is_none());
             assert_eq!((log.totals.unconsented, log.totals.rolled_back), (1, 0));
         }
+    }
+
+    #[test]
+    fn a_refused_cycle_that_is_not_stored_is_named_by_its_id() {
+        let (mut log, id) = log_of_one_cycle();
+        let refused = Outcome::Refused { node: ME.into(), reason: debal_cycles::Refusal::Price };
+        log.reported(id, refused, false, &|_| None);
+
+        let setback = log.last_setback(debal_crypto::Digest([1; 32]), 0).unwrap();
+        assert_eq!(setback.command, format!("debal cycles {}", &id.to_string()[..SHORT_ID]));
+    }
+
+    #[test]
+    fn a_resumed_cycle_is_pending_only_as_far_as_the_node_has_shown_that() {
+        let (mut log, id) = log_of_one_cycle();
+        log.entries[0].is_resumed = true;
+        let last_pending_ms = |log: &Log| {
+            [Role::Opener, Role::Forwarder].map(|role| {
+                let mut open = log.entries[0].clone();
+                open.role = Some(role);
+                log.last_pending_ms(&open, 900)
+            })
+        };
+
+        assert_eq!(last_pending_ms(&log), [None, None]);
+        log.polled_ms = Some(700);
+        assert_eq!(last_pending_ms(&log), [None, Some(700)]);
+        log.looked_up(id);
+        assert_eq!(last_pending_ms(&log), [Some(900), Some(700)]);
     }
 
     #[test]

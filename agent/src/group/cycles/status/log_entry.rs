@@ -135,6 +135,9 @@ pub(crate) struct Entry {
     /// It was open when the agent started.
     #[serde(skip)]
     pub(super) is_resumed: bool,
+    /// Whether the node has been queried for the payment of a resumed cycle that we have opened.
+    #[serde(skip)]
+    pub(super) is_looked_up: bool,
     /// The node's own ids of its incoming and outgoing channel, once the cycle has bound it.
     #[serde(skip)]
     pub(super) own_channels: Option<[ChannelId; 2]>,
@@ -174,6 +177,7 @@ impl Entry {
             to: hops.map(|(into, _)| into.channel.to_string()),
             expiry_height: None,
             is_resumed: false,
+            is_looked_up: false,
             own_channels: None,
             awaits_report: false,
         }

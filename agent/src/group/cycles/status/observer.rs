@@ -75,6 +75,16 @@ impl Status {
         }
     }
 
+    /// Notes that the member has taken a reading of the node's forwards.
+    pub(crate) fn note_poll(&self) {
+        self.records().log.polled_ms = Some(crate::clock::unix_ms());
+    }
+
+    /// Notes that the member has taken the node's state of a cycle's payment.
+    pub(crate) fn note_lookup(&self, id: CycleId) {
+        self.records().log.looked_up(id);
+    }
+
     pub(crate) fn note_private_channels(&self, own: &[OwnChannel]) {
         self.records().known_names = own.iter().map(|channel| (channel.id, channel.name)).collect();
     }

@@ -82,6 +82,10 @@ impl Status {
         let cycles: Vec<Entry> =
             self.records().log.entries.iter().filter(is_current).cloned().collect();
 
+        let bids = self.group_record(view.id).lock().bids.clone();
+        let bids: Vec<Value> =
+            bids.iter().map(|bid| bid_results::to_json(bid, &self.policy.state().member)).collect();
+
         let state = self.policy.group_state(view.id);
         let state = state.lock();
         let record = self.group_record(view.id);
@@ -120,7 +124,7 @@ impl Status {
             "members": view.members.iter().map(member).collect::<Vec<_>>(),
             "cycles": cycles,
             "loans": record.borrowed_sat.iter().filter(|_| planned).map(loan).collect::<Vec<_>>(),
-            "bids": record.bids.iter().map(bid_results::to_json).collect::<Vec<_>>(),
+            "bids": bids,
         }))
     }
 
@@ -131,7 +135,7 @@ impl Status {
             let record = group.lock();
             let result = record.bids.iter().find(|result| result.channels.contains(&channel));
             let result = result.filter(|result| !result.is_superseded(&state.member))?;
-            serde_json::from_value(bid_results::to_json(result)).ok()
+            serde_json::from_value(bid_results::to_json(result, &state.member)).ok()
         })
     }
 }

@@ -179,23 +179,25 @@ impl Status {
         !member.responds() || record.lock().network.is_silent(node, group.view.me, now_ms)
     }
 
-    /// Describes our oldest cycle in a group that has been open for at least `min_age`.
+    /// Describes our oldest cycle in a group that the node has shown as pending for `min_age`.
     pub(super) fn open_cycle(&self, group: &JoinedGroup, min_age: Duration) -> Option<String> {
         let id = group.view.id.to_string();
         let state = self.policy.state();
         let records = self.records();
         let oldest = records.log.open(&state.member).find(|entry| entry.is_in(&id))?;
-        let age = Duration::from_millis(crate::clock::unix_ms().saturating_sub(oldest.unix_ms));
+        let now_ms = crate::clock::unix_ms();
+        let age_at = |at_ms: u64| Duration::from_millis(at_ms.saturating_sub(oldest.unix_ms));
+        let known_age = age_at(records.log.last_pending_ms(oldest, now_ms)?);
 
         let expiry =
             oldest.expiry_height.map(|block| format!("; it expires at about block {block}"));
-        (age >= min_age).then(|| {
+        (known_age >= min_age).then(|| {
             format!(
                 "cycle {:.SHORT_ID$} of {} sat has been pending for {}, and holds up its \
                  channels{}",
                 oldest.id,
                 sat(oldest.amount_msat),
-                span(age.as_secs()),
+                span(age_at(now_ms).as_secs()),
                 expiry.unwrap_or_default()
             )
         })

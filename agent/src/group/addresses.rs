@@ -31,7 +31,8 @@ pub(super) struct AddressPolicy {
 }
 
 impl AddressPolicy {
-    /// For members' addresses. `own` are this member's: with a local one, the group is local.
+    /// The policy for members' addresses. `own` has this member's; with a local one, the group is
+    /// local.
     pub(super) fn new(is_local_group: bool, own: &[String]) -> Self {
         let mut hosts = own.iter().filter(|address| !address.starts_with('/'));
         let is_local_host =
@@ -43,7 +44,8 @@ impl AddressPolicy {
         }
     }
 
-    /// For the addresses in an invitation, which the operator has asked this node to dial.
+    /// The policy for the addresses in an invitation, which the operator has asked this node to
+    /// dial.
     pub(super) const fn for_invitation(self) -> Self {
         Self { allows_local: true, is_from_operator: true, ..self }
     }
@@ -76,7 +78,8 @@ impl AddressPolicy {
     }
 }
 
-/// Only the exact form of a version 3 service: a node might resolve anything else as a name.
+/// Whether `address` has the exact form of a version 3 onion service. A node might resolve anything
+/// else as a name.
 fn is_onion(address: &str) -> bool {
     address.split_once(".onion:").is_some_and(|(service, port)| {
         service.len() == 56

@@ -21,12 +21,13 @@ pub(super) const PROBLEM: &str = "group_problem";
 pub(super) const NEWS: &str = "group";
 /// The kind of the warning that a member has a new identity.
 const REPLACED: &str = "group_member_replaced";
-/// One epoch without a leader is a restart or a lost message.
+/// The epochs without a leader that cause a warning. One epoch without a leader is a restart or a
+/// lost message.
 const LEADERLESS_EPOCHS: u32 = 2;
 
 struct KnownMember {
     identity: NodeId,
-    /// `None` until it is known.
+    /// The member's name; `None` until its alias has arrived.
     name: Option<String>,
 }
 
@@ -72,7 +73,8 @@ impl Alerts {
         report(&self.feed, kind, text);
     }
 
-    /// These events and their metrics have no field for a group, so they describe the oldest.
+    /// Reports an election of the oldest group only, because these events and their metrics have no
+    /// field for a group.
     fn report_election(&self, event: FeedEvent, detail: Option<Detail>) {
         if !self.role.borrow().has_older_group {
             self.feed.push_with(Entry::now(event), detail);
@@ -97,18 +99,22 @@ impl Alerts {
         if let Some(text) = clock.clone().filter(|_| !self.clock_is_off) {
             self.report(crate::events::CLOCK_SKEW, text);
         }
-        (self.isolated, self.clock_is_off) = (isolated, clock.is_some());
+        self.isolated = isolated;
+        self.clock_is_off = clock.is_some();
     }
 
     fn observe_election(&mut self, group: &Group, members: &[MemberStatus], now: Now) {
-        let (epoch, leader) = (group.epoch(), group.leader());
+        let epoch = group.epoch();
+        let leader = group.leader();
         let before = self.epoch.replace((epoch, leader.is_some()));
         if let Some((ended, false)) = before.filter(|(before, _)| *before != epoch) {
             self.report_election(FeedEvent::epoch_skipped(ended), None);
             let counts = !self.is_own_node_offline();
             self.leaderless = self.leaderless.saturating_add(counts.into());
             if counts && self.leaderless == LEADERLESS_EPOCHS {
-                let offline = list(members.iter().filter(|it| it.voter && !it.online).map(name_of));
+                let offline = list(
+                    members.iter().filter(|member| member.voter && !member.online).map(name_of),
+                );
                 let text = format!(
                     "The group has had no leader for {LEADERLESS_EPOCHS} epochs, so no cycles are \
                      planned. Voters offline: {offline}"

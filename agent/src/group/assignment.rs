@@ -3,19 +3,19 @@
 use debal_cycles::NodeKey;
 use std::collections::BTreeSet;
 
-/// What a group gets of the channels with one peer.
+/// A group's access to our channels with one peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Access {
     None,
     Loans,
-    /// Also the bids and the priced offers.
+    /// The group gets the loans, the bids and the priced offers.
     Home,
 }
 
 /// The nodes of one group, which `slot` identifies.
 pub(super) struct GroupNodes<Slot> {
     pub(super) slot: Slot,
-    /// Empty for an invited group.
+    /// The keys of the ring's list; empty for an invited group.
     pub(super) listed: BTreeSet<NodeKey>,
     pub(super) roster: BTreeSet<NodeKey>,
     pub(super) takes_unlisted: bool,
@@ -33,7 +33,8 @@ impl<Slot> GroupNodes<Slot> {
 }
 
 pub(super) struct Assignment<Slot> {
-    /// Oldest first. A group counts before its session runs, so a restart moves no peer.
+    /// The groups, oldest first. A group counts before its session runs, so a restart moves no
+    /// peer.
     groups: Vec<GroupNodes<Slot>>,
     listed: BTreeSet<NodeKey>,
 }

@@ -81,7 +81,7 @@ impl Policy {
         Self { max_retry, attempts: BTreeMap::new(), next_probe: now, order: RandomState::new() }
     }
 
-    /// The members that could be dialled now; none if no connection is missing.
+    /// The members that could be dialled now; empty if no connection is missing.
     fn due<'a>(
         &mut self,
         peers: &'a [Peer],
@@ -176,7 +176,8 @@ impl Dialer {
         if self.node.is_some() {
             tokio::time::sleep(SUBSCRIBE_PAUSE).await;
         }
-        let (mut policy, mut dials) = (Policy::new(epoch, Instant::now()), JoinSet::new());
+        let mut policy = Policy::new(epoch, Instant::now());
+        let mut dials = JoinSet::new();
         let mut wanted = BTreeSet::new();
         loop {
             wanted.extend(std::iter::from_fn(|| recipients.try_recv().ok()));
@@ -204,7 +205,8 @@ impl Dialer {
         }
     }
 
-    /// A newcomer's addresses follow its admission. A dial without them would count as pending.
+    /// Whether there is any way to dial a member. A newcomer's addresses follow its admission. A
+    /// dial without them would count as pending.
     fn can_dial(&self, peer: &Peer) -> bool {
         let KnownAddresses { announced, invited } = &peer.addresses;
         self.node.is_some() || !announced.is_empty() || !invited.is_empty()
@@ -215,7 +217,7 @@ impl Dialer {
         node.peers().await.unwrap_or_default().into_keys().map(|key| key.0.into()).collect()
     }
 
-    /// Where both transports are possible, they take turns.
+    /// Dials a member. Where both transports are possible, they take turns.
     async fn dial(self, peer: Peer, is_near: bool, attempt: u32) {
         let mut tcp: Vec<Multiaddr> = Vec::new();
         for text in peer.addresses.announced.iter().chain(&peer.addresses.invited) {
@@ -253,7 +255,8 @@ mod tests {
     }
 
     fn dialled(policy: &mut Policy, peers: &[Peer], near: &[u8], now: Instant) -> Vec<u8> {
-        let (wanted, near) = (BTreeSet::new(), near.iter().map(|it| [*it; 33].into()).collect());
+        let wanted = BTreeSet::new();
+        let near = near.iter().map(|number| [*number; 33].into()).collect();
         let due = policy.due(peers, &wanted, now);
         let chosen = policy.choose(peers, due, (&wanted, &near), now);
         let mut numbers: Vec<u8> = chosen.iter().map(|(peer, _)| peer.identity.0[0]).collect();
@@ -263,14 +266,16 @@ mod tests {
 
     #[test]
     fn three_channel_peers_suffice_and_only_offline_members_are_probed_after_that() {
-        let (start, mut peers) = (Instant::now(), peers(50));
+        let start = Instant::now();
+        let mut peers = peers(50);
         let mut policy = Policy::new(Duration::from_secs(600), start);
         assert_eq!(dialled(&mut policy, &peers, &[7, 8, 30], start), [7, 8, 30]);
         assert!(dialled(&mut policy, &peers, &[], start + TICK).is_empty());
         [7, 8, 30].iter().for_each(|number| peers[*number].connected = true);
         let later = start + Duration::from_secs(3_600);
         assert!(dialled(&mut policy, &peers, &[], later).is_empty());
-        (peers[3].online, peers[4].online) = (false, false);
+        peers[3].online = false;
+        peers[4].online = false;
         let first = dialled(&mut policy, &peers, &[], later);
         assert!(dialled(&mut policy, &peers, &[], later + PENDING).is_empty());
         let second = dialled(&mut policy, &peers, &[], later + Duration::from_secs(150));

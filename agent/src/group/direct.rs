@@ -28,7 +28,7 @@ const PING: u8 = 0x40;
 const PONG: u8 = 0x41;
 const PAYLOAD: u8 = 0x42;
 
-/// A member that is only reconnecting to the group is back by then.
+/// The delay of the first ping. A member that is only reconnecting to the group is back by then.
 const FIRST_PING_AFTER: Duration = Duration::from_secs(15);
 const PING_EVERY: Duration = Duration::from_secs(60);
 const ONLINE_FOR: Duration = Duration::from_secs(150);
@@ -42,13 +42,13 @@ const CONCURRENT_SENDS: usize = 16;
 /// A node with an open account, or on the list.
 #[derive(Default)]
 pub(super) struct Contact {
-    /// From the operator.
+    /// The node's address, from the operator.
     address: Option<String>,
-    /// `None` while there is no reason to look for it.
+    /// The time of the next ping; `None` while there is no reason to look for the node.
     next_ping: Option<Instant>,
     heard_at: Option<Instant>,
     dialled_at: Option<Instant>,
-    /// Why our node could not send it the last frame.
+    /// Why our node could not send the last frame to the contact.
     pub(super) error: Option<String>,
     allowance: Allowance,
 }
@@ -106,7 +106,7 @@ pub(crate) struct DirectLink {
     outbound_receiver: tokio::sync::Mutex<mpsc::Receiver<Outbound>>,
     listeners: watch::Sender<Listeners>,
     receive_error: watch::Sender<Option<String>>,
-    /// Shared with the groups' sessions, which may dial the same nodes.
+    /// The dialer that the groups' sessions share, because they may dial the same nodes.
     pub(super) node_dialer: Arc<NodeDialer>,
 }
 
@@ -123,7 +123,7 @@ impl Listeners {
     }
 }
 
-/// While it exists, the agent is subscribed to the node's custom messages.
+/// Keeps the agent subscribed to the node's custom messages, until it is dropped.
 pub(super) struct Subscription(watch::Sender<Listeners>);
 
 impl Drop for Subscription {
@@ -188,7 +188,7 @@ impl DirectLink {
         self.contacts().get(&node)?.error.clone()
     }
 
-    /// Forgets what is known of the nodes that are sought, so that they are dialled again.
+    /// Forgets the state of the nodes that are sought, so that they are dialled again.
     pub(super) fn reset(&self) {
         for contact in self.contacts().values_mut().filter(|contact| contact.next_ping.is_some()) {
             *contact = Contact { next_ping: contact.next_ping, ..Contact::default() };

@@ -16,7 +16,7 @@ pub(super) struct ElectionReporter {
 
 struct Verified {
     epoch: u64,
-    /// Of a valid certificate.
+    /// The roster of the certificate, if that is valid.
     roster: Option<Digest>,
     check: CertificateCheck,
 }

@@ -18,18 +18,19 @@ use std::time::{Duration, Instant};
 const MAX_UNKNOWN_NODES: usize = 16;
 /// The time that an unknown node has to join.
 pub(super) const UNKNOWN_NODE_TIMEOUT: Duration = Duration::from_secs(60);
-/// The bytes that it may send in that time; a handshake and a request take about 3 kB.
+/// The bytes that an unknown node may send in its time to join; a handshake and a request take
+/// about 3 kB.
 const UNKNOWN_NODE_BYTES: usize = 64 << 10;
 
 /// A node's relation to a group. The greatest gets a stream that names no group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Presence {
-    /// It is offline, a former member, or may hold an invitation.
+    /// The node is offline, a former member, or may hold an invitation.
     Absent,
     Online {
         has_only_one_group: bool,
     },
-    /// It is about to join, or to admit this node.
+    /// The node is about to join, or to admit this node.
     Expected,
 }
 
@@ -142,7 +143,8 @@ impl FrameRouter {
         candidates.nth(place).map(|(group, _)| *group)
     }
 
-    /// It never waits, so a group that is slow or flooded delays no other.
+    /// Passes a frame to its group. This never waits, so a group that is slow or flooded delays no
+    /// other.
     pub(super) fn receive(&self, from: NodeKey, frame: &[u8]) {
         if let Some(group) = self.group_of(from, frame)
             && let Some(route) = self.routes().get_mut(&group)

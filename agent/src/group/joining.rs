@@ -18,7 +18,7 @@ const TOTAL_DEADLINE: Duration = Duration::from_secs(280);
 const REPLACEMENT_WAIT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(100);
 
-/// A failed join, by what can be done about it.
+/// A failed join, by its remedy.
 pub(crate) enum JoinError {
     /// The node's seat has had all its replacements (G24).
     SeatUsedUp(ApiError),
@@ -85,7 +85,7 @@ impl RosterCheck {
     }
 }
 
-/// What a joining node waits for.
+/// The step that a joining node waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stage {
     InvitersNode,
@@ -121,7 +121,7 @@ struct Progress {
 }
 
 impl Session {
-    /// `None` once this node is admitted.
+    /// The stage of this node's join; `None` once it is admitted.
     pub(super) fn join_stage(&self) -> Option<Stage> {
         let invitation = self.invitation.as_ref()?;
         Some(if self.group.is_replacing() {

@@ -22,12 +22,13 @@ const QUEUE: usize = 2_048;
 pub(crate) struct GroupView {
     pub(crate) id: Digest,
     pub(crate) name: String,
-    /// By the group's clock. It goes back if this machine's clock turns out to be ahead.
+    /// The epoch by the group's clock, which goes back if this machine's clock turns out to be
+    /// ahead.
     pub(crate) epoch: u64,
     pub(crate) epoch_ms: u64,
     pub(crate) epoch_ends: Instant,
     pub(crate) me: NodeKey,
-    /// Certified for this epoch; once set, it stays until the epoch ends.
+    /// The certified leader of this epoch. Once set, it stays until the epoch ends.
     pub(crate) leader: Option<NodeKey>,
     /// Everybody who takes part in cycles, this node included.
     pub(crate) members: Vec<MemberView>,
@@ -45,9 +46,9 @@ pub(crate) struct MemberView {
     pub(crate) silent_since: Option<Instant>,
     /// Whether this agent has a connection to it.
     pub(crate) connected: bool,
-    /// Its own claim; none until it has announced them.
+    /// The capabilities that the member claims; empty until it has announced them.
     pub(crate) capabilities: Capabilities,
-    /// The id of its profile, and of the one that it has replaced without leaving.
+    /// The id of the member's profile, and of the one that it has replaced without leaving.
     pub(crate) profile: Digest,
     pub(crate) replaced_profile: Option<Digest>,
 }
@@ -81,15 +82,15 @@ type Settlement = Box<dyn Fn(GroupSlot) -> BoxFuture<'static, ()> + Send + Sync>
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct GroupSlot(u64);
 
-/// A membership's place among those of its node. It changes with the configuration.
+/// A membership's place among those of its node, which changes with the configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Role {
     pub(super) ring: Option<RingName>,
     /// The ring's list, or empty.
     pub(super) listed: Arc<[ListedNode]>,
-    /// The keys of that list, or of the last one if it has vanished.
+    /// The keys of the ring's list, or of the last one if it has vanished.
     pub(super) last_keys: BTreeSet<NodeKey>,
-    /// The name by which the operator selects it.
+    /// The name by which the operator selects the membership.
     pub(super) label: String,
     pub(super) is_one_of_several: bool,
     pub(super) has_older_group: bool,
@@ -201,7 +202,7 @@ impl GroupLinks {
         self.links.borrow().clone()
     }
 
-    /// Changes with the set of links, their order, and their rings.
+    /// A receiver that changes with the set of links, their order, and their rings.
     pub(crate) fn subscribe(&self) -> watch::Receiver<Vec<GroupLink>> {
         self.links.subscribe()
     }
@@ -248,11 +249,11 @@ pub(super) struct ListProgress {
     pub(super) silent: Vec<NodeKey>,
     /// The former members that have left the group.
     pub(super) departed: BTreeSet<NodeKey>,
-    /// Why our node cannot reach one of them.
+    /// Why our node cannot reach one of the silent nodes.
     pub(super) dial_error: Option<String>,
     /// The agents that could found the group; none if one exists.
     pub(super) founders: usize,
-    /// Since the list last changed.
+    /// The time since the list last changed.
     pub(super) waited_ms: u64,
 }
 
@@ -265,7 +266,7 @@ struct Shared {
     progress: watch::Sender<ListProgress>,
 }
 
-/// The link of one membership. It also exists while that has no group.
+/// The link of one membership, which also exists while that has no group.
 #[derive(Clone)]
 pub(crate) struct GroupLink {
     slot: GroupSlot,
@@ -294,7 +295,7 @@ impl GroupLink {
         self.shared.role.borrow().ring.clone()
     }
 
-    /// The keys of its ring. They outlast a missing list, until the node leaves the group.
+    /// The keys of the link's ring. They outlast a missing list, until the node leaves the group.
     pub(crate) fn last_listed_keys(&self) -> BTreeSet<NodeKey> {
         self.shared.role.borrow().last_keys.clone()
     }
@@ -303,7 +304,7 @@ impl GroupLink {
         self.shared.role.subscribe()
     }
 
-    /// Returns whether it has changed.
+    /// Replaces the role, and returns whether it has changed.
     fn set_role(&self, role: Role) -> bool {
         self.shared.role.send_if_modified(|present| {
             // The manager's next pass may come before the list's first step.
@@ -329,7 +330,7 @@ impl GroupLink {
         self.shared.has_state.store(has_state, Ordering::Relaxed);
     }
 
-    /// `None` outside a group.
+    /// A receiver of the group's view, which is `None` outside a group.
     pub(crate) fn view(&self) -> watch::Receiver<Option<GroupView>> {
         self.view.clone()
     }

@@ -31,11 +31,11 @@ struct Follower {
     clock: Clock,
     role: Role,
     listed_ms: u64,
-    /// `None` without a list, and while the node cannot follow it.
+    /// The list's formation; `None` without a list, and while the node cannot follow it.
     active: Option<ActiveList>,
     /// The founding or join that is under way. A change of the list does not cut it short.
     work: JoinSet<Result<(), JoinError>>,
-    /// Why the last one has failed.
+    /// Why the last founding or join has failed.
     failure: Option<String>,
 }
 
@@ -55,7 +55,7 @@ struct Observation {
 }
 
 impl Membership {
-    /// Forms and completes the group of its ring, whenever it has one.
+    /// Forms and completes the group of the membership's ring, whenever it has a ring.
     pub(super) async fn follow_list(self: Arc<Self>) {
         let follower = Follower {
             membership: self,
@@ -150,7 +150,8 @@ impl Follower {
         self.role = role;
     }
 
-    /// An error is the line for the status that says why the list is not followed.
+    /// Begins to follow the list. An error is the line for the status that says why the list is not
+    /// followed.
     async fn begin(&mut self) -> Result<(), String> {
         if self.now_ms().saturating_sub(self.listed_ms) >= FORMING_MS {
             self.membership.link.set_forming(false);
@@ -238,7 +239,7 @@ impl Follower {
         progress
     }
 
-    /// Also casts the list's votes.
+    /// Reads the membership's state, and casts the list's votes.
     async fn observe(&self) -> Observation {
         let files = &self.membership.files;
         let mut observation = Observation::default();

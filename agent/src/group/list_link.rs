@@ -15,9 +15,10 @@ use tokio::sync::mpsc;
 /// The first byte of the frames of one list for each node. Release 0.1.5 keeps one report of each
 /// node, so a second list's would replace it.
 const FIRST_LIST: u8 = 0x43;
-/// That of the other lists. Release 0.1.5 drops such frames.
+/// The first byte of the frames of all other lists. Release 0.1.5 drops such frames.
 const FURTHER_LIST: u8 = 0x44;
-/// The hosts of a list are started within minutes of each other.
+/// The least time between two dials of a listed node. The hosts of a list are started within
+/// minutes of each other.
 const DIAL_EVERY: Duration = Duration::from_secs(25);
 
 pub(super) fn member_list(nodes: &[ListedNode]) -> MemberList {
@@ -99,7 +100,7 @@ pub(super) struct ListLink {
 }
 
 impl ListLink {
-    /// Also returns the queue for [`DirectLink::send_queued`].
+    /// Registers a list, and returns its link with the queue for [`DirectLink::send_queued`].
     pub(super) fn open(
         direct: &Arc<DirectLink>,
         nodes: &[ListedNode],

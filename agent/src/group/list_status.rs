@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 /// The digits by which the status names a listed node. Nobody can find another key that has them.
 const KEY_DIGITS: usize = 20;
 
-/// For other hosts, whose names for the ring are unknown here.
+/// The commands for other hosts, whose names for the ring are unknown here.
 const LEAVE_AND_REJOIN: &str = "`debal group leave` and `debal group rejoin`";
 
 pub(super) fn short_key(node: NodeKey) -> String {
@@ -74,7 +74,7 @@ impl ListStatus<'_> {
         lines
     }
 
-    /// A member chooses its alias, so the beginning of its key follows.
+    /// The nodes' names as a list. A member chooses its alias, so the beginning of its key follows.
     fn names(&self, nodes: impl Iterator<Item = NodeKey>) -> String {
         list(nodes.map(|node| match self.roster.iter().find(|member| member.node == node) {
             Some(member) if !member.alias.trim().is_empty() => {

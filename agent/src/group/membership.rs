@@ -26,9 +26,9 @@ use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-/// Retry delay while the node is offline.
+/// The delay of a retry while the node is offline.
 const RETRY_OFFLINE: Duration = Duration::from_secs(2);
-/// The same after any other failure.
+/// The delay of a retry after any failure but an offline node.
 const RETRY_FAILED: Duration = Duration::from_secs(30);
 /// The inviter checks the expiry. Our clock may be wrong, so we reject only a long-expired
 /// invitation.
@@ -37,7 +37,7 @@ const EXPIRY_SLACK_MS: u64 = 3_600_000;
 #[derive(Default)]
 struct State {
     session: Option<SessionHandle>,
-    /// Ends after the session, once the node is free for another agent.
+    /// A task that ends after the session, once the node is free for another agent.
     occupation: Option<JoinHandle<()>>,
     /// The reason why a member has no session.
     problem: Option<String>,
@@ -46,11 +46,11 @@ struct State {
 /// The resources of all memberships of the node.
 pub(super) struct Shared {
     pub(super) feed: Feed,
-    /// Held by the session that listens on the agent's port.
+    /// The lock of the session that listens on the agent's port.
     pub(super) port: Arc<tokio::sync::Mutex<()>>,
-    /// Held while the identity may be created.
+    /// The lock that is held while the identity may be created.
     pub(super) identity: Mutex<()>,
-    /// Notified when a group may have been entered or left.
+    /// Signals that a group may have been entered or left.
     pub(super) changed: Notify,
 }
 
@@ -82,7 +82,7 @@ pub(crate) struct Membership {
     /// The number of [`Reservation`]s.
     reservations: AtomicUsize,
     state: Mutex<State>,
-    /// Held while a session is being started or ended.
+    /// The lock that is held while a session is being started or ended.
     changing: tokio::sync::Mutex<()>,
 }
 
@@ -126,17 +126,18 @@ impl Membership {
         &self.link
     }
 
-    /// The list that it follows now.
+    /// The list that the membership follows now.
     pub(crate) fn ring(&self) -> Option<RingName> {
         self.link.ring()
     }
 
-    /// Unique among the node's memberships.
+    /// The membership's label, which is unique on the node.
     pub(crate) fn label(&self) -> String {
         self.link.role().borrow().label.clone()
     }
 
-    /// A ring goes by the operator's name for it, and any other group by its founder's.
+    /// The group's name in a message. A ring goes by the operator's name for it, and any other
+    /// group by its founder's.
     fn subject(&self, founders_name: &str) -> String {
         match self.ring() {
             Some(ring) => format!("ring {ring}"),
@@ -153,7 +154,7 @@ impl Membership {
         Reservation(Arc::clone(self))
     }
 
-    /// Whether it has a group, or is entering one.
+    /// Whether the membership has a group, or is entering one.
     pub(super) fn is_occupied(&self) -> bool {
         self.reservations.load(Ordering::SeqCst) > 0 || self.has_membership()
     }
@@ -162,7 +163,8 @@ impl Membership {
         read_group(&self.settings.directory, &self.files.state)
     }
 
-    /// Two rings may enter their first groups at once.
+    /// Opens or creates the agent's identity, under a lock, because two rings may enter their first
+    /// groups at once.
     fn keys(&self) -> Result<Keys, NodeError> {
         let _creating = self.shared.identity.lock().unwrap_or_else(PoisonError::into_inner);
         Keys::open_or_create(&self.settings.directory)
@@ -210,7 +212,7 @@ impl Membership {
             .unwrap_or_else(|| "Connecting to the Lightning node".to_owned())
     }
 
-    /// Null outside a group, unless a list is to form one.
+    /// The group's status; `None` outside a group, unless a list is to form one.
     pub(crate) async fn status(&self) -> Option<GroupStatus> {
         let running = match self.session() {
             Some(session) => session.call(|session| session.status()).await,
@@ -273,7 +275,8 @@ impl Membership {
         let snapshot = self.files.state.load().map_err(|error| in_file(&error))?;
         let group = Group::restore(keys.crypto(), &snapshot).map_err(|error| in_file(&error))?;
         let node = Node::connect(&self.settings.node).await?;
-        let (member, key) = (group.profile().node, node.info.key);
+        let member = group.profile().node;
+        let key = node.info.key;
         if member != key.0.into() {
             return Err(ApiError::failed(format!(
                 "the membership belongs to node {member}, but the agent is connected to {key}"
@@ -345,7 +348,8 @@ impl Membership {
 
     /// Ends the session, if there is one; the membership stays.
     pub(crate) async fn stop(&self) {
-        let (session, occupation) = (self.session(), self.state().occupation.take());
+        let session = self.session();
+        let occupation = self.state().occupation.take();
         if let Some(session) = session {
             session.stop().await;
         }
@@ -482,7 +486,8 @@ impl Departure {
         Self { net: session.net.clone(), before, recipients: connected.count() as u64 }
     }
 
-    /// After the session has ended. Any failure may have been that of a departure.
+    /// The number of members that have acknowledged the notice, once the session has ended. Any
+    /// failed send may have been a notice.
     fn acknowledgements(&self) -> u64 {
         let after = self.net.counters();
         let failures = after.send_failures.saturating_sub(self.before.send_failures);

@@ -33,7 +33,7 @@ pub(super) enum NodeError {
 pub(super) struct Node {
     pub(super) client: Arc<dyn HtlcNode>,
     pub(super) info: LightningNode,
-    /// Absent from a node without custom messages.
+    /// The node's custom messages, if it has them.
     pub(super) peers: Option<Arc<dyn PeerLink>>,
 }
 
@@ -48,8 +48,10 @@ impl Node {
         let identity = keys.suite.identity();
         let signed = self.client.sign(&KeyBinding::text(&identity.node(), group)).await?;
         let binding = KeyBinding::new(identity, group, self.info.key, signed.trim().to_owned());
-        let own = binding.signature.parse().map_err(|it| ClientError::Refused(format!("{it}")))?;
-        let (node, signatures) = (self.info.key.0.into(), (binding.node_signature, own));
+        let own =
+            binding.signature.parse().map_err(|error| ClientError::Refused(format!("{error}")))?;
+        let node = self.info.key.0.into();
+        let signatures = (binding.node_signature, own);
         Ok(Profile::new(&keys.crypto(), group, node, signatures, clock::unix_ms()))
     }
 }
@@ -66,7 +68,7 @@ pub(super) async fn mark(settings: &Settings) -> Result<Option<Marker>, NodeErro
     }
 }
 
-/// Refuses a macaroon that lacks what a member in this mode needs.
+/// Refuses a macaroon that lacks a permission which a member in this mode needs.
 pub(super) fn check_permissions(settings: &Settings) -> Result<(), NodeError> {
     settings.node.check_files().map_err(|error| ClientError::Refused(error.to_string()))?;
     // lnd itself validates a macaroon that cannot be read here.

@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 /// The addresses to try before those in the channel graph.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct KnownAddresses {
-    /// From the operator's list, or from the invitation that the operator has used.
+    /// The addresses from the operator's list, or from the invitation that the operator has used.
     pub(super) invited: Vec<String>,
-    /// From the member itself.
+    /// The addresses from the member itself.
     pub(super) announced: Vec<String>,
 }
 

@@ -19,13 +19,13 @@ pub(crate) const IN_NETWORK: &str = "in_network";
 
 type Issued = Result<Invitation, GroupError>;
 
-/// It has no `Debug` form, because an invitation is a secret.
+/// A request about groups. The type has no `Debug` form, because an invitation is a secret.
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "op", deny_unknown_fields)]
 pub(crate) enum Request {
     #[serde(rename = "group_create")]
     Create { name: String, epoch_ms: Option<u64> },
-    /// `addresses` replace those that the agent knows of.
+    /// Issues an invitation. `addresses` replace those that the agent knows of.
     #[serde(rename = "group_invite")]
     Invite {
         expires_in_s: Option<u64>,
@@ -54,7 +54,7 @@ fn parse(invitation: &str) -> Result<Invitation, ApiError> {
 }
 
 impl Memberships {
-    /// `group` is the operator's choice among several, as for [`Self::select`].
+    /// Executes a request. `group` is the operator's choice among several, as for [`Self::select`].
     pub(crate) async fn answer_in(
         &self,
         group: Option<&str>,
@@ -129,7 +129,7 @@ impl Membership {
         invite: impl FnOnce(&mut Group, [u8; 16], &[String], Now) -> Issued + Send + 'static,
     ) -> Result<Invitation, ApiError> {
         let mut secret = [0; 16];
-        getrandom::fill(&mut secret).map_err(|it| ApiError::new("failed", it.to_string()))?;
+        getrandom::fill(&mut secret).map_err(|error| ApiError::new("failed", error.to_string()))?;
         self.call(move |session| {
             if let Some(why) =
                 session.receive_error().filter(|_| session.net.addresses().is_empty())
@@ -140,7 +140,8 @@ impl Membership {
                 return Err(ApiError::new("unavailable", text));
             }
             let addresses = if addresses.is_empty() { session.addresses() } else { addresses };
-            let (group, now) = (&mut session.group, session.clock.now());
+            let group = &mut session.group;
+            let now = session.clock.now();
             let invitation = invite(group, secret, &addresses, now);
             invitation.map_err(|error| explain(group, error))
         })
@@ -154,11 +155,15 @@ impl Membership {
         cast: fn(&mut Group, NodeKey, Now) -> Result<(), GroupError>,
     ) -> Result<Value, ApiError> {
         self.call(move |session| {
-            let (group, now) = (&mut session.group, session.clock.now());
-            let (before, needed) = (group.members(), group.majority());
+            let group = &mut session.group;
+            let now = session.clock.now();
+            let before = group.members();
+            let needed = group.majority();
             let node = find(&before, &word)
                 .map_err(|error| ApiError::new("not_found", error.to_string()))?;
-            if node == group.profile().node && before.iter().any(|it| it.node == node && it.voter) {
+            if node == group.profile().node
+                && before.iter().any(|member| member.node == node && member.voter)
+            {
                 return Err(ApiError::invalid(
                     "this node cannot vote on itself; to leave, run `debal group leave`",
                 ));
@@ -168,7 +173,7 @@ impl Membership {
             Ok(json!({
                 "key": node.to_string(),
                 "alias": before.iter().find(|member| member.node == node).map(name_of),
-                "role": after.as_ref().map(|it| if it.voter { "voter" } else { "guest" }),
+                "role": after.as_ref().map(|member| if member.voter { "voter" } else { "guest" }),
                 "promotion_votes": after.as_ref().map(|member| member.promotion_votes),
                 "removal_votes": after.as_ref().map(|member| member.removal_votes),
                 "majority": needed,
@@ -192,7 +197,7 @@ impl Membership {
 fn explain(group: &Group, error: GroupError) -> ApiError {
     let mut explained = group_error(error);
     if error == GroupError::NotAVoter {
-        let voters = list(group.members().iter().filter(|it| it.voter).map(name_of));
+        let voters = list(group.members().iter().filter(|member| member.voter).map(name_of));
         explained.message += &format!(". Ask one of them: {voters}");
     }
     explained

@@ -27,14 +27,16 @@ pub(crate) struct Settings {
 
 #[derive(Clone, Default)]
 pub(super) struct TransportSettings {
-    /// Empty unless TCP is configured.
+    /// The agent's own addresses; empty unless TCP is configured.
     pub(super) listen: Vec<Multiaddr>,
-    /// Only if TCP is configured, because a dial would show the address of a node behind Tor.
+    /// Whether the agent dials over TCP. That needs TCP to be configured, because a dial would show
+    /// the address of a node behind Tor.
     pub(super) dials_tcp: bool,
     pub(super) loopback: bool,
-    /// `loopback`, unless it only follows from the default of `listen`.
+    /// Whether `loopback` is set, unless that only follows from the default of `listen`.
     pub(super) is_local_group: bool,
-    /// Advertised to members in place of the addresses that the agent and the node know of.
+    /// The addresses that are advertised to members in place of those that the agent and the node
+    /// know of.
     pub(super) announce: Vec<String>,
 }
 
@@ -89,7 +91,7 @@ impl Settings {
         })
     }
 
-    /// What the configuration in force needs as a member.
+    /// The permissions that the configuration in force needs as a member.
     pub(super) fn requirements(&self) -> Requirements {
         let GroupConfig { mode, has_rules, .. } = *self.limits.borrow();
         Requirements { mode, has_rules, in_group: true, ..self.requirements }

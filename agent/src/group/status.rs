@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-/// Names in one sentence; the rest is counted.
+/// The most names in one sentence; the rest is counted.
 const LISTED: usize = 8;
 /// Shortest beginning of a key that names a member.
 const KEY_PREFIX: usize = 6;
@@ -27,9 +27,10 @@ pub(super) fn name_of(member: &MemberStatus) -> String {
 /// The members' keys and aliases as in the status, whether or not the agent is running. Empty
 /// outside a group, or if its state cannot be read.
 pub(crate) fn stored_members(directory: &Path) -> Vec<Value> {
-    let row = |it: &MemberStatus| {
-        let (key, identity) = (it.node.to_string(), it.identity.to_string());
-        json!({ "key": key, "identity": identity, "alias": name_of(it) })
+    let row = |member: &MemberStatus| {
+        let key = member.node.to_string();
+        let identity = member.identity.to_string();
+        json!({ "key": key, "identity": identity, "alias": name_of(member) })
     };
     stored_groups(directory).flat_map(|group| group.members()).map(|member| row(&member)).collect()
 }
@@ -39,7 +40,7 @@ pub(super) fn stored_group(directory: &Path) -> Option<Group> {
     stored_groups(directory).next()
 }
 
-/// Oldest first.
+/// The stored groups, oldest first.
 pub(super) fn stored_groups(path: &Path) -> impl Iterator<Item = Group> {
     let directory = DataDir::new(path);
     let groups = directory.groups().into_iter();
@@ -75,7 +76,7 @@ pub(super) fn find(members: &[MemberStatus], name: &str) -> Result<NodeKey, Look
     find_named(members.iter().map(|member| (member.node, name_of(member))), name)
 }
 
-/// As [`find`], among any nodes with their names.
+/// Finds one of any nodes with their names, as [`find`] does.
 pub(super) fn find_named(
     nodes: impl Iterator<Item = (NodeKey, String)>,
     name: &str,
@@ -99,7 +100,7 @@ pub(super) fn find_named(
 /// The reason why there is no leader, once a whole epoch has had none.
 fn no_leader(members: &[MemberStatus], epochs: u32) -> Option<String> {
     let awaited: Vec<_> =
-        members.iter().filter(|it| it.voter && !it.online && !it.lapsed).collect();
+        members.iter().filter(|member| member.voter && !member.online && !member.lapsed).collect();
     (epochs > 0).then(|| match awaited.as_slice() {
         [] => "None in the last epoch: the votes were split or lost".to_owned(),
         awaited => format!(
@@ -138,10 +139,13 @@ impl Session {
     }
 
     pub(super) fn status(&self) -> GroupStatus {
-        let (group, now) = (&self.group, self.clock.now());
-        let (members, me, leader) = (group.members(), group.profile().node, group.leader());
+        let group = &self.group;
+        let now = self.clock.now();
+        let members = group.members();
+        let me = group.profile().node;
+        let leader = group.leader();
         let row = |member: &MemberStatus| {
-            let inviter = members.iter().find(|it| it.identity == member.inviter);
+            let inviter = members.iter().find(|other| other.identity == member.inviter);
             let names = |set: Capabilities| {
                 set.iter().map(|capability| capability.name().to_owned()).collect()
             };

@@ -71,7 +71,8 @@ impl PeerLink for WiredNode {
     }
 
     async fn send_frame(&self, peer: LightningKey, frame: &[u8]) -> ClientResult<()> {
-        let (mut wires, to) = (self.1.lock().unwrap(), peer.0[0]);
+        let mut wires = self.1.lock().unwrap();
+        let to = peer.0[0];
         if !wires.connected.contains(&pair(self.0, to)) {
             return Err(ClientError::Refused("peer is not connected".into()));
         }
@@ -177,7 +178,7 @@ struct Host {
 }
 
 impl Host {
-    /// Over TCP if there are no `wires`.
+    /// A host that connects over the `wires`, or without them over TCP.
     fn new(number: u8, wires: Option<&Arc<Mutex<Wires>>>) -> Self {
         let peers = wires.map(|wires| Arc::new(WiredNode(number, Arc::clone(wires))) as _);
         let host = Self { number, links: GroupLinks::new(), peers: peers.clone() };
@@ -233,7 +234,8 @@ impl Member {
     }
 
     async fn founders(count: u8, epoch_ms: u64, wires: &Arc<Mutex<Wires>>) -> Vec<Self> {
-        let (charter, mut members) = (charter(epoch_ms), Vec::new());
+        let charter = charter(epoch_ms);
+        let mut members = Vec::new();
         let founders = (0..count).map(|number| candidate(number, &charter)).collect();
         for (number, group) in (0..).zip(Group::found_together(&charter, founders).unwrap()) {
             members.push(Self::start(number, (group, None), Some(wires)).await);
@@ -248,7 +250,7 @@ impl Member {
     }
 
     async fn sees_online(&self, count: usize) -> GroupView {
-        let online = |view: &GroupView| view.members.iter().filter(|it| it.online).count();
+        let online = |view: &GroupView| view.members.iter().filter(|member| member.online).count();
         self.view_when(|view| view.leader.is_some() && online(view) == count).await
     }
 
@@ -277,12 +279,13 @@ async fn members_join_over_tcp_and_a_node_with_a_used_invitation_hears_no_gossip
     let listens = async || !founder.call(|session| session.addresses()).await.unwrap().is_empty();
     wait_for_async("the founder's address", LIMIT, listens).await;
     let invite = |secret| {
-        founder.call(move |it| {
-            let addresses = it.addresses();
-            it.group.invite([secret; 16], 600_000, &addresses, it.clock.now()).unwrap()
+        founder.call(move |session| {
+            let addresses = session.addresses();
+            session.group.invite([secret; 16], 600_000, &addresses, session.clock.now()).unwrap()
         })
     };
-    let (first, second) = (invite(1).await.unwrap(), invite(2).await.unwrap());
+    let first = invite(1).await.unwrap();
+    let second = invite(2).await.unwrap();
     for (number, invitation) in [(1, first.clone()), (2, second), (3, first)] {
         let (crypto, profile) = candidate(number, &charter);
         let group = Group::join(crypto, &invitation, profile).unwrap();
@@ -294,14 +297,15 @@ async fn members_join_over_tcp_and_a_node_with_a_used_invitation_hears_no_gossip
         !outsider.session.call(|session| session.connected.is_empty()).await.unwrap()
     })
     .await;
-    let (link, payload) = (members[0].link.clone(), vec![7; 40_000]);
+    let link = members[0].link.clone();
+    let payload = vec![7; 40_000];
     let expected = Inbound { from: node(0), payload: payload.clone() };
     members[2].receives(expected, || link.publish(Topic::Plans, payload.clone())).await;
     let epoch = members[2].sees_online(3).await.epoch;
     members[2].view_when(|view| view.epoch > epoch && view.members[1].alias == "node 1").await;
     let is_known = |member: &MemberView| member.capabilities == Capabilities::supported();
     members[2].view_when(|view| view.members.iter().all(is_known)).await;
-    assert_eq!(outsider.session.call(|it| it.net.counters().gossip_in).await, Some(0));
+    assert_eq!(outsider.session.call(|session| session.net.counters().gossip_in).await, Some(0));
     assert!(outsider.link.view().borrow().is_none());
 }
 
@@ -342,9 +346,9 @@ async fn a_node_that_takes_25_s_to_connect_joins_with_one_dial() {
 /// `DEBAL_GROUP_DELAY_MS=1500` runs it with round trips of 3 s.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_line_of_nodes_elects_and_relays_while_a_stranger_floods_it() {
-    let delay_ms = std::env::var("DEBAL_GROUP_DELAY_MS").map_or(0, |it| it.parse().unwrap());
-    let (connected, delay) =
-        ([[0, 1], [1, 2], [2, 3], [1, 9]].into(), Duration::from_millis(delay_ms));
+    let delay_ms = std::env::var("DEBAL_GROUP_DELAY_MS").map_or(0, |text| text.parse().unwrap());
+    let connected = [[0, 1], [1, 2], [2, 3], [1, 9]].into();
+    let delay = Duration::from_millis(delay_ms);
     let wires = Arc::new(Mutex::new(Wires { connected, delay, ..Wires::default() }));
     let mut members = Member::founders(4, 2_000 + 20 * delay_ms, &wires).await;
     members[0].sees_online(4).await;
@@ -355,7 +359,8 @@ async fn a_line_of_nodes_elects_and_relays_while_a_stranger_floods_it() {
             [0x81].into_iter().chain(number.to_be_bytes()).cycle().take(size).collect();
         stranger.send_frame(LightningKey([1; 33]), &frame).await.unwrap();
     }
-    let (link, payload) = (members[0].link.clone(), vec![7; 8 << 10]);
+    let link = members[0].link.clone();
+    let payload = vec![7; 8 << 10];
     let expected = Inbound { from: node(0), payload: payload.clone() };
     members[3].receives(expected, || link.send(node(3), payload.clone())).await;
     let mut epoch = 0;
@@ -434,7 +439,8 @@ async fn a_member_sends_at_most_20_mb_a_day_among_12_and_60_among_50() {
     let wires = Arc::new(Mutex::new(Wires { connected, can_connect: true, ..Wires::default() }));
     // All members share this process, so an epoch must grow with their number.
     let members = Member::founders(count, 700 * u64::from(count), &wires).await;
-    let (warm_up, measured) = (2, 1);
+    let warm_up = 2;
+    let measured = 1;
     let mut view = members[0].sees_online(count.into()).await;
     for passed in 0..warm_up + measured {
         if passed == warm_up {
@@ -447,7 +453,7 @@ async fn a_member_sends_at_most_20_mb_a_day_among_12_and_60_among_50() {
             }
             [5, 7]
                 .iter()
-                .for_each(|it| member.link.send(node((number + it) % count), vec![0; 600]));
+                .for_each(|offset| member.link.send(node((number + offset) % count), vec![0; 600]));
         }
         let epoch = view.epoch;
         view = members[0].view_when(|view| view.epoch > epoch && view.leader.is_some()).await;

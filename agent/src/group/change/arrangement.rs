@@ -16,7 +16,7 @@ impl From<&Ring> for StoredRing {
 }
 
 impl StoredGroup {
-    /// If `groups.json` was lost, the group's state still has the list.
+    /// Restores the ring's keys from the group's state, if `groups.json` was lost.
     pub(in crate::group) fn recover_keys(&mut self, group: Option<&Group>) {
         if let Some(ring) = self.ring.as_mut().filter(|ring| ring.keys.is_empty()) {
             ring.keys
@@ -51,7 +51,7 @@ pub(in crate::group) enum Presence {
 pub(in crate::group) struct Snapshot {
     pub(in crate::group) stored: StoredGroup,
     pub(in crate::group) presence: Presence,
-    /// Without it, no list adopts the group.
+    /// The stored group. Without it, no list adopts the group.
     pub(in crate::group) group: Option<Rc<Group>>,
 }
 
@@ -61,7 +61,7 @@ pub(in crate::group) struct Arranged {
     pub(in crate::group) presence: Presence,
     /// Whether the ring takes over a group that did not follow it.
     pub(in crate::group) is_adopted: bool,
-    /// Whether its group is, or will be, the home of the peers on no list.
+    /// Whether the membership's group is, or will be, the home of the peers on no list.
     pub(in crate::group) takes_unlisted: bool,
 }
 
@@ -157,8 +157,8 @@ fn adopt(snapshots: &[Snapshot], arranged: &mut [Arranged], ring: &Ring) -> bool
     false
 }
 
-/// A ring keeps the unlisted peers while it has no group, so that no other group sees their
-/// channels in the meantime.
+/// The index of the membership that gets the peers on no list. A ring keeps the unlisted peers
+/// while it has no group, so that no other group sees their channels in the meantime.
 fn home_of_unlisted(snapshots: &[Snapshot], arranged: &[Arranged]) -> Option<usize> {
     let mut pairs = snapshots.iter().zip(arranged);
     let present = pairs.position(|(old, new)| old.stored.takes_unlisted && new.is_in_use());

@@ -1,4 +1,4 @@
-//! What a change of the node's rings will do.
+//! Predicts the effects of a change of the node's rings.
 //!
 //! [`RingState::plan`] has no rule of its own. It applies those that the agent executes, before
 //! and after the change: [`arrange`] for the groups, [`Assignment`] for the channels, and those of
@@ -32,9 +32,9 @@ pub(crate) struct RingState {
 /// An operator's command.
 #[derive(Clone, Copy)]
 pub(crate) struct RingChange<'a> {
-    /// The settings that it saves. Only the lists and the goal matter.
+    /// The settings that the command saves. Only the lists and the goal matter.
     pub(crate) settings: &'a Changes,
-    /// The label of the group that it leaves.
+    /// The label of the group that the command leaves.
     pub(crate) leaves: Option<&'a str>,
 }
 
@@ -55,10 +55,10 @@ pub(super) enum Course {
 #[derive(Debug)]
 pub(super) struct GroupOutcome {
     pub(super) label: String,
-    /// `None` for a new ring.
+    /// The label before the change; `None` for a new ring.
     pub(super) earlier_label: Option<String>,
     pub(super) course: Course,
-    /// Whether its list or the node's membership changes.
+    /// Whether the ring's list or the node's membership changes.
     pub(super) is_changed: bool,
     /// The members that this node votes to remove.
     pub(super) votes: BTreeSet<NodeKey>,
@@ -66,9 +66,9 @@ pub(super) struct GroupOutcome {
     is_guest: bool,
     /// The listed nodes and members whose channels the group begins to see.
     pub(super) shown: BTreeSet<NodeKey>,
-    /// Whether it begins to see the public channels with all peers on no list.
+    /// Whether the group begins to see the public channels with all peers on no list.
     pub(super) gains_unlisted: bool,
-    /// Whether no other group sees those.
+    /// Whether no other group sees the channels with peers on no list.
     pub(super) takes_unlisted: bool,
 }
 
@@ -82,7 +82,7 @@ pub(crate) struct Outcome {
 }
 
 impl Outcome {
-    /// Also names the nodes that are no members yet, by the aliases of the graph.
+    /// Adds the graph's aliases, which name the nodes that are no members yet.
     pub(crate) fn with_aliases(mut self, aliases: impl Iterator<Item = (NodeKey, String)>) -> Self {
         for (node, alias) in aliases {
             self.aliases.entry(node).or_insert(alias);
@@ -173,7 +173,7 @@ fn listed_keys(entry: &Arranged) -> impl Iterator<Item = NodeKey> {
 struct Layout {
     snapshots: Vec<Snapshot>,
     entries: Vec<Arranged>,
-    /// Empty for an entry that is not in use.
+    /// The label of each entry; empty for an entry that is not in use.
     labels: Vec<String>,
     assignment: Assignment<usize>,
 }
@@ -231,7 +231,7 @@ impl Layout {
         unstored.find(|earlier| before.labels[*earlier] == self.labels[index])
     }
 
-    /// `None` for an entry that has had no group, and gets none.
+    /// The change's effect on one entry; `None` for an entry that has had no group, and gets none.
     fn outcome(
         &self,
         index: usize,

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 const UNLISTED: &str = "your public channels with nodes on none of your lists";
 
 impl Outcome {
-    /// One paragraph for each consequence. It is empty if nothing changes.
+    /// One paragraph for each consequence, and none if nothing changes.
     pub(crate) fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for group in self.groups.iter().filter(|group| group.is_changed) {
@@ -33,7 +33,8 @@ impl Outcome {
         lines
     }
 
-    /// A member chooses its alias, so the beginning of its key follows.
+    /// The nodes' names, if there are any. A member chooses its alias, so the beginning of its key
+    /// follows.
     fn names(&self, nodes: &BTreeSet<NodeKey>) -> Option<String> {
         let name = |node: &NodeKey| match self.aliases.get(node).map(|alias| alias.trim()) {
             Some("") | None => format!("{:.20}", node.to_string()),

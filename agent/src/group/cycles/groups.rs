@@ -172,7 +172,7 @@ impl NodeGroups {
         self.assignment().oldest().or_else(|| self.links.all().first().map(GroupLink::slot))
     }
 
-    /// The oldest group.
+    /// The view of the oldest group.
     pub(crate) fn view(&self) -> Option<GroupView> {
         self.get(self.oldest_slot()?).map(|group| group.view)
     }

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 const PING_PAUSE: Duration = Duration::from_secs(1);
 /// How long `--settle` waits for an agent outside the group to reply, once the nodes are connected.
 const REPLY_DEADLINE: Duration = Duration::from_secs(10);
-/// The same with the time to connect them.
+/// How long `--settle` waits for such a reply in all, including the time to connect the nodes.
 const CONNECT_DEADLINE: Duration = Duration::from_secs(120);
 /// The wait for the payments lasts an epoch, within these bounds: short epochs need fast links.
 const PAYMENT_DEADLINE: RangeInclusive<Duration> =
@@ -28,7 +28,7 @@ const POLL: Duration = Duration::from_millis(250);
 
 impl Handle {
     /// Trusts the node with this alias or key, or all members and listed nodes; or revokes that
-    /// trust. Without a `slot`, it applies to every group. A revocation always does.
+    /// trust. Without a `slot`, the change applies to every group. A revocation always does.
     pub(crate) fn set_trust(
         &self,
         slot: Option<GroupSlot>,
@@ -140,7 +140,8 @@ impl Handle {
         }))
     }
 
-    /// A member chooses its own alias, so a name that fits two accounts selects neither.
+    /// Finds the disputed or overdue account that `name` selects. A member chooses its own alias,
+    /// so a name that fits two accounts selects neither.
     fn account_to_clear(&self, name: &str) -> Result<Balance, ApiError> {
         let wanted = name.trim().to_lowercase();
         let mut found = self.policy.balances();

@@ -18,7 +18,7 @@ pub(crate) const WHICH_GROUP: &str = "which_group";
 /// Shortest beginning of an id that names a group.
 const ID_PREFIX: usize = 6;
 
-/// The `choices` are labels.
+/// A name that does not select exactly one membership. The `choices` are labels.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum SelectError {
     #[error("this node has several groups; choose one with --group NAME: {}", choices.join(", "))]
@@ -64,11 +64,11 @@ fn list_of(membership: &Membership) -> MemberList {
 
 /// The place of a group that the operator joins.
 enum Placement {
-    /// The operator has chosen it, or it follows no list.
+    /// The operator has chosen the place, or the group follows no list.
     Chosen,
-    /// A ring that lists the inviter. If the group does not suit it, it is the invited one.
+    /// A ring that lists the inviter. A group that does not suit the ring becomes the invited one.
     RingOrInvited,
-    /// The same, while the node has an invited group already.
+    /// A ring that lists the inviter, while the node has an invited group already.
     RingOnly,
 }
 
@@ -103,7 +103,7 @@ impl Table {
         rings
     }
 
-    /// A membership that has a group refuses the command itself.
+    /// The membership for a new group. A membership that has a group refuses the command itself.
     fn place_of_new_group(&mut self, group: Option<&str>) -> Result<Arc<Membership>, ApiError> {
         Ok(match group {
             Some(INVITED_GROUP) => self.invited()?,
@@ -140,11 +140,12 @@ impl Table {
     }
 }
 
-/// An operator's command that enters a group. It is concluded even if its caller stops waiting.
+/// An operator's command that enters a group, and that is concluded even if its caller stops
+/// waiting.
 struct Entering<'a> {
     memberships: &'a Memberships,
     reserved: Reservation,
-    /// If so, the command is refused.
+    /// Whether the membership had a group already. If so, the command is refused.
     was_member: bool,
 }
 
@@ -169,7 +170,7 @@ impl Drop for Entering<'_> {
 
 impl Memberships {
     /// Finds a membership by its label, its group's name, or the beginning of its group's id.
-    /// Without `group`, it is the only one, or the only one that has a group.
+    /// Without `group`, selects the only membership, or the only one that has a group.
     pub(crate) fn select(&self, group: Option<&str>) -> Result<Arc<Membership>, SelectError> {
         self.table().select(group)
     }
@@ -188,7 +189,7 @@ impl Memberships {
         invitation.map_or(Ok(()), |invitation| Membership::check_invitation(invitation, &node))
     }
 
-    /// Without `group`, the new group is that of the one ring that lacks one.
+    /// Creates a group. Without `group`, it belongs to the one ring that lacks a group.
     pub(crate) async fn create(
         &self,
         group: Option<&str>,

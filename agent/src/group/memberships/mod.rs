@@ -31,7 +31,8 @@ pub(crate) struct Memberships {
 }
 
 impl Memberships {
-    /// Every stored group and configured ring has its link when this returns.
+    /// Opens the memberships. Every stored group and configured ring has its link when this
+    /// returns.
     pub(crate) fn new(settings: Settings, links: GroupLinks, feed: Feed) -> Arc<Self> {
         let shared = Arc::new(Shared {
             feed,
@@ -43,7 +44,8 @@ impl Memberships {
         Arc::new(Self { settings, shared, table: Mutex::new(table) })
     }
 
-    /// A request that follows a reload finds the new rings here.
+    /// Locks the table and applies any reload, so that a request which follows one finds the new
+    /// rings.
     fn table(&self) -> MutexGuard<'_, Table> {
         let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
         table.follow_config();
@@ -60,12 +62,12 @@ impl Memberships {
         self.table().in_use()
     }
 
-    /// Outside any ring or group, it is a membership that is not in use.
+    /// The oldest membership. Outside any ring or group, that is one which is not in use.
     pub(crate) fn oldest(&self) -> Arc<Membership> {
         self.table().oldest()
     }
 
-    /// In the order of [`Self::all`].
+    /// The memberships' statuses, in the order of [`Self::all`].
     pub(crate) async fn statuses(&self) -> Vec<GroupStatus> {
         let all = self.all();
         let statuses = join_all(all.iter().map(|membership| membership.status())).await;

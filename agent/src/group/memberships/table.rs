@@ -32,7 +32,7 @@ enum Use {
 /// A group that the operator joins through a listed node, without naming the ring.
 #[derive(Clone, Copy)]
 pub(super) enum Trial {
-    /// Listed nodes report it as the ring's, so it may have unlisted members.
+    /// Listed nodes report the group as the ring's, so it may have unlisted members.
     RingsGroup,
     UnknownGroup,
 }
@@ -42,7 +42,7 @@ struct Entry {
     stored: StoredGroup,
     /// The configured list that continues `stored.ring`.
     ring: Option<Ring>,
-    /// Set while the operator is joining a group that may turn out not to be the ring's.
+    /// The trial while the operator is joining a group that may turn out not to be the ring's.
     trial: Option<Trial>,
 }
 
@@ -77,7 +77,8 @@ impl Entry {
         })
     }
 
-    /// Reading a group is slow, and only a changed list can adopt one.
+    /// The entry as the arrangement needs it. Its group is read only for new lists, because that is
+    /// slow, and only a changed list can adopt a group.
     fn snapshot(&self, has_new_lists: bool) -> Snapshot {
         let presence = if self.usage() == Use::Member {
             Presence::Member
@@ -109,15 +110,16 @@ impl Entry {
     }
 }
 
-/// Entries are reused and never removed, so each link has one reader for the life of the process.
+/// The node's memberships. Entries are reused and never removed, so each link has one reader for
+/// the life of the process.
 pub(super) struct Table {
     settings: Settings,
     shared: Arc<Shared>,
     links: GroupLinks,
     directory: DataDir,
-    /// Oldest first, and never empty.
+    /// The memberships, oldest first, and never empty.
     entries: Vec<Entry>,
-    /// As of the last review.
+    /// The configured rings, as of the last review.
     rings: Arc<[Ring]>,
     saved: Vec<StoredGroup>,
     has_failed: bool,
@@ -239,8 +241,8 @@ impl Table {
         }
     }
 
-    /// An invited group that the operator enters as the node's only one gets the unlisted peers, as
-    /// its terms have said.
+    /// Gives the unlisted peers to an invited group that the operator enters as the node's only
+    /// one, as its terms have said.
     pub(super) fn note_entered(&mut self, membership: &Arc<Membership>) {
         let is_entered = |entry: &Entry| {
             Arc::ptr_eq(&entry.membership, membership) && entry.stored.ring.is_none()
@@ -292,7 +294,8 @@ impl Table {
         }
     }
 
-    /// A group that does not suit the list becomes the invited one, and the ring goes on as before.
+    /// Ends a membership's trial. A group that does not suit the list becomes the invited one, and
+    /// the ring goes on as before.
     pub(super) fn end_trial(&mut self, membership: &Arc<Membership>) -> Result<(), TableError> {
         let Some(entry) = self.entry_of(membership) else { return Ok(()) };
         let Some(trial) = entry.trial.take() else { return Ok(()) };

@@ -28,9 +28,9 @@ use std::time::{Duration, Instant};
 use tokio::sync::{OwnedMutexGuard, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 
-/// Longest sleep; the wall clock may jump.
+/// The longest sleep, because the wall clock may jump.
 const TICK: Duration = Duration::from_secs(1);
-/// Minimum interval between saves of data from peers. It can be fetched again.
+/// The least interval between saves of data from peers, which can be fetched again.
 const SAVE_EVERY: Duration = Duration::from_secs(1);
 /// Network events handled before their results are processed.
 const BATCH: usize = 64;
@@ -108,11 +108,11 @@ pub(super) struct Session {
     pub(super) net: NetHandle,
     pub(super) clock: Clock,
     pub(super) election: ElectionReporter,
-    /// `None` for a node without custom messages.
+    /// The group's place in the frame router; `None` for a node without custom messages.
     filter: Option<FrameFilter>,
     _subscription: Subscription,
     pub(super) alerts: Alerts,
-    /// Peers, members or not, and since when.
+    /// The connected peers, members or not, each with the time of its connection.
     pub(super) connected: BTreeMap<NodeId, Instant>,
     roll_call: RollCall,
     /// The invitation, until it has admitted this node and the roster has passed the check.
@@ -128,7 +128,7 @@ pub(super) struct Session {
     peers: watch::Sender<Vec<Peer>>,
     recipients: mpsc::Sender<NodeId>,
     pub(super) last_dial: watch::Receiver<LastDial>,
-    /// As of the last flush.
+    /// The group's state as of the last flush.
     observed: Observed,
     unsaved: bool,
     saved_at: Instant,
@@ -145,7 +145,8 @@ impl Session {
         _tasks: JoinSet<()>,
         supervisor: Supervisor,
     ) {
-        let (mut batch, mut tick_at) = (Vec::new(), Instant::now() + TICK);
+        let mut batch = Vec::new();
+        let mut tick_at = Instant::now() + TICK;
         self.tick();
         while !self.stopping && self.group.standing() != Standing::Ended {
             let now = self.clock.now();
@@ -263,11 +264,14 @@ impl Session {
             return;
         }
         let path = self.file.path().display();
-        let error = self.file.save(&self.group.snapshot()).err().map(|it| format!("{path}: {it}"));
+        let error =
+            self.file.save(&self.group.snapshot()).err().map(|error| format!("{path}: {error}"));
         if let Some(error) = error.as_ref().filter(|_| self.save_error.is_none()) {
             self.alerts.report(PROBLEM, format!("The group's state cannot be saved: {error}"));
         }
-        (self.unsaved, self.save_error, self.saved_at) = (error.is_some(), error, Instant::now());
+        self.unsaved = error.is_some();
+        self.save_error = error;
+        self.saved_at = Instant::now();
     }
 
     /// The error that prevents receiving custom messages, if any.

@@ -30,7 +30,8 @@ use tracing::Instrument as _;
 
 /// The pause before a dropped check of routes is repeated.
 const RECHECK_AFTER: Duration = Duration::from_secs(1);
-/// After this many, the other parties have nearly stopped waiting for us.
+/// The most repeats of a check of routes. By then, the other parties have nearly stopped waiting
+/// for us.
 const CHECKS: u32 = 20;
 
 /// The rest of a group's work, once an asynchronous task has ended.
@@ -299,7 +300,7 @@ struct Planned {
 #[derive(Default)]
 struct CheckedPlan {
     routes: CheckedRoutes,
-    /// Those that we open, and that have passed.
+    /// The payments of the cycles that we open, and whose routes have passed the check.
     payments: BTreeMap<CycleId, Payment>,
     descriptions: BTreeMap<CycleId, Route>,
 }
@@ -309,7 +310,7 @@ struct Payment {
     hops: Vec<Hop>,
 }
 
-/// Runs on the planner's thread.
+/// Plans one round, on the planner's thread.
 fn plan_round(planner: &mut Planner, request: &PlanRequest, now_s: u64) -> Planned {
     // Without randomness amounts may repeat, which members refuse.
     let entropy = getrandom::u64().unwrap_or(now_s);
@@ -323,7 +324,7 @@ fn plan_round(planner: &mut Planner, request: &PlanRequest, now_s: u64) -> Plann
     }
 }
 
-/// Runs on the planner's thread.
+/// Describes a plan's cycles and checks those that we open, on the planner's thread.
 fn check_cycles(worker: &Worker, plan: &Plan, now_s: u64) -> CheckedPlan {
     let mut checked = CheckedPlan::default();
     for (id, cycle) in plan.identified() {
@@ -360,7 +361,7 @@ fn order(Payment { preimage, hops }: Payment, node: &NodeState) -> Order {
     }
 }
 
-/// Each topic has its own limits on size and rate.
+/// The gossip topic of a payload. Each topic has its own limits on size and rate.
 fn topic(payload: &Payload) -> Topic {
     match payload {
         Payload::Messages(messages) => match messages.first() {

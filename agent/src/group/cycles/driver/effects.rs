@@ -188,11 +188,14 @@ fn failure(why: &FailureReason) -> HopFailure {
     match why {
         FailureReason::Balance => HopFailure::Liquidity,
         FailureReason::Away => HopFailure::Offline,
-        FailureReason::Policy(policy) => HopFailure::Policy(policy.map(|it| {
+        FailureReason::Policy(policy) => HopFailure::Policy(policy.map(|reported| {
             let mut policy = FeePolicy::default();
-            (policy.base_msat, policy.ppm, policy.cltv_delta) = (it.base_msat, it.ppm, it.delta);
-            (policy.min_msat, policy.max_msat, policy.disabled) =
-                (it.min_msat, it.max_msat, it.disabled);
+            policy.base_msat = reported.base_msat;
+            policy.ppm = reported.ppm;
+            policy.cltv_delta = reported.delta;
+            policy.min_msat = reported.min_msat;
+            policy.max_msat = reported.max_msat;
+            policy.disabled = reported.disabled;
             policy
         })),
         FailureReason::Ours | FailureReason::Other(_) => HopFailure::Other,

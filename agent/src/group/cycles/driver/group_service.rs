@@ -35,7 +35,7 @@ pub(super) struct GroupService<'a> {
     pub(super) actions: VecDeque<Action>,
     /// The tasks that the service has yet to take.
     pub(super) spawned: Vec<LocalBoxFuture<'a, Option<Continuation>>>,
-    /// The same for the work that needs a poll.
+    /// The work that needs a poll, and that the service has yet to take.
     pub(super) awaiting_poll: Vec<AfterPoll>,
     /// The payments of the cycles that we may open.
     pub(super) orders: BTreeMap<CycleId, Order>,

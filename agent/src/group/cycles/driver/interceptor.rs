@@ -5,7 +5,8 @@
 use debal_cycles::{Message, NodeKey};
 use std::sync::OnceLock;
 
-/// Takes this node, the recipient (`None` for all members) and a message. Returns what is sent.
+/// Takes this node, the recipient (`None` for all members) and a message. Returns the messages to
+/// send.
 type Interceptor = Box<dyn Fn(NodeKey, Option<NodeKey>, Message) -> Vec<Message> + Send + Sync>;
 
 static INTERCEPTOR: OnceLock<Interceptor> = OnceLock::new();

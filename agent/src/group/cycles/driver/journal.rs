@@ -22,7 +22,8 @@ pub(crate) enum Error {
     Record(#[from] Reject),
 }
 
-/// Created with its first record, so that an agent which never joins a group has none.
+/// The journal on disk. Its first record creates it, so that an agent which never joins a group has
+/// none.
 pub(crate) struct Journal {
     path: PathBuf,
     open: Option<debal_store::Journal>,
@@ -46,7 +47,8 @@ impl Journal {
         Ok(recovered.records.iter().map(|bytes| Record::decode(bytes)).collect::<Result<_, _>>()?)
     }
 
-    /// Returns when the records are on disk. `snapshot` gives the state after them.
+    /// Appends the records, and returns when they are on disk. `snapshot` gives the state after
+    /// them.
     pub(super) fn write(
         &mut self,
         records: &[Record],

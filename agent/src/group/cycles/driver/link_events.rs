@@ -38,7 +38,7 @@ impl LinkEvents {
         Self { links, streams: SelectAll::new() }
     }
 
-    /// It is cancel safe.
+    /// Waits for the next event of any link. The wait is cancel safe.
     pub(super) async fn next(&mut self) -> Option<LinkEvent> {
         tokio::select! {
             Ok(()) = self.links.changed() => {

@@ -23,7 +23,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// A read that takes longer has failed.
+/// The time after which a read of the node has failed.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// After an invoice's expiry, a request to pay it can be on its way to the node for this long.
 const REQUEST_LIFETIME_S: u64 = 120;
@@ -48,7 +48,8 @@ pub(super) struct Lightning<'a> {
 /// A statement whose invoice the node has read.
 pub(super) struct CheckedStatement {
     pub(super) input: Input,
-    /// It decides between two statements that cross, and is not known outside a group.
+    /// Our node's key, which decides between two statements that cross. Outside a group, the member
+    /// does not know it.
     pub(super) own_key: NodeKey,
 }
 
@@ -61,16 +62,17 @@ impl Lightning<'_> {
     pub(super) async fn read(self, since_ms: u64) -> Result<NodeState> {
         self.in_time(Call::Read, async {
             let height = self.payer.info().await?.height;
-            let channels = self.payer.channels().await?.into_iter().map(|it| {
-                let (id, peer) = (ChannelId(it.id), it.peer.into());
-                let mut channel = ChannelState::new(id, peer, it.capacity_sat, it.local_sat);
-                channel.online = it.usable;
-                channel.pending_sat = it.htlcs().map(|htlc| htlc.sat).collect();
+            let channels = self.payer.channels().await?.into_iter().map(|own| {
+                let id = ChannelId(own.id);
+                let peer = own.peer.into();
+                let mut channel = ChannelState::new(id, peer, own.capacity_sat, own.local_sat);
+                channel.online = own.usable;
+                channel.pending_sat = own.htlcs().map(|htlc| htlc.sat).collect();
                 channel
             });
-            let forwards = self.rebates.forwards(since_ms / 1_000).await?.into_iter().map(|it| {
-                let channels = [it.channel_in, it.channel_out].map(ChannelId);
-                Forward::new(channels, [it.amount_in_msat, it.amount_out_msat], it.settled_ms)
+            let forwards = self.rebates.forwards(since_ms / 1_000).await?.into_iter().map(|row| {
+                let channels = [row.channel_in, row.channel_out].map(ChannelId);
+                Forward::new(channels, [row.amount_in_msat, row.amount_out_msat], row.settled_ms)
             });
             Ok(NodeState::new(height, channels.collect(), forwards.collect()))
         })
@@ -98,7 +100,7 @@ impl Lightning<'_> {
         Ok(channels.iter().map(own).collect())
     }
 
-    /// At least our own channels, and the public ones of `nodes`.
+    /// Reads at least our own channels, and the public ones of `nodes`.
     async fn edges_of(self, nodes: &[NodeKey]) -> Result<Vec<Edge>> {
         match self.payer.edges(nodes, &[]).await {
             Ok(Some(edges)) => Ok(edges),
@@ -122,7 +124,7 @@ impl Lightning<'_> {
         .await
     }
 
-    /// `first` says that no process has run this task before.
+    /// Runs one of the member's tasks. `first` says that no process has run it before.
     pub(super) async fn run(self, task: &Task, first: bool) -> Result<Option<Input>> {
         match *task {
             Task::ResolveCycle(id, hash) => {
@@ -277,8 +279,8 @@ impl Lightning<'_> {
     }
 }
 
-/// Nodes delete cancelled invoices. If one deleted a paid invoice, the debtor disputes the next
-/// statement and does not pay again.
+/// The input for an invoice that has ended. Nodes delete cancelled invoices. If one deleted a paid
+/// invoice, the debtor disputes the next statement and does not pay again.
 fn ended(hash: PaymentHash, state: InvoiceState) -> Option<Input> {
     match state {
         InvoiceState::Paid => Some(Input::InvoicePaid(hash)),

@@ -13,7 +13,7 @@ use tracing::Span;
 
 /// The pause between polls while a fresh consent is open.
 const POLL_FRESH: Duration = Duration::from_secs(2);
-/// The same once all open cycles are older than [`FRESH_MS`], and so probably stuck.
+/// The pause between polls once all open cycles are older than [`FRESH_MS`], and so probably stuck.
 const POLL_STUCK: Duration = Duration::from_secs(15);
 const FRESH_MS: u64 = 180_000;
 /// The pause after a failed poll, while work waits for one.
@@ -24,7 +24,7 @@ const LONGEST_RETRY: Duration = Duration::from_secs(60);
 
 /// The schedule of one of the member's tasks.
 struct Retry {
-    /// `None` while the task runs.
+    /// The time of the next run; `None` while the task runs.
     next: Option<Instant>,
     pause: Duration,
 }
@@ -47,7 +47,8 @@ pub(super) struct NodeCalls {
 }
 
 impl NodeCalls {
-    /// The journal's `tasks` count as begun, since an earlier process may have run them.
+    /// Schedules the journal's `tasks`. They count as begun, since an earlier process may have run
+    /// them.
     pub(super) fn resume(tasks: Vec<Task>) -> Self {
         let now = Instant::now();
         Self {
@@ -161,7 +162,8 @@ impl Service<'_> {
         }
     }
 
-    /// `input` is `None` while the node has no certain result; the task then runs again.
+    /// Applies a task's result. `input` is `None` while the node has no certain result; the task
+    /// then runs again.
     pub(super) fn finish_task(&mut self, task: &Task, input: Option<Input>) -> Result {
         if let Some(retry) = self.calls.tasks.get_mut(task) {
             retry.next = Some(Instant::now() + retry.pause);
@@ -180,7 +182,8 @@ impl Service<'_> {
         }
     }
 
-    /// A creditor repeats its statement, so one that arrives during its last check is dropped.
+    /// Has the node decode a statement's invoice. A creditor repeats its statement, so one that
+    /// arrives during its last check is dropped.
     pub(super) fn check_statement(&mut self, creditor: NodeKey, statement: Statement) {
         if !self.calls.checking.insert(creditor) {
             return;

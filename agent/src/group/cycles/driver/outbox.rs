@@ -12,7 +12,7 @@ const PER_PAYLOAD: usize = 24;
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Destination {
     group: GroupId,
-    /// `None` for all members.
+    /// The recipient; `None` for all members.
     member: Option<NodeKey>,
 }
 
@@ -21,7 +21,8 @@ struct Destination {
 pub(super) struct Outbox(BTreeMap<Destination, Vec<Message>>);
 
 impl Outbox {
-    /// Without a group, the message is dropped.
+    /// Queues a message for one member of a group, or for all. Without a group, the message is
+    /// dropped.
     pub(super) fn push(
         &mut self,
         group: Option<GroupId>,
@@ -54,7 +55,8 @@ impl Service<'_> {
         }
     }
 
-    /// An account belongs to no group, so its messages take the best way to the node.
+    /// Sends a message about rebates. An account belongs to no group, so its messages take the best
+    /// route to the node.
     pub(super) fn send_billing(&self, to: NodeKey, message: Message) {
         let Ok(payload) = Message::encode(&interceptor::outgoing(self.me(), Some(to), message))
         else {

@@ -27,7 +27,7 @@ const TURN: Duration = Duration::from_millis(200);
 #[derive(Clone, Default)]
 struct NodeGraph {
     version: u64,
-    /// They include the node's own private channels.
+    /// The graph's channels, including the node's own private ones.
     edges: Arc<Vec<Edge>>,
     aliases: Arc<BTreeMap<NodeKey, String>>,
     /// The node's announced channels.
@@ -61,13 +61,13 @@ pub(super) struct Worker {
 type Job = Box<dyn FnOnce(&mut Worker, u64) + Send>;
 
 pub(super) struct Planning {
-    /// One for each group that the node enters.
+    /// Hands the thread a worker for each group that the node enters.
     workers: mpsc::UnboundedSender<Worker>,
     graph: watch::Sender<NodeGraph>,
 }
 
 impl Planning {
-    /// The thread ends when this and all its planners are dropped.
+    /// Starts the thread, which ends when this value and all its planners are dropped.
     pub(super) fn start(supervisor: &Supervisor) -> Self {
         let (workers, mut added) = mpsc::unbounded_channel::<Worker>();
         let started = supervisor.spawn_thread(Task::Planner, async move || {
@@ -267,7 +267,8 @@ impl Worker {
         }
     }
 
-    /// A plan goes to all members, so the planner must not know a private channel by its own id.
+    /// Indexes the graph with a group's private channels. A plan goes to all members, so the
+    /// planner must not know a private channel by its own id.
     fn index(&self, private: &PrivateGraph) -> IndexedGraph {
         let NodeGraph { edges, public, .. } = self.graph.borrow().clone();
         let me = self.me.into();

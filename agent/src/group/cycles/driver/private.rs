@@ -42,8 +42,9 @@ impl Service<'_> {
 }
 
 impl GroupService<'_> {
-    /// Publishes our descriptions when they are due, and follows the channels that count. It must
-    /// precede everything that could name one, and so takes the newest roster itself (U4).
+    /// Publishes our descriptions when they are due, and follows the channels that count. This call
+    /// must precede everything that could name such a channel, and so takes the newest roster
+    /// itself (U4).
     pub(super) fn update_private_channels(&mut self) {
         let policy = self.policy;
         let newest = policy.groups.get(self.group.link.slot());

@@ -11,14 +11,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// A channel is kept for this long after it last counted.
 const KEPT_MS: u64 = 90 * 86_400_000;
-/// Beyond this number the oldest are dropped.
+/// The most channels that are kept. Beyond that, the oldest are dropped.
 const CHANNELS: usize = 4_096;
 
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
 struct Known {
     channel: AgreedChannel,
     own_id: Option<ChannelId>,
-    /// `None` while it counts.
+    /// When the channel ceased to count; `None` while it counts.
     ended_ms: Option<u64>,
 }
 
@@ -28,7 +28,8 @@ pub(super) struct RebateChannels {
 }
 
 impl RebateChannels {
-    /// A missing or damaged file costs only the routes to former members.
+    /// Reads the stored channels. A missing or damaged file costs only the routes to former
+    /// members.
     pub(super) fn open(file: PathBuf) -> Self {
         let known = std::fs::read(&file).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
         Self { file, known: Mutex::new(known.unwrap_or_default()) }

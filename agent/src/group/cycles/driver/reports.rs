@@ -160,7 +160,8 @@ impl GroupService<'_> {
         }
     }
 
-    /// A plan carries no reason, but every member has the offers from which it was made.
+    /// Has our own planner explain an empty or slow plan. A plan carries no reason, but every
+    /// member has the offers from which it was made.
     fn explain(&mut self, plan: &Plan) {
         let epoch = plan.epoch;
         let Some(leader) = self.leader_of(epoch) else { return };

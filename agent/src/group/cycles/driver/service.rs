@@ -34,7 +34,8 @@ use tokio::time::{MissedTickBehavior, interval};
 use tracing::Instrument as _;
 
 const TICK: Duration = Duration::from_millis(250);
-/// Outside a group, accounts still age and the clock can still be corrected.
+/// The pause between ticks outside a group, where accounts still age and the clock can still be
+/// corrected.
 const IDLE_TICK: Duration = Duration::from_secs(60);
 
 pub(super) struct Parts {
@@ -86,7 +87,7 @@ pub(super) struct Service<'a> {
     feed: Feed,
     supervisor: Supervisor,
     pub(super) groups: BTreeMap<GroupId, GroupService<'a>>,
-    /// Its thread starts with the first group.
+    /// The planners' thread, which starts with the first group.
     planning: Option<Planning>,
     pending: FuturesUnordered<LocalBoxFuture<'a, Done>>,
     /// The cycles whose payments this process is sending.
@@ -94,7 +95,7 @@ pub(super) struct Service<'a> {
     pub(super) calls: NodeCalls,
 }
 
-/// Runs until it is stopped or the journal fails.
+/// Runs the service until it is stopped or the journal fails.
 pub(super) async fn run(parts: Parts, mut commands: mpsc::Receiver<Command>) {
     let Parts {
         policy,
@@ -303,7 +304,7 @@ impl<'a> Service<'a> {
         }
     }
 
-    /// A node outside the groups can only settle its account.
+    /// Takes a payload from outside the groups, whose sender can only settle its account.
     fn receive_direct(&mut self, Inbound { from, payload }: Inbound) -> Result {
         for message in Message::decode(&payload).unwrap_or_default().into_iter().filter(is_billing)
         {

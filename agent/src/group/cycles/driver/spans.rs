@@ -18,7 +18,7 @@ pub(super) fn cycle(group: Option<GroupId>, epoch: Option<u64>, id: CycleId) -> 
 }
 
 impl Service<'_> {
-    /// The group and the epoch are omitted once the member has forgotten them.
+    /// The span of a cycle. The group and the epoch are omitted once the member has forgotten them.
     pub(super) fn cycle_span(&self, id: CycleId) -> Span {
         let state = self.policy.state();
         cycle(state.member.group_of(id), state.member.epoch_of(id), id)

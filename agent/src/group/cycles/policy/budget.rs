@@ -29,7 +29,8 @@ impl CyclePolicy {
     /// Runs `act` with the member's conditions up to date, and books what it reserves. The approval
     /// queue stays locked throughout, so no other method can reserve the same budget.
     pub(crate) fn with_budget<T>(&self, act: impl FnOnce(&mut State) -> T) -> T {
-        let (policy, now_ms) = (self.approvals.policy(), clock::unix_ms());
+        let policy = self.approvals.policy();
+        let now_ms = clock::unix_ms();
         let mut conditions = Conditions::default();
         conditions.paused = self.approvals.is_paused() || *self.stop.borrow();
         conditions.read_only = self.is_read_only();
@@ -56,8 +57,8 @@ impl CyclePolicy {
             (conditions.budget_msat, refilling) = mirror(book, &state);
             if let Some(pass) = &state.pass {
                 let offers = pass.offers.peers.iter();
-                let busy =
-                    offers.filter(|(_, it)| it.channels.iter().any(|id| refilling.contains(&id.0)));
+                let busy = offers
+                    .filter(|(_, offer)| offer.channels.iter().any(|id| refilling.contains(&id.0)));
                 conditions.busy =
                     busy.map(|(peer, _)| *peer).chain(state.held.values().copied()).collect();
             }
@@ -89,8 +90,10 @@ fn allowance(book: &Book, policy: &Policy, now_s: u64) -> (u64, BTreeSet<u64>) {
     // An approved price is set aside for cycles, so it does not count against them.
     let mut others = book.clone();
     let (approved, refilling): (Vec<_>, Vec<_>) =
-        book.reservations().partition(|it| it.method == Method::Cycle);
-    approved.iter().for_each(|it| others.finish(it.id, debal_liquidity::Outcome::Released, now_s));
+        book.reservations().partition(|reserved| reserved.method == Method::Cycle);
+    approved
+        .iter()
+        .for_each(|reserved| others.finish(reserved.id, debal_liquidity::Outcome::Released, now_s));
     let left = others.remaining(&policy.limits, Method::Cycle, "", now_s);
-    (left.msat, refilling.iter().map(|it| it.channel).collect())
+    (left.msat, refilling.iter().map(|reserved| reserved.channel).collect())
 }

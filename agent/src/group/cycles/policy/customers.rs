@@ -14,7 +14,8 @@ use futures::{TryStreamExt as _, future};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// More than a member consents to between two passes of the fee rules.
+/// The failed cycles that are kept: more than a member consents to between two passes of the fee
+/// rules.
 const FAILED_CYCLES_KEPT: usize = 4_096;
 
 /// The outgoing amounts of cycles that we were to forward and that rolled back. One that failed on
@@ -38,7 +39,8 @@ impl FailedCycles {
 impl CyclePolicy {
     /// Whether a failed forward of this amount was a cycle. Its tag makes a cycle's amount rare.
     fn is_failed_cycle(&self, msat: i64) -> bool {
-        let (state, msat) = (self.state(), msat.unsigned_abs());
+        let state = self.state();
+        let msat = msat.unsigned_abs();
         let mut forwarded = state.member.in_flight().filter(|attempt| !attempt.is_opener());
         state.failed.0.contains(&msat) || forwarded.any(|attempt| attempt.amounts_msat[1] == msat)
     }
@@ -74,7 +76,7 @@ impl FeeNode for CustomerForwards {
     }
     async fn state(&self, now_s: i64, needs: &Needs) -> Result<NodeState, NodeError> {
         let mut state = self.node.state(now_s, needs).await?;
-        state.node.failed_forwards.retain(|it| !self.cycles.is_failed_cycle(it.amt_msat));
+        state.node.failed_forwards.retain(|forward| !self.cycles.is_failed_cycle(forward.amt_msat));
         Ok(state)
     }
     async fn opening_fee(&self, channel: &Channel) -> Result<Option<i64>, NodeError> {
@@ -120,9 +122,10 @@ impl FeeNode for CustomerForwards {
         self.node.keeps_failures()
     }
     async fn failures(&self) -> Result<Failures, NodeError> {
-        let (failures, cycles) = (self.node.failures().await?, Arc::clone(&self.cycles));
-        Ok(Box::pin(
-            failures.try_filter(move |it| future::ready(!cycles.is_failed_cycle(it.amount_msat))),
-        ))
+        let failures = self.node.failures().await?;
+        let cycles = Arc::clone(&self.cycles);
+        Ok(Box::pin(failures.try_filter(move |forward| {
+            future::ready(!cycles.is_failed_cycle(forward.amount_msat))
+        })))
     }
 }

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 pub(crate) struct GroupState {
-    /// Only the driver's thread gives it inputs.
+    /// The group's state machine. Only the driver's thread gives it inputs.
     pub(crate) participant: Participant,
     /// The summary that was last published.
     pub(crate) published: Option<Summary>,

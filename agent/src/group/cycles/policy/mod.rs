@@ -127,7 +127,7 @@ impl CyclePolicy {
         self.state().member.in_group(group, act)
     }
 
-    /// Empty for a group that the driver has not begun to run.
+    /// A group's state, which is empty if the driver has not begun to run that group.
     pub(super) fn group_state(&self, id: GroupId) -> SharedGroupState {
         self.state().groups.get(&id).cloned().unwrap_or_default()
     }

@@ -44,7 +44,7 @@ impl OfferLimits {
     }
 }
 
-/// What a pass was given, as far as that can change while it runs.
+/// The inputs of a pass that can change while it runs.
 #[derive(Clone)]
 pub(super) struct PassInputs {
     pub(super) limits: OfferLimits,
@@ -61,14 +61,14 @@ pub(crate) struct Pass {
 }
 
 impl Pass {
-    /// Whether it knew all the private channels that we now share with a group.
+    /// Whether the pass knew all the private channels that we now share with a group.
     pub(crate) fn covers(&self, group: &GroupState) -> bool {
         group.private().own_names.keys().all(|own| self.inputs.private.contains(own))
     }
 }
 
-/// All that a group's offers depend on. It is compared by value, so that a change which concerns
-/// only another ring leaves them in force.
+/// All that a group's offers depend on. The basis is compared by value, so that a change which
+/// concerns only another ring leaves the offers in force.
 struct OfferBasis {
     policy: Arc<Policy>,
     limits: OfferLimits,
@@ -76,7 +76,8 @@ struct OfferBasis {
     access: BTreeMap<NodeKey, Access>,
 }
 
-/// `Policy::members` has the nodes of all groups, and the standings cover this group's.
+/// A copy of the policy without its `members`. That field has the nodes of all groups, and the
+/// standings cover this group's.
 fn without_members(policy: &Policy) -> Policy {
     let mut policy = policy.clone();
     policy.members.clear();
@@ -120,7 +121,7 @@ impl CyclePolicy {
         offers.flat_map(|(_, offer)| &offer.channels).map(|channel| channel.0).collect()
     }
 
-    /// `None` if the node does not lend.
+    /// The limits of our loans in a group; `None` if the node does not lend.
     pub(crate) fn lending_limits(&self, group: &JoinedGroup, pass: &Pass) -> Option<LendingLimits> {
         let mut limits = pass.offers.lending.clone()?;
         let trust = &self.trust;
@@ -159,7 +160,8 @@ pub(crate) struct Offering<'a> {
     pub(super) policy: &'a CyclePolicy,
     /// The pass that the member's offers come from.
     pub(super) offered: Option<Arc<Pass>>,
-    /// `None` without offers or loans. A refresh renews the basis.
+    /// The settings behind the offers in force; `None` without offers or loans. A refresh renews
+    /// them.
     basis: Option<OfferBasis>,
     /// The channels that have bids in our summary.
     pub(super) bidding: BTreeSet<u64>,
@@ -256,7 +258,8 @@ impl<'a> Offering<'a> {
         offers
     }
 
-    /// Ends the offers that the operator's settings no longer allow. It precedes every plan.
+    /// Ends the offers that the operator's settings no longer allow. This check precedes every
+    /// plan.
     pub(crate) fn withdraw_outdated(&mut self, group: &JoinedGroup) {
         let Some(mut basis) = self.basis.take() else { return };
         let policy = self.policy.approvals.policy();

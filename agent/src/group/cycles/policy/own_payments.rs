@@ -36,10 +36,12 @@ impl CyclePolicy {
         self.with_budget(|state| {
             let peers = state.pass.iter().flat_map(|pass| &pass.offers.peers);
             let peer = peers
-                .filter(|it| it.1.channels.contains(&ChannelId(channel)))
-                .map(|it| *it.0)
+                .filter(|(_, offer)| offer.channels.contains(&ChannelId(channel)))
+                .map(|(peer, _)| *peer)
                 .next();
-            let refills = |it: &Attempt| Some(it.peers[0]) == peer || it.channels[0].0 == channel;
+            let refills = |attempt: &Attempt| {
+                Some(attempt.peers[0]) == peer || attempt.channels[0].0 == channel
+            };
             if state.member.in_flight().any(refills) {
                 return Err(Reason::InProgress(MethodKind::Cycle));
             }

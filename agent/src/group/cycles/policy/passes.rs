@@ -48,8 +48,8 @@ impl CyclePolicy {
         (!groups.is_empty()).then(|| fresh.cycle_mode())
     }
 
-    /// Tells the budget what cycles have paid for, so that it is not sold for less, and tells the
-    /// manager's policy whom the goal covers.
+    /// Tells the budget which balance cycles have paid for, so that it is not sold for less, and
+    /// tells the manager's policy whom the goal covers.
     pub(crate) fn prepare_pass(&self) {
         // A budget that cannot be written fails the pass.
         let _ = self.approvals.update(|book| note_cycle_purchases(book, &self.state().member));
@@ -88,8 +88,12 @@ impl CyclePolicy {
         // No turn ends once the service has stopped, so needs must not wait for one.
         terms.has_partners &= state.failure.is_none();
         let recent = state.member.committed_since(0).chain(state.member.in_flight());
-        let cost = |it: &Attempt| {
-            (it.peers[0], it.started_ms / 1_000, u64::try_from(it.cost_msat()).unwrap_or(0))
+        let cost = |attempt: &Attempt| {
+            (
+                attempt.peers[0],
+                attempt.started_ms / 1_000,
+                u64::try_from(attempt.cost_msat()).unwrap_or(0),
+            )
         };
         terms.costs = recent.map(cost).collect();
         Some(terms)

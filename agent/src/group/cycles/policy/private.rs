@@ -19,7 +19,7 @@ pub(crate) struct OwnChannel {
     pub(crate) id: ChannelId,
     pub(crate) name: ChannelId,
     peer: NodeKey,
-    /// `None` until our policy for it has been read.
+    /// The channel as the members would see it; `None` until our policy for it has been read.
     description: Option<Description>,
 }
 

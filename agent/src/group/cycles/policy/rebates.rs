@@ -7,7 +7,7 @@ use debal_liquidity::Mode;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
-/// Less is never billed.
+/// The least amount that is billed.
 const MIN_PAYMENT_MSAT: u64 = 1_000;
 
 /// Why an account is not settled.
@@ -25,7 +25,8 @@ pub(crate) enum Unsettled {
     Offline,
     #[error("the payment found no route within its fee limit and the budget")]
     NoRoute,
-    /// With a member of the group, whose cycles can open the account again at any moment.
+    /// The payment is under way with a member of the group, whose cycles can open the account again
+    /// at any moment.
     #[error("the payment has not completed yet; see `debal events`")]
     Pending,
     #[error("its agent responds, but the payment has not completed; see `debal events`")]
@@ -36,13 +37,15 @@ const fn is_payable(balance: &Balance) -> bool {
     balance.net_msat.unsigned_abs() >= MIN_PAYMENT_MSAT
 }
 
-/// Long enough that a member cannot grind a node key with another's id.
+/// The id by which the operator approves a debt. Its length keeps a member from grinding a node key
+/// with another's id.
 pub(crate) fn approval_id(creditor: NodeKey) -> String {
     format!("rebate-{:.20}", creditor.to_string())
 }
 
 impl CyclePolicy {
-    /// Only a mode that the operator has set stops rebates: debts outlive the membership.
+    /// Whether the node neither bills nor pays. Only a mode that the operator has set stops
+    /// rebates, because debts outlive the membership.
     pub(super) fn is_read_only(&self) -> bool {
         self.groups.config().cycle_mode() == Mode::Observe
     }

@@ -13,9 +13,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The time that each lower key gets. It covers that agent's random delay and its payment.
+/// The time that each lower key gets, which covers that agent's random delay and its payment.
 const TURN_S: u64 = 30;
-/// No number of agents that only observe delays a payment by more turns.
+/// The most turns by which other agents delay a payment, however many of them only observe.
 const MAX_TURNS: usize = 10;
 /// The node's balances show a payment after this time.
 const CREDIT_S: u64 = 10;
@@ -59,12 +59,12 @@ pub(crate) struct Pause {
 /// The most that a proposal may move now.
 struct Allowance {
     sat: u64,
-    /// Why it is not more, for `debal why`.
+    /// Why the allowance is not higher, for `debal why`.
     cause: &'static str,
 }
 
 impl Allowance {
-    /// `turns` are those of the proposal's channels that are short.
+    /// The largest allowance among the `turns` of the proposal's channels that are short.
     fn of(turns: &[Turn]) -> Self {
         const REDUCED: &str =
             "without a group, the ring's agents move only enough to end a request";
@@ -94,7 +94,7 @@ struct Record {
     paused_until_s: u64,
 }
 
-/// All times are seconds since the agent's start.
+/// The payments for each channel. All times are seconds since the agent's start.
 #[derive(Default)]
 pub(super) struct Turns {
     records: BTreeMap<u64, Record>,
@@ -144,7 +144,8 @@ impl Turns {
         }
     }
 
-    /// A shortage that has ended waits for its turn again when it returns.
+    /// Ends the waits of channels that are no longer short, so that a shortage which returns waits
+    /// for its turn again.
     fn end_shortages(&mut self, is_short: impl Fn(u64) -> bool) {
         for (_, record) in self.records.iter_mut().filter(|(channel, _)| !is_short(**channel)) {
             record.short_since_s = None;
@@ -232,7 +233,7 @@ impl CyclePolicy {
         pauses
     }
 
-    /// `None` for a proposal that concerns no such ring.
+    /// The most that a proposal may move now; `None` if it concerns no ring that takes turns.
     fn allowance(&self, proposal: &Proposal, pauses: &mut Vec<Pause>) -> Option<Allowance> {
         if proposal.quote.method != Method::Circular || proposal.need.origin != Origin::Target {
             return None;
@@ -302,7 +303,7 @@ impl CyclePolicy {
             .filter(|_| self.groups.assignment().home(peer).is_none())
     }
 
-    /// As of the last pass.
+    /// Our channels with these ids, as of the last pass.
     pub(super) fn own_channels(&self, ids: &[u64]) -> Vec<Channel> {
         let found = self.approvals.picture(|pass| {
             let channels = pass.channels.iter().map(|(channel, _)| channel);

@@ -14,7 +14,7 @@ pub(crate) struct BidResult {
     pub(crate) channels: Vec<ChannelId>,
     pub(crate) amount_sat: u64,
     pub(crate) price_ppm: u32,
-    /// By cycles that have settled or are in flight.
+    /// The amount of the cycles that have settled or are in flight.
     pub(crate) served_sat: u64,
     /// The bid that the cheapest cycle needed; `None` if there was no cycle at any price.
     pub(crate) needed_ppm: Option<u32>,

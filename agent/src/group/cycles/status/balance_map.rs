@@ -9,11 +9,11 @@ use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Instant;
 
-/// Two days of epochs at the default length.
+/// The samples that are kept: two days of epochs at the default length.
 const SAMPLES: usize = 288;
 /// The changes within this time make one sample.
 const SAMPLE_MS: u64 = 10_000;
-/// No answer to our loans is expected sooner.
+/// The least time in which a member can answer our loans.
 const ROUND_TRIP_MS: u64 = 2_000;
 /// The members' loans for one plan arrive within this time of each other.
 const ANSWER_MS: u64 = 20_000;
@@ -25,14 +25,14 @@ const CAUSE_PERCENT: u64 = 5;
 struct Figure {
     loan: Loan,
     at_ms: u64,
-    /// Known only for our own channels.
+    /// The unrounded balance, which is known only for our own channels.
     exact_sat: Option<u64>,
     /// Whether the member had any request at that time.
     has_request: bool,
 }
 
 impl Figure {
-    /// A loan's balance is rounded down.
+    /// The best estimate of the balance, because a loan's balance is rounded down.
     fn local_sat(&self) -> u64 {
         let estimate_sat = self.loan.local_sat.midpoint(self.loan.highest_local_sat());
         self.exact_sat.unwrap_or(estimate_sat).min(self.loan.capacity_sat)
@@ -52,7 +52,7 @@ pub(super) struct OwnBalance {
 /// The newest figure of the channels between two of the group's nodes.
 #[derive(Clone, Copy)]
 pub(super) struct SharedBalance {
-    /// The member that has published it, and its peer.
+    /// The member that has published the figure, and its peer.
     pub(super) ends: [NodeKey; 2],
     pub(super) capacity_sat: u64,
     pub(super) local_sat: u64,
@@ -64,15 +64,15 @@ pub(super) struct SharedBalance {
 /// A member's channels as it last published them.
 #[derive(Default)]
 struct Published {
-    /// By channel: the first of those with the same peer.
+    /// For each channel, the first of the member's channels with the same peer.
     first_parallel: BTreeMap<ChannelId, ChannelId>,
-    /// By that first channel.
+    /// The balance with each peer, under the first channel with that peer.
     figures: BTreeMap<ChannelId, Figure>,
     /// The other end of each channel, by our graph.
     peers: BTreeMap<ChannelId, NodeKey>,
-    /// When its last loans arrived.
+    /// When the member's last loans arrived.
     loans_ms: Option<u64>,
-    /// The same for the loans before those.
+    /// When the member's loans before the last ones arrived.
     earlier_loans_ms: Option<u64>,
 }
 
@@ -80,7 +80,7 @@ struct Published {
 #[derive(Clone, Copy)]
 struct Link {
     member: NodeKey,
-    /// `None` for a peer that is neither a member nor listed.
+    /// The other end; `None` for a peer that is neither a member nor listed.
     peer: Option<NodeKey>,
     figure: Figure,
     /// Whether the member's figures add up to its total.
@@ -120,7 +120,8 @@ impl NetworkMap {
         self.has_changed = true;
     }
 
-    /// A peer without a loan keeps its last figure, which then shows its age.
+    /// Takes the figures of a member's loans. A peer without a loan keeps its last figure, which
+    /// then shows its age.
     pub(crate) fn note_loans(&mut self, member: NodeKey, lending: &Lending, now_ms: u64) {
         let published = self.members.entry(member).or_default();
         published.earlier_loans_ms = published.loans_ms.replace(now_ms);
@@ -151,7 +152,8 @@ impl NetworkMap {
         sent_ms.any(|own_ms| their_ms + ANSWER_MS < own_ms && own_ms + ROUND_TRIP_MS < now_ms)
     }
 
-    /// Also forgets the figures of closed channels, which a silent member would never withdraw.
+    /// Takes the graph's channels, and forgets the figures of closed ones, which a silent member
+    /// would never withdraw.
     pub(super) fn note_graph(&mut self, channels: impl Iterator<Item = [NodeKey; 2]>) {
         let graph: BTreeSet<_> = channels.map(|[one, other]| pair(one, other)).collect();
         let closed = &self.graph - &graph;
@@ -163,7 +165,7 @@ impl NetworkMap {
         }
     }
 
-    /// Empty until the graph has been read.
+    /// The pairs of nodes that have a channel; empty until the graph has been read.
     pub(super) const fn graph(&self) -> &BTreeSet<[NodeKey; 2]> {
         &self.graph
     }
@@ -186,7 +188,7 @@ impl NetworkMap {
         newest_by_pair(&published).iter().filter_map(balance).collect()
     }
 
-    /// A cycle also moves the balances of a member that it passes as a paid hop.
+    /// Moves the balances along a cycle, also those of a member that it passes as a paid hop.
     pub(crate) fn note_cycle(&mut self, cycle: &Cycle, now_ms: u64) {
         self.last_cycle_ms = Some(now_ms);
         for (into, out) in cycle.hops.iter().zip(cycle.hops.iter().cycle().skip(1)) {
@@ -272,10 +274,11 @@ impl NetworkMap {
         }
     }
 
-    /// `None` before the first summary, or without a channel among the group's nodes.
+    /// The network for the status; `None` before the first summary, or without a channel among the
+    /// group's nodes.
     ///
-    /// Our `own` balances show what no loan does yet: a drain within the epoch, or a channel that
-    /// is not shared.
+    /// Our `own` balances show changes that no loan does yet: a drain within the epoch, or a
+    /// channel that is not shared.
     pub(super) fn status(
         &self,
         group: &JoinedGroup,

@@ -40,15 +40,15 @@ pub(super) struct RingView<'a> {
     pub(super) progress: ListProgress,
     /// The members and the listed nodes.
     pub(super) nodes: BTreeSet<NodeKey>,
-    /// Ours with them.
+    /// Our channels with `nodes`.
     pub(super) channels: Vec<Channel>,
-    /// `None` before the first pass.
+    /// Our node's key; `None` before the first pass.
     pub(super) me: Option<NodeKey>,
     lends: bool,
 }
 
 impl<'a> RingView<'a> {
-    /// `None` for a membership that gets no verdict.
+    /// Reads a ring's present state; `None` for a membership that gets no verdict.
     pub(super) fn new(status: &'a Status, link: &'a GroupLink) -> Option<Self> {
         let role = link.role().borrow().clone();
         let lends = status.groups.config().goal == Goal::Balance;
@@ -114,7 +114,7 @@ impl<'a> RingView<'a> {
         Duration::from_millis(epoch_ms.unwrap_or(DEFAULT_EPOCH_MS))
     }
 
-    /// `None` without any.
+    /// The nodes' aliases as a sorted list; `None` without any node.
     fn names(&self, nodes: impl Iterator<Item = NodeKey>) -> Option<String> {
         let mut names: Vec<String> = nodes.map(|node| self.status.alias(node)).collect();
         names.sort();
@@ -241,7 +241,7 @@ impl<'a> RingView<'a> {
         self.nodes.iter().map(|node| (*node, self.status.alias(*node))).collect()
     }
 
-    /// `names` has the aliases of the ring's nodes.
+    /// Puts a shortage into words. `names` has the aliases of the ring's nodes.
     pub(super) fn describe(&self, shortage: Shortage, names: &BTreeMap<NodeKey, String>) -> String {
         let Shortage { ends, percent, age } = shortage;
         let name = |node| names.get(&node).cloned().unwrap_or_else(|| member_name(None, node));
@@ -328,7 +328,8 @@ impl<'a> RingView<'a> {
         Some(Finding::new(RingCause::MissingAgents, reason).with_remedy(remedy))
     }
 
-    /// Paid cycles wait for the next epoch, so with missing agents an empty plan proves nothing.
+    /// The cause of the last plan's lack of cycles. Paid cycles wait for the next epoch, so with
+    /// missing agents an empty plan proves nothing.
     fn empty_plan(&self) -> Option<Finding> {
         let group = self.group.as_ref().filter(|_| self.progress.silent.is_empty())?;
         let reason = self.status.group_record(group.view.id).lock().empty_reason.clone()?;

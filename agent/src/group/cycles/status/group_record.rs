@@ -14,13 +14,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 #[derive(Default)]
 pub(crate) struct GroupRecord {
-    /// Whether the last plan had a cycle for anybody.
+    /// Whether the last plan had no cycle for anybody.
     pub(super) plan_was_empty: bool,
-    /// Whether a member has refreshed its loans since.
+    /// Whether a member has refreshed its loans since the last plan.
     pub(super) awaits_plan: bool,
-    /// Why it had none, by our own graph.
+    /// Why the last plan had no cycle, by our own graph.
     pub(crate) empty_reason: Option<EmptyPlan>,
-    /// The limits that kept it from doing a correction within the epoch.
+    /// The limits that kept the last plan from doing a correction within the epoch.
     pub(super) slowing_limits: Vec<Limit>,
     /// The epoch of the last plan.
     pub(super) plan_epoch: Option<u64>,
@@ -28,7 +28,7 @@ pub(crate) struct GroupRecord {
     /// The amounts that this epoch's cycles have borrowed, by lender and channel.
     pub(super) borrowed_sat: BTreeMap<(NodeKey, ChannelId), u64>,
     pub(crate) network: NetworkMap,
-    /// What became of our bids in the group's last turn.
+    /// The results of our bids in the group's last turn.
     pub(crate) bids: Vec<BidResult>,
 }
 

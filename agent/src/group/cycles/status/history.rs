@@ -17,9 +17,11 @@ const TOTALS_MS: u64 = 30 * DAY_MS;
 
 pub(crate) struct Books(HistoryWriter);
 
-/// Both amounts are net of rebates, so their difference is the cost.
+/// A committed cycle as a row of the history. Both amounts are net of rebates, so their difference
+/// is the cost.
 fn moved(attempt: &Attempt) -> MoveRow {
-    let ([into, out], [in_msat, _]) = (attempt.channels, attempt.amounts_msat);
+    let [into, out] = attempt.channels;
+    let [in_msat, _] = attempt.amounts_msat;
     MoveRow {
         transfer_id: attempt.id.to_string(),
         kind: MoveKind::Cycle,
@@ -32,15 +34,16 @@ fn moved(attempt: &Attempt) -> MoveRow {
 }
 
 impl Books {
-    /// Also writes the moves that a crash kept from the history.
+    /// Opens the books, and writes the moves that a crash kept from the history.
     pub(crate) fn open(history: HistoryWriter, member: &Member) -> Self {
         member.committed_since(0).for_each(|attempt| history.insert(&moved(attempt)));
         Self(history)
     }
 
-    /// Also writes the entries of the commits that a crash kept from the history.
+    /// Restores the log, and writes the entries of the commits that a crash kept from the history.
     pub(crate) fn read(&self, member: &Member) -> Log {
-        let (mut log, now_ms) = (Log::default(), clock::unix_ms());
+        let mut log = Log::default();
+        let now_ms = clock::unix_ms();
         let since_ms = now_ms.saturating_sub(TOTALS_MS);
         let span = since_ms..now_ms.saturating_add(DAY_MS);
         let mut committed = BTreeSet::new();

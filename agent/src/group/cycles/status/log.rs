@@ -54,7 +54,7 @@ impl Log {
     /// Takes an entry that had ended before the agent started.
     pub(super) fn restore(&mut self, entry: Entry) {
         // A stuck cycle is stored again when it ends.
-        self.entries.retain(|it| it.outcome != Stage::Stuck || it.id != entry.id);
+        self.entries.retain(|known| known.outcome != Stage::Stuck || known.id != entry.id);
         add_to_totals(&mut self.totals, &entry);
         self.push(entry.with_true_scorer());
     }
@@ -184,7 +184,7 @@ impl Log {
         peers.into_iter().map(str::to_owned).collect()
     }
 
-    /// A cycle of an earlier process has no entry yet.
+    /// The entry of one of our cycles. A cycle of an earlier process gets its entry here.
     fn of(&mut self, attempt: &Attempt) -> Option<&mut Entry> {
         if self.find(attempt.id).is_none() {
             self.push(Entry::new(attempt.id, attempt.epoch, &attempt.cycle, attempt.party.node));
@@ -194,21 +194,25 @@ impl Log {
         Some(entry)
     }
 
-    /// A cycle of an earlier epoch that has no report and holds nothing of ours was never sent.
-    /// Returns the rolled-back cycles whose report has not come, to be stored without it.
+    /// Marks as refused each cycle of an earlier epoch that has no report and holds nothing of
+    /// ours, because it was never sent. Returns the rolled-back cycles whose report has not come,
+    /// to be stored without it.
     pub(crate) fn expire(&mut self, view: &GroupView, member: &Member) -> Vec<Entry> {
         let group = view.id.to_string();
-        let open: Vec<String> = member.in_flight().map(|it| it.id.to_string()).collect();
+        let open: Vec<String> = member.in_flight().map(|attempt| attempt.id.to_string()).collect();
         let old = |entry: &Entry| {
             entry.is_in(&group)
                 && entry.epoch.saturating_add(1) < view.epoch
                 && !open.contains(&entry.id)
         };
-        for entry in self.entries.iter_mut().filter(|it| it.outcome == Stage::Pending && old(it)) {
+        for entry in
+            self.entries.iter_mut().filter(|entry| entry.outcome == Stage::Pending && old(entry))
+        {
             entry.outcome = Stage::Refused;
             entry.reason = Some("no report from the member that sends the cycle".to_owned());
         }
-        let take = |it: &mut Entry| std::mem::take(&mut it.awaits_report).then(|| it.clone());
+        let take =
+            |entry: &mut Entry| std::mem::take(&mut entry.awaits_report).then(|| entry.clone());
         let unreported: Vec<Entry> = self.entries.iter_mut().filter_map(take).collect();
         unreported.iter().for_each(|entry| add_to_totals(&mut self.totals, entry));
         unreported
@@ -218,7 +222,8 @@ impl Log {
         entry.inspect(|entry| add_to_totals(&mut self.totals, entry))
     }
 
-    /// A leader can name this node in any number of cycles, so only those that bound it are stored.
+    /// Takes an opener's report. A leader can name this node in any number of cycles, so only those
+    /// that bound it are stored.
     fn reported(
         &mut self,
         id: CycleId,
@@ -255,8 +260,10 @@ impl Log {
     fn committed(&mut self, attempt: &Attempt) -> Noted {
         let Some(entry) = self.of(attempt) else { return Noted::default() };
         let cost_msat = attempt.cost_msat();
-        (entry.outcome, entry.reason) = (Stage::Committed, None);
-        (entry.cost_msat, entry.lone_cost_msat) = (Some(cost_msat), attempt.lone_cost_msat);
+        entry.outcome = Stage::Committed;
+        entry.reason = None;
+        entry.cost_msat = Some(cost_msat);
+        entry.lone_cost_msat = attempt.lone_cost_msat;
         entry.duration_ms.get_or_insert(clock::unix_ms().saturating_sub(attempt.started_ms));
         let hop = usize::from(attempt.party.hop);
         let peer = |hop, channel: &Option<String>| {
@@ -274,10 +281,12 @@ impl Log {
         Noted { ended: self.ended(Some(entry)), news: Some(("cycle_committed", text)) }
     }
 
-    /// The opener's report follows, unless the consent has lapsed or the agent has restarted.
+    /// Marks a cycle as rolled back. The opener's report follows, unless the consent has lapsed or
+    /// the agent has restarted.
     fn released(&mut self, attempt: &Attempt) -> Noted {
         if let Some(entry) = self.of(attempt) {
-            (entry.outcome, entry.awaits_report) = (Stage::RolledBack, true);
+            entry.outcome = Stage::RolledBack;
+            entry.awaits_report = true;
             let reason = if entry.is_resumed && attempt.is_opener() {
                 "cancelled after a restart"
             } else {
@@ -450,7 +459,7 @@ mod tests {
         {
             let stored = running.reported(id, outcome, true, &|_| None).ended;
             restarted.restore(serde_json::from_value(serde_json::json!(stored)).unwrap());
-            let stages: Vec<Stage> = restarted.entries.iter().map(|it| it.outcome).collect();
+            let stages: Vec<Stage> = restarted.entries.iter().map(|entry| entry.outcome).collect();
             assert_eq!((stages, restarted.totals.rolled_back), (vec![stage], rolled_back));
         }
     }

@@ -25,7 +25,7 @@ pub(crate) struct Route {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Sender {
-    /// Empty if it is not known.
+    /// The sender's key in hex; empty if it is not known.
     node: String,
     alias: String,
     member: bool,
@@ -83,7 +83,7 @@ pub(super) enum Role {
 /// The leader's score of a cycle of loans.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct LoanScore {
-    /// Of the price of its HTLCs.
+    /// The score, in percent of the price of the cycle's HTLCs.
     percent: u32,
     forecast: Forecaster,
     /// The index in the route of the hop that gains most, and its channel.
@@ -95,11 +95,11 @@ struct LoanScore {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Entry {
     pub(super) id: String,
-    /// The id of the group that planned it. Earlier releases stored none.
+    /// The id of the group that planned the cycle. Earlier releases stored none.
     #[serde(default)]
     pub(super) group: Option<String>,
     pub(super) epoch: u64,
-    /// The round of its plan, from 0; unknown for a cycle of an earlier process.
+    /// The round of the cycle's plan, from 0; unknown for a cycle of an earlier process.
     #[serde(default)]
     pub(super) round: Option<u8>,
     pub(super) unix_ms: u64,
@@ -122,26 +122,26 @@ pub(crate) struct Entry {
     pub(super) failed_hop: Option<u8>,
     pub(super) role: Option<Role>,
     external_fee_msat: u64,
-    /// Ours, after rebates; known once it has committed.
+    /// Our cost after rebates, which is known once the cycle has committed.
     pub(super) cost_msat: Option<i64>,
     pub(super) lone_cost_msat: Option<u64>,
-    /// From the plan to the outcome.
+    /// The time from the plan to the outcome.
     pub(super) duration_ms: Option<u64>,
     pub(super) from: Option<String>,
     pub(super) to: Option<String>,
-    /// About the block at which its first HTLC expires.
+    /// The approximate block at which the cycle's first HTLC expires.
     #[serde(default)]
     pub(super) expiry_height: Option<u32>,
-    /// It was open when the agent started.
+    /// Whether the cycle was open when the agent started.
     #[serde(skip)]
     pub(super) is_resumed: bool,
     /// Whether the node has been queried for the payment of a resumed cycle that we have opened.
     #[serde(skip)]
     pub(super) is_looked_up: bool,
-    /// The node's own ids of its incoming and outgoing channel, once the cycle has bound it.
+    /// The node's own ids of the incoming and outgoing channel, once the cycle has bound the node.
     #[serde(skip)]
     pub(super) own_channels: Option<[ChannelId; 2]>,
-    /// It has been rolled back here, and waits for its opener's report to be stored.
+    /// Whether the cycle has been rolled back here, and waits for its opener's report to be stored.
     #[serde(skip)]
     pub(super) awaits_report: bool,
 }
@@ -168,7 +168,7 @@ impl Entry {
             outcome: Stage::Pending,
             reason: None,
             failed_hop: None,
-            role: party.map(|it| if it.hop == 0 { Role::Opener } else { Role::Forwarder }),
+            role: party.map(|party| if party.hop == 0 { Role::Opener } else { Role::Forwarder }),
             external_fee_msat: cycle.external_fee_msat(),
             cost_msat: None,
             lone_cost_msat: None,
@@ -184,7 +184,7 @@ impl Entry {
         .with_true_scorer()
     }
 
-    /// A score that names no hop of the cycle is ignored.
+    /// Adds the leader's score, unless that names no hop of the cycle.
     pub(super) fn set_score(&mut self, cycle: &Cycle, score: CycleScore, forecast: Forecaster) {
         let CycleScore { percent, best_hop } = score;
         self.loan_score = cycle.hops.get(usize::from(best_hop)).map(|hop| LoanScore {
@@ -195,12 +195,13 @@ impl Entry {
         });
     }
 
-    /// An entry that names no group is shown in every one.
+    /// Whether a group shows this cycle. An entry that names no group is shown in every one.
     pub(super) fn is_in(&self, group: &str) -> bool {
         self.group.as_deref().is_none_or(|own| own == group)
     }
 
-    /// Earlier releases name the GNN for every cycle, as leaders and in their history.
+    /// Corrects the scorer of a cycle without a hidden hop. Earlier releases name the GNN for every
+    /// cycle, as leaders and in their history.
     pub(super) fn with_true_scorer(mut self) -> Self {
         let hops = self.route.iter().zip(self.route.iter().cycle().skip(1));
         self.hidden_hops = hops.filter(|(from, to)| !from.member && !to.member).count();
@@ -210,7 +211,7 @@ impl Entry {
         self
     }
 
-    /// Adds what our own graph and node know of a planned cycle.
+    /// Adds the route and the expiry of a planned cycle, from our own graph and node.
     pub(super) fn with_route(self, cycle: &Cycle, route: Option<&Route>, height: u32) -> Self {
         let expiry_height = cycle.hops.first().map(|hop| height.saturating_add(hop.cltv_delta));
         Self { route: senders(cycle, route), expiry_height, ..self }

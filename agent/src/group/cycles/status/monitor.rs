@@ -29,7 +29,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(15);
 /// A ring that alternates between working and blocked is reported once in this time.
 const ALERT_GAP: Duration = Duration::from_secs(900);
 
-/// The books and the quote change only with these.
+/// The values with which the books and the quote change.
 #[derive(PartialEq, Eq)]
 struct Inputs {
     pass_s: Option<u64>,
@@ -43,14 +43,15 @@ pub(super) struct Record {
     /// Whether the last verdict calls for a manual payment.
     needs_quote: bool,
     inputs: Option<Inputs>,
-    /// The history is written a moment after a balance changes, so it is read once more.
+    /// Whether the inputs changed at the last tick. The history is written a moment after a balance
+    /// changes, so it is read once more.
     has_changed: bool,
     week: Option<RingWeek>,
     quote: Option<RingQuote>,
     payment: Option<RingPayment>,
     /// The causes that were reported within [`ALERT_GAP`].
     recent_alerts: Vec<(RingCause, Instant)>,
-    /// Those that were reported since the last all-clear.
+    /// The causes that were reported since the last all-clear.
     open_alerts: Vec<RingCause>,
 }
 
@@ -98,7 +99,7 @@ fn list_entry(ListedNode { key, address }: &ListedNode) -> String {
     address.as_ref().map_or_else(|| key.to_string(), |address| format!("{key}@{address}"))
 }
 
-/// `None` if the route's file cannot be written.
+/// The manual payment for a quote; `None` if the route's file cannot be written.
 fn payment(directory: &DataDir, ring: &str, quote: &RingQuote) -> Option<RingPayment> {
     let directory = DataDir::new(std::path::absolute(directory.path()).ok()?);
     let file = directory.store_ring_route(ring, &quote.route).ok()?;
@@ -154,7 +155,7 @@ impl Status {
         })
     }
 
-    /// Those of all rings, the oldest first.
+    /// The verdicts of all rings, the oldest first.
     pub(crate) fn verdicts(&self) -> Vec<RingVerdict> {
         self.groups.links.all().iter().filter_map(|link| self.verdict(link)).collect()
     }

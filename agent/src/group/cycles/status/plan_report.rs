@@ -46,7 +46,8 @@ fn offers(summary: &Summary) -> Value {
     })
 }
 
-/// Only this node knows of the channels that it has left out of its summary.
+/// Adds our unshared channels to the reason for an empty plan. Only this node knows of the channels
+/// that it has left out of its summary.
 fn explanation(reason: &EmptyPlan, text: String, unshared: usize) -> String {
     let is_at_rest = matches!(reason, EmptyPlan::NoRequest | EmptyPlan::Balanced);
     if unshared == 0 || is_at_rest {
@@ -63,7 +64,7 @@ fn no_group() -> ApiError {
 }
 
 impl Status {
-    /// That of the oldest group.
+    /// The plan of the oldest group.
     pub(crate) fn plan(&self) -> Result<Value, ApiError> {
         self.plan_of(self.groups.oldest_slot().ok_or_else(no_group)?)
     }

@@ -39,7 +39,7 @@ fn participation_rows(participation: Participation) -> Value {
 }
 
 impl Status {
-    /// That of the oldest group.
+    /// The privacy report of the oldest group.
     pub(crate) fn privacy(&self) -> Option<Value> {
         self.privacy_of(self.groups.oldest_slot()?)
     }
@@ -48,8 +48,10 @@ impl Status {
     pub(crate) fn privacy_of(&self, slot: GroupSlot) -> Option<Value> {
         let view = self.groups.get(slot)?.view;
         let state = self.policy.group_state(view.id);
-        let channels =
-            self.policy.approvals.picture(|it| it.channels.iter().map(|it| it.0.clone()).collect());
+        let channels = self
+            .policy
+            .approvals
+            .picture(|pass| pass.channels.iter().map(|(own, _)| own.clone()).collect());
         let channels: Vec<debal_rebalance::node::Channel> = channels.unwrap_or_default();
         let summary = state.lock().published.clone().unwrap_or_default();
         let urgency = state.lock().participant.own_urgency(summary.epoch).cloned();
@@ -65,12 +67,14 @@ impl Status {
             private_names.get(&debal_types::ChannelId(own.id)).map_or(own.id, |name| name.0)
         };
         let step = 100 / u64::from(BUCKETS);
-        let shared = |it: &ChannelSummary| {
-            let alias =
-                channels.iter().find(|own| published_id(own) == it.channel.0).map(|own| &own.name);
-            let percent = [0, 1].map(|end| (u64::from(it.bucket) + end) * step);
-            json!({ "channel": it.channel.to_string(), "alias": alias, "local_percent": percent,
-                "receive": it.receive, "send": it.send })
+        let shared = |offer: &ChannelSummary| {
+            let alias = channels
+                .iter()
+                .find(|own| published_id(own) == offer.channel.0)
+                .map(|own| &own.name);
+            let percent = [0, 1].map(|end| (u64::from(offer.bucket) + end) * step);
+            json!({ "channel": offer.channel.to_string(), "alias": alias, "local_percent": percent,
+                "receive": offer.receive, "send": offer.send })
         };
         let kept = channels.iter().filter(|own| {
             summary.channels.iter().all(|offer| offer.channel.0 != published_id(own))
@@ -86,9 +90,9 @@ impl Status {
                 "by": if disclosure.is_ours { "you" } else { "peer" },
             })
         });
-        let observed = |it: &debal_cycles::Observation| {
-            let mut shown = json!(it);
-            shown["channel"] = json!(it.channel.to_string());
+        let observed = |observation: &debal_cycles::Observation| {
+            let mut shown = json!(observation);
+            shown["channel"] = json!(observation.channel.to_string());
             shown
         };
         let credit = summary.credit.as_ref().map(|credit| {

@@ -38,13 +38,13 @@ const fn scores(calibration: debal_joint::Calibration) -> EstimatorScores {
 }
 
 impl Status {
-    /// That of the oldest group.
+    /// The cycles' status for the oldest group.
     pub(crate) fn overview(&self) -> Option<CycleStatus> {
         self.overview_of(self.groups.oldest_slot()?)
     }
 
-    /// `None` outside a group, unless there is anything to tell. The totals and the rebates are
-    /// those of the whole node.
+    /// The cycles' status for one membership; `None` outside a group, unless there is anything to
+    /// report. The totals and the rebates are those of the whole node.
     pub(crate) fn overview_of(&self, slot: GroupSlot) -> Option<CycleStatus> {
         let group = self.groups.get(slot);
         let link = self.groups.link(slot)?;
@@ -182,7 +182,7 @@ impl Status {
         }
     }
 
-    /// That of the oldest group.
+    /// The network of the oldest group.
     pub(crate) fn network(&self) -> Option<NetworkStatus> {
         self.network_of(self.groups.oldest_slot()?)
     }

@@ -19,15 +19,15 @@ pub(super) fn name(alias: &str, key: &str) -> String {
 
 /// A member's alias, or the start of its key.
 pub(super) fn member_name(view: Option<&GroupView>, member: NodeKey) -> String {
-    let found = view.into_iter().flat_map(|view| &view.members).find(|it| it.key == member);
-    name(found.map_or("", |it| &it.alias), &member.to_string())
+    let found = view.into_iter().flat_map(|view| &view.members).find(|known| known.key == member);
+    name(found.map_or("", |known| &known.alias), &member.to_string())
 }
 
 pub(super) fn empty_plan(reason: &EmptyPlan, view: &GroupView) -> String {
     reason.describe(&|member| member_name(Some(view), member))
 }
 
-/// `None` if no limit slows the correction.
+/// The sentence on the limits that slow a correction; `None` without any.
 pub(super) fn slow_correction(limits: &[Limit], view: &GroupView) -> Option<String> {
     let name = |member| member_name(Some(view), member);
     let text =
@@ -92,21 +92,24 @@ fn unverified(creditor: &str, msat: u64) -> String {
 
 pub(super) fn rebate_news(
     event: &Event,
-    who: impl Fn(&NodeKey) -> String,
+    name_of: impl Fn(&NodeKey) -> String,
 ) -> Option<(&'static str, String)> {
     Some(match event {
         Event::RebateReceived(member, msat) => {
-            ("rebate_received", format!("{} paid {} sat of rebates", who(member), sat(*msat)))
+            ("rebate_received", format!("{} paid {} sat of rebates", name_of(member), sat(*msat)))
         }
         Event::RebatePaid(member, msat, fee_msat) => {
-            let (who, amount, fee) = (who(member), sat(*msat), sat(*fee_msat));
+            let who = name_of(member);
+            let amount = sat(*msat);
+            let fee = sat(*fee_msat);
             (
                 "rebate_paid",
                 format!("Paid {amount} sat of rebates to {who}; routing cost {fee} sat"),
             )
         }
         Event::Unroutable(member, msat) => {
-            let (who, amount) = (who(member), sat(*msat));
+            let who = name_of(member);
+            let amount = sat(*msat);
             (
                 "rebate_unroutable",
                 format!(
@@ -116,7 +119,8 @@ pub(super) fn rebate_news(
             )
         }
         Event::Disputed(member, msat) => {
-            let (who, amount) = (who(member), sat(*msat));
+            let who = name_of(member);
+            let amount = sat(*msat);
             (
                 "rebate_disputed",
                 format!(
@@ -126,7 +130,8 @@ pub(super) fn rebate_news(
             )
         }
         Event::StatementRejected(member, msat) => {
-            let (who, amount) = (who(member), sat(*msat));
+            let who = name_of(member);
+            let amount = sat(*msat);
             (
                 "rebate_disputed",
                 format!(
@@ -136,10 +141,11 @@ pub(super) fn rebate_news(
             )
         }
         Event::DebtUnverified(member, msat) => {
-            ("rebate_unverified", unverified(&who(member), *msat))
+            ("rebate_unverified", unverified(&name_of(member), *msat))
         }
         Event::Overdue(member, msat) => {
-            let (who, amount) = (who(member), sat(*msat));
+            let who = name_of(member);
+            let amount = sat(*msat);
             (
                 "rebate_overdue",
                 format!(
@@ -150,7 +156,11 @@ pub(super) fn rebate_news(
         }
         Event::WrittenOff(member, msat) => (
             "rebate_cleared",
-            format!("Wrote off {} sat of rebates from {}", sat(msat.unsigned_abs()), who(member)),
+            format!(
+                "Wrote off {} sat of rebates from {}",
+                sat(msat.unsigned_abs()),
+                name_of(member)
+            ),
         ),
         _ => return None,
     })

@@ -14,7 +14,7 @@ const AGE_TOLERANCE: Duration = Duration::from_secs(2);
 /// One end of the channels between two nodes that holds less than theta.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Shortage {
-    /// That end, and its peer.
+    /// The end that is short, and its peer.
     pub(super) ends: [NodeKey; 2],
     /// An upper bound, which agrees with the views that round and with those that truncate.
     pub(super) percent: u64,
@@ -31,7 +31,7 @@ impl Shortage {
 /// The channels among a ring's nodes, as one member knows them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RingBalances {
-    /// Our own first.
+    /// The shortages, our own first.
     pub(super) shortages: Vec<Shortage>,
     /// The age of the newest figure of each pair of other nodes.
     pub(super) ages: BTreeMap<[NodeKey; 2], Duration>,
@@ -40,7 +40,8 @@ pub(super) struct RingBalances {
 }
 
 impl RingBalances {
-    /// `own` has our channels with `nodes`.
+    /// Combines our `own` channels with `nodes` and the figures that the other members have
+    /// published.
     pub(super) fn read(
         me: NodeKey,
         policy: &Policy,
@@ -88,7 +89,7 @@ impl RingBalances {
     }
 }
 
-/// A link closes a loop if its ends are connected already.
+/// Whether the links contain a loop. A link closes a loop if its ends are connected already.
 fn has_loop<'a>(links: impl Iterator<Item = &'a [NodeKey; 2]>) -> bool {
     let mut parents = BTreeMap::<NodeKey, NodeKey>::new();
     for ends in links {
@@ -106,8 +107,9 @@ fn has_loop<'a>(links: impl Iterator<Item = &'a [NodeKey; 2]>) -> bool {
     false
 }
 
-/// Our channels with one peer are short if they would make a request. As for loans, they count
-/// together, and an exclusion applies to all. A balance that our settings ask for is no shortage.
+/// The shortage of our channels with one peer. Our channels with one peer are short if they would
+/// make a request. As for loans, they count together, and an exclusion applies to all. A balance
+/// that our settings ask for is no shortage.
 fn own_shortage(
     [me, peer]: [NodeKey; 2],
     policy: &Policy,
@@ -143,8 +145,9 @@ fn own_shortage(
     }
 }
 
-/// Other members publish neither their thresholds nor their pending HTLCs. So their channel is
-/// short only while one of them has a request, and our theta counts only up to the default.
+/// The shortage of the channels between two other nodes. Other members publish neither their
+/// thresholds nor their pending HTLCs. So their channel is short only while one of them has a
+/// request, and our theta counts only up to the default.
 fn shared_shortage(policy: &Policy, shared: &SharedBalance, age: Duration) -> Option<Shortage> {
     let SharedBalance { ends: [member, peer], capacity_sat, local_sat, has_request, .. } = *shared;
     let remote_sat = capacity_sat.saturating_sub(local_sat);

@@ -54,7 +54,8 @@ fn trading(state: &GroupState, record: &GroupRecord, has_leader: bool, mode: Mod
 }
 
 impl Status {
-    /// `status` has the open cycles and the network.
+    /// The sentence on a group's cycles, or on why there are none. `status` has the open cycles and
+    /// the network.
     pub(super) fn situation(&self, group: Option<&JoinedGroup>, status: &CycleStatus) -> String {
         if let Some(failure) = &status.failure {
             return failure.clone();
@@ -93,7 +94,7 @@ impl Status {
         text.to_owned()
     }
 
-    /// What keeps the node from taking part in any cycle of a group.
+    /// The cause that keeps the node from taking part in any cycle of a group.
     fn obstacle(&self, group: &JoinedGroup) -> Option<&'static str> {
         let nodes = group.nodes();
         let is_ring = group.list.keys().next().is_some();

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 const CAPACITY_SAT: u64 = 1_000_000;
 const EPOCH_MINUTES: u64 = 10;
-/// Then all members run, and all channels are balanced.
+/// The time of faults. After it, all members run, and all channels are balanced.
 const TROUBLED_MINUTES: u64 = 15 * EPOCH_MINUTES;
 
 fn key(node: usize) -> NodeKey {
@@ -29,7 +29,7 @@ fn key(node: usize) -> NodeKey {
 
 struct Channel {
     ends: [usize; 2],
-    /// Whether its first end holds 5 % instead of half.
+    /// Whether the channel's first end holds 5 % instead of half.
     is_short: bool,
 }
 
@@ -53,7 +53,7 @@ struct Agent {
 /// A ring, perhaps with a chord from node 0 to node 2.
 struct Ring {
     channels: Vec<Channel>,
-    /// `None` while it is stopped.
+    /// Each node's agent; `None` while it is stopped.
     agents: Vec<Option<Agent>>,
     /// The nodes that are down together with their agents.
     down: BTreeSet<usize>,

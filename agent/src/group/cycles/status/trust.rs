@@ -24,7 +24,7 @@ impl Status {
             .or_else(|| self.policy.approvals.picture(|pass| pass.info.key.into()))
     }
 
-    /// Empty unless the goal is `balance`.
+    /// The trust between this node and each other member; empty unless the goal is `balance`.
     pub(crate) fn member_trust(&self, group: &JoinedGroup) -> Vec<MemberTrust> {
         if self.groups.config().goal != Goal::Balance {
             return Vec::new();

@@ -41,17 +41,18 @@ impl Finding {
 /// A ring at one moment, in the order of precedence.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Findings {
-    /// Blocks it at once.
+    /// A condition that blocks the ring at once.
     pub(super) halt: Option<Finding>,
-    /// Blocks it if it lasts.
+    /// A condition that blocks the ring if it lasts.
     pub(super) fault: Option<Finding>,
     pub(super) formation: Option<Finding>,
-    /// Every loop passes a silent member. That blocks it if it lasts, and keeps it blocked.
+    /// The silent members that every loop passes. A cut blocks the ring if it lasts, and keeps it
+    /// blocked.
     pub(super) cut: Option<Finding>,
     pub(super) balances: RingBalances,
     /// A known reason for which the shortages will not end soon.
     pub(super) obstacle: Option<Finding>,
-    /// The reason to give otherwise, once they have outlasted an epoch.
+    /// The reason to give without an obstacle, once the shortages have outlasted an epoch.
     pub(super) delay: Finding,
     /// The verdict without a shortage.
     pub(super) at_rest: Finding,
@@ -63,13 +64,14 @@ pub(super) struct Findings {
 /// A shortage since its start, or its last progress.
 #[derive(Clone, Copy)]
 struct Wait {
-    /// As it was last seen.
+    /// The shortage as it was last seen.
     shortage: Shortage,
     seen_at: Instant,
     since: Instant,
     lowest_percent: u64,
     last_cycle_ms: Option<u64>,
-    /// It outlasts the obstacle, which each new plan withdraws for a moment.
+    /// Whether the shortage blocks the ring. That outlasts the obstacle, which each new plan
+    /// withdraws for a moment.
     is_late: bool,
 }
 
@@ -94,7 +96,7 @@ pub(super) struct Judge {
     is_cut: bool,
     /// Whether the ring has been blocked since it was last at rest.
     has_been_blocked: bool,
-    /// In the order of the shortages.
+    /// The open waits, in the order of the shortages.
     waits: Vec<Wait>,
 }
 
@@ -116,7 +118,7 @@ impl Findings {
 }
 
 impl Judge {
-    /// `describe` puts a shortage into words.
+    /// Judges the ring's present findings. `describe` puts a shortage into words.
     pub(super) fn verdict(
         &mut self,
         findings: &Findings,

@@ -26,12 +26,13 @@ use std::time::{Duration, Instant};
 
 const LIMIT: Duration = Duration::from_secs(180);
 const CAPACITY_SAT: u64 = 10_000_000;
-/// It sets the spacing of refreshes. An epoch ends only when the test begins the next.
+/// The length of an epoch, which sets the spacing of refreshes. An epoch ends only when the test
+/// begins the next.
 const EPOCH_MS: u64 = 4_000;
 pub(super) const ID: Digest = Digest([2; 32]);
 const ME: [u8; 33] = [3; 33];
 
-/// The node has one channel with each.
+/// The node's peers. The node has one channel with each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Peer {
     /// The leader. We hold 90 %.

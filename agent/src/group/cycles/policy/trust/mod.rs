@@ -151,7 +151,7 @@ impl TrustStore {
         }
     }
 
-    /// The change is in force even if it cannot be stored.
+    /// Changes the trust, and stores it. The change is in force even if it cannot be stored.
     fn change(&self, change: impl FnOnce(&mut Trusted)) -> io::Result<()> {
         let mut trusted = self.trusted();
         let before = trusted.clone();

@@ -24,8 +24,8 @@ impl GroupTrust {
         }
     }
 
-    /// A key that leaves the list loses its trust, even if the operator has also confirmed it. So
-    /// does one that a first list leaves out.
+    /// Replaces the group's list. A key that leaves the list loses its trust, even if the operator
+    /// has also confirmed it. So does one that a first list leaves out.
     pub(super) fn set_list(&mut self, listed: BTreeSet<StoredKey>) {
         let is_first = self.listed.is_empty() && !listed.is_empty();
         self.members.retain(|key| listed.contains(key) || !(is_first || self.listed.contains(key)));
@@ -48,7 +48,7 @@ impl GroupTrust {
             })
         };
         let stayed: BTreeSet<NodeKey> =
-            roster.iter().filter(has_stayed).map(|one| one.key).collect();
+            roster.iter().filter(has_stayed).map(|member| member.key).collect();
 
         self.members
             .retain(|StoredKey(key)| stayed.contains(&me) && *key != me && stayed.contains(key));

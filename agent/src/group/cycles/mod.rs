@@ -1,11 +1,11 @@
 //! Forwarded cycles of the node's groups: [`debal_cycles`] connected to the node, the journal, the
 //! planner and the other members.
 //!
-//! | module | job | imports |
-//! |---|---|---|
-//! | `driver` | gives the state machines their inputs, and executes their actions and effects | `policy`; `status` only in `driver/reports.rs` |
-//! | `status` | records the driver's reports, and describes them to the operator | `policy` |
-//! | `policy` | decides what the node offers, lends and spends, and whom it trusts | neither |
+//! - `driver` gives the state machines their inputs, and executes their actions and effects. It
+//!   calls the policy, and reports to the status only through `driver/reports.rs`.
+//! - `status` records those reports, reads the policy, and describes both to the operator.
+//! - `policy` decides what the node offers, lends and spends, and whom it trusts. It imports
+//!   neither of the others.
 //!
 //! All three read the node's `groups`. [`Handle`] joins them for the liquidity manager (`method`)
 //! and for the operator's commands (`operator`). The driver calls the policy synchronously, because

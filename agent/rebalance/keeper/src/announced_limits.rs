@@ -79,7 +79,7 @@ impl Survey<'_> {
         let rounding = match self.policy.role {
             Some(role) if role.includes(Direction::Send) => RoundingCause::PayingRole,
             None if has_paid => RoundingCause::OwnPayments,
-            None if records.is_pending || records.is_outdated => RoundingCause::Unknown,
+            None if records.is_pending || records.is_unread => RoundingCause::Unknown,
             _ if access.onward_sat == 0 => RoundingCause::OnlyRoute,
             _ => RoundingCause::Router,
         };

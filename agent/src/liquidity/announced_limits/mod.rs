@@ -27,7 +27,7 @@ use tokio::sync::{Notify, watch};
 pub(super) const RESTORE_WITHIN: Duration = Duration::from_secs(20);
 /// The operator's own limit becomes a to-do item after so many refusals of affordable forwards.
 const REFUSALS_SHOWN: u64 = 3;
-/// Those refusals are forgotten once the last is this old.
+/// A channel's refusals are forgotten once the last is this old.
 const REFUSALS_KEPT_S: u64 = 7 * 86_400;
 
 /// The state that the task shares with the passes and the views.

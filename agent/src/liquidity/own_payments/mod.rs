@@ -184,7 +184,7 @@ impl OwnPayments {
         Arc::make_mut(demand).add_own_payments(&traffic.tally, now_s.cast_signed());
 
         let mut records = purchases::read(&history, &shared.approvals, now_s)?;
-        records.is_outdated = self.failure.is_some();
+        records.is_unread = self.failure.is_some() && !self.has_been_read;
         records.uncounted_sent_sat = traffic.uncounted_sent_sat;
         records.is_rare = traffic.is_rare;
         if let Some(first_s) = traffic.first_receipt_s.filter(|_| policy.role.is_none()) {

@@ -43,8 +43,8 @@ pub enum Deletion {
 pub struct OwnRecords {
     /// Whether the records are still being loaded. Nothing is bought or offered meanwhile.
     pub is_pending: bool,
-    /// Whether the last attempt to read the records has failed.
-    pub is_outdated: bool,
+    /// Whether every attempt to read the records since the start has failed.
+    pub is_unread: bool,
     /// The amount of own payments that would count as demand if the node's role were declared.
     pub uncounted_sent_sat: u64,
     /// For sending and for receiving: whether own payments of the typical size occur less than once

@@ -281,8 +281,10 @@ async fn a_bid_for_a_new_members_channel_waits_as_long_as_an_own_payment() {
     for (regrouped_at, has_bid) in [(recently, false), (earlier, true)] {
         agent.parts.cycles.policy.group_state(ID).lock().regrouped_at = Some(regrouped_at);
         let published = agent.observe(&mut operator.group, 2, "the bids").await;
+        // On a busy machine, a refresh can precede the summary, and has no bids.
+        let summary = &published.iter().find(|sent| !sent.is_refresh).unwrap().summary;
         let bids = |peer: Peer| {
-            let mut channels = published[0].summary.channels.iter();
+            let mut channels = summary.channels.iter();
             channels.any(|own| own.channel == peer.published_id() && own.receive.total_sat() > 0)
         };
         assert_eq!([Peer::Dave, Peer::Sink].map(bids), [has_bid, true]);

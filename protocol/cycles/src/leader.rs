@@ -6,7 +6,7 @@ use crate::lending::Lending;
 use crate::limits::{REDUCED_CREDITS, ROUNDS, START_WITHIN_MS};
 use crate::participation::Participation;
 use crate::plan::{Cycle, CycleId, Plan};
-use crate::refresh::{ALL_ROUNDS, Refresh};
+use crate::refresh::{ALL_ROUNDS, ReceivedRefresh};
 use crate::report::{Outcome, Refusal};
 use crate::summary::{Summary, Tiers};
 use debal_types::{Bounded, ChannelId};
@@ -19,8 +19,9 @@ const SPOILED_ROUNDS: usize = 2;
 #[derive(Clone, Debug)]
 struct Planned {
     round: u8,
+    planned_ms: u64,
     cycle: Cycle,
-    /// `None` while the leader waits for it.
+    /// `None` while the leader waits for the opener's report.
     outcome: Option<Outcome>,
 }
 
@@ -38,7 +39,7 @@ pub struct Leader {
     earlier_first_round: u8,
     turn_began_ms: u64,
     /// The refreshes that have taken the place of the summaries.
-    refreshes: BTreeMap<NodeKey, Refresh>,
+    refreshes: BTreeMap<NodeKey, ReceivedRefresh>,
     planned_ms: u64,
     exhausted: bool,
     /// Whether loans have arrived since the last round was begun.
@@ -77,7 +78,7 @@ impl Leader {
     pub(crate) fn remaining_loans(&self, member: NodeKey, mut lending: Lending) -> Lending {
         let Some(summary) = self.published.get(&member) else { return lending };
         let mut cycles: Vec<&Planned> = self.cycles.values().collect();
-        cycles.retain(|planned| self.is_newer_than_offers(planned.round, member));
+        cycles.retain(|planned| self.is_newer_than_offers(planned, member));
         cycles.sort_by_key(|planned| planned.round);
 
         for Planned { cycle, outcome, .. } in cycles {
@@ -154,8 +155,9 @@ impl Leader {
     }
 
     /// Replaces the summaries, after [`Self::make_room_for_refreshes`].
-    pub(crate) fn take_refreshes(&mut self, refreshes: BTreeMap<NodeKey, Refresh>) {
-        let summaries = refreshes.iter().map(|(member, refresh)| (*member, refresh.summary(None)));
+    pub(crate) fn take_refreshes(&mut self, refreshes: BTreeMap<NodeKey, ReceivedRefresh>) {
+        let summaries =
+            refreshes.iter().map(|(member, received)| (*member, received.refresh.summary(None)));
         self.published = summaries.collect();
         self.refreshes = refreshes;
         self.replay();
@@ -165,13 +167,36 @@ impl Leader {
     pub(crate) fn refreshed_lenders(
         &self,
     ) -> impl Iterator<Item = (NodeKey, &Lending, Option<&Participation>)> {
-        (self.refreshes.iter())
-            .map(|(member, refresh)| (*member, refresh.lending(), refresh.participation()))
+        self.refreshes.iter().map(|(member, ReceivedRefresh { refresh, .. })| {
+            (*member, refresh.lending(), refresh.participation())
+        })
     }
 
-    /// Whether a member's summary or refresh does not show the cycles of `round` yet.
-    fn is_newer_than_offers(&self, round: u8, member: NodeKey) -> bool {
-        self.refreshes.get(&member).is_none_or(|refresh| round >= refresh.next_round)
+    /// Whether a cycle's outcome still applies to a member's summary or refresh (L15).
+    ///
+    /// A member that has missed a plan cannot name its round. So any refresh that has followed the
+    /// plan replaces an outcome that has moved nothing.
+    fn is_newer_than_offers(&self, planned: &Planned, member: NodeKey) -> bool {
+        let Some(received) = self.refreshes.get(&member) else { return true };
+        let may_be_unseen = match planned.outcome {
+            None | Some(Outcome::Committed) => true,
+            Some(Outcome::Stuck) => !self.has_opener_resumed(planned),
+            Some(Outcome::Refused { .. } | Outcome::RolledBack { .. }) => false,
+        };
+
+        planned.round >= received.refresh.next_round
+            && (may_be_unseen || received.arrived_ms <= planned.planned_ms)
+    }
+
+    /// Whether a cycle's opener has offered a loan on the first hop since the plan. It offers none
+    /// while the cycle is open, so this stands in for a report that a restart has lost.
+    fn has_opener_resumed(&self, Planned { cycle, planned_ms, .. }: &Planned) -> bool {
+        let received = cycle.opener().and_then(|opener| self.refreshes.get(&opener.node));
+        let Some((received, first_hop)) = received.zip(cycle.hops.first()) else { return false };
+
+        let channel = received.refresh.summary.first_parallel(first_hop.channel);
+        received.arrived_ms > *planned_ms
+            && received.refresh.lending.loans().iter().any(|loan| loan.channel == channel)
     }
 
     /// The members whose channels a free cycle of this epoch has refilled, with those channels.
@@ -213,20 +238,30 @@ impl Leader {
     /// Notes a plan that was published.
     pub fn planned(&mut self, plan: &Plan, now_ms: u64) {
         for (id, cycle) in plan.identified() {
-            let planned = Planned { round: plan.round, cycle: cycle.clone(), outcome: None };
+            let cycle = cycle.clone();
+            let planned = Planned { round: plan.round, planned_ms: now_ms, cycle, outcome: None };
             self.cycles.insert(id, planned);
         }
-        (self.rounds, self.planned_ms) = (self.rounds.saturating_add(1), now_ms);
+
+        self.rounds = self.rounds.saturating_add(1);
+        self.planned_ms = now_ms;
         self.exhausted = plan.cycles.is_empty() && !self.has_new_loans;
     }
 
-    /// Notes an opener's report.
+    /// Notes an opener's report. Only that of a stuck cycle can be replaced by a later one.
     pub fn ended(&mut self, id: CycleId, outcome: Outcome) {
         let Some(planned) = self.cycles.get_mut(&id) else { return };
-        if planned.outcome.is_none() {
-            planned.outcome = Some(outcome);
-            let planned = planned.clone();
-            self.apply(&planned);
+        match planned.outcome {
+            None => {
+                planned.outcome = Some(outcome);
+                let planned = planned.clone();
+                self.apply(&planned);
+            }
+            Some(Outcome::Stuck) if outcome != Outcome::Stuck => {
+                planned.outcome = Some(outcome);
+                self.replay();
+            }
+            Some(_) => {}
         }
     }
 
@@ -253,48 +288,51 @@ impl Leader {
         cycles.iter().for_each(|planned| self.apply(planned));
     }
 
-    fn apply(&mut self, Planned { round, cycle, outcome }: &Planned) {
-        let Some(outcome) = *outcome else { return };
-        match outcome {
+    fn apply(&mut self, planned: &Planned) {
+        let Planned { cycle, outcome: Some(outcome), .. } = planned else { return };
+        match *outcome {
             Outcome::Committed => {
-                self.use_up(cycle, *round);
+                self.use_up(planned);
                 self.served.extend(cycle.parties.iter().map(|party| party.node));
             }
             Outcome::Stuck => {
-                self.use_up(cycle, *round);
-                self.stuck.extend(cycle.hops.iter().map(|hop| hop.channel));
+                self.use_up(planned);
+                if !self.has_opener_resumed(planned) {
+                    self.stuck.extend(cycle.hops.iter().map(|hop| hop.channel));
+                }
             }
-            Outcome::Refused { node, .. } if !self.is_newer_than_offers(*round, node) => {}
+            Outcome::Refused { node, .. } if !self.is_newer_than_offers(planned, node) => {}
             Outcome::Refused { node, reason } => {
                 self.refused(cycle, node, reason);
                 if let Some(party) = cycle.party(node) {
-                    self.spoil(party.node, *round);
+                    self.spoil(party.node, planned);
                 }
                 if let Some(opener) = cycle.opener().filter(|_| reason == Refusal::Credit) {
-                    self.spoil(opener.node, *round);
+                    self.spoil(opener.node, planned);
                 }
             }
             // The estimator has learned from it.
             Outcome::RolledBack { .. } => {
-                if let Some(party) = cycle.failed_party(outcome) {
-                    self.spoil(party.node, *round);
+                if let Some(party) = cycle.failed_party(*outcome) {
+                    self.spoil(party.node, planned);
                 }
             }
         }
     }
 
-    fn spoil(&mut self, member: NodeKey, round: u8) {
-        if !self.is_newer_than_offers(round, member) {
+    fn spoil(&mut self, member: NodeKey, planned: &Planned) {
+        if !self.is_newer_than_offers(planned, member) {
             return;
         }
         let rounds = self.spoiled.entry(member).or_default();
-        rounds.insert(round);
+        rounds.insert(planned.round);
         if rounds.len() >= SPOILED_ROUNDS && !self.served.contains(&member) {
             self.offers.remove(&member);
         }
     }
 
-    fn use_up(&mut self, cycle: &Cycle, round: u8) {
+    fn use_up(&mut self, planned: &Planned) {
+        let cycle = &planned.cycle;
         for party in &cycle.parties {
             let (Some(summary), Some((into, out))) =
                 (self.offers.get_mut(&party.node), cycle.hops_of(party))
@@ -306,7 +344,9 @@ impl Leader {
             let cost_sat = party.share_msat.saturating_sub(party.price_msat).div_ceil(1_000);
             summary.budget_sat = summary.budget_sat.saturating_sub(cost_sat);
         }
-        let opener = cycle.opener().filter(|opener| self.is_newer_than_offers(round, opener.node));
+
+        let opener =
+            cycle.opener().filter(|opener| self.is_newer_than_offers(planned, opener.node));
         let opener = opener.and_then(|opener| self.offers.get_mut(&opener.node));
         let Some(credit) = opener.and_then(|summary| summary.credit.as_mut()) else { return };
         let mut reduced: BTreeMap<NodeKey, u64> = credit.reduced.iter().copied().collect();
@@ -332,9 +372,13 @@ impl Leader {
             Refusal::DuplicateAmount | Refusal::CycleLimit => {}
             Refusal::Budget => summary.budget_sat = 0,
             Refusal::Silent | Refusal::Unavailable => _ = self.offers.remove(&node),
-            // The forwarder has restarted, and has lost the tag of its summary.
+            // The forwarder has restarted and lost its tag. A refresh may have brought the new one.
             Refusal::Route if cycle.opener().is_some_and(|opener| opener.node != node) => {
-                self.offers.remove(&node);
+                let has_new_tag = self.refreshes.contains_key(&node)
+                    && summary.tag().is_some_and(|tag| !tag.matches(out.amount_msat));
+                if !has_new_tag {
+                    self.offers.remove(&node);
+                }
             }
             Refusal::Credit | Refusal::Route | Refusal::StuckPayment => {
                 let opener = cycle.opener().and_then(|opener| self.offers.get_mut(&opener.node));

@@ -180,6 +180,12 @@ impl Outstanding {
         }
         is_due
     }
+
+    /// Whether the last withdrawal was one of the two after our start that ask for the members'
+    /// descriptions. A node without a private channel of its own needs them to lead and to open.
+    const fn asks_repeat(&self) -> bool {
+        self.roster.is_none() && self.wait_ms > PAUSE_MS && self.wait_ms <= 4 * PAUSE_MS
+    }
 }
 
 /// The members' descriptions, and the timing of our own. It keeps nothing across a restart, so it
@@ -196,6 +202,7 @@ pub struct PrivateChannelBook {
     /// The earliest time of our next message.
     paused_until_ms: u64,
     repeat_at_ms: Option<u64>,
+    was_isolated: bool,
     /// Our messages for this roster.
     roster_messages: u8,
     /// Those of them in this epoch.
@@ -216,6 +223,7 @@ impl PrivateChannelBook {
             roster: None,
             paused_until_ms: 0,
             repeat_at_ms: None,
+            was_isolated: false,
             roster_messages: 0,
             epoch_messages: 0,
             outstanding: None,
@@ -263,11 +271,19 @@ impl PrivateChannelBook {
         // The clock may have gone back.
         self.paused_until_ms = self.paused_until_ms.min(now_ms.saturating_add(PAUSE_MS));
 
+        // Messages were lost in both directions, as after a restart.
+        if std::mem::replace(&mut self.was_isolated, view.is_isolated) && !view.is_isolated {
+            self.roster_messages = 0;
+            self.repeat_at_ms = Some(now_ms.saturating_add(PAUSE_MS));
+        }
+
         let message = self.own_message(view, roster, now_ms);
         let outstanding = self.outstanding.get_or_insert(Outstanding::new(None, view.epoch));
         if message.roster.is_none() {
             self.published.insert(self.me, message.clone());
-            return outstanding.take_withdrawal(view, roster, now_ms).then_some(message);
+            let is_due = outstanding.take_withdrawal(view, roster, now_ms);
+            let asks_repeat = outstanding.asks_repeat() && !view.trusted.is_empty();
+            return is_due.then_some(PrivateChannels { asks_repeat, ..message });
         }
 
         let is_known = self.published.get(&self.me).is_some_and(|last| {

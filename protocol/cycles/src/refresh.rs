@@ -114,7 +114,7 @@ impl Extension for Refresh {
 /// A member's own reason for a refresh.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RefreshCause {
-    /// Its request, goal or trust is newer than its loans.
+    /// The member's request, goal or trust is newer than its loans, or an outage has ended.
     News,
     /// Cycles have left a correction unfinished, or were still in flight at its last loans.
     Unfinished,
@@ -129,10 +129,11 @@ pub struct Lender {
     pub cause: Option<RefreshCause>,
 }
 
+/// A member's refresh, and the time of its arrival.
 #[derive(Clone, Debug)]
-struct Received {
-    refresh: Refresh,
-    arrived_ms: u64,
+pub(crate) struct ReceivedRefresh {
+    pub(crate) refresh: Refresh,
+    pub(crate) arrived_ms: u64,
     /// The member's refreshes in this epoch, including this one.
     count: u8,
 }
@@ -141,7 +142,7 @@ struct Received {
 #[derive(Clone, Debug)]
 pub(crate) struct Refreshes {
     /// Each member's newest, including our own.
-    received: BTreeMap<NodeKey, Received>,
+    received: BTreeMap<NodeKey, ReceivedRefresh>,
     /// The members that have asked for ours since the last one.
     asked_by: BTreeSet<NodeKey>,
     /// The arrival of the oldest refresh that no round has used.
@@ -194,7 +195,7 @@ impl Refreshes {
         }
         self.unplanned_ms.get_or_insert(now_ms);
         let count = earlier.saturating_add(1);
-        self.received.insert(from, Received { refresh, arrived_ms: now_ms, count });
+        self.received.insert(from, ReceivedRefresh { refresh, arrived_ms: now_ms, count });
         true
     }
 
@@ -255,7 +256,7 @@ impl Refreshes {
             return true;
         }
 
-        let age_ms = |known: &Received| now_ms.saturating_sub(known.arrived_ms);
+        let age_ms = |known: &ReceivedRefresh| now_ms.saturating_sub(known.arrived_ms);
         let is_asked = |member: &&NodeKey| {
             self.received.values().any(|known| {
                 known.arrived_ms >= unplanned_ms
@@ -273,9 +274,9 @@ impl Refreshes {
     }
 
     /// The newest refreshes of the present members, for a round that begins now.
-    pub(crate) fn take_for_plan(&mut self, view: &EpochView) -> BTreeMap<NodeKey, Refresh> {
+    pub(crate) fn take_for_plan(&mut self, view: &EpochView) -> BTreeMap<NodeKey, ReceivedRefresh> {
         self.unplanned_ms = None;
         let present = self.received.iter().filter(|(member, _)| view.members.contains(member));
-        present.map(|(member, known)| (*member, known.refresh.clone())).collect()
+        present.map(|(member, known)| (*member, known.clone())).collect()
     }
 }

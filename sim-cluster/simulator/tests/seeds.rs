@@ -2,7 +2,7 @@
 //!
 //! Long runs are made by command; this must stay under a minute.
 
-#![allow(clippy::panic)]
+#![allow(clippy::panic, clippy::unwrap_used)]
 
 use debal_simulator::batch::Batch;
 use debal_simulator::parallel::default_threads;
@@ -105,27 +105,36 @@ fn forwarded_cycles_cost_no_honest_member_more_than_its_limits() {
 
 #[test]
 fn rings_remove_their_shortages_after_faults_and_then_rest() {
-    let mut reached = std::collections::BTreeSet::new();
-    for seed in 0..20 {
+    let seeds = std::env::var("DEBAL_RING_SEEDS").map_or(20, |count| count.parse().unwrap());
+    let mut reached = std::collections::BTreeMap::<String, u64>::new();
+    for seed in 0..seeds {
         let outcome = debal_simulator::forwarded::run_rings(seed, None);
         assert_eq!(outcome.violations, [], "seed {seed}");
-        reached.extend(outcome.counts.into_keys());
+        for (what, count) in outcome.counts {
+            *reached.entry(what).or_default() += count;
+        }
     }
+    println!("{reached:#?}");
 
     for what in [
         "agent crashed",
         "customer's forward during a cycle",
         "cycle in a second group",
         "cycle over a private channel",
+        "forwarder stops",
+        "leader stops",
+        "node stops",
+        "opener stops",
         "payload: cycle limit",
         "payload: partial loans",
         "payload: participation",
         "payload: refresh",
         "payload: urgency",
         "planning job dropped",
+        "recovery in time",
         "shortage removed",
     ] {
-        assert!(reached.contains(what), "{what}");
+        assert!(reached.contains_key(what), "{what}");
     }
 }
 

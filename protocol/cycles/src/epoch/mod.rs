@@ -165,7 +165,12 @@ impl Epoch {
     fn begin(&mut self, view: &EpochView, now_ms: u64) {
         self.end_turn();
 
-        let earlier_turns = if self.current.is_none() { possible_turns(view) } else { 0 };
+        // After a start, a corrected clock can take us into the middle of a further epoch.
+        let is_next = self.current.as_ref().is_some_and(|current| current.epoch < view.epoch);
+        let earlier_turns = match possible_turns(view) {
+            0 | 1 if is_next => 0,
+            turns => turns,
+        };
         self.current = Some(Progress {
             epoch: view.epoch,
             began_ms: now_ms,

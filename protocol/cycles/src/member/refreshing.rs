@@ -6,7 +6,7 @@ use crate::lending::LendingLimits;
 use crate::limits::START_WITHIN_MS;
 use crate::offers::{Offer, Offers};
 use crate::refresh::{Lender, Refresh, RefreshCause};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 impl Member {
     /// Ends the offers and the loans. The tags stay, so that a refresh needs no new one.
@@ -14,6 +14,11 @@ impl Member {
     pub fn withdraw_offers(&mut self) {
         self.group.offers = Offers { tag: self.group.offers.tag, ..Offers::default() };
         self.group.loans = None;
+    }
+
+    /// The members to which this agent has no connection of its own.
+    pub(crate) const fn disconnected(&self) -> &BTreeSet<NodeKey> {
+        &self.conditions.disconnected
     }
 
     /// Our state as a lender under the manager's newest `offers` and `limits`, which it made at

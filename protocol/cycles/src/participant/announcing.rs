@@ -11,7 +11,7 @@ use crate::member::Member;
 use crate::mutant::{Mutant, planted};
 use crate::observation::Observation;
 use crate::offers::Offers;
-use crate::refresh::{Lender, spacing_ms};
+use crate::refresh::{Lender, RefreshCause, spacing_ms};
 use crate::tag::AmountTag;
 use crate::urgency::Urgency;
 use debal_types::{Bounded, ChannelId, Now};
@@ -84,6 +84,7 @@ impl Participant {
     ) -> Vec<Action> {
         let Some(limits) = terms.lending else { return Vec::new() };
         let offers = self.publishable(terms.offers, &terms.private);
+        self.recovery.note_refresh(offers.made_ms);
 
         self.step(member, |this, member| {
             let refresh = member.refresh(this.view.epoch, offers, limits, asks_circle, now.wall_ms);
@@ -122,7 +123,12 @@ impl Participant {
             return None;
         }
 
-        member.lender(self.view.epoch, pass.peers, pass.made_ms, limits, now.wall_ms)
+        let mut lender =
+            member.lender(self.view.epoch, pass.peers, pass.made_ms, limits, now.wall_ms)?;
+        if self.recovery.is_refresh_due(pass.made_ms) {
+            lender.cause = Some(RefreshCause::News);
+        }
+        Some(lender)
     }
 
     /// `Some` if only another group keeps us from the newest worth, which this one's other leaders

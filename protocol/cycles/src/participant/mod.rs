@@ -21,6 +21,7 @@
 
 mod announcing;
 mod io;
+mod recovery;
 mod sharing;
 
 pub use crate::announcements::Latest;
@@ -38,9 +39,10 @@ use crate::message::Message;
 use crate::offers::Offers;
 use crate::plan::Plan;
 use crate::private::{PrivateChannelBook, is_private_name};
-use crate::report::{Outcome, RefusedChannels};
+use crate::report::{Outcome, Refusal, RefusedChannels};
 use crate::urgency::Urgency;
 use debal_types::Now;
+use recovery::Recovery;
 use std::collections::BTreeMap;
 
 /// One member's part in one group.
@@ -54,7 +56,9 @@ pub struct Participant {
     capabilities: BTreeMap<NodeKey, Capabilities>,
     book: PrivateChannelBook,
     shared: SharedChannels,
-    /// The last change of the trusted members or the private channels, by the monotonic clock.
+    recovery: Recovery,
+    /// The last change of the trusted members, their connections or the private channels, by the
+    /// monotonic clock.
     changed_ms: u64,
     /// What we published with our last summary. The planner's copy is cleared when a node joins.
     own_demand: Vec<Demand>,
@@ -75,6 +79,7 @@ impl Participant {
             capabilities: BTreeMap::new(),
             book: PrivateChannelBook::new(me),
             shared: SharedChannels::default(),
+            recovery: Recovery::default(),
             changed_ms: tick_ms,
             own_demand: Vec::new(),
             actions: Vec::new(),
@@ -115,6 +120,7 @@ impl Participant {
                 offers_age_ms: pass.map(|pass| now.wall_ms.saturating_sub(pass.made_ms)),
                 lender: None,
             };
+            this.watch_outages(member, pass, now);
             if !group.is_forming {
                 this.view.lender = pass.and_then(|pass| this.lender(member, pass, now));
             }
@@ -209,6 +215,13 @@ impl Participant {
                 this.drive(member, EpochInput::Reported(*id, *outcome), now);
                 this.learn(Update::Outcome { cycle: cycle.clone(), outcome: *outcome });
 
+                // The leader leaves us out until we refresh.
+                if let Outcome::Refused { node, reason } = *outcome
+                    && node == this.me
+                    && matches!(reason, Refusal::Silent | Refusal::Unavailable | Refusal::Route)
+                {
+                    this.recovery.require_refresh();
+                }
                 if *outcome == Outcome::Committed {
                     this.epoch.announcements.use_up_loans(cycle, this.me);
                     this.actions.extend(member.awaits_forward().then_some(Action::ReadForwards));

@@ -124,6 +124,33 @@ fn a_withdrawal_and_a_restart_take_effect_within_the_epoch() {
 }
 
 #[test]
+fn a_member_without_a_private_channel_learns_the_others_again_after_a_restart() {
+    let mut triangle = Triangle::new();
+    triangle.views[2].own.clear();
+    triangle.run();
+
+    triangle.books[2] = PrivateChannelBook::new(key(3));
+    triangle.run();
+    assert_eq!(triangle.agreed(), [1; 3]);
+}
+
+#[test]
+fn messages_that_an_outage_has_lost_are_repeated() {
+    let mut triangle = Triangle::new();
+    triangle.run();
+
+    triangle.views.iter_mut().for_each(|view| view.epoch += 2);
+    triangle.views[2].is_isolated = true;
+    for (book, view) in triangle.books.iter_mut().zip(&triangle.views) {
+        book.poll(view, triangle.now_ms);
+    }
+
+    triangle.views[2].is_isolated = false;
+    triangle.run();
+    assert_eq!(triangle.agreed(), [3; 3]);
+}
+
+#[test]
 fn a_withheld_channel_with_a_member_is_described_by_neither_end() {
     let mut triangle = Triangle::new();
     triangle.views[0].withheld = [key(2), key(CUSTOMER)].into();

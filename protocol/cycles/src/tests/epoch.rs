@@ -1,5 +1,7 @@
 //! The epochs of member a, in a group with b and x.
 
+mod recovery;
+
 use super::*;
 use crate::lending::{Lending, Loan};
 use crate::limits::{BUSY_CYCLES, KEPT_TURNS, ROUNDS, SUMMARY_CHANNELS};

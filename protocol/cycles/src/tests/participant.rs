@@ -54,7 +54,11 @@ impl Driver {
         let group = GroupReading { remaining_ms, ..self.group.clone() };
 
         let Terms { offers, lending, .. } = &self.terms;
-        let pass = PassReading { made_ms: NOW, peers: &offers.peers, lending: lending.as_ref() };
+        let pass = PassReading {
+            made_ms: offers.made_ms,
+            peers: &offers.peers,
+            lending: lending.as_ref(),
+        };
         self.participant.tick(&mut self.member, group, Some(pass), self.now)
     }
 
@@ -235,4 +239,47 @@ fn a_member_whose_other_group_has_an_older_worth_makes_the_leader_keep_it() {
     leader.receive(notice.clone());
     let request = leader.first_request();
     assert!(request.values_scarcity && !request.values_payments);
+}
+
+fn asks_circle(actions: &[Action]) -> bool {
+    actions.iter().any(|action| matches!(action, Action::Refresh { asks_circle: true }))
+}
+
+#[test]
+fn a_lender_that_starts_within_an_epoch_asks_its_circle() {
+    for (start_ms, asks) in [(0, false), (100_000, true)] {
+        let mut driver = Driver::new(Pair::new().b);
+        driver.now.tick_ms += start_ms;
+        driver.announce();
+
+        assert_eq!(asks_circle(&driver.tick_after(5_000)), asks);
+    }
+}
+
+#[test]
+fn a_lender_asks_its_circle_when_a_trusted_member_has_reconnected() {
+    let mut driver = Driver::new(Pair::new().b);
+    driver.announce();
+    let disconnected = [key(A)].into();
+    driver.member.set_conditions(Conditions { disconnected, ..Conditions::default() });
+    assert!(!asks_circle(&driver.tick_after(60_000)));
+
+    driver.member.set_conditions(Conditions::default());
+    assert!(!asks_circle(&driver.tick_after(1_000)), "further connections may follow");
+    assert!(asks_circle(&driver.tick_after(4_000)));
+}
+
+#[test]
+fn a_lender_refreshes_from_a_new_pass_when_a_channel_is_active_again() {
+    let mut driver = Driver::new(Pair::new().b);
+    driver.announce();
+    driver.participant.set_offline_peers([key(A)].into());
+    assert!(driver.tick_after(1_000).is_empty());
+
+    driver.participant.set_offline_peers(BTreeSet::new());
+    assert!(matches!(driver.tick_after(1_000)[..], [Action::PrepareOffers]));
+    assert!(!asks_circle(&driver.tick_after(5_000)));
+
+    driver.terms.offers.made_ms = driver.now.wall_ms;
+    assert!(asks_circle(&driver.tick_after(0)));
 }

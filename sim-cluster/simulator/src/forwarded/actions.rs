@@ -35,6 +35,7 @@ impl World {
     pub(super) fn tick_participant(&mut self, seat: Seat) {
         let Some(group) = self.memberships[&seat].reading.clone() else { return };
         self.share_private_channels(seat, &group);
+        self.report_offline_peers(seat);
 
         let terms = self.terms(seat);
         let pass = terms.as_ref().map(|terms| PassReading {

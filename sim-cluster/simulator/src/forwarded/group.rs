@@ -24,7 +24,7 @@ pub(super) struct Membership {
     pub(super) participant: Participant,
     /// `None` while it is no member.
     pub(super) reading: Option<GroupReading>,
-    is_connected: bool,
+    pub(super) is_connected: bool,
 }
 
 impl Membership {

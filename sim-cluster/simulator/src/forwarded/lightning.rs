@@ -108,8 +108,7 @@ impl World {
         if self.open_dishonestly(opener, id, &cycle) {
             return;
         }
-        if let Err(hop) = self.lock_cycle(id, &cycle) {
-            let outcome = Outcome::RolledBack { hop, failure: HopFailure::Liquidity };
+        if let Err(outcome) = self.lock_cycle(id, &cycle) {
             return self.give(opener, Input::CycleEnded(id, outcome));
         }
 

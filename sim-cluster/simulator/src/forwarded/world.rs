@@ -17,6 +17,7 @@ use debal_types::Now;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 pub(super) const MEMBERS: usize = 4;
 /// Each member's budget for the busy part of a run, which is shorter than a day.
@@ -28,6 +29,8 @@ const EPOCHS: u64 = 8;
 /// Long enough for every stuck HTLC to end and every consent to lapse.
 pub(super) const DRAIN_MS: u64 = 700_000;
 pub(super) const DAY_MS: u64 = 86_400_000;
+/// The length of an outage.
+pub(super) const DOWN_MS: Range<u64> = 2_000..200_000;
 
 pub(super) fn key(member: usize) -> NodeKey {
     [u8::try_from(member).unwrap_or(0) + 1; 33].into()
@@ -279,9 +282,9 @@ impl World {
         seats.iter().for_each(|seat| self.tick_participant(*seat));
     }
 
-    fn crash(&mut self, member: usize) {
+    pub(super) fn crash(&mut self, member: usize) {
         self.tell(member, "agent crashed");
-        let down_ms = self.rng.random_range(2_000..200_000);
+        let down_ms = self.rng.random_range(DOWN_MS);
         let agent = &mut self.agents[member];
         let journal = agent.journal.iter().filter_map(|it| Record::decode(&it.encode().ok()?).ok());
         agent.member = Member::new(key(member), limits(), journal);
@@ -297,6 +300,7 @@ impl World {
         let mut conditions = Conditions::default();
         conditions.online = readings.flat_map(|reading| &reading.online).copied().collect();
         conditions.has_several_groups = seats.len() > 1;
+        conditions.disconnected = self.disconnected_members();
 
         let since_ms = self.clock_ms(member) - DAY_MS;
         let machine = &mut self.agents[member].member;

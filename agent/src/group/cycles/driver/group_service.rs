@@ -126,7 +126,20 @@ impl<'a> GroupService<'a> {
     pub(super) fn tick(&mut self) {
         self.update_private_channels();
         self.offering.withdraw_outdated(&self.group);
+        self.note_offline_peers();
         self.report_tick();
+    }
+
+    /// Lets the participant refresh when a member's channels, or our own node, are back (L10).
+    fn note_offline_peers(&self) {
+        let approvals = &self.policy.approvals;
+        let is_node_failing = approvals.is_node_failing();
+        let channels =
+            approvals.current_channels(|channel| self.group.member(channel.peer.into()).is_some());
+        let offline = channels.into_iter().filter(|channel| is_node_failing || !channel.usable);
+
+        let peers = offline.map(|channel| channel.peer.into()).collect();
+        self.state.lock().participant.set_offline_peers(peers);
     }
 
     pub(super) fn reading(&self) -> GroupReading {

@@ -3,7 +3,7 @@
 use crate::forwarded::world::{World, index, key};
 use crate::streams::happens;
 use debal_cycles::private::private_name;
-use debal_cycles::{ChannelState, Cycle, CycleId};
+use debal_cycles::{ChannelState, Cycle, CycleId, HopFailure, Outcome};
 use debal_types::ChannelId;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -45,7 +45,9 @@ pub(super) struct Transfer {
 pub(in crate::forwarded) struct Channels {
     pub(super) all: Vec<Channel>,
     /// The HTLCs of the cycles in flight.
-    locked: BTreeMap<CycleId, Vec<Transfer>>,
+    pub(super) locked: BTreeMap<CycleId, Vec<Transfer>>,
+    /// The member whose node is down, so that its channels are inactive.
+    pub(super) stopped_node: Option<usize>,
 }
 
 /// The same amount over each channel of a ring.
@@ -72,7 +74,7 @@ impl Channels {
                 });
             }
         }
-        Self { all, locked: BTreeMap::new() }
+        Self { all, locked: BTreeMap::new(), stopped_node: None }
     }
 
     pub(super) fn between(&self, member: usize, peer: usize) -> Option<&Channel> {
@@ -92,25 +94,31 @@ impl Channels {
     pub(in crate::forwarded) fn of_node(&self, member: usize) -> Vec<ChannelState> {
         let state = |channel: &Channel| {
             let peer = channel.peer_of(member)?;
-            Some(ChannelState::new(
-                channel.id,
-                key(peer),
-                CAPACITY_SAT,
-                self.local_sat(member, peer),
-            ))
+            let local_sat = self.local_sat(member, peer);
+            let mut state = ChannelState::new(channel.id, key(peer), CAPACITY_SAT, local_sat);
+            state.online = self.is_active(member, peer);
+            Some(state)
         };
         self.all.iter().filter_map(state).collect()
+    }
+
+    fn is_active(&self, member: usize, peer: usize) -> bool {
+        self.stopped_node.is_none_or(|stopped| stopped != member && stopped != peer)
     }
 
     pub(super) fn has_shortage(&self) -> bool {
         self.all.iter().flat_map(|channel| channel.local_msat).any(|msat| msat / 1_000 < THETA_SAT)
     }
 
-    /// Takes a payment's amounts from their senders, or returns the hop that lacks the balance.
-    pub(super) fn lock(&mut self, route: &[Transfer]) -> Result<(), usize> {
-        let is_short = |hop: &Transfer| self.local_sat(hop.from, hop.to) * 1_000 < hop.msat;
-        if let Some(hop) = route.iter().position(is_short) {
-            return Err(hop);
+    /// Takes a payment's amounts from their senders, or returns its failure.
+    pub(super) fn lock(&mut self, route: &[Transfer]) -> Result<(), Outcome> {
+        for (hop, &Transfer { from, to, msat }) in (0..).zip(route) {
+            if !self.is_active(from, to) {
+                return Err(Outcome::RolledBack { hop, failure: HopFailure::Offline });
+            }
+            if self.local_sat(from, to) * 1_000 < msat {
+                return Err(Outcome::RolledBack { hop, failure: HopFailure::Liquidity });
+            }
         }
 
         for hop in route {
@@ -173,17 +181,18 @@ impl World {
         channel.map_or(published, |channel| channel.id)
     }
 
-    /// Locks a cycle's amounts, or returns the hop that fails. The market has no balances.
+    /// Locks a cycle's amounts, or returns its failure. The market has no balances.
     pub(in crate::forwarded) fn lock_cycle(
         &mut self,
         id: CycleId,
         cycle: &Cycle,
-    ) -> Result<(), u8> {
+    ) -> Result<(), Outcome> {
         self.note_activity();
         let Some(rings) = &mut self.rings else { return Ok(()) };
 
-        let route = rings.channels.route(cycle).ok_or(0)?;
-        rings.channels.lock(&route).map_err(|hop| u8::try_from(hop).unwrap_or(0))?;
+        let unroutable = Outcome::RolledBack { hop: 0, failure: HopFailure::Liquidity };
+        let route = rings.channels.route(cycle).ok_or(unroutable)?;
+        rings.channels.lock(&route)?;
         rings.channels.locked.insert(id, route);
 
         if cycle.hops.iter().any(|hop| self.own_id(hop.channel) != hop.channel) {

@@ -41,13 +41,13 @@ impl Trade {
 
 impl World {
     pub(super) fn move_trades(&mut self) {
-        let may_begin = self.is_faulty_period();
+        let is_faulty_period = self.is_faulty_period();
         let Some(rings) = &mut self.rings else { return };
         let mut settled = Vec::new();
 
         for trade in &mut rings.trades {
             settled.extend(trade.settle(&mut rings.channels, self.now_ms));
-            if trade.is_over() && may_begin {
+            if trade.is_over() && (is_faulty_period || rings.has_outages) {
                 let msat = self.rng.random_range(50_000..400_000) * 1_000;
                 trade.remaining = around(trade.ring, msat).collect();
                 trade.remaining.rotate_left(self.rng.random_range(0..trade.ring.len()));

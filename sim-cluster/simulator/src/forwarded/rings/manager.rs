@@ -56,7 +56,7 @@ impl Manager {
 }
 
 fn has_request(channel: &ChannelState) -> bool {
-    !(THETA_SAT..=CAPACITY_SAT - THETA_SAT).contains(&channel.local_sat)
+    channel.online && !(THETA_SAT..=CAPACITY_SAT - THETA_SAT).contains(&channel.local_sat)
 }
 
 fn others(seat: Seat, group: &GroupReading) -> BTreeSet<NodeKey> {
@@ -92,7 +92,7 @@ impl Rings {
             offer.local_sat = channel.local_sat;
             terms.offers.peers.insert(channel.peer, offer);
 
-            limits.bands.insert(channel.peer, BAND);
+            limits.bands.extend(channel.online.then_some((channel.peer, BAND)));
             // Counts that change with the balance are the hardest case for coming to rest.
             limits.forward_counts.insert(channel.peer, 1 << (channel.local_sat % 8));
             if has_request(channel) {

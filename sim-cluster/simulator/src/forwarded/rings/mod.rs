@@ -2,12 +2,14 @@
 //! nodes are in two groups, and customers pay during the cycles.
 //!
 //! Customers' payments add up to circles, so every shortage can be removed. Once the faults and the
-//! suspensions have ended, it must be, and the network must then rest.
+//! suspensions have ended, it must be, also after each outage of a member. The network must then
+//! rest.
 
 mod audit;
 mod channels;
 mod customers;
 mod manager;
+mod outages;
 mod planning;
 
 use super::Outcome;
@@ -24,8 +26,12 @@ use manager::Manager;
 use rand::Rng;
 use std::collections::BTreeMap;
 
-const EPOCH_MS: u64 = 300_000;
-const FAULTY_EPOCHS: u64 = 4;
+/// The product's own epoch. A shorter one would repair a stall before it is noticed.
+const EPOCH_MS: u64 = 600_000;
+const FAULTY_EPOCHS: u64 = 2;
+/// The longest pause of a correction: one spacing for the refresh, one for the leader's turn, and
+/// two around a summary.
+const PATIENCE_SPACINGS: u64 = 4;
 /// A slow hop holds cycles for this long on either side of an epoch's start. That is too short for
 /// them to count as stuck.
 const SLOW_HOP_MS: u64 = 14_000;
@@ -51,6 +57,8 @@ pub(super) struct Rings {
     active_ms: u64,
     /// The time of the last cycle that has settled.
     settled_ms: u64,
+    /// Whether members are being stopped, during which customers go on paying.
+    has_outages: bool,
 }
 
 impl Rings {
@@ -81,6 +89,7 @@ impl World {
             trades: layout.iter().map(|ring| Trade::new(ring)).collect(),
             active_ms: START_MS,
             settled_ms: START_MS,
+            has_outages: false,
         });
         Some(world)
     }
@@ -90,14 +99,20 @@ impl World {
         self.faults = Faults::default();
         self.pass(DRAIN_MS);
 
-        self.pass_until(SUSPENSION_EPOCHS_MAX * EPOCH_MS, |world| !world.has_suspension());
-        if !self.pass_until(WAIT_EPOCHS * EPOCH_MS, Self::is_supplied) {
-            self.violate_progress("a shortage outlasts the faults");
-        }
+        self.await_supply();
+        self.check_outages();
+        self.await_supply();
 
         self.check_correction();
         self.check_rest();
         self.finish()
+    }
+
+    fn await_supply(&mut self) {
+        self.pass_until(SUSPENSION_EPOCHS_MAX * EPOCH_MS, |world| !world.has_suspension());
+        if !self.pass_until(WAIT_EPOCHS * EPOCH_MS, Self::is_supplied) {
+            self.violate_progress("a shortage outlasts the faults");
+        }
     }
 
     /// Whether operators and customers still cause changes.
@@ -148,6 +163,13 @@ impl World {
         readings.next().map_or(0, |reading| reading.remaining_ms)
     }
 
+    fn drain_rings(&mut self) {
+        self.tell(0, "customers drain the rings");
+        let Some(rings) = &mut self.rings else { return };
+        rings.channels.drain(rings.layout, 3);
+        rings.settled_ms = self.now_ms;
+    }
+
     /// Drains the rings at any time of an epoch. The correction must not wait for the next one,
     /// even if a cycle is in flight at a summary (L10).
     fn check_correction(&mut self) {
@@ -158,13 +180,9 @@ impl World {
             world.agents.iter().all(|agent| agent.member.in_flight().next().is_none())
         });
 
-        self.tell(0, "customers drain the rings");
-        let Some(rings) = &mut self.rings else { return };
-        rings.channels.drain(rings.layout, 3);
-        rings.settled_ms = self.now_ms;
+        self.drain_rings();
 
-        // One spacing for the refresh, one for the leader's turn, and two around a summary.
-        let patience_ms = 4 * spacing_ms(EPOCH_MS);
+        let patience_ms = PATIENCE_SPACINGS * spacing_ms(EPOCH_MS);
         let deadline_ms = self.now_ms + WAIT_EPOCHS * EPOCH_MS;
         while !self.is_supplied() {
             let settled_ms = self.rings.as_ref().map_or(0, |rings| rings.settled_ms);

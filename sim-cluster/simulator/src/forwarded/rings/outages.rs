@@ -1,0 +1,158 @@
+//! Stops members, openers and leaders during a correction, and times the recovery (L15).
+//!
+//! No message is lost here other than by the outage, so nothing excuses a stall but a pending HTLC
+//! or a suspension.
+
+use super::{EPOCH_MS, PATIENCE_SPACINGS};
+use crate::forwarded::group::Seat;
+use crate::forwarded::world::{DOWN_MS, MEMBERS, TICK_MS, World, index, key};
+use debal_cycles::NodeKey;
+use debal_cycles::refresh::spacing_ms;
+use rand::Rng;
+use std::collections::BTreeSet;
+
+/// The outages of one seed. Several share an epoch, so that members forget its earlier rounds.
+const OUTAGES: usize = 6;
+/// Per mille, of each agent and tick. It is four times as high between a journal and its effects.
+const CRASHES: u32 = 20;
+
+/// The member that an outage stops, and the time.
+#[derive(Clone, Copy)]
+enum Victim {
+    /// Any member, at the drain or at any time of the correction.
+    Member,
+    /// The first group's leader, at the same times.
+    Leader,
+    /// The opener of a cycle, before its report.
+    Opener,
+    /// Another party of a cycle in flight.
+    Forwarder,
+    /// One or more members, also between a journal record and its effects.
+    Random,
+}
+
+const VICTIMS: [Victim; 5] =
+    [Victim::Member, Victim::Leader, Victim::Opener, Victim::Forwarder, Victim::Random];
+
+impl World {
+    pub(super) fn check_outages(&mut self) {
+        self.rings.iter_mut().for_each(|rings| rings.has_outages = true);
+
+        for _ in 0..OUTAGES {
+            self.pass_up_to(2 * spacing_ms(EPOCH_MS));
+            let victim = VICTIMS[self.rng.random_range(0..VICTIMS.len())];
+            self.drain_and_stop(victim);
+
+            self.pass_until(EPOCH_MS, |world| (0..MEMBERS).all(|member| world.is_up(member)));
+            self.rings.iter_mut().for_each(|rings| rings.channels.stopped_node = None);
+            self.tell(0, "all members are back");
+            self.check_recovery();
+        }
+
+        self.rings.iter_mut().for_each(|rings| rings.has_outages = false);
+    }
+
+    fn pass_up_to(&mut self, limit_ms: u64) {
+        let span_ms = self.rng.random_range(0..=limit_ms);
+        self.pass(span_ms);
+    }
+
+    fn drain_and_stop(&mut self, victim: Victim) {
+        self.drain_rings();
+        let spacing_ms = spacing_ms(EPOCH_MS);
+
+        match victim {
+            Victim::Member | Victim::Leader => {
+                if self.rng.random() {
+                    self.pass_up_to(spacing_ms);
+                }
+                let leader = self.first_leader().filter(|_| matches!(victim, Victim::Leader));
+                let member = leader.unwrap_or_else(|| self.rng.random_range(0..MEMBERS));
+                self.stop(member, if leader.is_some() { "leader stops" } else { "member stops" });
+            }
+            Victim::Opener | Victim::Forwarder => {
+                let opens = matches!(victim, Victim::Opener);
+                self.pass_until(2 * spacing_ms, |world| world.party_in_flight(opens).is_some());
+                let Some(member) = self.party_in_flight(opens) else { return };
+                self.pass_up_to(3 * TICK_MS);
+                self.stop(member, if opens { "opener stops" } else { "forwarder stops" });
+            }
+            Victim::Random => {
+                self.faults.crash = CRASHES;
+                self.pass_up_to(spacing_ms);
+                self.faults.crash = 0;
+            }
+        }
+    }
+
+    fn first_leader(&self) -> Option<usize> {
+        index(self.memberships.values().next()?.group.leader()?)
+    }
+
+    fn party_in_flight(&self, opens: bool) -> Option<usize> {
+        let mut members = self.agents.iter().map(|agent| &agent.member);
+        members.position(|member| member.in_flight().any(|attempt| attempt.is_opener() == opens))
+    }
+
+    /// Stops a member's agent, its node, or both. An agent without its node keeps its state, but
+    /// can neither read nor send.
+    fn stop(&mut self, member: usize, event: &str) {
+        self.tell(member, event);
+        let stops_node = self.rng.random_ratio(1, 3);
+
+        if stops_node {
+            self.tell(member, "node stops");
+            self.rings.iter_mut().for_each(|rings| rings.channels.stopped_node = Some(member));
+        }
+        if !stops_node || self.rng.random() {
+            return self.crash(member);
+        }
+
+        self.agents[member].down_until_ms = self.now_ms + self.rng.random_range(DOWN_MS);
+        let own = self.memberships.iter_mut().filter(|(seat, _)| seat.member == member);
+        own.for_each(|(_, membership)| membership.is_connected = false);
+    }
+
+    /// Cycles must resume and go on. Under a small exposure they may not catch up with the
+    /// customers, so the check ends with the first cycle after half an epoch.
+    fn check_recovery(&mut self) {
+        let patience_ms = PATIENCE_SPACINGS * spacing_ms(EPOCH_MS);
+        let end_ms = self.now_ms + EPOCH_MS / 2;
+        let mut pending_ms = self.now_ms;
+
+        while let Some(rings) = self.rings.as_ref().filter(|rings| rings.channels.has_shortage()) {
+            if !rings.channels.locked.is_empty() {
+                pending_ms = self.now_ms;
+            }
+            let idle_since_ms = rings.settled_ms.max(pending_ms);
+
+            if self.has_suspension() {
+                return self.count("recovery not timed during a suspension");
+            }
+            if self.now_ms > idle_since_ms + patience_ms {
+                return self.violate_progress("cycles have not resumed after an outage");
+            }
+            if idle_since_ms > end_ms {
+                break;
+            }
+            self.pass(TICK_MS);
+        }
+        self.count("recovery in time");
+    }
+
+    /// The members that are down. The market's agents do not notice that.
+    pub(in crate::forwarded) fn disconnected_members(&self) -> BTreeSet<NodeKey> {
+        let is_down = |member: &usize| self.rings.is_some() && !self.is_up(*member);
+        (0..MEMBERS).filter(is_down).map(key).collect()
+    }
+
+    pub(in crate::forwarded) fn report_offline_peers(&mut self, seat: Seat) {
+        let Some(rings) = &self.rings else { return };
+        let channels = rings.channels.of_node(seat.member).into_iter();
+        let offline = channels.filter(|channel| !channel.online).map(|channel| channel.peer);
+
+        if let Some(membership) = self.memberships.get_mut(&seat) {
+            membership.participant.set_offline_peers(offline.collect());
+        }
+    }
+}

@@ -1,9 +1,15 @@
 //! Four members with customers, while agents and nodes restart, macaroons are revoked, and a
 //! channel opens and closes. `DEBAL_SOAK_MINUTES` is its length.
+//!
+//! The `trial` has the same network, with the timers of real life.
+
+mod channels;
+mod oracle;
+mod trial;
 
 use crate::cycles::{has_htlcs, number, total};
-use crate::harness::{Harness, channel};
-use debal_fees::announced::looks_lowered;
+use crate::harness::{CAPACITY_SAT, Harness, channel};
+use channels::Side;
 use debal_test_support::{needs, seed};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -15,8 +21,12 @@ const EPOCH_MS: u64 = 5_000;
 const BUDGET_SAT: i64 = 1_000;
 /// Customers' payments between two disturbances.
 const PAYMENTS_PER_STEP: usize = 5;
-/// The longest that an announced limit may stay below the balance while agent and node run.
+/// The longest that an announced limit may stay too low while agent and node run.
 const LOW_LIMIT_MAX: Duration = Duration::from_secs(120);
+/// A router's limit rises once the balance is 15 % above the next step, which is up to half higher.
+const ROUNDED_DOWN_PERCENT: u64 = 173;
+/// lnd's own limit is 99 % of the capacity.
+const LOWERED_BELOW_MSAT: u64 = CAPACITY_SAT * 900;
 /// A smaller sum of rebates is never billed (D3).
 const MIN_INVOICE_MSAT: i64 = 1_000;
 
@@ -28,8 +38,8 @@ struct Soak {
     root_keys: [u64; 4],
     /// The point of the additional channel, while it is open.
     extra_channel: Option<String>,
-    /// By member and channel point: since when the limit has been below the balance.
-    low_limits: [BTreeMap<String, Instant>; 4],
+    /// The time since which a limit has been too low, by member and channel.
+    low_limits: [BTreeMap<u64, Instant>; 4],
     /// How often a channel was seen with a lowered limit.
     lowered_readings: usize,
 }
@@ -42,13 +52,19 @@ struct Usage {
     files: usize,
 }
 
+/// The members' ring, and a customer on either side of it.
+fn network() -> Harness {
+    let mut ring = MEMBERS.map(|from| channel(from, (from + 1) % 4, 500_000, 100));
+    // Customers take the cheaper direction both ways, so the ring keeps draining.
+    ring.iter_mut().for_each(|channel| channel.policies[1].ppm = 600);
+
+    let customers = [channel(4, 0, 600_000, 300), channel(2, 5, 600_000, 300)];
+    Harness::new(6, &[&ring[..], &customers].concat())
+}
+
 impl Soak {
     fn start() -> Self {
-        let mut ring = MEMBERS.map(|from| channel(from, (from + 1) % 4, 500_000, 100));
-        // Customers take the cheaper direction both ways, so the ring keeps draining.
-        ring.iter_mut().for_each(|channel| channel.policies[1].ppm = 600);
-        let customers = [channel(4, 0, 600_000, 300), channel(2, 5, 600_000, 300)];
-        let mut harness = Harness::new(6, &[&ring[..], &customers].concat());
+        let mut harness = network();
         // Rebalancing keeps the channels above the default theta, where no limit would be lowered.
         let settings = format!(
             "[rebalancing]\nmode = \"act\"\nenforce_target = true\nbudget_day_sat = {BUDGET_SAT}\n\
@@ -59,6 +75,10 @@ impl Soak {
             harness.start(member);
         }
         harness.form_group(&MEMBERS, EPOCH_MS);
+        Self::new(harness)
+    }
+
+    fn new(harness: Harness) -> Self {
         Self {
             harness,
             random: seed(),
@@ -137,32 +157,24 @@ impl Soak {
         runtime.block_on(network.mine(6)).unwrap();
     }
 
-    fn check_limits(&mut self, member: usize) {
-        let key = self.harness.key(member);
-        let node = self.harness.lncli(member, &["getnodeinfo", "--include_channels", key]);
-        let listed = self.harness.lncli(member, &["listchannels"]);
-        let mut low = BTreeMap::new();
+    /// Fails with a channel whose limit has stayed too far below its balance.
+    fn check_limits(&mut self, member: usize) -> Result<(), Side> {
+        let mut earlier = std::mem::take(&mut self.low_limits[member]);
+        let mut result = Ok(());
 
-        for channel in listed["channels"].as_array().unwrap() {
-            let point = channel["channel_point"].as_str().unwrap();
-            let mut edges = node["channels"].as_array().unwrap().iter();
-            let Some(edge) = edges.find(|edge| edge["chan_point"] == point) else { continue };
-            let policy =
-                &edge[if edge["node1_pub"] == key { "node1_policy" } else { "node2_policy" }];
-            if policy.is_null() {
-                continue;
-            }
+        for side in self.harness.sides(member) {
+            let Some(limit) = side.limit else { continue };
+            self.lowered_readings += usize::from(limit.msat < LOWERED_BELOW_MSAT);
 
-            let limit_msat = number(&policy["max_htlc_msat"]);
-            let reserve_sat = number(&channel["local_constraints"]["chan_reserve_sat"]);
-            self.lowered_readings += usize::from(looks_lowered(limit_msat.unsigned_abs()));
-            if limit_msat / 1_000 < number(&channel["local_balance"]) - reserve_sat {
-                let since = self.low_limits[member].remove(point).unwrap_or_else(Instant::now);
-                assert!(since.elapsed() < LOW_LIMIT_MAX, "member {member}: {policy} {channel}");
-                low.insert(point.to_owned(), since);
+            if limit.msat * ROUNDED_DOWN_PERCENT / 100 < side.spendable_sat * 1_000 {
+                let since = earlier.remove(&side.channel).unwrap_or_else(Instant::now);
+                self.low_limits[member].insert(side.channel, since);
+                if since.elapsed() >= LOW_LIMIT_MAX {
+                    result = Err(side);
+                }
             }
         }
-        self.low_limits[member] = low;
+        result
     }
 
     fn usage(&self) -> Usage {
@@ -240,7 +252,7 @@ fn a_group_keeps_exact_books_through_restarts_and_changes() {
         for _ in 0..PAYMENTS_PER_STEP {
             soak.pay(CUSTOMERS[payer], CUSTOMERS[1 - payer]);
             std::thread::sleep(Duration::from_secs(2));
-            MEMBERS.into_iter().for_each(|member| soak.check_limits(member));
+            MEMBERS.into_iter().for_each(|member| soak.check_limits(member).unwrap());
         }
         let third = usize::try_from(3 * started.elapsed().as_secs() / length.as_secs()).unwrap();
         let Some(peak) = peaks.get_mut(third) else { break };

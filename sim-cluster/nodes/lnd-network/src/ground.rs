@@ -185,6 +185,12 @@ impl Ground {
         Ok(())
     }
 
+    /// Adds options of lnd for the nodes' later starts. They override the usual ones.
+    #[doc(hidden)]
+    pub fn add_options(&mut self, options: &[&str]) {
+        self.more.extend(options.iter().map(|&option| option.to_owned()));
+    }
+
     /// Kills a node.
     pub fn end(&mut self, node: usize) {
         if let Some(slot) = self.nodes.get_mut(node) {

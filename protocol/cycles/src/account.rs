@@ -9,19 +9,19 @@ use crate::plan::CycleId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A claim below this waits for more, however old it is: routing would cost as much.
+/// The smallest claim that falls due by its age. Routing a smaller one would cost as much.
 pub(crate) const SMALL_MSAT: i64 = 10_000;
 
 /// The smallest invoice. Many channels refuse smaller HTLCs.
 pub(crate) const MIN_INVOICE_MSAT: i64 = 1_000;
-/// An account that is too small to fall due is closed after this long without a cycle.
+/// The time without a cycle after which an account that is too small to fall due is closed.
 const EXPIRES_AFTER_MS: u64 = 90 * DUE_AFTER_MS;
 
 /// The smallest debt that falls due by itself, and so needs a route (D3, D11).
 pub const SMALLEST_DUE_MSAT: u64 = SMALL_MSAT.unsigned_abs();
 
-/// A payment may cost this much and 1 % of its amount. The creditor chooses the last hops, so
-/// without a cap it would choose the fee.
+/// The routing fee that a rebate payment may cost beyond 1 % of its amount. The creditor chooses
+/// the last hops, so without a cap it would choose the fee.
 pub(crate) const BASE_FEE_CAP_MSAT: u64 = 3_000;
 
 /// The most that a debtor pays to route a debt that is due (D5).
@@ -38,7 +38,7 @@ pub(crate) const fn proportional_fee_msat(amount_msat: u64) -> u64 {
 /// The rebate of one cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Item {
-    /// Positive if the other member owes it.
+    /// The rebate; positive if the other member owes it.
     pub(crate) msat: i64,
     pub(crate) at_ms: u64,
     pub(crate) disputed: bool,
@@ -56,8 +56,8 @@ pub(crate) struct Bill {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Payment {
     pub(crate) bill: Bill,
-    /// The items that it clears: those that were booked when we accepted it. A statement can also
-    /// name cycles that commit later, and must not erase those.
+    /// The items that the payment clears: those that were booked when we accepted the statement. A
+    /// statement can also name cycles that commit later, and must not erase those.
     pub(crate) clears: Vec<CycleId>,
     pub(crate) max_fee_msat: u64,
     pub(crate) expires_s: u64,
@@ -87,15 +87,15 @@ pub(crate) struct Account {
 pub struct Balance {
     /// The other member.
     pub member: NodeKey,
-    /// Its debt, net and without disputed claims; negative if we owe.
+    /// The member's debt, net and without disputed claims; negative if we owe.
     pub net_msat: i64,
-    /// Our claims that it disputes.
+    /// Our claims that the member disputes.
     pub disputed_msat: u64,
-    /// The credit that it uses, with cycles in flight.
+    /// The credit that the member uses, with cycles in flight.
     pub credit_used_msat: u64,
     /// The number of cycles.
     pub cycles: usize,
-    /// The time of the oldest, in Unix milliseconds.
+    /// The time of the oldest cycle, in Unix milliseconds.
     pub oldest_ms: u64,
     /// Whether our claim is overdue.
     pub overdue: bool,
@@ -134,12 +134,13 @@ impl Account {
         self.paying.as_ref().map_or(&[], |payment| &payment.clears)
     }
 
-    /// The same as things stand. A debt that is on its way can no longer be withheld.
+    /// Our loss if the member never pays. A debt that we are paying can no longer be withheld.
     pub(crate) fn at_risk_msat(&self) -> i64 {
         self.at_risk_without(self.being_paid())
     }
 
-    /// A member that is offline gets no statement, so age alone makes a claim overdue too.
+    /// Whether our claim is overdue. A member that is offline gets no statement, so age alone makes
+    /// a claim overdue too.
     pub(crate) fn is_overdue(&self, now_ms: u64) -> bool {
         let claims = self.items.values().filter(|item| item.msat > 0 && !item.disputed);
         let due_ms = claims.map(|item| item.at_ms.saturating_add(DUE_AFTER_MS));
@@ -148,7 +149,8 @@ impl Account {
             && since_ms.is_some_and(|ms| now_ms.saturating_sub(ms) >= OVERDUE_AFTER_MS)
     }
 
-    /// Both sides apply this rule, so neither bills what the other has closed (D8).
+    /// Whether the account is small and old enough to close. Both sides apply this rule, so neither
+    /// bills an account that the other has closed (D8).
     pub(crate) fn has_expired(&self, now_ms: u64) -> bool {
         let is_old = |item: &Item| now_ms.saturating_sub(item.at_ms) >= EXPIRES_AFTER_MS;
         self.items.values().all(|item| is_old(item) && !item.disputed)

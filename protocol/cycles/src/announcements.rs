@@ -1,8 +1,8 @@
 //! The one store of the members' summaries and loans, and the planner's request from it.
 //!
-//! It has two views. Plans use a member's *first* announcement of an epoch, because a later one may
-//! or may not show the cycles that are planned already. The status and the node's own payments use
-//! the *latest*.
+//! The store has two views. Plans use a member's *first* announcement of an epoch, because a later
+//! one may or may not show the cycles that are planned already. The status and the node's own
+//! payments use the *latest*.
 
 use crate::demand::{Demand, ForwardCounts, OlderWorth, PlanScores};
 use crate::epoch::{EpochView, PlanRequest};
@@ -46,7 +46,8 @@ pub struct Latest {
     pub participation: BTreeMap<NodeKey, Participation>,
     /// The counts of the lenders that share them.
     pub forward_counts: BTreeMap<NodeKey, ForwardCounts>,
-    /// Any member's are kept, because they can arrive before its election is certified.
+    /// The scores of each member's last plan. They can arrive before the member's election is
+    /// certified.
     pub(crate) scores: BTreeMap<NodeKey, PlanScores>,
     partial_loans: BTreeMap<NodeKey, PartialLoans>,
 }
@@ -62,13 +63,13 @@ impl Latest {
 
 #[derive(Clone, Debug)]
 pub(crate) struct Announcements {
-    /// `None` until the first epoch begins.
+    /// The current epoch; `None` until the first one begins.
     epoch: Option<u64>,
     /// Each member's first summary of the newest epoch for which it has published one.
     first_summaries: BTreeMap<NodeKey, Summary>,
-    /// By epoch: this one, the next, and the last few, which show whose loans to expect.
+    /// The first loans of this epoch, the next, and the last few, which show whose loans to expect.
     first_loans: BTreeMap<u64, Lenders>,
-    /// Urgency changes no amount, so both views use the newest.
+    /// Each member's newest urgency. Both views use it, because it changes no amount.
     urgent: BTreeMap<NodeKey, Urgency>,
     older_worths: BTreeMap<NodeKey, OlderWorth>,
     pub(crate) latest: Latest,
@@ -112,13 +113,15 @@ impl Announcements {
         latest.partial_loans.retain(|member, _| view.members.contains(member));
     }
 
-    /// The next epoch counts too, because a member's clock can be slightly ahead.
+    /// Whether an announcement's epoch is this one. The next counts too, because a member's clock
+    /// can be slightly ahead.
     fn is_timely(&self, epoch: u64) -> bool {
         self.epoch.is_some_and(|current| (current..=current.saturating_add(1)).contains(&epoch))
     }
 
-    /// Returns whether it is the member's first of a timely epoch. Any other is ignored, also after
-    /// a restart of that member, which bounds the work that a member can cause.
+    /// Stores a summary, and returns whether it is the member's first of a timely epoch. Any other
+    /// is ignored, also after a restart of that member, which bounds the work that a member can
+    /// cause.
     pub(crate) fn add_summary(&mut self, member: NodeKey, summary: &Summary) -> bool {
         let known = self.first_summaries.get(&member).filter(|known| self.is_timely(known.epoch));
         let is_repeated = known.is_some_and(|known| known.epoch >= summary.epoch);
@@ -131,7 +134,7 @@ impl Announcements {
         true
     }
 
-    /// Returns whether these are the member's first loans of a timely epoch.
+    /// Stores loans, and returns whether they are the member's first loans of a timely epoch.
     pub(crate) fn add_lending(&mut self, member: NodeKey, lending: Lending) -> bool {
         self.latest.lending.insert(member, lending.clone());
 

@@ -1,6 +1,7 @@
 //! A member's record of the members that waste its offers (F11).
 //!
-//! It holds only this member's own results, so nobody can be suspended by a report about it.
+//! The record holds only this member's own results, so nobody can be suspended by a report about
+//! it.
 
 use crate::key::NodeKey;
 use crate::limits::{SUSPENSION_EPOCHS, SUSPENSION_EPOCHS_MAX};
@@ -10,9 +11,9 @@ use std::collections::BTreeMap;
 
 /// The strikes at which a member is suspended.
 const STRIKES: u8 = 12;
-/// Committed cycles make up for later waste of at most this many times their size.
+/// The most later waste that a committed cycle makes up for, in multiples of its amount.
 const RESERVE_CYCLES: i64 = 4;
-/// A member's outage is excused if it has had none for this long: a day, by default.
+/// The epochs without an outage after which a member's next one is excused: a day, by default.
 const OUTAGE_EPOCHS: u64 = 144;
 
 /// A member's part in a cycle.
@@ -20,9 +21,9 @@ const OUTAGE_EPOCHS: u64 = 144;
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum PartyRole {
-    /// It sends the payment.
+    /// The member sends the payment.
     Opener,
-    /// Its node forwards the payment.
+    /// The member's node forwards the payment.
     Forwarder,
 }
 
@@ -34,14 +35,14 @@ pub struct Suspension {
     pub member: NodeKey,
     /// The role.
     pub role: PartyRole,
-    /// The first epoch in which it is accepted again.
+    /// The first epoch in which the member is accepted again.
     pub until_epoch: u64,
 }
 
 /// The way in which a cycle held our offers in vain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Waste {
-    /// It failed quickly, as many honest cycles do.
+    /// The cycle failed quickly, as many honest cycles do.
     Failed,
     /// A forwarder did not respond.
     Silent,

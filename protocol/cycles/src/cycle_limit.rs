@@ -14,7 +14,7 @@ impl CycleLimit {
     /// The limit of a member that publishes none. No leader plans more.
     pub const DEFAULT: usize = 32;
 
-    /// `None` if `max_cycles` is no lower than the default.
+    /// The limit to publish; `None` if `max_cycles` is no lower than the default.
     #[must_use]
     pub fn new(epoch: u64, max_cycles: usize) -> Option<Self> {
         let lower = u8::try_from(max_cycles).ok().filter(|_| max_cycles < Self::DEFAULT)?;

@@ -5,9 +5,10 @@ use crate::limits::{PLAN_CYCLES, SUMMARY_CHANNELS};
 use debal_types::{Bounded, ChannelId};
 use serde::{Deserialize, Serialize};
 
-/// Smaller forwards are not counted. They need little liquidity, and many are rebates or probes.
+/// The smallest forward that is counted. Smaller ones need little liquidity, and many are rebates
+/// or probes.
 pub const SMALLEST_COUNTED_SAT: u64 = 10_000;
-/// Counts end at 65,536, which has this many binary digits.
+/// The binary digits of the highest count, 65,536.
 const MOST_DIGITS: u8 = 17;
 
 /// A number of payments, rounded down to a power of two. It is sent as its number of binary digits.
@@ -22,7 +23,7 @@ impl RoughCount {
         Self(u8::try_from(digits).map_or(MOST_DIGITS, |digits| digits.min(MOST_DIGITS)))
     }
 
-    /// Zero, or a power of two.
+    /// The rounded count: zero, or a power of two.
     #[must_use]
     pub fn payments(self) -> u32 {
         2_u32.saturating_pow(self.0.min(MOST_DIGITS).into()) / 2
@@ -41,9 +42,9 @@ pub struct ForwardCount {
 /// A member's counts for one epoch. A channel without one has an unknown demand.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForwardCounts {
-    /// The epoch of the loans that they accompany.
+    /// The epoch of the loans that the counts accompany.
     pub epoch: u64,
-    /// At most one for each loan.
+    /// The counts, at most one for each loan.
     pub counts: Bounded<ForwardCount, SUMMARY_CHANNELS>,
 }
 
@@ -73,31 +74,32 @@ pub struct CycleScore {
 pub struct PlanScores {
     /// The plan's epoch.
     pub epoch: u64,
-    /// Its round.
+    /// The plan's round.
     pub round: u8,
     /// The forecast behind the scores.
     pub forecaster: Forecaster,
-    /// In the order of the plan's cycles; `None` for one that is no free cycle of loans.
+    /// The scores, in the order of the plan's cycles; `None` for a cycle that is no free cycle of
+    /// loans.
     pub scores: Bounded<Option<CycleScore>, PLAN_CYCLES>,
 }
 
 /// A member's notice that one of its other groups keeps an older worth for shared cycles (L4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OlderWorth {
-    /// The epoch of the summary that it accompanies.
+    /// The epoch of the summary that the notice accompanies.
     pub epoch: u64,
-    /// Whether that worth is at least the one of the capability `scarcity`.
+    /// Whether the older worth is at least the one of the capability `scarcity`.
     pub values_scarcity: bool,
 }
 
 /// The messages of the capability `demand`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Demand {
-    /// From a lender, before its loans.
+    /// A lender's counts, which precede its loans.
     Counts(ForwardCounts),
-    /// From the leader, before its plan.
+    /// The leader's scores, which precede its plan.
     Scores(PlanScores),
-    /// From any member, before its summary.
+    /// A member's notice of an older worth, which precedes its summary.
     OlderWorth(OlderWorth),
 }
 

@@ -78,13 +78,13 @@ impl Capability {
         Self::RollCall,
     ];
 
-    /// Its number on the wire.
+    /// The capability's number on the wire.
     #[must_use]
     pub const fn number(self) -> u8 {
         self as u8
     }
 
-    /// Its name in JSON output.
+    /// The capability's name in JSON output.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -112,33 +112,34 @@ impl Capability {
 
 /// A member's capabilities, which may include some that this build does not know.
 ///
-/// They are the member's own claim. Use them to decide what it understands, never to skip a check.
+/// The set is the member's own claim. Use it to decide which messages the member understands, never
+/// to skip a check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Capabilities(u64);
 
 impl Capabilities {
-    /// Those of an agent that announces none.
+    /// The capabilities of an agent that announces none.
     pub const NONE: Self = Self(0);
 
-    /// Those of this build.
+    /// The capabilities of this build.
     #[must_use]
     pub fn supported() -> Self {
         Capability::ALL.iter().copied().collect()
     }
 
-    /// Whether `capability` is one of them.
+    /// Whether the set has `capability`.
     #[must_use]
     pub const fn contains(self, capability: Capability) -> bool {
         self.0 & capability.bit() != 0
     }
 
-    /// Whether all of `other` are among them.
+    /// Whether the set has all capabilities of `other`.
     #[must_use]
     pub const fn contains_all(self, other: Self) -> bool {
         self.0 & other.0 == other.0
     }
 
-    /// Those that this build knows.
+    /// The capabilities in the set that this build knows.
     pub fn iter(self) -> impl Iterator<Item = Capability> {
         Capability::ALL.iter().copied().filter(move |capability| self.contains(*capability))
     }
@@ -153,10 +154,10 @@ impl FromIterator<Capability> for Capabilities {
 /// The message type of one capability; an enum, if it has several messages. Its lists must be
 /// bounded, and once released its encoding never changes.
 ///
-/// Its payload is published or sent like a batch of [`Message`](crate::Message)s. Agents without
-/// the capability relay it and otherwise ignore it.
+/// An extension's payload is published or sent like a batch of [`Message`](crate::Message)s. Agents
+/// without the capability relay it and otherwise ignore it.
 pub trait Extension: Serialize + DeserializeOwned {
-    /// The capability that it belongs to. No two types share one.
+    /// The capability that the type belongs to. No two types share one.
     const CAPABILITY: Capability;
 
     /// The payload that carries this message.

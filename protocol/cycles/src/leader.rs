@@ -12,7 +12,7 @@ use crate::summary::{Summary, Tiers};
 use debal_types::{Bounded, ChannelId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A member that has spoiled this many rounds, and served no cycle, loses its offers (F10).
+/// The spoiled rounds after which a member that has served no cycle loses its offers (F10).
 const SPOILED_ROUNDS: usize = 2;
 
 /// A cycle of one of this epoch's plans.
@@ -28,7 +28,7 @@ struct Planned {
 /// The rounds of one epoch.
 #[derive(Clone, Debug, Default)]
 pub struct Leader {
-    /// The summaries as they were taken.
+    /// The members' summaries, before any cycle is deducted.
     published: BTreeMap<NodeKey, Summary>,
     cycles: BTreeMap<CycleId, Planned>,
     /// The number of the next round.
@@ -106,7 +106,8 @@ impl Leader {
         lending
     }
 
-    /// Loans travel apart from their summary, and may follow an empty plan (L1).
+    /// Allows another round for new loans. They travel apart from their summary, and may follow an
+    /// empty plan (L1).
     pub(crate) const fn note_new_loans(&mut self) {
         if !self.is_refreshing() {
             self.has_new_loans = true;
@@ -265,7 +266,8 @@ impl Leader {
         }
     }
 
-    /// A forwarder's own refusal replaces the opener's report, which may have come first (F10).
+    /// Notes a forwarder's own refusal. That replaces the opener's report, which may have come
+    /// first (F10).
     pub(crate) fn declined(&mut self, id: CycleId, forwarder: NodeKey) {
         let outcome = Outcome::Refused { node: forwarder, reason: Refusal::Credit };
         let Some(planned) = self.cycles.get_mut(&id) else { return };
@@ -334,11 +336,8 @@ impl Leader {
     fn use_up(&mut self, planned: &Planned) {
         let cycle = &planned.cycle;
         for party in &cycle.parties {
-            let (Some(summary), Some((into, out))) =
-                (self.offers.get_mut(&party.node), cycle.hops_of(party))
-            else {
-                continue;
-            };
+            let Some(summary) = self.offers.get_mut(&party.node) else { continue };
+            let Some((into, out)) = cycle.hops_of(party) else { continue };
             summary.change_offer(into.channel, |it| it.receive.take(into.amount_msat));
             summary.change_offer(out.channel, |it| it.send.take(out.amount_msat));
             let cost_sat = party.share_msat.saturating_sub(party.price_msat).div_ceil(1_000);

@@ -9,7 +9,7 @@ use debal_types::{Bounded, ChannelId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A loan is published in this many equal parts of the capacity.
+/// The number of equal parts of the capacity in which a loan is published.
 pub const LOAN_STEPS: u64 = 100;
 /// The epochs for which a request stays open without progress (L2).
 pub const REQUEST_EPOCHS: u64 = 3;
@@ -21,18 +21,19 @@ const TRUSTED_MEMBERS: usize = 256;
 /// The local balances with one peer between which a member lends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Band {
-    /// It sends nothing that would leave it below this.
+    /// The lowest balance that a loan to the peer may leave.
     pub floor_sat: u64,
-    /// It receives nothing that would take it above this.
+    /// The highest balance that a loan from the peer may bring.
     pub ceiling_sat: u64,
 }
 
 /// The balance at which the request of a peer's channels is met.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestTarget {
-    /// The local balance of all of them together.
+    /// The local balance of all those channels together.
     pub local_sat: u64,
-    /// Whether the operator has set it, so that it comes before the balance of other channels.
+    /// Whether the operator has set the target, so that it comes before the balance of other
+    /// channels.
     pub is_operators: bool,
 }
 
@@ -54,15 +55,15 @@ pub struct CorrectionState {
 pub struct LendingLimits {
     /// The other members that the operator trusts.
     pub trusted: BTreeSet<NodeKey>,
-    /// By peer.
+    /// The band of each peer's channels.
     pub bands: BTreeMap<NodeKey, Band>,
     /// The peers whose shared and usable channels have a request now.
     pub requests: BTreeMap<NodeKey, RequestTarget>,
-    /// Whether those channels have a request as a whole.
+    /// Whether the shared and usable channels have a request as a whole.
     pub has_request: bool,
     /// The most that open cycles may lock with one peer, in each direction.
     pub exposure_sat: Option<u64>,
-    /// By peer: the recent payments to forward to it. Empty to publish no counts (L13).
+    /// The recent payments to forward to each peer. Empty to publish no counts (L13).
     pub forward_counts: BTreeMap<NodeKey, u32>,
 }
 
@@ -71,13 +72,13 @@ pub struct LendingLimits {
 pub struct Loan {
     /// The first of these channels in the summary.
     pub channel: ChannelId,
-    /// Their capacity.
+    /// The capacity of these channels.
     pub capacity_sat: u64,
-    /// Their local balance, rounded down to a step.
+    /// The local balance of these channels, rounded down to a step.
     pub local_sat: u64,
     /// The most that the member sends to the peer.
     pub send_sat: u64,
-    /// The most that it receives from the peer.
+    /// The most that the member receives from the peer.
     pub receive_sat: u64,
 }
 
@@ -133,7 +134,7 @@ fn short_key(member: NodeKey) -> [u8; 8] {
 }
 
 impl Lending {
-    /// Entries beyond the limits are dropped.
+    /// A member's loans. Entries beyond the limits are dropped.
     #[must_use]
     pub fn new(
         epoch: u64,
@@ -145,7 +146,7 @@ impl Lending {
         Self { epoch, has_request, trusted, loans: Bounded::first_of(loans) }
     }
 
-    /// The epoch that it is for.
+    /// The epoch that the loans are for.
     #[must_use]
     pub const fn epoch(&self) -> u64 {
         self.epoch
@@ -157,7 +158,7 @@ impl Lending {
         self.has_request
     }
 
-    /// Whether it names `member` as trusted. Consent does not rely on this.
+    /// Whether the lender names `member` as trusted. Consent does not rely on this.
     #[must_use]
     pub fn trusts(&self, member: NodeKey) -> bool {
         self.trusted.contains(&short_key(member))
@@ -208,7 +209,8 @@ pub struct PartialLoans {
 }
 
 impl PartialLoans {
-    /// Whether it describes these loans. The two are gossiped separately, so either can be ahead.
+    /// Whether the notice describes these loans. The two are gossiped separately, so either can be
+    /// ahead.
     #[must_use]
     pub const fn applies_to(self, lending: &Lending) -> bool {
         self.epoch.abs_diff(lending.epoch) <= 1

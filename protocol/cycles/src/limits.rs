@@ -38,9 +38,9 @@ pub const BATCH: usize = 2 * PLAN_CYCLES;
 pub const ACCOUNT_ITEMS: usize = 128;
 /// A member owes one opener at most this, or its own credit limit for one member if that is more.
 pub const DEBT_MSAT: u64 = 2_000_000;
-/// The routing fees of a day's rebate payments to one member exceed 1 % of them by at most this.
+/// The most by which the routing fees of a day's rebate payments to one member exceed 1 % of them.
 pub const BASE_FEES_PER_MEMBER_MSAT: u64 = 20_000;
-/// The same for all members together.
+/// The most by which the routing fees of all of a day's rebate payments exceed 1 % of them.
 pub const BASE_FEES_MSAT: u64 = 200_000;
 /// Bytes of a BOLT 11 invoice.
 pub const INVOICE_BYTES: usize = 2_048;

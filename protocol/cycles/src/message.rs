@@ -17,17 +17,18 @@ use serde::{Deserialize, Serialize};
 pub struct Consent {
     /// The cycle.
     pub cycle: CycleId,
-    /// The peer that it receives from, and the one that it sends to.
+    /// The peer that the forwarder receives from, and the one that it sends to.
     pub peers: [NodeKey; 2],
-    /// The amount that it sends. No other recent forward of its node has this amount.
+    /// The amount that the forwarder sends. No other recent forward of its node has this amount.
     pub amount_msat: u64,
-    /// The routing fee that its node earns.
+    /// The routing fee that the forwarder's node earns.
     pub fee_msat: u64,
-    /// Its share less its price.
+    /// The forwarder's share less its price.
     pub cost_msat: i64,
-    /// The payment starts within this time after the request. A duration needs no common clock.
+    /// The time after the request within which the payment must start. A duration needs no common
+    /// clock.
     pub start_within_ms: u64,
-    /// Its incoming HTLC expires at this block height at the latest.
+    /// The latest block height at which the forwarder's incoming HTLC may expire.
     pub max_expiry: u32,
 }
 
@@ -66,23 +67,23 @@ impl Statement {
     }
 }
 
-/// A message.
+/// A message about cycles or rebates that every release knows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Message {
-    /// From each member to all.
+    /// A member's summary, to all.
     Summary(Summary),
-    /// From the leader to all.
+    /// The leader's plan, to all.
     Plan(Plan),
-    /// From the opener to each forwarding member.
+    /// The opener's request for consent, to each forwarder.
     Request(CycleId),
-    /// An answer to a request.
+    /// A forwarder's consent, to the opener.
     Consent(Consent),
-    /// The other answer.
+    /// A forwarder's refusal, to the opener; or its decline of the opener, to all (F10).
     Refuse(CycleId, Refusal),
-    /// From the opener to all.
+    /// The opener's report, to all.
     Report(CycleId, Outcome),
-    /// From a creditor to its debtor.
+    /// A creditor's statement, to its debtor.
     Statement(Statement),
     /// The debtor does not pay the invoice with this hash. It disputes the cycles named; with none,
     /// it requests another invoice.
@@ -92,7 +93,7 @@ pub enum Message {
 }
 
 impl Message {
-    /// The one cycle that it is about, if any.
+    /// The one cycle that the message is about, if any.
     #[doc(hidden)]
     #[must_use]
     pub const fn cycle(&self) -> Option<CycleId> {
@@ -114,7 +115,7 @@ impl Message {
     /// The messages of a payload.
     ///
     /// # Errors
-    /// It is too large, or not the canonical encoding of messages within their bounds.
+    /// The payload is too large, or not the canonical encoding of messages within their bounds.
     pub fn decode(payload: &[u8]) -> Result<Vec<Self>, Reject> {
         codec::decode::<Bounded<Self, BATCH>>(payload, ENVELOPE_MAX_BYTES).map(Bounded::into_vec)
     }

@@ -7,17 +7,17 @@ use debal_types::ChannelId;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ChannelState {
-    /// Its id.
+    /// The channel's id.
     pub id: ChannelId,
-    /// Its peer.
+    /// The node at the other end.
     pub peer: NodeKey,
-    /// Its capacity.
+    /// The channel's capacity.
     pub capacity_sat: u64,
     /// The local balance, without pending HTLCs.
     pub local_sat: u64,
     /// Whether the peer is connected.
     pub online: bool,
-    /// The amounts of its pending HTLCs.
+    /// The amounts of the channel's pending HTLCs.
     pub pending_sat: Vec<u64>,
 }
 
@@ -56,7 +56,7 @@ impl Forward {
 pub struct NodeState {
     /// The block height.
     pub height: u32,
-    /// All its channels.
+    /// All channels of the node.
     pub channels: Vec<ChannelState>,
     /// All forwards since [`crate::Member::forwards_since_ms`].
     pub forwards: Vec<Forward>,

@@ -27,7 +27,7 @@ impl Observation {
         Self { channel, min_sat, max_sat, age_s, moved_sat: 0 }
     }
 
-    /// The same after payments over the channel.
+    /// This observation, with the amount that the member's payments have moved over the channel.
     #[must_use]
     pub const fn with_moved(self, moved_sat: i64) -> Self {
         Self { moved_sat, ..self }

@@ -13,9 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct LoneQuote {
     /// The amount.
     pub amount_sat: u64,
-    /// Its routing fees and the opportunity cost of its source channel.
+    /// The payment's routing fees, and the opportunity cost of its source channel.
     pub cost_ppm: u32,
-    /// The probability that it succeeds.
+    /// The probability that the payment succeeds.
     pub probability_ppm: u32,
 }
 
@@ -34,7 +34,8 @@ impl Tier {
     /// part that `quotes` are not expected to serve is bid at that; the rest at their mean cost.
     #[must_use]
     pub fn bids(amount_sat: u64, max_ppm: u32, quotes: &[LoneQuote]) -> [Self; 2] {
-        let (mut served_sat, mut cost) = (0_u64, 0_u64);
+        let mut served_sat = 0_u64;
+        let mut cost = 0_u64;
         for quote in quotes.iter().filter(|quote| quote.cost_ppm <= max_ppm) {
             let part_sat =
                 quote.amount_sat.saturating_mul(quote.probability_ppm.into()) / 1_000_000;
@@ -56,9 +57,9 @@ impl Tier {
 pub struct Offer {
     /// The channels.
     pub channels: Vec<ChannelId>,
-    /// Their local balance when the offer was made. Later changes use up its tiers.
+    /// The channels' local balance when the offer was made. Later changes use up its tiers.
     pub local_sat: u64,
-    /// Their capacity when the offer was made. A splice that changes it voids the offer.
+    /// The channels' capacity when the offer was made. A splice that changes it voids the offer.
     #[doc(hidden)]
     pub capacity_sat: Option<u64>,
     /// The amounts to receive, highest bid first.
@@ -85,7 +86,7 @@ impl Offer {
 pub struct Offers {
     /// The time at which the balances were read, in Unix milliseconds.
     pub made_ms: u64,
-    /// By peer.
+    /// The offer for each peer.
     pub peers: BTreeMap<NodeKey, Offer>,
     /// The smallest cycle.
     pub min_amount_sat: u64,
@@ -95,11 +96,11 @@ pub struct Offers {
     pub max_cycles: usize,
     /// Whether this member opens cycles.
     pub opens: bool,
-    /// Whether it refuses to forward them (L8).
+    /// Whether this member refuses to forward cycles (L8).
     #[doc(hidden)]
     pub opens_only: bool,
-    /// The digits of the amounts that it forwards; draw new ones for each summary. Without them a
-    /// dishonest leader can collect the fees of this node's customers.
+    /// The digits of the amounts that this member forwards; draw new ones for each summary. Without
+    /// them a dishonest leader can collect the fees of this node's customers.
     pub tag: Option<AmountTag>,
     /// The names of the private channels, by the node's own ids, which are never published (U1).
     #[doc(hidden)]

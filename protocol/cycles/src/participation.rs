@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct OpenRequest {
     /// The first of the peer's channels in the summary.
     pub channel: ChannelId,
-    /// Whether it has waited without progress, so that its bid may pay other members.
+    /// Whether the request has waited without progress, so that its bid may pay other members.
     pub is_overdue: bool,
     /// The local balance to restore, if the operator has set one.
     pub target_sat: Option<u64>,
@@ -25,7 +25,8 @@ pub struct Participation {
 }
 
 impl Participation {
-    /// `None` if it would say nothing. Requests beyond the limit are dropped.
+    /// A lender's terms; `None` if it forwards and has no request. Requests beyond the limit are
+    /// dropped.
     #[must_use]
     pub fn new(
         epoch: u64,
@@ -36,7 +37,7 @@ impl Participation {
         (opens_only || !requests.is_empty()).then_some(Self { epoch, opens_only, requests })
     }
 
-    /// The epoch that it is for.
+    /// The epoch that the terms are for.
     #[must_use]
     pub const fn epoch(&self) -> u64 {
         self.epoch

@@ -13,8 +13,8 @@ use crate::urgency::Urgency;
 
 /// The contents of one signed message of the group layer.
 ///
-/// It is exhaustive on purpose: a new payload does not compile until the driver, the daemon, the
-/// simulator, the benchmarks and the fuzzer each handle it.
+/// The enum is exhaustive on purpose: a new payload does not compile until the driver, the daemon,
+/// the simulator, the benchmarks and the fuzzer each handle it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Payload {
     /// A batch of the messages that every release knows.
@@ -58,8 +58,8 @@ impl Payload {
         }
     }
 
-    /// `None` if the bytes are malformed, or belong to a newer release. The group layer has relayed
-    /// them in either case (G20).
+    /// Decodes a payload; `None` if the bytes are malformed, or belong to a newer release. The
+    /// group layer has relayed them in either case (G20).
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let [MARKER, number, ..] = *bytes else {

@@ -36,14 +36,14 @@ impl Hop {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Party {
-    /// Its Lightning node.
+    /// The member's Lightning node.
     pub node: NodeKey,
-    /// The hop that it sends. It receives the one before; the opener sends hop 0 and receives the
-    /// last.
+    /// The hop that the member sends. It receives the one before; the opener sends hop 0 and
+    /// receives the last.
     pub hop: u8,
-    /// The price that it is paid for its outgoing liquidity.
+    /// The price that the member is paid for its outgoing liquidity.
     pub price_msat: u64,
-    /// Its share of the cost: the non-members' fees and all parties' prices.
+    /// The member's share of the cost: the non-members' fees and all parties' prices.
     pub share_msat: u64,
 }
 
@@ -74,7 +74,7 @@ pub struct Cycle {
     pub hops: Bounded<Hop, HOPS>,
     /// The members that take part, in the order of the route: the opener first.
     pub parties: Bounded<Party, HOPS>,
-    /// The leader's estimate that it succeeds. No member relies on it.
+    /// The leader's estimate that the cycle succeeds. No member relies on it.
     pub probability_ppm: u32,
     /// The source of that estimate.
     pub scorer: Scorer,
@@ -114,7 +114,7 @@ impl Cycle {
     /// A cycle that passes [`Self::check`].
     ///
     /// # Errors
-    /// Those of [`Self::check`].
+    /// The errors of [`Self::check`].
     pub fn new(
         hops: Vec<Hop>,
         parties: Vec<Party>,
@@ -163,7 +163,7 @@ impl Cycle {
         self.parties.first()
     }
 
-    /// The other members.
+    /// The parties other than the opener.
     pub fn forwarders(&self) -> impl Iterator<Item = &Party> {
         self.parties.iter().skip(1)
     }
@@ -221,7 +221,7 @@ impl Cycle {
         self.parties.iter().find(|party| party.hop == hop)
     }
 
-    /// Whether it costs no party anything.
+    /// Whether the cycle costs no party anything.
     #[doc(hidden)]
     #[must_use]
     pub fn is_free(&self) -> bool {
@@ -234,7 +234,7 @@ impl Cycle {
         self.parties.iter().filter_map(|party| Some((party.node, self.hops_of(party)?.0.channel)))
     }
 
-    /// Whether a non-member forwards it.
+    /// Whether a non-member forwards the cycle.
     #[must_use]
     pub fn passes_non_members(&self) -> bool {
         self.parties.len() < self.hops.len()
@@ -247,7 +247,7 @@ impl Cycle {
 pub struct Plan {
     /// The epoch.
     pub epoch: u64,
-    /// 0 for the first plan of the epoch; below [`ROUNDS`], unless it follows refreshes.
+    /// The round: 0 for the first plan of the epoch; below [`ROUNDS`], unless it follows refreshes.
     pub round: u8,
     /// The cycles.
     pub cycles: Bounded<Cycle, PLAN_CYCLES>,

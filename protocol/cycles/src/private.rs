@@ -15,11 +15,12 @@ pub const PRIVATE_CHANNELS: usize = 64;
 const NAME_PREFIX: u8 = 0xff;
 /// A member's messages for one roster in one epoch, apart from withdrawals.
 const MESSAGES_PER_EPOCH: u8 = 16;
-/// With a withdrawal after each, and with a restart.
+/// The most messages accepted from a member in an epoch: enough for a withdrawal after each, and a
+/// restart.
 const RECEIVED_PER_EPOCH: u8 = 3 * MESSAGES_PER_EPOCH;
-/// The least time between two of them, and after a change of the roster.
+/// The least time between two of our messages, and after a change of the roster.
 const PAUSE_MS: u64 = 1_000;
-/// A newcomer may not receive gossip yet, so the first message is repeated after this time.
+/// The wait before the first message is repeated, as a newcomer may not receive gossip yet.
 const REPEAT_AFTER_MS: u64 = 3_000;
 
 /// The name of the private channel that `outpoint` has funded, written as `txid:index`.
@@ -42,20 +43,20 @@ pub const fn is_private_name(id: ChannelId) -> bool {
 /// The terms on which one end forwards over a private channel.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forwarding {
-    /// The id by which its node forwards. It serves only the sender's onion.
+    /// The id by which this end's node forwards, which serves only the sender's onion.
     pub id: u64,
-    /// Its policy.
+    /// The end's policy.
     pub policy: FeePolicy,
-    /// Its base fee for an HTLC that arrives on the channel.
+    /// The end's base fee for an HTLC that arrives on the channel.
     pub inbound_msat: i32,
-    /// Its rate for such an HTLC.
+    /// The end's fee rate for an HTLC that arrives on the channel.
     pub inbound_ppm: i32,
 }
 
 /// One end's description of a private channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Description {
-    /// See [`private_name`].
+    /// The channel's [`private_name`].
     pub name: ChannelId,
     /// The other end.
     pub peer: NodeKey,
@@ -68,13 +69,13 @@ pub struct Description {
 /// A channel that both of its ends describe. A debtor keeps it for the routes of rebates (U5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AgreedChannel {
-    /// See [`private_name`].
+    /// The channel's [`private_name`].
     pub name: ChannelId,
     /// The capacity.
     pub capacity_sat: u64,
-    /// Its ends, the smaller key first.
+    /// The channel's ends, the smaller key first.
     pub ends: [NodeKey; 2],
-    /// The terms of each.
+    /// The terms of each end.
     pub forwarding: [Forwarding; 2],
 }
 
@@ -88,7 +89,7 @@ pub struct PrivateChannels {
     roster: Option<Digest>,
     /// The channels whose other ends have agreed for the same roster.
     channels: Bounded<Description, PRIVATE_CHANNELS>,
-    /// Whether it may have missed the others' messages.
+    /// Whether the sender may have missed the others' messages.
     asks_repeat: bool,
 }
 
@@ -139,7 +140,7 @@ pub enum Obstacle {
 /// One end's published description of one of our private channels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Disclosure {
-    /// See [`private_name`].
+    /// The channel's [`private_name`].
     pub name: ChannelId,
     /// Our peer.
     pub peer: NodeKey,
@@ -150,12 +151,13 @@ pub struct Disclosure {
 /// An agreement of ours that other members may still hold.
 #[derive(Clone, Copy, Debug)]
 struct Outstanding {
-    /// `None` if an earlier process may have made it.
+    /// The roster of the agreement; `None` if an earlier process may have made it.
     roster: Option<Digest>,
     last_epoch: u64,
     /// The time of the last withdrawal.
     withdrawn_ms: u64,
-    /// The wait for the next one. It doubles, because nothing confirms that gossip has arrived.
+    /// The wait for the next withdrawal. It doubles, because nothing confirms that gossip has
+    /// arrived.
     wait_ms: u64,
 }
 
@@ -193,7 +195,7 @@ impl Outstanding {
 #[derive(Clone, Debug)]
 pub struct PrivateChannelBook {
     me: NodeKey,
-    /// Each member's newest, including our own.
+    /// Each member's newest message, including our own.
     published: BTreeMap<NodeKey, PrivateChannels>,
     /// The number of each member's messages in this epoch, for this roster.
     received: BTreeMap<NodeKey, u8>,
@@ -205,9 +207,9 @@ pub struct PrivateChannelBook {
     was_isolated: bool,
     /// Our messages for this roster.
     roster_messages: u8,
-    /// Those of them in this epoch.
+    /// Our messages for this roster in this epoch.
     epoch_messages: u8,
-    /// `None` until the first poll.
+    /// Our last agreement; `None` until the first poll.
     outstanding: Option<Outstanding>,
 }
 
@@ -383,7 +385,7 @@ impl PrivateChannelBook {
         disclosures
     }
 
-    /// What keeps our private channels with members from being shared.
+    /// The reasons that our private channels with members are not shared.
     #[must_use]
     pub fn obstacles(&self, view: &PrivateView) -> BTreeSet<Obstacle> {
         let roster = view.roster();

@@ -16,19 +16,20 @@ pub const REFRESHES: u8 = 10;
 /// The rounds of an epoch, including those that follow refreshes.
 pub const ALL_ROUNDS: u8 = ROUNDS * (REFRESHES + 1);
 
-/// A round on real nodes takes about this long, so closer refreshes would gain little.
+/// The usual duration of a round on real nodes. Closer refreshes would gain little.
 const ROUND_MS: u64 = 3_000;
-/// An epoch of a few seconds has faster rounds, and keeps room for this many turns.
+/// The turns for which an epoch of a few seconds keeps room, as its rounds are faster.
 const SHORT_EPOCH_TURNS: u64 = 4;
 /// The least time between refreshes, however short the epoch is.
 const MIN_SPACING_MS: u64 = 1_000;
-/// A member sends no further refresh in an epoch once they have taken this much of its gossip.
+/// The gossip that a member's refreshes may take in an epoch, after which it sends no more.
 const BYTES_PER_EPOCH: usize = 96 << 10;
-/// The leader waits at most this long for the rest of a circle.
+/// The leader's longest wait for the rest of a circle.
 const ANSWER_WAIT_MS: u64 = 10_000;
-/// It also waits until none has arrived for this long, as operators change their goals together.
+/// The time without a new refresh that the leader also waits for, as operators change their goals
+/// together.
 const QUIET_MS: u64 = 2_000;
-/// Gossip can be lost, so a member asks this many more times for a plan that does not come.
+/// The further times that a member asks for a plan that does not come, as gossip can be lost.
 const REPEATS: u8 = 2;
 
 /// The least time between two refreshes of a member, and between two turns of the leader.
@@ -54,18 +55,18 @@ pub struct Refresh {
     pub(crate) participation: Option<Participation>,
     /// The first round of the epoch whose cycles the balances do not show.
     pub(crate) next_round: u8,
-    /// Whether the members that it trusts should refresh too.
+    /// Whether the members that the lender trusts should refresh too.
     pub(crate) asks_circle: bool,
 }
 
 impl Refresh {
-    /// The epoch that it is for.
+    /// The epoch that the refresh is for.
     #[must_use]
     pub const fn epoch(&self) -> u64 {
         self.lending.epoch()
     }
 
-    /// Whether the members that it trusts should refresh too.
+    /// Whether the members that the lender trusts should refresh too.
     #[must_use]
     pub const fn asks_circle(&self) -> bool {
         self.asks_circle
@@ -77,13 +78,14 @@ impl Refresh {
         &self.lending
     }
 
-    /// Its open requests, and whether it forwards.
+    /// The member's open requests, and whether it forwards.
     #[must_use]
     pub const fn participation(&self) -> Option<&Participation> {
         self.participation.as_ref()
     }
 
-    /// Its channels and credit, with the offers and the budget of its `earlier` summary, if any.
+    /// The member's channels and credit, with the offers and the budget of its `earlier` summary,
+    /// if any.
     #[must_use]
     pub fn summary(&self, earlier: Option<&Summary>) -> Summary {
         let with_earlier_offers = |channel: &ChannelSummary| {
@@ -123,9 +125,9 @@ pub enum RefreshCause {
 /// The state of a member that could refresh now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lender {
-    /// The members whose requests it answers.
+    /// The members whose requests the lender answers.
     pub trusted: BTreeSet<NodeKey>,
-    /// `None` while its published loans still hold.
+    /// The lender's own reason to refresh; `None` while its published loans still hold.
     pub cause: Option<RefreshCause>,
 }
 
@@ -141,13 +143,13 @@ pub(crate) struct ReceivedRefresh {
 /// The refreshes of one epoch.
 #[derive(Clone, Debug)]
 pub(crate) struct Refreshes {
-    /// Each member's newest, including our own.
+    /// Each member's newest refresh, including our own.
     received: BTreeMap<NodeKey, ReceivedRefresh>,
     /// The members that have asked for ours since the last one.
     asked_by: BTreeSet<NodeKey>,
     /// The arrival of the oldest refresh that no round has used.
     unplanned_ms: Option<u64>,
-    /// The time of our last one. It outlasts the epoch.
+    /// The time of our last refresh, which outlasts the epoch.
     own_ms: Option<u64>,
     own_bytes: usize,
     awaits_plan: bool,
@@ -175,7 +177,7 @@ impl Refreshes {
         self.received.is_empty()
     }
 
-    /// Returns `false` if the member is beyond its limit.
+    /// Stores a refresh. Returns `false` if the member is beyond its limit.
     pub(crate) fn receive(
         &mut self,
         me: NodeKey,

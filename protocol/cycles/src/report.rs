@@ -67,7 +67,7 @@ pub struct FeePolicy {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Refusal {
-    /// It did not answer in time.
+    /// The member did not respond in time.
     #[error("no response in time")]
     Silent,
     /// The cycle breaks the rules.
@@ -77,35 +77,36 @@ pub enum Refusal {
     /// [`crate::AmountTag`].
     #[error("the route does not match its channel graph or its amount tag")]
     Route,
-    /// It offers less on one of the two channels.
+    /// The member offers less on one of the two channels.
     #[error("the amount was not offered")]
     Amount,
-    /// Its share is too high, or its price too low.
+    /// The member's share is too high, or its price too low.
     #[error("the cost exceeds the offer")]
     Price,
-    /// Its fee budget does not cover the cost.
+    /// The member's fee budget does not cover the cost.
     #[error("the fee budget is used up")]
     Budget,
-    /// As the opener, it gives a member no more credit; or too many rebates are unpaid; or, as a
-    /// forwarder, it declines the opener. An opener also sends it for a route of its stuck payment.
+    /// As the opener, the member gives another one no more credit; or too many rebates are unpaid;
+    /// or, as a forwarder, it declines the opener. An opener also sends it for a route of its stuck
+    /// payment.
     #[error("a credit limit, a stuck payment or another party keeps it from that role")]
     Credit,
-    /// Another of its cycles has the same amount, so its node could not tell them apart.
+    /// Another of the member's cycles has the same amount, so its node could not tell them apart.
     #[error("the amount is not unique")]
     DuplicateAmount,
     /// The HTLC would expire too late.
     #[error("the CLTV expiry is too far in the future")]
     Expiry,
-    /// Rebalancing is paused, or its node is not ready.
+    /// Rebalancing is paused, or the member's node is not ready.
     #[error("it is paused, or its node is not ready")]
     Unavailable,
-    /// The plan has more of its cycles than it accepts. This is sent as [`Self::Unavailable`],
-    /// because an earlier agent would drop the whole batch.
+    /// The plan has more of the member's cycles than it accepts. This is sent as
+    /// [`Self::Unavailable`], because an earlier agent would drop the whole batch.
     #[doc(hidden)]
     #[error("the plan has more cycles than its caps.cycles_per_plan")]
     CycleLimit,
-    /// One of its payments is stuck on the route, so another party must open the cycle. This is
-    /// sent as [`Self::Credit`], for which every leader keeps it as a forwarder.
+    /// One of the member's payments is stuck on the route, so another party must open the cycle.
+    /// This is sent as [`Self::Credit`], for which every leader keeps it as a forwarder.
     #[doc(hidden)]
     #[error("one of its payments is stuck on that route, so it only forwards")]
     StuckPayment,
@@ -117,7 +118,7 @@ pub enum Refusal {
 pub struct RefusedChannels(Bounded<ChannelId, PLAN_CYCLES>);
 
 impl RefusedChannels {
-    /// `None` without a channel.
+    /// The first [`PLAN_CYCLES`] of `channels`; `None` without a channel.
     #[must_use]
     pub fn new(channels: impl IntoIterator<Item = ChannelId>) -> Option<Self> {
         let channels = Bounded::first_of(channels);

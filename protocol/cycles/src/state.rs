@@ -11,7 +11,7 @@ use debal_types::{ChannelId, Reject};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 
-/// Fee rules look back 90 days at most.
+/// The time for which a cycle's forward is remembered. Fee rules look back 90 days at most.
 const FORWARDS_KEPT_MS: u64 = 92 * DUE_AFTER_MS;
 const FORWARDS_KEPT: usize = 100_000;
 
@@ -27,15 +27,15 @@ pub(crate) enum Role {
 pub struct Attempt {
     /// The cycle's id.
     pub id: CycleId,
-    /// The epoch of its plan.
+    /// The epoch of the cycle's plan.
     pub epoch: u64,
     /// The cycle.
     pub cycle: Cycle,
-    /// Our place in it.
+    /// Our place in the cycle.
     pub party: Party,
     /// The incoming and the outgoing channel.
     pub channels: [ChannelId; 2],
-    /// Their peers.
+    /// The peers of the incoming and the outgoing channel.
     pub peers: [NodeKey; 2],
     /// The incoming and the outgoing amount.
     pub amounts_msat: [u64; 2],
@@ -46,7 +46,7 @@ pub struct Attempt {
     pub(crate) role: Role,
 }
 
-/// Amounts are bounded by [`crate::limits::HOP_MSAT`].
+/// Converts an amount. None overflows, as amounts are bounded by [`crate::limits::HOP_MSAT`].
 pub(crate) fn signed(msat: u64) -> i64 {
     i64::try_from(msat).unwrap_or(i64::MAX)
 }
@@ -73,7 +73,7 @@ impl Attempt {
         self.cycle.opener().map(|party| party.node)
     }
 
-    /// Each other member's debt to us if it commits; negative if we owe.
+    /// Each other member's debt to us if the cycle commits; negative if we owe.
     pub(crate) fn rebates(&self) -> impl Iterator<Item = (NodeKey, i64)> {
         let of = |party: &Party| {
             let msat = signed(self.cycle.rebate_msat(party));
@@ -93,7 +93,7 @@ impl Attempt {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CycleForward {
     pub(crate) amounts_msat: [u64; 2],
-    /// By the node's clock.
+    /// The settlement time, by the node's clock.
     pub(crate) settled_ms: u64,
 }
 
@@ -108,7 +108,7 @@ pub(crate) struct BaseFee {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Additions {
     pub(crate) forwards: VecDeque<(u64, CycleForward)>,
-    /// Those of the last day.
+    /// The base fees of the last day's rebate payments.
     pub(crate) base_fees: VecDeque<(u64, BaseFee)>,
 }
 
@@ -132,7 +132,8 @@ pub(crate) struct State {
     pub(crate) groups: BTreeMap<CycleId, GroupId>,
 }
 
-/// Variants are only ever added at the end: journals store their index.
+/// A change of the persistent state. Variants are only ever added at the end: journals store their
+/// index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Change {
     Snapshot(State),
@@ -159,7 +160,7 @@ pub(crate) enum Change {
 pub struct Record(pub(crate) Change);
 
 impl Record {
-    /// Its bytes.
+    /// Encodes the record for the journal.
     ///
     /// # Errors
     /// None for this type; see [`codec::encode`].
@@ -170,7 +171,7 @@ impl Record {
     /// The record with these bytes.
     ///
     /// # Errors
-    /// They are no record of this version.
+    /// The bytes are no record of this version.
     pub fn decode(bytes: &[u8]) -> Result<Self, Reject> {
         codec::decode_record(bytes).map(Self)
     }

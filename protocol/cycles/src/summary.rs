@@ -54,7 +54,8 @@ impl Tiers {
     /// The price of the first `amount_msat`, rounded down; `None` if less is offered.
     #[must_use]
     pub fn price_msat(&self, amount_msat: u64) -> Option<u64> {
-        let (mut left_msat, mut sum) = (amount_msat, 0_u128);
+        let mut left_msat = amount_msat;
+        let mut sum = 0_u128;
         for tier in self.iter() {
             let part_msat = left_msat.min(tier.amount_sat.saturating_mul(1_000));
             left_msat = left_msat.saturating_sub(part_msat);
@@ -89,7 +90,8 @@ impl Tiers {
     /// The tiers as they are published (F1). Each ends at a multiple of `step_sat`, or below that
     /// at an amount with one significant digit, so they reveal little more than the bucket does.
     pub(crate) fn rounded(&self, step_sat: u64) -> Self {
-        let (mut exact_sat, mut published_sat) = (0_u64, 0_u64);
+        let mut exact_sat = 0_u64;
+        let mut published_sat = 0_u64;
         let round = |tier: &Tier| {
             exact_sat = exact_sat.saturating_add(tier.amount_sat);
             let digit_sat = 10_u64.saturating_pow(exact_sat.checked_ilog10().unwrap_or(0));
@@ -111,13 +113,13 @@ impl Tiers {
 pub struct ChannelSummary {
     /// The channel.
     pub channel: ChannelId,
-    /// The local balance is in this one of [`BUCKETS`] equal parts of the capacity, counted from 0.
+    /// The local balance, as one of [`BUCKETS`] equal parts of the capacity, counted from 0.
     pub bucket: u8,
-    /// Whether it has the same peer as the channel before it.
+    /// Whether the channel has the same peer as the one before it.
     pub parallel: bool,
     /// The member's offer to receive from the peer.
     pub receive: Tiers,
-    /// Its offer to send to the peer.
+    /// The member's offer to send to the peer.
     pub send: Tiers,
 }
 
@@ -127,8 +129,13 @@ impl ChannelSummary {
     pub fn new(channel: ChannelId, local_sat: u64, capacity_sat: u64) -> Self {
         let bucket = local_sat.saturating_mul(BUCKETS.into()).checked_div(capacity_sat);
         let bucket = u8::try_from(bucket.unwrap_or(0)).unwrap_or(u8::MAX);
-        let (receive, send) = Default::default();
-        Self { channel, bucket: bucket.min(BUCKETS - 1), parallel: false, receive, send }
+        Self {
+            channel,
+            bucket: bucket.min(BUCKETS - 1),
+            parallel: false,
+            receive: Tiers::default(),
+            send: Tiers::default(),
+        }
     }
 }
 
@@ -136,9 +143,9 @@ impl ChannelSummary {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Credit {
-    /// From all members together.
+    /// The credit for all members together.
     pub total_sat: u64,
-    /// From any one member, except those in `reduced`.
+    /// The credit for any one member, except those in `reduced`.
     pub per_member_sat: u64,
     /// The members with the least credit left.
     pub reduced: Bounded<(NodeKey, u64), REDUCED_CREDITS>,
@@ -157,21 +164,21 @@ impl Credit {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Summary {
-    /// The epoch that it is for.
+    /// The epoch that the summary is for.
     pub epoch: u64,
     /// Orders the summaries of one epoch, and carries the [`Self::tag`].
     pub sequence: u64,
-    /// Its public channels, except those that the operator left out.
+    /// The member's public channels, except those that the operator left out.
     pub channels: Bounded<ChannelSummary, SUMMARY_CHANNELS>,
-    /// The most that its net costs of all cycles may add up to.
+    /// The most that the member's net costs of all cycles may add up to.
     pub budget_sat: u64,
-    /// It takes part in no smaller cycle.
+    /// The smallest cycle in which the member takes part.
     pub min_amount_sat: u64,
-    /// It takes part in no larger cycle.
+    /// The largest cycle in which the member takes part.
     pub max_amount_sat: u64,
-    /// `None` if it opens no cycles.
+    /// The member's credit as an opener; `None` if it opens no cycles.
     pub credit: Option<Credit>,
-    /// Observations from its own circular payments since its last summary.
+    /// Observations from the member's own circular payments since its last summary.
     pub observations: Bounded<Observation, OBSERVATIONS>,
 }
 
@@ -182,7 +189,7 @@ impl Summary {
         AmountTag::in_sequence(self.sequence)
     }
 
-    /// The same summary of a member that requires `tag`.
+    /// This summary, with `tag` in its sequence.
     #[must_use]
     pub fn with_tag(self, tag: AmountTag) -> Self {
         Self { sequence: tag.append_to(self.sequence), ..self }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 const MSAT_PER_SAT: u64 = 1_000;
-/// A summary's sequence of at least this ends in a tag. Earlier agents use Unix seconds.
+/// The lowest sequence of a summary that ends in a tag. Earlier agents use Unix seconds.
 const TAGGED_SEQUENCE: u64 = 1_000_000_000_000_000_000;
 
 /// The last three digits of every amount that a member forwards in cycles, in msat.

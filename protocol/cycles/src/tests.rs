@@ -25,7 +25,7 @@ fn key(number: u8) -> NodeKey {
     [number; 33].into()
 }
 
-/// It sends to `to` over channel `out`, and wants 1,000,000 sat from `from` over `into`.
+/// A member that sends to `to` over channel `out`, and wants 1,000,000 sat from `from` over `into`.
 fn member(
     me: u8,
     (into, from): (u64, u8),
@@ -80,10 +80,18 @@ struct Pair {
 impl Pair {
     fn new() -> Self {
         let limits = CreditLimits::default();
-        let ((a, _), (b, node_b)) =
-            (member(A, (4, Y), (1, X), limits), member(B, (2, X), (3, Y), limits));
-        let (events, paid, statements, journal_b) = Default::default();
-        Self { a, b, node_b, events, paid, statements, journal_b, now_ms: NOW }
+        let (a, _) = member(A, (4, Y), (1, X), limits);
+        let (b, node_b) = member(B, (2, X), (3, Y), limits);
+        Self {
+            a,
+            b,
+            node_b,
+            events: Vec::new(),
+            paid: Vec::new(),
+            statements: Vec::new(),
+            journal_b: Vec::new(),
+            now_ms: NOW,
+        }
     }
 
     fn give(&mut self, who: u8, input: Input) {
@@ -142,7 +150,8 @@ impl Pair {
     }
 
     fn committed(fee_sat: u64) -> Self {
-        let (mut pair, cycle) = (Self::new(), cycle(500_000, fee_sat, 60));
+        let mut pair = Self::new();
+        let cycle = cycle(500_000, fee_sat, 60);
         pair.plan(std::slice::from_ref(&cycle));
         pair.give(A, Input::CycleEnded(pair.paid[0], Outcome::Committed));
         pair.read_b(Some(&cycle));

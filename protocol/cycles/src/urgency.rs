@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 /// A member's channels that have a bid and a rebalancing request. It precedes the epoch's summary.
 ///
-/// It is only a claim: the leader uses it to choose between equally good plans, and no price or
-/// check depends on it.
+/// Urgency is only a claim: the leader uses it to choose between equally good plans, and no price
+/// or check depends on it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Urgency {
     epoch: u64,
@@ -23,7 +23,7 @@ impl Urgency {
         (!channels.is_empty()).then_some(Self { epoch, channels })
     }
 
-    /// The epoch that it is for.
+    /// The epoch of the bids.
     #[must_use]
     pub const fn epoch(&self) -> u64 {
         self.epoch

@@ -1,4 +1,4 @@
-//! Which plans a member accepts, and when it may rebalance alone (F3, F8).
+//! A member's acceptance of plans, and the end of its wait for them (F3, F8).
 
 use super::{Epoch, EpochEffect};
 use crate::key::NodeKey;
@@ -37,8 +37,8 @@ impl Epoch {
         }
     }
 
-    /// The member has reserved the cycles of a last plan by now, so its own payments leave their
-    /// channels alone.
+    /// Ends the group's turn after its last plan. The member has reserved that plan's cycles by
+    /// now, so its own payments leave their channels alone.
     pub(super) fn end_turn_after(&mut self, plan: &Plan) {
         if plan.round >= ROUNDS {
             return self.refreshes.note_plan();

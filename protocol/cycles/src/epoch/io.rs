@@ -42,7 +42,7 @@ pub struct EpochView {
     /// Whether every member, online or not, has announced [`crate::Capability::Scarcity`] (L4).
     #[doc(hidden)]
     pub values_scarcity: bool,
-    /// The same for [`crate::Capability::Demand`].
+    /// Whether every member, online or not, has announced [`crate::Capability::Demand`] (L4).
     #[doc(hidden)]
     pub values_payments: bool,
 }
@@ -63,7 +63,7 @@ pub enum EpochInput {
     Summary(NodeKey, Summary),
     /// A member's urgency, which may be our own.
     Urgency(NodeKey, Urgency),
-    /// Another member's plan. It need not be the leader.
+    /// Another member's plan. The sender need not be the leader.
     Plan(NodeKey, Plan),
     /// The member's [`crate::Event::Reported`].
     Reported(CycleId, Outcome),
@@ -112,10 +112,10 @@ pub struct PlanRequest {
     /// The members that have failed their own hop as forwarders in earlier rounds.
     #[doc(hidden)]
     pub failed_forwarders: BTreeSet<NodeKey>,
-    /// See [`EpochView::values_scarcity`].
+    /// Whether the plan values a sat by its scarcity; see [`EpochView::values_scarcity`].
     #[doc(hidden)]
     pub values_scarcity: bool,
-    /// See [`EpochView::values_payments`].
+    /// Whether the plan values a sat by its payments; see [`EpochView::values_payments`].
     #[doc(hidden)]
     pub values_payments: bool,
     /// The counts of the members that share them (L13).

@@ -1,4 +1,4 @@
-//! When the leader plans a round, and from which inputs (F8, L11).
+//! The timing and the inputs of the leader's rounds (F8, L11).
 
 use super::size::{encoded_bytes, fitted};
 use super::{Epoch, EpochEffect, EpochView, Progress};
@@ -11,10 +11,10 @@ use std::collections::BTreeSet;
 
 /// The size of one plan, within the limit of its gossip topic.
 const PLAN_BYTES: usize = 40 << 10;
-/// All plans of an epoch together, within the leader's limit on gossip. Later ones are empty.
+/// The size of all plans of an epoch, within the leader's limit on gossip. Later plans are empty.
 const EPOCH_PLAN_BYTES: usize = 280 << 10;
 const EMPTY_PLAN_BYTES: usize = 32;
-/// The leader waits at most this long for the summaries of members that are online.
+/// The leader's longest wait for the summaries of members that are online.
 const SUMMARY_WAIT_MS: u64 = 20_000;
 /// The pause that lets an overloaded planner work off its queue.
 const RETRY_MS: u64 = 1_000;

@@ -21,9 +21,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The size of a summary, within the limit of its gossip topic.
 const SUMMARY_BYTES: usize = 15 << 10;
-/// Offers are prepared at most this long before an epoch.
+/// The longest time before an epoch at which its offers are prepared.
 const OFFER_AHEAD_MS: u64 = 60_000;
-/// Offers hold for two epochs, and at least this long.
+/// The least lifetime of offers, which otherwise hold for two epochs.
 const OFFER_LIFETIME_MS: u64 = 120_000;
 
 /// Progress within the current epoch.
@@ -48,11 +48,11 @@ struct Progress {
 
 /// Decides when a member publishes, leads, accepts a plan and rebalances alone.
 ///
-/// It keeps nothing across a restart: the [`crate::Member`] journals everything that binds.
+/// An `Epoch` keeps nothing across a restart: the [`crate::Member`] journals everything that binds.
 #[derive(Clone, Debug)]
 pub struct Epoch {
     me: NodeKey,
-    /// `None` until the first tick.
+    /// The progress of this epoch; `None` until the first tick.
     current: Option<Progress>,
     /// Whether the member holds offers that we have published.
     has_offers: bool,
@@ -60,7 +60,7 @@ pub struct Epoch {
     refreshes: Refreshes,
     /// The leaders of this epoch and the last.
     leaders: BTreeMap<u64, NodeKey>,
-    /// By sender and round.
+    /// The plans that wait for their leader's certificate, by sender and round.
     parked: BTreeMap<(NodeKey, u8), Parked>,
     /// The epoch and round of each plan that was accepted.
     accepted: BTreeSet<(u64, u8)>,

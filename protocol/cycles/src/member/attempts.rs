@@ -29,13 +29,13 @@ impl Attempt {
         })
     }
 
-    /// The opener's clock started before ours, so it accepts no payment after this (F6).
+    /// The time after which the opener accepts no payment, as its clock started before ours (F6).
     pub(super) const fn deadline_ms(&self) -> u64 {
         self.started_ms.saturating_add(START_WITHIN_MS + ARRIVE_WITHIN_MS)
     }
 
-    /// The peers count too: the opener could send the same amounts over channels that we did not
-    /// offer (D1).
+    /// Whether a forward is this cycle's. The peers count too: the opener could send the same
+    /// amounts over channels that we did not offer (D1).
     fn is_forward(&self, forward: &Forward, node: &NodeState) -> bool {
         let mut sides = forward.channels.iter().zip(self.channels).zip(self.peers);
         let between_peers = sides.all(|((used, planned), peer)| {
@@ -82,8 +82,8 @@ impl Member {
 impl Turn<'_> {
     /// Asks for missing consents, pays when none is missing, and lets reservations lapse.
     pub(super) fn drive_reserved(&mut self) {
-        let (ids, now_ms): (Vec<_>, _) =
-            (self.member.reserved.keys().copied().collect(), self.now_ms);
+        let now_ms = self.now_ms;
+        let ids: Vec<CycleId> = self.member.reserved.keys().copied().collect();
         for id in ids {
             let Some(reserved) = self.member.reserved.get_mut(&id) else { continue };
             let waited_ms = now_ms.saturating_sub(reserved.attempt.started_ms);
@@ -117,8 +117,8 @@ impl Turn<'_> {
         let Some(attempt) = self.member.reserved.remove(&id).map(|it| it.attempt) else { return };
         let late = self.now_ms.saturating_sub(attempt.started_ms) >= START_WITHIN_MS;
         if late || self.member.conditions.paused {
-            let (node, reason) = (self.member.me, Refusal::Unavailable);
-            return self.report(id, Outcome::Refused { node, reason });
+            let outcome = Outcome::Refused { node: self.member.me, reason: Refusal::Unavailable };
+            return self.report(id, outcome);
         }
         let deadline_ms = attempt.deadline_ms();
         self.open(attempt);
@@ -127,10 +127,13 @@ impl Turn<'_> {
 
     /// Checks a consent against the route that we are going to send (F5).
     pub(super) fn consented(&mut self, from: NodeKey, consent: &Consent) {
-        let (id, me, height) = (consent.cycle, self.member.me, self.member.node.height);
+        let id = consent.cycle;
         if !self.member.reserved.contains_key(&id) {
             return self.answer_reminder(from, id);
         }
+
+        let me = self.member.me;
+        let height = self.member.node.height;
         let reserved = self.member.reserved.get_mut(&id).filter(|it| it.attempt.is_opener());
         let Some(reserved) = reserved.filter(|it| it.missing.contains(&from)) else { return };
         let cycle = &reserved.attempt.cycle;
@@ -159,8 +162,8 @@ impl Turn<'_> {
         }
     }
 
-    /// The forwarder has missed our report, or we restarted before we paid. Either way it need not
-    /// wait for its consent to lapse.
+    /// Responds to a repeated consent. The forwarder has missed our report, or we restarted before
+    /// we paid. Either way it need not wait for its consent to lapse.
     fn answer_reminder(&mut self, from: NodeKey, id: CycleId) {
         let Member { state, planned, me, .. } = &*self.member;
         let billed = state.accounts.get(&from).is_some_and(|it| it.items.contains_key(&id));
@@ -204,7 +207,7 @@ impl Turn<'_> {
     }
 }
 
-/// The other members.
+/// The forwarders, and the members that are no party.
 impl Turn<'_> {
     pub(super) fn request(&mut self, from: NodeKey, id: CycleId) {
         let reserved = self.member.reserved.get(&id).map(|it| &it.attempt);
@@ -229,8 +232,8 @@ impl Turn<'_> {
         }
     }
 
-    /// An opener that reports a failure and pays all the same has paid the public fee, like any
-    /// customer. Its report of a success proves nothing (D1).
+    /// Handles an opener's report. An opener that reports a failure and pays all the same has paid
+    /// the public fee, like any customer. Its report of a success proves nothing (D1).
     pub(super) fn reported(&mut self, from: NodeKey, id: CycleId, outcome: Outcome) {
         let theirs = |it: &Attempt| !it.is_opener() && it.opener() == Some(from);
         let is_reserved = self.member.reserved.get(&id).is_some_and(|it| theirs(&it.attempt));

@@ -14,7 +14,7 @@ use crate::state::Change;
 /// The first pause before a statement is sent again or replaced. It doubles each time.
 const RETRY_MS: u64 = 2_000;
 const RETRY_MAX_MS: u64 = 1_800_000;
-/// An unpaid statement is replaced after this long if the account has changed.
+/// The age at which an unpaid statement is replaced, if the account has changed.
 const STALE_MS: u64 = 60_000;
 
 /// The progress of billing one member.
@@ -22,13 +22,13 @@ const STALE_MS: u64 = 60_000;
 pub(super) struct Billing {
     /// A statement that waits for its invoice.
     pub(super) draft: Option<Statement>,
-    /// The statement is being withdrawn; with the cycles that the debtor disputes.
+    /// The cycles that the debtor disputes; `Some` while the statement is being withdrawn.
     pub(super) withdrawing: Option<Vec<CycleId>>,
-    /// The operator or the debtor asked for a statement.
+    /// Whether the operator or the debtor has requested a statement.
     requested: bool,
     /// The time to resend the statement, or to make the next one.
     next_ms: u64,
-    /// Doubles the pause: sendings of this statement, and statements that were not paid.
+    /// The sendings of this statement. Each doubles the pause, as does each of the `failures`.
     sendings: u32,
     failures: u32,
     overdue: bool,
@@ -83,9 +83,12 @@ impl Turn<'_> {
     }
 
     pub(super) fn drive_billing(&mut self) {
-        let (member, now_ms) = (&mut *self.member, self.now_ms);
+        let now_ms = self.now_ms;
+        let member = &mut *self.member;
         member.billing.retain(|key, _| member.state.accounts.contains_key(key));
-        let (mut resend, mut overdue) = (Vec::new(), Vec::new());
+
+        let mut resend = Vec::new();
+        let mut overdue = Vec::new();
         for (key, account) in &member.state.accounts {
             let due = account.paying.is_none() && member.is_due(*key, account, now_ms);
             let billing = member.billing.entry(*key).or_default();
@@ -112,19 +115,21 @@ impl Turn<'_> {
         overdue.into_iter().for_each(|(key, msat)| self.event(Event::Overdue(key, used(msat))));
     }
 
-    /// An invoice that is dropped here was never shown to anybody, and expires.
+    /// Issues the draft with its invoice. An invoice that is dropped here was never shown to
+    /// anybody, and expires.
     pub(super) fn issue(&mut self, member: NodeKey, hash: PaymentHash, invoice: &str) {
         let Some(billing) = self.member.billing.get_mut(&member) else { return };
-        let (Some(draft), Some(account)) =
-            (billing.draft.take(), self.member.state.accounts.get(&member))
-        else {
-            return;
-        };
+        let Some(draft) = billing.draft.take() else { return };
+        let Some(account) = self.member.state.accounts.get(&member) else { return };
+
         let current = draft.items.iter().all(|(id, _)| account.items.contains_key(id));
         if invoice.len() > INVOICE_BYTES {
             billing.next_ms = after(self.now_ms, u32::MAX);
         } else if current && account.issued.is_none() && account.paying.is_none() {
-            (billing.next_ms, billing.sendings, billing.requested) = (0, 0, false);
+            billing.next_ms = 0;
+            billing.sendings = 0;
+            billing.requested = false;
+
             let statement = Statement::new(draft.items.iter().copied(), invoice);
             self.record(Change::Issued {
                 member,
@@ -142,7 +147,8 @@ impl Turn<'_> {
         self.event(Event::RebateReceived(member, msat));
     }
 
-    /// A dispute counts only now: a debtor that has paid no longer knows the items either.
+    /// Withdraws a statement. A dispute counts only now: a debtor that has paid no longer knows the
+    /// items either.
     pub(super) fn invoice_cancelled(&mut self, hash: PaymentHash) {
         let Some((member, bill)) = self.member.issued(hash) else { return };
         let items = bill.statement.items.clone();
@@ -175,7 +181,8 @@ impl Turn<'_> {
             self.member.state.accounts.iter().map(|(key, it)| (*key, it.net_msat())).collect();
         for (member, net_msat) in nets {
             let billing = self.member.billing.entry(member).or_default();
-            (billing.requested, billing.next_ms) = (net_msat > 0, 0);
+            billing.requested = net_msat > 0;
+            billing.next_ms = 0;
             if net_msat < 0 {
                 self.member.repayments.insert(member, Repayment::requested());
                 self.send(member, Message::RequestStatement);
@@ -184,7 +191,8 @@ impl Turn<'_> {
         self.drive_billing();
     }
 
-    /// Nothing else frees the credit of a debt that is never paid (D6).
+    /// Gives up the disputed and overdue claims on a member. Nothing else frees the credit of a
+    /// debt that is never paid (D6).
     pub(super) fn write_off(&mut self, member: NodeKey) {
         let Some(account) = self.member.state.accounts.get(&member) else { return };
         let overdue = account.is_overdue(self.now_ms) && account.paying.is_none();

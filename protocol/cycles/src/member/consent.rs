@@ -36,7 +36,8 @@ impl Turn<'_> {
     /// Reserves our cycles in the plan's order, which is the order in which the leader priced them.
     /// Each gets its own slice of the tiers, so any subset of them stays within the offer (F4).
     pub(super) fn plan(&mut self, plan: &Plan, mut own: BTreeMap<CycleId, OwnCycle>) {
-        let (me, epoch) = (self.member.me, plan.epoch);
+        let me = self.member.me;
+        let epoch = plan.epoch;
         let group = self.member.group.id;
         let Member { planned, reserved, .. } = &mut *self.member;
         planned.retain(|id, old| {
@@ -206,8 +207,8 @@ impl Member {
         }
     }
 
-    /// Our peer can hold a customer's HTLC where our node does not see it yet, but cannot change
-    /// the amount that we will send on (F9).
+    /// Whether an amount ends in one of our tags. Our peer can hold a customer's HTLC where our
+    /// node does not see it yet, but cannot change the amount that we will send on (F9).
     fn is_tagged(&self, outgoing_msat: u64) -> bool {
         let Some(tag) = self.group.offers.tag else { return true };
         tag.matches(outgoing_msat)
@@ -221,15 +222,17 @@ impl Member {
             || attempt.find_forward(&self.node).is_some()
     }
 
-    /// lnd's forwarding history has no payment hashes, so the amount must identify the forward.
+    /// Whether no other recent cycle has this amount. lnd's forwarding history has no payment
+    /// hashes, so the amount must identify the forward.
     fn is_unique(&self, outgoing_msat: u64) -> bool {
         let ours = self.in_flight().chain(self.committed_since(0));
         ours.map(|attempt| attempt.amounts_msat).all(|[_, msat]| msat != outgoing_msat)
             || planted(Mutant::DuplicateAmounts)
     }
 
-    /// A plan could overpay our hop by any amount. We would then have to pay that sum out over
-    /// channels and routes that we have not chosen (D2).
+    /// Whether a rebate keeps our debt to the opener within its limit. A plan could overpay our hop
+    /// by any amount. We would then have to pay that sum out over channels and routes that we have
+    /// not chosen (D2).
     fn may_owe(&self, opener: NodeKey, rebate_msat: i64) -> bool {
         let booked_msat = self.state.accounts.get(&opener).map_or(0, Account::at_risk_msat);
         let open = self.in_flight().flat_map(Attempt::rebates).filter(|it| it.0 == opener);

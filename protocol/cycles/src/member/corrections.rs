@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 /// The channels with a peer at the time of a summary.
 #[derive(Clone, Copy, Debug)]
 struct Sample {
-    /// From the target, by our own node.
+    /// The balance's distance from the target, by our own node.
     distance_sat: u64,
     /// The amount of all cycles since the correction began.
     cycled_sat: u64,
@@ -23,14 +23,15 @@ struct Sample {
 #[derive(Clone, Debug)]
 pub(super) struct Correction {
     target: RequestTarget,
-    /// Those of this epoch and of up to [`WAIT_EPOCHS`] before it, oldest first.
+    /// The samples of this epoch and of up to [`WAIT_EPOCHS`] before it, oldest first.
     samples: VecDeque<Sample>,
     sampled_ms: u64,
     /// Epochs since the threshold was last crossed.
     age_epochs: u64,
     /// Epochs in a row that have begun without progress.
     stalled_epochs: u64,
-    /// It stays set, or a correction through a bystander would wait again after each step.
+    /// Whether the request is overdue (L2). The flag stays set, or a correction through a bystander
+    /// would wait again after each step.
     is_overdue: bool,
     needed_ppm: Option<u32>,
 }
@@ -52,8 +53,9 @@ impl Correction {
         self.samples.back().map_or(0, |sample| sample.cycled_sat)
     }
 
-    /// The amount of the cycles alone would let a member keep a request open by draining the
-    /// channel again. The balance alone would count the node's own payments.
+    /// Adds an epoch's sample, and judges the progress. The amount of the cycles alone would let a
+    /// member keep a request open by draining the channel again. The balance alone would count the
+    /// node's own payments.
     fn add_sample(&mut self, sample: Sample, point_sat: u64, now_ms: u64) {
         let is_full = |samples: &VecDeque<Sample>| samples.len() as u64 >= WAIT_EPOCHS;
         let baseline = if is_full(&self.samples) { self.samples.pop_front() } else { None };

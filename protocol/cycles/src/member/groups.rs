@@ -16,10 +16,11 @@ use std::collections::BTreeMap;
 /// The digest of a group's charter.
 pub type GroupId = Digest;
 
-/// A restart loses all of it.
+/// A member's state in one group. A restart loses all of it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct GroupState {
-    /// `None` outside [`Member::in_group`], where a caller with a single group works.
+    /// The group's id; `None` outside [`Member::in_group`], where a caller with a single group
+    /// works.
     pub(super) id: Option<GroupId>,
     pub(super) offers: Offers,
     /// The tag of the offers before these. A plan for them can still arrive.
@@ -27,10 +28,10 @@ pub(super) struct GroupState {
     pub(super) conduct: Conduct,
     /// Messages that overtook their plan, by sender, with their time of arrival.
     pub(super) early: BTreeMap<NodeKey, Vec<(u64, Message)>>,
-    /// Each member's newest.
+    /// Each member's newest limit.
     pub(super) cycle_limits: BTreeMap<NodeKey, CycleLimit>,
     pub(super) loans: Option<Loans>,
-    /// By peer.
+    /// The work on each peer's request.
     pub(super) corrections: BTreeMap<NodeKey, Correction>,
     /// The last epoch in which the node as a whole had a request.
     pub(super) request_epoch: Option<u64>,

@@ -65,9 +65,9 @@ pub struct Conditions {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PaybackRoom {
-    /// For cycles into each peer's channels. Other peers have no limit.
+    /// The room for cycles into each peer's channels. Other peers have no limit.
     pub by_peer_msat: BTreeMap<NodeKey, u64>,
-    /// For all of those peers together.
+    /// The room for all of those peers together.
     pub total_msat: u64,
 }
 
@@ -89,11 +89,11 @@ impl PaybackRoom {
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RebatePayment {
-    /// When it succeeded, in Unix milliseconds.
+    /// The time at which the payment succeeded, in Unix milliseconds.
     pub at_ms: u64,
-    /// Its routing fee.
+    /// The payment's routing fee.
     pub fee_msat: u64,
-    /// `None` if an early release has journaled it.
+    /// The payee; `None` if an early release has journaled the payment.
     pub creditor: Option<NodeKey>,
 }
 
@@ -142,7 +142,7 @@ impl InvoiceTerms {
     }
 }
 
-/// Something that happened.
+/// An input of a member.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum Input {
@@ -175,7 +175,7 @@ pub enum Input {
     WriteOff(NodeKey),
 }
 
-/// Something to do once the records of the same [`Step`] are on disk.
+/// An action for the caller, once the records of the same [`Step`] are on disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Effect {
@@ -186,7 +186,7 @@ pub enum Effect {
     /// Send the payment of a cycle, once. It must fail unless it is back by the Unix millisecond
     /// given: the other members' consents lapse after that.
     Pay(CycleId, u64),
-    /// For the books, the estimator and the operator.
+    /// An event for the books, the estimator and the operator.
     Event(Event),
 }
 
@@ -205,7 +205,7 @@ pub enum Task {
     CancelInvoice(PaymentHash),
     /// Pay an invoice, or find out how its payment ended.
     PayInvoice {
-        /// Its hash.
+        /// The payment hash.
         hash: PaymentHash,
         /// The invoice.
         invoice: String,
@@ -216,7 +216,7 @@ pub enum Task {
     },
 }
 
-/// Something that has been decided.
+/// A result that the member reports to its caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Event {
@@ -250,7 +250,8 @@ pub enum Event {
 }
 
 impl Effect {
-    /// The one cycle that it is about, if any. Only that cycle's group may learn of it (M1).
+    /// The one cycle that the effect is about, if any. Only that cycle's group may learn of it
+    /// (M1).
     #[doc(hidden)]
     #[must_use]
     pub const fn cycle(&self) -> Option<CycleId> {
@@ -270,8 +271,8 @@ impl Effect {
 #[non_exhaustive]
 #[must_use]
 pub struct Step {
-    /// To be appended to the journal and flushed first.
+    /// The records to append to the journal, and to flush first.
     pub records: Vec<Record>,
-    /// To be done after that, in order.
+    /// The effects to run after that, in order.
     pub effects: Vec<Effect>,
 }

@@ -13,7 +13,7 @@ use crate::state::Attempt;
 use debal_types::Bounded;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A balance that is this many points of the capacity from another differs enough for a refresh.
+/// The change of a balance that justifies a refresh, in points of the capacity.
 const REFRESH_POINTS: u64 = 5;
 
 /// The loans of one epoch.
@@ -183,8 +183,8 @@ impl Member {
         self.group.leader = leader;
     }
 
-    /// The balance with a peer may or may not show a recent open cycle yet. With a loan from it,
-    /// the leader could plan the same correction again.
+    /// Whether a recent cycle with a peer is open. The balance may or may not show it yet, and with
+    /// a loan from that balance, the leader could plan the same correction again.
     fn has_unsettled_cycle(&self, epoch: u64, peer: NodeKey) -> bool {
         self.in_flight().any(|attempt| {
             let is_recent = if self.is_of_other_group(attempt.id) {
@@ -263,8 +263,8 @@ impl Member {
         Some(loan)
     }
 
-    /// Whether a cycle may use our loans. The leader counts, because it can put any node on the
-    /// route without naming it as a party.
+    /// Whether a cycle may use our loans. The leader must be trusted too, because it can put any
+    /// node on the route without naming it as a party.
     pub(super) fn lends_to(&self, cycle: &Cycle, epoch: u64) -> bool {
         let Some(loans) = &self.group.loans else { return false };
         let is_trusted = |node: NodeKey| node == self.me || loans.limits.trusted.contains(&node);

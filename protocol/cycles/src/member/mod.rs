@@ -42,12 +42,12 @@ struct Planned {
     epoch: u64,
     round: u8,
     cycle: Cycle,
-    /// The reason that we do not forward it.
+    /// The reason that we do not forward the cycle.
     refusal: Option<Refusal>,
     outcome: Option<Outcome>,
     /// Whether a forwarder has declined its opener.
     is_declined: bool,
-    /// Whether it has counted against a member.
+    /// Whether the cycle has counted against a member.
     is_wasted: bool,
     /// Whether we had no connection to its opener while our consent was open.
     lost_opener: bool,
@@ -82,7 +82,7 @@ pub struct Member {
     node: NodeState,
     planned: BTreeMap<CycleId, Planned>,
     reserved: BTreeMap<CycleId, Reserved>,
-    /// Since when the node has shown nothing of a consent that is past its deadline.
+    /// The time since which the node has shown nothing of a consent that is past its deadline.
     quiet_ms: BTreeMap<CycleId, u64>,
     billing: BTreeMap<NodeKey, Billing>,
     repayments: BTreeMap<NodeKey, Repayment>,
@@ -90,7 +90,7 @@ pub struct Member {
     warned: BTreeSet<NodeKey>,
     /// The hash of the last statement that we paid, by creditor.
     last_paid: BTreeMap<NodeKey, PaymentHash>,
-    /// By creditor.
+    /// The debts that our journal lacks, by creditor (D10).
     unverified: BTreeMap<NodeKey, UnverifiedDebt>,
 }
 

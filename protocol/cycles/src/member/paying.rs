@@ -23,10 +23,10 @@ use std::collections::BTreeSet;
 /// The progress of paying one member.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Repayment {
-    /// Our operator wants the debt paid now.
+    /// Whether our operator wants the debt paid now.
     is_requested: bool,
     failures: u32,
-    /// No statement is accepted before this time.
+    /// The earliest time at which we accept another statement.
     next_ms: u64,
 }
 
@@ -99,7 +99,8 @@ impl Member {
             && self.paying(terms.hash).is_none()
     }
 
-    /// Paying a statement that leaves out our own claims must not lend beyond the limit (D4).
+    /// Whether we may pay a statement. One that leaves out our own claims must not take the member
+    /// beyond its credit (D4).
     fn can_part_with(&self, member: NodeKey, account: &Account, clears: &[CycleId]) -> bool {
         let more_msat = account.at_risk_without(clears).saturating_sub(account.at_risk_msat());
         self.has_credit(&self.at_risk(), member, more_msat)
@@ -107,7 +108,8 @@ impl Member {
 }
 
 impl Turn<'_> {
-    /// A statement that we cannot judge yet gets no answer; the creditor sends it again (D4).
+    /// Checks a statement, and pays or disputes it. One that we cannot judge yet gets no answer;
+    /// the creditor sends it again (D4).
     pub(super) fn statement(&mut self, from: NodeKey, statement: Statement, terms: &InvoiceTerms) {
         // It comes again until the creditor sees the payment, and `terms` may predate that payment.
         if self.member.last_paid.get(&from) == Some(&terms.hash) {

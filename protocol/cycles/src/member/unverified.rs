@@ -22,7 +22,8 @@ enum Decision {
 /// The items of one creditor that we have no record of.
 #[derive(Clone, Debug)]
 pub(super) struct UnverifiedDebt {
-    /// They never change, so an approval is for the amount that the operator has seen.
+    /// The amount of each cycle. The items never change, so an approval is for the amount that the
+    /// operator has seen.
     items: BTreeMap<CycleId, i64>,
     decision: Decision,
     /// The invoice of the statement that has had no answer.
@@ -50,7 +51,8 @@ impl Member {
         pending.map(|(creditor, debt)| (*creditor, sum_msat(&debt.items)))
     }
 
-    /// Approves or declines one of them. It journals nothing, so a restart asks again.
+    /// Approves or declines a creditor's unverified debt. Nothing is journaled, so a restart asks
+    /// again.
     #[doc(hidden)]
     pub fn decide_unverified_debt(&mut self, creditor: NodeKey, approve: bool) {
         if let Some(debt) = self.unverified.get_mut(&creditor)
@@ -60,7 +62,8 @@ impl Member {
         }
     }
 
-    /// The items stay unknown to us, so the creditor could otherwise bill them again.
+    /// Closes an unverified debt that is being paid. The items stay unknown to us, so the creditor
+    /// could otherwise bill them again.
     pub(super) fn close_unverified_debt(&mut self, creditor: NodeKey) {
         let account = self.state.accounts.get(&creditor);
         if let Some(payment) = account.and_then(|account| account.paying.as_ref())
@@ -73,7 +76,8 @@ impl Member {
 }
 
 impl Turn<'_> {
-    /// `hash` is `None` for an invoice that our node has paid already.
+    /// Decides on a statement that differs from our records. `hash` is `None` for an invoice that
+    /// our node has paid already.
     pub(super) fn treat_mismatch(
         &mut self,
         creditor: NodeKey,
@@ -113,7 +117,8 @@ impl Turn<'_> {
         }
     }
 
-    /// The creditor repeats an unanswered statement only every half hour.
+    /// Requests a new statement once the operator has decided. The creditor repeats an unanswered
+    /// one only every half hour.
     pub(super) fn request_decided_statements(&mut self) {
         let mut requests = Vec::new();
         for (creditor, debt) in &mut self.member.unverified {

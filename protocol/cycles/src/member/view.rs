@@ -14,7 +14,7 @@ use crate::summary::{ChannelSummary, Credit, Summary, Tiers};
 use debal_types::Bounded;
 use std::collections::BTreeMap;
 
-/// Budget and credit are published in whole multiples of this.
+/// The unit in which budget and credit are published.
 const STEP_SAT: u64 = 10;
 
 const fn published_sat(msat: u64) -> u64 {
@@ -99,7 +99,7 @@ impl Member {
         self.state.open.values().any(|attempt| !attempt.is_opener())
     }
 
-    /// From when on the next reading of the node must list its forwards.
+    /// The time from which the next reading of the node must list its forwards.
     #[must_use]
     pub fn forwards_since_ms(&self, now_ms: u64) -> u64 {
         let open = self.state.open.values().filter(|it| !it.is_opener());
@@ -187,7 +187,8 @@ impl Member {
     }
 
     fn credit(&self, epoch: u64) -> Credit {
-        let (limits, at_risk) = (self.limits, self.at_risk());
+        let limits = self.limits;
+        let at_risk = self.at_risk();
         let left = |msat: i64| published_sat(limits.per_member_msat.saturating_sub(used(msat)));
         let indebted = at_risk.iter().filter(|(_, msat)| **msat > 0);
         let mut reduced: BTreeMap<_, _> = indebted.map(|(key, msat)| (*key, left(*msat))).collect();
@@ -223,15 +224,16 @@ impl Member {
     pub fn summary(&self, epoch: u64, sequence: u64) -> Summary {
         let mut peers = Vec::new();
         for (peer, offer) in &self.group.offers.peers {
-            let (left, step_sat) = (self.available(*peer), self.step_sat(offer));
+            let left = self.available(*peer);
+            let step_sat = self.step_sat(offer);
             let channels = offer.channels.iter().filter_map(|id| self.node.channel(*id));
             let summarise = |(index, channel): (usize, &crate::ChannelState)| {
                 let id = self.group.offers.published_id(channel.id);
                 let mut it = ChannelSummary::new(id, channel.local_sat, channel.capacity_sat);
                 it.parallel = index > 0;
                 if index == 0 {
-                    (it.receive, it.send) =
-                        (left.receive.rounded(step_sat), left.send.rounded(step_sat));
+                    it.receive = left.receive.rounded(step_sat);
+                    it.send = left.send.rounded(step_sat);
                 }
                 it
             };

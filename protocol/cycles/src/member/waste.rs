@@ -28,7 +28,8 @@ impl Turn<'_> {
         }
     }
 
-    /// A cycle from before a restart counts against nobody: we may have caused its failure.
+    /// Counts a wasted cycle against a member. A cycle from before a restart counts against nobody:
+    /// we may have caused its failure.
     pub(super) fn note_waste(&mut self, member: NodeKey, id: CycleId, waste: Waste) {
         let Some(planned) = self.member.planned.get_mut(&id) else { return };
         if std::mem::replace(&mut planned.is_wasted, true) || planted(Mutant::ForgetWaste) {

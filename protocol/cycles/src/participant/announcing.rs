@@ -17,7 +17,8 @@ use crate::urgency::Urgency;
 use debal_types::{Bounded, ChannelId, Now};
 use std::collections::BTreeSet;
 
-/// Members join and agree one after another, and a refresh in between would delay the last one.
+/// The wait before a refresh after a change. Members join and agree one after another, and a
+/// refresh in between would delay the last one.
 const SETTLE_MS: u64 = 4_000;
 
 impl Participant {
@@ -131,8 +132,9 @@ impl Participant {
         Some(lender)
     }
 
-    /// `Some` if only another group keeps us from the newest worth, which this one's other leaders
-    /// cannot see. Received notices are not passed on, or two groups could hold each other back.
+    /// Our notice, if only another group keeps us from the newest worth, which this one's other
+    /// leaders cannot see. Received notices are not passed on, or two groups could hold each other
+    /// back.
     fn older_worth(&self) -> Option<OlderWorth> {
         let EpochView { epoch, values_scarcity, values_payments, .. } = self.view;
         let is_upgraded = |member: &NodeKey| {

@@ -33,7 +33,7 @@ pub struct GroupReading {
     pub capabilities: BTreeMap<NodeKey, Capabilities>,
     /// Whether every leader that could undo our cycles values a sat by its scarcity (L4).
     pub values_scarcity: bool,
-    /// Whether they all value it by the payments that it enables (L4).
+    /// Whether every such leader values a sat by the payments that it enables (L4).
     pub values_payments: bool,
     /// Whether listed nodes are still joining (G33).
     pub is_forming: bool,
@@ -42,11 +42,11 @@ pub struct GroupReading {
 /// The liquidity manager's newest pass, which decides whether a summary or a refresh is due.
 #[derive(Clone, Copy, Debug)]
 pub struct PassReading<'a> {
-    /// When it read the balances, in Unix milliseconds.
+    /// The time at which the pass read the balances, in Unix milliseconds.
     pub made_ms: u64,
-    /// Its offers, by peer.
+    /// The pass's offers, by peer.
     pub peers: &'a BTreeMap<NodeKey, Offer>,
-    /// Its limits for this group's loans; `None` if the node does not lend.
+    /// The pass's limits for this group's loans; `None` if the node does not lend.
     pub lending: Option<&'a LendingLimits>,
 }
 
@@ -55,7 +55,7 @@ pub struct PassReading<'a> {
 pub struct Terms {
     /// The offers. The participant adds the tag, the roster and the names of private channels.
     pub offers: Offers,
-    /// `None` if the node does not lend.
+    /// The limits of the loans; `None` if the node does not lend.
     pub lending: Option<LendingLimits>,
     /// The offered channels that are not public. Each is published only while it counts (U4).
     pub private: BTreeSet<ChannelId>,
@@ -70,7 +70,7 @@ pub struct Terms {
 pub struct CheckedRoutes {
     /// The cycles whose routes have passed.
     pub own: BTreeMap<CycleId, OwnCycle>,
-    /// The channels at which the others have failed.
+    /// The channels at which the other routes have failed.
     pub refused: Vec<ChannelId>,
 }
 
@@ -79,23 +79,23 @@ pub struct CheckedRoutes {
 pub enum Update {
     /// A member's first summary of an epoch.
     Summary {
-        /// Its author.
+        /// The summary's author.
         member: NodeKey,
         /// The summary.
         summary: Summary,
     },
     /// A member's loans, before a summary or in a refresh.
     Loans {
-        /// Their author.
+        /// The lender.
         member: NodeKey,
         /// The loans.
         lending: Lending,
     },
     /// A member has refreshed its balances.
     Refresh {
-        /// That member.
+        /// The refresh's author.
         member: NodeKey,
-        /// Its summary with the new balances, and without observations.
+        /// The member's summary with the new balances, and without observations.
         summary: Summary,
     },
     /// An opener has reported on a cycle.
@@ -107,9 +107,9 @@ pub enum Update {
     },
     /// An opener's graph differs from the leader's.
     RefusedChannels {
-        /// That opener.
+        /// The opener that has refused routes.
         opener: NodeKey,
-        /// The channels at which it differs.
+        /// The channels at which the graphs differ.
         refused: RefusedChannels,
     },
     /// Other private channels count now; see `Participant::private_channels`.
@@ -145,7 +145,7 @@ pub enum Action {
     CheckStatement {
         /// The creditor.
         from: NodeKey,
-        /// Its statement.
+        /// The creditor's statement.
         statement: Statement,
     },
     /// Read the node now, since it probably shows the forward of a cycle.

@@ -60,7 +60,8 @@ pub struct Participant {
     /// The last change of the trusted members, their connections or the private channels, by the
     /// monotonic clock.
     changed_ms: u64,
-    /// What we published with our last summary. The planner's copy is cleared when a node joins.
+    /// The counts and notices that we published with our last summary. The planner's copy is
+    /// cleared when a node joins.
     own_demand: Vec<Demand>,
     /// The actions of the call that is under way.
     actions: Vec<Action>,
@@ -86,8 +87,8 @@ impl Participant {
         }
     }
 
-    /// Does what is due. Call it as time passes, and after each other input. `pass` is `None` while
-    /// the manager has no offers that the present settings allow.
+    /// Returns the actions that are due. Call this as time passes, and after each other input.
+    /// `pass` is `None` while the manager has no offers that the present settings allow.
     #[must_use]
     pub fn tick(
         &mut self,
@@ -278,7 +279,8 @@ impl Participant {
         std::mem::take(&mut self.actions)
     }
 
-    /// Gossip does not return to its author, so we also take the payload as the others will.
+    /// Publishes a payload. Gossip does not return to its author, so we also take the payload as
+    /// the others will.
     fn publish(&mut self, member: &mut Member, payload: Payload, now: Now) {
         self.actions.push(Action::Publish(payload.clone()));
         self.dispatch(member, self.me, payload, now);

@@ -34,7 +34,7 @@ fn offer(channel: u64, local_sat: u64) -> Offer {
 }
 
 impl Victim {
-    /// It offers `offer_sat` in each direction, bids `bid_ppm` and asks no price.
+    /// A victim that offers `offer_sat` in each direction, bids `bid_ppm` and asks no price.
     pub(super) fn new(offer_sat: u64, bid_ppm: u32) -> Self {
         let channel = |id, peer, sat| ChannelState::new(ChannelId(id), key(peer), 10_000_000, sat);
         let mut victim = Self {

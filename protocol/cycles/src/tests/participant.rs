@@ -18,7 +18,7 @@ struct Driver {
 }
 
 impl Driver {
-    /// Its terms need every extension.
+    /// A driver whose terms need every extension.
     fn new(member: Member) -> Self {
         let band = Band { floor_sat: 600_000, ceiling_sat: 1_400_000 };
         let limits = LendingLimits {

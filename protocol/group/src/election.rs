@@ -125,6 +125,16 @@ impl Ballots {
     }
 }
 
+/// The state of our vote in the last round (G14).
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum LastVote {
+    #[default]
+    Due,
+    AwaitsMajority,
+    /// The vote follows at this time of the monotonic clock.
+    Delayed(u64),
+}
+
 #[derive(Default)]
 pub(crate) struct Election {
     pub(crate) epoch: u64,
@@ -137,6 +147,7 @@ pub(crate) struct Election {
     /// The lowest rank known a round length before the first round without rest. Every voter has
     /// that ticket in time, so none is blamed for a ticket that another withheld.
     rank_to_beat: Option<[u8; 32]>,
+    last_vote: LastVote,
     /// One bit for each of the last 32 elections, set if it failed and the voter withheld its vote.
     failures: BTreeMap<NodeId, u32>,
     /// The voters who were left out when the last leader was elected.
@@ -198,14 +209,17 @@ impl Election {
     }
 
     pub(crate) fn begin(&mut self, epoch: u64, rules: Rules, roster: &Roster) {
+        // No epoch has passed if the clock was corrected backwards.
+        let passed_epochs = u8::from(epoch >= self.epoch);
         let next = |member: &Member| {
             let silence = self.silence.get(&member.identity()).copied().unwrap_or(0);
-            (member.identity(), silence.saturating_add(1))
+            (member.identity(), silence.saturating_add(passed_epochs))
         };
         self.silence = roster.members().iter().map(next).collect();
         self.epoch = epoch;
         self.rules = rules;
         self.rank_to_beat = None;
+        self.last_vote = LastVote::Due;
         self.ballots.retain(|other, _| other.abs_diff(epoch) <= 1);
         self.results.retain(|(tally, _)| tally.epoch <= epoch);
     }
@@ -293,6 +307,40 @@ impl Election {
         let voters = present().filter(|member| member.voter && !is_new(member));
         let voters: Vec<_> = voters.map(Member::identity).collect();
         if voters.is_empty() { present().map(Member::identity).collect() } else { voters }
+    }
+
+    /// G14: whether our vote in the last round must wait.
+    ///
+    /// Without a majority, a member would spend that vote in vain, and the epoch could get no leader
+    /// when the others return. Voters that return together then wait a round, or they could elect a
+    /// second leader before they learn of the first.
+    pub(crate) fn delays_last_vote(
+        &mut self,
+        electorate: &[NodeId],
+        round_ms: u64,
+        tick_ms: u64,
+    ) -> bool {
+        if self.leader().is_some() {
+            return false;
+        }
+
+        let voters = self.cooperating(electorate);
+        let present = voters.iter().filter(|voter| self.has_ticket(self.epoch, voter)).count();
+        self.last_vote = match self.last_vote {
+            _ if !is_majority(present, voters.len()) => LastVote::AwaitsMajority,
+            LastVote::AwaitsMajority => LastVote::Delayed(tick_ms.saturating_add(round_ms)),
+            LastVote::Delayed(due_ms) if tick_ms < due_ms => LastVote::Delayed(due_ms),
+            LastVote::Delayed(_) | LastVote::Due => LastVote::Due,
+        };
+        self.last_vote != LastVote::Due
+    }
+
+    /// The time of our delayed vote, if that lies after `tick_ms`.
+    pub(crate) const fn last_vote_at(&self, tick_ms: u64) -> Option<u64> {
+        match self.last_vote {
+            LastVote::Delayed(due_ms) if tick_ms < due_ms => Some(due_ms),
+            _ => None,
+        }
     }
 
     /// G14: the round and the candidate that `me` should vote for now, `rounds_passed` round

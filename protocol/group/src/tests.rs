@@ -272,6 +272,20 @@ fn leaders_are_known_at_once_rest_and_share_the_epochs() {
 }
 
 #[test]
+fn voters_that_return_after_the_last_round_still_elect_a_leader() {
+    let mut world = World::of(4);
+    world.offline.extend([0, 1, 2]);
+    world.next_epoch();
+    world.pass(EPOCH_MS / 2);
+
+    world.restart(0);
+    world.restart(1);
+    assert_eq!(world.leader(), None, "another voter may know a leader already");
+    world.pass(30_000);
+    assert!(world.leader().is_some());
+}
+
+#[test]
 fn the_absent_lapse_from_elections_only_and_are_back_on_contact() {
     let mut world = World::of(4);
     world.offline.extend([0, 1]);

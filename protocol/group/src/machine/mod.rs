@@ -235,8 +235,13 @@ impl Group {
         let round = next_round.saturating_mul(self.charter().round_ms());
         let round =
             (self.rounds_passed < ROUNDS).then(|| round.saturating_sub(self.elapsed_ms(now)));
-        let timers =
-            [self.greeting_at(), self.ticket_at, self.introduction_at, self.promotion_timer.due_at];
+        let timers = [
+            self.greeting_at(),
+            self.ticket_at,
+            self.introduction_at,
+            self.promotion_timer.due_at,
+            self.election.last_vote_at(now.tick_ms),
+        ];
         let timers = timers.into_iter().flatten().map(|at| at.saturating_sub(now.tick_ms));
         timers.chain(round).fold(self.epoch_remaining_ms(now), u64::min)
     }
@@ -280,7 +285,8 @@ impl Group {
         let epoch = self.charter().epoch_at(self.clock.time_ms(now));
         if !self.started || epoch != self.epoch() {
             self.review_announcements(epoch);
-            if self.announcements.own.contains(Capability::Elections) {
+            // An epoch that a corrected clock leaves early has not failed.
+            if epoch >= self.epoch() && self.announcements.own.contains(Capability::Elections) {
                 self.election.note_failures(
                     self.profile.identity,
                     &self.roster,
@@ -317,6 +323,13 @@ impl Group {
         self.election.heard(me);
         let electorate = self.election.electorate(&self.roster);
         self.election.count(&self.roster, &electorate, self.rounds_passed);
+
+        let round_ms = self.charter().round_ms();
+        if self.rounds_passed == ROUNDS
+            && self.election.delays_last_vote(&electorate, round_ms, now.tick_ms)
+        {
+            return;
+        }
         if let Some((round, leader)) = self.election.due_vote(me, &electorate, self.rounds_passed) {
             let group = self.group_id();
             let epoch = self.epoch();

@@ -23,8 +23,8 @@ const BUDGET_SAT: i64 = 1_000;
 const PAYMENTS_PER_STEP: usize = 5;
 /// The longest that an announced limit may stay too low while agent and node run.
 const LOW_LIMIT_MAX: Duration = Duration::from_secs(120);
-/// A router's limit rises once the balance is 15 % above the next step, which is up to half higher.
-const ROUNDED_DOWN_PERCENT: u64 = 173;
+/// A router's limit rises once the balance is 15 % above the next step, which is up to 43 % higher.
+const ROUNDED_DOWN_PERCENT: u64 = 170;
 /// lnd's own limit is 99 % of the capacity.
 const LOWERED_BELOW_MSAT: u64 = CAPACITY_SAT * 900;
 /// A smaller sum of rebates is never billed (D3).

@@ -19,8 +19,8 @@ const CEILINGS: [Ceiling; 6] = [
     Ceiling { directory: "protocol/group/", vague_comments: 0, packed_lets: 0 },
     Ceiling { directory: "protocol/cycles/", vague_comments: 0, packed_lets: 0 },
     Ceiling { directory: "agent/rebalance/joint/", vague_comments: 0, packed_lets: 0 },
-    Ceiling { directory: "agent/src/group/", vague_comments: 36, packed_lets: 32 },
-    Ceiling { directory: "", vague_comments: 2_611, packed_lets: 1_293 },
+    Ceiling { directory: "agent/src/group/", vague_comments: 0, packed_lets: 0 },
+    Ceiling { directory: "", vague_comments: 2_606, packed_lets: 1_292 },
 ];
 
 fn opens_vaguely(comment: &str) -> bool {

@@ -12,13 +12,18 @@ const CHECK_EVERY: Duration = Duration::from_secs(600);
 pub(super) async fn watch(shared: &Shared) {
     let mut rounds = shared.last_round.subscribe();
     let mut checked_tasks = Vec::new();
+    let mut checked_channels = Vec::new();
     let mut due = Instant::now();
     while let Some(doctor) = &shared.config.doctor
         && rounds.changed().await.is_ok()
     {
         let has_failed = rounds.borrow().as_ref().is_none_or(|round| round.error.is_some());
         let needs = shared.requirements();
-        if has_failed || (Instant::now() < due && needs.tasks() == checked_tasks) {
+        // A splice gives a channel a new id, and can invalidate its policy.
+        let channels = shared.approvals.current_channels(|_| true);
+        let channels: Vec<u64> = channels.iter().map(|channel| channel.id).collect();
+        let is_unchanged = needs.tasks() == checked_tasks && channels == checked_channels;
+        if has_failed || (Instant::now() < due && is_unchanged) {
             continue;
         }
 
@@ -26,6 +31,7 @@ pub(super) async fn watch(shared: &Shared) {
         let has_permission_alert = shared.missing_permissions().warnings().next().is_some();
         if let Some(errors) = errors(findings, has_permission_alert) {
             checked_tasks = needs.tasks();
+            checked_channels = channels;
             due = Instant::now() + if errors.is_empty() { CHECK_EVERY } else { Duration::ZERO };
             shared.warnings.set(Topic::NodeSetup, errors);
         }

@@ -156,21 +156,25 @@ async fn a_missing_hold_plugin_is_an_alert_while_the_mode_needs_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_max_htlc_above_the_capacity_is_an_alert_with_its_command() {
+async fn a_splice_that_leaves_max_htlc_above_the_capacity_is_an_alert_with_its_command() {
     let user = Agent::new();
     let fake = debal_cln_fake::Fake::start(debal_cln_fake::sample());
-    let command = fake.with(|node| {
-        let channel = node.channel(0);
-        channel.most_msat = channel.total_msat + 1;
-        format!("-k setchannel id={} htlcmax={}sat`", channel.scid, channel.total_msat / 1_000)
-    });
     user.write("debal.toml", &format!("[lightning]\ncln_rpc = {:?}\n", fake.socket()));
-    assert!(user.json("doctor").to_string().contains(&command));
-
     let daemon = Daemon::builder().config_file(user.path("debal.toml")).start().await.unwrap();
+    daemon.request_rebalance().await.unwrap();
+    daemon.request_rebalance().await.unwrap();
+
+    fake.with(|node| {
+        node.splice(0, "849990x7x0");
+        node.channel(0).most_msat = 1_500_000_000;
+    });
+    let command = "-k setchannel id=849990x7x0 htlcmax=1000000sat`";
+    assert!(user.json("doctor").to_string().contains(command));
+
+    daemon.request_rebalance().await.unwrap();
     let alert = async || first(&daemon, TodoKind::NodeSetup).await;
     wait_for_async("the alert", LIMIT, async || alert().await.is_some()).await;
-    assert!(alert().await.unwrap().detail.contains(&command));
+    assert!(alert().await.unwrap().detail.contains(command));
     assert_eq!(fake.count("setchannel"), 0);
     daemon.stop().await;
 }

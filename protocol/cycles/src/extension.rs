@@ -54,7 +54,7 @@ pub enum Capability {
     /// counts of forwards, and the scores of plans.
     #[doc(hidden)]
     Demand = 12,
-    /// Responds when a member that has lost its connection calls it by gossip.
+    /// Responds when a member that has lost its connection calls it by gossip (G39).
     #[doc(hidden)]
     RollCall = 13,
 }

@@ -79,7 +79,7 @@ impl FailedPayment {
         let flow = if self.is_feasible { "although it fit a flow" } else { "and it fit no flow" };
 
         format!(
-            "Payment {}, {} sat from {} to {}: {reason}, {flow}.",
+            "Payment {} ({} sat from {} to {}): {reason}, {flow}.",
             self.number,
             sat(self.amount_msat),
             alias(self.from),
@@ -88,7 +88,12 @@ impl FailedPayment {
     }
 }
 
-fn failures(customers: &ArmReport, infeasible: Option<u64>) -> String {
+fn failures(arm: Arm, customers: &ArmReport, infeasible: Option<u64>) -> String {
+    let setup = match arm {
+        Arm::Off => "Without DEBAL",
+        Arm::Alone => "With lone agents",
+        Arm::Together => "With a group",
+    };
     let htlcs = match customers.failed_attempts {
         1 => "1 HTLC".to_owned(),
         count => format!("{} HTLCs", number(count)),
@@ -100,7 +105,7 @@ fn failures(customers: &ArmReport, infeasible: Option<u64>) -> String {
     };
 
     format!(
-        "{htlcs} failed, and {} of {} payments{flow}.",
+        "{setup}, {htlcs} failed, and {} of {} payments{flow}.",
         number(failed),
         number(customers.payments)
     )
@@ -137,7 +142,7 @@ impl GroupReport {
         let verdict = |(arm, customers): (Arm, &ArmReport)| {
             let members = self.figures(arm)?;
             let failed = members.failed_payments.as_ref();
-            let mut summary = failures(customers, failed.map(|failed| failed.infeasible));
+            let mut summary = failures(arm, customers, failed.map(|failed| failed.infeasible));
             summary.extend(cost(arm, members).map(|cost| format!(" {cost}")));
 
             let listed = failed.into_iter().flat_map(|failed| &failed.listed);

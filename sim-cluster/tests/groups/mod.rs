@@ -107,7 +107,7 @@ fn assert_the_stored_report_shows_the_run(run: &Run) {
             "between members, after",
             "1 HTLC failed, and 1 of 2 payments, of which 1 fit no flow.",
             "on routes that charged",
-            "4,100,000 sat from bob to dave: its only route failed at a hop",
+            "(4,100,000 sat from bob to dave): its only route failed at a hop",
         ] {
             assert!(text.contains(expected), "{expected}: {text}");
         }

@@ -9,12 +9,16 @@ use debal_fees::state::{
 };
 use debal_fees::{Needs, PolicyUpdate, Status};
 use debal_fees_history::{FailedForward, ForwardRow, INSUFFICIENT_BALANCE};
-use debal_fees_manager::{Failures, FeeNode, NodeError, Target};
+use debal_fees_manager::{Failures, FeeNode, NodeError, Settlements, Target};
 use debal_ldk_client::wire::routing::{self, ChannelDetails, ChannelPolicy, SettledForward};
 use debal_ldk_client::{CallError, LdkNode};
 use debal_types::ChannelId;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// LDK reports a settlement before the balance has it, so the balances are polled instead.
+const SETTLEMENTS_POLL: Duration = Duration::from_millis(500);
 
 pub(crate) struct LdkFees(pub(crate) LdkNode);
 
@@ -147,6 +151,26 @@ impl FeeNode for LdkFees {
         self.0.about().await.map_err(unavailable)?;
         let now_us = clock::unix_ms().saturating_mul(1_000);
         Ok(stream::try_unfold(now_us, next_batch).try_flatten().boxed())
+    }
+
+    async fn settlements(&self) -> Result<Settlements, NodeError> {
+        let node = self.0.clone();
+        let next_batch = move |earlier_msat: BTreeMap<u64, u64>| {
+            let node = node.clone();
+            async move {
+                tokio::time::sleep(SETTLEMENTS_POLL).await;
+                let channels = node.list().await.map_err(unavailable)?;
+                let balances =
+                    channels.iter().map(|fields| (fields.channel.0, fields.local_msat.0));
+
+                let risen = balances.clone().filter(|(channel, msat)| {
+                    earlier_msat.get(channel).is_some_and(|earlier| earlier < msat)
+                });
+                let risen: Vec<u64> = risen.map(|(channel, _)| channel).collect();
+                Ok::<_, NodeError>(Some((stream::iter(risen).map(Ok), balances.collect())))
+            }
+        };
+        Ok(stream::try_unfold(BTreeMap::new(), next_batch).try_flatten().boxed())
     }
 
     async fn update(&self, _: Target<'_>, _: &PolicyUpdate) -> Result<(), NodeError> {

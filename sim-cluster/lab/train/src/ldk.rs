@@ -229,8 +229,11 @@ impl Senders {
         self.scorers[payment.sender].time_passed(payment.at);
 
         for _ in 0..payment.searches {
-            let sendable_msat =
-                |arc| arcs.spendable_msat(arc).saturating_sub(outcome.locked_msat(arc));
+            // The routers of lnd and Core Lightning know their own node's limits.
+            let sendable_msat = |arc| {
+                let free_msat = arcs.spendable_msat(arc).saturating_sub(outcome.locked_msat(arc));
+                free_msat.min(arcs.enforced_limit_msat(arc))
+            };
             let found = self.search(payment.sender, &request, &in_flight, sendable_msat);
             let Some(route) = found else { break };
 

@@ -10,7 +10,7 @@ use super::world::{STEP_S, Scenario, is_due};
 use super::{Arm, Job};
 use crate::Error;
 use crate::fees::learned_rules;
-use crate::group::limits::{AnnouncedLimits, LimitRule};
+use crate::group::announced_limits::{AnnouncedLimits, LimitRule};
 use crate::group::manager::{LiquidityManager, Quotes};
 use crate::group::run::Run;
 use crate::group::tally::Tally;
@@ -19,6 +19,7 @@ use crate::group::{EPOCH_S, START_S, blank};
 use crate::keeper::FIXED_FEES;
 use debal_cycles::limits::KEPT_TURNS;
 use debal_cycles::{Cycle, Outcome};
+use debal_fees::announced::Rounding;
 use debal_joint::{Planner, Prior};
 use debal_keeper::Advisor;
 use debal_learn::needs::NeedModel;
@@ -152,7 +153,8 @@ pub(super) fn simulate<'a>(
         | Arm::LargeMarket
         | Arm::Requests => simulation.alone(&mut world)?,
         Arm::Limits => {
-            simulation.traffic.limits = AnnouncedLimits::new(LimitRule::Debal, &world);
+            let rule = LimitRule::Debal(Rounding::Down);
+            simulation.traffic.limits = AnnouncedLimits::new(rule, &world);
             simulation.alone(&mut world)?;
         }
     }

@@ -1,7 +1,7 @@
 //! The fee rates and announced limits that each customer knows, which may be hours old.
 
 use super::world::STEP_S;
-use crate::group::limits::{AnnouncedLimits, LateGossip};
+use crate::group::announced_limits::{AnnouncedLimits, LateGossip};
 use crate::group::world::Network;
 use std::collections::{BTreeMap, VecDeque};
 

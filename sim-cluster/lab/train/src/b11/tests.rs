@@ -1,10 +1,11 @@
 //! B11 for a few days on a small generated graph.
 
 use super::*;
+use crate::group::announced_limits::{AnnouncedLimits, LimitRule};
 use crate::group::history::History;
-use crate::group::limits::{AnnouncedLimits, LimitRule};
 use crate::group::world::{Balances, Group, World};
 use clap::Parser;
+use debal_fees::announced::Rounding;
 use std::sync::LazyLock;
 
 const SMALL: Scale = Scale { candidates: 12, history_days: 7, skipped_days: 0, days: 3 };
@@ -159,11 +160,11 @@ fn a_late_sender_keeps_a_limit_that_its_node_has_lifted() {
     let mut world = World::new(&network, Balances::Bimodal, Group::Invited, 1, 1);
     let arc = network.leaving[world.members[0]][0];
     let capacity_msat = network.arcs[arc].capacity_sat * 1_000;
-    let mut limits = AnnouncedLimits::new(LimitRule::Debal, &world);
+    let mut limits = AnnouncedLimits::new(LimitRule::Debal(Rounding::Down), &world);
 
     world.local_msat[arc] = network.arcs[arc].reserve_msat + 4_000_000;
     limits.follow_balances(&world, 0);
-    assert_eq!(limits.enforced_msat(arc), 5_000_000);
+    assert_eq!(limits.enforced_msat(arc) / 1_000, 3_500);
 
     world.local_msat[arc] = capacity_msat / 2;
     limits.follow_balances(&world, world::STEP_S);
@@ -173,7 +174,7 @@ fn a_late_sender_keeps_a_limit_that_its_node_has_lifted() {
     let [current_sat, late_sat] =
         [0, 1].map(|sender| gossip.read_limits(sender, &limits, world::STEP_S + 300)[&arc]);
     assert!(current_sat * 1e3 >= capacity_msat as f32);
-    assert_eq!(late_sat, 5_001.0);
+    assert_eq!(late_sat, 3_501.0);
 }
 
 #[test]

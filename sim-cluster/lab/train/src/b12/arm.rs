@@ -1,13 +1,14 @@
 //! The variants of DEBAL that B12 compares.
 
 use super::{Members, Options};
+use crate::group::announced_limits::LimitRule;
 use crate::group::balancing::{Lenders, Settings};
-use crate::group::limits::LimitRule;
 use crate::group::world::{Network, World};
 use crate::{Error, failure};
 use clap::ValueEnum;
 use debal_cycles::NodeKey;
 use debal_cycles::demand::Forecaster;
+use debal_fees::announced::Rounding;
 use debal_joint::Prior;
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -49,6 +50,10 @@ pub(super) enum Arm {
     Limits,
     /// Announced limits without cycles
     LimitsOnly,
+    /// The same, but rounded up, as on nodes that also pay
+    LimitsUp,
+    /// Our model of Eclair's steps instead, also with --no-rivals
+    Eclair,
 }
 
 impl Arm {
@@ -68,14 +73,22 @@ impl Arm {
             Self::TrueDemand => "DEBAL, true demand",
             Self::Limits => "DEBAL, with limits",
             Self::LimitsOnly => "limits alone",
+            Self::LimitsUp => "limits, rounded up",
+            Self::Eclair => "Eclair's steps, model",
         }
     }
 
     pub(super) const fn limit_rule(self) -> LimitRule {
         match self {
-            Self::Limits | Self::LimitsOnly => LimitRule::Debal,
+            Self::Limits | Self::LimitsOnly => LimitRule::Debal(Rounding::Down),
+            Self::LimitsUp => LimitRule::Debal(Rounding::Up),
+            Self::Eclair => LimitRule::Eclair,
             _ => LimitRule::Fixed,
         }
+    }
+
+    pub(super) const fn has_cycles(self) -> bool {
+        !matches!(self, Self::LimitsOnly | Self::LimitsUp | Self::Eclair)
     }
 
     const fn compares_priors(self) -> bool {
@@ -85,7 +98,8 @@ impl Arm {
     fn settings(self) -> Settings {
         let mut settings = Settings { are_others_offline: false, ..Settings::default() };
         match self {
-            Self::Default | Self::Fixed | Self::Limits | Self::LimitsOnly => {}
+            Self::Default | Self::Fixed | Self::Limits => {}
+            Self::LimitsOnly | Self::LimitsUp | Self::Eclair => {}
             Self::Credit => {
                 settings.credit.per_member_msat *= RAISED;
                 settings.credit.total_msat *= RAISED;

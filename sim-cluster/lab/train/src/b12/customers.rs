@@ -1,7 +1,7 @@
 //! B12's customers: their choice of routes, and the results of their payments.
 
 use super::demand::{Demand, Payment};
-use crate::group::limits::{AnnouncedLimits, LateGossip, LimitRule};
+use crate::group::announced_limits::{AnnouncedLimits, LateGossip, LimitRule};
 use crate::group::routes::{Preference, Routes};
 use crate::group::world::{Arc, Network, World};
 use crate::group::{DAY_S, EPOCH_S, START_S};
@@ -323,6 +323,7 @@ fn payments_in(epochs: u16, per_day: u64) -> usize {
 mod tests {
     use super::*;
     use crate::b12::{Cut, Start, world};
+    use debal_fees::announced::Rounding;
 
     fn hubs() -> Network {
         world::piece(&world::shipped_graph().unwrap(), Cut::Hubs, 12).unwrap()
@@ -390,7 +391,7 @@ mod tests {
 
         let mut customers =
             repeating(Payment { sender: 1, recipient, amount_sat: 500_000 }, 6, Senders::Ldk);
-        customers.limits = AnnouncedLimits::new(LimitRule::Debal, &world);
+        customers.limits = AnnouncedLimits::new(LimitRule::Debal(Rounding::Down), &world);
         customers.limits.follow_balances(&world, FIRST_PAYMENT_S);
 
         let early = customers.pay_until(&mut world, FIRST_PAYMENT_S + EPOCH_S).unwrap();
@@ -401,5 +402,23 @@ mod tests {
         assert!(customers.pay_until(&mut world, FIRST_PAYMENT_S + 2 * EPOCH_S).unwrap().is_empty());
         assert_eq!([customers.totals.failed, customers.totals.infeasible], [2, 2]);
         assert_eq!(customers.totals.failed_htlcs, early.len() as u64);
+    }
+
+    #[test]
+    fn a_sender_keeps_to_its_own_limit() {
+        let network = hubs();
+        let direct = network.arcs[0];
+        let mut world = Start::Balanced.world(&network, 1);
+        world.local_msat[0] = direct.reserve_msat + 100_000_000;
+
+        // The balance would carry this payment, but the limit has been rounded down.
+        let payment = Payment { sender: direct.from, recipient: direct.to, amount_sat: 99_000 };
+        let mut customers = repeating(payment, 6, Senders::Ldk);
+        customers.limits = AnnouncedLimits::new(LimitRule::Debal(Rounding::Down), &world);
+        customers.limits.follow_balances(&world, FIRST_PAYMENT_S);
+        assert!(customers.limits.enforced_msat(0) < payment.amount_sat * 1_000);
+
+        customers.pay_until(&mut world, FIRST_PAYMENT_S + EPOCH_S).unwrap();
+        assert_eq!([customers.totals.failed, customers.totals.failed_htlcs], [0, 0]);
     }
 }

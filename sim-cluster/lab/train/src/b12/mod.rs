@@ -13,8 +13,8 @@ mod world;
 
 pub use report::Report;
 
+use crate::group::announced_limits::LimitRule;
 use crate::group::balancing::exact::{self, Objective};
-use crate::group::limits::LimitRule;
 use crate::group::world::Network;
 use crate::tables::word;
 use crate::world::State;
@@ -34,7 +34,6 @@ const NOTHING: &str = "no rebalancing";
 const OPTIMUM: &str = "optimum";
 const OBJECTIVE: &str = "our objective, exact";
 const IDEAL_REVIVE: &str = "Revive, ideal";
-const ECLAIR: &str = "Eclair's steps, model";
 
 /// The selection of a piece's nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

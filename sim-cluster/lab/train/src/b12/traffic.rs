@@ -1,10 +1,10 @@
 //! The methods of B12 while customers keep paying.
 
 use super::customers::{Customers, FIRST_PAYMENT_S, PaymentTotals, Senders, Workload};
-use super::{Arm, ECLAIR, IDEAL_REVIVE, Members, NOTHING, Options, Rival, world};
+use super::{Arm, IDEAL_REVIVE, Members, NOTHING, Options, Rival, world};
 use crate::Error;
+use crate::group::announced_limits::LimitRule;
 use crate::group::balancing::exact::{self, Objective};
-use crate::group::limits::LimitRule;
 use crate::group::world::{Network, World, key};
 use crate::group::{DAY_S, EPOCH_S};
 use debal_cycles::NodeKey;
@@ -146,8 +146,9 @@ impl<'a> Trial<'a> {
             samples.push(sample);
         }
 
-        if self.workload.senders == Senders::Ldk && !self.options.no_rivals {
-            samples.push(self.run_instant(ECLAIR, LimitRule::Eclair, |_| Ok(None))?);
+        let is_listed = self.options.arms.contains(&Arm::Eclair);
+        if self.workload.senders == Senders::Ldk && !self.options.no_rivals && !is_listed {
+            samples.push(self.run_arm(Arm::Eclair)?);
         }
         Ok(samples)
     }
@@ -183,7 +184,7 @@ impl<'a> Trial<'a> {
     }
 
     pub(super) fn run_arm(&self, arm: Arm) -> Result<TrafficSample, Error> {
-        if arm == Arm::LimitsOnly {
+        if !arm.has_cycles() {
             return self.run_instant(arm.name(), arm.limit_rule(), |_| Ok(None));
         }
 

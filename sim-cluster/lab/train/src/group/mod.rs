@@ -1,10 +1,10 @@
 //! A simulated group, on the product's own managers, participants and planner. B10 to B12 measure
 //! it, and the GNN's training takes its networks and routes.
 
+pub(crate) mod announced_limits;
 pub(crate) mod balancing;
 pub(crate) mod demand;
 pub(crate) mod history;
-pub(crate) mod limits;
 pub(crate) mod manager;
 mod rebates;
 pub(crate) mod routes;

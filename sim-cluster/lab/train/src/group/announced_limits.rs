@@ -1,7 +1,7 @@
 //! The `htlc_maximum_msat` that simulated members announce, and its way to the senders.
 //!
-//! Planners and rebates do not see these limits. Those of DEBAL's rule never fall below the
-//! balance, and the model of Eclair's has no cycles.
+//! Planners and rebates do not see these limits, so a simulated cycle can pass one that is rounded
+//! down. A real one would be smaller.
 
 use super::world::World;
 use debal_fees::announced::{FALL_INTERVAL_S, Liquidity, Rounding, Updates, next_limit};
@@ -31,8 +31,9 @@ pub(crate) enum LimitRule {
     /// They keep the operator's own.
     #[default]
     Fixed,
-    /// The agent's rule, on a node that enforces its limit, as lnd and Core Lightning do.
-    Debal,
+    /// The agent's rule, on a node that enforces its limit, as lnd and Core Lightning do. A router
+    /// rounds down, and a node that also pays rounds up.
+    Debal(Rounding),
     /// Our model of Eclair's default, which enforces nothing.
     Eclair,
 }
@@ -76,7 +77,8 @@ impl AnnouncedLimits {
 
     /// The largest HTLC that passes a lowered limit.
     pub(crate) fn enforced_msat(&self, arc: usize) -> u64 {
-        self.lowered_msat(arc).filter(|_| self.rule == LimitRule::Debal).unwrap_or(u64::MAX)
+        let is_enforced = matches!(self.rule, LimitRule::Debal(_));
+        self.lowered_msat(arc).filter(|_| is_enforced).unwrap_or(u64::MAX)
     }
 
     pub(crate) fn note_failure(&mut self, arc: usize) {
@@ -95,7 +97,9 @@ impl AnnouncedLimits {
             let ceiling_msat = world.network.arcs[arc].policy.max_msat;
             let old_msat = direction.lowered_msat.unwrap_or(ceiling_msat);
             let max_msat = match self.rule {
-                LimitRule::Debal => direction.debal_limit_msat(world, arc, now_s),
+                LimitRule::Debal(rounding) => {
+                    direction.debal_limit_msat(world, arc, rounding, now_s)
+                }
                 _ if now_s < direction.updated_s + ECLAIR_INTERVAL_S => old_msat,
                 _ => eclair_limit_msat(world, arc),
             };
@@ -113,8 +117,16 @@ impl AnnouncedLimits {
 }
 
 impl Direction {
-    fn debal_limit_msat(&self, world: &World<'_>, number: usize, now_s: u64) -> u64 {
+    fn debal_limit_msat(
+        &self,
+        world: &World<'_>,
+        number: usize,
+        rounding: Rounding,
+        now_s: u64,
+    ) -> u64 {
         let arc = &world.network.arcs[number];
+        let is_only_route = world.network.leaving[arc.to].len() == 1;
+
         let liquidity = Liquidity {
             local_msat: world.local_msat[number],
             theta_msat: arc.capacity_sat * 10 * THETA_PERCENT,
@@ -122,7 +134,7 @@ impl Direction {
             min_htlc_msat: arc.policy.min_msat,
             ceiling_msat: arc.policy.max_msat,
             announced_msat: self.lowered_msat.unwrap_or(arc.policy.max_msat),
-            rounding: Rounding::Up,
+            rounding: if is_only_route { Rounding::Up } else { rounding },
             has_failed_forward: self.has_failed_forward,
             fall_interval_s: FALL_INTERVAL_S,
         };

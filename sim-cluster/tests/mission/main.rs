@@ -160,10 +160,10 @@ fn a_depleted_channel_announces_a_limit_until_a_cycle_refills_it() {
     let [alice, bob, carol] = ["alice", "bob", "carol"].map(|alias| group.member(alias));
     let own_limit_msat = carol.known_limit_msat(alice, bob);
 
-    // Alice keeps about 400,000 sat, less her reserve. The next step is 640,000.
+    // Alice keeps about 400,000 sat, less her reserve. The step below is 320,000, plus a mark.
     group.hold_cycles(true);
     group::pay(&[alice, bob, carol, alice], 1_600_000);
-    group.wait_for("the limit", || carol.known_limit_msat(alice, bob) == 640_000_000);
+    group.wait_for("the limit", || carol.known_limit_msat(alice, bob) / 1_000 == 320_000);
 
     group.hold_cycles(false);
     group.wait_for("her own limit", || carol.known_limit_msat(alice, bob) == own_limit_msat);

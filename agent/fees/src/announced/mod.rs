@@ -1,8 +1,8 @@
 //! Announced limits: the `htlc_maximum_msat` by which a depleted channel tells senders what it can
 //! carry.
 //!
-//! [`next_limit`] is the whole rule. A lowered limit is a step near the balance plus a mark of a few
-//! msat. The mark shows that an agent has set it, and makes each update differ from the last ones.
+//! [`next_limit`] is the whole rule. A lowered limit is a step near the balance plus a mark of a
+//! few msat. The mark shows that an agent has set it, and makes each update unlike the last ones.
 
 mod record;
 mod steps;

@@ -3,10 +3,11 @@
 //!
 //! Time is given, not read; the only waits are for the node.
 
+use crate::{compiled, outcomes};
 use debal_cln::{Cln, Limits};
 use debal_cln_fake::{Door, Fake, Fault, PEERS, chan_id, sample};
 use debal_fees::state::{Lack, NodeState};
-use debal_fees::{Needs, Options, Rules, Severity, lint};
+use debal_fees::{Needs, Options, Severity, lint};
 use debal_fees_history::{FeeHistory, Origin};
 use debal_fees_manager::{Applied, ClnNode, FeeNode, Manager, ManagerError, Outcome, Pace};
 use debal_test_support::wait_for_async;
@@ -47,15 +48,6 @@ impl World {
     fn rates(&self) -> Vec<u64> {
         self.fake.with(|node| node.channels.iter().map(|channel| channel.ppm).collect())
     }
-}
-
-fn compiled(text: &str) -> Rules {
-    let mut no_files = |name: &str| Err(format!("no file {name}"));
-    Rules::compile(text, "rules", &mut no_files, Options::default()).unwrap()
-}
-
-fn outcomes(applied: &Applied) -> Vec<Outcome> {
-    applied.channels.iter().map(|channel| channel.outcome.clone()).collect()
 }
 
 #[tokio::test]

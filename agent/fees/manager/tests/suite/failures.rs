@@ -2,11 +2,10 @@
 //!
 //! Time is given, not read; the only waits are for the node.
 
-use debal_fees::{Options, Rules};
+use crate::{compiled, connected};
 use debal_fees_history::FeeHistory;
 use debal_fees_learn::span::Span;
-use debal_fees_manager::{Heard, Listener, LndNode, Manager, Outcome, Pace, listen};
-use debal_lnd::{Certificate, Config, Lnd, Macaroon, Prefer};
+use debal_fees_manager::{Heard, Listener, Manager, Outcome, Pace, listen};
 use debal_lnd_fake::proto::routerrpc::{
     FailureDetail, HtlcEvent, HtlcInfo, LinkFailEvent, htlc_event,
 };
@@ -42,14 +41,6 @@ fn failure(htlc_in: u64, kind: htlc_event::EventType) -> HtlcEvent {
     }
 }
 
-pub(crate) async fn node(fake: &Fake) -> LndNode {
-    let certificate = Certificate::from_pem(fake.certificate_pem().as_bytes()).unwrap();
-    let macaroon = Macaroon::from_bytes(fake.least_macaroon()).unwrap();
-    let config = Config::new(certificate, macaroon, Prefer::Grpc);
-    let config = Config { grpc: Some(fake.grpc().parse().unwrap()), ..config };
-    LndNode::connect(Lnd::new(config).unwrap(), false).await.unwrap()
-}
-
 #[tokio::test]
 async fn a_failed_forward_told_on_two_streams_counts_once_and_decides() {
     let fake = Fake::start(sample(&Sample::default())).await;
@@ -59,7 +50,7 @@ async fn a_failed_forward_told_on_two_streams_counts_once_and_decides() {
         node.htlc_events.push(failure(99, htlc_event::EventType::Send));
     });
     fake.fail(SUBSCRIBE, 1, Fault::CutStream(4));
-    let node = node(&fake).await;
+    let node = connected(&fake).await;
     let directory = tempfile::tempdir().unwrap();
     let history = FeeHistory::open(&directory.path().join("fees.db")).unwrap();
     let mut manager = Manager::new(&node, history, Pace::MANUAL);
@@ -92,8 +83,7 @@ async fn a_failed_forward_told_on_two_streams_counts_once_and_decides() {
     assert_eq!(kept[0].reason, "INSUFFICIENT_BALANCE");
     let rules = "[lost]\nfailed.1d.min = 6\nmissed.1d.min = 54k sat\nstrategy = static\n\
                  fee_ppm = 900\n[default]\nstrategy = ignore\n";
-    let mut no_files = |name: &str| Err(format!("no file {name}"));
-    let rules = Rules::compile(rules, "rules", &mut no_files, Options::default()).unwrap();
+    let rules = compiled(rules);
     let applied = manager.apply(&rules, "digest", true, NOW_S + 1).await.unwrap();
     let outcomes: Vec<&Outcome> = applied.channels.iter().map(|c| &c.outcome).collect();
     assert_eq!(outcomes, [&Outcome::Unchanged, &Outcome::WouldChange, &Outcome::Unchanged]);
@@ -102,7 +92,7 @@ async fn a_failed_forward_told_on_two_streams_counts_once_and_decides() {
 #[tokio::test]
 async fn what_nobody_heard_is_said_when_the_stream_is_back() {
     let fake = Fake::start(sample(&Sample::default())).await;
-    let node = node(&fake).await;
+    let node = connected(&fake).await;
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("fees.db");
     let mut manager = Manager::new(&node, FeeHistory::open(&path).unwrap(), Pace::MANUAL);

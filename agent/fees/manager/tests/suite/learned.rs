@@ -3,12 +3,11 @@
 //!
 //! Time is given, not read. Money must only move as the scripted payers move it.
 
-use debal_fees::{Options, Rules};
+use crate::{compiled, connected};
 use debal_fees_history::{ChangeState, FeeHistory, Origin};
 use debal_fees_learn::DAY_S;
 use debal_fees_learn::market::{Earned, Kind, Market, View};
 use debal_fees_manager::{ChannelRun, LndNode, Manager, Outcome, Pace};
-use debal_lnd::{Certificate, Config, Lnd, Macaroon, Prefer};
 use debal_lnd_fake::proto::lnrpc::ForwardingEvent;
 use debal_lnd_fake::{Fake, Sample, chan_id, sample};
 use debal_test_support::wait_for_async;
@@ -42,11 +41,7 @@ impl World {
         node.policy(CHANNEL).fee_rate_milli_msat = 200;
         node.channels[0].channel.capacity = (capacity_msat / 1_000) as i64;
         let fake = Fake::start(node).await;
-        let certificate = Certificate::from_pem(fake.certificate_pem().as_bytes()).unwrap();
-        let macaroon = Macaroon::from_bytes(fake.least_macaroon()).unwrap();
-        let config = Config::new(certificate, macaroon, Prefer::Grpc);
-        let config = Config { grpc: Some(fake.grpc().parse().unwrap()), ..config };
-        let node = LndNode::connect(Lnd::new(config).unwrap(), false).await.unwrap();
+        let node = connected(&fake).await;
         Self { fake, node, directory: tempfile::tempdir().unwrap(), told: (0, 0).into() }
     }
 
@@ -92,8 +87,7 @@ impl World {
     async fn pass(&self, history: &str, dry_run: bool, now_s: i64) -> ChannelRun {
         let history = FeeHistory::open(&self.path(history)).unwrap();
         let mut manager = Manager::new(&self.node, history, Pace::DAEMON);
-        let mut no_files = |name: &str| Err(format!("no file {name}"));
-        let rules = Rules::compile(RULES, "rules", &mut no_files, Options::default()).unwrap();
+        let rules = compiled(RULES);
         let mut applied = manager.apply(&rules, "digest", dry_run, now_s).await.unwrap();
         assert!(applied.foreign.is_empty() && applied.stopped.is_none(), "{applied:?}");
         applied.channels.remove(0)

@@ -3,11 +3,11 @@
 //!
 //! Time is given, not read; the only waits are for the node.
 
-use debal_fees::{Needs, Options, Rules};
+use crate::{compiled, connected, outcomes};
+use debal_fees::Needs;
 use debal_fees_history::{ChangeState, FeeHistory, Intent, Origin, Policy};
 use debal_fees_learn::span::Span;
 use debal_fees_manager::{Applied, LndNode, Manager, Outcome, Pace};
-use debal_lnd::{Certificate, Config, Lnd, Macaroon, Prefer};
 use debal_lnd_fake::{Fake, Fault, Sample, Wallet, chan_id, sample};
 
 const UPDATE: &str = "/lnrpc.Lightning/UpdateChannelPolicy";
@@ -23,11 +23,7 @@ struct World {
 impl World {
     async fn new() -> Self {
         let fake = Fake::start(sample(&Sample::default())).await;
-        let certificate = Certificate::from_pem(fake.certificate_pem().as_bytes()).unwrap();
-        let macaroon = Macaroon::from_bytes(fake.least_macaroon()).unwrap();
-        let config = Config::new(certificate, macaroon, Prefer::Grpc);
-        let config = Config { grpc: Some(fake.grpc().parse().unwrap()), ..config };
-        let node = LndNode::connect(Lnd::new(config).unwrap(), false).await.unwrap();
+        let node = connected(&fake).await;
         Self { fake, node, directory: tempfile::tempdir().unwrap() }
     }
 
@@ -47,15 +43,6 @@ impl World {
     fn updates(&self) -> usize {
         self.fake.count(UPDATE)
     }
-}
-
-fn compiled(text: &str) -> Rules {
-    let mut no_files = |name: &str| Err(format!("no file {name}"));
-    Rules::compile(text, "rules", &mut no_files, Options::default()).unwrap()
-}
-
-fn outcomes(applied: &Applied) -> Vec<Outcome> {
-    applied.channels.iter().map(|channel| channel.outcome.clone()).collect()
 }
 
 #[tokio::test]

@@ -2,10 +2,9 @@
 //! channels that the graph has lost, moved or buried, fees below zero, switches turned by the node.
 //! None of it may set a wrong fee or end a pass.
 
-use debal_fees::{Options, Rules};
+use crate::{compiled, connected, outcomes};
 use debal_fees_history::{FeeHistory, Intent, Origin, Owner, Part, Policy};
 use debal_fees_manager::{Applied, FeeNode, LndNode, Manager, Outcome, Pace, Proposal};
-use debal_lnd::{Certificate, Config, Lnd, Macaroon, Prefer};
 use debal_lnd_fake::{Fake, Fault, Node, Sample, chan_id, sample};
 use std::time::Duration;
 
@@ -18,14 +17,6 @@ struct World {
     fake: Fake,
     node: LndNode,
     directory: tempfile::TempDir,
-}
-
-async fn connected(fake: &Fake) -> LndNode {
-    let certificate = Certificate::from_pem(fake.certificate_pem().as_bytes()).unwrap();
-    let macaroon = Macaroon::from_bytes(fake.least_macaroon()).unwrap();
-    let config = Config::new(certificate, macaroon, Prefer::Grpc);
-    let config = Config { grpc: Some(fake.grpc().parse().unwrap()), ..config };
-    LndNode::connect(Lnd::new(config).unwrap(), false).await.unwrap()
 }
 
 impl World {
@@ -51,15 +42,6 @@ impl World {
     }
 }
 
-fn compiled(rules: &str) -> Rules {
-    let mut none = |name: &str| Err(format!("no file {name}"));
-    Rules::compile(rules, "rules", &mut none, Options::default()).unwrap()
-}
-
-fn outcomes(applied: &Applied) -> Vec<&Outcome> {
-    applied.channels.iter().map(|channel| &channel.outcome).collect()
-}
-
 #[tokio::test]
 async fn a_node_is_cut_off_only_after_it_said_so_for_long() {
     let lost = "[lost]\nonchain.synced_to_chain = false\nstrategy = static\nfee_ppm = 210000\n\
@@ -67,12 +49,12 @@ async fn a_node_is_cut_off_only_after_it_said_so_for_long() {
     let mut world = World::new(|_| {}).await;
     // A daemon: the answer right after a block counts for nothing.
     world.fake.with(|node| node.behind_answers = 1);
-    assert!(outcomes(&world.apply(lost, NOW_S).await).iter().all(|it| **it == Outcome::Unchanged));
+    assert!(outcomes(&world.apply(lost, NOW_S).await).iter().all(|it| *it == Outcome::Unchanged));
     world.node.look_again().await;
     // A single run asks until the node is there.
     world.node = connected(&world.fake).await.asked_again_for(Duration::from_secs(30));
     world.fake.with(|node| node.behind_answers = 3);
-    assert!(outcomes(&world.apply(lost, NOW_S).await).iter().all(|it| **it == Outcome::Unchanged));
+    assert!(outcomes(&world.apply(lost, NOW_S).await).iter().all(|it| *it == Outcome::Unchanged));
     assert_eq!(world.fake.with(|node| node.behind_answers), 0);
     // One that does not look at it asks once.
     world.fake.with(|node| node.behind_answers = 9);
@@ -82,7 +64,7 @@ async fn a_node_is_cut_off_only_after_it_said_so_for_long() {
     world.node = connected(&world.fake).await.asked_again_for(Duration::from_millis(300));
     world.fake.with(|node| node.behind_answers = u32::MAX);
     let closed = world.apply(lost, NOW_S + 60).await;
-    assert_eq!(outcomes(&closed), [&Outcome::Changed; 3]);
+    assert_eq!(outcomes(&closed), vec![Outcome::Changed; 3]);
 }
 
 #[tokio::test]
@@ -139,7 +121,7 @@ async fn a_channel_used_before_its_block_is_found_by_the_id_it_has_since() {
     assert_eq!((applied.channels[0].chan_id, applied.channels[0].new.fee_ppm), (ALIAS, 246));
     assert_eq!(world.fake.with(|node| node.policy(ALIAS).fee_rate_milli_msat), 246);
     let again = world.apply(&rules, NOW_S + 60).await;
-    assert_eq!((outcomes(&again), again.foreign.len()), (vec![&Outcome::Unchanged; 3], 0));
+    assert_eq!((outcomes(&again), again.foreign.len()), (vec![Outcome::Unchanged; 3], 0));
 }
 
 #[tokio::test]
@@ -180,10 +162,10 @@ async fn what_no_rule_asks_for_is_never_why_a_fee_is_refused() {
     let new = applied.channels[0].new;
     assert_eq!((new.time_lock_delta, new.max_htlc_msat), (24, 4_950_000_000));
     let again = world.apply(RULES, NOW_S + 60).await;
-    assert_eq!((outcomes(&again), again.foreign.len()), (vec![&Outcome::Unchanged; 3], 0));
+    assert_eq!((outcomes(&again), again.foreign.len()), (vec![Outcome::Unchanged; 3], 0));
     // 0 is "as it is" to a node: sent, it would be sent for ever.
     let zero = format!("{RULES}max_htlc_msat = 0\n");
-    assert_eq!(outcomes(&world.apply(&zero, NOW_S + 90).await), [&Outcome::Unchanged; 3]);
+    assert_eq!(outcomes(&world.apply(&zero, NOW_S + 90).await), vec![Outcome::Unchanged; 3]);
     // The way back must be open too.
     let change = world.history().confirmed(chan_id(0), 1).unwrap().remove(0);
     let mut manager = Manager::new(&world.node, world.history(), Pace::MANUAL);
@@ -201,7 +183,7 @@ async fn a_channel_that_the_graph_has_lost_is_put_back_where_the_node_can() {
     assert!(applied.is_complete(), "{applied:?}");
     assert_eq!(world.fake.with(|node| node.policy(chan_id(0)).fee_rate_milli_msat), 777);
     let again = world.apply(RULES, NOW_S + 60).await;
-    assert_eq!((outcomes(&again), again.foreign.len()), (vec![&Outcome::Unchanged; 3], 0));
+    assert_eq!((outcomes(&again), again.foreign.len()), (vec![Outcome::Unchanged; 3], 0));
     let old = World::new(|node| {
         lose(node);
         node.version = "0.17.5-beta".to_owned();

@@ -51,7 +51,7 @@ impl World {
 
     async fn client(&self) -> Box<dyn FeeNode> {
         match &self.node {
-            Node::Lnd(fake) => Box::new(crate::failures::node(fake).await),
+            Node::Lnd(fake) => Box::new(crate::connected(fake).await),
             Node::Cln(fake) => Box::new(
                 ClnNode::connect(Cln::new(fake.socket(), Limits::default())).await.unwrap(),
             ),

@@ -2,6 +2,7 @@
 //!
 //! It must never write outside of its scratch folder.
 
+use crate::command;
 use serde_json::Value;
 
 const CHANNEL: &str = "800000x101x1";
@@ -29,13 +30,6 @@ impl Files {
         let state = serde_json::json!({"node": case["node"], "channels": case["channels"]});
         (self.write("state.json", &state.to_string()), case)
     }
-}
-
-fn command(args: &[&str]) -> (u8, String, String) {
-    let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
-    let (mut out, mut err) = (Vec::new(), Vec::new());
-    let code = debal_fees_cli::run(&args, &mut out, &mut err);
-    (code, String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap())
 }
 
 #[test]

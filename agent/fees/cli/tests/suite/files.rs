@@ -2,6 +2,7 @@
 //!
 //! It must never write outside of its scratch folder.
 
+use crate::command;
 use serde_json::{Value, json};
 
 const KEY: &str = "02f77e6ff4017430b4b1f29a6ed80644f915ca0f6d56ec04d8cd5b1f3f7ed46dfe";
@@ -56,13 +57,6 @@ fn state() -> Value {
         "block_height": 850_000, "now": 1_720_000_000,
         "peers": {KEY: peer("Node #1"), OTHER: peer("Foo, Bar")}},
         "channels": [channel("800000x100x1", KEY, 500_000), channel("800000x101x1", OTHER, 100_000)]})
-}
-
-fn command(args: &[&str]) -> (u8, String, String) {
-    let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
-    let (mut out, mut err) = (Vec::new(), Vec::new());
-    let code = debal_fees_cli::run(&args, &mut out, &mut err);
-    (code, String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap())
 }
 
 #[test]

@@ -2,12 +2,7 @@
 //!
 //! It must never skip a case.
 
-fn command(args: &[&str]) -> (u8, String, String) {
-    let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
-    let (mut out, mut err) = (Vec::new(), Vec::new());
-    let code = debal_fees_cli::run(&args, &mut out, &mut err);
-    (code, String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap())
-}
+use crate::command;
 
 #[test]
 fn every_public_vector_passes() {

@@ -5,12 +5,28 @@ use crate::harness::{Harness, ring};
 use debal_test_support::needs;
 use serde_json::{Value, json};
 
-const CREDITOR: usize = 0;
-const DEBTOR: usize = 1;
+pub const CREDITOR: usize = 0;
+pub const DEBTOR: usize = 1;
 const MEMBERS: [usize; 2] = [CREDITOR, DEBTOR];
 
-fn accounts(harness: &Harness, node: usize) -> Value {
+pub fn accounts(harness: &Harness, node: usize) -> Value {
     harness.json(node, &["rebates"])["accounts"].clone()
+}
+
+/// Runs the members' group until the debtor owes rebates, and returns the agreed debt in msat.
+pub fn incur_debt(harness: &mut Harness) -> i64 {
+    harness.configure(CREDITOR, "group", &harness.targets(DEBTOR, 2));
+    // Without credit to give, it opens no cycle.
+    let settings = harness.targets(2, CREDITOR) + "[group]\ncredit_member_sat = 0\n";
+    harness.configure(DEBTOR, "group", &settings);
+    MEMBERS.into_iter().for_each(|member| harness.start(member));
+    harness.form_group(&MEMBERS, 600_000);
+    harness.until("a debt", || total(harness, DEBTOR, "owed_by_us_msat") >= 1_000);
+    MEMBERS.into_iter().for_each(|member| _ = harness.text(member, &["drain"]));
+    harness.until("equal accounts", || {
+        let [claim, debt] = MEMBERS.map(|member| accounts(harness, member)[0]["net_msat"].as_i64());
+        claim.filter(|_| claim == debt.map(|msat| -msat))
+    })
 }
 
 /// The output of a `--settle` that must fail, on one line.
@@ -24,20 +40,8 @@ fn obstacle(harness: &Harness) -> String {
 #[test]
 fn a_member_that_left_while_its_creditor_was_offline_pays_after_a_restart() {
     let mut harness = Harness::new(3, &ring(3, 400));
-    harness.configure(CREDITOR, "group", &harness.targets(DEBTOR, 2));
-    // Without credit to give, it opens no cycle.
-    let settings = harness.targets(2, CREDITOR) + "[group]\ncredit_member_sat = 0\n";
-    harness.configure(DEBTOR, "group", &settings);
     let before_msat = MEMBERS.map(|member| owned_msat(&harness, member));
-    MEMBERS.into_iter().for_each(|member| harness.start(member));
-    harness.form_group(&MEMBERS, 600_000);
-    harness.until("a debt", || total(&harness, DEBTOR, "owed_by_us_msat") >= 1_000);
-    MEMBERS.into_iter().for_each(|member| _ = harness.text(member, &["drain"]));
-    harness.until("equal accounts", || {
-        let [claim, debt] =
-            MEMBERS.map(|member| accounts(&harness, member)[0]["net_msat"].as_i64());
-        claim == debt.map(|msat| -msat)
-    });
+    incur_debt(&mut harness);
     let debt = accounts(&harness, DEBTOR)[0].clone();
 
     harness.until("the cycle in the statement", || {

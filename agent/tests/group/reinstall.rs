@@ -1,18 +1,11 @@
 //! One of two voters loses its data directory while it owes rebates.
 
 use crate::common::Agent;
-use crate::cycles::{owned_msat, total};
+use crate::cycles::owned_msat;
 use crate::harness::{Harness, ring};
+use crate::leaving::{CREDITOR, DEBTOR, accounts, incur_debt};
 use debal_test_support::needs;
 use serde_json::{Value, json};
-
-const CREDITOR: usize = 0;
-const DEBTOR: usize = 1;
-const MEMBERS: [usize; 2] = [CREDITOR, DEBTOR];
-
-fn accounts(harness: &Harness, node: usize) -> Value {
-    harness.json(node, &["rebates"])["accounts"].clone()
-}
 
 fn debtor_on_roster(harness: &Harness) -> Value {
     harness.group_status(CREDITOR)["members"][1].clone()
@@ -22,19 +15,7 @@ fn debtor_on_roster(harness: &Harness) -> Value {
 #[test]
 fn a_voter_returns_with_a_new_identity_and_pays_its_debt_once_that_is_approved() {
     let mut harness = Harness::new(3, &ring(3, 400));
-    harness.configure(CREDITOR, "group", &harness.targets(DEBTOR, 2));
-    // Without credit to give, it opens no cycle.
-    let settings = harness.targets(2, CREDITOR) + "[group]\ncredit_member_sat = 0\n";
-    harness.configure(DEBTOR, "group", &settings);
-    MEMBERS.into_iter().for_each(|member| harness.start(member));
-    harness.form_group(&MEMBERS, 600_000);
-    harness.until("a debt", || total(&harness, DEBTOR, "owed_by_us_msat") >= 1_000);
-    MEMBERS.into_iter().for_each(|member| _ = harness.text(member, &["drain"]));
-    let debt_msat = harness.until("equal accounts", || {
-        let [claim, debt] =
-            MEMBERS.map(|member| accounts(&harness, member)[0]["net_msat"].as_i64());
-        claim.filter(|_| claim == debt.map(|msat| -msat))
-    });
+    let debt_msat = incur_debt(&mut harness);
     let lost = debtor_on_roster(&harness);
     let owned_before_msat = owned_msat(&harness, CREDITOR);
 

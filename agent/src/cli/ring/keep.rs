@@ -88,16 +88,23 @@ pub(super) fn run(
 
     host.file.set(&changes)?;
     let mut shown = report(host, &placement, &changes, &effects)?;
-    let is_running = host.state == AgentState::Running;
-    let obstacle = if is_running { older_agent::obstacle(&host.target) } else { None };
-    let is_refused = obstacle == Some(older_agent::Obstacle::RefusesFile);
-    shown.json["needs_restart"] = json!(Vec::from_iter(changes.keys().filter(|_| is_refused)));
-    shown.text.extend(obstacle.map(|obstacle| wrapped(obstacle.note(), 0)));
+    let has_obstacle = add_obstacle(&mut shown, host, &changes);
     shown.text += &outlook.next_steps(host, &placement.ring, members);
-    if obstacle.is_none() {
+    if !has_obstacle {
         host.wait_for_ring(&placement.ring);
     }
     Ok(shown)
+}
+
+/// Reports the reason for which a running agent has not taken the changes, if it has one.
+fn add_obstacle(shown: &mut Shown, host: &Host, changes: &Changes) -> bool {
+    let is_running = host.state == AgentState::Running;
+    let obstacle = if is_running { older_agent::obstacle(&host.target) } else { None };
+    let is_refused = obstacle == Some(older_agent::Obstacle::RefusesFile);
+
+    shown.json["needs_restart"] = json!(Vec::from_iter(changes.keys().filter(|_| is_refused)));
+    shown.text.extend(obstacle.map(|obstacle| wrapped(obstacle.note(), 0)));
+    obstacle.is_some()
 }
 
 fn setting(key: &str, value: impl ToString) -> (String, Option<String>) {

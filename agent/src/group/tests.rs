@@ -381,7 +381,9 @@ async fn all_see_within_the_epoch_that_a_member_is_gone_and_not_one_that_is_only
     let connected = [[0, 1], [0, 2], [1, 2], [2, 3]].into();
     let wires = Arc::new(Mutex::new(Wires { connected, ..Wires::default() }));
     let members = Member::founders(4, 86_400_000, &wires).await;
-    let is_known = |member: &MemberView| member.capabilities == Capabilities::supported();
+    // A member whose ticket is still under way does not respond either.
+    let is_known =
+        |member: &MemberView| member.online && member.capabilities == Capabilities::supported();
     for member in &members {
         member.view_when(|view| view.members.iter().all(is_known)).await;
     }

@@ -104,6 +104,7 @@ impl Sequence<'_> {
     }
 
     fn set_own_limit(&mut self) {
+        self.remember_limit();
         let msat = TYPED_SAT.choose(&mut self.rng).unwrap() * 1_000;
         let is_resent =
             |past_msat: &u64| is_marked(*past_msat) && past_msat / 1_000 == msat / 1_000;

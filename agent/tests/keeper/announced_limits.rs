@@ -147,12 +147,14 @@ async fn a_stop_retries_a_restore_and_names_the_command_if_it_keeps_failing() {
         operator.agent.start();
         operator.wait_for_limit(STEP_SAT);
 
-        operator.lnd.fail("/lnrpc.Lightning/UpdateChannelPolicy", refusals, Fault::Refuse("no"));
+        for nth in 1..=refusals {
+            operator.lnd.fail("/lnrpc.Lightning/UpdateChannelPolicy", nth, Fault::Refuse("no"));
+        }
         let names_command = operator.agent.text("stop").contains("`debal limits --restore`");
         (names_command, operator.limit_sat())
     };
     assert_eq!(stop(2).await, (false, CEILING_SAT));
-    assert_eq!(stop(1_000).await, (true, STEP_SAT));
+    assert_eq!(stop(100).await, (true, STEP_SAT));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

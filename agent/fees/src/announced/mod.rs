@@ -31,8 +31,8 @@ pub struct Liquidity {
     pub local_msat: u64,
     /// The channel is depleted below this balance. Zero restores the ceiling.
     pub theta_msat: u64,
-    /// The local balance less the reserve. Among parallel channels it is the largest, because a node
-    /// forwards over any of them.
+    /// The local balance less the reserve. Among parallel channels it is the largest, because a
+    /// node forwards over any of them.
     pub spendable_msat: u64,
     pub min_htlc_msat: u64,
     /// The operator's own limit.

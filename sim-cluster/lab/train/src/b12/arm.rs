@@ -50,7 +50,7 @@ pub(super) enum Arm {
     Limits,
     /// Announced limits without cycles
     LimitsOnly,
-    /// The same, but rounded up, as on nodes that also pay
+    /// Announced limits without cycles, rounded up as on nodes that also pay
     LimitsUp,
     /// Our model of Eclair's steps instead, also with --no-rivals
     Eclair,

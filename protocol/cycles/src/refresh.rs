@@ -39,10 +39,9 @@ pub fn spacing_ms(epoch_ms: u64) -> u64 {
     epoch_ms.checked_div(REFRESHES.into()).unwrap_or(0).max(least_ms)
 }
 
-/// The most turns that a leader can have begun in this epoch so far. One always remains.
-pub(crate) fn possible_turns(view: &EpochView) -> u8 {
-    let elapsed_ms = view.length_ms.saturating_sub(view.remaining_ms);
-    let turns = elapsed_ms.div_ceil(spacing_ms(view.length_ms));
+/// The most turns that a leader can have begun `elapsed_ms` into an epoch. One always remains.
+pub(crate) fn possible_turns(epoch_ms: u64, elapsed_ms: u64) -> u8 {
+    let turns = elapsed_ms.div_ceil(spacing_ms(epoch_ms));
 
     u8::try_from(turns).unwrap_or(u8::MAX).min(REFRESHES - 1)
 }

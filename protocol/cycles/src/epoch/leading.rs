@@ -6,7 +6,7 @@ use crate::key::NodeKey;
 use crate::leader::Leader;
 use crate::message::Message;
 use crate::plan::Plan;
-use crate::refresh::spacing_ms;
+use crate::refresh::{possible_turns, spacing_ms};
 use std::collections::BTreeSet;
 
 /// The size of one plan, within the limit of its gossip topic.
@@ -18,6 +18,20 @@ const EMPTY_PLAN_BYTES: usize = 32;
 const SUMMARY_WAIT_MS: u64 = 20_000;
 /// The pause that lets an overloaded planner work off its queue.
 const RETRY_MS: u64 = 1_000;
+
+impl Progress {
+    /// The turns that we may have led in this epoch before a restart. They are counted only now,
+    /// because the clock may have been corrected since the start, even into another epoch.
+    fn earlier_turns(&self, view: &EpochView, now_ms: u64) -> u8 {
+        let elapsed_ms = view.length_ms.saturating_sub(view.remaining_ms);
+        let missed_ms = elapsed_ms.saturating_sub(now_ms.saturating_sub(self.began_ms));
+
+        match possible_turns(view.length_ms, missed_ms) {
+            1 if self.has_predecessor => 0,
+            turns => turns,
+        }
+    }
+}
 
 impl Epoch {
     /// Requests the next round's plan, if one is due.
@@ -43,7 +57,8 @@ impl Epoch {
                 return;
             }
 
-            let leader = current.leader.insert(Leader::after_turns(current.earlier_turns));
+            let earlier_turns = current.earlier_turns(view, now_ms);
+            let leader = current.leader.insert(Leader::after_turns(earlier_turns));
             summaries.for_each(|(member, summary)| leader.add(*member, summary.clone()));
         }
 

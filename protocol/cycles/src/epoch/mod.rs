@@ -13,7 +13,7 @@ use crate::key::NodeKey;
 use crate::leader::Leader;
 use crate::lending::Lending;
 use crate::message::Message;
-use crate::refresh::{Refresh, Refreshes, possible_turns};
+use crate::refresh::{Refresh, Refreshes};
 use crate::summary::Summary;
 use following::Parked;
 use size::fitted;
@@ -36,8 +36,8 @@ struct Progress {
     /// Whether our published needs still wait for the plans.
     is_groups_turn: bool,
     prepared_next: bool,
-    /// The turns that we may have led in this epoch before a restart.
-    earlier_turns: u8,
+    /// Whether this process has come here from an earlier epoch.
+    has_predecessor: bool,
     leader: Option<Leader>,
     /// Whether the planner has yet to return the round that we have requested.
     is_planning: bool,
@@ -165,16 +165,11 @@ impl Epoch {
     fn begin(&mut self, view: &EpochView, now_ms: u64) {
         self.end_turn();
 
-        // After a start, a corrected clock can take us into the middle of a further epoch.
-        let is_next = self.current.as_ref().is_some_and(|current| current.epoch < view.epoch);
-        let earlier_turns = match possible_turns(view) {
-            0 | 1 if is_next => 0,
-            turns => turns,
-        };
+        let has_predecessor = self.current.as_ref().is_some_and(|last| last.epoch < view.epoch);
         self.current = Some(Progress {
             epoch: view.epoch,
             began_ms: now_ms,
-            earlier_turns,
+            has_predecessor,
             ..Progress::default()
         });
         self.refreshes.begin_epoch();

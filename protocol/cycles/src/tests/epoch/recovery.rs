@@ -99,3 +99,17 @@ fn a_new_loan_on_the_first_hop_stands_in_for_a_lost_report() {
     driver.give(refresh_with_loan(1));
     assert!(driver.next_request(60_000).avoid.is_empty());
 }
+
+#[test]
+fn a_restarted_leader_counts_its_earlier_turns_by_its_corrected_clock() {
+    let mut driver = Driver::new(Some(A));
+    driver.epoch = Epoch::new(key(A));
+    let ahead = EpochView { remaining_ms: 100_000, ..driver.view.clone() };
+    driver.now_ms += 61_000;
+    driver.give(EpochInput::Tick(ahead));
+
+    driver.give(refresh(B, false));
+    driver.give(refresh(X, false));
+    driver.next_request(20_000);
+    assert_eq!(driver.next_request(0).round, 3 * ROUNDS);
+}

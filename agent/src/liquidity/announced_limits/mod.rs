@@ -46,7 +46,7 @@ pub(super) struct AnnouncedLimits {
 struct State {
     /// By their ids in the graph; empty while the task has nothing to do.
     channels: BTreeMap<u64, ChannelLimit>,
-    /// Both ids of the channels whose balance can lift a limit: the lowered and their parallel ones.
+    /// Both ids of the lowered channels and their parallel ones, whose balance can lift a limit.
     lifting: BTreeSet<u64>,
     /// The channels whose ceiling has been assumed since the agent's start, and that ceiling.
     assumed_msat: BTreeMap<u64, u64>,

@@ -38,6 +38,12 @@ fn participation_rows(participation: Participation) -> Value {
     json!({ "opens_only": participation.opens_only(), "requests": requests })
 }
 
+fn observation_row(observation: &debal_cycles::Observation) -> Value {
+    let mut row = json!(observation);
+    row["channel"] = json!(observation.channel.to_string());
+    row
+}
+
 impl Status {
     /// The privacy report of the oldest group.
     pub(crate) fn privacy(&self) -> Option<Value> {
@@ -90,11 +96,6 @@ impl Status {
                 "by": if disclosure.is_ours { "you" } else { "peer" },
             })
         });
-        let observed = |observation: &debal_cycles::Observation| {
-            let mut shown = json!(observation);
-            shown["channel"] = json!(observation.channel.to_string());
-            shown
-        };
         let credit = summary.credit.as_ref().map(|credit| {
             let reduced = credit.reduced.iter().map(|(key, sat)| json!({ "alias": member_name(Some(&view), *key), "sat": sat }));
             json!({ "total_sat": credit.total_sat, "per_member_sat": credit.per_member_sat, "reduced": reduced.collect::<Vec<_>>() })
@@ -106,7 +107,7 @@ impl Status {
             "shared": summary.channels.iter().map(shared).collect::<Vec<_>>(),
             "not_shared": kept.collect::<Vec<_>>(),
             "private_channels": described.collect::<Vec<_>>(),
-            "observations": summary.observations.iter().map(observed).collect::<Vec<_>>(),
+            "observations": summary.observations.iter().map(observation_row).collect::<Vec<_>>(),
             "tag": summary.tag().map(|tag| tag.to_string()),
             "urgent": urgent.iter().map(ToString::to_string).collect::<Vec<_>>(),
             "loans": state.lock().own_lending(&view).map(loan_rows),

@@ -110,35 +110,29 @@ pub(super) fn rebate_news(
         Event::Unroutable(member, msat) => {
             let who = name_of(member);
             let amount = sat(*msat);
-            (
-                "rebate_unroutable",
-                format!(
-                    "No route within the fee limit and budget for {amount} sat of rebates to \
-                     {who}. The payment will be retried"
-                ),
-            )
+            let text = format!(
+                "No route within the fee limit and budget for {amount} sat of rebates to \
+                 {who}. The payment will be retried"
+            );
+            ("rebate_unroutable", text)
         }
         Event::Disputed(member, msat) => {
             let who = name_of(member);
             let amount = sat(*msat);
-            (
-                "rebate_disputed",
-                format!(
-                    "{who} disputes {amount} sat of rebates. They count against its credit limit \
-                     until you clear them; see `debal rebates`"
-                ),
-            )
+            let text = format!(
+                "{who} disputes {amount} sat of rebates. They count against its credit limit \
+                 until you clear them; see `debal rebates`"
+            );
+            ("rebate_disputed", text)
         }
         Event::StatementRejected(member, msat) => {
             let who = name_of(member);
             let amount = sat(*msat);
-            (
-                "rebate_disputed",
-                format!(
-                    "{who} billed {amount} sat for forwards that this node has no record of. They \
-                     will not be paid"
-                ),
-            )
+            let text = format!(
+                "{who} billed {amount} sat for forwards that this node has no record of. They \
+                 will not be paid"
+            );
+            ("rebate_disputed", text)
         }
         Event::DebtUnverified(member, msat) => {
             ("rebate_unverified", unverified(&name_of(member), *msat))
@@ -146,13 +140,11 @@ pub(super) fn rebate_news(
         Event::Overdue(member, msat) => {
             let who = name_of(member);
             let amount = sat(*msat);
-            (
-                "rebate_overdue",
-                format!(
-                    "{amount} sat of rebates from {who} are overdue and count against its credit \
-                     limit; see `debal rebates`"
-                ),
-            )
+            let text = format!(
+                "{amount} sat of rebates from {who} are overdue and count against its credit \
+                 limit; see `debal rebates`"
+            );
+            ("rebate_overdue", text)
         }
         Event::WrittenOff(member, msat) => (
             "rebate_cleared",

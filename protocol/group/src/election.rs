@@ -311,7 +311,7 @@ impl Election {
 
     /// G14: whether our vote in the last round must wait.
     ///
-    /// Without a majority, a member would spend that vote in vain, and the epoch could get no
+    /// Without a majority, a member would waste that vote, and the epoch could get no
     /// leader when the others return. Voters that return together then wait a round, or they could
     /// elect a second leader before they learn of the first.
     pub(crate) fn delays_last_vote(

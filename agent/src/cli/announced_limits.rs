@@ -26,7 +26,8 @@ const LIST_WITHIN: Duration = Duration::from_secs(3);
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Restore your own limits, as the agent does when it stops.
+    /// Restore your own limits, as the agent does when it stops. Beside a running agent, only
+    /// lowered limits without a record are raised.
     #[arg(long)]
     restore: bool,
     /// Also raise each limit of 1,250 sat times a power of two, as release 0.1.8 may have left one.
@@ -66,7 +67,11 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
         return Err(failed("run this command as the user that owns the data directory"));
     }
     let lock = match directory.lock() {
-        Err(LockError::Held { .. }) if args.unrecorded => None,
+        Err(LockError::Held { .. })
+            if args.unrecorded || !unrecorded(&config, &directory)?.is_empty() =>
+        {
+            None
+        }
         Err(LockError::Held { .. }) => {
             return Err(failed(
                 "the agent is running; `debal stop` or `debal set policy.announce_limits false` \
@@ -114,10 +119,7 @@ fn lowered(directory: &DataDir) -> Result<Vec<Row>, Failure> {
 
 fn list(config: &AgentConfig, directory: &DataDir) -> Result<Shown, Failure> {
     let (json, table) = show(&lowered(directory)?, "own limit sat");
-    let recorded =
-        directory.limit_records().map_err(failed)?.map(|record| record.channel).collect();
-    let read = async { Ok(tokio::time::timeout(LIST_WITHIN, unrecorded(config, recorded)).await) };
-    let unrecorded = super::node_books::block_on(read)?.ok().flatten().unwrap_or_default();
+    let unrecorded = unrecorded(config, directory)?;
 
     let mut text = table.unwrap_or_default();
     if !unrecorded.is_empty() {
@@ -132,15 +134,23 @@ fn list(config: &AgentConfig, directory: &DataDir) -> Result<Shown, Failure> {
     Ok(Shown::new(json!({ "lowered": json, "unrecorded": unrecorded }), text))
 }
 
-/// The channels whose limit has the mark and no record; `None` if the node cannot be read.
-async fn unrecorded(config: &AgentConfig, recorded: BTreeSet<u64>) -> Option<Vec<String>> {
-    let node = configured_node(config).ok()?.fees().await.ok()?;
-    let state = node.state(now_s().cast_signed(), &Needs::default()).await.ok()?;
-    let unrecorded = state.channels.iter().filter(|channel| {
+/// The channels whose limit has the mark and no record. There are none if the node cannot be read.
+fn unrecorded(config: &AgentConfig, directory: &DataDir) -> Result<Vec<String>, Failure> {
+    let records = directory.limit_records().map_err(failed)?;
+    let recorded: BTreeSet<u64> = records.map(|record| record.channel).collect();
+
+    let read_state = async {
+        let node = configured_node(config).ok()?.fees().await.ok()?;
+        node.state(now_s().cast_signed(), &Needs::default()).await.ok()
+    };
+    let in_time = async { Ok(tokio::time::timeout(LIST_WITHIN, read_state).await) };
+    let state = super::node_books::block_on(in_time)?.ok().flatten();
+
+    let unrecorded = state.iter().flat_map(|state| &state.channels).filter(|channel| {
         is_marked(channel.local_policy.max_htlc_msat.unsigned_abs())
             && !recorded.contains(&channel.chan_id)
     });
-    Some(unrecorded.map(|channel| ChannelId(channel.chan_id).to_string()).collect())
+    Ok(unrecorded.map(|channel| ChannelId(channel.chan_id).to_string()).collect())
 }
 
 fn show(rows: &[Row], ceiling_heading: &str) -> (Value, Option<String>) {
@@ -191,7 +201,8 @@ impl Restoration {
 
         let records = self.directory.limit_records().map_err(failed)?;
         let of_agent = records.filter(|record| {
-            self.is_agent_running && record.is_in_use() && !is_unmarked_step(record.ceiling_msat)
+            let is_reset = self.includes_unrecorded && is_unmarked_step(record.ceiling_msat);
+            self.is_agent_running && record.is_in_use() && !is_reset
         });
         let of_agent: BTreeSet<u64> = of_agent.map(|record| record.channel).collect();
         let treatment = |channel: &Channel| {

@@ -206,6 +206,7 @@ async fn an_own_limit_that_keeps_refusing_affordable_forwards_is_an_item_that_ca
 async fn after_a_lost_data_directory_a_to_do_item_offers_the_command() {
     let mut operator = Operator::new().await;
     operator.lnd.with(|node| node.policy(chan_id(2)).max_htlc_msat = STEP_SAT * 1_000 + 3);
+    operator.lnd.with(|node| node.policy(chan_id(0)).max_htlc_msat = 10_000_000);
     operator.set_balance(2_000_000);
     operator.agent.start_with(&["policy.announce_limits=false"]);
 
@@ -218,6 +219,8 @@ async fn after_a_lost_data_directory_a_to_do_item_offers_the_command() {
     let command = item["command"].as_str().unwrap();
     operator.agent.text(command.strip_prefix("debal ").unwrap());
     assert_eq!(operator.limit_sat(), CEILING_SAT);
+    let own_limit_msat = operator.lnd.with(|node| node.policy(chan_id(0)).max_htlc_msat);
+    assert_eq!(own_limit_msat, 10_000_000);
     operator.agent.until("status", |status| todo(status, "unrecorded-limits").is_none());
 }
 

@@ -75,11 +75,10 @@ impl Rules<'_> {
             dismissible: true,
             detail: format!(
                 "An agent has lowered the limit of {}, but the data directory has no record of it. \
-                 Unless that agent still runs, raise it to the channel's maximum. The command also \
-                 raises your own limits of 1,250 sat times a power of two",
+                 Unless that agent still runs, raise it to the channel's maximum",
                 self.name_channels(channels)?
             ),
-            command: Some("debal limits --restore --unrecorded".to_owned()),
+            command: Some("debal limits --restore".to_owned()),
             ..TodoItem::new(TodoKind::Warning, "unrecorded-limits", title)
         })
     }

@@ -20,6 +20,9 @@ const CALL_AFTER: Duration = Duration::from_secs(3);
 /// The least pause before a call is repeated. Members add up to as much again, so that one repeats
 /// it for all.
 const REPEAT_S: u8 = 10;
+/// After this time, a call is only repeated this often. In a long epoch, the calls for one dead
+/// member would otherwise use up [`MESSAGES_PER_EPOCH`], and leave none for a response.
+const LONG_SILENCE: Duration = Duration::from_secs(1_200);
 /// A member that has not responded for this long is offline. The time covers two calls.
 const RESPONSE_TIME: Duration = Duration::from_secs(25);
 /// The least pause between two of our responses, however often we are called.
@@ -193,6 +196,7 @@ impl RollCall {
         let [own_byte, ..] = self.me.0;
         let pause = Duration::from_secs((REPEAT_S + own_byte % REPEAT_S).into());
         let (member, doubt) = self.doubts.iter_mut().find(|(member, doubt)| {
+            let pause = if now >= doubt.opened_at + LONG_SILENCE { LONG_SILENCE } else { pause };
             let due = doubt.called_at.map_or(doubt.opened_at + CALL_AFTER, |last| last + pause);
             now >= due && may_respond(member)
         })?;
@@ -254,6 +258,15 @@ mod tests {
             responded.count()
         };
         assert_eq!([responses(0, 0..600), responses(1, 600..86_400)], [120, 512]);
+    }
+
+    #[test]
+    fn the_calls_for_a_member_that_is_dead_for_a_day_leave_gossip_for_responses() {
+        let (mut roll_call, at) = connected();
+        roll_call.disconnected(BOB, at(0));
+
+        let calls = (0..86_400).filter_map(|now| roll_call.take_message(0, |_| true, at(now)));
+        assert_eq!(calls.count(), 191);
     }
 
     #[test]

@@ -135,6 +135,33 @@ impl Group {
         self.books.iter().map(|book| book.disclosures().len()).sum()
     }
 
+    /// The descriptions that would still count if the next epoch began now. Each is renewed at most
+    /// once a second, and a test's epochs can be shorter than that.
+    fn lasting_descriptions(&self) -> usize {
+        let mut books = self.books.clone();
+        for (peer, book) in Peer::PRIVATE.into_iter().zip(&mut books) {
+            // At the time 0, the book's pause keeps it from renewing its own description.
+            book.poll(&Self::private_view(peer, self.epoch + 1), 0);
+        }
+        Self { books, ..*self }.descriptions()
+    }
+
+    fn private_view(peer: Peer, epoch: u64) -> PrivateView {
+        let description = Description {
+            name: peer.published_id(),
+            peer: ME.into(),
+            capacity_sat: CAPACITY_SAT,
+            forwarding: Default::default(),
+        };
+        PrivateView {
+            epoch,
+            members: Self::keys().collect(),
+            trusted: Self::keys().collect(),
+            own: vec![description],
+            ..PrivateView::default()
+        }
+    }
+
     pub(super) fn view(&self) -> GroupView {
         let member = |key| MemberView {
             key,
@@ -161,19 +188,7 @@ impl Group {
 
     fn describe_channels(&mut self, link: &LinkEnd) {
         for (peer, book) in Peer::PRIVATE.into_iter().zip(&mut self.books) {
-            let description = Description {
-                name: peer.published_id(),
-                peer: ME.into(),
-                capacity_sat: CAPACITY_SAT,
-                forwarding: Default::default(),
-            };
-            let view = PrivateView {
-                epoch: self.epoch,
-                members: Self::keys().collect(),
-                trusted: Self::keys().collect(),
-                own: vec![description],
-                ..PrivateView::default()
-            };
+            let view = Self::private_view(peer, self.epoch);
             if let Some(message) = book.poll(&view, clock::unix_ms()) {
                 send(link, peer, &message);
             }
@@ -329,7 +344,10 @@ impl Agent {
         let is_settled = |agent: &Self, group: &Group| {
             let cycles = &agent.parts.cycles;
             let shared = cycles.policy.group_state(ID).lock().private().own_names.len();
+            let has_read_all = agent.link.inbound.capacity() == agent.link.inbound.max_capacity();
             group.descriptions() == 2 * private
+                && group.lasting_descriptions() == 2 * private
+                && has_read_all
                 && shared == private
                 && cycles
                     .policy

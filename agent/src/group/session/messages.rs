@@ -101,7 +101,10 @@ impl Session {
     /// Since when a member has been unreachable, if it has left a roll call without a response.
     pub(in crate::group) fn silent_since(&self, member: &MemberStatus) -> Option<Instant> {
         let since = self.roll_call.silent_since(&member.identity, Instant::now());
-        since.filter(|_| knows_roll_calls(member))
+        // A newcomer can miss a member's announcement. Only a member with roll calls is called.
+        let is_vouched_for =
+            member.capabilities.is_none() && self.roll_call.is_called(&member.identity);
+        since.filter(|_| knows_roll_calls(member) || is_vouched_for)
     }
 
     /// Sends a payload of the cycle service. Gossip is signed by the network layer.

@@ -130,6 +130,10 @@ impl RollCall {
 
         let silent_for = Duration::from_secs(silent_s.min(MAX_CLAIM_S).into());
         let doubt = self.doubts.entry(member).or_insert_with(|| Doubt::new(silent_for, now));
+        if doubt.called_at.is_none() && doubt.is_confirmed(now) {
+            // The member has had no call to respond to yet.
+            *doubt = Doubt::new(silent_for, now);
+        }
         doubt.called_at = Some(now);
     }
 
@@ -210,6 +214,11 @@ impl RollCall {
     pub(super) fn silent_since(&self, member: &NodeId, now: Instant) -> Option<Instant> {
         self.doubts.get(member).filter(|doubt| doubt.is_confirmed(now)).map(|doubt| doubt.since)
     }
+
+    /// Whether any member's call for `member` is open.
+    pub(super) fn is_called(&self, member: &NodeId) -> bool {
+        self.doubts.get(member).is_some_and(|doubt| doubt.called_at.is_some())
+    }
 }
 
 #[cfg(test)]
@@ -267,6 +276,19 @@ mod tests {
 
         let calls = (0..86_400).filter_map(|now| roll_call.take_message(0, |_| true, at(now)));
         assert_eq!(calls.count(), 191);
+    }
+
+    #[test]
+    fn a_member_that_we_could_not_call_has_the_full_time_to_respond_to_another_caller() {
+        let (mut roll_call, at) = connected();
+        roll_call.disconnected(BOB, at(0));
+        assert_eq!(roll_call.take_message(0, |_| false, at(99)), None);
+        assert!(!roll_call.is_called(&BOB));
+
+        roll_call.receive(RollCallMessage::Call { member: BOB, silent_s: 3 }, at(100));
+        let silent_since = [124, 125].map(|now| roll_call.silent_since(&BOB, at(now)));
+        assert_eq!(silent_since, [None, Some(at(97))]);
+        assert!(roll_call.is_called(&BOB));
     }
 
     #[test]

@@ -89,10 +89,15 @@ impl Session {
             let _ = self.net.send(PeerKey(peer.0), PROBE.to_vec());
         }
 
-        // The election shows when a member that has missed it is back.
-        let may_respond = |identity: &NodeId| {
-            find(identity).is_some_and(|member| member.online && knows_roll_calls(member))
+        // The election shows when a member that has missed it is back. That member still gets one
+        // call, from which the others learn since when it has been silent.
+        let is_to_call = |member: &&MemberStatus| {
+            let needs_call = member.online || !self.roll_call.is_called(&member.identity);
+            needs_call && knows_roll_calls(member)
         };
+        let to_call: Vec<NodeId> =
+            members.iter().filter(is_to_call).map(|member| member.identity).collect();
+        let may_respond = |identity: &NodeId| to_call.contains(identity);
         if let Some(message) = self.roll_call.take_message(self.group.epoch(), may_respond, now) {
             self.send(Outbound::Publish(Topic::Receipts, message.to_payload()));
         }

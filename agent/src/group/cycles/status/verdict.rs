@@ -102,7 +102,9 @@ pub(super) struct Judge {
 
 /// Notes whether a condition is found, and returns whether it has held for [`GRACE`].
 fn has_lasted(since: &mut Option<Instant>, found: Option<&Finding>, now: Instant) -> bool {
-    *since = found.map(|found| since.or(now.checked_sub(found.age)).unwrap_or(now));
+    // The election can show an absence before a roll call has found out when it began.
+    let began = |found: &Finding| now.checked_sub(found.age).unwrap_or(now);
+    *since = found.map(|found| began(found).min(since.unwrap_or(now)));
     since.is_some_and(|since| now.duration_since(since) >= GRACE)
 }
 
@@ -291,6 +293,9 @@ mod tests {
         let silent = Finding { age: Duration::from_secs(40), ..Finding::new(Offline, "") };
         let cut = Findings { cut: Some(silent), ..ring(None) };
         assert_eq!(causes([(40, &cut), (89, &cut), (90, &cut)]), [Balanced, Balanced, Offline]);
+
+        let absent = Findings { cut: Some(Finding::new(Offline, "")), ..ring(None) };
+        assert_eq!(causes([(30, &absent), (40, &cut), (90, &cut)]), [Balanced, Balanced, Offline]);
     }
 
     #[test]

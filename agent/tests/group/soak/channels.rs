@@ -10,6 +10,8 @@ pub(super) struct Limit {
     pub(super) msat: u64,
     /// The timestamp of its channel update.
     pub(super) updated_s: u64,
+    /// Whether that update disables the channel, as lnd does for 19 minutes after repeated outages.
+    pub(super) is_disabled: bool,
 }
 
 /// A node's side of one of its channels.
@@ -67,5 +69,6 @@ pub(super) fn limit_in(graph: &Value, channel: u64, key: &str) -> Option<Limit> 
     policy.is_object().then(|| Limit {
         msat: number(policy, "max_htlc_msat"),
         updated_s: number(policy, "last_update"),
+        is_disabled: policy["disabled"] == true,
     })
 }

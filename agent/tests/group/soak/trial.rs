@@ -185,6 +185,7 @@ impl Trial {
         let known_limit = |side: &Side| limit_in(&graph, side.channel, harness.key(side.node));
 
         find("is inactive", &|side| !side.is_active)
+            .or_else(|| find("is disabled", &|side| known_limit(side).unwrap().is_disabled))
             .or_else(|| find("lacks the balance", &|side| side.spendable_sat < amount_sat))
             .or_else(|| {
                 let is_below = |side: &Side| side.limit.unwrap().msat < amount_sat * 1_000;

@@ -93,7 +93,9 @@ debian_package() { # PROGRAMS TEXTS ARCHITECTURE
   package=$work/deb-$3
   lay_out "$package" /usr "$1" "$2" vendor-completions
   install -d "$package/DEBIAN"
-  install -m 755 packaging/debian/postinst packaging/debian/prerm packaging/debian/postrm "$package/DEBIAN"
+  for script in preinst postinst prerm postrm; do
+    install -m 755 "packaging/debian/$script" "$package/DEBIAN"
+  done
   size=$(du -sk "$package/usr" | cut -f 1)
   sed -e "s/@VERSION@/$version/" -e "s/@ARCHITECTURE@/$3/" -e "s/@SIZE@/$size/" \
     -e "s/@DEPENDS@/$(depends "$1/debal")/" \

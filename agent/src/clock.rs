@@ -4,7 +4,7 @@
 //! time.
 
 use debal_types::Now;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 /// A monotonic clock with its start, beside the wall clock.
 #[derive(Clone, Copy, Debug)]
@@ -25,12 +25,6 @@ impl Clock {
         let tick_ms = u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX);
         Now { tick_ms, wall_ms: unix_ms() }
     }
-
-    /// Time until a monotonic tick; zero if it is past.
-    #[must_use]
-    pub fn until(&self, tick_ms: u64) -> Duration {
-        Duration::from_millis(tick_ms).saturating_sub(self.start.elapsed())
-    }
 }
 
 /// Unix time in milliseconds.
@@ -44,24 +38,6 @@ pub fn unix_ms() -> u64 {
 pub fn unix_us() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_micros()).unwrap_or(u64::MAX)
-}
-
-/// Measures one span.
-#[derive(Clone, Copy, Debug)]
-pub struct Stopwatch(Instant);
-
-impl Stopwatch {
-    /// Starts it.
-    #[must_use]
-    pub fn start() -> Self {
-        Self(Instant::now())
-    }
-
-    /// Microseconds since the start.
-    #[must_use]
-    pub fn us(&self) -> u64 {
-        u64::try_from(self.0.elapsed().as_micros()).unwrap_or(u64::MAX)
-    }
 }
 
 /// Unix milliseconds as `2026-12-18 16:05:09`, UTC.

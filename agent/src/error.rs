@@ -1,8 +1,93 @@
 //! The errors that the daemon's parts share.
 
+use crate::config::ConfigError;
+use debal_crypto::SeedFileError;
+use debal_fees_history::HistoryError;
+use debal_net::NetError;
+use debal_store::{JournalError, LockError};
 use debal_types::ChannelId;
+use std::path::PathBuf;
 
-pub use crate::compat::start_error::StartError;
+/// Why an agent did not start.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// The configuration is wrong.
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    /// There is no identity, or it is not private.
+    #[error("{source}; `debal init --data-dir {directory}` creates a new identity")]
+    Seed {
+        /// The data directory.
+        directory: PathBuf,
+        /// What is wrong with its seed file.
+        source: SeedFileError,
+    },
+    /// The directory is in use or cannot be used.
+    #[error(transparent)]
+    Lock(#[from] LockError),
+    /// The journal does not open.
+    #[error(transparent)]
+    Journal(#[from] JournalError),
+    /// The journal opens but does not fit this agent.
+    #[error(
+        "cannot replay the journal at record {position}: {reason}; copy the data directory aside \
+         and restore it from one consistent backup; do not edit it"
+    )]
+    Replay {
+        /// Record, counted from 1.
+        position: u64,
+        /// Why.
+        reason: String,
+    },
+    /// The data directory cannot be migrated yet.
+    #[error(transparent)]
+    Migration(#[from] MigrationError),
+    /// The history of fees does not open.
+    #[error(transparent)]
+    Fees(#[from] HistoryError),
+    /// The network does not start.
+    #[error(transparent)]
+    Net(#[from] NetError),
+    /// Any other call of the operating system.
+    #[error("{doing}: {source}")]
+    Io {
+        /// What was being done.
+        doing: String,
+        /// The system's answer.
+        source: std::io::Error,
+    },
+}
+
+/// Why the migration has left a data directory as it is.
+#[derive(Debug, thiserror::Error)]
+pub enum MigrationError {
+    /// Funds depend on the directory.
+    #[error(
+        "this data directory belongs to a version 1 network, and has {0}. Those funds can be lost \
+         within hours, and this release cannot claim them. Start release 0.1.9 now, run `debal \
+         drain` and then `debal stop`, and upgrade afterwards"
+    )]
+    Unresolved(String),
+    /// A file cannot be read or written.
+    #[error(
+        "this data directory belongs to a version 1 network, and cannot be migrated: {0}. Start \
+         release 0.1.9, run `debal drain` and then `debal stop`, and upgrade afterwards"
+    )]
+    Failed(String),
+}
+
+impl StartError {
+    /// Whether only the operator can remove the cause, so that another start would be useless.
+    #[must_use]
+    pub const fn is_input(&self) -> bool {
+        matches!(self, Self::Config(_) | Self::Migration(_))
+    }
+
+    pub(crate) fn io(doing: impl Into<String>) -> impl FnOnce(std::io::Error) -> Self {
+        let doing = doing.into();
+        move |source| Self::Io { doing, source }
+    }
+}
 
 /// Why a request was not carried out.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

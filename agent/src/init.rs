@@ -5,15 +5,13 @@
 use crate::config::PROVISIONAL_MODE;
 use crate::store::DataDir;
 use debal_crypto::{Identity, SeedFile, SeedFileError};
-use debal_store::JournalError;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-pub use crate::compat::init::*;
 pub use crate::store::CONFIG_NAME;
 
 /// The configuration that a new agent starts with: the keys that most operators set.
-pub(crate) const STARTER_CONFIG: &str = include_str!("config/starter.toml");
+pub const STARTER_CONFIG: &str = include_str!("config/starter.toml");
 
 /// The rule file that [`STARTER_CONFIG`] names.
 pub(crate) const LEARNED_FEES_NAME: &str = "learned-fees.conf";
@@ -38,9 +36,6 @@ pub enum InitError {
     /// The seed file exists or cannot be written.
     #[error(transparent)]
     Seed(#[from] SeedFileError),
-    /// The journal cannot be made.
-    #[error(transparent)]
-    Journal(#[from] JournalError),
     /// A file or directory cannot be made.
     #[error("{path}: {source}")]
     Io {
@@ -53,7 +48,10 @@ pub enum InitError {
 
 /// Creates an identity, from `seed` if there is one. `text` becomes the configuration file unless
 /// that exists.
-pub(crate) fn create_with(
+///
+/// # Errors
+/// An identity exists already, or a file cannot be written.
+pub fn create(
     directory: &Path,
     seed: Option<&[u8; 32]>,
     text: &str,
@@ -69,8 +67,6 @@ pub(crate) fn create_with(
         Some(seed) => file.create_from(seed)?,
         None => file.create()?,
     };
-    let marker = DataDir::new(directory).new_identity_marker();
-    std::fs::write(&marker, "").map_err(io(&marker))?;
     write_if_missing(&directory.join(CONFIG_NAME), text)?;
     Ok(identity)
 }
@@ -86,7 +82,7 @@ pub(crate) fn create_if_new(directory: &Path, config: &Path) -> Result<(), InitE
         .replace("[lightning]\n", "[lightning]\nbake = true\n")
         .replace("[rebalancing]\n", &format!("[rebalancing]\n{PROVISIONAL_MODE}"));
     if !data.has_identity() {
-        create_with(directory, None, &text)?;
+        create(directory, None, &text)?;
     }
     write_if_missing(config, &text)?;
     write_learned_fees(&config.with_file_name("."))

@@ -19,8 +19,14 @@
 //! daemon.create_group("ring").await?;
 //! println!("{}", daemon.invite(Duration::from_secs(3_600)).await?.encode());
 //!
-//! for channel in daemon.request_rebalance().await?.channels {
+//! let channels = daemon.request_rebalance().await?.channels;
+//! for channel in &channels {
 //!     println!("{}: {}", channel.id, channel.explanation);
+//! }
+//!
+//! if let Some(emptiest) = channels.iter().min_by_key(|channel| channel.local_sat) {
+//!     let done = daemon.rebalance(None, emptiest.id, 100_000, 500).await?;
+//!     println!("moved {} sat for {} msat", done.moved_sat, done.fee_msat);
 //! }
 //! daemon.stop().await;
 //! # Ok(())
@@ -47,45 +53,31 @@
 //! liquidity, and members gossip their rounded balances. The elected leader estimates hidden
 //! balances with the GNN. The engine plans cycles, checks each member's part and pays them, and the
 //! scheduler decides when.
-//!
-//! # Other modules
-//!
-//! New programs need only [`daemon`] and [`cli`]. The other modules are public for programs that
-//! were written for earlier releases. *Legacy* in a summary marks an earlier name, and *Version 1*
-//! a module that serves only networks of the protocol that preceded groups.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
-pub mod api;
+mod api;
 mod books;
 pub mod cli;
 pub mod clock;
-mod compat;
 pub mod config;
 pub mod daemon;
-mod discovery;
 mod doctor;
 mod error;
 mod events;
-pub mod fees;
+mod fees;
 mod group;
 pub mod init;
-mod keys;
 mod liquidity;
-pub mod metrics;
+mod metrics;
+mod migration;
 mod node;
 mod shutdown;
 mod store;
 mod supervisor;
 mod task;
-mod v1;
-pub mod web;
+mod web;
 
-pub use compat::{alone, keeping, ring};
 pub use daemon::Daemon;
-#[doc(hidden)]
-pub use group::cycles::intercept_messages;
-#[doc(hidden)]
-pub use liquidity::Forecasts;
-pub use v1::ledger::payments;
-pub use v1::{agent, driver, legs, lightning, manager, steering};
+// The cluster's dishonest member and the benchmarks use these two. They are not part of the API.
+pub use {group::cycles::intercept_messages, liquidity::Forecasts};

@@ -46,8 +46,7 @@ pub(crate) enum Task {
     Books,
     Pruning,
     Metrics,
-    Discovery,
-    Version1,
+    Migration,
 }
 
 impl Task {
@@ -75,14 +74,13 @@ impl Task {
             Self::Books => "bookkeeping",
             Self::Pruning => "history pruning",
             Self::Metrics => "metrics server",
-            Self::Discovery => "peer discovery",
-            Self::Version1 => "version 1 service",
+            Self::Migration => "migration",
         }
     }
 
     /// Whether the agent can neither work nor be controlled safely without it.
     pub(crate) const fn is_core(self) -> bool {
-        !matches!(self, Self::Pruning | Self::Metrics | Self::Discovery | Self::RingMonitor)
+        !matches!(self, Self::Pruning | Self::Metrics | Self::RingMonitor)
     }
 
     /// Whether it ends with its job, or on a node that does not support it.
@@ -99,7 +97,7 @@ impl Task {
                 | Self::MemberList
                 | Self::Baking
                 | Self::Books
-                | Self::Discovery
+                | Self::Migration
         )
     }
 }
@@ -115,8 +113,6 @@ pub struct TaskFailure {
 
 struct Shared {
     feed: Feed,
-    /// Whether the failure of a core task stops the agent.
-    stops_agent: bool,
     is_stopping: AtomicBool,
     failures: watch::Sender<Vec<TaskFailure>>,
     /// The tasks that are executing now, each with the time at which it was resumed. Each group
@@ -133,18 +129,8 @@ pub(crate) struct Supervisor(Arc<Shared>);
 impl Supervisor {
     /// For an owner that stops at [`Self::core_failure`].
     pub(crate) fn new(feed: Feed) -> Self {
-        Self::with(feed, true)
-    }
-
-    /// Only reports panics. A member of a version 1 network can lose funds while it is offline.
-    pub(crate) fn reporting(feed: Feed) -> Self {
-        Self::with(feed, false)
-    }
-
-    fn with(feed: Feed, stops_agent: bool) -> Self {
         Self(Arc::new(Shared {
             feed,
-            stops_agent,
             is_stopping: AtomicBool::new(false),
             failures: watch::Sender::default(),
             heartbeats: Mutex::default(),
@@ -188,7 +174,7 @@ impl Supervisor {
         #[cfg(test)]
         let work = self.with_injected_panic(task, work);
         let result = self.with_heartbeat(task, AssertUnwindSafe(work).catch_unwind()).await;
-        let must_run = self.0.stops_agent && !self.0.is_stopping.load(Ordering::SeqCst);
+        let must_run = !self.0.is_stopping.load(Ordering::SeqCst);
         match result {
             Err(panic) => self.fail(task, panic_message(&*panic)),
             Ok(()) if must_run && !task.may_finish() => self.fail(task, "it ended unexpectedly"),
@@ -232,20 +218,16 @@ impl Supervisor {
             if failures.iter().any(|known| known.task == task) {
                 return false;
             }
-            let kind = if self.is_fatal(&failure) { AGENT_FAILED } else { TASK_FAILED };
+            let kind = if failure.task.is_core() { AGENT_FAILED } else { TASK_FAILED };
             report(&self.0.feed, kind, self.describe(&failure));
             failures.push(failure);
             true
         });
     }
 
-    fn is_fatal(&self, failure: &TaskFailure) -> bool {
-        self.0.stops_agent && failure.task.is_core()
-    }
-
     /// The failure and its consequence, for the operator.
     pub(crate) fn describe(&self, failure: &TaskFailure) -> String {
-        if self.is_fatal(failure) {
+        if failure.task.is_core() {
             format!("The agent has failed and must be restarted, because {failure}")
         } else {
             format!("Until the agent is restarted, {failure}")

@@ -36,11 +36,11 @@ mod todo;
 mod unattended;
 
 use common::{Agent, unix_time};
-use debal::manager::{ChannelId, Manager, Msat, RebalanceError};
+use debal::daemon::ChannelId;
 use debal_lnd_fake::{Fake, chan_id, lopsided};
-use debal_settle::permission::{Task, bake_macaroon};
+use debal_node::permission::{Task, bake_macaroon};
 use debal_test_support::{run_concurrently, wait_for};
-use debal_web::{Activity, Ask, Request, Socket, Source};
+use debal_web::{Activity, Request, Socket, Source};
 use serde_json::Value;
 use std::path::Path;
 
@@ -175,9 +175,12 @@ async fn a_suggested_refill_is_made_once_it_is_approved() {
     let before = fake.with(|node| node.channel(chan_id(2)).channel.local_balance);
     // As the page does it.
     let page = Socket::new(agent.path("control.sock"));
-    let agreed = page.ask(Ask::Approve { id: id.to_owned() }).await.unwrap();
+    let agreed = page.ask(Request::Approve { id: id.to_owned() }).await.unwrap();
     assert!(agreed["what"].as_str().unwrap().starts_with("Move "), "{agreed}");
-    assert_eq!(page.ask(Ask::Approve { id: id.to_owned() }).await.unwrap_err().kind, "not_found");
+    assert_eq!(
+        page.ask(Request::Approve { id: id.to_owned() }).await.unwrap_err().kind,
+        "not_found"
+    );
     let status = agent.until(&["status"], |status| status["fees_day_msat"].as_u64() > Some(0));
     assert!(status["fees_day_msat"].as_u64() <= refill["cost_msat"].as_u64(), "{status}");
     let moved = || fake.with(|node| node.channel(chan_id(2)).channel.local_balance) - before;
@@ -280,7 +283,7 @@ async fn manual_rebalances_use_the_agents_node_settings_and_budget() {
     let profit = profit.as_array().unwrap().iter().filter_map(|row| row["spent_msat"].as_u64());
     assert_eq!(profit.sum::<u64>(), spent);
     assert_eq!(agent.json(&["status"])["fees_day_msat"], spent);
-    assert_eq!(page.ask(Ask::Money { days: 30 }).await.unwrap()["spent_msat"], spent);
+    assert_eq!(page.ask(Request::Money { days: 30 }).await.unwrap()["spent_msat"], spent);
 
     let config = agent.path("debal.toml");
     let text = std::fs::read_to_string(&config).unwrap();
@@ -310,14 +313,14 @@ async fn the_dashboard_rebalances_within_the_budget_and_edits_settings() {
     let (id, before) = (ChannelId(chan_id(2)).to_string(), local_sat(&fake, 2));
     let order = |dry_run| {
         let (to, amount_sat) = (id.clone(), 100_000);
-        page.request(Request::RunRebalance { from: None, to, amount_sat, max_ppm: 5_000, dry_run })
+        page.ask(Request::RunRebalance { from: None, to, amount_sat, max_ppm: 5_000, dry_run })
     };
     let quote = order(true).await.unwrap();
     assert!(quote["moved_sat"] == 100_000 && local_sat(&fake, 2) == before, "{quote}");
     let fee_msat = order(false).await.unwrap()["fee_msat"].as_i64().unwrap();
     assert!(fee_msat > 0 && local_sat(&fake, 2) == before + 100_000);
     assert_eq!(agent.json(&["status"])["fees_day_msat"], fee_msat);
-    let list = |kind| page.request(Request::Activity { kind, channel: Some(id.clone()), limit: 2 });
+    let list = |kind| page.ask(Request::Activity { kind, channel: Some(id.clone()), limit: 2 });
     let rebalances = list(Activity::Rebalances).await.unwrap();
     assert_eq!(rebalances["rows"].as_array().unwrap().len(), 1, "{rebalances}");
     assert_eq!(rebalances["rows"][0]["net_msat"], -fee_msat);
@@ -333,7 +336,7 @@ async fn the_dashboard_rebalances_within_the_budget_and_edits_settings() {
     assert!(refused["moved_sat"] == 0 && refused["limited_by"] == "rebalancing.budget_day_sat");
 
     let changes = [("managed".to_owned(), Some("false".to_owned()))].into();
-    let saved = page.request(Request::SetChannelSettings { channel: id.clone(), changes }).await;
+    let saved = page.ask(Request::SetChannelSettings { channel: id.clone(), changes }).await;
     assert_eq!(saved.unwrap()["own"]["managed"], "false");
     assert!(std::fs::read_to_string(&config).unwrap().starts_with(&text));
     agent.until(&["why", "alias-peer2"], |why| why["reason"] == "unmanaged");
@@ -341,7 +344,7 @@ async fn the_dashboard_rebalances_within_the_budget_and_edits_settings() {
     assert_eq!(local_sat(&fake, 2), before + 100_000);
 
     // The books and their aliases need no agent.
-    let earned = page.ask(Ask::Money { days: 30 }).await.unwrap()["earned_msat"].as_u64();
+    let earned = page.ask(Request::Money { days: 30 }).await.unwrap()["earned_msat"].as_u64();
     agent.stop();
     let profit = agent.json(&["profit"]);
     let each = profit.as_array().unwrap().iter().map(|row| row["earned_msat"].as_u64());
@@ -362,25 +365,4 @@ async fn a_missing_permission_is_reported_at_the_start_and_refuses_approval() {
     assert!(said.contains("does not allow payments"), "{said}");
     agent.until(&["events", "--kind", "permission_missing"], |events| !events[0].is_null());
     assert!(agent.text("permissions rebalance").contains("SendToRouteV2"));
-}
-
-#[test]
-fn the_library_manager_rebalances_a_lightning_node_all_or_nothing() {
-    let (runtime, place) = (tokio::runtime::Runtime::new().unwrap(), tempfile::tempdir().unwrap());
-    let fake = runtime.block_on(Fake::start(lopsided(now_s())));
-    found(&fake, place.path(), &Task::ALL);
-    let builder = Manager::builder().data_dir(place.path().join("data"));
-    let builder = builder.set("lightning.grpc", &fake.grpc().to_string());
-    let builder = builder.set("lightning.lnddir", place.path().to_str().unwrap());
-    let error = builder.clone().set("swaps.enabled", "true").build().err().unwrap();
-    assert!(error.to_string().contains("swaps need lightning.settle"), "{error}");
-    let mut manager = builder.build().unwrap();
-    manager.start().unwrap();
-    let (before, [from, to]) = (local_sat(&fake, 2), [0, 2].map(|at| ChannelId(chan_id(at))));
-    let too_much = manager.rebalance(from, to, Msat(50_000_000_000));
-    assert!(matches!(too_much, Err(RebalanceError::Failed(_))), "{too_much:?}");
-    assert_eq!(local_sat(&fake, 2), before);
-    let paid = manager.rebalance(from, to, Msat(100_000_000)).unwrap();
-    assert!(paid.fee_msat > 0 && local_sat(&fake, 2) == before + 100_000, "{paid:?}");
-    manager.stop().unwrap();
 }

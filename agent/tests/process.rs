@@ -1,81 +1,76 @@
-//! What the README tells a new operator to type, with real `debal` processes: found a network, open
-//! a channel, pay, look, stop by signal, start again.
-//!
-//! It must never reach into an agent: only its command line, its exit codes and signals.
+//! The agent as a process: its command line, exit codes and signals.
+
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
 mod common;
+mod migration;
 mod released;
 
-use common::{Agent, unix_time};
-use rustix::process::Signal;
+use common::Agent;
+use debal_cln_fake::{Fake, Network, OWN_KEY, circle};
+use released::lnd::{beside_lnd, lightning_table};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
+use std::process::Stdio;
 use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Writes the genesis file by hand, as the released format allows.
-fn found(agents: [&Agent; 2]) {
-    let genesis_unix_ms = u64::try_from(unix_time().as_millis()).unwrap();
-    let member = format!(
-        "member --network pair --epoch-ms 2000 --genesis-unix-ms {genesis_unix_ms} --weight 1000"
-    );
-    let file = json!({
-        "network": "pair",
-        "genesis_unix_ms": genesis_unix_ms,
-        "epoch_ms": 2_000,
-        "members": agents.map(|agent| agent.json(&member)),
-    });
-    for agent in agents {
-        agent.write("genesis.json", &file.to_string());
-    }
-}
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_directory_takes_one_agent_which_stops_in_order_on_a_signal() {
+    let (lnd, mut agent) = beside_lnd().await;
+    agent.write("debal.toml", &lightning_table(&lnd));
+    agent.start();
+    let identity = agent.json("status")["node"].clone();
 
-/// Starts both agents, and waits until they are connected. Returns the status of each.
-fn start_both(a: &mut Agent, identity_of_a: &str, b: &mut Agent) -> [Value; 2] {
-    a.start_with(&["loopback=true", &format!("genesis={}", a.path("genesis.json").display())]);
-    let status = a.until("status", |status| status["addresses"][0].is_string());
-    let address = status["addresses"][0].as_str().unwrap();
-    b.start_with(&["loopback=true", &format!("bootstrap={identity_of_a}@{address}")]);
-    [a, b].map(|agent| agent.until("status", |status| status["peers"] == 1))
-}
-
-#[test]
-fn two_operators_found_a_version_1_network_and_nothing_is_lost_by_signals() {
-    let mut a = Agent::with_limit(LIMIT);
-    let mut b = Agent::with_limit(LIMIT);
-    let identities = [&a, &b].map(|agent| agent.json("init")["node"].as_str().unwrap().to_owned());
-    found([&a, &b]);
-    start_both(&mut a, &identities[0], &mut b);
-    let channel = "1x2x3 --capacity 1_000_000 --peer";
-    a.json(&format!("channel expect {channel} {} --local 600_000", identities[1]));
-    b.json(&format!("channel open {channel} {} --local 400_000", identities[0]));
-    let invoice = b.json("invoice --amount 100_000");
-    assert_eq!(a.json(&["pay", &invoice.to_string()])["outcome"], "succeeded");
-    // The flag takes precedence over the variable that names the directory of `b`.
-    let data_dir = a.directory().to_str().unwrap();
-    assert_eq!(b.json(&["status", "--data-dir", data_dir])["node"], identities[0]);
-    assert_eq!(a.json("roster")["members"].as_array().unwrap().len(), 2);
-
-    // A second agent on the same directory is refused, and the first one does not notice.
+    // The flag takes precedence over the variable that names the directory of `second`.
     let mut second = Agent::with_limit(LIMIT);
-    second.write("debal.toml", &a.read("debal.toml"));
-    let genesis = format!("genesis={data_dir}/genesis.json");
-    second.spawn_agent(&["loopback=true", &format!("data_dir={data_dir}"), &genesis]);
+    let data_dir = agent.directory().to_str().unwrap().to_owned();
+    assert_eq!(second.json(&["status", "--data-dir", &data_dir])["node"], identity);
+
+    let mut command = second.command();
+    command.env_remove("DEBAL_DATA_DIR").arg("agent").arg("--config").arg(agent.path("debal.toml"));
+    second.spawn(command);
     let refused = second.wait_for_exit();
     assert!(matches!(refused.code(), Some(1 | 3)), "{refused}");
 
-    // One stops gracefully, the other at once.
-    a.signal(Signal::TERM);
-    assert_eq!(a.wait_for_exit().code(), Some(0));
-    b.kill();
-    for status in start_both(&mut a, &identities[0], &mut b) {
-        assert_eq!(status["channels"][0]["local_msat"], 500_000_000);
+    for signal in [Signal::TERM, Signal::INT, Signal::KILL] {
+        agent.signal(signal);
+        assert_eq!(agent.wait_for_exit().success(), signal != Signal::KILL);
+        agent.start();
+        assert_eq!(agent.json("status")["node"], identity);
     }
-    assert_eq!(b.json("stop"), json!({}));
-    assert_eq!(b.wait_for_exit().code(), Some(0));
-    a.signal(Signal::INT);
-    assert_eq!(a.wait_for_exit().code(), Some(0));
+    assert_eq!(agent.json("stop"), json!({}));
+    assert_eq!(agent.wait_for_exit().code(), Some(0));
+}
+
+#[test]
+fn sigterm_while_a_rebalance_arrives_leaves_nothing_held() {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let network = Network::default();
+    let node = runtime.block_on(async { Fake::start_in(&network, circle()) });
+    let directory = node.directory().to_owned();
+    network.install(OWN_KEY, move || common::plugins::hold_plugins(&directory));
+
+    let (started, pid) = std::sync::mpsc::channel();
+    network.tamper(move |_| {
+        if let Ok(pid) = pid.recv() {
+            kill_process(pid, Signal::TERM).unwrap();
+        }
+    });
+    let operator = Agent::with_limit(LIMIT);
+    let mut command = operator.command();
+    command.env_remove("DEBAL_DATA_DIR");
+    command.args(["rebalance", "--to-half", "--max-ppm", "300", "--json"]);
+    command.arg("--cln-rpc").arg(node.socket()).arg("--state-dir").arg(operator.directory());
+    let child = command.stdout(Stdio::piped()).spawn().unwrap();
+    started.send(Pid::from_child(&child)).unwrap();
+    drop(started);
+
+    let output = child.wait_with_output().unwrap();
+    let report: Value = serde_json::from_slice(&output.stdout).expect("a report, not a kill");
+    assert_eq!(report["htlcs"], 1);
+    assert!(node.with(|node| node.channels.iter().all(|channel| channel.htlcs.is_empty())));
 }
 
 #[test]

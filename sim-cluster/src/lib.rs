@@ -19,8 +19,5 @@ pub mod passthrough;
 pub mod report;
 pub mod run;
 mod scenario;
-mod v1;
 
-pub use debal_topology as topology;
 pub use debal_topology::{balances, random};
-pub use v1::rings;

@@ -20,11 +20,9 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> ExitCode {
 }
 
 /// The first argument for [`run_dishonest`].
-#[doc(hidden)]
 pub const DISHONEST: &str = "dishonest-debal";
 
-/// As [`run`], for a member that forges messages in `chaos --group`.
-#[doc(hidden)]
+/// As [`run`], for a member that forges messages in `chaos`.
 #[must_use]
 pub fn run_dishonest(arguments: impl Iterator<Item = OsString>) -> ExitCode {
     crate::chaos::dishonest::install();

@@ -4,7 +4,7 @@
 
 use debal_lnd::payments::{HoldInvoice, PaymentHash, Payments};
 use debal_lnd::{Config, Error, HistoryQuery, Lnd, PolicyUpdate, StatusAction};
-use debal_settle::permission::{Task, bake_macaroon};
+use debal_node::permission::{Task, bake_macaroon};
 use futures::StreamExt as _;
 use std::sync::atomic::{AtomicU8, Ordering};
 

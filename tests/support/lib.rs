@@ -10,7 +10,6 @@ use std::io::Write;
 use std::time::{Duration, Instant};
 
 pub use debal_test_macros::needs;
-#[doc(hidden)]
 pub use isolation::{command, system_directory};
 
 /// The pause between two polls doubles up to the maximum, because a poll may start a process.
@@ -132,7 +131,6 @@ fn timed_out(what: &str, limit: Duration, state: &str) -> ! {
 ///
 /// # Panics
 /// A check has panicked.
-#[doc(hidden)]
 pub fn run_concurrently(checks: &[fn()]) {
     std::thread::scope(|scope| {
         for check in checks {
@@ -156,7 +154,6 @@ pub fn seed() -> u64 {
 }
 
 /// Whether `DEBAL_ALL_CASES` is set, as by `.ci/release`.
-#[doc(hidden)]
 #[must_use]
 pub fn runs_all_cases() -> bool {
     std::env::var_os("DEBAL_ALL_CASES").is_some()
@@ -164,7 +161,6 @@ pub fn runs_all_cases() -> bool {
 
 /// Every seventh case of an exhaustive test of version 1, from a start that [`seed`] chooses.
 /// Before a release, it is all of them.
-#[doc(hidden)]
 pub fn sample_cases<T>(cases: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
     let step: u8 = if runs_all_cases() { 1 } else { 7 };
     let start = usize::try_from(seed() % u64::from(step)).unwrap_or_default();
@@ -181,7 +177,6 @@ pub fn report_skipped(what: &str) {
 ///
 /// # Panics
 /// The page cannot be read.
-#[doc(hidden)]
 #[must_use]
 pub fn manual_page(name: &str) -> String {
     let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs").join(name);

@@ -16,10 +16,6 @@ mod features;
 mod isolation;
 #[path = "tidy/plain_code.rs"]
 mod plain_code;
-#[path = "tidy/released_node.rs"]
-mod released_node;
-#[path = "tidy/version_1.rs"]
-mod version_1;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -249,13 +245,12 @@ fn no_tracked_text_names_a_path_of_one_machine() {
 const LAYERS: &[(&str, &str)] = &[
     ("crypto", ""),
     ("protocol/types", "crypto"),
-    ("protocol", "types crypto"),
     ("protocol/cycles", "types crypto"),
     ("protocol/group", "cycles types crypto"),
-    ("agent/planner", "protocol crypto"),
+    ("agent/planner", ""),
     ("agent/plan", "planner topology text"),
     ("agent/text", ""),
-    ("agent/import", "types text liquidity"),
+    ("agent/import", "types text"),
     ("agent/topology", "types text"),
     ("agent/fees", "text fees-learn"),
     ("agent/fees/learn", ""),
@@ -274,13 +269,9 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/rebalance", "access cycles fees learn liquidity types lnd cln text"),
     ("agent/rebalance/joint", "cycles learn planner types rebalance"),
     ("agent/rebalance/keeper", "cycles fees fees-learn learn liquidity types rebalance text"),
-    ("agent/lightning", "protocol crypto"),
-    ("agent/lightning/htlc", "protocol crypto"),
-    ("sim-cluster/nodes/ldk", "crypto htlc ldk-client ldk-parts protocol"),
+    ("sim-cluster/nodes/ldk", "crypto ldk-client ldk-parts node types"),
     ("sim-cluster/nodes/ldk/parts", ""),
-    ("agent/lightning/ldk-client", "crypto htlc ports protocol swap"),
-    ("agent/lightning/settle", "protocol htlc lnd cln swap"),
-    ("agent/lightning/swap", "protocol htlc store"),
+    ("agent/lightning/ldk-client", "crypto ports node types"),
     ("agent/lightning/access", "lnd text"),
     ("agent/lightning/hold", ""),
     ("agent/lightning/lnd", ""),
@@ -290,36 +281,31 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/lightning/breaker", ""),
     ("sim-cluster/nodes/breaker-fake", ""),
     ("sim-cluster/nodes/cln-fake", ""),
-    ("agent/learning", "planner"),
+    ("agent/learning", ""),
     (
         "sim-cluster/lab/train",
-        "cycles joint learn planner types rebalance text topology keeper liquidity fees fees-learn \
-         simulator",
+        "cycles joint learn planner types rebalance text topology keeper liquidity fees \
+         fees-learn simulator",
     ),
     (
         "agent",
-        "crypto protocol planner plan fees fees-cli fees-history fees-manager learn metrics \
-         net store backends htlc text import rebalance keeper web settle lnd cln ldk-client swap \
-         liquidity cycles group joint access types breaker fees-learn",
+        "crypto plan fees fees-cli fees-history fees-manager learn metrics net store text \
+         import rebalance keeper web lnd cln ldk-client liquidity cycles group joint access \
+         types breaker fees-learn node",
     ),
-    (
-        "sim-cluster/simulator",
-        "crypto types protocol cycles group planner joint rebalance store htlc swap",
-    ),
-    (
-        "sim-cluster/lab/bench",
-        "crypto protocol planner topology learn train simulator sim-cluster text",
-    ),
+    ("sim-cluster/simulator", "crypto types cycles group joint rebalance"),
+    ("sim-cluster/lab/bench", "planner topology train simulator sim-cluster text"),
     (
         "sim-cluster/lab",
-        "debal sim-cluster bench train learn planner protocol simulator topology fees-cli \
-         fees-history fees-learn lnd-fake rebalance keeper liquidity fees",
+        "debal sim-cluster bench train learn planner simulator topology fees-cli fees-history \
+         fees-learn lnd-fake rebalance keeper liquidity fees",
     ),
     (
         "sim-cluster",
-        "debal crypto htlc ldk ldk-client lnd lnd-network protocol planner settle simulator \
-         swap text topology web ports cycles liquidity",
+        "debal crypto ldk ldk-client lnd lnd-network planner simulator text topology web \
+         ports cycles liquidity node rebalance types",
     ),
+    ("agent/lightning/node", "lnd cln crypto types"),
 ];
 
 #[test]
@@ -411,11 +397,11 @@ fn every_rule_of_the_protocol_is_cited_and_every_citation_is_a_rule() {
     assert!(rules.len() > 60, "the specification has only {} rules", rules.len());
     let letters: BTreeSet<char> = rules.iter().filter_map(|rule| rule.chars().next()).collect();
 
-    let core = ["protocol/v1/", "protocol/types/", "protocol/cycles/src/", "protocol/group/src/"];
+    let core = ["protocol/types/", "protocol/cycles/src/", "protocol/group/src/"];
     let core: Vec<&str> = core.into_iter().chain(["crypto/src/", "agent/planner/src/"]).collect();
-    let others = ["protocol/", "sim-cluster/simulator/", "tests/tests/model.rs"];
-    let pages = ["README.md", "ARCHITECTURE.md", "docs/dev/decisions/", "docs/v1/decisions.md"];
-    let others = others.into_iter().chain(pages).chain(["docs/v1/architecture.md"]);
+    let others = ["protocol/", "sim-cluster/simulator/"];
+    let pages = ["README.md", "ARCHITECTURE.md", "docs/dev/decisions/"];
+    let others = others.into_iter().chain(pages);
     let places: Vec<&str> = core.iter().copied().chain(others).collect();
     let (mut cited, mut dead) = (BTreeSet::new(), Vec::new());
     for (name, text) in files("rs").into_iter().chain(files("md")) {

@@ -26,7 +26,6 @@ pub struct Ask {
 }
 
 /// The settings of a learning section that an [`Ask`] does not carry.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct SectionTerms {
     /// The rate that the strategy would set, if it has one of its own.
@@ -62,7 +61,6 @@ pub trait Adviser {
     fn advise(&self, ask: &Ask) -> Advice;
 
     /// The same, with further settings of the channel's section.
-    #[doc(hidden)]
     fn advise_section(&self, ask: &Ask, _terms: &SectionTerms) -> Advice {
         self.advise(ask)
     }

@@ -123,7 +123,6 @@ pub fn answer(
 }
 
 /// The parts of a node's past that its state lacks.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct NodeHistory {
     /// The earlier ids of spliced channels.
@@ -138,7 +137,6 @@ impl NodeHistory {
 }
 
 /// [`answer`] for a node with a history.
-#[doc(hidden)]
 pub fn answer_with_history(
     config: Option<&str>,
     file: &str,

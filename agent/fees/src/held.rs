@@ -9,13 +9,11 @@ use std::collections::BTreeSet;
 
 impl Rules {
     /// Keeps the policies of these channels as they are. The rules may still disable them.
-    #[doc(hidden)]
     pub fn hold(&mut self, channels: BTreeSet<u64>) {
         self.held = channels;
     }
 
     /// The channels of [`Self::hold`].
-    #[doc(hidden)]
     #[must_use]
     pub const fn held(&self) -> &BTreeSet<u64> {
         &self.held

@@ -1,4 +1,4 @@
-//! The key `learning_start`. It is no [`crate::Property`], because that released enum cannot grow.
+//! The key `learning_start`. Its value is a choice among words, which no [`crate::Property`] is.
 
 use crate::fault::{Fault, Place};
 use serde::Serialize;

@@ -6,14 +6,12 @@
 //! `docs/guide/fee-rules.md` every key.
 
 mod advice;
-#[doc(hidden)]
 pub mod announced;
 mod answer;
 mod breaker;
 mod change;
 mod criteria;
 mod decision;
-#[doc(hidden)]
 pub mod demand;
 mod evaluate;
 mod explain;
@@ -21,11 +19,9 @@ mod facts;
 mod fault;
 mod flags;
 mod held;
-#[doc(hidden)]
 pub mod ids;
 mod ini;
 mod interpolate;
-#[doc(hidden)]
 pub mod learned;
 mod learning_start;
 pub mod limits;
@@ -41,11 +37,9 @@ pub mod state;
 mod strategy;
 pub mod worth;
 
-#[doc(hidden)]
 pub use advice::SectionTerms;
 pub use advice::{Advice, Adviser, Ask};
 pub use answer::{Answer, ChannelAnswer, Run, RunError, answer};
-#[doc(hidden)]
 pub use answer::{NodeHistory, answer_with_history};
 pub use breaker::BreakerChange;
 pub use criteria::{Dialect, ReadFile};

@@ -114,7 +114,6 @@ impl Rules {
     }
 
     /// The part of [`Rules::passed_over`] that is in rule files, and not in their lists.
-    #[doc(hidden)]
     #[must_use]
     pub fn ignored_keys(&self) -> Vec<Fault> {
         let mut found = Findings(Vec::new());

@@ -154,7 +154,6 @@ impl Rules {
 
     /// The first place where an enabled section sets a property, also in an included file. A flag
     /// counts only where it is true.
-    #[doc(hidden)]
     pub fn place_of(&self, property: Property) -> Option<&Place> {
         let counts = |setting: &&Setting| {
             property.kind() != Kind::Flag || number::flag(&setting.text) != Some(false)

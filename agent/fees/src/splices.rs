@@ -1,6 +1,6 @@
 //! Lets rules recognise a channel after a splice.
 //!
-//! A [`Channel`] is released and cannot carry its earlier ids, so the rules keep them.
+//! A [`Channel`] is read from the node, which does not list its earlier ids, so the rules keep them.
 
 use crate::ids::IdMap;
 use crate::rules::Rules;
@@ -34,7 +34,6 @@ impl Splices {
 
 impl Rules {
     /// Applies `chan.id`, the channel's age and [`Self::hold`] across the splices in `ids`.
-    #[doc(hidden)]
     pub fn follow_splices(&self, ids: &IdMap) {
         let fundings = ids.splices().into_iter();
         let opening_blocks =

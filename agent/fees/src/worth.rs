@@ -158,7 +158,6 @@ impl<'a> Valuation<'a> {
     }
 
     /// Values the channels whose fees are learned at the rates of their curves.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_curves(mut self, curves: &'a Curves) -> Self {
         self.pricing.curves = Some(curves);
@@ -166,7 +165,6 @@ impl<'a> Valuation<'a> {
     }
 
     /// Whether an open channel is disabled, and stays so when its local balance is `local_sat`.
-    #[doc(hidden)]
     #[must_use]
     pub fn stays_disabled(&self, chan_id: u64, local_sat: u64) -> bool {
         let mut facts = self.facts.borrow_mut();

@@ -8,7 +8,6 @@
 //! hash of all before it.
 
 pub use crate::net::Tensor;
-pub use crate::v1::decider::Decider;
 
 use crate::net::{Misfit, Net};
 
@@ -19,47 +18,30 @@ pub const TENSORS_MAX: usize = 64;
 /// Longest name, bytes.
 pub const NAME_MAX_BYTES: usize = 32;
 
-/// The node policy that was trained last. It does not decide: see [`Decider::shipped`].
-pub const POLICY: &[u8] = include_bytes!("../models/policy.model");
-/// The residual of the forecast that is shipped.
-pub const FORECAST: &[u8] = include_bytes!("../models/forecast.model");
-/// Rules of few price rounds, one model a number of rounds. None is the default of a node.
-pub const ROUNDS: &[&[u8]] = &[
-    include_bytes!("../models/rounds-3.model"),
-    include_bytes!("../models/rounds-5.model"),
-    include_bytes!("../models/rounds-10.model"),
-];
-/// The network of what arcs carry.
-pub const ARCS: &[u8] = include_bytes!("../models/arcs.model");
-
 const MAGIC: &[u8; 8] = b"DEBALMDL";
 const FORMAT: u16 = 1;
 const HASH_BYTES: usize = 32;
+/// The beginnings of the names that 0.1.9 gave to the models of protocol version 1.
+const RETIRED_NAMES: [&str; 4] = ["policy-", "forecast-", "arcs-", "rounds-"];
 
-/// What a model is for.
+/// What a model is for. The numbers are those in a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// Node policy: one channel end in, an action out.
-    Policy,
-    /// Residual of the first-passage forecast.
-    Forecast,
-    /// Success probabilities of arcs.
-    Arcs,
-    /// Learned price rounds.
-    Rounds,
+    /// A dense network that decides about one channel.
+    Policy = 0,
+    /// A graph neural network.
+    Arcs = 2,
 }
 
 impl Kind {
-    /// All kinds, in the order of their numbers in a file.
-    pub const ALL: [Self; 4] = [Self::Policy, Self::Forecast, Self::Arcs, Self::Rounds];
+    /// All kinds.
+    pub const ALL: [Self; 2] = [Self::Policy, Self::Arcs];
 
     /// The kind's name on the command line.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Policy => "policy",
-            Self::Forecast => "forecast",
             Self::Arcs => "arcs",
-            Self::Rounds => "rounds",
         }
     }
 }
@@ -79,6 +61,9 @@ pub enum Refused {
     /// The checksum does not fit: damaged or cut.
     #[error("checksum mismatch")]
     Checksum,
+    /// A model that nothing uses any more.
+    #[error("this is a model of protocol version 1, which release 0.1.9 was the last to read")]
+    Retired,
     /// A kind that is not known.
     #[error("unknown model kind {0}")]
     UnknownKind(u8),
@@ -162,13 +147,18 @@ impl ModelFile {
         let mut reader = Reader(said);
         reader.take(MAGIC.len() + 2)?;
         let [kind] = reader.number()?;
-        let kind = Kind::ALL.get(usize::from(kind)).copied().ok_or(Refused::UnknownKind(kind))?;
         let [length] = reader.number()?;
         let name = reader.take(usize::from(length))?;
         let name = std::str::from_utf8(name).map_err(|_| Refused::Body)?.to_owned();
         if !name.is_ascii() || name.len() > NAME_MAX_BYTES {
             return Err(Refused::Body);
         }
+        if RETIRED_NAMES.iter().any(|retired| name.starts_with(retired)) {
+            return Err(Refused::Retired);
+        }
+
+        let known = Kind::ALL.into_iter().find(|known| *known as u8 == kind);
+        let kind = known.ok_or(Refused::UnknownKind(kind))?;
         let version = u32::from_le_bytes(reader.number()?);
         let count = reader.small()?;
         if count > TENSORS_MAX {
@@ -244,6 +234,18 @@ pub(crate) mod tests {
             damaged[index] ^= 1;
             assert!(ModelFile::read(&damaged).is_err(), "byte {index}");
             assert!(ModelFile::read(&bytes[..index]).is_err(), "cut at {index}");
+        }
+    }
+
+    #[test]
+    fn a_model_of_version_1_names_the_release_that_reads_it() {
+        for (kind, name) in [(0, "policy-1"), (1, "forecast-1"), (2, "arcs-1"), (3, "rounds-7")] {
+            let mut body = ModelFile { name: name.to_owned(), ..file() }.write();
+            body.truncate(body.len() - HASH_BYTES);
+            body[10] = kind;
+
+            let refusal = ModelFile::read(&sealed(body)).unwrap_err();
+            assert!(refusal.to_string().contains("release 0.1.9"), "{name}: {refusal}");
         }
     }
 

@@ -101,7 +101,6 @@ pub struct Observation {
 }
 
 /// A channel's expected payments while it has the balance for them.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct ExpectedFlow {
     /// All the payments that the expectation rests on.
@@ -115,7 +114,6 @@ pub struct ExpectedFlow {
 impl Observation {
     /// Sets `flow` to the expected payments of a week, or of the longer time in which they would be
     /// as many as those that were seen. So a proven channel that has sold out keeps its demand.
-    #[doc(hidden)]
     pub fn expect(&mut self, expected: &ExpectedFlow) {
         let ExpectedFlow { seen, out_sat_per_day, in_sat_per_day } = *expected;
         if seen.effective_count() < LEAST_PAYMENTS || out_sat_per_day < 1.0 {
@@ -206,7 +204,6 @@ impl NeedModel {
     ///
     /// The network by itself can request more when more flows back, although that refills the
     /// channel for free. Here it sees the inflow only as a share of the outflow.
-    #[doc(hidden)]
     pub fn decide_monotone(&self, channel: &Observation) -> Result<Option<Request>, NotFinite> {
         let with_inflow = |ratio: f64| {
             let mut assumed = *channel;
@@ -327,11 +324,6 @@ mod tests {
             assert!(model.decide_monotone(&seen).is_ok(), "{seen:?}");
         }
         assert_eq!(model.decide_monotone(&channel(&[f64::NAN], &[])), Err(NotFinite));
-    }
-
-    #[test]
-    fn a_model_of_offers_is_refused() {
-        assert!(matches!(NeedModel::read(crate::model::POLICY), Err(Refused::Shape(_))));
     }
 
     proptest! {

@@ -56,7 +56,6 @@ pub(crate) fn sat_up(msat: u64) -> String {
 }
 
 /// A key or hash in lower-case hex.
-#[doc(hidden)]
 #[must_use]
 pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::with_capacity(66), |mut text, byte| {

@@ -143,11 +143,9 @@ pub struct Book {
     #[serde(skip_serializing_if = "Ledger::is_empty")]
     payback: Ledger,
     /// The warnings on the node's totals.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "CapacityWatch::is_empty")]
     pub capacity: CapacityWatch,
     /// The peers that have failed the agent's payments.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Backoffs::is_empty")]
     pub backoffs: Backoffs,
     #[serde(skip)]
@@ -210,7 +208,7 @@ impl Book {
         Spent::new(over(HOUR_S), over(DAY_S))
     }
 
-    /// The cost of circular payments, manual rebalances and swaps, including payments and swaps in
+    /// The cost of circular payments, manual rebalances and swaps, including payments in
     /// flight. Add [`Self::cycle_fees`] for the total.
     #[must_use]
     pub fn spent(&self, now_s: u64) -> Spent {
@@ -233,7 +231,6 @@ impl Book {
                 Limit::RoutingHour => routing.hour_msat,
                 Limit::RoutingDay => routing.day_msat,
                 Limit::Peer => self.sum(now_s, to_peer).day_msat,
-                Limit::Swap => swaps.day_msat,
             };
             Remaining { msat: limit_msat.saturating_sub(spent_msat), limit, limit_msat }
         });
@@ -264,6 +261,13 @@ impl Book {
     /// Records a cost that needs no reservation, and returns its number.
     pub fn record(&mut self, method: Method, peer: &str, msat: u64, now_s: u64) -> u64 {
         self.push(method, peer, msat, now_s).id
+    }
+
+    /// Records a routing fee under a name, unless the book has it already.
+    pub fn record_once(&mut self, reference: &str, msat: u64, at_s: u64) {
+        if self.entries.iter().all(|entry| entry.reference.as_deref() != Some(reference)) {
+            self.push(Method::Circular, "", msat, at_s).reference = Some(reference.to_owned());
+        }
     }
 
     /// Corrects the cost of an entry.
@@ -311,8 +315,7 @@ impl Book {
         }
         let left = self.remaining(&policy.limits, quote.method, &need.peer, now_s);
         // Cycles and circular payments can move a part for less.
-        let least_msat =
-            quote.cost_msat.min(if quote.method == Method::Swap { u64::MAX } else { 1 });
+        let least_msat = quote.cost_msat.min(1);
         if left.msat < least_msat {
             return Err(Reason::Budget(left));
         }
@@ -350,12 +353,6 @@ impl Book {
         Ok(self.push(Method::Manual, "", msat, now_s).reserve([0, 0]))
     }
 
-    /// Opens a reservation for something that began without one, such as a swap that a peer asked
-    /// for. It can no longer be rejected, so no limit is checked.
-    pub fn adopt(&mut self, method: Method, channel: u64, msat: u64, now_s: u64) -> Reservation {
-        self.push(method, "", msat, now_s).reserve([0, channel])
-    }
-
     /// Sets the reference by which a method finds its reservation after a restart.
     pub fn set_reference(&mut self, id: u64, reference: &str) {
         let entries = self.entries.iter_mut().filter(|entry| entry.id == id);
@@ -371,13 +368,12 @@ impl Book {
             Outcome::Failed { cost_msat } => Bought::new(0, cost_msat),
             Outcome::Released => Bought::default(),
         };
-        self.finish_with(id, outcome, bought, now_s);
+        self.finish_purchase(id, outcome, bought, now_s);
     }
 
     /// [`Self::finish`] for a caller that knows what was really bought. The budget can afford to
     /// charge a doubt for a day, but the payback limit would carry it for weeks.
-    #[doc(hidden)]
-    pub fn finish_with(&mut self, id: u64, outcome: Outcome, bought: Bought, now_s: u64) {
+    pub fn finish_purchase(&mut self, id: u64, outcome: Outcome, bought: Bought, now_s: u64) {
         let Some(entry) = self.entries.iter_mut().find(|entry| entry.id == id) else { return };
         let Some([from, to]) = entry.open.take() else { return };
         if entry.is_purchase() {
@@ -449,7 +445,7 @@ impl Book {
             // They describe a balance that the channel no longer has.
             self.proposals.retain(|it| it.approved || it.need.channel != pair.1);
         }
-        // Swaps and cycles back off by themselves, and have no reverse direction to block.
+        // Cycles back off by themselves, and have no reverse direction to block.
         if method == Method::Circular {
             self.note(
                 method,

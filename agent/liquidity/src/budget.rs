@@ -14,16 +14,13 @@ pub struct Limits {
     pub routing_day_msat: u64,
     /// Circular payments into one peer's channels, per day.
     pub peer_day_msat: u64,
-    /// Swaps, per day.
-    pub swap_day_msat: u64,
 }
 
 impl Limits {
     /// The most that all methods together can spend in an hour and in a day.
     #[must_use]
     pub fn ceiling(&self) -> Spent {
-        let most =
-            |routing: u64| routing.saturating_add(self.swap_day_msat).min(self.total_day_msat);
+        let most = |routing_msat: u64| routing_msat.min(self.total_day_msat);
         Spent::new(most(self.routing_hour_msat), most(self.routing_day_msat))
     }
 
@@ -35,7 +32,8 @@ impl Limits {
         match method {
             Method::Circular => vec![hour, day, (Limit::Peer, self.peer_day_msat), total],
             Method::Cycle | Method::Manual => vec![hour, day, total],
-            Method::Swap => vec![(Limit::Swap, self.swap_day_msat), total],
+            // No swap is started any more.
+            Method::Swap => Vec::new(),
         }
     }
 }
@@ -52,8 +50,6 @@ pub enum Limit {
     RoutingDay,
     /// [`Limits::peer_day_msat`].
     Peer,
-    /// [`Limits::swap_day_msat`].
-    Swap,
 }
 
 impl Limit {
@@ -75,7 +71,6 @@ impl Limit {
             Self::RoutingHour => ("budget_hour", "caps.fees_hour_sat", "this hour's"),
             Self::RoutingDay => ("budget_day", "caps.fees_day_sat", "this day's"),
             Self::Peer => ("budget_peer", "rebalancing.fees_peer_sat", "this peer's daily"),
-            Self::Swap => ("budget_swap", "swaps.fees_day_sat", "the daily swap"),
         }
     }
 }

@@ -33,7 +33,7 @@ pub fn choose(
         }
     }
     // Meeting a target is worth the most that the operator would pay for it.
-    let target_ppm = by_method.keys().map(|method| need.limit_ppm(*method)).max().unwrap_or(0);
+    let target_ppm = need.fee_limit_ppm;
     let score = |proposal: &Proposal| {
         let quote = &proposal.quote;
         let by_target = fee_msat(quote.amount_sat, target_ppm).saturating_sub(quote.loss_msat());
@@ -73,7 +73,7 @@ fn appraise(
         scale(need.value_msat, amount_sat.min(need.amount_sat), need.amount_sat.max(1));
     let gain_msat = value_msat.saturating_sub(quote.loss_msat());
     let gain_ppm = rate_ppm(gain_msat, amount_sat);
-    let limit_msat = fee_msat(amount_sat, policy.max_price_ppm(need, method, gain_ppm));
+    let limit_msat = fee_msat(amount_sat, policy.max_price_ppm(need, gain_ppm));
     if quote.cost_msat > limit_msat {
         let cost_ppm = quote.cost_msat.saturating_mul(1_000).div_ceil(amount_sat.max(1));
         return Err(policy.too_expensive(need, method, gain_ppm, cost_ppm));
@@ -99,8 +99,7 @@ fn fit_budget(
     }
     let (whole_sat, max_ppm) = (quote.amount_sat, quote.max_ppm());
     let amount_sat = scale(whole_sat, left_msat, quote.cost_msat);
-    // A smaller swap costs no less.
-    if quote.method == Method::Swap || amount_sat < policy.min_payment_sat().min(whole_sat).max(1) {
+    if amount_sat < policy.min_payment_sat().min(whole_sat).max(1) {
         return Err(payback.map_or(Reason::Budget(left), Reason::Payback));
     }
     quote.amount_sat = amount_sat;

@@ -57,7 +57,6 @@ impl GoalEffects {
 
 impl Policy {
     /// Sets the goal, and the settings that follow from it for the whole node.
-    #[doc(hidden)]
     pub fn set_goal(&mut self, goal: Goal) {
         self.goal = goal;
         // Any customer can cause a request, so its purchases must not be exempt.
@@ -67,21 +66,18 @@ impl Policy {
     }
 
     /// Whether the node lends to the members that its operator trusts.
-    #[doc(hidden)]
     #[must_use]
     pub fn lends(&self) -> bool {
         self.goal == Goal::Balance
     }
 
     /// Whether the goal decides the purchases for the channels with `peer`.
-    #[doc(hidden)]
     #[must_use]
     pub fn balances(&self, peer: &[u8; 33]) -> bool {
         self.lends() && (self.goal_scope == GoalScope::All || self.members.contains(peer))
     }
 
     /// The effects of the goal and of `rebalancing.policy` on the channels with `peer`.
-    #[doc(hidden)]
     #[must_use]
     pub fn effects(&self, peer: &[u8; 33]) -> GoalEffects {
         if self.balances(peer) {

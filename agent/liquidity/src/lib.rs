@@ -15,16 +15,13 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 mod amount;
-#[doc(hidden)]
 pub mod backoff;
 mod book;
 mod budget;
-#[doc(hidden)]
 pub mod capacity;
 mod choice;
 mod goal;
 mod need;
-#[doc(hidden)]
 pub mod payback;
 mod policy;
 mod quote;
@@ -32,25 +29,20 @@ mod reason;
 mod record_time;
 mod request;
 mod settings;
-#[doc(hidden)]
 pub mod status;
 mod trigger;
 
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
 pub use amount::hex;
 pub use amount::{fee_text, thousands};
 pub use book::{Book, FeeChange, FeeChangeState, Outcome, PROPOSAL_TTL_S, Reservation};
 pub use budget::{Limit, Limits, Remaining, Spent};
 pub use choice::choose;
-#[doc(hidden)]
 pub use goal::{GoalEffects, GoalScope};
-#[doc(hidden)]
 pub use need::TargetSetting;
 pub use need::{ChannelState, Deficit, Need, Origin};
-#[doc(hidden)]
 pub use policy::Goal;
 pub use policy::{Mode, Policy};
 pub use quote::{Method, Proposal, Quote, Source};

@@ -84,7 +84,6 @@ pub enum Origin {
 }
 
 /// The setting under which a channel is rebalanced even at a loss.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -138,10 +137,7 @@ pub struct Need {
     pub origin: Origin,
     /// Highest fee rate of a cycle or circular payment.
     pub fee_limit_ppm: u64,
-    /// Highest cost of a swap, in ppm of its amount.
-    pub swap_limit_ppm: u64,
     /// The setting behind [`Origin::Target`].
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub setting: Option<TargetSetting>,
 }
@@ -158,7 +154,6 @@ impl Need {
             value_msat,
             origin: Origin::Demand,
             fee_limit_ppm: 0,
-            swap_limit_ppm: 0,
             setting: None,
         }
     }
@@ -168,15 +163,10 @@ impl Need {
     pub fn value_ppm(&self) -> u64 {
         rate_ppm(self.value_msat, self.amount_sat)
     }
-
-    pub(crate) const fn limit_ppm(&self, method: Method) -> u64 {
-        if matches!(method, Method::Swap) { self.swap_limit_ppm } else { self.fee_limit_ppm }
-    }
 }
 
 impl Policy {
     /// The setting under which a channel is rebalanced whatever it earns, if there is one.
-    #[doc(hidden)]
     #[must_use]
     pub fn target_setting(&self, channel: u64, peer: &[u8; 33]) -> Option<TargetSetting> {
         let settings = self.settings.channel(channel, peer);
@@ -192,7 +182,6 @@ impl Policy {
     }
 
     /// The motive that a need of this channel has.
-    #[doc(hidden)]
     #[must_use]
     pub fn origin(&self, channel: u64, peer: &[u8; 33]) -> Origin {
         self.target_setting(channel, peer).map_or(Origin::Demand, |_| Origin::Target)
@@ -247,25 +236,24 @@ impl Policy {
         value_msat: u64,
     ) -> Need {
         let settings = self.settings.channel(channel.id, &channel.peer);
-        let limit = |default: u32| settings.fee_limit_ppm(default.into(), channel.fee_rate_ppm);
+
         Need {
             peer: hex(&channel.peer),
             alias: channel.alias.clone(),
             origin,
-            fee_limit_ppm: limit(self.fee_max_ppm),
-            swap_limit_ppm: limit(self.swap_fee_max_ppm).min(self.swap_fee_max_ppm.into()),
+            fee_limit_ppm: settings.fee_limit_ppm(self.fee_max_ppm.into(), channel.fee_rate_ppm),
             setting: self.target_setting(channel.id, &channel.peer),
             ..Need::new(channel.id, amount_sat, value_msat)
         }
     }
 
-    /// The highest rate that `method` may charge for liquidity that earns `value_ppm`.
+    /// The highest rate that may be paid for liquidity that earns `value_ppm`.
     #[must_use]
-    pub fn max_price_ppm(&self, need: &Need, method: Method, value_ppm: u64) -> u64 {
+    pub fn max_price_ppm(&self, need: &Need, value_ppm: u64) -> u64 {
         let after_margin = part(value_ppm, WHOLE_PPM.saturating_sub(self.margin_ppm.into()));
         match need.origin {
-            Origin::Demand => need.limit_ppm(method).min(after_margin),
-            Origin::Target => need.limit_ppm(method),
+            Origin::Demand => need.fee_limit_ppm.min(after_margin),
+            Origin::Target => need.fee_limit_ppm,
         }
     }
 
@@ -279,15 +267,14 @@ impl Policy {
         value_ppm: u64,
         cost_ppm: u64,
     ) -> Reason {
-        let limit_ppm = need.limit_ppm(method);
-        let unlimited = Need { fee_limit_ppm: u64::MAX, swap_limit_ppm: u64::MAX, ..need.clone() };
-        if self.max_price_ppm(&unlimited, method, value_ppm) < cost_ppm {
+        let limit_ppm = need.fee_limit_ppm;
+        let unlimited = Need { fee_limit_ppm: u64::MAX, ..need.clone() };
+        if self.max_price_ppm(&unlimited, value_ppm) < cost_ppm {
             let kept_ppm = WHOLE_PPM.saturating_sub(self.margin_ppm.into()).max(1);
             let required_ppm = scale(cost_ppm, WHOLE_PPM, kept_ppm);
             return Reason::NotWorth { method, cost_ppm, value_ppm, required_ppm };
         }
-        let default = if method == Method::Swap { self.swap_fee_max_ppm } else { self.fee_max_ppm };
-        let own_limit = limit_ppm != u64::from(default);
+        let own_limit = limit_ppm != u64::from(self.fee_max_ppm);
         Reason::FeeLimit { method, cost_ppm, limit_ppm, own_limit }
     }
 }

@@ -99,8 +99,6 @@ pub struct Policy {
     pub floor_ppm: u32,
     /// Highest fee rate of a cycle or circular payment.
     pub fee_max_ppm: u32,
-    /// Highest cost of a swap, in ppm of its amount.
-    pub swap_fee_max_ppm: u32,
     /// The share of a rebalance's value that must remain after its cost.
     pub margin_ppm: u32,
     /// For this long after a rebalance, nothing moves back between the same two channels.
@@ -108,28 +106,20 @@ pub struct Policy {
     /// The budget.
     pub limits: Limits,
     /// The limit on costs that forwards have not recovered.
-    #[doc(hidden)]
     pub payback: PaybackLimits,
     /// The totals below which the operator is warned, where the operator has set them.
-    #[doc(hidden)]
     pub least_capacity_sat: ByDirection<Option<u64>>,
     /// The node's own payments, if the operator has declared them.
-    #[doc(hidden)]
     pub role: Option<Role>,
     /// The nodes that swaps out are paid to.
-    #[doc(hidden)]
     pub swap_providers: Vec<[u8; 33]>,
     /// See [`Self::set_goal`].
-    #[doc(hidden)]
     pub goal: Goal,
     /// The channels whose purchases follow the goal.
-    #[doc(hidden)]
     pub goal_scope: GoalScope,
     /// The trusted members of the group, if the goal's scope depends on them.
-    #[doc(hidden)]
     pub members: BTreeSet<[u8; 33]>,
     /// The most that routing rebates to trusted members may cost in 30 days.
-    #[doc(hidden)]
     pub rebate_fees_msat: u64,
     /// Values per channel and peer, which override the ones above.
     pub settings: Settings,

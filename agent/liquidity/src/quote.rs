@@ -15,7 +15,7 @@ pub enum Method {
     /// A payment from this node to itself.
     #[default]
     Circular,
-    /// On-chain funds for local balance.
+    /// On-chain funds for local balance. Only stored budgets have it, for the costs of past swaps.
     Swap,
     /// Circular payments that the operator ordered. They have no quote.
     Manual,
@@ -158,10 +158,9 @@ impl Proposal {
     #[must_use]
     pub fn what(&self) -> String {
         let (sat, to) = (thousands(self.quote.amount_sat), &self.need.alias);
-        match (&self.quote.source, self.quote.method) {
-            (Some(source), _) => format!("Move {sat} sat from {} to {to}", source.alias),
-            (None, Method::Swap) => format!("Swap {sat} sat on-chain into the channel with {to}"),
-            (None, _) => format!("Let group cycles move up to {sat} sat to {to}"),
+        match &self.quote.source {
+            Some(source) => format!("Move {sat} sat from {} to {to}", source.alias),
+            None => format!("Let group cycles move up to {sat} sat to {to}"),
         }
     }
 
@@ -181,14 +180,12 @@ impl Proposal {
     }
 
     /// The amount by which the expected cost exceeds the expected gain.
-    #[doc(hidden)]
     #[must_use]
     pub const fn loss_msat(&self) -> u64 {
         self.quote.cost_msat.saturating_sub(self.gain_msat)
     }
 
     /// The expected loss and the setting that causes it, if there is one.
-    #[doc(hidden)]
     #[must_use]
     pub fn loss(&self) -> Option<String> {
         let loss = fee_text(Some(self.loss_msat()).filter(|msat| *msat > 0)?);
@@ -199,7 +196,6 @@ impl Proposal {
     }
 
     /// [`Self::price`] with [`Self::loss`]. Every view of a proposal shows this.
-    #[doc(hidden)]
     #[must_use]
     pub fn price_with_loss(&self) -> String {
         // The quote is that of the cheapest routes, which are untried. A real node paid 2.6 times
@@ -213,7 +209,6 @@ impl Proposal {
     }
 
     /// [`Self::what`] with its price.
-    #[doc(hidden)]
     #[must_use]
     pub fn summary(&self) -> String {
         format!("{}, which costs {}", self.what(), self.price_with_loss())

@@ -44,15 +44,12 @@ pub enum Reason {
         days: u32,
     },
     /// It can sell nothing.
-    #[doc(hidden)]
     #[error("the channel is disabled, so it has no demand")]
     Disabled,
     /// The node's own receipts need the inbound capacity.
-    #[doc(hidden)]
     #[error("payments to this node are filling the channel, and need its inbound capacity")]
     FilledByReceipts,
     /// The node forwards over any of its channels with a peer.
-    #[doc(hidden)]
     #[error("another channel with this peer has the balance, or is rebalanced first")]
     ParallelChannel,
     /// The forwards may have been chance.
@@ -156,19 +153,15 @@ pub enum Reason {
     #[error("the mode does not allow a {0} without approval")]
     NotApproved(Method),
     /// Forwards have not recovered the cost of earlier rebalances.
-    #[doc(hidden)]
     #[error("{0}")]
     Payback(Account),
     /// The demand model or the learned policy has a result that is infinite or not a number.
-    #[doc(hidden)]
     #[error("the estimate of its demand or value is not a finite number")]
     NotFinite,
     /// The channel carries nothing but dust.
-    #[doc(hidden)]
     #[error("the channel's funder cannot pay the commitment fee of an HTLC and keep its reserve")]
     FunderBelowReserve,
     /// A peer has failed the agent's recent payments.
-    #[doc(hidden)]
     #[error("{cause}; the next attempt is possible in {} min", .left_s.div_ceil(60))]
     PeerFails {
         /// The explanation of the last run.
@@ -264,9 +257,6 @@ impl Reason {
             }
             Self::FeeLimit { own_limit: true, .. } => {
                 "a higher fee_ratio, or a higher fee_max_ppm for this channel".to_owned()
-            }
-            Self::FeeLimit { method: Method::Swap, cost_ppm, .. } => {
-                format!("swaps.max_fee_ppm = {cost_ppm}")
             }
             Self::FeeLimit { cost_ppm, .. } => format!("caps.fee_max_ppm = {cost_ppm}"),
             Self::NotWorth { value_ppm: 0, .. } => {

@@ -67,14 +67,12 @@ impl Thresholds {
     }
 
     /// The least that each side of a channel must hold to make no request.
-    #[doc(hidden)]
     #[must_use]
     pub fn theta_sat(&self, capacity_sat: u64) -> u64 {
         capacity_sat.saturating_mul(self.theta_ppm.into()).div_ceil(1_000_000)
     }
 
     /// The balance below which a channel makes a request, if `local_sat` lasts for `left`.
-    #[doc(hidden)]
     #[must_use]
     pub fn tau_sat(&self, local_sat: u64, left: Duration) -> u64 {
         local_sat.saturating_mul(self.tau.as_secs()).div_ceil(left.as_secs().max(1))

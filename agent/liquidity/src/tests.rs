@@ -10,11 +10,10 @@ const PEER: [u8; 33] = [2; 33];
 
 fn policy(mode: Mode) -> Policy {
     let limits = Limits {
-        total_day_msat: 6_000_000,
+        total_day_msat: 4_000_000,
         routing_hour_msat: 1_000_000,
         routing_day_msat: 5_000_000,
         peer_day_msat: 2_000_000,
-        swap_day_msat: 5_000_000,
     };
     Policy {
         mode,
@@ -23,7 +22,6 @@ fn policy(mode: Mode) -> Policy {
         band_ppm: 50_000,
         floor_ppm: 500_000,
         fee_max_ppm: 1_000,
-        swap_fee_max_ppm: 2_500,
         margin_ppm: 200_000,
         cooldown_s: 86_400,
         limits,
@@ -42,8 +40,8 @@ fn circular(amount_sat: u64, cost_sat: u64) -> Quote {
         .with_source(Source::new(3, "ada", 0))
 }
 
-fn swap(cost_sat: u64) -> Quote {
-    Quote::new(Method::Swap, 500_000, cost_sat * 1_000, cost_sat * 2_000)
+fn paid_cycle(cost_sat: u64) -> Quote {
+    Quote::new(Method::Cycle, 500_000, cost_sat * 1_000, cost_sat * 2_000)
 }
 
 fn free_cycle(amount_sat: u64) -> Quote {
@@ -64,37 +62,31 @@ fn proposal(quote: Quote) -> Proposal {
 fn the_highest_value_less_cost_wins() {
     let (need, book) = (need(Origin::Demand, 3_000), Book::default());
     let pick = |quotes| chosen(&need, quotes, &book);
-    assert_eq!(pick(vec![swap(649), circular(500_000, 81)]), Ok(Method::Circular));
+    assert_eq!(pick(vec![paid_cycle(449), circular(500_000, 81)]), Ok(Method::Circular));
     assert_eq!(pick(vec![circular(500_000, 0), free_cycle(500_000)]), Ok(Method::Cycle));
     assert_eq!(pick(vec![circular(500_000, 81), free_cycle(60_000)]), Ok(Method::Circular));
-    assert_eq!(pick(vec![swap(649), circular(100_000, 20)]), Ok(Method::Swap));
-    let parts = vec![swap(649), circular(200_000, 40), circular(200_000, 40)];
+    assert_eq!(pick(vec![paid_cycle(449), circular(100_000, 20)]), Ok(Method::Cycle));
+    let parts = vec![paid_cycle(449), circular(200_000, 20), circular(200_000, 20)];
     assert_eq!(pick(parts), Ok(Method::Circular));
     let unlikely = Quote { probability_ppm: 300_000, ..circular(500_000, 81) };
-    assert_eq!(pick(vec![swap(649), unlikely]), Ok(Method::Swap));
+    assert_eq!(pick(vec![paid_cycle(449), unlikely]), Ok(Method::Cycle));
 }
 
 #[test]
-fn a_swap_must_be_worth_its_price_or_meet_a_target() {
+fn a_rebalance_must_be_worth_its_price_or_meet_a_target() {
     let book = Book::default();
-    assert_eq!(chosen(&need(Origin::Demand, 60), vec![swap(649)], &book), Err("not_worth"));
-    assert_eq!(chosen(&need(Origin::Demand, 2_000), vec![swap(649)], &book), Ok(Method::Swap));
-    let target = need(Origin::Target, 0);
-    assert_eq!(chosen(&target, vec![swap(649)], &book), Ok(Method::Swap));
-    assert_eq!(chosen(&target, vec![swap(1_251)], &book), Err("fee"));
+    assert_eq!(chosen(&need(Origin::Demand, 60), vec![paid_cycle(449)], &book), Err("not_worth"));
     assert_eq!(
-        chosen(&target, vec![swap(649), circular(500_000, 81)], &book),
+        chosen(&need(Origin::Demand, 2_000), vec![paid_cycle(449)], &book),
+        Ok(Method::Cycle)
+    );
+    let target = need(Origin::Target, 0);
+    assert_eq!(chosen(&target, vec![paid_cycle(449)], &book), Ok(Method::Cycle));
+    assert_eq!(chosen(&target, vec![paid_cycle(501)], &book), Err("fee"));
+    assert_eq!(
+        chosen(&target, vec![paid_cycle(449), circular(500_000, 81)], &book),
         Ok(Method::Circular)
     );
-}
-
-#[test]
-fn an_empty_routing_budget_does_not_cause_a_swap() {
-    let mut book = Book::default();
-    book.mirror_cycle_fees(Spent::new(600_000, 600_000));
-    book.mirror_manual_fees(vec![(NOW - 10, 400_000)]);
-    let quotes = vec![swap(649), circular(500_000, 81)];
-    assert_eq!(chosen(&need(Origin::Demand, 3_000), quotes, &book), Err("budget_hour"));
 }
 
 #[test]
@@ -130,9 +122,9 @@ fn deficits_follow_settings_and_count_pending_htlcs() {
 #[test]
 fn one_need_has_one_reservation_until_it_finishes() {
     let (policy, mut book) = (policy(Mode::Act), Book::default());
-    let held = book.reserve(&proposal(swap(649)), &policy, NOW).unwrap();
+    let held = book.reserve(&proposal(circular(500_000, 449)), &policy, NOW).unwrap();
     let second = proposal(circular(500_000, 81));
-    assert_eq!(book.reserve(&second, &policy, NOW), Err(Reason::InProgress(Method::Swap)));
+    assert_eq!(book.reserve(&second, &policy, NOW), Err(Reason::InProgress(Method::Circular)));
 
     // It survives a restart and outlasts the daily window.
     let mut book: Book = serde_json::from_str(&serde_json::to_string(&book).unwrap()).unwrap();
@@ -146,8 +138,7 @@ fn one_need_has_one_reservation_until_it_finishes() {
 
 #[test]
 fn every_paid_method_needs_its_approval_once() {
-    let paid_cycle = Quote::new(Method::Cycle, 500_000, 10_000, 50_000);
-    for quote in [paid_cycle, circular(500_000, 81), swap(649)] {
+    for quote in [paid_cycle(10), circular(500_000, 81)] {
         let (suggest, mut book) = (policy(Mode::Suggest), Book::default());
         let (refused, new) = (Err(Reason::NotApproved(quote.method)), proposal(quote));
         assert_eq!(book.reserve(&new, &policy(Mode::Observe), NOW), refused);
@@ -198,7 +189,7 @@ proptest! {
         let (mut paid, mut manual) = (Vec::<(u64, Method, u64)>::new(), Vec::new());
         for (index, (wait_s, kind, cost_sat, finishes)) in (10..).zip(steps) {
             now_s += wait_s;
-            let quote = if kind == 0 { swap(cost_sat) } else { circular(500_000, cost_sat) };
+            let quote = if kind == 0 { paid_cycle(cost_sat) } else { circular(500_000, cost_sat) };
             let mut new = proposal(quote);
             (new.need.channel, new.need.peer) = (index, format!("{}", index % 4));
             let _ = match kind {
@@ -216,17 +207,12 @@ proptest! {
                 book.finish(held.id, outcome, now_s);
                 paid.push((now_s, held.method, held.max_cost_msat));
             }
-            let sum = |span_s: u64, swaps: bool| -> u64 {
-                let counts = |it: &&(u64, Method, u64)| {
-                    it.0 + span_s > now_s && (it.1 == Method::Swap) == swaps
-                };
-                paid.iter().filter(counts).map(|it| it.2).sum()
+            let sum = |span_s: u64| -> u64 {
+                paid.iter().filter(|it| it.0 + span_s > now_s).map(|it| it.2).sum()
             };
             let limits = policy.limits;
-            prop_assert!(sum(3_600, false) <= limits.routing_hour_msat);
-            prop_assert!(sum(86_400, false) <= limits.routing_day_msat);
-            prop_assert!(sum(86_400, true) <= limits.swap_day_msat);
-            prop_assert!(sum(86_400, false) + sum(86_400, true) <= limits.total_day_msat);
+            prop_assert!(sum(3_600) <= limits.routing_hour_msat);
+            prop_assert!(sum(86_400) <= limits.routing_day_msat.min(limits.total_day_msat));
         }
     }
 }

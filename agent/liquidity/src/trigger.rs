@@ -13,7 +13,6 @@ pub enum PassCause {
     /// A forward failed because this channel lacked local balance.
     FailedForward(ChannelId),
     /// The node's total balance has moved far enough to change a warning.
-    #[doc(hidden)]
     TotalMoved,
 }
 
@@ -81,7 +80,6 @@ impl PassTrigger {
 
     /// The cause, if a move of the node's total may start a pass at `now_ms`. Only settled payments
     /// move it, so its limit is the highest.
-    #[doc(hidden)]
     pub fn total_moved(&mut self, now_ms: u64) -> Option<PassCause> {
         self.total_limit.admit(now_ms).then_some(PassCause::TotalMoved)
     }

@@ -229,7 +229,6 @@ impl NetHandle {
     }
 
     /// Whether every message that was handed over has been delivered or has failed.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_flushed(&self) -> bool {
         self.shared.budget.available_permits() == crate::limits::OUTBOUND_BYTES

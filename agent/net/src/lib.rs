@@ -43,7 +43,6 @@ use libp2p::{
 use tokio::sync::{Semaphore, mpsc, watch};
 pub use zeroize::Zeroizing;
 
-#[doc(hidden)]
 pub use crate::lightning::Opening;
 use crate::{
     behaviour::NetBehaviour,
@@ -72,15 +71,7 @@ pub use crate::{
 ///
 /// # Errors
 /// [`NetError`] when the seed, the limits or a listening address cannot be used.
-pub async fn start(config: NetConfig) -> Result<(NetHandle, mpsc::Receiver<NetEvent>), NetError> {
-    start_with(config, NetOptions::default()).await
-}
-
-/// As [`start`], with further settings.
-///
-/// # Errors
-/// Those of [`start`].
-pub async fn start_with(
+pub async fn start(
     config: NetConfig,
     options: NetOptions,
 ) -> Result<(NetHandle, mpsc::Receiver<NetEvent>), NetError> {

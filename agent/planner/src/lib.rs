@@ -82,6 +82,3 @@ pub mod plan;
 pub mod schedule;
 pub mod score;
 pub mod simplex;
-mod v1;
-
-pub use v1::{action, leader, market, prices};

@@ -1,56 +1,48 @@
-//! The requests that every agent answers: approvals, fee changes, notifications, the dashboard.
+//! Answers about approvals, fee changes, notifications and login links.
 //!
 //! It must never answer for a decision before that is on disk.
 
-use super::{Op, channel_id, history};
-use crate::error::{ApiError, no_node};
+use super::channel_id;
+use crate::error::ApiError;
 use crate::fees::undo::{UndoError, take_back};
 use crate::liquidity::LiquidityManager;
 use crate::store::DataDir;
 use crate::{clock, task};
 use debal_fees_manager::FeeNode;
-use debal_keeper::{ApprovalQueue, NotOpen};
-use debal_rebalance::names::Names;
+use debal_keeper::NotOpen;
+use debal_rebalance::search::names::Names;
 use debal_types::ChannelId;
 use debal_web::Door;
-use debal_web::tell::Teller;
+use debal_web::tell::Notifier;
 use serde_json::{Value, json};
 use std::path::Path;
 
-/// Lists, approves or declines refills.
-pub fn decide(approvals: &ApprovalQueue, op: &Op) -> Result<Value, ApiError> {
-    let (id, yes) = match op {
-        Op::Approve { which } => (which, true),
-        Op::Decline { which } => (which, false),
-        _ => return Ok(approvals.approvals()),
-    };
-    let decided = approvals.resolve(id, yes, clock::unix_ms() / 1_000);
-    let proposal = decided.map_err(|error| match error {
-        NotOpen::Gone(_) => ApiError::new("not_found", error.to_string()),
-        NotOpen::Book(_) => ApiError::new("failed", error.to_string()),
-    })?;
-    Ok(
-        json!({ "id": proposal.id, "what": proposal.what(), "price": proposal.price_with_loss(), "approved": yes }),
-    )
-}
-
-/// Lists, approves or declines refills and changes of fees.
-pub(super) fn decide_any(manager: &LiquidityManager, op: &Op) -> Result<Value, ApiError> {
+/// Approves or declines a rebalance or a fee change.
+pub(super) fn decide(
+    manager: &LiquidityManager,
+    id: &str,
+    approve: bool,
+) -> Result<Value, ApiError> {
     let now_s = clock::unix_ms() / 1_000;
-    if let Op::Approve { which } | Op::Decline { which } = op {
-        let yes = matches!(op, Op::Approve { .. });
-        if let Some(missing) = missing_permission(manager, which, now_s).filter(|_| yes) {
-            return Err(ApiError::new("refused", missing));
-        }
-        return match manager.fees().decide(which, yes, now_s) {
-            Ok(Some(what)) => {
-                Ok(json!({ "id": which, "kind": "fee", "what": what, "approved": yes }))
-            }
-            Ok(None) => decide(manager.approvals(), op),
-            Err(why) => Err(ApiError::new("failed", why)),
-        };
+    if approve && let Some(missing) = missing_permission(manager, id, now_s) {
+        return Err(ApiError::new("refused", missing));
     }
-    Ok(json!(manager.proposals()))
+
+    if let Some(what) = manager.fees().decide(id, approve, now_s).map_err(ApiError::failed)? {
+        return Ok(json!({ "id": id, "kind": "fee", "what": what, "approved": approve }));
+    }
+
+    let proposal =
+        manager.approvals().resolve(id, approve, now_s).map_err(|error| match error {
+            NotOpen::Gone(_) => ApiError::new("not_found", error.to_string()),
+            NotOpen::Book(_) => ApiError::failed(error),
+        })?;
+    Ok(json!({
+        "id": proposal.id,
+        "what": proposal.what(),
+        "price": proposal.price_with_loss(),
+        "approved": approve,
+    }))
 }
 
 /// The permission that approving `id` would need and the macaroon lacks.
@@ -65,11 +57,10 @@ fn missing_permission(manager: &LiquidityManager, id: &str, now_s: u64) -> Optio
 
 /// Resolves a channel argument: its id, alias id or channel point, or a peer with one channel.
 pub(crate) async fn channel_named(
-    manager: Option<&LiquidityManager>,
+    manager: &LiquidityManager,
     word: &str,
 ) -> Result<ChannelId, ApiError> {
     let id = channel_id(word);
-    let Some(manager) = manager else { return id };
     let channels: Option<Vec<_>> = manager
         .approvals()
         .picture(|picture| picture.channels.iter().map(|(it, _)| it.clone()).collect());
@@ -80,7 +71,7 @@ pub(crate) async fn channel_named(
     let names = Names::new(&[], &channels).with_aliases(&manager.manual().channel_aliases().await);
     let found = match names.channels(word, &channels) {
         Ok(found) => found,
-        // The caller says that there is no such channel, or finds it on the ledger.
+        // The caller says that there is no such channel.
         Err(_) if id.is_ok() => return id,
         Err(failure) => return Err(ApiError::invalid(failure.message)),
     };
@@ -90,46 +81,6 @@ pub(crate) async fn channel_named(
         several => {
             let ids: Vec<String> = several.iter().map(|id| ChannelId(*id).to_string()).collect();
             Err(ApiError::invalid(format!("{word:?} has several channels: {}", ids.join(", "))))
-        }
-    }
-}
-
-/// The parts that every agent has, in a group or not.
-pub(crate) struct Common<'a> {
-    pub(crate) directory: &'a Path,
-    pub(crate) manager: Option<&'a LiquidityManager>,
-    pub(crate) door: Option<&'a Door>,
-    pub(crate) teller: Option<&'a Teller>,
-}
-
-impl Common<'_> {
-    /// Answers the operations that do not depend on membership.
-    pub(crate) async fn answer(&self, op: Op) -> Result<Value, ApiError> {
-        let manager = || self.manager.ok_or_else(no_node);
-        match op {
-            Op::Money { days } => history::money(self.directory, days).await,
-            Op::FeeChanges => history::fee_changes(self.directory).await,
-            Op::RollBackFee { which } => {
-                let node = manager()?.node().clone();
-                let _sending = manager()?.lock_policies().await;
-                roll_back(async move || node.fees().await, self.directory, which).await
-            }
-            Op::Approvals | Op::Approve { .. } | Op::Decline { .. } => decide_any(manager()?, &op),
-            Op::TestMessage => test_message(self.teller).await,
-            Op::WebLink { at } => web_link(self.door, at.as_deref()),
-            Op::Rebalance { min_success_ppm: Some(_), .. } => Err(ApiError::invalid(
-                "a minimum success probability is supported only on the embedded ledger",
-            )),
-            Op::Rebalance { from, to, amount_msat, max_fee_ppm, .. } => {
-                let from = channel_named(self.manager, &from).await?;
-                let pair = (from, channel_named(self.manager, &to).await?);
-                Ok(json!(manager()?.manual().pay(pair, amount_msat, max_fee_ppm).await?))
-            }
-            _ => {
-                let text = "this command requires a version 1 network; for groups, see `debal \
-                     group --help`";
-                Err(ApiError::new("unsupported", text))
-            }
         }
     }
 }
@@ -165,12 +116,12 @@ pub(crate) async fn roll_back(
 }
 
 /// Sends a test message everywhere.
-pub(crate) async fn test_message(teller: Option<&Teller>) -> Result<Value, ApiError> {
-    let Some(teller) = teller else {
+pub(crate) async fn test_message(notifier: Option<&Notifier>) -> Result<Value, ApiError> {
+    let Some(notifier) = notifier else {
         let text = "no notification service is configured; see docs/guide/notifications.md";
         return Err(ApiError::new("unsupported", text));
     };
-    teller.tested().await.map_err(|refusal| ApiError::new("failed", refusal.message))
+    notifier.tested().await.map_err(|refusal| ApiError::new("failed", refusal.message))
 }
 
 /// A link that lets a browser in.

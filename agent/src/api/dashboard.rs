@@ -1,19 +1,18 @@
-//! The dashboard's requests: lists from the books, a channel's settings, a manual rebalance.
+//! The dashboard's lists from the books, and a channel's settings.
 
+use super::channel_id;
 use super::history::{self, Result};
-use super::{Extensions, channel_id};
 use crate::clock;
 use crate::config::{Changes, EditError};
-use crate::error::{ApiError, no_node};
+use crate::error::ApiError;
 use crate::liquidity::LiquidityManager;
-use crate::liquidity::manual::{Manual, Order};
+use crate::liquidity::manual::Manual;
 use crate::store::DataDir;
 use crate::store::reader::{HistoryReader, ON_CHAIN, ReadError, Selection, net_msat};
 use debal_fees_history::{FailedForward, FeeHistory};
 use debal_store::history::{MoveKind, MoveRow};
 use debal_types::ChannelId;
-use debal_web::{Activity, AdminAction};
-use serde::Deserialize;
+use debal_web::Activity;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::sync::Arc;
@@ -22,76 +21,43 @@ use std::sync::Arc;
 const ROWS_MAX: usize = 1_000;
 const DAY_S: u64 = 86_400;
 
-/// A request from the dashboard; `debal_web::Request` is the sending side.
-#[derive(Deserialize)]
-#[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
-pub(super) enum DashboardRequest {
-    Activity { kind: Activity, channel: Option<String>, limit: usize },
-    ChannelSettings { channel: String },
-    SetChannelSettings { channel: String, changes: Changes },
-    RunRebalance(Order),
-    BalanceRing { ring: String, amount_sat: u64, max_fee_sat: u64 },
-    Returns { days: u32 },
-    GroupStatement { days: u32 },
-    ChannelTimeline { channel: String, days: u32 },
-    HeldBack {},
-    Settings {},
-    Administer { action: AdminAction, has_password: bool },
+/// The newest rows of a list, for one channel or for all.
+pub(super) async fn newest_rows(
+    directory: &Path,
+    kind: Activity,
+    channel: Option<&str>,
+    limit: usize,
+) -> Result {
+    let selection = Selection {
+        time_ms: 0..u64::MAX,
+        channels: channel.map(channel_id).transpose()?.into_iter().collect(),
+        min_msat: 0,
+        limit: limit.min(ROWS_MAX),
+    };
+    let directory = directory.to_owned();
+    history::blocking(move || activity(&directory, kind, &selection)).await
 }
 
-impl DashboardRequest {
-    /// The request in a line, if it is one of these.
-    pub(super) fn parse(line: &[u8]) -> Option<Self> {
-        let mut object: serde_json::Map<String, Value> = serde_json::from_slice(line).ok()?;
-        object.remove("id")?.as_u64()?;
-        serde_json::from_value(Value::Object(object)).ok()
-    }
+pub(super) async fn timeline(
+    manager: &LiquidityManager,
+    directory: &Path,
+    channel: &str,
+    days: u32,
+) -> Result {
+    let id = channel_id(channel)?;
 
-    pub(super) async fn answer(self, directory: &Path, services: &Extensions) -> Result {
-        let manual = services.manual.clone().ok_or_else(no_node);
-        let admin = services.admin.clone().ok_or_else(no_node);
-        match self {
-            Self::Activity { kind, channel, limit } => {
-                let channels = channel.as_deref().map(channel_id).transpose()?;
-                let selection = Selection {
-                    time_ms: 0..u64::MAX,
-                    channels: channels.into_iter().collect(),
-                    min_msat: 0,
-                    limit: limit.min(ROWS_MAX),
-                };
-                let directory = directory.to_owned();
-                history::blocking(move || activity(&directory, kind, &selection)).await
-            }
-            Self::ChannelSettings { channel } => settings(manual?, &channel, None).await,
-            Self::SetChannelSettings { channel, changes } => {
-                settings(manual?, &channel, Some(changes)).await
-            }
-            Self::RunRebalance(order) => Ok(json!(manual?.order(order).await?)),
-            Self::BalanceRing { ring, amount_sat, max_fee_sat } => {
-                admin?.balance_ring(&ring, amount_sat, max_fee_sat).await
-            }
-            Self::Returns { days } => history::returns(directory, days).await,
-            Self::GroupStatement { days } => history::recent_group_statement(directory, days).await,
-            Self::ChannelTimeline { channel, days } => {
-                let id = channel_id(&channel)?;
-                // The books end at the last pass, so a newer balance would shift the whole chart.
-                let local_msat = admin?.manager.approvals().picture(|pass| {
-                    let (own, _) = pass.channels.iter().find(|(own, _)| own.id == id.0)?;
-                    Some(own.local_sat.saturating_mul(1_000))
-                });
-                let local_msat =
-                    local_msat.flatten().ok_or_else(|| ApiError::unknown_channel(id))?;
-                history::timeline(directory, id, local_msat, days).await
-            }
-            Self::HeldBack {} => Ok(held_back(&admin?.manager)),
-            Self::Settings {} => history::blocking(move || admin?.settings()).await,
-            Self::Administer { action, has_password } => admin?.answer(action, has_password).await,
-        }
-    }
+    // The books end at the last pass, so a newer balance would shift the whole chart.
+    let local_msat = manager.approvals().picture(|pass| {
+        let (own, _) = pass.channels.iter().find(|(own, _)| own.id == id.0)?;
+        Some(own.local_sat.saturating_mul(1_000))
+    });
+    let local_msat = local_msat.flatten().ok_or_else(|| ApiError::unknown_channel(id))?;
+
+    history::timeline(directory, id, local_msat, days).await
 }
 
 /// The `why` of each channel that the last pass wanted to rebalance, and could not.
-fn held_back(manager: &LiquidityManager) -> Value {
+pub(super) fn held_back(manager: &LiquidityManager) -> Value {
     let ids: Option<Vec<u64>> = manager.approvals().picture(|picture| {
         let wanted = picture.channels.iter().filter(|(_, verdict)| {
             verdict.wish.is_some()

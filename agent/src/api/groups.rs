@@ -1,6 +1,6 @@
 //! The answers that cover all groups of the node, or a selected one.
 //!
-//! With several groups, the released fields describe the oldest.
+//! With several groups, the top-level fields describe the oldest.
 
 use super::history::Result;
 use crate::group::{Membership, Memberships, Request, cycles};

@@ -162,7 +162,7 @@ pub(super) async fn timeline(
     .await
 }
 
-/// `earned_msat` and `spent_msat` are released, and have only forwards and DEBAL's own rebalances.
+/// `earned_msat` and `spent_msat` have only forwards and DEBAL's own rebalances.
 fn amounts(totals: &Totals, mut object: Value) -> Value {
     object["earned_msat"] = json!(totals.earned);
     object["spent_msat"] = json!(totals.spent);

@@ -3,13 +3,10 @@
 //! Only the owner can open it. Lines, requests in flight and connections are bounded; a client that
 //! sends too much is answered and cut, never buffered.
 
-use super::dashboard::DashboardRequest;
-use super::extension::{Extension, Extensions};
-use super::{ApiError, Op, SOCKET_NAME, op};
-use crate::liquidity::wait_for_queue;
+use super::op::{self, Request};
+use super::{ApiError, SOCKET_NAME};
 use crate::supervisor::panic_message;
 use crate::task;
-use async_trait::async_trait;
 use futures::FutureExt as _;
 use serde_json::Value;
 use std::io;
@@ -27,21 +24,6 @@ pub const LINE_MAX_BYTES: usize = 64 * 1024;
 pub const IN_FLIGHT_MAX: usize = 512;
 /// Connections at once; more wait until one closes.
 pub const CONNECTIONS_MAX: usize = 64;
-
-/// Carries out what is asked: an agent in a network, or one that is alone.
-#[async_trait]
-pub trait Answers: Send + Sync + 'static {
-    /// Carries out one operation.
-    ///
-    /// # Errors
-    /// [`ApiError`] with a stable kind.
-    async fn answer(&self, op: Op) -> Result<Value, ApiError>;
-
-    /// The data directory, if the books in it may be listed.
-    fn directory(&self) -> Option<&Path> {
-        None
-    }
-}
 
 /// Opens the socket in `directory`, closed to other users. A socket that was left behind is
 /// replaced: the caller holds the directory's lock.
@@ -65,25 +47,22 @@ pub fn bind(directory: &Path) -> io::Result<(UnixListener, PathBuf)> {
     Ok((listener, path))
 }
 
-/// Serves until the task is dropped.
-pub async fn serve(listener: UnixListener, service: Arc<dyn Answers>) {
-    serve_with(listener, service, Extensions::default()).await;
-}
-
-pub(crate) async fn serve_with(
+/// Answers each request with `answer`, until the task is dropped.
+pub(super) async fn serve<F>(
     listener: UnixListener,
-    service: Arc<dyn Answers>,
-    more: Extensions,
-) {
+    answer: impl Fn(Request) -> F + Clone + Send + 'static,
+) where
+    F: Future<Output = Result<Value, ApiError>> + Send + 'static,
+{
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     while let Ok(slot) = Arc::clone(&slots).acquire_owned().await {
         let Ok((stream, _)) = listener.accept().await else {
             tokio::time::sleep(std::time::Duration::from_millis(100)).await;
             continue;
         };
-        let (service, more) = (Arc::clone(&service), more.clone());
+        let answer = answer.clone();
         task::spawn(async move {
-            if let Err(error) = connection(stream, service, more).await {
+            if let Err(error) = connection(stream, answer).await {
                 tracing::debug!(%error, "control connection ended");
             }
             drop(slot);
@@ -91,11 +70,10 @@ pub(crate) async fn serve_with(
     }
 }
 
-async fn connection(
-    stream: UnixStream,
-    service: Arc<dyn Answers>,
-    more: Extensions,
-) -> io::Result<()> {
+async fn connection<F>(stream: UnixStream, answer: impl Fn(Request) -> F) -> io::Result<()>
+where
+    F: Future<Output = Result<Value, ApiError>> + Send + 'static,
+{
     let (read, mut write) = stream.into_split();
     let (answers, mut answers_out) = mpsc::channel::<String>(IN_FLIGHT_MAX);
     let writer = task::spawn(async move {
@@ -123,15 +101,13 @@ async fn connection(
         if line.iter().all(u8::is_ascii_whitespace) {
             continue;
         }
-        let (service, more, answers) = (Arc::clone(&service), more.clone(), answers.clone());
+
+        let op::Line { id, request } = op::parse(&line);
+        let work = request.map(&answer);
+        let answers = answers.clone();
         task::spawn(async move {
-            let (id, op) = match op::parse(&line) {
-                Ok(request) => (request.id, Ok(request.op)),
-                Err((id, error)) => (id, Err(error)),
-            };
             // Without a response the client would go on waiting.
-            let answer =
-                AssertUnwindSafe(dispatch(op, &line, &*service, &more)).catch_unwind().await;
+            let answer = AssertUnwindSafe(async { work?.await }).catch_unwind().await;
             let answer =
                 answer.unwrap_or_else(|panic| Err(ApiError::failed(panic_message(&*panic))));
             // A client that went away does not want the answer.
@@ -143,30 +119,6 @@ async fn connection(
     // Requests that are under way still get their answers written.
     let _ = writer.await;
     Ok(())
-}
-
-/// `op` is an error for the requests that are no [`Op`].
-async fn dispatch(
-    op: Result<Op, ApiError>,
-    line: &[u8],
-    service: &dyn Answers,
-    more: &Extensions,
-) -> Result<Value, ApiError> {
-    let needs_manager = !matches!(op, Ok(Op::Events { .. } | Op::SetRebalancing { .. } | Op::Stop));
-    if let Some(manual) = more.manual.as_ref().filter(|_| needs_manager) {
-        wait_for_queue(manual.approvals()).await?;
-    }
-    let error = match op {
-        Ok(op) => return service.answer(op).await,
-        Err(error) => error,
-    };
-    if let Some(request) = Extension::parse(line) {
-        return more.answer(request).await;
-    }
-    match DashboardRequest::parse(line).zip(service.directory()) {
-        Some((request, directory)) => request.answer(directory, more).await,
-        None => Err(error),
-    }
 }
 
 /// One read.
@@ -210,6 +162,25 @@ mod tests {
         assert_eq!(read_line(&mut input).await.unwrap(), Line::End);
         let long = vec![b'x'; LINE_MAX_BYTES + 1];
         assert_eq!(read_line(&mut long.as_slice()).await.unwrap(), Line::TooLong);
+    }
+
+    #[tokio::test]
+    async fn a_connection_outlives_a_bad_line_and_ends_at_an_overlong_one() {
+        let (mut client, server) = UnixStream::pair().unwrap();
+        let serving = tokio::spawn(connection(server, |_| async { Ok(Value::Null) }));
+
+        client.write_all(b"nonsense\n\n{\"id\":2,\"op\":\"status\"}\n").await.unwrap();
+        let (read, mut write) = client.split();
+        let mut lines = BufReader::new(read).lines();
+        let mut next = async || lines.next_line().await.unwrap();
+        let mut answers = [next().await.unwrap(), next().await.unwrap()];
+        answers.sort_by_key(|answer| answer.contains("\"ok\""));
+        assert!(answers[0].contains("bad_request"), "{answers:?}");
+        assert_eq!(answers[1], r#"{"id":2,"ok":null}"#);
+
+        write.write_all(&vec![b'x'; LINE_MAX_BYTES + 1]).await.unwrap();
+        assert!(next().await.unwrap().contains("too_long"));
+        serving.await.unwrap().unwrap();
     }
 
     #[tokio::test]

@@ -10,7 +10,7 @@ use debal_fees_history::books::{ChannelRow, Forwards};
 use debal_liquidity::Settings;
 use debal_liquidity::status::Scid;
 use debal_liquidity::status::todo::{IdleChannel, STAKE_DAYS};
-use debal_rebalance::map::Key;
+use debal_rebalance::search::graph::Key;
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 

@@ -4,7 +4,7 @@ use crate::books::peers::Candidate;
 use crate::books::update::OpenChannel;
 use crate::node::{Identity, NodeClient};
 use debal_fees::state::{Channel, Policy};
-use debal_rebalance::names::hex;
+use debal_rebalance::search::names::hex;
 use debal_text::shell_word;
 use debal_types::ChannelId;
 use std::net::SocketAddr;

@@ -1,6 +1,6 @@
 //! Ranks nodes as new peers, by the public fee rates of their channels.
 
-use debal_rebalance::map::{Edge, Key};
+use debal_rebalance::search::graph::{Edge, Key};
 use std::collections::{BTreeSet, HashMap};
 use std::ops::RangeInclusive;
 
@@ -92,7 +92,7 @@ pub(crate) fn rank(edges: &[Edge], known: &BTreeSet<Key>) -> Vec<Candidate> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_rebalance::map::Policy;
+    use debal_rebalance::search::graph::Policy;
 
     /// A node with a channel to each of the nodes 100 and up, which charge `towards_ppm`.
     fn star(node: u8, own_ppm: u64, towards_ppm: &[u64]) -> Vec<Edge> {

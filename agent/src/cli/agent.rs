@@ -3,22 +3,23 @@
 //! The log goes to standard error and never holds a secret.
 
 use super::log::Log;
-use super::{DATA_DIR, Failure, Shown, locate};
+use super::{Failure, Shown, locate};
 use crate::api::PAUSED;
 use crate::config::volume;
 use crate::config::{
-    AgentConfig, ConfigError, IgnoredVariable, LiquidityConfig, NodeAccess, Sources,
+    AgentConfig, ConfigError, IgnoredSetting, LiquidityConfig, NodeAccess, Sources,
 };
 use crate::daemon::{Daemon, configured_node};
 use crate::error::StartError;
 use crate::fees::keys_not_in_force;
 use crate::liquidity::full_disk;
+use crate::store::DEFAULT_DIRECTORY;
 use crate::store::{CONFIG_NAME, DataDir};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Threads of the agent's runtime beside the driver's: the network and the control socket.
+/// Threads of the agent's runtime for the network and the control socket.
 const WORKERS: usize = 2;
 const DISK_POLL: Duration = Duration::from_secs(5);
 
@@ -55,7 +56,7 @@ pub(super) fn sources(config: Option<PathBuf>, flags: Vec<String>) -> Sources {
 /// Adds the unknown variables to a failure, because a misspelt one may be its cause.
 pub(super) fn with_unknown_variables(mut failure: Failure) -> Failure {
     let unknown =
-        std::env::vars().filter_map(|(name, value)| IgnoredVariable::unknown(&name, &value));
+        std::env::vars().filter_map(|(name, value)| IgnoredSetting::unknown(&name, &value));
     failure.message.extend(unknown.map(|variable| format!("\n{variable}")));
     failure
 }
@@ -90,7 +91,7 @@ fn initialize(args: &Args) -> Result<PathBuf, Failure> {
             AgentConfig::load(sources(config.clone(), args.set.clone()))?.data_dir
         }
         Some(file) => named.unwrap_or_else(|| file.with_file_name("")),
-        None => named.unwrap_or_else(|| DATA_DIR.into()),
+        None => named.unwrap_or_else(|| DEFAULT_DIRECTORY.into()),
     };
     if volume::is_foreign(&directory) && !DataDir::new(&directory).has_identity() {
         directory.push(volume::SUBDIRECTORY);
@@ -151,14 +152,11 @@ impl Launch {
             sources.flags.push(format!("web.listen={}", page_address(sources.file.as_deref())));
         }
         if needs_data_dir(&sources) {
-            sources.flags.push(format!("data_dir={DATA_DIR}"));
+            sources.flags.push(format!("data_dir={DEFAULT_DIRECTORY}"));
         }
         let config = AgentConfig::load(sources.clone())?;
         DataDir::new(&config.data_dir).check_config(&sources)?;
         let liquidity = LiquidityConfig::load(&sources)?;
-        if config.is_version_1() && liquidity.baking().is_some() {
-            return Err(Failure::invalid("a version 1 network needs lightning.bake = false"));
-        }
         Ok(Self { config, liquidity, check_only: args.check })
     }
 
@@ -177,7 +175,7 @@ impl Launch {
             }
             warnings.push(error.describe());
         }
-        warnings.extend(self.liquidity.sources.ignored_variables().iter().map(ToString::to_string));
+        warnings.extend(self.liquidity.sources.ignored_settings().iter().map(ToString::to_string));
         let is_paused = !config.rebalancing || DataDir::new(&config.data_dir).is_paused();
         let mode = self.liquidity.mode();
         let name = mode.unwrap_or_default().name();
@@ -214,12 +212,6 @@ impl Launch {
     ) -> Result<Shown, Failure> {
         let log = Log::start(&self.config.log)?;
         tracing::debug!(config = ?self.config, "configuration");
-        // A daemon's liquidity manager reports these, but a version 1 agent may have none.
-        if self.config.is_version_1() {
-            for variable in self.liquidity.sources.ignored_variables() {
-                tracing::warn!("{variable}");
-            }
-        }
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(WORKERS)
             .enable_all()
@@ -242,13 +234,13 @@ impl Launch {
     }
 
     pub(super) async fn run_daemon(&self) -> Result<(), Failure> {
-        // With neither a node nor an identity, the released exit code is 1.
+        // With neither a node nor an identity, the exit code is 1.
         if !DataDir::new(&self.config.data_dir).has_identity() {
             configured_node(&self.config).map_err(|error| Failure::failed(error.to_string()))?;
         }
 
         let directory = DataDir::new(&self.config.data_dir);
-        let started = Daemon::start_with(self.config.clone(), self.liquidity.clone()).await;
+        let started = Daemon::start(self.config.clone(), self.liquidity.clone()).await;
         if started.is_ok() {
             // There usually is none.
             let _ = std::fs::remove_file(directory.full_disk_marker());
@@ -261,7 +253,7 @@ impl Launch {
     /// Sends one alarm, although a service manager repeats the start every few seconds.
     async fn report_full_disk(&self, directory: &DataDir, cause: &str) {
         let file = self.liquidity.sources.file.as_deref();
-        let Ok(Some(notifier)) = crate::web::teller(file, directory) else { return };
+        let Ok(Some(notifier)) = crate::web::notifier(file, directory) else { return };
         if directory.full_disk_marker().exists() {
             return;
         }

@@ -2,7 +2,7 @@
 
 use super::args::{Target, data_dir_from_environment, home_path};
 use super::{client, locate};
-use crate::api::Extension;
+use crate::api::Op;
 use crate::config::{AgentConfig, Sources};
 use crate::daemon::configured_node;
 use crate::liquidity::manual::Grant;
@@ -78,7 +78,7 @@ impl FoundAgent {
 
 /// The node of a running agent, which may have it from `--set`.
 pub(super) fn running_node(target: &Target) -> Option<Access> {
-    let request = Extension::BeginRebalance { max_fee_msat: 0, dry_run: true };
+    let request = Op::BeginRebalance { max_fee_msat: 0, dry_run: true };
     let grant: Grant = serde_json::from_value(client::ask(target, &request).ok()?).ok()?;
     debal_access::options::of_agent(&grant.options)
 }

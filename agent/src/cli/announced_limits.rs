@@ -179,7 +179,7 @@ fn writing_node(config: &AgentConfig) -> Result<NodeClient, Failure> {
     super::group::print_stderr(
         "The agent's macaroon cannot set policies; trying admin.macaroon.\n",
     );
-    let place = debal_lnd::Place { macaroon: None, ..place.clone() };
+    let place = debal_lnd::LndConfig { macaroon: None, ..place.clone() };
     let admin = Baking { place, file: PathBuf::new() }.admin_place();
     Ok(NodeClient::new(NodeAccess::Lnd(admin)))
 }

@@ -13,11 +13,7 @@ use serde_json::Value;
 pub fn list(target: &Target) -> Result<Shown, Failure> {
     let answer = client::ask(target, &Op::Approvals)?;
     let proposals: Proposals = typed(&answer)?;
-    let mut status = client::ask(target, &Op::Status)?;
-    if debal_web::lacks_todo(&status) {
-        debal_web::add_todo(&mut status, &answer);
-    }
-    let status: Status = typed(&status)?;
+    let status: Status = typed(&client::ask(target, &Op::Status)?)?;
     let mut out = String::new();
     for item in status.todo.iter().filter(|item| item.needs_approval()).chain(&status.observed) {
         out += &indented(6, &item.id, &line(&item.title));

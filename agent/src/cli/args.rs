@@ -42,12 +42,6 @@ pub struct Target {
     pub config: Option<PathBuf>,
 }
 
-pub(crate) type ParseError = Box<dyn std::error::Error + Send + Sync>;
-
-pub(crate) fn parse_ppm(word: &str) -> Result<u32, ParseError> {
-    Ok(debal_text::amount::ppm(word)?.try_into()?)
-}
-
 /// The commands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -120,27 +114,8 @@ pub enum Command {
         #[command(flatten)]
         target: Target,
     },
-    /// Move balance between channels with circular payments.
-    // These are the options on the embedded ledger; `super::rebalance` handles Lightning nodes.
-    Rebalance {
-        /// Source channel, which loses local balance.
-        #[arg(long, value_name = "CHANNEL")]
-        from: String,
-        /// Target channel, which gains local balance.
-        #[arg(long, value_name = "CHANNEL")]
-        to: String,
-        /// Amount to move.
-        #[arg(long, value_name = "SAT", value_parser = debal_text::amount::sat)]
-        amount: u64,
-        /// Maximum fee rate.
-        #[arg(long, visible_alias = "max-ppm", value_name = "PPM", value_parser = parse_ppm)]
-        max_fee_ppm: Option<u32>,
-        /// Use only routes with at least this estimated probability of success.
-        #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u32).range(1..=100))]
-        min_success: Option<u32>,
-        #[command(flatten)]
-        target: Target,
-    },
+    /// Move local balance between channels with circular payments.
+    Rebalance,
     /// Explain why a channel is or is not being rebalanced.
     Why {
         /// The channel (800000x4x0, lnd's number or TXID:INDEX), or its peer's alias or key.
@@ -225,7 +200,7 @@ pub enum Command {
     },
     /// Suggest channels to close and peers to open to.
     Advise(super::advise::Args),
-    /// Stop new activity and wait for pending HTLCs and swaps.
+    /// Stop new activity and wait for pending HTLCs.
     Drain {
         /// Resume normal operation.
         #[arg(long)]
@@ -271,18 +246,10 @@ mod tests {
             "debal init --data-dir d --json",
             "debal agent --config debal.toml --set policy.kappa=0.2",
             "debal status --json --data-dir d",
-            "debal rebalance --from 1x2x3 --to 4x5x6 --amount 100,000 --max-fee-ppm 1,500",
             "debal why 800000x4x0 --socket s",
             "debal verify leader.txt",
             "debal certificate --epoch 7",
-            "debal invoice --amount 5_000",
-            "debal pay {}",
             "debal privacy",
-            "debal channel expect 1x2x3 --peer ab --capacity 1_000_000 --local 400_000",
-            "debal channel open 1x2x3 --peer ab --capacity 1000000 --local 600000 --fee-ppm 5",
-            "debal roster",
-            "debal sponsor {}",
-            "debal leave",
             "debal cycles --csv --days 7",
             "debal profit --json",
             "debal profit --lnddir d --since 2026-01-01 --by month",
@@ -296,8 +263,6 @@ mod tests {
             "debal web-link --at https://node.example.org/debal/",
             "debal agent --web",
             "debal drain --off",
-            "debal member --network ring --genesis-unix-ms 1 --htlc --gap-blocks 80",
-            "debal genesis a.txt - --network ring --genesis-unix-ms 1 --out genesis.json",
             "debal stop",
             "debal completions fish",
             "debal manual --out man",
@@ -315,7 +280,7 @@ mod tests {
 
     #[test]
     fn a_missing_or_unknown_argument_is_a_usage_error() {
-        for line in ["debal", "debal rebalance --from 1x2x3", "debal steal", "debal status --x"] {
+        for line in ["debal", "debal why", "debal steal", "debal status --x"] {
             assert_eq!(parse(line).unwrap_err().exit_code(), 2, "{line}");
         }
     }

@@ -25,7 +25,6 @@ pub(super) const TIMED_OUT: &str = "timeout";
 fn timeout(op: &str) -> Duration {
     Duration::from_secs(match op {
         "status" | "why" | "approvals" | "audit" | "set_rebalancing" | "drain" | "stop" => 20,
-        "pay" | "rebalance" | "open_channel" | "close_channel" => 3_600,
         "group_create" | "group_join" | "group_leave" | "end_ring" | "rebates" | "test_message" => {
             300
         }

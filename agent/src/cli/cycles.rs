@@ -3,7 +3,7 @@
 use super::args::Target;
 use super::show::{number, right, table, text, thousands};
 use super::{Failure, Shown, client};
-use crate::api::Extension;
+use crate::api::Op;
 use comfy_table::Cell;
 use debal_web::words;
 use serde_json::Value;
@@ -35,7 +35,7 @@ fn alias(value: &Value) -> Cell {
 pub(super) fn rebates(
     RebatesArgs { settle, clear, target }: RebatesArgs,
 ) -> Result<Shown, Failure> {
-    let answer = client::ask(&target, &Extension::Rebates { settle, clear })?;
+    let answer = client::ask(&target, &Op::Rebates { settle, clear })?;
     let mut shown = table(&["member", "owes you", "you owe", "disputed", "credit used", "state"]);
     for account in list(&answer, "accounts") {
         let net = account["net_msat"].as_i64().unwrap_or(0);

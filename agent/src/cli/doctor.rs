@@ -27,7 +27,6 @@ pub struct Args {
 pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     let sources = agent::sources(args.config, args.set);
     let config = AgentConfig::load(sources.clone()).map_err(|e| Failure::invalid(e.to_string()))?;
-    sources.swaps()?;
     let mut doctor = Doctor::new(&config, &LiquidityConfig::load(&sources)?).ok_or_else(|| {
         Failure::invalid(format!(
             "no Lightning node is configured; pass --config FILE, --set lightning.lnddir=DIR or \
@@ -40,7 +39,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     let runtime = runtime
         .map_err(|error| Failure::failed(format!("cannot start the async runtime: {error}")))?;
     let mut findings = runtime.block_on(doctor.examine(Probes::All));
-    findings.extend(sources.ignored_variables().iter().map(|variable| Finding {
+    findings.extend(sources.ignored_settings().iter().map(|variable| Finding {
         check: Check::Settings,
         severity: Severity::Warning,
         text: variable.problem(),

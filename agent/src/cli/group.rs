@@ -6,19 +6,15 @@ mod trust;
 
 use super::args::Target;
 use super::show::{number, sat, text};
-use super::{Failure, Shown, client, group_statement, group_status, show};
-use crate::api::{Extension, Op, Term, find_invitation};
-use crate::group::{DEFAULT_EPOCH_MS, DEFAULT_INVITATION_S, IN_NETWORK, Request, WHICH_GROUP};
+use super::{Failure, Shown, client, group_statement, group_status};
+use crate::api::{Op, Term, find_invitation};
+use crate::group::{DEFAULT_EPOCH_MS, DEFAULT_INVITATION_S, Request, WHICH_GROUP};
 use debal_text::wrapped;
 use selection::Selection;
 use serde_json::Value;
 use std::io::{IsTerminal as _, Write as _};
-use std::time::{Duration, Instant};
 
 const HOUR_S: u64 = 3_600;
-/// How long an agent may take to stop as a network's member and start again.
-const RESTART_DEADLINE: Duration = Duration::from_secs(60);
-const RESTART_POLL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -39,7 +35,7 @@ enum Action {
         #[arg(value_parser = clap::value_parser!(u64).range(debal_group::limits::EPOCH_MS))]
         epoch_ms: u64,
         #[command(flatten)]
-        entry: Entry,
+        target: Target,
     },
     /// Print an invitation that admits one node.
     Invite {
@@ -61,7 +57,7 @@ enum Action {
         #[arg(long, short)]
         yes: bool,
         #[command(flatten)]
-        entry: Entry,
+        target: Target,
     },
     /// Show the members, the leader, and what the cycles have moved and cost.
     Status(group_statement::Args),
@@ -101,15 +97,6 @@ enum Action {
 }
 
 #[derive(Debug, clap::Args)]
-struct Entry {
-    /// First leave the version 1 network that this agent is in; its history is kept.
-    #[arg(long)]
-    leave_network: bool,
-    #[command(flatten)]
-    target: Target,
-}
-
-#[derive(Debug, clap::Args)]
 struct Subject {
     /// The member's alias, or a prefix of its node key.
     member: String,
@@ -120,10 +107,10 @@ struct Subject {
 pub(super) fn run(Args { action, mut selection }: Args) -> Result<Shown, Failure> {
     let group = &mut selection;
     match action {
-        Action::Create { name, epoch_ms, entry } => {
-            let terms = check(&entry, group, None)?;
+        Action::Create { name, epoch_ms, target } => {
+            let terms = group.ask(&target, &Request::Check { invitation: None })?;
             let request = Request::Create { name, epoch_ms: Some(epoch_ms) };
-            let status = group.ask(&entry.target, &request)?;
+            let status = group.ask(&target, &request)?;
             let notice = notice(&terms);
             let text = match status["ring"].as_str() {
                 Some(ring) => format!(
@@ -139,7 +126,9 @@ pub(super) fn run(Args { action, mut selection }: Args) -> Result<Shown, Failure
             Ok(Shown::new(status, text))
         }
         Action::Invite { hours, address, target } => invite(&target, group, hours, address),
-        Action::Join { invitation, yes, entry } => join(&invitation.join(" "), yes, &entry, group),
+        Action::Join { invitation, yes, target } => {
+            join(&invitation.join(" "), yes, &target, group)
+        }
         Action::Status(args) => group_statement::run(&args, group),
         Action::Plan { target } => super::plan::epoch(&target, group),
         Action::Promote { member: None, target, .. } => promote_all(&target, group),
@@ -256,7 +245,7 @@ fn unsettled(cycles: &Value) -> Option<String> {
 }
 
 fn leave(target: &Target, group: &mut Selection, yes: bool) -> Result<Shown, Failure> {
-    let preview = match group.ask(target, &Extension::PreviewDeparture {}) {
+    let preview = match group.ask(target, &Op::PreviewDeparture {}) {
         Err(failure) if failure.kind == WHICH_GROUP => return Err(failure),
         // An older agent has no preview, and the departure reports any other failure.
         answer => answer.unwrap_or_default(),
@@ -268,7 +257,7 @@ fn leave(target: &Target, group: &mut Selection, yes: bool) -> Result<Shown, Fai
     }
 
     if !yes && std::io::stdin().is_terminal() {
-        client::ask(target, &Extension::Rebates { settle: true, clear: None })?;
+        client::ask(target, &Op::Rebates { settle: true, clear: None })?;
         if let Some(debts) = unsettled(&client::ask(target, &Op::Status)?["cycles"]) {
             print_stderr(&debts);
             if !confirm("Leave anyway?") {
@@ -298,16 +287,16 @@ pub(super) fn departure_notes(answer: &Value) -> String {
     text
 }
 
-fn join(pasted: &str, yes: bool, entry: &Entry, group: &mut Selection) -> Result<Shown, Failure> {
+fn join(pasted: &str, yes: bool, target: &Target, group: &mut Selection) -> Result<Shown, Failure> {
     let parsed = find_invitation(pasted).map_err(|error| Failure::invalid(error.message))?;
     let invitation = parsed.encode();
-    let terms = check(entry, group, Some(invitation.clone()))?;
+    let terms = group.ask(target, &Request::Check { invitation: Some(invitation.clone()) })?;
     let name = debal_text::visible(&parsed.charter.name);
     print_stderr(&format!("Invitation to group {name}\n\n{}\n", notice(&terms)));
     if !yes && !confirm("Join?") {
         return Err(Failure::failed("not joined; the invitation is still valid"));
     }
-    let status = super::join_progress::join(&entry.target, group, invitation)?;
+    let status = super::join_progress::join(target, group, invitation)?;
     let members = status["members"].as_array().map_or(0, Vec::len);
     let text = format!("Joined group {name} of {members} members; see `debal group status`.\n");
     Ok(Shown::new(status, text))
@@ -319,56 +308,4 @@ fn notice(terms: &Value) -> String {
         return "The running agent is too old to state the terms; see SECURITY.md.\n".to_owned();
     };
     notice.iter().map(|term| group_status::line(&term.label.to_lowercase(), &term.text)).collect()
-}
-
-/// Has the agent check its node and its permissions, after moving it out of a network if asked to.
-fn check(
-    entry: &Entry,
-    group: &mut Selection,
-    invitation: Option<String>,
-) -> Result<Value, Failure> {
-    let (request, target) = (Request::Check { invitation }, &entry.target);
-    match group.ask(target, &request) {
-        Err(failure) if failure.kind == IN_NETWORK && entry.leave_network => {}
-        answer => return answer,
-    }
-    leave_network(target)?;
-    let deadline = Instant::now() + RESTART_DEADLINE;
-    while client::ask(target, &Request::Status {}).is_err() && Instant::now() < deadline {
-        std::thread::sleep(RESTART_POLL);
-    }
-    group.ask(target, &request)
-}
-
-/// Stops the network's driver, which is safe only while nothing depends on it. The agent then
-/// goes on in the same process.
-fn leave_network(target: &Target) -> Result<(), Failure> {
-    let status = client::ask(target, &Op::Status)?;
-    if status["legs"].is_null() && status["mode"].is_null() {
-        return Err(Failure::invalid("groups require a Lightning node, and none is configured"));
-    }
-    client::ask(target, &Op::Drain { on: true })?;
-    let audit = client::ask(target, &Op::Audit)?;
-    // The status also lists legs that the node holds and the journal does not know.
-    let held = client::ask(target, &Op::Status)?;
-    let count = |list: &Value| list.as_array().map_or(0, Vec::len);
-    let legs = count(&audit["open_transfers"]).max(count(&held["legs"]));
-    let swaps = show::unfinished_swaps(&audit);
-    if legs + swaps > 0 {
-        client::ask(target, &Op::Drain { on: status["draining"] == true })?;
-        return Err(Failure::failed(format!(
-            "{legs} transfers and {swaps} swaps are open; `debal drain` waits for them to resolve"
-        )));
-    }
-    // A stalled network cannot take note of it.
-    let _ = client::ask(target, &Op::Leave);
-    let socket = client::socket_of(target)?;
-    let directory = socket.parent().unwrap_or(std::path::Path::new(""));
-    crate::store::DataDir::new(directory)
-        .mark_network_left()
-        .map_err(|error| Failure::failed(format!("{}: {error}", directory.display())))?;
-    print_stderr("Left the version 1 network.\n");
-    // An idle agent can close the socket before it responds. The caller waits for the restart.
-    let _ = client::ask(target, &Op::Stop);
-    Ok(())
 }

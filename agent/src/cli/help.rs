@@ -10,7 +10,7 @@ const MAIN: [&str; 12] = [
     "advise", "web-link",
 ];
 
-const GROUPS: [(&str, &[&str]); 8] = [
+const GROUPS: [(&str, &[&str]); 7] = [
     ("Main commands", &MAIN),
     ("Control the agent", &["top", "approvals", "pause", "resume", "drain", "stop"]),
     ("Rebalance and set fees", &["rebalance", "fees", "charge-lnd", "limits"]),
@@ -18,7 +18,6 @@ const GROUPS: [(&str, &[&str]); 8] = [
     ("History", &["forwards", "cycles", "payments", "events"]),
     ("Set up", &["doctor", "permissions", "import", "test-message", "completions", "manual"]),
     ("Research", &["plan", "learn"]),
-    ("Older networks", &["v1"]),
 ];
 
 /// The parser of the command line, with the grouped help.

@@ -1,7 +1,8 @@
 //! `debal init`: a new data directory, and with `--lnddir` the connection to that lnd.
 
-use super::{DATA_DIR, Failure, Shown};
+use super::{Failure, Shown};
 use crate::init;
+use crate::store::DEFAULT_DIRECTORY;
 use debal_access::lnd_conf::{self, LndConf};
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -9,7 +10,7 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// The new data directory.
-    #[arg(long, value_name = "DIR", default_value = DATA_DIR, env = "DEBAL_DATA_DIR")]
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_DIRECTORY, env = "DEBAL_DATA_DIR")]
     #[arg(value_parser = super::args::home_path())]
     data_dir: PathBuf,
     /// Write all keys to the configuration file, not only the common ones.
@@ -30,7 +31,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
         }
         text = with_node(&text, &lnd_settings(directory)?);
     }
-    let identity = init::create_with(&args.data_dir, None, &text);
+    let identity = init::create(&args.data_dir, None, &text);
     let identity = identity.map_err(|error| Failure::failed(error.to_string()))?;
     init::write_learned_fees(&args.data_dir).map_err(|error| Failure::failed(error.to_string()))?;
     let node = identity.node().to_string();
@@ -152,7 +153,7 @@ mod tests {
             assert!(init().is_ok());
             let file = Some(data_dir.join(init::CONFIG_NAME));
             let config = AgentConfig::load(Sources { file, ..Sources::default() }).unwrap();
-            let NodeAccess::Lnd(node) = config.lightning.unwrap().node else { panic!() };
+            let NodeAccess::Lnd(node) = config.node.unwrap() else { panic!() };
             assert_eq!(node.directory, Some(lnd));
             assert_eq!((&*node.network, node.grpc.as_deref()), ("signet", Some("localhost:7")));
         }

@@ -1,7 +1,7 @@
 //! Stopping an agent in order: no new work, what is open ends, and the command waits for it.
 
 use super::args::Target;
-use super::{Failure, Shown, client, show};
+use super::{Failure, Shown, client};
 use crate::api::{Op, PAUSED};
 use crate::store::DataDir;
 use serde_json::json;
@@ -12,17 +12,16 @@ use std::time::Duration;
 const STOP_MAX: Duration = Duration::from_secs(30);
 /// Pause between two looks.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
-/// Legs over Lightning may take hours: looking once a second is enough.
+/// An HTLC may be pending for hours, so a check every second is enough.
 const DRAIN_EVERY: Duration = Duration::from_secs(1);
 
 /// `debal stop`.
 pub fn stop(target: &Target) -> Result<Shown, Failure> {
     let directory = client::directory_of(target).ok().map(DataDir::new);
-    // An older agent tells of no legs.
-    let status = client::ask(target, &Op::Status).unwrap_or_default();
+    let was_running = client::runs(target).unwrap_or(false);
     let answer = match client::ask(target, &Op::Stop) {
         // An idle agent can exit before its response is written. The wait below decides.
-        Err(_) if !status.is_null() => json!({}),
+        Err(_) if was_running => json!({}),
         answer => answer?,
     };
     let mut waited = Duration::ZERO;
@@ -40,29 +39,22 @@ pub fn stop(target: &Target) -> Result<Shown, Failure> {
     }
     let mut text = "stopped\n".to_owned();
     text.extend(directory.as_ref().and_then(super::announced_limits::remaining_note));
-    let legs = show::legs(&json!({ "legs": status["legs"] })) + &show::open_swaps(&status);
-    if !legs.is_empty() {
-        text += &legs;
-        text += "If the agent stays offline longer, it can lose these funds. Next time, run `debal \
-                 drain` first.\n";
-    }
     Ok(Shown::new(answer, text))
 }
 
 /// `debal pause`.
 pub(super) fn pause(target: &Target, off: bool) -> Result<Shown, Failure> {
-    let answer = match client::ask(target, &Op::SetRebalancing { enabled: off }) {
+    match client::ask(target, &Op::SetRebalancing { enabled: off }) {
         Err(failure) if failure.kind == client::TIMED_OUT && !off => {
             return Err(store_pause(target, failure));
         }
         answer => answer?,
     };
-    // Agents of earlier releases and of version 1 networks keep a pause only in memory.
-    let end = if answer["stored"] == true { ", also after a restart" } else { " or a restart" };
+
     let text = if off {
         "rebalancing resumed\n".to_owned()
     } else {
-        format!("{PAUSED}\nThe pause lasts until `debal resume`{end}.\n")
+        format!("{PAUSED}\nThe pause lasts until `debal resume`, also after a restart.\n")
     };
     Ok(Shown::new(json!({ "rebalancing": off }), text))
 }
@@ -71,8 +63,7 @@ pub(super) fn pause(target: &Target, off: bool) -> Result<Shown, Failure> {
 fn store_pause(target: &Target, mut failure: Failure) -> Failure {
     let Ok(socket) = client::socket_of(target) else { return failure };
     let directory = DataDir::new(socket.with_file_name(""));
-    let is_version_1 = directory.network_file().exists() && !directory.has_left_network();
-    if !is_version_1 && directory.store_pause(true).is_ok() {
+    if directory.store_pause(true).is_ok() {
         failure.message += ". The pause is stored, and applies after a restart";
     }
     failure
@@ -92,8 +83,7 @@ pub fn drain(target: &Target, off: bool) -> Result<Shown, Failure> {
     let shown = std::io::stderr().is_terminal();
     loop {
         let audit = client::ask(target, &Op::Audit)?;
-        let open =
-            audit["open_transfers"].as_array().map_or(0, Vec::len) + show::unfinished_swaps(&audit);
+        let open = audit["open_transfers"].as_array().map_or(0, Vec::len);
         if open == 0 {
             let text = "drained: nothing is pending. Run `debal stop` to stop the agent, or `debal \
                         drain --off` to resume\n";
@@ -109,7 +99,7 @@ pub fn drain(target: &Target, off: bool) -> Result<Shown, Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::io::{BufRead as _, BufReader, Write as _};
+    use std::io::{BufRead as _, BufReader};
     use std::os::unix::net::UnixListener;
 
     #[test]
@@ -118,12 +108,11 @@ mod tests {
         let socket = directory.path().join(crate::api::SOCKET_NAME);
         let (listener, path) = (UnixListener::bind(&socket).unwrap(), socket.clone());
         let agent = std::thread::spawn(move || {
-            for mut stream in listener.incoming().map(Result::unwrap) {
-                let request = BufReader::new(&stream).lines().next().unwrap().unwrap();
-                if request.contains("stop") {
+            for stream in listener.incoming().map(Result::unwrap) {
+                // The command first connects without a request, to see whether an agent runs.
+                if BufReader::new(&stream).lines().next().is_some() {
                     return std::fs::remove_file(path).unwrap();
                 }
-                stream.write_all(b"{\"id\":1,\"ok\":{}}\n").unwrap();
             }
         });
         let target = Target { socket: Some(socket), data_dir: None, config: None };

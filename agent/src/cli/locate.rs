@@ -2,10 +2,10 @@
 //!
 //! The order is the table in `docs/spec/precedence.md`.
 
-use super::DATA_DIR;
 use super::args::{Target, data_dir_from_environment};
 use crate::config::volume::data_dir_in;
 use crate::config::{AgentConfig, NodeAccess, Sources, table};
+use crate::store::DEFAULT_DIRECTORY;
 use crate::store::{CONFIG_NAME, DataDir, SOCKET_NAME};
 use std::path::{Path, PathBuf};
 
@@ -16,18 +16,17 @@ const SYSTEM_DIR_VARIABLE: &str = "DEBAL_SYSTEM_DIR";
 /// The directory of the tutorial.
 const HOME_DIR: &str = "~/debal";
 /// With one of these keys, `debal agent` needs no file.
-const NODE_KEYS: [&str; 7] = [
+const NODE_KEYS: [&str; 6] = [
     "lightning.lnddir",
     "lightning.grpc",
     "lightning.rest",
     "lightning.cln_rpc",
     "lightning.lightning_dir",
     "lightning.ldk",
-    "genesis",
 ];
 
 fn nearby() -> [PathBuf; 2] {
-    ["", DATA_DIR].map(PathBuf::from)
+    ["", DEFAULT_DIRECTORY].map(PathBuf::from)
 }
 
 fn system_dir() -> PathBuf {
@@ -76,7 +75,7 @@ pub(super) fn config() -> Option<PathBuf> {
     })
 }
 
-/// Whether `DEBAL_*` variables name an agent's node or network.
+/// Whether `DEBAL_*` variables name an agent's node.
 pub(super) fn variables_describe_agent() -> bool {
     let mut knobs = NODE_KEYS.into_iter().filter_map(table::find);
     knobs.any(|knob| std::env::var_os(knob.variable()).is_some_and(|value| !value.is_empty()))
@@ -94,7 +93,7 @@ pub(super) fn node_in(file: &Path) -> Option<NodeAccess> {
 
 fn node_with(file: &Path, environment: Vec<(String, String)>) -> Option<NodeAccess> {
     let sources = Sources { file: Some(file.to_owned()), environment, flags: Vec::new() };
-    Some(AgentConfig::load(sources).ok()?.lightning?.node)
+    AgentConfig::load(sources).ok()?.node
 }
 
 fn first_data_dir(directories: [PathBuf; 2]) -> Option<PathBuf> {

@@ -52,17 +52,14 @@ pub(crate) mod why;
 
 use crate::api::Op;
 use crate::config::table;
-use crate::v1;
 use args::{Command, Target};
-use clap::{FromArgMatches, Parser, Subcommand};
+use clap::{FromArgMatches, Parser};
 use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::io::{Read, Write};
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
-
-pub(crate) use crate::store::DEFAULT_DIRECTORY as DATA_DIR;
 
 /// A certificate file is smaller; a larger file is refused after this much.
 const CERTIFICATE_MAX_BYTES: u64 = debal_group::certificate::FILE_MAX_BYTES as u64;
@@ -74,18 +71,10 @@ const CERTIFICATE_MAX_BYTES: u64 = debal_group::certificate::FILE_MAX_BYTES as u
 struct Cli {
     /// The subcommand.
     #[command(subcommand)]
-    command: AnyCommand,
+    command: Command,
     /// Print JSON instead of text.
     #[arg(long, global = true)]
     json: bool,
-}
-
-#[derive(Debug, Subcommand)]
-enum AnyCommand {
-    #[command(flatten)]
-    Current(Command),
-    #[command(flatten)]
-    Version1(v1::cli::Command),
 }
 
 /// Why a command did not do it.
@@ -150,9 +139,7 @@ pub fn run(args: impl Iterator<Item = OsString>) -> ExitCode {
     let args: Vec<OsString> = args.collect();
     if let Some(words) = rebalance_words(&args) {
         let json = words.iter().any(|word| word == "--json");
-        if let Some(result) = rebalance::run(&words) {
-            return result.unwrap_or_else(|failure| failure.report(json));
-        }
+        return rebalance::run(&words).unwrap_or_else(|failure| failure.report(json));
     }
     let matches = help::command().try_get_matches_from(args);
     let cli = match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
@@ -164,12 +151,9 @@ pub fn run(args: impl Iterator<Item = OsString>) -> ExitCode {
         }
     };
     let json = cli.json;
-    let result = match cli.command {
-        AnyCommand::Version1(command) => v1::cli::run(command),
-        AnyCommand::Current(command) => match handed_on(&command, json) {
-            Some(code) => return code,
-            None => dispatch(command),
-        },
+    let result = match handed_on(&cli.command, json) {
+        Some(code) => return code,
+        None => dispatch(cli.command),
     };
     match result {
         Ok(shown) => {
@@ -240,16 +224,8 @@ fn dispatch(command: Command) -> Result<Shown, Failure> {
         }
         Command::Why { channel, verbose, target } => {
             let answer = client::ask(&target, &Op::Why { channel })?;
-            let text = match answer.get("next") {
-                Some(_) => why::text(&typed(&answer)?, verbose),
-                None => v1::cli::why::why(&answer),
-            };
+            let text = why::text(&typed(&answer)?, verbose);
             Ok(Shown::new(answer, text))
-        }
-        Command::Rebalance { from, to, amount, max_fee_ppm, min_success, target } => {
-            let (amount_msat, min_success_ppm) = (msat(amount), min_success.map(percent));
-            let op = Op::Rebalance { from, to, amount_msat, max_fee_ppm, min_success_ppm };
-            paid(&target, &op, amount_msat)
         }
         other => look(other),
     }
@@ -262,35 +238,17 @@ fn typed<T: serde::de::DeserializeOwned>(answer: &Value) -> Result<T, Failure> {
 }
 
 fn show_status(target: &Target, verbose: bool) -> Result<Shown, Failure> {
-    let mut answer = client::ask(target, &Op::Status)?;
-    // Only the agent of a version 1 network has an epoch of its own.
-    let text = if answer.get("epoch").is_some() {
-        show::status(&answer)
-    } else {
-        if debal_web::lacks_todo(&answer) {
-            debal_web::add_todo(&mut answer, &client::ask(target, &Op::Approvals)?);
-        }
-        status::text(&typed(&answer)?, verbose)
-    };
+    let answer = client::ask(target, &Op::Status)?;
+    let text = status::text(&typed(&answer)?, verbose);
     Ok(Shown::new(answer, text))
 }
 
 fn run_agent(args: agent::Args) -> Result<Shown, Failure> {
     let launch = agent::Launch::load(args)?;
-    let swaps = v1::cli::swap_policy(&launch)?;
     if launch.check_only {
-        return if launch.config.is_version_1() { v1::cli::check(&launch) } else { launch.check() };
+        return launch.check();
     }
-    launch.run(async || {
-        if launch.config.is_version_1() {
-            v1::cli::run_agent(&launch, swaps).await?;
-            // It goes on in this process if it was stopped to move to a group.
-            if launch.config.is_version_1() {
-                return Ok(());
-            }
-        }
-        launch.run_daemon().await
-    })
+    launch.run(async || launch.run_daemon().await)
 }
 
 /// Commands about the others, the past, and what people look at.
@@ -305,17 +263,12 @@ fn look(command: Command) -> Result<Shown, Failure> {
             let privacy = client::ask(&target, &Op::Privacy)?;
             let text = match privacy["groups"].as_array() {
                 Some(groups) => groups.iter().map(cycles::privacy).collect::<Vec<_>>().join("\n"),
-                None if privacy.get("group").is_some() => cycles::privacy(&privacy),
-                None => show::privacy(&privacy),
+                None => cycles::privacy(&privacy),
             };
             Ok(Shown::new(privacy, text + &cycles::learned_rates() + &announced_limits::privacy()))
         }
         Command::Certificate { epoch, selection, target } => {
-            let answer = if selection.is_named() {
-                selection.send(&target, &crate::api::Extension::GroupCertificate { epoch })?
-            } else {
-                client::ask(&target, &Op::Certificate { epoch })?
-            };
+            let answer = selection.send(&target, &Op::Certificate { epoch })?;
             let text = answer["file"].as_str().unwrap_or_default().to_owned();
             Ok(Shown::new(answer, text))
         }
@@ -343,23 +296,6 @@ fn look(command: Command) -> Result<Shown, Failure> {
     }
 }
 
-/// Amounts are typed in sat and were bounded when they were parsed.
-pub(crate) const fn msat(sat: u64) -> u64 {
-    sat.saturating_mul(1_000)
-}
-
-/// Whole percent as millionths.
-pub(crate) const fn percent(percent: u32) -> u32 {
-    percent.saturating_mul(10_000)
-}
-
-pub(crate) fn paid(target: &Target, op: &Op, amount_msat: u64) -> Result<Shown, Failure> {
-    let paid = client::ask(target, op)?;
-    let code = if paid["outcome"] == "succeeded" { 0 } else { 1 };
-    let text = show::paid(&paid, amount_msat);
-    Ok(Shown { json: paid, text, code })
-}
-
 fn verify(file: &Path) -> Result<Shown, Failure> {
     let read = |file: &Path| {
         let mut bytes = Vec::new();
@@ -377,7 +313,11 @@ fn verify(file: &Path) -> Result<Shown, Failure> {
         let members = directory.map(|path| crate::group::stored_members(&path));
         return Ok(group_status::certificate(verified, &members.unwrap_or_default()));
     }
-    v1::cli::verify(&bytes).map_err(|error| Failure::invalid(named(&error)))
+    if bytes.starts_with(crate::migration::CERTIFICATE_HEADER) {
+        let text = "this is a certificate of protocol version 1; verify it with release 0.1.9";
+        return Err(Failure::invalid(named(&text)));
+    }
+    Err(Failure::invalid(named(&"not a certificate of a group")))
 }
 
 #[cfg(test)]
@@ -390,8 +330,7 @@ mod tests {
 
     #[test]
     fn every_command_is_listed_once_within_80_columns() {
-        let version_1 = v1::cli::run(v1::cli::Command::V1).unwrap().text;
-        let help = help::command().render_help().to_string() + &version_1;
+        let help = help::command().render_help().to_string();
         for entry in help::command().get_subcommands() {
             let row = format!("\n  {} ", entry.get_name());
             assert_eq!(help.matches(&row).count(), 1, "{row}");
@@ -409,7 +348,6 @@ mod tests {
         std::fs::write(path("empty"), "").unwrap();
         assert_eq!(code(&["verify", &path("empty")]), ExitCode::from(3));
         assert_eq!(code(&["status", "--data-dir", &path("none")]), ExitCode::from(1));
-        assert_eq!(code(&["pay", "{}"]), ExitCode::from(3));
         assert_eq!(code(&["init", "--data-dir", &path("new")]), ExitCode::from(0));
         assert_eq!(code(&["init", "--data-dir", &path("new")]), ExitCode::from(1));
     }

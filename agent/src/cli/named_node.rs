@@ -8,7 +8,7 @@ use crate::store::DataDir;
 use debal_access::Access;
 use debal_access::selection::{Inputs, Precedence, select};
 use debal_lnd::choice::choose;
-use debal_lnd::{Address, Place, Prefer, Transport};
+use debal_lnd::{Address, LndConfig, Prefer, Transport};
 use std::path::PathBuf;
 
 /// The node of the `LND_*` variables, compared with that of the installed agent.
@@ -79,7 +79,7 @@ impl VariableNode {
 }
 
 /// Whether `access` has only the directory and addresses that `configured` has too.
-fn repeats(access: &Access, configured: &Place) -> bool {
+fn repeats(access: &Access, configured: &LndConfig) -> bool {
     let named = access.lnd();
     let matches = |named: &Option<String>, configured: &Option<String>, transport| {
         named.as_deref().is_none_or(|named| {
@@ -100,18 +100,23 @@ fn is_same_address(one: &str, other: &str, transport: Transport) -> bool {
 
 /// Completes a bare address with the agent's credentials. Its certificate is pinned without the
 /// CAs of its chain, so no other node receives its macaroon.
-fn with_credentials(named: &Place, configured: Option<&Place>) -> Place {
+fn with_credentials(named: &LndConfig, configured: Option<&LndConfig>) -> LndConfig {
     let is_bare = named.directory.is_none() && named.certificate.is_none();
     match configured {
         Some(own) if is_bare && !own.public_certificate && named.config(Prefer::Grpc).is_err() => {
             let certificate = own.first_certificate().map(PathBuf::from);
-            Place { grpc: named.grpc.clone(), rest: named.rest.clone(), certificate, ..own.clone() }
+            LndConfig {
+                grpc: named.grpc.clone(),
+                rest: named.rest.clone(),
+                certificate,
+                ..own.clone()
+            }
         }
         _ => named.clone(),
     }
 }
 
-async fn node_key(place: Place) -> Result<String, String> {
+async fn node_key(place: LndConfig) -> Result<String, String> {
     let records = NodeClient::new(NodeAccess::Lnd(place)).records();
     let identity = records.map_err(|error| error.to_string())?.identity().await;
     identity.map(|identity| identity.key).map_err(|error| error.to_string())

@@ -19,7 +19,7 @@ use debal_access::selection::{Inputs, Precedence, Source, select};
 use debal_fees_history::FeeHistory;
 use debal_lnd::Prefer;
 use debal_lnd::choice::choose;
-use debal_rebalance::run::usual_state;
+use debal_rebalance::search::run::usual_state;
 use debal_store::history::MoveKind;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
@@ -145,12 +145,7 @@ impl<'a> Location<'a> {
             return Ok(NodeClient::new(access));
         };
         let config = AgentConfig::load(self.config_sources())?;
-        // The swaps of version 1 have their on-chain fees in the agent's own records.
-        let is_in_network = directory.network_file().exists() && !directory.has_left_network();
-        if is_in_network || config.lightning.is_some() && config.is_version_1() {
-            return Err(RecordError::Unsupported);
-        }
-        let configured = config.lightning.map(|lightning| lightning.node);
+        let configured = config.node;
         let unnamed = || match directory.fee_history_owner() {
             Some(_) => RecordError::Unnamed,
             None => RecordError::Unsupported,

@@ -10,12 +10,12 @@ use super::{Failure, client};
 use crate::api::Op;
 use crate::config::{AgentConfig, Sources};
 use crate::init::CONFIG_NAME;
-use crate::keys::LightningKey;
 use crate::store::reader::{HistoryReader, ReadError, Selection};
 use crate::store::{DataDir, manual};
-use debal_rebalance::map::Key;
-use debal_rebalance::names::{Named, Names};
-use debal_rebalance::run::usual_state;
+use debal_node::LightningKey;
+use debal_rebalance::search::graph::Key;
+use debal_rebalance::search::names::{Named, Names};
+use debal_rebalance::search::run::usual_state;
 use debal_store::history::{Direction, HistoryRow, MoveKind, MoveRow, PaymentRow};
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
@@ -30,7 +30,7 @@ fn beside_node(directory: &Path) -> bool {
     let environment = std::env::vars().collect();
     let file = Some(directory.join(CONFIG_NAME));
     let loaded = AgentConfig::load(Sources { file, environment, flags: Vec::new() });
-    loaded.is_ok_and(|config| config.lightning.is_some())
+    loaded.is_ok_and(|config| config.node.is_some())
 }
 
 fn typed(target: &Target, state_dir: Option<&Path>) -> Vec<MoveRow> {
@@ -179,7 +179,7 @@ fn payment(row: MoveRow) -> Option<PaymentRow> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_rebalance::moves;
+    use debal_rebalance::engine::moves;
 
     fn since(data: &Path, state: Option<&Path>) -> Since {
         let target = Target { data_dir: Some(data.to_owned()), ..Target::default() };

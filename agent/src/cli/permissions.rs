@@ -3,9 +3,7 @@
 use super::{Failure, Shown, agent};
 use crate::config::{AgentConfig, BAKED_NAME, Baking, LiquidityConfig, NodeAccess, SettingsFile};
 use crate::node::Requirements;
-use crate::node::permission::{
-    GROUP_TASKS, NoTask, Task, bake_macaroon, create_rune, with_group, with_swaps,
-};
+use crate::node::permission::{GROUP_TASKS, NoTask, Task, bake_macaroon, create_rune, with_group};
 use debal_lnd::bakery::ROOT_KEY_ID;
 use debal_lnd::records::{LIST_INVOICES, PENDING_CHANNELS};
 use serde_json::json;
@@ -14,22 +12,19 @@ use std::path::PathBuf;
 #[derive(Debug, Default, clap::Args)]
 pub struct Args {
     /// Tasks to allow, combined into one credential: observe, fees, settle or rebalance (moves
-    /// funds), group (all that a member needs; can pay invoices), join (version 1 networks)
+    /// funds), group (all that a member needs; can pay invoices), join (membership without payments)
     /// [default: what the configuration needs].
     #[arg(value_name = "TASK", value_parser = parse_task)]
     tasks: Vec<Tasks>,
     /// Also allow what a group's member needs, before creating or joining a group.
     #[arg(long)]
     group: bool,
-    /// Also allow swaps, which gives access to the on-chain wallet.
-    #[arg(long)]
-    swaps: bool,
     /// Also allow `debal profit` and `debal advise` to read the node's payments and invoices.
     #[arg(long)]
     profit: bool,
     /// Bake the configuration's macaroon from lnd's admin macaroon, store it, and use it. It can
     /// read the books, and cannot write on chain.
-    #[arg(long, conflicts_with_all = ["tasks", "swaps"])]
+    #[arg(long, conflicts_with_all = ["tasks"])]
     bake: bool,
     /// The macaroon to bake from [default: admin.macaroon in lnd's directory].
     #[arg(long, value_name = "FILE", requires = "bake", value_parser = super::args::home_path())]
@@ -59,11 +54,11 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     if !args.tasks.is_empty() {
         let group = args.group || args.tasks.iter().any(|word| word.0 == GROUP_TASKS);
         let tasks: Vec<Task> = args.tasks.into_iter().flat_map(|word| word.0).collect();
-        return Ok(commands(&tasks, group, args.swaps, args.profit));
+        return Ok(commands(&tasks, group, args.profit));
     }
     let sources = agent::sources(args.config, Vec::new());
     if sources.file.is_none() && args.profit && !args.group {
-        return Ok(commands(&[Task::Observe], false, args.swaps, true));
+        return Ok(commands(&[Task::Observe], false, true));
     }
     if sources.file.is_none() {
         return Err(Failure::usage(
@@ -73,9 +68,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     let config = AgentConfig::load(sources.clone())?;
     let mut needs = Requirements::of(&config, &LiquidityConfig::load(&sources)?);
     needs.in_group |= args.group;
-    needs.swaps |= args.swaps;
-    let mut shown =
-        commands(&needs.advised_tasks(), needs.joins_cycles(), needs.swaps, args.profit);
+    let mut shown = commands(&needs.tasks(), needs.joins_cycles(), args.profit);
     shown.text.insert_str(0, &format!("The configuration needs: {}\n\n", needs.arguments()));
     Ok(shown)
 }
@@ -95,10 +88,6 @@ fn bake(args: Args) -> Result<Shown, Failure> {
         return Err(Failure::invalid("only lnd needs a macaroon"));
     };
     let mut needs = Requirements::of(&config, &liquidity);
-    if needs.swaps {
-        let text = "swaps write on chain; bake their macaroon as `debal permissions` prints it";
-        return Err(Failure::invalid(text));
-    }
     needs.in_group |= args.group;
     if liquidity.has_web_admin() {
         needs = needs.with_dashboard();
@@ -124,12 +113,9 @@ fn bake(args: Args) -> Result<Shown, Failure> {
     Ok(Shown::new(json!({ "macaroon": baking.file, "methods": methods }), text))
 }
 
-fn commands(tasks: &[Task], group: bool, swaps: bool, profit: bool) -> Shown {
-    let (mut lnd, mut cln) = match (group, swaps) {
-        (true, _) => with_group(tasks, swaps),
-        (false, true) => with_swaps(tasks),
-        (false, false) => (bake_macaroon(tasks), create_rune(tasks)),
-    };
+fn commands(tasks: &[Task], group: bool, profit: bool) -> Shown {
+    let (mut lnd, mut cln) =
+        if group { with_group(tasks) } else { (bake_macaroon(tasks), create_rune(tasks)) };
     // The agent keeps the books, and protects the liquidity that own payments need.
     let reads_books = profit || group || tasks.contains(&Task::Observe);
     let of_books = debal_lnd::circular::allow_list().chain([LIST_INVOICES, PENDING_CHANNELS]);

@@ -7,7 +7,7 @@ use super::group::selection::Selection;
 use super::routes::{EVENT_KIND, describe, outcome, percent, sender};
 use super::show::{number, right, sat, table, text, thousands};
 use super::{Failure, Shown, client, paid};
-use crate::api::Extension;
+use crate::api::Op;
 use crate::clock;
 use crate::store::reader::signed;
 use comfy_table::Cell;
@@ -42,7 +42,7 @@ pub(super) fn cycle(id: &str, asked: &Rows) -> Result<Shown, Failure> {
     let is_wanted = |row: &EventRow| row.kind == EVENT_KIND && is_named(&row.detail);
     let stored = paid::history_rows(&paid::records(&asked.since)?, asked, is_wanted)?;
     let mut found: Vec<Value> = stored.into_iter().map(|row| row.detail).collect();
-    if let Ok(recent) = client::ask(&asked.since.target, &Extension::GroupCycles { last: None }) {
+    if let Ok(recent) = client::ask(&asked.since.target, &Op::GroupCycles { last: None }) {
         found.extend(list(&recent, "cycles").iter().filter(|cycle| is_named(cycle)).cloned());
     }
     let Some(newest) = found.pop() else {
@@ -162,7 +162,7 @@ fn party_table(hops: &[Value]) -> String {
 
 /// `debal group plan`.
 pub(super) fn epoch(target: &Target, group: &Selection) -> Result<Shown, Failure> {
-    let plan = group.send(target, &Extension::GroupPlan {})?;
+    let plan = group.send(target, &Op::GroupPlan {})?;
     let remaining = span(number(&plan, "remaining_s"));
     let mut out = plan["label"].as_str().map(|label| labelled("group", label)).unwrap_or_default();
     out += &labelled("epoch", &format!("{}, ends in {remaining}", number(&plan, "epoch")));

@@ -1,12 +1,12 @@
 //! `debal rebalance`: one command line, on a node that is named or on the running agent's.
 //!
-//! Both cases run `debal_rebalance::cli`. Only an agent on the embedded ledger pays by itself.
+//! Both cases run `debal_rebalance::cli`.
 
 use super::args::Target;
 use super::named_node::VariableNode;
 use super::node_books::block_on;
 use super::{Failure, agent_node, client};
-use crate::api::Extension;
+use crate::api::Op;
 use crate::config::{LiquidityConfig, Sources};
 use crate::init::CONFIG_NAME;
 use crate::liquidity::manual::Grant;
@@ -23,10 +23,6 @@ use std::process::ExitCode;
 
 /// The command with all its options, for help and the manual.
 pub(super) fn command() -> Command {
-    let ledger = clap::Arg::new("min-success")
-        .long("min-success")
-        .value_name("PERCENT")
-        .help("Embedded ledger only: use routes with at least this probability of success");
     let command = debal_rebalance::cli::command().mut_arg("max_ppm", |arg| {
         let help = "Maximum fee rate. Required without an agent; with one, caps.fee_max_ppm is the \
                     default";
@@ -34,10 +30,10 @@ pub(super) fn command() -> Command {
     });
     let about = command.get_about().cloned().unwrap_or_default();
     let command = command.next_help_heading("With an agent (its node, settings and budget)");
-    Target::augment_args(command).arg(ledger).about(about)
+    Target::augment_args(command).about(about)
 }
 
-/// The options on a Lightning node, without those of the embedded ledger.
+/// The options with `--max-ppm` required, as it is without an agent.
 fn lightning_command() -> Command {
     Target::augment_args(debal_rebalance::cli::command())
 }
@@ -48,25 +44,22 @@ fn parse<T: clap::FromArgMatches>(definition: Command, words: &[String]) -> Resu
     Parsed::new(definition, words, &mut std::io::stdout(), &mut debal_text::stderr())
 }
 
-/// Runs the arguments after `rebalance`; `None` if the agent has no Lightning node to run them on.
-pub(super) fn run(words: &[String]) -> Option<Result<ExitCode, Failure>> {
+/// Runs the arguments after `rebalance`.
+pub(super) fn run(words: &[String]) -> Result<ExitCode, Failure> {
     if words.iter().any(|word| word == "-h" || word == "--help") {
         // A closed pipe is not an error.
         let _ = command().print_help();
-        return Some(Ok(ExitCode::SUCCESS));
+        return Ok(ExitCode::SUCCESS);
     }
 
     // The node decides which options are required or valid, so this pass admits those of any.
     let lenient = command().mut_arg("amount", |arg| arg.value_parser(debal_text::amount::sat));
     let Parsed::<Target> { args: named, matches } = match parse(lenient, words) {
         Ok(parsed) => parsed,
-        Err(code) => return Some(Ok(code.into())),
+        Err(code) => return Ok(code.into()),
     };
 
-    match run_on_node(words, named, options::given(&matches)) {
-        Err(failure) if matches!(failure.kind.as_str(), "unsupported" | "bad_request") => None,
-        result => Some(result.map(ExitCode::from)),
-    }
+    run_on_node(words, named, options::given(&matches)).map(ExitCode::from)
 }
 
 fn run_on_node(
@@ -122,7 +115,7 @@ fn pay(line: &CommandLine, selection: &Selection, settings: &Settings) -> u8 {
 }
 
 fn request_grant(target: &Target, max_fee_msat: u64, dry_run: bool) -> Result<Grant, Failure> {
-    let grant = client::ask(target, &Extension::BeginRebalance { max_fee_msat, dry_run })?;
+    let grant = client::ask(target, &Op::BeginRebalance { max_fee_msat, dry_run })?;
     serde_json::from_value(grant).map_err(|error| Failure::failed(error.to_string()))
 }
 
@@ -171,7 +164,7 @@ fn through_agent(target: &Target, inputs: &Inputs, words: &[String]) -> Result<u
     }
     if let Some(reservation) = grant.reservation {
         // If this fails, the agent frees the reservation when it finds the journal unlocked.
-        let _ = client::ask(target, &Extension::FinishRebalance { reservation });
+        let _ = client::ask(target, &Op::FinishRebalance { reservation });
     }
     Ok(code)
 }

@@ -130,11 +130,6 @@ impl Host {
     fn at(path: PathBuf) -> Result<Self, Failure> {
         let sources = agent::sources(Some(path.clone()), Vec::new());
         let config = AgentConfig::load(sources.clone())?;
-        if config.is_version_1() {
-            return Err(Failure::invalid(
-                "this agent is in a version 1 network, and cannot be in a group",
-            ));
-        }
         DataDir::new(&config.data_dir).check_config(&sources)?;
 
         let target = Target { data_dir: Some(config.data_dir.clone()), ..Target::default() };

@@ -181,13 +181,9 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
 
     let config = AgentConfig::load(sources.clone())?;
     let liquidity = LiquidityConfig::load(&sources)?;
-    let is_version_1 = config.is_version_1();
-    let needs_restart = |key: &&String| match table::find(key) {
-        Some(_) => table::needs_restart(key, is_version_1),
-        None => is_version_1 && key.starts_with("tell."),
-    };
+    let needs_restart = |key: &&String| table::find(key).is_some() && table::needs_restart(key);
     let target = Target { data_dir: Some(config.data_dir.clone()), ..Target::default() };
-    let obstacle = if is_version_1 { None } else { older_agent::obstacle(&target) };
+    let obstacle = older_agent::obstacle(&target);
     let is_refused = obstacle == Some(older_agent::Obstacle::RefusesFile);
     let restart: Vec<&String> =
         changes.keys().filter(|key| is_refused || needs_restart(key)).collect();
@@ -200,8 +196,8 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     if changes.contains_key(GOAL) && liquidity.goal == Goal::Balance {
         notes.extend(super::goal::notes(&config, &liquidity));
     }
-    if let Some(lightning) = &config.lightning {
-        let node = NodeClient::new(lightning.node.clone());
+    if let Some(access) = &config.node {
+        let node = NodeClient::new(access.clone());
         let missing = MissingPermissions::of(&node, &Requirements::of(&config, &liquidity));
         let text = "lnd's macaroon does not allow this yet; run `debal permissions --bake`";
         notes.extend(missing.warnings().next().map(|_| text.to_owned()));

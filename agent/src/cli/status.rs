@@ -1,9 +1,10 @@
 //! `debal status` for people: the node, its to-do list and its channels, in 80 columns.
 
 use super::report::{Entry, table};
-use super::show::{fee, indented, percent, sat, thousands};
+use super::show::{indented, percent, sat, thousands};
 use crate::books::commands::folded;
 use debal_liquidity::Mode;
+use debal_liquidity::fee_text;
 use debal_liquidity::status::todo::Priority;
 use debal_liquidity::status::{ChannelStatus, PaybackStatus, Status};
 use debal_web::words::{failures, group_lines, line, plain, ring};
@@ -79,7 +80,7 @@ fn capacity_lines(status: &Status, verbose: bool) -> String {
 
 pub(super) fn cost_lines(status: &Status) -> String {
     let spent = |spent_msat, budget_msat| {
-        format!("{} of {}", fee(spent_msat).trim_end_matches(" sat"), fee(budget_msat))
+        format!("{} of {}", fee_text(spent_msat).trim_end_matches(" sat"), fee_text(budget_msat))
     };
     let hour = spent(status.fees_hour_msat, status.budget_hour_msat);
     let day = spent(status.fees_day_msat, status.budget_day_msat);
@@ -114,11 +115,11 @@ pub(super) fn payback(account: &PaybackStatus) -> Option<String> {
         return None;
     }
     let limit = if account.in_force {
-        format!("the limit is {}", fee(account.limit_msat))
+        format!("the limit is {}", fee_text(account.limit_msat))
     } else {
         format!("no limit (rebalancing.payback = \"{}\")", account.scope)
     };
-    let unrecovered = fee(account.unrecovered_msat);
+    let unrecovered = fee_text(account.unrecovered_msat);
     let unsold = sat(account.unsold_msat);
     Some(format!("{unrecovered} not yet recovered, {unsold} sat unsold; {limit}"))
 }

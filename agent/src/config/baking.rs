@@ -2,7 +2,7 @@
 
 use super::reader::Reader;
 use debal_access::lnd_conf::find_macaroon;
-use debal_lnd::{Place, Prefer};
+use debal_lnd::{LndConfig, Prefer};
 use std::path::PathBuf;
 
 /// The name of a baked macaroon's file.
@@ -12,13 +12,13 @@ pub(crate) const BAKED_NAME: &str = "debal.macaroon";
 #[derive(Clone, Debug)]
 pub(crate) struct Baking {
     /// The node, with the macaroon that the operator has named, if any.
-    pub(crate) place: Place,
+    pub(crate) place: LndConfig,
     pub(crate) file: PathBuf,
 }
 
 impl Baking {
     /// `None` also if the operator's macaroon is a restricted one, which is then used as it is.
-    pub(super) fn read(read: &Reader, place: &Place) -> Option<Self> {
+    pub(super) fn read(read: &Reader, place: &LndConfig) -> Option<Self> {
         let file = super::volume::data_dir_in(read.path("data_dir")).join(BAKED_NAME);
         let baking = read.switch("lightning.bake").then(|| Self { place: place.clone(), file })?;
         (!baking.is_restricted()).then_some(baking)
@@ -37,8 +37,8 @@ impl Baking {
     }
 
     /// The usual search in lnd's directory would find an earlier baked macaroon first.
-    pub(crate) fn admin_place(&self) -> Place {
+    pub(crate) fn admin_place(&self) -> LndConfig {
         let macaroon = self.place.macaroon.clone().or_else(|| find_macaroon(&self.place, "admin"));
-        Place { macaroon, ..self.place.clone() }
+        LndConfig { macaroon, ..self.place.clone() }
     }
 }

@@ -10,9 +10,9 @@ use super::raw::{self, ConfigError, Place, Value, Values};
 use super::reader::Reader;
 use super::{AgentConfig, Sources};
 use super::{LiquidityConfig, RingName, SavedRing, rings, table, telling, value};
-use crate::keys::LightningKey;
 use debal_liquidity::Mode;
 use debal_liquidity::capacity::Role;
+use debal_node::LightningKey;
 use debal_types::ChannelId;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -236,7 +236,10 @@ impl SettingsFile {
         }
         let mut services = Vec::new();
         for (key, value) in changes {
-            let (address, knob) = self.locate(path, &text, key)?;
+            let (address, knob) = match value {
+                None if super::retired::is_retired(key) => (Address::of(key), None),
+                _ => self.locate(path, &text, key)?,
+            };
             let value = value.as_deref().map(|text| parse(key, knob, text)).transpose()?;
             let edited = lines::edited(&text, &address, value.as_deref());
             text = edited.ok_or_else(|| EditError::Layout(path.to_owned()))?;
@@ -383,16 +386,12 @@ fn literal(value: &Value) -> String {
     // A JSON string is a TOML string too.
     let quoted = |text: &str| serde_json::Value::from(text).to_string();
     let list = |items: Vec<String>| format!("[{}]", items.join(", "));
-    let peer = |peer: &raw::Peer| {
-        format!("{{ node = \"{}\", address = {} }}", peer.node, quoted(&peer.address))
-    };
     match value {
         Value::Switch(on) => on.to_string(),
         Value::Whole(number) => number.to_string(),
         Value::Share(ppm) => table::share_text(*ppm),
         Value::Text(text) => quoted(text),
         Value::List(texts) => list(texts.iter().map(|text| quoted(text)).collect()),
-        Value::Peers(peers) => list(peers.iter().map(peer).collect()),
     }
 }
 

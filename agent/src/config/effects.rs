@@ -3,8 +3,8 @@
 use super::models::{BALANCE_MODEL, DEMAND_MODEL};
 use super::raw::Value;
 use super::reader::Reader;
-use super::table::{self, KNOBS};
-use super::{AgentConfig, ConfigError, Sources, channels, read_members, rings};
+use super::table::KNOBS;
+use super::{ConfigError, Sources, channels, read_members, rings};
 use debal_liquidity::{Goal, GoalScope, thousands};
 
 pub(crate) const MODE: &str = "rebalancing.mode";
@@ -34,17 +34,10 @@ impl std::fmt::Display for Ineffective {
 impl Sources {
     pub(crate) fn ineffective(&self) -> Result<Vec<Ineffective>, ConfigError> {
         let read = Reader::of(self)?;
-        let is_version_1 =
-            AgentConfig::load(self.clone()).is_ok_and(|config| config.is_version_1());
         let mut found = Vec::new();
         for knob in KNOBS {
-            // Discovery also runs outside a network.
-            let is_unread = table::is_version_1(knob) && knob.key != "lightning.find_peers";
-            let reason = if is_unread && !is_version_1 {
-                Some("has no effect outside a version 1 network".to_owned())
-            } else {
-                overriding_limit(&read, knob.key).or_else(|| missing_condition(&read, knob.key))
-            };
+            let reason =
+                overriding_limit(&read, knob.key).or_else(|| missing_condition(&read, knob.key));
             if let Some(reason) = reason {
                 let key = knob.key.to_owned();
                 found.push(Ineffective { is_set: read.is_set(&key), key, reason });
@@ -162,7 +155,6 @@ mod tests {
         for (flags, expected) in [
             (commented.as_str(), Some("line 2: a key in a comment")),
             ("rebalancing.budget_day_sat=900", None),
-            ("fees.interval_s=1", Some("outside a version 1 network")),
             ("rebalancing.budget_day_sat=20k", Some("limits routing fees to 5,000 sat")),
             ("rebalancing.budget_day_sat=100 caps.fees_hour_sat=101", Some("day is 100 sat")),
             ("rebalancing.budget_day_sat=241 caps.fees_hour_sat=10", Some("10 sat an hour")),

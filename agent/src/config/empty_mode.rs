@@ -73,11 +73,11 @@ mod tests {
         ] {
             let mut sources = with_empty_variable(&directory, in_file);
             assert_eq!(mode(&sources), expected, "{in_file}");
-            assert!(sources.ignored_variables()[0].problem().contains(report), "{in_file}");
+            assert!(sources.ignored_settings()[0].problem().contains(report), "{in_file}");
 
             sources.flags = vec![format!("{MODE}=act")];
             assert_eq!(mode(&sources), Some(Mode::Act));
-            assert!(sources.ignored_variables().is_empty());
+            assert!(sources.ignored_settings().is_empty());
 
             sources.environment.clear();
             sources.flags = vec![format!("{MODE}=")];

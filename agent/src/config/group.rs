@@ -3,10 +3,10 @@
 use super::raw::ConfigError;
 use super::reader::Reader;
 use super::{AgentConfig, ModelFiles, Ring};
-use crate::keys::LightningKey;
 use debal_cycles::{CreditLimits, NodeKey};
 use debal_joint::Prior;
 use debal_liquidity::{Goal, Mode};
+use debal_node::LightningKey;
 use debal_rebalance::ring::{ListedMember, MemberList};
 use std::sync::Arc;
 
@@ -102,7 +102,6 @@ impl super::Sources {
     ///
     /// # Errors
     /// Any value of the configuration is invalid.
-    #[doc(hidden)]
     pub fn plans_with_gnn(&self) -> Result<bool, super::ConfigError> {
         let group = super::LiquidityConfig::load(self)?.group(&AgentConfig::load(self.clone())?);
         Ok(group.prior == Prior::Model)

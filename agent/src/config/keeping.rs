@@ -30,24 +30,17 @@ pub(crate) fn keeping(
     if named.is_none() && !text.is_empty() {
         return wrong("observe, suggest or act");
     }
-    let Some(lightning) = &config.lightning else {
+    let Some(node) = &config.node else {
         let expected = "unset without a Lightning node; configure one with lightning.lnddir";
         // `debal agent --init` writes a mode, and may have its node from a flag that other commands
         // lack.
         let is_stray = named.is_some() && !read.switch("lightning.bake");
         return if is_stray { wrong(expected) } else { Ok(None) };
     };
-    if matches!(lightning.node, NodeAccess::Ldk { .. }) && (lightning.settle || named.is_none()) {
-        return if named.is_some() {
-            wrong("unset for an LDK node with lightning.settle")
-        } else {
-            Ok(None)
-        };
+    if matches!(node, NodeAccess::Ldk { .. }) && named.is_none() {
+        return Ok(None);
     }
-    // A member that chose no mode allowed cycles and nothing else: see
-    // `LiquidityConfig::of_member`.
-    let mode = named.or((!lightning.settle).then_some(Mode::Observe));
-    Ok(mode.map(|mode| in_mode(read, mode, config)))
+    Ok(Some(in_mode(read, named.unwrap_or(Mode::Observe), config)))
 }
 
 pub(super) fn in_mode(read: &Reader, mode: Mode, config: &AgentConfig) -> KeepingConfig {

@@ -49,14 +49,6 @@ const AGENT: &[Knob] = &[
          Default: the directory of the configuration file.",
     ),
     knob(
-        "genesis",
-        Kind::Path,
-        "",
-        "\"genesis.json\"",
-        "Version 1 networks: the genesis file, with name, epoch schedule and founding members. \
-         Identical on every member.",
-    ),
-    knob(
         "listen",
         Kind::List,
         "",
@@ -81,14 +73,6 @@ const AGENT: &[Knob] = &[
          may not find each other. Not set: true if every address in `listen` is local, but a \
          group that connects only through its nodes must set it. Set to false behind a Tor \
          service.",
-    ),
-    knob(
-        "bootstrap",
-        Kind::Peers,
-        "",
-        "[]",
-        "Members to connect to at startup. Each entry includes the member's identity, which \
-         prevents impersonation.",
     ),
     knob(
         "log",
@@ -193,16 +177,7 @@ const AGENT: &[Knob] = &[
         "ppm",
         "0",
         "Minimum price at which members of a group buy liquidity below a channel's target. It \
-         applies neither to the surplus above the target nor to loans under the goal `balance`. \
-         In version 1 networks, the fee rate for using this node's liquidity.",
-    ),
-    knob(
-        "policy.summary_bits",
-        whole(1, 8),
-        "bit",
-        "4",
-        "Version 1 networks: precision of published balances; 4 bits are 16 steps. Fewer bits: \
-        more privacy, worse plans. A group publishes 20 steps.",
+         applies neither to the surplus above the target nor to loans under the goal `balance`.",
     ),
     knob("caps.cycle_min_sat", SAT, "sat", "1000", "Minimum amount accepted in a cycle."),
     knob("caps.cycle_max_sat", SAT, "sat", "10000000", "Maximum amount accepted in a cycle."),
@@ -240,69 +215,6 @@ const AGENT: &[Knob] = &[
         "ppm",
         "1000",
         "Maximum fee rate of a cycle or circular payment.",
-    ),
-    knob(
-        "caps.pair_cooldown_s",
-        whole(0, 3_600),
-        "s",
-        "600",
-        "Version 1 networks: cooldown after a cycle before another may move liquidity back between \
-         the same two channels, which would waste fees. 0 disables it.",
-    ),
-    knob(
-        "deadlines.gap_ms",
-        whole(10, 86_400_000),
-        "ms",
-        "3000",
-        "Version 1 networks: time between the deadlines of adjacent hops, which is how long a \
-         crashed peer has to restart. Not set: 15000 where cycles settle on lnd or Core Lightning.",
-    ),
-    knob(
-        "deadlines.last_hop_ms",
-        whole(10, 86_400_000),
-        "ms",
-        "10000",
-        "Version 1 networks: timeout of the last hop, from the start of a transfer. Not set: 60000 \
-         where cycles settle on lnd or Core Lightning.",
-    ),
-    knob(
-        "deadlines.accept_ttl_ms",
-        whole(10, 86_400_000),
-        "ms",
-        "5000",
-        "Version 1 networks: how long amounts stay reserved for a cycle that has not started. Not \
-         set: 30000 where cycles settle on lnd or Core Lightning.",
-    ),
-    knob(
-        "deadlines.reveal_margin_ms",
-        whole(1, 86_400_000),
-        "ms",
-        "1000",
-        "Version 1 networks: how long before its deadline an HTLC to this node is failed back \
-         instead of claimed.",
-    ),
-    knob(
-        "deadlines.retry_ms",
-        whole(10, 60_000),
-        "ms",
-        "1000",
-        "Version 1 networks: delay before an unanswered message is resent.",
-    ),
-    knob(
-        "payments.attempts",
-        whole(1, 20),
-        "routes",
-        "1",
-        "Embedded ledger: default number of routes to try per payment.",
-    ),
-    knob(
-        "payments.scores",
-        Kind::Text,
-        "",
-        "\"model\"",
-        "Embedded ledger: routes are scored by model (a trained network, from \
-         what members publish and the results of your own payments) or prior (every balance \
-         equally likely).",
     ),
     knob(
         "rebalancing.enabled",
@@ -445,43 +357,5 @@ const AGENT: &[Knob] = &[
         "600",
         "Polling interval. Unless it is set, a member polls at least once per epoch. A new request \
          starts a pass earlier.",
-    ),
-    knob(
-        "learning.policy",
-        Kind::Text,
-        "",
-        "\"margin\"",
-        "Version 1 networks: strategy by which a channel requests and offers liquidity \
-         (thresholds, if not set and `lightning.settle` is on): margin (keep the balance in the \
-         range that is forecast to be safe), thrifty (the same, but later and at lower fees), \
-         analytic (by the fees at stake), model (a trained network), thresholds (theta and the \
-         target, with the forecast for tau) or off (thresholds, no forecast). Fee rules take \
-         precedence.",
-    ),
-    knob(
-        "learning.watch_epochs",
-        whole(1, 1_000),
-        "epochs",
-        "12",
-        "Version 1 networks: epochs of observation before forecasts control a channel.",
-    ),
-    knob(
-        "plan.mode",
-        Kind::Text,
-        "",
-        "\"leader\"",
-        "Version 1 networks: what this node publishes for the leader's plan: `leader` rounded \
-         amounts; `market` amounts agreed with its neighbours in price rounds, and no balances; \
-         `hybrid` the same, starting at the newest plan's prices. Members may differ; \
-         docs/v1/benchmarks.md compares them.",
-    ),
-    knob(
-        "plan.rounds",
-        whole(2, 64),
-        "rounds",
-        "10",
-        "Version 1 networks: number of price rounds, held in the last quarter of the preceding \
-         epoch; the first only announces available amounts. Each round sends one message to every \
-         neighbour.",
     ),
 ];

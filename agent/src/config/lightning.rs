@@ -5,16 +5,14 @@ use super::raw::ConfigError;
 use super::reader::Reader;
 use debal_access::Access;
 use debal_access::selection::Selection;
-use debal_lnd::{Certificate, Macaroon, Place};
+use debal_lnd::{Certificate, LndConfig, Macaroon};
 use std::path::PathBuf;
-
-pub use crate::compat::config::LightningConfig;
 
 /// How a Lightning node is reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NodeAccess {
     /// lnd, with the same words as `debal fees`.
-    Lnd(Place),
+    Lnd(LndConfig),
     /// Core Lightning's socket.
     Cln {
         /// `lightning-rpc`.
@@ -42,7 +40,7 @@ impl NodeAccess {
 
 pub(crate) fn node_access(read: &Reader) -> Result<Option<NodeAccess>, ConfigError> {
     let Some(Baking { place, file }) = baking(read) else { return named_node(read) };
-    Ok(Some(NodeAccess::Lnd(Place { macaroon: Some(file), ..place })))
+    Ok(Some(NodeAccess::Lnd(LndConfig { macaroon: Some(file), ..place })))
 }
 
 pub(super) fn baking(read: &Reader) -> Option<Baking> {
@@ -101,7 +99,7 @@ fn named_node(read: &Reader) -> Result<Option<NodeAccess>, ConfigError> {
 
 /// The agent cannot try networks, because it starts while lnd is down. It takes the first
 /// candidate's, and leaves the choice of an address to each connection.
-fn lnd_place(access: &Access) -> Place {
+fn lnd_place(access: &Access) -> LndConfig {
     let first = Selection::of(access).candidates.into_iter().next();
-    Place { grpc: access.grpc.clone(), ..first.map(|first| first.lnd).unwrap_or_default() }
+    LndConfig { grpc: access.grpc.clone(), ..first.map(|first| first.lnd).unwrap_or_default() }
 }

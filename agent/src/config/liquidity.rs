@@ -1,31 +1,26 @@
-//! The liquidity manager's configuration beyond [`AgentConfig`], which cannot gain fields.
+//! The liquidity manager's settings: goal, rings, roles and the tables of channels.
+//!
+//! They are read apart from [`AgentConfig`], so that a command can still find the agent, and
+//! `debal set` can repair the file, while one of them is invalid.
 
 use super::keeping::{self, KeepingConfig};
 use super::raw::{ConfigError, Value};
 use super::reader::Reader;
 use super::{AgentConfig, FeeOptions, GOAL, Ring, Sources, rings};
-use crate::keys::LightningKey;
 use debal_liquidity::capacity::Role;
 use debal_liquidity::payback::{PaybackLimits, Scope};
 use debal_liquidity::{Goal, GoalScope, Mode, Policy, Settings, Thresholds};
+use debal_node::LightningKey;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The value of `rebalancing.policy` under which requests make needs.
 const THRESHOLDS: &str = "thresholds";
 
-/// The share of the limits that belongs to swaps; zero unless a method offers them.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct SwapBudget {
-    pub(crate) fee_max_ppm: u32,
-    pub(crate) day_msat: u64,
-}
-
-/// Settings per channel, the total budget and swaps.
+/// The liquidity manager's settings.
 #[derive(Clone)]
 pub(crate) struct LiquidityConfig {
     pub(crate) settings: Settings,
-    pub(crate) swaps: SwapBudget,
     /// Whether the learned policy sets needs, instead of the rule.
     pub(crate) learned: bool,
     pub(crate) fee_options: FeeOptions,
@@ -87,7 +82,6 @@ impl LiquidityConfig {
         let fee_options = FeeOptions::read(&read)?;
         Ok(Self {
             settings,
-            swaps: SwapBudget::default(),
             learned: learned && (goal == Goal::Earnings || goal_scope == GoalScope::Members),
             goal,
             goal_scope,
@@ -122,10 +116,6 @@ impl LiquidityConfig {
         self.read.switch(super::ANNOUNCE_LIMITS)
     }
 
-    pub(crate) fn has_swaps(&self) -> bool {
-        self.read.switch("swaps.enabled")
-    }
-
     /// The keys that `other` sets differently, without those of channels and peers.
     pub(crate) fn differences(&self, other: &Self) -> Vec<&'static str> {
         let is_named = |ring: &&Ring| !ring.name.is_default();
@@ -138,24 +128,14 @@ impl LiquidityConfig {
         super::ModelFiles::read(&self.read)
     }
 
-    /// A swap is quoted only for a channel whose local balance is below this, in ppm.
-    pub(crate) fn swap_below_ppm(&self) -> u32 {
-        self.read.share("swaps.below")
-    }
-
     /// For how many days the history is kept; for ever unless the operator sets it.
     pub(crate) fn history_days(&self) -> Option<u64> {
         self.read.is_set("history.keep_days").then(|| self.read.whole("history.keep_days"))
     }
 
-    /// The manager's configuration in a group whose epochs last `epoch`.
-    pub(crate) fn of_member(&self, config: &AgentConfig, epoch: Duration) -> KeepingConfig {
-        let observing = || keeping::in_mode(&self.read, Mode::Observe, config);
-        let mut keeping = config.keeping.unwrap_or_else(observing);
-        if !self.read.is_set("rebalancing.interval_s") {
-            keeping.every = keeping.every.min(epoch.max(Duration::from_secs(1)));
-        }
-        keeping
+    /// The terms and the interval of the passes. Without a mode, they only observe.
+    pub(crate) fn keeping(&self, config: &AgentConfig) -> KeepingConfig {
+        config.keeping.unwrap_or_else(|| keeping::in_mode(&self.read, Mode::Observe, config))
     }
 
     /// The limits of forwarded cycles.
@@ -163,7 +143,7 @@ impl LiquidityConfig {
         super::GroupConfig::read(&self.read, config, self.goal, Arc::clone(&self.rings))
     }
 
-    /// The policy in force. Cycles and swaps follow `group_mode`.
+    /// The policy in force. Cycles follow `group_mode`.
     pub(crate) fn policy(&self, keeping: &KeepingConfig, group_mode: Mode) -> Policy {
         let mut policy = Policy::from(&keeping.terms);
         policy.group_mode = group_mode;
@@ -175,7 +155,6 @@ impl LiquidityConfig {
         );
         policy.serves_requests =
             self.read.text("rebalancing.policy").eq_ignore_ascii_case(THRESHOLDS);
-        policy.swap_fee_max_ppm = self.swaps.fee_max_ppm;
         policy.settings = self.settings.clone();
         policy.payback = PaybackLimits::new(
             self.payback,
@@ -191,10 +170,9 @@ impl LiquidityConfig {
         policy.least_capacity_sat.send = least_sat("policy.min_send_sat");
         policy.least_capacity_sat.receive = least_sat("policy.min_receive_sat");
         let limits = &mut policy.limits;
-        limits.swap_day_msat = self.swaps.day_msat;
         limits.total_day_msat = match "rebalancing.budget_day_sat" {
             key if self.read.is_set(key) => self.read.sat(key).0,
-            _ => limits.routing_day_msat.saturating_add(limits.swap_day_msat),
+            _ => limits.routing_day_msat,
         };
         policy
     }

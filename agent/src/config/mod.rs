@@ -2,6 +2,7 @@
 //!
 //! A key nobody knows must never be ignored: it is a slip, and a slip in a cap costs money.
 
+mod agent;
 mod baking;
 pub(crate) mod channels;
 mod edit;
@@ -17,6 +18,7 @@ mod models;
 pub mod raw;
 mod reader;
 mod remainder;
+mod retired;
 mod rings;
 pub(crate) mod services;
 mod sources;
@@ -27,17 +29,16 @@ mod value;
 mod variables;
 pub(crate) mod volume;
 
-pub use crate::compat::config::{AgentConfig, LightningConfig};
-pub use crate::compat::config_paths::*;
+pub use agent::AgentConfig;
 pub(crate) use baking::{BAKED_NAME, Baking};
 pub(crate) use edit::{Changes, EditError, PROVISIONAL_MODE, SettingsFile};
 pub(crate) use effects::{ANNOUNCE_LIMITS, BUDGET, GOAL, Ineffective, MODE};
 pub(crate) use group::{GroupConfig, ListedNode, MEMBERS, is_node_address, read_members};
 pub use keeping::KeepingConfig;
 pub use lightning::NodeAccess;
-pub(crate) use liquidity::{LiquidityConfig, SwapBudget};
+pub(crate) use liquidity::LiquidityConfig;
 pub(crate) use models::ModelFiles;
-pub use raw::{ConfigError, Peer};
+pub use raw::ConfigError;
 pub(crate) use reader::Reader;
 pub(crate) use rings::overlap::Overlap;
 pub(crate) use rings::placement::{NewList, Placement, PlacementError, SavedRing};
@@ -46,7 +47,7 @@ pub(crate) use services::FeeOptions;
 pub use services::{FeesConfig, Model, WebConfig};
 pub use sources::Sources;
 pub(crate) use truncation::ConfigText;
-pub(crate) use variables::IgnoredVariable;
+pub(crate) use variables::IgnoredSetting;
 
 #[cfg(test)]
 mod tests;

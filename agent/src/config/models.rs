@@ -107,7 +107,6 @@ impl Sources {
     ///
     /// # Errors
     /// Any value of the configuration is invalid.
-    #[doc(hidden)]
     pub fn unused_models(&self) -> Result<Vec<String>, ConfigError> {
         let errors = ModelFiles::read(&Reader::of(self)?).errors();
         let refused = errors.iter().map(ModelError::describe);

@@ -1,12 +1,11 @@
 //! What the operator wrote: values by knob, each with the place it came from.
 //!
-//! Nothing here may interpret a value beyond its kind and range; [`super::resolved`] gives it
+//! Nothing here may interpret a value beyond its kind and range; [`super::AgentConfig`] gives it
 //! meaning.
 
 use super::table::{self, KNOBS, Kind, Knob};
 use super::value;
 use super::variables::{self, WhenEmpty};
-use debal_crypto::NodeId;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -47,15 +46,6 @@ impl fmt::Display for Place {
     }
 }
 
-/// A member to connect to.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Peer {
-    /// Its identity.
-    pub node: NodeId,
-    /// Its address.
-    pub address: String,
-}
-
 /// A value of the right kind and within its range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Value {
@@ -69,8 +59,6 @@ pub enum Value {
     Whole(u64),
     /// Share in millionths.
     Share(u32),
-    /// Bootstrap members.
-    Peers(Vec<Peer>),
 }
 
 /// Why a configuration is refused. Every message says where.
@@ -201,6 +189,7 @@ impl<'a> Reader<'a> {
                 (None, DeValue::Table(inner)) if is_table(&key) => {
                     self.table(inner, &format!("{key}."), values)?;
                 }
+                (None, _) if super::retired::is_retired(&key) => {}
                 (None, _) => {
                     let nearest = table::nearest(&key);
                     return Err(ConfigError::Unknown { place, key, nearest });
@@ -239,44 +228,8 @@ impl<'a> Reader<'a> {
             (Kind::Share { .. }, DeValue::Float(number)) => {
                 checked(knob, number.as_str()).ok_or_else(|| wrong(number.to_string()))
             }
-            (Kind::Peers, DeValue::Array(items)) => items
-                .iter()
-                .map(|item| self.peer(knob, item))
-                .collect::<Result<_, _>>()
-                .map(Value::Peers),
             (_, other) => Err(wrong(kind_of(other).to_owned())),
         }
-    }
-
-    fn peer(&self, knob: &Knob, item: &Spanned<DeValue<'_>>) -> Result<Peer, ConfigError> {
-        let place = self.place(item.span().start);
-        let DeValue::Table(table) = item.get_ref() else {
-            return Err(wrong(knob, place, kind_of(item.get_ref()).to_owned()));
-        };
-        let (mut node, mut address) = (None, None);
-        for (name, value) in table {
-            let here = self.place(value.span().start);
-            let DeValue::String(text) = value.get_ref() else {
-                return Err(wrong(knob, here, kind_of(value.get_ref()).to_owned()));
-            };
-            match name.get_ref().as_ref() {
-                "node" => {
-                    let parsed = text.parse::<NodeId>();
-                    node = Some(parsed.map_err(|error| wrong(knob, here, error.to_string()))?);
-                }
-                "address" => address = Some(text.to_string()),
-                other => {
-                    let place = self.place(name.span().start);
-                    let key = format!("bootstrap.{other}");
-                    let close = strsim::jaro_winkler(other, "node");
-                    let further = strsim::jaro_winkler(other, "address");
-                    let name = if close > further { "node" } else { "address" };
-                    return Err(ConfigError::Unknown { place, key, nearest: Some(name) });
-                }
-            }
-        }
-        let missing = || wrong(knob, place.clone(), "an entry without node or address".to_owned());
-        Ok(Peer { node: node.ok_or_else(missing)?, address: address.ok_or_else(missing)? })
     }
 }
 

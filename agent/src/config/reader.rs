@@ -90,10 +90,6 @@ impl Reader {
         u32::try_from(self.whole(key)).unwrap_or(u32::MAX)
     }
 
-    pub(crate) fn whole8(&self, key: &str) -> u8 {
-        u8::try_from(self.whole(key)).unwrap_or(u8::MAX)
-    }
-
     pub(crate) fn share(&self, key: &str) -> u32 {
         match self.value(key) {
             Some(Value::Share(ppm)) => *ppm,

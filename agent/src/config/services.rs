@@ -6,7 +6,6 @@ use debal_breaker::Breaker;
 use debal_web::Secret;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
-use std::time::Duration;
 
 /// The page.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,8 +23,6 @@ pub struct WebConfig {
 pub struct FeesConfig {
     /// The rule file.
     pub rules: PathBuf,
-    /// Pause between two passes.
-    pub every: Duration,
     /// How moves are valued.
     pub model: Model,
 }
@@ -110,7 +107,6 @@ pub(crate) fn fees(read: &Reader) -> Option<FeesConfig> {
     }
     Some(FeesConfig {
         rules: read.path("fees.rules"),
-        every: Duration::from_secs(read.whole("fees.interval_s")),
         model: Model {
             horizon_h: read.whole32("fees.horizon_h"),
             demand_days: read.whole32("fees.demand_days"),

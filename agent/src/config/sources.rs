@@ -3,8 +3,8 @@
 use super::raw::{self, ConfigError, Place, Value, Values};
 use super::reader::defaults;
 use super::table::{KNOBS, Knob};
-use super::variables::{self, IgnoredVariable};
-use super::{MEMBERS, MODE, RingName, empty_mode, rings};
+use super::variables::{self, IgnoredSetting};
+use super::{MEMBERS, MODE, RingName, empty_mode, retired, rings};
 use debal_liquidity::Mode;
 use std::path::PathBuf;
 
@@ -43,7 +43,7 @@ impl Sources {
                 ConfigError::Invalid(format!("flag --set {flag}: write it as KEY=VALUE"))
             })?;
             let is_named_ring = key != MEMBERS && RingName::of_key(key).is_some();
-            if is_named_ring || super::channels::split(key).is_some() {
+            if is_named_ring || retired::is_retired(key) || super::channels::split(key).is_some() {
                 continue;
             }
             if key == MODE && text.is_empty() {
@@ -65,8 +65,8 @@ impl Sources {
         Ok(values)
     }
 
-    /// The variables that the operator may wrongly believe to be in force.
-    pub(crate) fn ignored_variables(&self) -> Vec<IgnoredVariable> {
+    /// The variables and keys that the operator may wrongly believe to be in force.
+    pub(crate) fn ignored_settings(&self) -> Vec<IgnoredSetting> {
         // The caller reports an invalid configuration, which an unknown variable may explain.
         let values = super::Reader::of(self).map(|read| read.values).unwrap_or_default();
         let keeps_value = |knob: &Knob| match values.get(knob.key) {
@@ -78,22 +78,25 @@ impl Sources {
             if let Some(Ok(ring)) = RingName::of_variable(name) {
                 let is_empty = variables::is_empty(&rings::KNOB, text);
                 return is_empty
-                    .then(|| IgnoredVariable::Empty { name: name.clone(), key: ring.key() });
+                    .then(|| IgnoredSetting::Empty { name: name.clone(), key: ring.key() });
             }
             let Some(knob) = KNOBS.iter().find(|knob| knob.variable() == *name) else {
-                return IgnoredVariable::unknown(name, text);
+                return IgnoredSetting::unknown(name, text);
             };
 
             if knob.key == MODE
                 && self.has_empty_mode_variable()
                 && let Some((Value::Text(mode), Place::Environment(_))) = values.get(MODE)
             {
-                return Some(IgnoredVariable::EmptyMode { in_force: Mode::named(mode) });
+                return Some(IgnoredSetting::EmptyMode { in_force: Mode::named(mode) });
             }
             keeps_value(knob)
-                .then(|| IgnoredVariable::Empty { name: name.clone(), key: knob.key.to_owned() })
+                .then(|| IgnoredSetting::Empty { name: name.clone(), key: knob.key.to_owned() })
         };
-        self.environment.iter().filter_map(ignored).collect()
+
+        let names = retired::written(self);
+        let retired = (!names.is_empty()).then_some(IgnoredSetting::Retired { names });
+        self.environment.iter().filter_map(ignored).chain(retired).collect()
     }
 
     /// The addresses advertised to a group's members, if the operator has set them.
@@ -116,9 +119,6 @@ impl Sources {
                 Value::Switch(on) => on.to_string(),
                 Value::Whole(number) => number.to_string(),
                 Value::Share(ppm) => super::table::share_text(ppm),
-                Value::Peers(peers) => {
-                    format!("{:?}", peers.iter().map(|peer| &peer.address).collect::<Vec<_>>())
-                }
             };
             debal_text::wrapped(&format!("{key} = {value} ({place})"), 2)
         };

@@ -31,8 +31,6 @@ pub enum Kind {
         /// Largest, millionths.
         max_ppm: u32,
     },
-    /// `[[bootstrap]]` tables.
-    Peers,
 }
 
 /// One knob.
@@ -62,7 +60,6 @@ impl Kind {
             Self::Share { min_ppm, max_ppm } => {
                 format!("{} to {}", share_text(min_ppm), share_text(max_ppm))
             }
-            Self::Peers => "tables with node and address (NODE@ADDRESS,... in a flag)".to_owned(),
         }
     }
 }
@@ -129,9 +126,6 @@ pub fn example_file() -> String {
         let unit = if knob.unit.is_empty() { String::new() } else { format!(" {}", knob.unit) };
         let _ = write!(text, "\n# {}\n# Range: {}{unit}.\n", knob.reason, documented_range(knob));
         let _ = match (knob.kind, knob.default) {
-            (Kind::Peers, _) => {
-                writeln!(text, "# bootstrap = [{{ node = \"<64 hex>\", address = \"/ip4/...\" }}]")
-            }
             (Kind::Switch | Kind::Whole { .. } | Kind::Share { .. }, "") => {
                 writeln!(text, "# {name} = {}", example(knob.key))
             }
@@ -173,26 +167,6 @@ fn example(key: &str) -> &'static str {
     }
 }
 
-/// The keys, and the beginnings of keys, that only version 1 networks read.
-const VERSION_1_KEYS: &[&str] = &[
-    "genesis",
-    "bootstrap",
-    "policy.summary_bits",
-    "caps.pair_cooldown_s",
-    "deadlines.",
-    "payments.",
-    "learning.",
-    "plan.",
-    "planner.",
-    "lightning.settle",
-    "lightning.find_peers",
-    "lightning.exposure_",
-    "lightning.sat_blocks",
-    "lightning.leg_min_sat",
-    "swaps.",
-    "fees.interval_s",
-];
-
 /// The keys of the file that `debal init` writes, in the order of their importance.
 pub(crate) const STARTER_KEYS: [&str; 10] = [
     "rebalancing.mode",
@@ -206,10 +180,6 @@ pub(crate) const STARTER_KEYS: [&str; 10] = [
     "lightning.macaroon_path",
     "lightning.cln_rpc",
 ];
-
-pub(crate) fn is_version_1(knob: &Knob) -> bool {
-    VERSION_1_KEYS.iter().any(|start| knob.key.starts_with(start))
-}
 
 /// The keys that a running agent applies when the file changes.
 const RELOADED_KEYS: &[&str] = &[
@@ -268,14 +238,12 @@ pub(crate) fn all_keys() -> impl Iterator<Item = &'static str> {
     KNOBS.iter().chain(super::channels::KEYS).map(|knob| knob.key)
 }
 
-/// Whether a change of this key takes full effect only after a restart. The core of a version 1
-/// network has its own copy of some keys.
-pub(crate) fn needs_restart(key: &str, is_version_1: bool) -> bool {
-    let is_in_core = !key.starts_with("rebalancing.") || key == "rebalancing.enabled";
-    !RELOADED_KEYS.contains(&key) || (is_version_1 && is_in_core)
+/// Whether a change of this key takes full effect only after a restart.
+pub(crate) fn needs_restart(key: &str) -> bool {
+    !RELOADED_KEYS.contains(&key)
 }
 
-/// The released [`Kind`] has no variant for a choice among words.
+/// The range of a key, with the words of one that is a choice.
 fn documented_range(knob: &Knob) -> String {
     let choices = match knob.key {
         "rebalancing.mode" => "observe, suggest or act",
@@ -309,18 +277,6 @@ fn reference_table(knobs: impl Iterator<Item = &'static Knob>) -> String {
     text
 }
 
-/// `docs/v1/configuration.md`.
-#[cfg(test)]
-pub(super) fn version_1_document() -> String {
-    let head = "# Configuration of version 1 networks\n\n\
-         These keys add to the [main reference](../configuration.md), and are generated from the\n\
-         same table. `policy.kappa`, `policy.theta` and `policy.tau_s` also decide what a member\n\
-         requests from the leader. Settings per channel apply to swaps too, but not to the\n\
-         embedded ledger. If `rebalancing.mode` is not set, `lightning.settle` runs cycles and\n\
-         `swaps.enabled` runs swaps.\n\n";
-    head.to_owned() + &reference_table(KNOBS.iter().filter(|knob| is_version_1(knob)))
-}
-
 /// `docs/configuration.md`.
 #[must_use]
 pub fn document() -> String {
@@ -347,10 +303,9 @@ pub fn document() -> String {
          and for an invalid file, the agent keeps the old values, and says so in a warning and in\n\
          `debal status`. So it does for a file that has been\n\
          [emptied or cut off](guide/node.md#a-damaged-configuration-file).\n\n\
-         ## Other keys\n\n\
-         Version 1 networks have [more](v1/configuration.md).\n\n",
+         ## Other keys\n\n",
     );
-    let is_other = |knob: &&Knob| !is_version_1(knob) && !STARTER_KEYS.contains(&knob.key);
+    let is_other = |knob: &&Knob| !STARTER_KEYS.contains(&knob.key);
     text += &reference_table(with_rings().filter(is_other));
     text.push_str(PER_CHANNEL);
     for knob in super::channels::KEYS {

@@ -98,9 +98,7 @@ fn a_flag_beats_the_environment_beats_the_file_beats_the_default() {
     assert_eq!(config.liquidity.kappa_ppm, 270_000);
     assert_eq!(config.liquidity.theta_ppm, 350_000);
     assert_eq!(config.liquidity.target_ppm, 400_000);
-    assert_eq!(config.liquidity.summary_bits, 4);
     assert_eq!(config.data_dir, directory.path().join("."));
-    assert_eq!(config.genesis, directory.path().join("./genesis.json"));
 }
 
 #[test]
@@ -108,16 +106,6 @@ fn values_that_contradict_each_other_are_refused() {
     let flags = vec!["caps.cycle_min_sat=20000000".to_owned()];
     let error = AgentConfig::load(Sources { flags, ..Sources::default() }).unwrap_err();
     assert!(error.to_string().contains("at most caps.cycle_max_sat"), "{error}");
-}
-
-#[test]
-fn bootstrap_members_read_from_file_and_flag_alike() {
-    let node = "ab".repeat(32);
-    let text = format!("[[bootstrap]]\nnode = \"{node}\"\naddress = \"/ip4/127.0.0.1/tcp/1\"\n");
-    let values = from_text(Path::new("debal.toml"), &text).unwrap();
-    let flag = from_words("bootstrap", &format!("{node}@/ip4/127.0.0.1/tcp/1"), Place::Flag);
-    assert_eq!(values["bootstrap"].0, flag.unwrap().1);
-    assert!(matches!(&values["bootstrap"].0, Value::Peers(peers) if peers.len() == 1));
 }
 
 #[test]
@@ -145,17 +133,17 @@ fn a_small_daily_budget_lowers_the_default_for_an_hour() {
 
 #[test]
 fn the_document_is_generated_from_the_table() {
-    for (page, expected) in [
-        ("../docs/configuration.md", table::document()),
-        ("../docs/v1/configuration.md", table::version_1_document()),
-    ] {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(page);
-        if std::env::var_os("DEBAL_BLESS").is_some() {
-            std::fs::write(&path, &expected).unwrap();
-        }
-        let found = std::fs::read_to_string(&path).unwrap_or_default();
-        assert_eq!(found, expected, "run the test again with DEBAL_BLESS=1 and commit the file");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/configuration.md");
+    if std::env::var_os("DEBAL_BLESS").is_some() {
+        std::fs::write(&path, table::document()).unwrap();
     }
+
+    let found = std::fs::read_to_string(&path).unwrap_or_default();
+    assert_eq!(
+        found,
+        table::document(),
+        "run the test again with DEBAL_BLESS=1 and commit the file"
+    );
 }
 
 #[test]

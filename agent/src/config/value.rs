@@ -1,6 +1,6 @@
 //! Reads a value from text. The file, variables, flags, `debal set` and the dashboard all use it.
 
-use super::raw::{self, ConfigError, Peer, Place, Value};
+use super::raw::{self, ConfigError, Place, Value};
 use super::table::{self, Kind, Knob};
 use super::variables::WhenEmpty;
 use super::{MEMBERS, MODE, rings};
@@ -10,7 +10,7 @@ use serde::Deserialize as _;
 
 pub(super) const PASSWORD: &str = "web.password";
 /// The choices whose own parsers accept only lower case.
-const LOWER_CASE_KEYS: [&str; 4] = [MODE, "payments.scores", "learning.policy", "plan.mode"];
+const LOWER_CASE_KEYS: [&str; 1] = [MODE];
 
 pub(super) fn parse(knob: &Knob, written: &str, place: Place) -> Result<Value, ConfigError> {
     let text = written.trim_matches(is_space);
@@ -29,9 +29,6 @@ pub(super) fn parse(knob: &Knob, written: &str, place: Place) -> Result<Value, C
             },
         },
         Kind::Share { .. } => share(knob, text),
-        Kind::Peers => {
-            items(text).iter().map(|item| peer(item)).collect::<Option<_>>().map(Value::Peers)
-        }
     };
     value.ok_or_else(|| raw::wrong(knob, place, format!("{:?}", debal_lnd::redacted(text))))
 }
@@ -88,12 +85,6 @@ fn items(text: &str) -> Vec<String> {
         let items = items.map(|item| item.trim_matches(['"', '\'']));
         items.filter(|item| !item.is_empty()).map(str::to_owned).collect()
     })
-}
-
-/// `NODE@ADDRESS`.
-fn peer(text: &str) -> Option<Peer> {
-    let (node, address) = text.split_once('@')?;
-    Some(Peer { node: node.parse().ok()?, address: address.to_owned() })
 }
 
 #[cfg(test)]

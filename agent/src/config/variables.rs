@@ -7,6 +7,7 @@ use super::raw::{Value, Values};
 use super::table::{KNOBS, Kind, Knob, STARTER_KEYS};
 use super::{MEMBERS, MODE, RingName, empty_mode, rings, value};
 use debal_liquidity::Mode;
+use std::collections::BTreeSet;
 use std::fmt;
 
 const PREFIX: &str = "DEBAL_";
@@ -51,20 +52,11 @@ impl WhenEmpty {
             | "rebalancing.goal"
             | "rebalancing.goal_scope"
             | "rebalancing.policy"
-            | "rebalancing.payback"
-            | "payments.scores"
-            | "learning.policy"
-            | "plan.mode" => Self::Applies,
+            | "rebalancing.payback" => Self::Applies,
             // A share of zero allows the least.
-            "policy.kappa"
-            | "policy.lend_band"
-            | "group.trusted_band"
-            | "lightning.exposure_share"
-            | "swaps.below" => Self::Applies,
+            "policy.kappa" | "policy.lend_band" | "group.trusted_band" => Self::Applies,
             // It disables a feature.
-            "genesis"
-            | "listen"
-            | "bootstrap"
+            "listen"
             | "log"
             | "metrics_listen"
             | "rebalancing.model"
@@ -124,22 +116,24 @@ pub(super) fn loses_macaroon(key: &str, in_file: &Value, merged: &Values) -> boo
     uses_lnd && !has_macaroon && matches!(in_file, Value::Text(text) if selects_macaroon(key, text))
 }
 
-/// A variable that is not applied as written. Its value is not kept, because it may be a secret.
+/// A variable or key that is not applied as written. Its value is not kept, because it may be a secret.
 #[derive(Debug)]
-pub(crate) enum IgnoredVariable {
+pub(crate) enum IgnoredSetting {
     Empty { name: String, key: String },
     EmptyMode { in_force: Option<Mode> },
     Unknown { name: String, nearest: Option<&'static Knob> },
     FileOnly { name: String },
+    Retired { names: BTreeSet<String> },
 }
 
-impl IgnoredVariable {
+impl IgnoredSetting {
     /// `None` if the variable is known, or is not meant for DEBAL.
     pub(crate) fn unknown(name: &str, value: &str) -> Option<Self> {
         let upper = name.trim().to_ascii_uppercase();
         let rest = upper.strip_prefix(PREFIX)?;
         let is_known = OTHER_NAMES.contains(&rest)
             || rest.starts_with("TEST_")
+            || super::retired::is_retired_variable(rest)
             || RingName::of_variable(name).is_some()
             || KNOBS.iter().any(|knob| knob.variable() == name);
         if is_known || is_service_link(rest, value) {
@@ -166,6 +160,10 @@ impl IgnoredVariable {
             Self::Unknown { name, .. } | Self::FileOnly { name } => {
                 format!("{name} is an unknown variable and is ignored")
             }
+            Self::Retired { names } => {
+                let names = Vec::from_iter(names.iter().map(String::as_str)).join(", ");
+                format!("These settings were retired after release 0.1.9, and are ignored: {names}")
+            }
         }
     }
 
@@ -178,12 +176,13 @@ impl IgnoredVariable {
                 format!("Did you mean {} ({})?", knob.variable(), knob.key)
             }
             Self::Unknown { .. } => "See docs/configuration.md for all variables".to_owned(),
+            Self::Retired { .. } => "Delete them".to_owned(),
             Self::FileOnly { .. } => "Write this setting in the configuration file".to_owned(),
         }
     }
 }
 
-impl fmt::Display for IgnoredVariable {
+impl fmt::Display for IgnoredSetting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}. {}", self.problem(), self.remedy())
     }
@@ -264,7 +263,7 @@ mod tests {
                 let with = sources(&directory, &file, key, variable);
                 let without = Sources { environment: Vec::new(), ..with.clone() };
                 assert_eq!(with.written().unwrap(), without.written().unwrap());
-                assert!(file.is_empty() || with.ignored_variables()[0].problem().contains(key));
+                assert!(file.is_empty() || with.ignored_settings()[0].problem().contains(key));
             }
         }
     }
@@ -282,7 +281,7 @@ mod tests {
         ] {
             let sources = sources(&directory, file, key, "");
             assert_eq!(Reader::of(&sources).unwrap().text(key), expected, "{file}");
-            assert_eq!(sources.ignored_variables().is_empty(), expected.is_empty(), "{file}");
+            assert_eq!(sources.ignored_settings().is_empty(), expected.is_empty(), "{file}");
         }
         assert!(sources(&directory, "", "caps.fees_day_sat", "").written().is_err());
     }
@@ -301,7 +300,7 @@ mod tests {
                 assert_eq!(Ring::read_all(&sources).unwrap()[0].members.len(), 2, "{text:?}");
 
                 let expected = format!("{name} is empty and is ignored, so {key} is unchanged");
-                assert_eq!(sources.ignored_variables()[0].problem(), expected);
+                assert_eq!(sources.ignored_settings()[0].problem(), expected);
             }
 
             sources.flags = vec![format!("{key}=")];
@@ -332,7 +331,7 @@ mod tests {
             ("DEBAL_TELL_NTFY_URL", "configuration file"),
             ("DEBAL_ZZZ", "docs/configuration.md"),
         ] {
-            let text = IgnoredVariable::unknown(name, "secret").unwrap().to_string();
+            let text = IgnoredSetting::unknown(name, "secret").unwrap().to_string();
             assert!(text.contains(name) && text.contains(advice), "{text}");
             assert!(!text.contains("secret"));
         }
@@ -345,7 +344,7 @@ mod tests {
             "DEBAL_WEB_SERVICE_PORT_HTTP",
             "DEBAL_PORT_8088_TCP_ADDR",
         ] {
-            assert!(IgnoredVariable::unknown(name, "tcp://192.0.2.1:80").is_none(), "{name}");
+            assert!(IgnoredSetting::unknown(name, "tcp://192.0.2.1:80").is_none(), "{name}");
         }
     }
 }

@@ -102,7 +102,7 @@ impl Builder {
     pub async fn start(self) -> Result<Daemon, Error> {
         let epoch_length = self.epoch_length;
         let (config, liquidity) = self.load().map_err(StartError::from)?;
-        let mut daemon = Daemon::start_with(config, liquidity).await?;
+        let mut daemon = Daemon::start(config, liquidity).await?;
         if let Some(length) = epoch_length {
             daemon.epoch_length = length;
         }
@@ -115,12 +115,6 @@ impl Builder {
             sources.flags.insert(0, format!("data_dir={}", crate::store::DEFAULT_DIRECTORY));
         }
         let config = AgentConfig::load(sources.clone())?;
-        if config.is_version_1() {
-            return Err(ConfigError::Invalid(format!(
-                "{} belongs to a version 1 network; start it with `debal agent`",
-                config.data_dir.display()
-            )));
-        }
         DataDir::new(&config.data_dir).check_config(&sources)?;
         Ok((config, LiquidityConfig::load(&sources)?))
     }

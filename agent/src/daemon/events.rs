@@ -1,7 +1,6 @@
 //! The daemon's events, as typed values.
 
 use super::{CycleReport, Daemon, NodeKey};
-use crate::events::detail::Detail;
 use crate::events::{AGENT_FAILED, Entry, Feed, FeedEvent, PASS_OVERDUE, TASK_FAILED};
 use std::time::{Duration, SystemTime};
 
@@ -28,7 +27,7 @@ pub enum EventKind {
     LeaderElected {
         /// The epoch that it leads.
         epoch: u64,
-        /// The leader's node. It is `None` in an event that was converted from a bare log entry.
+        /// The leader's node.
         leader: Option<NodeKey>,
     },
     /// An epoch has ended without a leader.
@@ -71,32 +70,19 @@ pub enum EventKind {
     CycleStuck,
 }
 
-impl From<Entry> for Event {
-    fn from(entry: Entry) -> Self {
-        Self::new(entry, None)
-    }
-}
-
 impl Event {
-    fn new(entry: Entry, detail: Option<Detail>) -> Self {
-        let mut leader = None;
-        let mut cycle = None;
-        match detail {
-            Some(Detail::Leader(node)) => leader = Some(node),
-            Some(Detail::Cycle(report)) => cycle = Some(report),
-            None => {}
-        }
-
-        let (kind, message) = match (entry.what.election(), entry.what) {
-            (Some((epoch, true)), _) => {
-                (EventKind::LeaderElected { epoch, leader }, format!("Epoch {epoch} has a leader"))
+    fn new(entry: Entry) -> Self {
+        let (kind, message, cycle) = match entry.what {
+            FeedEvent::LeaderElected { epoch, node, .. } => {
+                let kind = EventKind::LeaderElected { epoch, leader: Some(node) };
+                (kind, format!("Epoch {epoch} has a leader"), None)
             }
-            (Some((epoch, false)), _) => {
-                (EventKind::EpochSkipped { epoch }, format!("Epoch {epoch} had no leader"))
+            FeedEvent::EpochSkipped { epoch } => {
+                (EventKind::EpochSkipped { epoch }, format!("Epoch {epoch} had no leader"), None)
             }
-            (None, FeedEvent::Agent { kind, text }) => (EventKind::named(kind), text),
-            (None, other) => (EventKind::Other, crate::events::kind(&other)),
+            FeedEvent::Report { kind, text, cycle } => (EventKind::named(kind), text, cycle),
         };
+
         let time = SystemTime::UNIX_EPOCH + Duration::from_millis(entry.at_unix_ms);
         Self { time, kind, message, cycle }
     }
@@ -137,10 +123,7 @@ impl Events {
     pub async fn next(&mut self) -> Option<Event> {
         let page = self.feed.follow(self.cursor, 1).await;
         self.cursor = page.cursor;
-        page.entries
-            .into_iter()
-            .next()
-            .map(|(number, entry)| Event::new(entry, self.feed.detail(number)))
+        page.entries.into_iter().next().map(|(_, entry)| Event::new(entry))
     }
 }
 

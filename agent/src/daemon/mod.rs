@@ -12,6 +12,7 @@ pub(crate) mod tests;
 mod todo;
 mod watchdog;
 
+pub use crate::events::CycleReport;
 pub use crate::supervisor::TaskFailure;
 pub use builder::Builder;
 pub use debal_cycles::NodeKey;
@@ -19,14 +20,10 @@ pub use debal_group::Invitation;
 #[doc(inline)]
 pub use debal_liquidity::Goal;
 #[doc(inline)]
+pub use debal_liquidity::status::RingState;
+#[doc(inline)]
 pub use debal_liquidity::status::todo::{Priority, Remedy, TodoItem, TodoKind, TodoPeer};
 pub use debal_liquidity::{Mode, Request};
-// The estimates in the answer to `group_plan`, which `sim-cluster` reads.
-pub use crate::events::detail::CycleReport;
-#[doc(inline)]
-pub use debal_liquidity::status::RingState;
-#[doc(hidden)]
-pub use debal_rebalance::belief::{BalanceEstimate, Prediction};
 pub use debal_types::ChannelId;
 pub use error::{Error, ErrorKind};
 pub use events::{Event, EventKind, Events};
@@ -39,12 +36,12 @@ pub use todo::Earnings;
 
 use crate::api::{self, Admin, DaemonApi};
 use crate::config::{AgentConfig, ConfigError, LiquidityConfig};
-use crate::discovery;
 use crate::error::StartError;
 use crate::events::{EVENTS_KEPT, Feed};
 use crate::group::rebalancing::{Rebalancing, starts_paused};
 use crate::group::{self, GroupLinks, Memberships};
 use crate::liquidity::Context;
+use crate::migration::Migration;
 use crate::node::NodeClient;
 use crate::shutdown::{self, PATIENCE, Signals};
 use crate::store::{DataDir, Store};
@@ -87,18 +84,24 @@ pub struct Daemon {
 /// The client of the configured node.
 pub(crate) fn configured_node(config: &AgentConfig) -> Result<NodeClient, ConfigError> {
     let text = "no Lightning node is configured; set lightning.lnddir or lightning.cln_rpc";
-    let lightning =
-        config.lightning.as_ref().ok_or_else(|| ConfigError::Invalid(text.to_owned()))?;
-    Ok(NodeClient::new(lightning.node.clone()))
+    let node = config.node.clone().ok_or_else(|| ConfigError::Invalid(text.to_owned()))?;
+    Ok(NodeClient::new(node))
 }
 
 impl Daemon {
-    pub(crate) async fn start_with(
+    #[cfg(test)]
+    pub(crate) fn api(&self) -> &DaemonApi {
+        &self.api
+    }
+
+    pub(crate) async fn start(
         config: AgentConfig,
         liquidity: LiquidityConfig,
     ) -> Result<Self, StartError> {
-        let node = configured_node(&config)?.with_ldk_messages(!liquidity.rings.is_empty());
         let directory = DataDir::new(&config.data_dir);
+        // This comes before the node is required, because some old directories never had one.
+        let migration = Migration::run(&config).await?;
+        let node = configured_node(&config)?.with_ldk_messages(!liquidity.rings.is_empty());
         let io =
             |source| StartError::Io { doing: format!("use {}", config.data_dir.display()), source };
         std::fs::create_dir_all(directory.path()).map_err(io)?;
@@ -109,12 +112,15 @@ impl Daemon {
         let store = Store::open(directory);
         let earlier_events = store.history.recent_events();
         services.start_history(&store, liquidity.history_days());
-        let (door, teller) = services.start_web(&config, &liquidity).await?;
+        let (door, notifier) = services.start_web(&config, &liquidity).await?;
         services.start_baking(&config, &liquidity, &node);
         let metrics_listener = bind_metrics(&config).await?;
         let supervisor = services.supervisor.clone();
         let context = Context { node, store, feed, metrics: Arc::default(), supervisor };
 
+        if let Some(migration) = migration {
+            services.spawn(Task::Migration, migration.finish(context.supervisor.clone()));
+        }
         let links = GroupLinks::new();
         let (cycle_config, limits) = watch::channel(liquidity.group(&config));
         let settings = group::Settings::of(&config, &liquidity, &context, limits)?;
@@ -127,22 +133,21 @@ impl Daemon {
         services.spawn(Task::RingMonitor, monitor);
 
         let api = Arc::new(DaemonApi {
-            admin: Some(Admin::new(&manager, &group, &cycles, &context)),
+            admin: Admin::new(&manager, &group, &cycles, &context),
             manager,
-            cycles: Some(cycles),
-            group: Some(Arc::clone(&group)),
+            cycles,
+            group: Arc::clone(&group),
             feed: context.feed.clone(),
             earlier_events,
             directory: config.data_dir.clone(),
             door,
-            teller,
+            notifier,
             stop: watch::Sender::new(false),
         });
         let failure_handled = services.start_watchdog(&api, &context.metrics);
         services.spawn(Task::ControlSocket, Arc::clone(&api).serve(listener));
         services.start_books(&context, Arc::clone(&api.manager));
         services.tasks.push(group.start());
-        services.tasks.extend(discovery::start(&config, None, &api.feed, &context.supervisor));
         if let Some(listener) = metrics_listener {
             let serving = serve_metrics(listener, Arc::clone(&api), context.metrics);
             services.spawn(Task::Metrics, serving);
@@ -150,10 +155,6 @@ impl Daemon {
         tracing::info!(mode, paused, "agent started with a Lightning node");
         let epoch_length = Duration::from_millis(group::DEFAULT_EPOCH_MS);
         Ok(Self { api, group, epoch_length, services, failure_handled, _lock: lock })
-    }
-
-    pub(crate) fn api(&self) -> &DaemonApi {
-        &self.api
     }
 
     /// Waits until a task has ended without which the daemon cannot work. It is cancel safe.

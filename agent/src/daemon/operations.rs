@@ -98,8 +98,7 @@ impl Daemon {
     }
 
     async fn set_trust(&self, member: &str, revoke: bool) -> Result<(), Error> {
-        let cycles = self.api.cycles.as_ref().ok_or_else(crate::error::no_node)?;
-        cycles.set_trust(None, Some(member.to_owned()), revoke)?;
+        self.api.cycles.set_trust(None, Some(member.to_owned()), revoke)?;
         Ok(())
     }
 

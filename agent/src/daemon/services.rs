@@ -13,8 +13,8 @@ use crate::store::{DataDir, Store};
 use crate::supervisor::{Supervisor, Task};
 use crate::{books, task, web};
 use debal_crypto::SeedFile;
-use debal_web::tell::Teller;
-use debal_web::{Door, Options, Web};
+use debal_web::tell::Notifier;
+use debal_web::{Door, Setup, Web};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -81,24 +81,35 @@ impl Services {
         &mut self,
         config: &AgentConfig,
         liquidity: &LiquidityConfig,
-    ) -> Result<(Option<Door>, watch::Receiver<Option<Teller>>), StartError> {
-        let mut options = Options::default();
-        options.admin = liquidity.has_web_admin();
-        options.is_unhealthy = Arc::clone(&self.is_unhealthy);
-        let web = web::open_dashboard(config, cookie_key(config)?, &self.socket, options).await?;
+    ) -> Result<(Option<Door>, watch::Receiver<Option<Notifier>>), StartError> {
+        let web = match &config.web {
+            Some(page) => {
+                let setup = Setup {
+                    listen: page.listen,
+                    hosts: page.hosts.clone(),
+                    password: page.password.clone(),
+                    key: Some(cookie_key(config)?),
+                    logins_file: Some(DataDir::new(&config.data_dir).dashboard_logins()),
+                    admin: liquidity.has_web_admin(),
+                    is_unhealthy: Arc::clone(&self.is_unhealthy),
+                };
+                Some(web::open_dashboard(setup, &self.socket).await?)
+            }
+            None => None,
+        };
         let door = web.as_ref().map(Web::door);
         if let Some(web) = web {
             self.spawn(Task::Dashboard, web.run());
         }
         let directory = DataDir::new(&config.data_dir);
-        let (teller, task) = web::start_notifications(
+        let (notifier, task) = web::start_notifications(
             liquidity.sources.clone(),
             directory,
             &self.socket,
             &self.supervisor,
         )?;
         self.tasks.push(task);
-        Ok((door, teller))
+        Ok((door, notifier))
     }
 
     pub(super) fn start_baking(
@@ -138,15 +149,13 @@ pub(super) async fn serve_metrics(
 ) {
     let elections = Arc::clone(&metrics).count_elections(api.feed.clone());
     let text = move || {
-        let view = api.cycles.as_ref().and_then(|cycles| cycles.groups.view());
+        let view = api.cycles.groups.view();
         let others_online = view.as_ref().map_or(0, |view| {
             view.members.iter().filter(|member| member.responds() && member.key != view.me).count()
         });
         let led_epoch = view.filter(|view| view.leader.is_some()).map(|view| view.epoch);
         metrics.observe_group(others_online, led_epoch);
-        metrics.observe_network(
-            api.cycles.as_ref().and_then(|cycles| cycles.status.network()).as_ref(),
-        );
+        metrics.observe_network(api.cycles.status.network().as_ref());
         metrics.observe_rings(&ring_samples(&api));
         let api = Arc::clone(&api);
         let metrics = Arc::clone(&metrics);
@@ -176,10 +185,10 @@ fn ring_samples(api: &DaemonApi) -> Vec<RingSample> {
             members: members().count(),
             members_online: members().filter(|member| member.responds()).count(),
             has_leader: view.as_ref().is_some_and(|view| view.leader.is_some()),
-            network: api.cycles.as_ref().and_then(|cycles| cycles.status.network_of(link.slot())),
+            network: api.cycles.status.network_of(link.slot()),
         }
     };
-    api.group.iter().flat_map(|memberships| memberships.all()).map(sample).collect()
+    api.group.all().into_iter().map(sample).collect()
 }
 
 /// Signs the page's cookies. Without an identity browsers are let in anew after each start.

@@ -3,8 +3,8 @@
 use super::{ChannelId, Daemon, NodeKey, Request, RingState};
 use crate::group::Membership;
 use crate::group::cycles::Handle;
-use crate::keys::LightningKey;
 use debal_liquidity::status::{NetworkChannel, NetworkStatus, RingVerdict};
+use debal_node::LightningKey;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -169,7 +169,7 @@ impl Daemon {
             approvals.current_channels(|_| true).into_iter().map(|channel| ChannelStatus {
                 id: ChannelId(channel.id),
                 peer: channel.peer.into(),
-                has_pending_splice: channel.splice().is_some(),
+                has_pending_splice: channel.splice.is_some(),
                 alias: channel.name,
                 capacity_sat: channel.capacity_sat,
                 local_sat: channel.local_sat,
@@ -180,7 +180,7 @@ impl Daemon {
                 unusable: unusable(channel.id),
                 explanation: explanations.remove(&channel.id).unwrap_or_default(),
             });
-        let cycles = self.api.cycles.as_deref();
+        let cycles = &self.api.cycles;
         Status {
             node: approvals.picture(|picture| picture.info.key.into()),
             paused: approvals.is_paused(),
@@ -190,7 +190,7 @@ impl Daemon {
             requests: approvals.requests().iter().map(|answered| answered.request).collect(),
             spent_day_msat: node.fees_day_msat,
             budget_day_msat: node.budget_day_msat,
-            group: cycles.and_then(|cycles| group_status(cycles, &self.group.oldest())),
+            group: group_status(cycles, &self.group.oldest()),
             rings: self
                 .group
                 .all()
@@ -201,7 +201,7 @@ impl Daemon {
                 .group
                 .all()
                 .iter()
-                .filter_map(|membership| group_status(cycles?, membership))
+                .filter_map(|membership| group_status(cycles, membership))
                 .collect(),
         }
     }

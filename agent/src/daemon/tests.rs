@@ -5,7 +5,7 @@ use crate::supervisor::Task;
 use debal_cln_fake::{Fake, sample};
 use debal_lnd_lab::Lab;
 use debal_test_support::{needs, wait_for_async};
-use debal_web::{Ask, Socket, Source as _};
+use debal_web::{Request, Socket, Source as _};
 use futures::future::join_all;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -73,7 +73,9 @@ impl Operator {
         } else {
             daemon.request_rebalance().await.unwrap();
             let socket = Socket::new(self.directory.path().join(crate::store::SOCKET_NAME));
-            assert!(socket.ask(Ask::Status).await.unwrap()["warnings"].to_string().contains(&text));
+            assert!(
+                socket.ask(Request::Status).await.unwrap()["warnings"].to_string().contains(&text)
+            );
             daemon.stop().await;
         }
     }
@@ -98,12 +100,11 @@ async fn the_panic_of_each_task_is_notified_and_that_of_a_core_task_ends_the_dae
         Books,
         Pruning,
         Metrics,
-        Discovery,
     ];
     join_all(tasks.map(async |task| {
         let fake = Fake::start(sample());
         let operator = Operator::new().await;
-        let builder = operator.builder().mode(Mode::Act).set("lightning.find_peers", true);
+        let builder = operator.builder().mode(Mode::Act);
         let builder = match task {
             Baking => builder
                 .lnd(fake.directory())

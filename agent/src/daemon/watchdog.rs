@@ -65,7 +65,7 @@ impl Watchdog {
 
     /// The usual path needs two tasks, and either may be the one that has failed.
     async fn send_alarm(&self, text: String) {
-        let notifier = self.api.teller.borrow().clone();
+        let notifier = self.api.notifier.borrow().clone();
         if let Some(notifier) = notifier {
             notifier.send_alarm(text).await;
         }

@@ -7,10 +7,8 @@ use debal_liquidity::thousands;
 use debal_types::ChannelId;
 use std::path::Path;
 
-/// With more than this, lightningd's deadline leaves no time to claim the last leg of a cycle.
-const CLTV_DELTA_MAX: u32 = 94;
-/// A swap's seller needs its payment's preimage for up to 1,008 blocks; this is twice as long.
-const RETENTION_MIN_S: u64 = 14 * 86_400;
+/// A rebate's payment is the proof that it was paid, so it must outlast a long absence of its payee.
+const MIN_RETENTION_S: u64 = 14 * 86_400;
 
 pub(super) async fn examine(doctor: &Doctor, socket: &Path) -> Vec<Finding> {
     let node = crate::node::cln_reader(socket);
@@ -47,23 +45,25 @@ pub(super) async fn examine(doctor: &Doctor, socket: &Path) -> Vec<Finding> {
             ),
         });
     }
-    if doctor.needs.legs {
-        match tokio::try_join!(node.cltv_delta(), node.payment_retention_s()) {
-            Ok((cltv_delta, retention_s)) => findings.extend(settings(cltv_delta, retention_s)),
-            Err(error) => findings.push(Finding::new(
-                Check::Settings,
-                Severity::Skipped,
-                error.to_string(),
-                "Check cltv-delta and autoclean-succeededpays-age in `lightning-cli listconfigs`",
-            )),
-        }
-    }
 
+    if doctor.needs.joins_cycles() {
+        findings.extend(node.payment_retention_s().await.ok().flatten().and_then(early_deletion));
+    }
     // A node that does not list its channels fails every pass, which is reported.
     let channels = crate::node::cln_channels(socket).await.unwrap_or_default();
     let commands = Commands::new(false, &info.network);
     findings.extend(channels.iter().filter_map(|channel| oversized_htlc(channel, &commands)));
     findings
+}
+
+fn early_deletion(retention_s: u64) -> Option<Finding> {
+    let text = format!(
+        "autoclean-succeededpays-age={retention_s}: the payment of a rebate can be deleted before \
+         the agent has read it"
+    );
+    let fix = format!("Set it to 0 or to at least {MIN_RETENTION_S} (14 days)");
+    (retention_s < MIN_RETENTION_S)
+        .then(|| Finding::new(Check::Settings, Severity::Warning, text, fix))
 }
 
 /// lightningd 26.06 keeps a channel's `max_htlc` through a splice-out, and lnd rejects an update
@@ -85,47 +85,13 @@ fn oversized_htlc(channel: &debal_cln::Channel, commands: &Commands) -> Option<F
     Some(Finding::new(Check::Policies, Severity::Warning, text, fix))
 }
 
-fn settings(cltv_delta: u32, retention_s: Option<u64>) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    if let Some(seconds) = retention_s.filter(|seconds| *seconds < RETENTION_MIN_S) {
-        findings.push(Finding::new(
-            Check::Settings,
-            Severity::Error,
-            format!(
-                "autoclean-succeededpays-age={seconds}: a payment can be deleted with its \
-                 preimage before an offline agent has read it, and its amount is then lost"
-            ),
-            format!("Set it to 0 or to at least {RETENTION_MIN_S} (14 days)"),
-        ));
-    }
-    if cltv_delta > CLTV_DELTA_MAX {
-        findings.push(Finding::new(
-            Check::Settings,
-            Severity::Warning,
-            format!(
-                "cltv-delta={cltv_delta}: the agent refuses cycles whose HTLCs expire too soon for \
-                 this delta; with default timelocks, that is every cycle this node would open"
-            ),
-            format!("Set cltv-delta to at most {CLTV_DELTA_MAX}"),
-        ));
-    }
-    if findings.is_empty() {
-        findings.push(Finding::ok(Check::Settings, "No unsafe settings"));
-    }
-    findings
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn early_deletion_of_payments_is_an_error_and_a_large_cltv_delta_a_warning() {
-        let judge = |delta, retention_s| -> Vec<Severity> {
-            settings(delta, retention_s).iter().map(|finding| finding.severity).collect()
-        };
-        assert_eq!(judge(34, None), [Severity::Ok]);
-        assert_eq!(judge(94, Some(RETENTION_MIN_S)), [Severity::Ok]);
-        assert_eq!(judge(144, Some(86_400)), [Severity::Error, Severity::Warning]);
+    fn an_early_deletion_of_payments_is_a_warning() {
+        assert_eq!(early_deletion(MIN_RETENTION_S), None);
+        assert_eq!(early_deletion(86_400).unwrap().severity, Severity::Warning);
     }
 }

@@ -1,11 +1,10 @@
 //! The checks of an lnd node: version, sync, macaroon and `lnd.conf`.
 
 use super::{Check, Doctor, Finding, Probes, Severity, services, slots};
-use crate::node::{self, Requirements, Task, hold_expiry_delta, missing_lnd_methods};
+use crate::node::{self, Requirements, Task};
 use debal_access::lnd_conf::{self, LndConf};
-use debal_lnd::{
-    CertificateProblem, Error, Grant, Lnd, Macaroon, Place, PlaceError, Prefer, Version,
-};
+use debal_lnd::{CertificateProblem, Error, Lnd, LndConfig, Macaroon, PlaceError, Prefer, Version};
+use debal_node::lnd::hold_expiry_delta;
 use debal_text::TextError;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -16,10 +15,10 @@ const TESTED: std::ops::Range<Version> = Version::new(0, 20, 0)..Version::new(0,
 const SKIPS_INVOICES: std::ops::Range<Version> = Version::new(0, 18, 0)..Version::new(0, 18, 3);
 /// lnd force-closes this many blocks after its default deadline for cancelling a held invoice.
 const FORCE_CLOSE_AFTER: u32 = 2;
-/// With more than this, the last leg of a cycle (60 blocks) leaves no time for a safe claim.
+/// With more than this, the last hop of a cycle (60 blocks) leaves no time for a safe claim.
 const HOLD_DELTA_MAX: u32 = 40;
 
-pub(super) async fn examine(doctor: &Doctor, place: &Place, probes: Probes) -> Vec<Finding> {
+pub(super) async fn examine(doctor: &Doctor, place: &LndConfig, probes: Probes) -> Vec<Finding> {
     // Before the first start, only the macaroon to bake from exists.
     let baking = doctor.baking.as_ref().filter(|baking| baking.is_pending());
     let place = &baking.map_or_else(|| place.clone(), |baking| baking.admin_place());
@@ -100,7 +99,7 @@ const fn connection_fix(error: &Error) -> &'static str {
 }
 
 /// A further remedy, if `lnd.conf` suggests another network than the one in use.
-fn network_note(place: &Place) -> Option<String> {
+fn network_note(place: &LndConfig) -> Option<String> {
     let directory = lnd_conf::directory_of(place)?;
     let network = LndConf::in_directory(&directory).ok()?.network(&directory).ok()??;
     (network != place.network)
@@ -119,12 +118,6 @@ fn version(version: Version) -> Finding {
     Finding::new(Check::Version, Severity::Warning, text, fix)
 }
 
-/// Tasks without which a member still settles cycles, and what it then lacks.
-const USEFUL_TO_MEMBERS: [(Task, &str); 2] = [
-    (Task::Observe, "cannot read forwards or value a rebalance"),
-    (Task::Join, "cannot reach members through lnd, only over TCP"),
-];
-
 fn permissions(needs: &Requirements, macaroon: &Macaroon) -> Finding {
     let fix = format!("{}, and set lightning.macaroon_path", needs.advice());
     let name = match macaroon.file() {
@@ -140,9 +133,6 @@ fn permissions(needs: &Requirements, macaroon: &Macaroon) -> Finding {
     if !missing.is_empty() {
         return found(Severity::Error, format!("{name} does not allow {}", missing.join(", ")));
     }
-    if let Some(text) = member_limitations(&grants).filter(|_| needs.legs) {
-        return found(Severity::Warning, text);
-    }
     if grants.iter().any(|grant| grant.entity != "uri" && grant.action == "write") {
         let risk = "has more permissions than the agent needs; if it leaks, funds can be stolen";
         return found(Severity::Warning, format!("{name} {risk}"));
@@ -150,15 +140,7 @@ fn permissions(needs: &Requirements, macaroon: &Macaroon) -> Finding {
     Finding::ok(Check::Permissions, format!("{name} covers: {}", needs.arguments()))
 }
 
-fn member_limitations(grants: &[Grant]) -> Option<String> {
-    let lacks = |(task, _): &&(Task, &str)| {
-        !missing_lnd_methods(task.lnd_methods().into_iter(), grants, &["SignMessage"]).is_empty()
-    };
-    let limits: Vec<&str> = USEFUL_TO_MEMBERS.iter().filter(lacks).map(|(_, it)| *it).collect();
-    (!limits.is_empty()).then(|| format!("With this macaroon the agent {}", limits.join(", and ")))
-}
-
-async fn inbound_slots(doctor: &Doctor, place: &Place, lnd: &Lnd) -> Option<Finding> {
+async fn inbound_slots(doctor: &Doctor, place: &LndConfig, lnd: &Lnd) -> Option<Finding> {
     let nodes = doctor.rings.iter().flat_map(|ring| ring.members.iter());
     let mut listed: BTreeSet<[u8; 33]> = nodes.map(|node| node.key.into()).collect();
     if listed.is_empty() {
@@ -176,16 +158,16 @@ async fn inbound_slots(doctor: &Doctor, place: &Place, lnd: &Lnd) -> Option<Find
     slots::examine(listed.len().saturating_sub(1), slots)
 }
 
-fn conf_path(doctor: &Doctor, place: &Place) -> PathBuf {
+fn conf_path(doctor: &Doctor, place: &LndConfig) -> PathBuf {
     let home = || PathBuf::from(std::env::var_os("HOME").unwrap_or_default()).join(".lnd");
     let usual = || lnd_conf::file_in(&place.directory.clone().unwrap_or_else(home));
     doctor.lnd_conf.clone().unwrap_or_else(usual)
 }
 
-fn conf_file(doctor: &Doctor, place: &Place, version: Version) -> Vec<Finding> {
+fn conf_file(doctor: &Doctor, place: &LndConfig, version: Version) -> Vec<Finding> {
     let path = conf_path(doctor, place);
     let shown = path.display();
-    match LndConf::read(&path).and_then(|conf| settings(doctor, &conf, version)) {
+    match LndConf::read(&path).and_then(|conf| settings(&conf, version)) {
         Ok(mut findings) => {
             if findings.is_empty() {
                 let text = format!("No unsafe settings in {shown} (lnd's flags are not checked)");
@@ -205,7 +187,7 @@ fn conf_file(doctor: &Doctor, place: &Place, version: Version) -> Vec<Finding> {
     }
 }
 
-fn settings(doctor: &Doctor, conf: &LndConf, version: Version) -> Result<Vec<Finding>, TextError> {
+fn settings(conf: &LndConf, version: Version) -> Result<Vec<Finding>, TextError> {
     let mut findings = Vec::new();
     let mut found = |severity, text: String, fix: &str| {
         findings.push(Finding::new(Check::Settings, severity, text, fix));
@@ -247,36 +229,13 @@ fn settings(doctor: &Doctor, conf: &LndConf, version: Version) -> Result<Vec<Fin
             "Remove no-macaroons from lnd.conf and restart lnd",
         );
     }
-    if doctor.needs.swaps && conf.text("bitcoin.node") == Some("neutrino") {
-        let text = "bitcoin.node=neutrino: swaps are untested on a light client, which validates \
-                    no blocks";
-        found(
-            Severity::Warning,
-            text.to_owned(),
-            "Use bitcoind or btcd, or set swaps.enabled = false",
-        );
-    }
     Ok(findings)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::NodeAccess;
-
-    fn doctor() -> Doctor {
-        let node = NodeAccess::Lnd(Place::default());
-        let needs = Requirements { legs: true, swaps: true, ..Requirements::default() };
-        Doctor {
-            node,
-            needs,
-            baking: None,
-            rings: [].into(),
-            reached: Default::default(),
-            directory: crate::store::DataDir::new(""),
-            lnd_conf: None,
-        }
-    }
+    use debal_lnd::Grant;
 
     fn grants(words: &str) -> Vec<Grant> {
         let pairs = words.split(' ').filter_map(|word| word.split_once(':'));
@@ -287,10 +246,10 @@ mod tests {
 
     #[test]
     fn the_printed_macaroon_covers_its_tasks_and_a_read_only_one_cannot_pay() {
-        let settle = grants(&node::permission::bake_macaroon(&[Task::Settle]));
-        let member = Requirements { legs: true, ..Requirements::default() };
+        let settle = grants(&node::permission::bake_macaroon(&[Task::Settle, Task::Fees]));
+        let member =
+            Requirements { mode: Some(debal_liquidity::Mode::Act), ..Requirements::default() };
         assert_eq!(member.missing(&settle), [""; 0]);
-        assert!(Requirements { swaps: true, ..member }.missing(&settle).contains(&"FundPsbt"));
         let read_only = grants("info:read offchain:read onchain:read invoices:read macaroon:read");
         assert_eq!(Requirements::default().missing(&read_only), [""; 0]);
         assert_eq!(
@@ -300,19 +259,10 @@ mod tests {
     }
 
     #[test]
-    fn a_member_is_told_what_its_macaroon_keeps_it_from_doing() {
-        let limitations =
-            |tasks| member_limitations(&grants(&node::permission::bake_macaroon(tasks)));
-        assert_eq!(limitations(&[Task::Observe, Task::Settle, Task::Join]), None);
-        let text = limitations(&[Task::Observe, Task::Settle]).unwrap();
-        assert!(text.contains("only over TCP") && !text.contains("forwards"), "{text}");
-    }
-
-    #[test]
     fn unsafe_settings_are_judged_by_the_defaults_of_the_version() {
         let judge = |conf: &str, minor| -> Vec<Severity> {
             let conf = LndConf::parse(conf).unwrap();
-            let found = settings(&doctor(), &conf, Version::new(0, minor, 0)).unwrap();
+            let found = settings(&conf, Version::new(0, minor, 0)).unwrap();
             found.iter().map(|finding| finding.severity).collect()
         };
         let delta = |blocks| format!("[invoices]\r\ninvoices.holdexpirydelta = {blocks}\r\n");
@@ -326,8 +276,8 @@ mod tests {
             []
         );
         assert_eq!(
-            judge("no-macaroons=true\nbitcoin.node=neutrino", 21),
-            [Severity::Error, Severity::Warning]
+            judge("no-macaroons=true\nrejecthtlc=1", 21),
+            [Severity::Warning, Severity::Error]
         );
     }
 

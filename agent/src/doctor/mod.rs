@@ -80,7 +80,7 @@ impl Finding {
         Self::new(
             Check::Sync,
             Severity::Error,
-            format!("Not synced to the chain (at block {height}); no payment or swap is started"),
+            format!("Not synced to the chain (at block {height}); no payment is started"),
             "Wait for the node to catch up, or check its Bitcoin backend",
         )
     }
@@ -103,7 +103,7 @@ impl Doctor {
     /// `None` if the configuration names no Lightning node.
     pub(crate) fn new(config: &AgentConfig, liquidity: &LiquidityConfig) -> Option<Self> {
         Some(Self {
-            node: config.lightning.as_ref()?.node.clone(),
+            node: config.node.clone()?,
             needs: Requirements::of(config, liquidity),
             directory: DataDir::new(&config.data_dir),
             baking: liquidity.baking(),
@@ -121,7 +121,7 @@ impl Doctor {
     /// An error if the data directory has the history of another Lightning node than `key`.
     fn other_node(&self, key: &str) -> Option<Finding> {
         let history = FeeHistory::open_read_only(&self.directory.fee_history()).ok()?;
-        // The embedded ledger's identities are shorter, and its history is set aside at the start.
+        // The migration sets aside a history whose owner has a shorter key.
         let owner = history.owner().ok()??.pubkey;
         (owner.len() == key.len() && owner != key).then(|| {
             let text = format!("The data directory was used for another node, {owner}");

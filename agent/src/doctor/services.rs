@@ -2,7 +2,7 @@
 
 use super::{Check, Doctor, Finding, Severity};
 use crate::node::{self, Requirements, Task};
-use debal_lnd::Place;
+use debal_lnd::LndConfig;
 use debal_lnd::services::{Availability, Service, ServiceProbe};
 use std::sync::Arc;
 use tokio::sync::Mutex;
@@ -43,14 +43,14 @@ fn dependencies(needs: &Requirements) -> Vec<Dependency> {
 
     dependencies.push(Dependency {
         service: Service::FeeEstimates,
-        is_required: needs.legs || needs.swaps,
+        is_required: false,
         consequence: "on-chain fees cannot be estimated",
     });
     dependencies
 }
 
 /// The findings for services that are missing, or required and not confirmed.
-pub(super) async fn examine(doctor: &Doctor, place: &Place, probes: Probes) -> Vec<Finding> {
+pub(super) async fn examine(doctor: &Doctor, place: &LndConfig, probes: Probes) -> Vec<Finding> {
     let mut findings = Vec::new();
     let Ok(Ok(probe)) = node::lnd_config(place).map(ServiceProbe::new) else { return findings };
 

@@ -1,14 +1,12 @@
 //! The event log. The history, metrics, notifications and the control socket all read it.
 
-pub(crate) mod detail;
+mod event;
 mod ring;
 
-pub use crate::compat::event::FeedEvent;
-pub use ring::{Page, Ring};
+pub use event::CycleReport;
+pub(crate) use event::{Entry, FeedEvent};
+pub(crate) use ring::{Page, Ring};
 
-use crate::clock;
-use crate::compat::event::core_json;
-use detail::Detail;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -32,32 +30,21 @@ pub(crate) const RING_WORKING: &str = "ring_working";
 const POLL_PAGE: usize = 4_096;
 const POLL_WAIT: Duration = Duration::from_secs(1);
 
-/// An entry of the feed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
-    /// When, Unix milliseconds.
-    pub at_unix_ms: u64,
-    /// What.
-    pub what: FeedEvent,
-}
-
 /// The feed.
-pub type Feed = Ring<Entry>;
-
-impl Entry {
-    /// An entry of now.
-    #[must_use]
-    pub fn now(what: FeedEvent) -> Self {
-        Self { at_unix_ms: clock::unix_ms(), what }
-    }
-}
+pub(crate) type Feed = Ring<Entry>;
 
 /// Logs an event and adds it to the feed, from where it reaches history and notifications.
 pub(crate) fn report(feed: &Feed, kind: &'static str, text: String) {
-    report_with(feed, kind, text, None);
+    report_cycle(feed, kind, text, None);
 }
 
-pub(crate) fn report_with(feed: &Feed, kind: &'static str, text: String, detail: Option<Detail>) {
+/// Reports an event that gives programs the figures of a cycle, if it concerns one.
+pub(crate) fn report_cycle(
+    feed: &Feed,
+    kind: &'static str,
+    text: String,
+    cycle: Option<CycleReport>,
+) {
     // A program's own log may panic, and the report of that panic must still arrive.
     let _ = std::panic::catch_unwind(|| {
         if matches!(weight(kind), Some("warning" | "alarm")) {
@@ -66,7 +53,7 @@ pub(crate) fn report_with(feed: &Feed, kind: &'static str, text: String, detail:
             tracing::info!(kind, "{text}");
         }
     });
-    feed.push_with(Entry::now(FeedEvent::Agent { kind, text }), detail);
+    feed.push(Entry::now(FeedEvent::Report { kind, text, cycle }));
 }
 
 /// The entries after a cursor. Waits up to a second if there are none.
@@ -75,27 +62,15 @@ pub(crate) async fn poll(feed: &Feed, after: u64) -> Page<Entry> {
     waited.unwrap_or_else(|_| feed.read(after, POLL_PAGE))
 }
 
-/// An entry of the feed with its number.
-#[must_use]
-pub fn entry(seq: u64, entry: &Entry) -> Value {
-    let mut value = match &entry.what {
-        FeedEvent::Core(event) => core_json(event),
-        FeedEvent::Agent { kind, text } => agents(kind, text),
-    };
-    value["seq"] = json!(seq);
-    value["at_unix_ms"] = json!(entry.at_unix_ms);
-    value
-}
-
-/// An event of an earlier run, as [`entry`] shows one of this run.
+/// An event of an earlier run, as [`Entry::to_json`] shows one of this run.
 pub(crate) fn earlier(kind: &str, text: &str, at_unix_ms: u64) -> Value {
-    let mut value = agents(kind, text);
+    let mut value = report_json(kind, text);
     value["at_unix_ms"] = json!(at_unix_ms);
     value
 }
 
 /// An event of the agent, with its weight where that is not the usual one.
-fn agents(kind: &str, text: &str) -> Value {
+fn report_json(kind: &str, text: &str) -> Value {
     match weight(kind) {
         Some(weight) => json!({ "kind": kind, "text": text, "weight": weight }),
         None => json!({ "kind": kind, "text": text }),
@@ -119,13 +94,4 @@ fn weight(kind: &str) -> Option<&'static str> {
         "dismissed" | "refill_failed" | "listening" | "warning" => "info",
         _ => return None,
     })
-}
-
-/// The stable name of an event.
-#[must_use]
-pub fn kind(what: &FeedEvent) -> String {
-    match what {
-        FeedEvent::Core(event) => core_json(event)["kind"].as_str().unwrap_or("unknown").to_owned(),
-        FeedEvent::Agent { kind, .. } => (*kind).to_owned(),
-    }
 }

@@ -2,8 +2,7 @@
 //!
 //! Writing never waits: a reader that is too slow loses the oldest entries and is told how many.
 
-use super::Detail;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 
@@ -22,8 +21,6 @@ pub struct Page<T> {
 
 struct Buffer<T> {
     entries: VecDeque<T>,
-    /// By the number of their entry.
-    details: BTreeMap<u64, Detail>,
     /// Number of the newest entry; entries are numbered from 1.
     newest: u64,
     cap: usize,
@@ -45,12 +42,7 @@ impl<T: Clone> Ring<T> {
     /// An empty log of at most `cap` entries.
     #[must_use]
     pub fn new(cap: usize) -> Self {
-        let buffer = Buffer {
-            entries: VecDeque::new(),
-            details: BTreeMap::new(),
-            newest: 0,
-            cap: cap.max(1),
-        };
+        let buffer = Buffer { entries: VecDeque::new(), newest: 0, cap: cap.max(1) };
         Self {
             buffer: Arc::new(Mutex::new(buffer)),
             newest: Arc::new(watch::channel((0, false)).0),
@@ -63,14 +55,6 @@ impl<T: Clone> Ring<T> {
 
     /// Appends one entry.
     pub fn push(&self, entry: T) {
-        self.push_with(entry, None);
-    }
-
-    pub(crate) fn detail(&self, number: u64) -> Option<Detail> {
-        self.lock().details.get(&number).cloned()
-    }
-
-    pub(crate) fn push_with(&self, entry: T, detail: Option<Detail>) {
         let mut buffer = self.lock();
         if buffer.entries.len() >= buffer.cap {
             buffer.entries.pop_front();
@@ -78,9 +62,6 @@ impl<T: Clone> Ring<T> {
         buffer.entries.push_back(entry);
         buffer.newest = buffer.newest.saturating_add(1);
         let newest = buffer.newest;
-        let dropped = newest.saturating_sub(buffer.cap as u64);
-        buffer.details.remove(&dropped);
-        buffer.details.extend(detail.map(|detail| (newest, detail)));
         drop(buffer);
         self.newest.send_modify(|state| state.0 = newest);
     }
@@ -88,12 +69,6 @@ impl<T: Clone> Ring<T> {
     /// Says that nothing more will come.
     pub fn close(&self) {
         self.newest.send_modify(|state| state.1 = true);
-    }
-
-    /// Number of the newest entry; 0 before the first.
-    #[must_use]
-    pub fn newest(&self) -> u64 {
-        self.lock().newest
     }
 
     /// Entries after `cursor`, at most `max` of them, without waiting.

@@ -5,9 +5,6 @@ mod keys;
 mod report;
 pub mod undo;
 
-pub use crate::compat::fees::*;
-pub use crate::config::Model;
-pub use crate::store::FEE_HISTORY_NAME as FILE_NAME;
 pub(crate) use approvals::Approvals;
 pub(crate) use keys::keys_not_in_force;
 pub(crate) use report::Report;

@@ -48,7 +48,7 @@ impl Report {
     /// One line in the log, and an event.
     pub fn news(&self, kind: &'static str, text: String) {
         tracing::info!("{text}");
-        self.feed.push(Entry::now(FeedEvent::Agent { kind, text }));
+        self.feed.push(Entry::now(FeedEvent::Report { kind, text, cycle: None }));
     }
 
     /// Counts a pass and tells its changes; returns what went wrong in it, each cause once.
@@ -110,7 +110,7 @@ impl Report {
         for fault in faults.difference(&self.known) {
             let text = format!("Fee rules: {fault}");
             tracing::warn!("{text}");
-            self.feed.push(Entry::now(FeedEvent::Agent { kind: "fee_fault", text }));
+            self.feed.push(Entry::now(FeedEvent::Report { kind: "fee_fault", text, cycle: None }));
         }
         self.known = faults;
     }

@@ -2,7 +2,6 @@
 
 use super::link::Role;
 use super::status::{list, name_of};
-use crate::events::detail::Detail;
 use crate::events::report;
 use crate::events::{Entry, Feed, FeedEvent};
 use crate::node::NodeClient;
@@ -75,9 +74,9 @@ impl Alerts {
 
     /// Reports an election of the oldest group only, because these events and their metrics have no
     /// field for a group.
-    fn report_election(&self, event: FeedEvent, detail: Option<Detail>) {
+    fn report_election(&self, event: FeedEvent) {
         if !self.role.borrow().has_older_group {
-            self.feed.push_with(Entry::now(event), detail);
+            self.feed.push(Entry::now(event));
         }
     }
 
@@ -108,7 +107,7 @@ impl Alerts {
         let leader = group.leader();
         let before = self.epoch.replace((epoch, leader.is_some()));
         if let Some((ended, false)) = before.filter(|(before, _)| *before != epoch) {
-            self.report_election(FeedEvent::epoch_skipped(ended), None);
+            self.report_election(FeedEvent::EpochSkipped { epoch: ended });
             let counts = !self.is_own_node_offline();
             self.leaderless = self.leaderless.saturating_add(counts.into());
             if counts && self.leaderless == LEADERLESS_EPOCHS {
@@ -126,8 +125,13 @@ impl Alerts {
         if let Some(leader) = leader.filter(|_| before != Some((epoch, true))) {
             let elapsed_ms = group.charter().epoch_ms.saturating_sub(group.epoch_remaining_ms(now));
             let round = group.leader_round().unwrap_or(0);
-            let event = FeedEvent::epoch_certified(epoch, leader.identity, round, elapsed_ms);
-            self.report_election(event, Some(Detail::Leader(leader.node)));
+            self.report_election(FeedEvent::LeaderElected {
+                epoch,
+                identity: leader.identity,
+                node: leader.node,
+                round,
+                elapsed_ms,
+            });
             if std::mem::take(&mut self.leaderless) >= LEADERLESS_EPOCHS {
                 self.report(NEWS, "The group has a leader again".to_owned());
             }

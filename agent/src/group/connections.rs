@@ -3,13 +3,12 @@
 
 use super::addresses::AddressPolicy;
 use super::node_dial::{KnownAddresses, NodeDialer};
-use crate::discovery::transport::SUBSCRIBE_PAUSE;
-use crate::keys::LightningKey;
-use crate::node::PeerLink;
 use debal_crypto::NodeId;
 use debal_cycles::NodeKey;
 use debal_group::limits::LINKS;
 use debal_net::{LightningPeer, Multiaddr, NetHandle, PeerKey};
+use debal_node::LightningKey;
+use debal_node::peers::PeerLink;
 use futures::FutureExt as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
@@ -17,6 +16,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
+
+/// Lets the subscription begin before an answer can come.
+const SUBSCRIBE_PAUSE: Duration = Duration::from_millis(500);
 
 /// Up to this many connections, a member also connects to those it has direct messages for.
 const MAX: usize = 48;

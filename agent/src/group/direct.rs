@@ -12,16 +12,18 @@ use super::list_link::ListRouter;
 use super::node::Node;
 use super::node_dial::{KnownAddresses, NodeDialer};
 use super::settings::Settings;
-use crate::discovery::transport::RETRY_AFTER;
-use crate::keys::LightningKey;
-use crate::node::PeerLink;
 use debal_cycles::NodeKey;
+use debal_node::LightningKey;
+use debal_node::peers::PeerLink;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, watch};
+
+/// Pause before a node that is offline is subscribed to again.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
 
 /// The first byte of a frame. The lists and the groups' transports use others.
 const PING: u8 = 0x40;

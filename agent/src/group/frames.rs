@@ -3,11 +3,11 @@
 //!
 //! Other nodes get no response, so they neither learn that this one runs DEBAL nor cost it memory.
 
-use crate::keys::LightningKey;
-use crate::node::PeerLink;
 use debal_crypto::Digest;
 use debal_cycles::NodeKey;
 use debal_net::{LightningLink, LightningPeer, LightningTransport, Opening};
+use debal_node::LightningKey;
+use debal_node::peers::PeerLink;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::io;

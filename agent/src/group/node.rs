@@ -2,14 +2,14 @@
 
 use super::settings::Settings;
 use crate::clock;
-use crate::keys::{KeyBinding, LightningKey};
-use crate::node::{
-    ClientError, HtlcNode, LightningNode, Marker, MarkerError, NodeClient, PeerLink,
-};
+use crate::node::{Marker, MarkerError, NodeClient};
 use crate::store::DataDir;
 use debal_crypto::{Digest, Identity, NodeId, RealSuite, SeedFile, Suite};
 use debal_group::certificate::{self, CertificateError, VerifiedCertificate};
 use debal_group::{Crypto, Profile};
+use debal_node::peers::PeerLink;
+use debal_node::{KeyBinding, LightningKey};
+use debal_node::{LightningNode, MemberNode};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use std::sync::Arc;
 #[derive(Debug, thiserror::Error)]
 pub(super) enum NodeError {
     #[error(transparent)]
-    Node(#[from] ClientError),
+    Node(#[from] debal_node::Error),
     #[error(transparent)]
     Identity(#[from] debal_crypto::SeedFileError),
     #[error("the macaroon does not allow {missing}. {advice}")]
@@ -31,7 +31,7 @@ pub(super) enum NodeError {
 
 #[derive(Clone)]
 pub(super) struct Node {
-    pub(super) client: Arc<dyn HtlcNode>,
+    pub(super) client: Arc<dyn MemberNode>,
     pub(super) info: LightningNode,
     /// The node's custom messages, if it has them.
     pub(super) peers: Option<Arc<dyn PeerLink>>,
@@ -48,8 +48,10 @@ impl Node {
         let identity = keys.suite.identity();
         let signed = self.client.sign(&KeyBinding::text(&identity.node(), group)).await?;
         let binding = KeyBinding::new(identity, group, self.info.key, signed.trim().to_owned());
-        let own =
-            binding.signature.parse().map_err(|error| ClientError::Refused(format!("{error}")))?;
+        let own = binding
+            .signature
+            .parse()
+            .map_err(|error| debal_node::Error::Refused(format!("{error}")))?;
         let node = self.info.key.0.into();
         let signatures = (binding.node_signature, own);
         Ok(Profile::new(&keys.crypto(), group, node, signatures, clock::unix_ms()))
@@ -63,14 +65,14 @@ pub(super) async fn mark(settings: &Settings) -> Result<Option<Marker>, NodeErro
         Ok(marker) => Ok(Some(marker)),
         Err(MarkerError::Taken(other)) => Err(NodeError::Taken(other)),
         // An observer's macaroon cannot set the marker, and an observer offers nothing.
-        Err(MarkerError::Node(ClientError::Forbidden { .. })) => Ok(None),
+        Err(MarkerError::Node(debal_node::Error::Forbidden { .. })) => Ok(None),
         Err(MarkerError::Node(error)) => Err(error.into()),
     }
 }
 
 /// Refuses a macaroon that lacks a permission which a member in this mode needs.
 pub(super) fn check_permissions(settings: &Settings) -> Result<(), NodeError> {
-    settings.node.check_files().map_err(|error| ClientError::Refused(error.to_string()))?;
+    settings.node.check_files().map_err(|error| debal_node::Error::Refused(error.to_string()))?;
     // lnd itself validates a macaroon that cannot be read here.
     let Some(grants) = settings.node.grants() else { return Ok(()) };
     let requirements = settings.requirements();

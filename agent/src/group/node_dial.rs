@@ -1,8 +1,8 @@
 //! Has the Lightning node connect to another member's node.
 
 use super::addresses::AddressPolicy;
-use crate::keys::LightningKey;
-use crate::node::{ClientError, PeerLink};
+use debal_node::LightningKey;
+use debal_node::peers::PeerLink;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
@@ -67,7 +67,7 @@ impl NodeDialer {
                 node_error = Some(match node.connect_to(key, &target).await {
                     Ok(()) => return Ok(()),
                     // A call that times out looks the same as an outage of our own node.
-                    Err(ClientError::Unavailable(_)) => match node.peers().await {
+                    Err(debal_node::Error::Unavailable(_)) => match node.peers().await {
                         Ok(peers) if peers.contains_key(&key) => return Ok(()),
                         Ok(_) => format!("{target}: no connection in time"),
                         Err(error) => return Err(format!("your own node cannot dial: {error}")),

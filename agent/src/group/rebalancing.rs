@@ -1,11 +1,10 @@
-//! Starts the liquidity manager with the group's cycles as one of its methods.
+//! Starts the liquidity manager and the cycle service.
 
 use super::{GroupLinks, cycles};
 use crate::config::{AgentConfig, GroupConfig, LiquidityConfig};
 use crate::error::StartError;
 use crate::liquidity::{Context, LiquidityManager, ManagerBuilder, ManagerConfig};
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::watch;
 
 pub(crate) fn starts_paused(config: &AgentConfig, context: &Context) -> bool {
@@ -26,17 +25,14 @@ impl Rebalancing {
         links: GroupLinks,
         cycle_config: watch::Sender<GroupConfig>,
     ) -> Result<Self, StartError> {
-        let keeping = liquidity.of_member(config, Duration::MAX);
-        let manager_config = ManagerConfig::new(config, liquidity, keeping);
-        let mut builder =
-            ManagerBuilder::new(context.clone(), manager_config, context.node.payer()?)?;
+        let manager_config = ManagerConfig::new(config, liquidity);
+        let builder = ManagerBuilder::new(context.clone(), manager_config, context.node.payer()?)?;
         let approvals = Arc::clone(builder.approvals());
         if starts_paused(config, context) {
             approvals.pause(true);
         }
 
         let cycles = cycles::Handle::start(context, links, cycle_config, approvals)?;
-        builder.add_method(Arc::clone(&cycles) as _);
-        Ok(Self { manager: builder.start()?, cycles })
+        Ok(Self { manager: builder.start(Arc::clone(&cycles) as _)?, cycles })
     }
 }

@@ -14,8 +14,6 @@ use serde_json::{Value, json};
 pub(crate) const DEFAULT_EPOCH_MS: u64 = 600_000;
 pub(crate) const DEFAULT_INVITATION_S: u64 = 86_400;
 const MAX_INVITATION_S: u64 = 30 * 86_400;
-/// The kind of the error with which a member of a version 1 network answers these requests.
-pub(crate) const IN_NETWORK: &str = "in_network";
 
 type Issued = Result<Invitation, GroupError>;
 
@@ -180,10 +178,6 @@ impl Membership {
             }))
         })
         .await
-    }
-
-    pub(crate) async fn roster(&self) -> Result<Value, ApiError> {
-        Ok(json!({ "group": self.call(|session| Ok(session.status())).await? }))
     }
 
     pub(crate) async fn certificate(&self, epoch: Option<u64>) -> Result<Value, ApiError> {

@@ -11,13 +11,13 @@ use super::settings::TransportSettings;
 use crate::clock::{self, Clock};
 use crate::config::ListedNode;
 use crate::events::Feed;
-use crate::keys::LightningKey;
-use crate::node::{ClientError, ClientResult, OnGreeting, PeerLink};
 use crate::store::DataDir;
 use async_trait::async_trait;
 use debal_crypto::{Identity, Signature};
 use debal_cycles::NodeKey;
 use debal_group::{Capabilities, Charter, Crypto, Group, Invitation, Profile};
+use debal_node::LightningKey;
+use debal_node::peers::{OnFrame, PeerLink};
 use debal_test_support::wait_for_async;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -56,25 +56,17 @@ fn pair(one: u8, other: u8) -> [u8; 2] {
 
 #[async_trait]
 impl PeerLink for WiredNode {
-    async fn peers(&self) -> ClientResult<BTreeMap<LightningKey, Option<SocketAddr>>> {
+    async fn peers(&self) -> debal_node::Result<BTreeMap<LightningKey, Option<SocketAddr>>> {
         let wires = self.1.lock().unwrap();
         let peers = (0..=u8::MAX).filter(|other| wires.connected.contains(&pair(self.0, *other)));
         Ok(peers.map(|other| (LightningKey([other; 33]), None)).collect())
     }
 
-    async fn greet(&self, _: LightningKey, _: &[u8]) -> ClientResult<()> {
-        Ok(())
-    }
-
-    async fn hear(&self, _: OnGreeting<'_>) -> ClientResult<()> {
-        Ok(())
-    }
-
-    async fn send_frame(&self, peer: LightningKey, frame: &[u8]) -> ClientResult<()> {
+    async fn send_frame(&self, peer: LightningKey, frame: &[u8]) -> debal_node::Result<()> {
         let mut wires = self.1.lock().unwrap();
         let to = peer.0[0];
         if !wires.connected.contains(&pair(self.0, to)) {
-            return Err(ClientError::Refused("peer is not connected".into()));
+            return Err(debal_node::Error::Refused("peer is not connected".into()));
         }
         *wires.bytes_to.entry(to).or_default() += frame.len() + MESSAGE_OVERHEAD_BYTES;
         let frame = (Instant::now() + wires.delay, self.0, frame.to_vec());
@@ -82,7 +74,7 @@ impl PeerLink for WiredNode {
         Ok(())
     }
 
-    async fn receive_frames(&self, received: OnGreeting<'_>) -> ClientResult<()> {
+    async fn receive_frames(&self, received: OnFrame<'_>) -> debal_node::Result<()> {
         let (sender, mut frames) = mpsc::unbounded_channel();
         self.1.lock().unwrap().subscriptions += 1;
         self.1.lock().unwrap().subscribers.insert(self.0, sender);
@@ -93,7 +85,7 @@ impl PeerLink for WiredNode {
         Ok(())
     }
 
-    async fn addresses_of(&self, _: LightningKey) -> ClientResult<Vec<String>> {
+    async fn addresses_of(&self, _: LightningKey) -> debal_node::Result<Vec<String>> {
         Ok(self
             .1
             .lock()
@@ -104,7 +96,7 @@ impl PeerLink for WiredNode {
             .collect())
     }
 
-    async fn connect_to(&self, node: LightningKey, _: &str) -> ClientResult<()> {
+    async fn connect_to(&self, node: LightningKey, _: &str) -> debal_node::Result<()> {
         let setup = {
             let mut wires = self.1.lock().unwrap();
             wires.dials += 1;
@@ -113,7 +105,7 @@ impl PeerLink for WiredNode {
         tokio::time::sleep(setup).await;
         let mut wires = self.1.lock().unwrap();
         if !wires.can_connect {
-            return Err(ClientError::Refused("connection reset by peer".into()));
+            return Err(debal_node::Error::Refused("connection reset by peer".into()));
         }
         wires.connected.insert(pair(self.0, node.0[0]));
         Ok(())

@@ -1,7 +1,7 @@
 //! Notices that a running node has lost its peers, as when Tor fails.
 
-use debal_keeper::keeper::News;
-use debal_rebalance::node::Channel;
+use debal_keeper::runner::Event;
+use debal_rebalance::engine::node::Channel;
 use std::collections::BTreeMap;
 
 /// Peers reconnect within minutes of a restart.
@@ -70,10 +70,10 @@ impl Connectivity {
     }
 
     /// Returns a warning when an outage has lasted or has grown, and an all-clear at its end.
-    pub(super) fn observe(&mut self, channels: &[Channel], now_s: u64) -> Option<News> {
+    pub(super) fn observe(&mut self, channels: &[Channel], now_s: u64) -> Option<Event> {
         let Some(present) = Extent::of(channels) else {
             let text = "Most of the node's capacity is online again".to_owned();
-            return std::mem::take(self).reported.map(|_| News { kind: "peers_online", text });
+            return std::mem::take(self).reported.map(|_| Event { kind: "peers_online", text });
         };
 
         self.since_s.retain(|extent, since_s| *extent <= present && *since_s <= now_s);
@@ -88,7 +88,7 @@ impl Connectivity {
         }
 
         self.reported = self.lasting;
-        self.outage().map(|text| News { kind: "peers_offline", text })
+        self.outage().map(|text| Event { kind: "peers_offline", text })
     }
 }
 
@@ -122,7 +122,8 @@ mod tests {
                 can_send_sat: 0,
                 can_receive_sat: 0,
                 usable: id >= offline,
-                open: Vec::new(),
+                htlcs: Vec::new(),
+                splice: None,
             });
             let event = connectivity.observe(&channels, minute * 60);
             assert_eq!(event.map(|event| event.kind), expected, "minute {minute}");

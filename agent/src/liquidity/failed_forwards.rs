@@ -4,7 +4,7 @@
 //! offline peer.
 
 use super::announced_limits::AnnouncedLimits;
-use debal_rebalance::node::Channel;
+use debal_rebalance::engine::node::Channel;
 use debal_types::ChannelId;
 
 /// lnd's failure detail for an HTLC above the limit.

@@ -21,8 +21,8 @@ use debal_fees_manager::{
     Reading, RecentForwards,
 };
 use debal_keeper::Mode;
-use debal_keeper::keeper::SALES_DAYS;
 use debal_keeper::pass::{Fees, OwnRecords};
+use debal_keeper::runner::SALES_DAYS;
 use debal_liquidity::capacity::Direction;
 use debal_liquidity::payback::INCOME_DAYS;
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ use std::sync::Arc;
 /// Rules that keep every fee as it is.
 const NO_CHANGE_RULES: &str = "[default]\nstrategy = ignore\n";
 const DAY_S: i64 = 86_400;
-/// The methods get at least the forwards of this time.
+/// A pass reads at least the forwards of this time.
 const LEAST_FORWARDS_S: i64 = 3 * DAY_S;
 
 /// Rules as they were last read.

@@ -3,9 +3,8 @@
 use super::drains::RecentForwards;
 use debal_fees_history::ForwardRow;
 use debal_fees_learn::traffic::{NodeDemand, Outlook, Passage};
-use debal_rebalance::node::Channel;
+use debal_rebalance::engine::node::Channel;
 use serde::Serialize;
-use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,14 +36,6 @@ impl DepletionForecast {
     pub(super) fn time_to_depletion(&self) -> Option<Duration> {
         let [_, median_s, _] = self.depletion_s;
         median_s.map(Duration::from_secs)
-    }
-
-    /// Gives a channel of a status the median times. Every view shows these two.
-    pub(crate) fn add_to(&self, channel: &mut Value) {
-        let median_ms =
-            |[_, median_s, _]: [Option<u64>; 3]| median_s.map(|s| s.saturating_mul(1_000));
-        channel["depletion_ms"] = json!(median_ms(self.depletion_s));
-        channel["saturation_ms"] = json!(median_ms(self.saturation_s));
     }
 }
 
@@ -82,7 +73,6 @@ struct ChannelForecast {
 }
 
 /// The forecasts of the last pass. Every view shows these, so that none contradicts another.
-#[doc(hidden)]
 #[derive(Clone, Default)]
 pub struct Forecasts {
     channels: BTreeMap<u64, Arc<ChannelForecast>>,
@@ -214,7 +204,8 @@ mod tests {
             can_send_sat: local_sat - 60_000,
             can_receive_sat: 5_940_000 - local_sat,
             usable: true,
-            open: Vec::new(),
+            htlcs: Vec::new(),
+            splice: None,
         }
     }
 

@@ -1,7 +1,7 @@
 //! The node's pending HTLCs, for `status` and the dashboard.
 
 use debal_liquidity::status::{Htlc, Scid, Side};
-use debal_rebalance::node::{Channel, OpenHtlc};
+use debal_rebalance::engine::node::{Channel, OpenHtlc};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
@@ -20,7 +20,7 @@ impl PendingHtlcs {
     pub(super) fn update(&self, channels: &[Channel]) {
         let mut htlcs = Vec::new();
         for channel in channels {
-            htlcs.extend(channel.htlcs().map(|htlc| Htlc {
+            htlcs.extend(channel.htlcs.iter().map(|htlc| Htlc {
                 channel: Scid(channel.id),
                 side: if htlc.incoming { Side::Incoming } else { Side::Outgoing },
                 amount_msat: htlc.sat.saturating_mul(1_000),
@@ -44,6 +44,6 @@ impl PendingHtlcs {
     /// The number of those that are still in these channels.
     pub(super) fn count_swaps<'a>(&self, channels: impl Iterator<Item = &'a Channel>) -> usize {
         let of_swaps = self.of_swaps.lock().unwrap_or_else(PoisonError::into_inner);
-        channels.flat_map(Channel::htlcs).filter(|htlc| of_swaps.contains(htlc)).count()
+        channels.flat_map(|channel| &channel.htlcs).filter(|htlc| of_swaps.contains(htlc)).count()
     }
 }

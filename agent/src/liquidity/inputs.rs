@@ -1,59 +1,40 @@
-//! The inputs of a pass other than balances: forwards, fee rules and the methods' quotes.
+//! The inputs of a pass other than balances: forwards, fee rules and the groups' terms.
 
 use super::Shared;
-use super::fee_rules::{FeeReading, FeeRules, no_rules};
-use super::method::Methods;
+use super::fee_rules::{FeeReading, FeeRules};
 use super::own_payments::OwnPayments;
 use super::preview::prospective_group;
 use super::warnings::Topic;
 use async_trait::async_trait;
 use debal_fees::learned::RefillCosts;
 use debal_fees::{NodeState, Rules};
-use debal_fees_history::ForwardRow;
 use debal_fees_learn::traffic::NodeDemand;
 use debal_keeper::pass::{Fees, OwnRecords};
 use debal_keeper::preview::ProspectiveGroup;
 use debal_keeper::{GroupOffers, GroupTerms, StateSource};
-use debal_liquidity::{Mode, Need, Quote, Reason};
-use debal_rebalance::node::{Channel, Graph};
-use serde_json::json;
+use debal_liquidity::{Mode, Spent};
+use debal_rebalance::engine::node::{Channel, Graph};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 pub(super) struct Inputs<'a> {
-    /// `None` for a node whose fees cannot be read.
-    pub(super) fees: Option<FeeRules<'a>>,
-    pub(super) fees_optional: bool,
-    pub(super) fees_failed: bool,
+    pub(super) fees: FeeRules<'a>,
     /// The fees of this pass, from their reading until [`Inputs::apply_fees`].
     pub(super) fee_reading: Option<FeeReading<'a>>,
     pub(super) own_payments: OwnPayments,
     /// Their records for this pass.
     pub(super) own_records: OwnRecords,
-    pub(super) methods: &'a Methods,
     pub(super) shared: &'a Shared,
-    /// The forwards that this pass has read.
-    pub(super) forwards: Vec<ForwardRow>,
     /// The channels that the group has left to this round's passes.
     pub(super) planned: BTreeSet<u64>,
     /// When the pass began, in Unix milliseconds.
     pub(super) started_ms: u64,
 }
 
-/// A node without fees or forwards. Only the operator's targets make needs then.
-fn without_fees(now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
-    let node = json!({ "pubkey": "", "version": "", "block_height": 0, "now": now_s });
-    let state = serde_json::from_value(json!({ "node": node, "channels": [] }));
-    Ok((Arc::new(no_rules()?), state.map_err(|error| error.to_string())?))
-}
-
 impl Inputs<'_> {
     async fn read_own_payments(&mut self, now_s: u64) -> Result<(), String> {
-        // The legs of version 1 would look like payments and receipts.
-        if let Some(reading) = &mut self.fee_reading
-            && self.shared.config.watches_requests
-        {
+        if let Some(reading) = &mut self.fee_reading {
             let read = self.own_payments.read(self.shared, &mut reading.demand, now_s).await;
             self.own_records = read.map_err(|error| error.to_string())?;
             reading.note_own_records(&self.own_records)?;
@@ -62,8 +43,7 @@ impl Inputs<'_> {
     }
 
     fn rejects_forwards(&self) -> bool {
-        self.shared.context.node.is_configured_to_reject_forwards()
-            || self.fees.as_ref().is_some_and(FeeRules::rejects_forwards)
+        self.shared.context.node.is_configured_to_reject_forwards() || self.fees.rejects_forwards()
     }
 
     /// Only a lender can tell the leader that it must open its cycles. Any other node that cannot
@@ -101,8 +81,8 @@ impl Inputs<'_> {
 
     /// Executes the fee changes that the pass has decided.
     pub(super) async fn apply_fees(&mut self) {
-        if let Some((fees, reading)) = self.fees.as_mut().zip(self.fee_reading.take()) {
-            fees.apply(reading).await;
+        if let Some(reading) = self.fee_reading.take() {
+            self.fees.apply(reading).await;
         }
     }
 }
@@ -110,36 +90,17 @@ impl Inputs<'_> {
 #[async_trait(?Send)]
 impl StateSource for Inputs<'_> {
     async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
-        // The methods must know their own forwards, to hide them.
-        for method in self.methods.iter() {
-            method.refresh().await;
-        }
-        let Some(fees) = &mut self.fees else { return without_fees(now_s) };
-        let read = match fees.read(now_s).await {
-            Ok(reading) => Ok(self.fee_reading.insert(reading).take_state()),
-            Err(error) => {
-                self.shared.fee_metrics.pass_failed(error.is_from_node);
-                Err(error.text)
-            }
-        };
-        let warned = std::mem::replace(&mut self.fees_failed, read.is_err());
-        match read {
-            Ok((rules, state)) => {
-                self.methods.iter().for_each(|method| method.observe_state(&rules, &state));
-                self.read_own_payments(now_s).await?;
-                Ok((rules, state))
-            }
-            Err(why) if self.fees_optional => {
-                if !warned {
-                    tracing::warn!(
-                        why,
-                        "earnings and demand are unknown; the macaroon needs `observe`"
-                    );
-                }
-                without_fees(now_s)
-            }
-            Err(why) => Err(why),
-        }
+        // The cycle service must know its own forwards, to hide them.
+        self.shared.cycles.prepare_pass();
+
+        let reading = self.fees.read(now_s).await.map_err(|error| {
+            self.shared.fee_metrics.pass_failed(error.is_from_node);
+            error.text
+        })?;
+        let state = self.fee_reading.insert(reading).take_state();
+
+        self.read_own_payments(now_s).await?;
+        Ok(state)
     }
 
     fn demand(&mut self) -> Option<Arc<NodeDemand>> {
@@ -147,7 +108,7 @@ impl StateSource for Inputs<'_> {
     }
 
     fn times_to_depletion(&mut self, channels: &[Channel]) -> BTreeMap<u64, Duration> {
-        self.forwards = self.fees.as_mut().map(FeeRules::forwards).unwrap_or_default();
+        let forwards = self.fees.forwards();
         self.shared.approvals.note_balances(channels, self.started_ms, crate::clock::unix_ms());
         self.shared.htlcs.update(channels);
         self.shared.limits.note_balances(channels);
@@ -165,18 +126,18 @@ impl StateSource for Inputs<'_> {
         if policy.lends() {
             forecasts.set_installed(self.shared.context.store.directory.installed_s());
         }
-        forecasts.note_drains(&self.forwards, channels, only_shown, super::now_s());
+        forecasts.note_drains(&forwards, channels, only_shown, super::now_s());
         let times = forecasts.times_to_depletion();
         *self.shared.forecasts() = forecasts;
         times
     }
 
     fn sales_sat(&mut self) -> BTreeMap<u64, u64> {
-        self.fees.as_mut().map(FeeRules::sales_sat).unwrap_or_default()
+        self.fees.sales_sat()
     }
 
     fn income_msat(&mut self, _now_s: u64) -> Option<u64> {
-        self.fees.as_ref()?.income_msat
+        self.fees.income_msat
     }
 
     fn own_records(&mut self) -> OwnRecords {
@@ -184,34 +145,22 @@ impl StateSource for Inputs<'_> {
     }
 
     fn decide_fees(&mut self, _rules: &Rules, state: &NodeState, costs: &RefillCosts) -> Fees {
-        let pass = self.fees.as_ref().zip(self.fee_reading.as_mut());
-        pass.map(|(fees, reading)| fees.decide(reading, state, costs)).unwrap_or_default()
-    }
-
-    async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {
-        let mut quotes = Vec::new();
-        for method in self.methods.iter() {
-            if let Some(quote) = method.quote(need).await {
-                quotes.push(quote);
-            }
-        }
-        quotes
+        let reading = self.fee_reading.as_mut();
+        reading.map(|reading| self.fees.decide(reading, state, costs)).unwrap_or_default()
     }
 
     async fn group(&mut self) -> Option<GroupTerms> {
-        for method in self.methods.iter() {
-            if let Some(mut terms) = method.terms().await {
-                terms.planned.clone_from(&self.planned);
-                self.withhold_if_not_forwarding(Some(&mut terms));
-                return Some(terms);
-            }
+        let mut terms = self.shared.cycles.terms().await;
+        if let Some(terms) = &mut terms {
+            terms.planned.clone_from(&self.planned);
         }
-        self.withhold_if_not_forwarding(None);
-        None
+
+        self.withhold_if_not_forwarding(terms.as_mut());
+        terms
     }
 
     fn prospective_group(&mut self, state: &NodeState) -> Option<ProspectiveGroup> {
-        let mut group = prospective_group(&self.methods.group_config()?, state);
+        let mut group = prospective_group(&self.shared.cycles.group_config(), state);
         if self.rejects_forwards() {
             group.terms.public.clear();
         }
@@ -219,12 +168,10 @@ impl StateSource for Inputs<'_> {
     }
 
     fn offer(&mut self, offers: GroupOffers, graph: Option<&Graph>) {
-        self.methods.iter().for_each(|method| method.offer(&offers, graph, self.started_ms));
+        self.shared.cycles.offer(&offers, graph, self.started_ms);
     }
 
-    async fn elsewhere(&mut self) -> [u64; 2] {
-        self.methods.iter().map(|method| method.spent()).fold([0, 0], |[hour, day], spent| {
-            [hour.saturating_add(spent.hour_msat), day.saturating_add(spent.day_msat)]
-        })
+    fn cycle_fees(&mut self) -> Spent {
+        self.shared.cycles.spent()
     }
 }

@@ -4,7 +4,6 @@
 //! agent. The agent gives it the connection options and a reservation. Payments are read back from
 //! the journal that the command writes, also those that were made without asking the agent.
 
-use super::method::Methods;
 use super::{Context, now_s};
 use crate::config::{LiquidityConfig, SettingsFile};
 use crate::error::{ApiError, no_node};
@@ -14,18 +13,18 @@ use crate::task;
 use debal_keeper::ApprovalQueue;
 use debal_liquidity::{Book, Method, Outcome, Reservation, Settings};
 use debal_rebalance::Options;
-use debal_rebalance::ask::{Aim, Ask};
 use debal_rebalance::engine::Payer;
-use debal_rebalance::journal::Journal;
-use debal_rebalance::map::{Key, Map};
-use debal_rebalance::moves;
-use debal_rebalance::names::Names;
-use debal_rebalance::node::ChannelAliases;
-use debal_rebalance::report::Report;
+use debal_rebalance::engine::journal::Journal;
+use debal_rebalance::engine::moves;
+use debal_rebalance::engine::node::ChannelAliases;
 use debal_rebalance::ring::{AcceptedQuote, RingPaid, RingQuote};
 use debal_rebalance::search::RunNode;
+use debal_rebalance::search::graph::{Key, Map};
+use debal_rebalance::search::names::Names;
+use debal_rebalance::search::report::Report;
 use debal_rebalance::search::run::{self, execute_ask, usual_state};
-use debal_rebalance::session::{Budget, Try};
+use debal_rebalance::search::session::{Budget, Try};
+use debal_rebalance::search::targets::{Aim, Ask};
 use debal_store::history::MoveRow;
 use debal_types::ChannelId;
 use serde::{Deserialize, Serialize};
@@ -42,31 +41,6 @@ const ALIASES_TIMEOUT: Duration = Duration::from_secs(3);
 const PURCHASE_DAYS: u64 = 31;
 /// As in the configuration; it keeps products with fee rates within 64 bits.
 const AMOUNT_MAX_SAT: u64 = 1_000_000_000_000;
-/// Highest fee of a circular payment whose caller names none, millionths. The same as the default
-/// cap for a planned cycle.
-pub const REBALANCE_FEE_MAX_PPM: u32 = 1_000;
-
-/// How a payment or a circular payment went.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Paid {
-    /// `succeeded` or `failed`.
-    pub outcome: String,
-    /// Stable name of the reason, if it failed.
-    pub reason: Option<String>,
-    /// The channel that was refused on the last route; absent where the recipient refused, or where
-    /// nobody said.
-    pub refused_channel: Option<String>,
-    /// Fee paid; 0 if it failed.
-    pub fee_msat: u64,
-    /// Hops of the last route.
-    pub hops: u64,
-    /// Routes tried.
-    pub attempts: u32,
-    /// How likely the last route was taken to be, millionths; 0 if there was none.
-    pub chance_ppm: u32,
-    /// From the request to the outcome.
-    pub duration_ms: u64,
-}
 
 /// The reservation and options with which `debal rebalance` runs on the agent's node.
 ///
@@ -122,7 +96,6 @@ pub(crate) struct Manual {
     approvals: Arc<ApprovalQueue>,
     node: NodeClient,
     directory: PathBuf,
-    methods: Methods,
     settings_file: SettingsFile,
     key: OnceLock<Key>,
     /// The sizes of the two payment logs when they were last read.
@@ -148,7 +121,6 @@ impl Manual {
     pub(super) fn new(
         approvals: Arc<ApprovalQueue>,
         context: &Context,
-        methods: Methods,
         config: &LiquidityConfig,
     ) -> Self {
         let node = context.node.clone();
@@ -156,11 +128,7 @@ impl Manual {
         let directory = std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
         let settings_file = SettingsFile::new(config.sources.clone());
         let (key, read_bytes) = Default::default();
-        Self { approvals, node, directory, methods, settings_file, key, read_bytes }
-    }
-
-    pub(crate) fn approvals(&self) -> &ApprovalQueue {
-        &self.approvals
+        Self { approvals, node, directory, settings_file, key, read_bytes }
     }
 
     pub(crate) const fn settings_file(&self) -> &SettingsFile {
@@ -232,14 +200,12 @@ impl Manual {
         self.refresh();
         let policy = self.approvals.policy();
         // Without a channel, no method has a reason to refuse.
-        let _ = self.methods.hold(None).await;
         let reserved = self.approvals.update(|book| {
             let left = book.remaining(&policy.limits, Method::Manual, "", now_s());
             let held =
                 (!dry_run).then(|| book.reserve_manual(max_fee_msat, &policy.limits, now_s()));
             held.transpose().map(|held| (left, held))
         });
-        self.methods.release(None).await;
         let busy =
             |reason| ApiError::new("busy", format!("{reason}; try again when it has finished"));
         let (left, held) = reserved.map_err(ApiError::failed)?.map_err(busy)?;
@@ -264,26 +230,6 @@ impl Manual {
         });
         self.approvals.wake();
         released.map_err(ApiError::failed)
-    }
-
-    /// Moves an amount by one payment, or not at all.
-    pub(crate) async fn pay(
-        self: &Arc<Self>,
-        pair: (ChannelId, ChannelId),
-        amount_msat: u64,
-        max_fee_ppm: Option<u32>,
-    ) -> Result<Paid, ApiError> {
-        if amount_msat == 0 || !amount_msat.is_multiple_of(1_000) {
-            return Err(ApiError::invalid(
-                "on a Lightning node the amount must be a whole number of sat",
-            ));
-        }
-        let (sat, max_ppm) = (amount_msat / 1_000, max_fee_ppm.unwrap_or(REBALANCE_FEE_MAX_PPM));
-        let grant = self.begin(sat.saturating_mul(max_ppm.into()) / 1_000, false).await?;
-        let (from, to) = (vec![pair.0.to_string()], vec![pair.1.to_string()]);
-        let aim = Aim::Amount(sat);
-        let ask = Ask { from, to, avoid: Vec::new(), aim, max_ppm: max_ppm.into() };
-        self.complete(grant, async move |this, grant| this.send_whole(grant, &ask, sat).await).await
     }
 
     /// Moves as much of an order as its fee limit and the budget allow, or only plans it.
@@ -382,27 +328,6 @@ impl Manual {
         ended.map(|(result, _)| result.report).map_err(|failure| match failure.code {
             1 => ApiError::failed(failure.message),
             _ => ApiError::invalid(failure.message),
-        })
-    }
-
-    async fn send_whole(&self, grant: &Grant, ask: &Ask, sat: u64) -> Result<Paid, ApiError> {
-        let mut report = self.run(grant, ask, Some(sat), true).await?;
-        // A channel that cannot take the whole amount would otherwise get a part of it.
-        let whole = report.payments.first().is_some_and(|payment| payment.sat == sat);
-        if whole {
-            report = self.run(grant, ask, Some(sat), false).await?;
-        }
-        let (moved, last) =
-            (whole && report.moved_sat > 0, report.payments.last().filter(|_| whole));
-        Ok(Paid {
-            outcome: if moved { "succeeded" } else { "failed" }.to_owned(),
-            reason: (!moved).then(|| "no_route".to_owned()),
-            refused_channel: None,
-            fee_msat: if moved { report.fee_msat } else { 0 },
-            hops: last.map_or(0, |payment| payment.channels.len() as u64),
-            attempts: if whole { u32::try_from(report.htlcs).unwrap_or(u32::MAX) } else { 0 },
-            chance_ppm: 0,
-            duration_ms: report.took_ms,
         })
     }
 }

@@ -1,11 +1,12 @@
 //! The liquidity manager of the Lightning node, on a thread of its own.
 //!
 //! It connects [`debal_keeper`] with the node, the fee rules and the history. It sends circular
-//! payments itself, and knows every other way to rebalance as a [`Method`]. Nothing here decides
+//! payments itself, and reaches the groups' cycles through [`Cycles`]. Nothing here decides
 //! what a rebalance is worth.
 
 mod announced_limits;
 mod connectivity;
+mod cycles;
 mod drains;
 mod failed_forwards;
 mod fee_rates;
@@ -17,7 +18,6 @@ mod htlcs;
 mod idle;
 mod inputs;
 pub(crate) mod manual;
-mod method;
 mod node_setup;
 mod outage;
 mod own_payments;
@@ -32,9 +32,9 @@ mod warnings;
 mod worker;
 
 pub(crate) use announced_limits::is_excluded;
+pub(crate) use cycles::Cycles;
 pub use forecasts::{DepletionForecast, Forecasts};
 pub(crate) use heartbeat::{overdue_message, wait_for_queue};
-pub(crate) use method::{Method, MethodError, MethodKind, reserve_for_cycles};
 pub(crate) use outage::full_disk;
 pub(crate) use preview::group_terms;
 
@@ -55,7 +55,6 @@ use debal_liquidity::status::todo::PaymentFindings;
 use debal_rebalance::engine::Payer;
 use debal_types::ChannelId;
 use manual::Manual;
-use method::Methods;
 use outage::Outage;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
@@ -63,7 +62,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use warnings::{Topic, Warnings};
 
-/// The parts of the agent that the manager and its methods work with.
+/// The parts of the agent that the manager and the cycle service work with.
 #[derive(Clone)]
 pub(crate) struct Context {
     pub(crate) node: NodeClient,
@@ -73,59 +72,36 @@ pub(crate) struct Context {
     pub(crate) supervisor: Supervisor,
 }
 
-/// Whether the manager needs the node's fees and forwards.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum FeeAccess {
-    Required,
-    /// Without them, only the operator's targets make needs.
-    Optional,
-    /// The node has none.
-    Absent,
-}
-
 pub(crate) struct ManagerConfig {
     pub(crate) liquidity: LiquidityConfig,
     pub(crate) keeping: KeepingConfig,
     /// The file of fee rules.
     pub(crate) rules: Option<PathBuf>,
-    /// The mode of the methods other than circular payments.
-    pub(crate) method_mode: Mode,
-    pub(crate) fee_access: FeeAccess,
-    /// Whether requests and failed forwards start passes. Version 1 has requests of its own.
-    pub(crate) watches_requests: bool,
     /// As they were at the start.
     pub(crate) requirements: Requirements,
-    /// `None` in a version 1 network.
+    /// `None` without a node.
     pub(crate) doctor: Option<Doctor>,
 }
 
 impl ManagerConfig {
-    pub(crate) fn new(
-        config: &AgentConfig,
-        liquidity: LiquidityConfig,
-        keeping: KeepingConfig,
-    ) -> Self {
+    pub(crate) fn new(config: &AgentConfig, liquidity: LiquidityConfig) -> Self {
         Self {
+            keeping: liquidity.keeping(config),
             requirements: Requirements::of(config, &liquidity),
-            doctor: Doctor::new(config, &liquidity).filter(|_| !config.is_version_1()),
+            doctor: Doctor::new(config, &liquidity),
             liquidity,
-            keeping,
             rules: config.fees.as_ref().map(|fees| fees.rules.clone()),
-            method_mode: keeping.terms.mode,
-            fee_access: FeeAccess::Required,
-            watches_requests: !config.is_version_1(),
         }
     }
 }
 
-/// A manager whose budget is open, so that methods can be connected to it.
+/// A manager whose budget is open, so that the cycle service can be connected to it.
 pub(crate) struct ManagerBuilder {
     context: Context,
     config: ManagerConfig,
     payer: Box<dyn Payer>,
     approvals: Arc<ApprovalQueue>,
     fee_approvals: Arc<Approvals>,
-    methods: Methods,
 }
 
 fn invalid(error: impl std::fmt::Display) -> ConfigError {
@@ -141,7 +117,7 @@ impl ManagerBuilder {
         let directory = &context.store.directory;
         let budget = directory.open_budget().map_err(invalid)?;
         let approvals = Arc::new(ApprovalQueue::new(config.keeping.terms, budget));
-        approvals.set_policy(config.liquidity.policy(&config.keeping, config.method_mode));
+        approvals.set_policy(config.liquidity.policy(&config.keeping, config.keeping.terms.mode));
         // A manual rebalance can come before the first pass, which also reports a damaged history.
         if approvals.book(|book| *book.channel_ids() == ChannelIds::default())
             && let Ok(Some(ids)) = directory.stored_channel_ids()
@@ -152,22 +128,20 @@ impl ManagerBuilder {
         let fee_approvals =
             Approvals::open(directory, Arc::clone(&approvals), config.rules.is_some());
         let fee_approvals = Arc::new(fee_approvals.map_err(invalid)?);
-        Ok(Self { context, config, payer, approvals, fee_approvals, methods: Methods::default() })
+        Ok(Self { context, config, payer, approvals, fee_approvals })
     }
 
     pub(crate) const fn approvals(&self) -> &Arc<ApprovalQueue> {
         &self.approvals
     }
 
-    pub(crate) fn add_method(&mut self, method: Arc<dyn Method>) {
-        self.methods.0.push(method);
-    }
-
     /// Starts the threads of the passes and of the announced limits.
-    pub(crate) fn start(self) -> Result<Arc<LiquidityManager>, ConfigError> {
-        let Self { context, config, payer, approvals, fee_approvals, methods } = self;
-        let manual =
-            Manual::new(Arc::clone(&approvals), &context, methods.clone(), &config.liquidity);
+    pub(crate) fn start(
+        self,
+        cycles: Arc<dyn Cycles>,
+    ) -> Result<Arc<LiquidityManager>, ConfigError> {
+        let Self { context, config, payer, approvals, fee_approvals } = self;
+        let manual = Manual::new(Arc::clone(&approvals), &context, &config.liquidity);
         let shared = Arc::new(Shared {
             reloaded: watch::Sender::new(Reloaded {
                 mode: config.requirements.mode,
@@ -183,7 +157,7 @@ impl ManagerBuilder {
             config,
             approvals,
             fee_approvals,
-            methods,
+            cycles,
             manual: Arc::new(manual),
             forecasts: Mutex::default(),
             fee_rates: fee_rates::FeeRates::default(),
@@ -201,7 +175,7 @@ impl ManagerBuilder {
         let (stop, stopping) = watch::channel(false);
         let (ending, ended) = watch::channel(false);
         let (restoring, restored) = watch::channel(());
-        // If a thread cannot be started, dropping the manager stops the methods.
+        // If a thread cannot be started, dropping the manager stops the cycle service.
         let manager = LiquidityManager { shared: Arc::clone(&shared), stop, ended, restored };
         let supervisor = &manager.shared.context.supervisor;
 
@@ -228,7 +202,7 @@ struct Shared {
     config: ManagerConfig,
     approvals: Arc<ApprovalQueue>,
     fee_approvals: Arc<Approvals>,
-    methods: Methods,
+    cycles: Arc<dyn Cycles>,
     manual: Arc<Manual>,
     forecasts: Mutex<Forecasts>,
     fee_rates: fee_rates::FeeRates,
@@ -319,9 +293,7 @@ impl LiquidityManager {
         let all_ended = async {
             // An error also means that the thread has ended.
             let _ = ended.wait_for(|ended| *ended).await.is_ok();
-            for method in &self.shared.methods.0 {
-                method.stopped().await;
-            }
+            self.shared.cycles.stopped().await;
         };
         let mut restored = self.restored.clone();
         self.shared.limits.read_records(&self.shared.context.store.directory);
@@ -341,7 +313,7 @@ impl LiquidityManager {
     pub(crate) fn request_stop(&self) {
         self.shared.context.supervisor.begin_shutdown();
         self.stop.send_replace(true);
-        self.shared.methods.iter().for_each(|method| method.request_stop());
+        self.shared.cycles.request_stop();
     }
 
     /// Starts a round at once, and waits until it has ended.

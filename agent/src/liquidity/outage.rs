@@ -4,8 +4,8 @@ use super::connectivity::Connectivity;
 use super::{Shared, now_s};
 use crate::events::{Feed, report};
 use crate::node::{Cause, Fault, Probe};
-use debal_keeper::keeper::News;
-use debal_rebalance::node::Channel;
+use debal_keeper::runner::Event;
+use debal_rebalance::engine::node::Channel;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -49,7 +49,7 @@ impl Outage {
     }
 
     pub(super) fn observe_channels(&self, channels: &[Channel]) {
-        if let Some(News { kind, text }) = self.state().connectivity.observe(channels, now_s()) {
+        if let Some(Event { kind, text }) = self.state().connectivity.observe(channels, now_s()) {
             report(&self.feed, kind, text);
         }
     }

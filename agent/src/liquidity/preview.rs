@@ -38,8 +38,8 @@ pub(super) fn prospective_group(config: &GroupConfig, state: &NodeState) -> Pros
 
 impl LiquidityManager {
     /// The limits that apply, or would apply, in a group.
-    pub(crate) fn group_config(&self) -> Option<GroupConfig> {
-        self.shared.methods.group_config()
+    pub(crate) fn group_config(&self) -> GroupConfig {
+        self.shared.cycles.group_config()
     }
 
     /// The offers that the last pass would have made to a group; `None` if no pass has ended yet.

@@ -2,9 +2,7 @@
 
 use super::warnings::Topic;
 use super::{Reloaded, Shared, policy};
-use crate::config::{
-    AgentConfig, ConfigError, ConfigText, Ineffective, LiquidityConfig, table, telling,
-};
+use crate::config::{AgentConfig, ConfigError, ConfigText, Ineffective, LiquidityConfig, table};
 use crate::events::report;
 use debal_keeper::Mode;
 use std::path::Path;
@@ -24,7 +22,6 @@ pub(super) async fn watch(shared: &Shared) {
         path,
         in_force: started.clone(),
         last_text: shared.context.store.directory.last_config(),
-        tell: telling::digest(path),
     };
     if let Ok(file) = reloader.read_complete() {
         reloader.remember(file);
@@ -48,8 +45,8 @@ pub(super) async fn watch(shared: &Shared) {
 }
 
 fn warn_of_variables(shared: &Shared) {
-    let ignored = shared.config.liquidity.sources.ignored_variables();
-    shared.warnings.set(Topic::IgnoredVariables, ignored.iter().map(ToString::to_string));
+    let ignored = shared.config.liquidity.sources.ignored_settings();
+    shared.warnings.set(Topic::IgnoredSettings, ignored.iter().map(ToString::to_string));
 }
 
 fn warn_of_ineffective(config: &LiquidityConfig) {
@@ -67,8 +64,6 @@ struct Reloader<'a> {
     /// The last valid content of the file.
     in_force: LiquidityConfig,
     last_text: String,
-    /// The digest of `[tell]` at the start.
-    tell: Option<[u8; 32]>,
 }
 
 impl Reloader<'_> {
@@ -77,15 +72,14 @@ impl Reloader<'_> {
         let started = &self.shared.config.liquidity;
         let file = self.read_complete()?;
         let config = AgentConfig::load(started.sources.clone())?;
-        let mut fresh = LiquidityConfig::load(&started.sources)?;
+        let fresh = LiquidityConfig::load(&started.sources)?;
         // Each load reads the file anew. The save that is under way causes another reload.
         if ConfigText::read(self.path)? != file {
             return Ok(None);
         }
         self.check_omissions(&fresh)?;
-        fresh.swaps = started.swaps;
         let changed = fresh.differences(&self.in_force);
-        let is_reloaded = |key: &&str| !table::needs_restart(key, false);
+        let is_reloaded = |key: &&str| !table::needs_restart(key);
         if changed.iter().any(is_reloaded) || fresh.settings != self.in_force.settings {
             self.apply(&config, &fresh, &changed);
             self.report(&fresh, &file.removed_keys(&self.last_text));
@@ -95,9 +89,7 @@ impl Reloader<'_> {
             warn_of_variables(self.shared);
         }
         let mut waiting = fresh.differences(started);
-        waiting.retain(|key| table::needs_restart(key, config.is_version_1()));
-        let keeps_tell = config.is_version_1() && telling::digest(self.path) != self.tell;
-        waiting.extend(keeps_tell.then_some("[tell]"));
+        waiting.retain(|key| table::needs_restart(key));
         self.in_force = fresh;
         self.remember(file);
         Ok((!waiting.is_empty())
@@ -138,8 +130,8 @@ impl Reloader<'_> {
     }
 
     fn apply(&self, config: &AgentConfig, fresh: &LiquidityConfig, changed: &[&str]) {
-        let Shared { approvals, context, methods, .. } = self.shared;
-        let keeping = fresh.of_member(config, Duration::MAX);
+        let Shared { approvals, context, cycles, .. } = self.shared;
+        let keeping = fresh.keeping(config);
         let rules = config.fees.as_ref().map(|fees| fees.rules.clone());
         let reloaded = Reloaded {
             mode: fresh.mode(),
@@ -150,8 +142,8 @@ impl Reloader<'_> {
         approvals.update_policy(|policy| {
             // Under the policy's lock, so that a pass sees the mode and the rules change together.
             self.shared.reloaded.send_replace(reloaded);
-            let of_methods = methods.iter().filter_map(|method| method.reconfigure(config, fresh));
-            *policy = fresh.policy(&keeping, of_methods.last().unwrap_or(keeping.terms.mode));
+            let cycle_mode = cycles.reconfigure(config, fresh).unwrap_or(keeping.terms.mode);
+            *policy = fresh.policy(&keeping, cycle_mode);
         });
         let advisor_keys = [
             "rebalancing.policy",

@@ -7,10 +7,10 @@ use super::{LiquidityManager, Shared};
 use crate::clock;
 use debal_fees_history::{FailedForward, INSUFFICIENT_BALANCE};
 use debal_fees_manager::Heard;
-use debal_keeper::judge::channel_state;
+use debal_keeper::survey::channel_state;
 use debal_liquidity::{ChannelState, PassCause, PassTrigger, Request};
 use debal_rebalance::engine::Payer;
-use debal_rebalance::node::Channel;
+use debal_rebalance::engine::node::Channel;
 use debal_types::ChannelId;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -91,7 +91,7 @@ impl<'a> RequestWatcher<'a> {
     /// The same for a node that lists its failed forwards instead of streaming them.
     pub(super) async fn poll_failures(&self) {
         let failures = self.shared.context.node.failed_forwards(super::now_s());
-        let Some(mut failures) = failures.filter(|_| self.shared.config.watches_requests) else {
+        let Some(mut failures) = failures else {
             return;
         };
         loop {
@@ -156,15 +156,12 @@ impl<'a> RequestWatcher<'a> {
         };
         tokio::select! {
             outcome = round => outcome,
-            never = read, if self.shared.config.watches_requests => never,
+            never = read => never,
         }
     }
 
     /// Call this after a pass. It returns when the next one should start.
     pub(super) async fn next_cause(&self) -> PassCause {
-        if !self.shared.config.watches_requests {
-            return std::future::pending().await;
-        }
         let answered = self.shared.approvals.requests();
         let mut requests: Vec<Request> = answered.iter().map(|answered| answered.request).collect();
         self.trigger.borrow_mut().pass_ended(&requests);

@@ -6,13 +6,13 @@ use super::inputs::Inputs;
 use super::requests::RequestWatcher;
 use super::spender::Spender;
 use super::warnings::Topic;
-use super::{MethodError, MethodKind, RoundEnd, Shared, now_s, outage};
+use super::{RoundEnd, Shared, now_s, outage};
 use crate::node::Probe;
 use async_trait::async_trait;
-use debal_keeper::keeper::News;
 use debal_keeper::pass::{Round, run_round};
+use debal_keeper::runner::Event;
 use debal_keeper::{Keeper, KeeperError};
-use debal_liquidity::{Mode, Origin, Proposal, Reason};
+use debal_liquidity::{Method, Mode, Origin, Proposal, Reason};
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -90,7 +90,7 @@ impl<'a> Rounds<'a> {
         probe: &Probe,
     ) {
         let mut retry_after = RETRY_AFTER;
-        let approvals = Arc::clone(&self.keeper.desk);
+        let approvals = Arc::clone(&self.keeper.approvals);
         while !self.is_stopping() {
             let started = Instant::now();
             self.shared.heartbeat.next_pass_in(Duration::ZERO);
@@ -140,11 +140,11 @@ impl<'a> Rounds<'a> {
 
     /// Whether the last pass may have read the balances too soon after a payment.
     fn awaits_credit(&self) -> bool {
-        let pending = self.keeper.desk.picture(|picture| {
+        let pending = self.keeper.approvals.picture(|picture| {
             picture
                 .channels
                 .iter()
-                .flat_map(|(channel, _)| channel.htlcs())
+                .flat_map(|(channel, _)| channel.htlcs.iter())
                 .any(|htlc| htlc.incoming)
         });
         self.may_have_paid && pending.unwrap_or(false)
@@ -152,23 +152,23 @@ impl<'a> Rounds<'a> {
 
     async fn round(&mut self) -> Result<(), KeeperError> {
         self.is_staggered = false;
-        let identified = self.shared.manual.identify(&*self.keeper.payer()).await;
+        let identified = self.shared.manual.identify(self.keeper.node).await;
         identified.map_err(|error| KeeperError::Node(error.to_string()))?;
         self.resolve_open_payments().await;
         self.shared.manual.refresh();
         self.shared.warn_of_permissions();
-        match self.keeper.desk.policy().mode {
+        match self.keeper.approvals.policy().mode {
             Mode::Observe => self.spender.release(self.shared).await,
             // It marks the node with its first approved payment.
             Mode::Suggest => {}
             Mode::Act => _ = self.spender.claim(self.shared).await?,
         }
-        let methods = &self.shared.methods;
-        self.inputs.planned = methods.iter().flat_map(|method| method.take_planned()).collect();
-        self.keeper.last.graph.set_group(methods.iter().find_map(|method| method.planning_group()));
-        let approved: Vec<_> = self.keeper.desk.book(|it| it.read().approved().cloned().collect());
+        self.inputs.planned = self.shared.cycles.take_planned();
+        self.keeper.last.graph.set_group(self.shared.cycles.planning_group());
+        let approved: Vec<_> =
+            self.keeper.approvals.book(|it| it.read().approved().cloned().collect());
         // A payment's floor includes the expected sales, which only a pass knows.
-        if !approved.is_empty() && self.keeper.desk.picture(|_| ()).is_none() {
+        if !approved.is_empty() && self.keeper.approvals.picture(|_| ()).is_none() {
             self.plan().await?;
         }
         for proposal in &approved {
@@ -194,9 +194,8 @@ impl<'a> Rounds<'a> {
         // Fees are decided first, and a failed route search must not hold them up.
         self.inputs.apply_fees().await;
         let chosen = chosen?;
-        let forwards = std::mem::take(&mut self.inputs.forwards);
-        let channels = self.keeper.desk.picture(|last| last.channels.clone()).unwrap_or_default();
-        self.shared.methods.iter().for_each(|method| method.observe_forwards(&forwards));
+        let channels =
+            self.keeper.approvals.picture(|last| last.channels.clone()).unwrap_or_default();
         self.history.peers(channels.iter().map(|(channel, _)| channel));
         let context = &self.shared.context;
         self.history.closed_peers(&context.node, context.store.directory.path()).await;
@@ -210,10 +209,10 @@ impl<'a> Rounds<'a> {
     /// Nodes with a common target see the same need at the same moment. After a random delay one of
     /// them pays, and the others find the need gone.
     async fn stagger(&mut self, proposal: &Proposal) {
-        let approvals = &self.keeper.desk;
+        let approvals = &self.keeper.approvals;
         let is_automatic = approvals.policy().mode == Mode::Act && !approvals.is_paused();
         let is_for_target =
-            proposal.quote.method == MethodKind::Circular && proposal.need.origin == Origin::Target;
+            proposal.quote.method == Method::Circular && proposal.need.origin == Origin::Target;
         if self.is_staggered || !is_automatic || !is_for_target {
             return;
         }
@@ -229,8 +228,8 @@ impl<'a> Rounds<'a> {
     }
 
     fn is_with_listed_node(&self, channel: u64) -> bool {
-        let Some(config) = self.shared.methods.group_config() else { return false };
-        let peer = self.keeper.desk.picture(|pass| {
+        let config = self.shared.cycles.group_config();
+        let peer = self.keeper.approvals.picture(|pass| {
             pass.channels.iter().find(|(own, _)| own.id == channel).map(|(own, _)| own.peer.into())
         });
 
@@ -240,40 +239,36 @@ impl<'a> Rounds<'a> {
 
     async fn start(&mut self, proposal: &Proposal) -> Result<(), KeeperError> {
         let kind = proposal.quote.method;
-        if kind == MethodKind::Circular {
+        if kind == Method::Circular {
             let done = self.keeper.pay_circular(proposal, now_s()).await?;
             self.may_have_paid = true;
             self.is_staggered = done.moved_msat > 0;
             self.history.circular(proposal, &done);
-            for method in self.shared.methods.iter() {
-                method.observe_payment(proposal, done.moved_msat / 1_000);
-            }
+            self.shared.cycles.observe_payment(proposal, done.moved_msat / 1_000);
             let metrics = &self.shared.context.metrics;
             metrics.circular(done.moved_msat > 0, done.moved_msat, done.fee_msat);
             return Ok(());
         }
-        let reason = match self.shared.methods.get(kind) {
-            Some(method) => match method.start(proposal).await {
-                Ok(()) => return Ok(()),
-                Err(MethodError::Budget(error)) => return Err(error.into()),
-                Err(MethodError::Refused(reason)) => reason,
-            },
-            None => {
-                Reason::Unavailable { method: kind, text: "this method is disabled".to_owned() }
-            }
+
+        // A leader plans the cycles, so their approved price only has to be set aside.
+        let approvals = &self.shared.approvals;
+        let policy = approvals.policy();
+        let Err(reason) = approvals.update(|book| book.reserve(proposal, &policy, now_s()))? else {
+            return Ok(());
         };
+
         self.shared.approvals.update(|book| book.withdraw(&proposal.id))?;
         self.report("refill_failed", format!("{}: failed, {reason}", proposal.what()));
         Ok(())
     }
 
     fn report(&mut self, kind: &'static str, text: String) {
-        (self.keeper.tell)(News { kind, text });
+        (self.keeper.tell)(Event { kind, text });
     }
 
     /// Logs each proposal that is not executed at once, when it first appears.
     fn log_proposals(&mut self, chosen: &[Proposal]) {
-        let policy = self.keeper.desk.policy();
+        let policy = self.keeper.approvals.policy();
         for new in chosen.iter().filter(|it| policy.mode_of(it.quote.method) != Mode::Act) {
             if !self.logged.iter().any(|old| old.is_like(new)) {
                 tracing::info!("proposed: {}. {}", new.summary(), new.why);
@@ -299,7 +294,7 @@ impl<'a> Rounds<'a> {
 
     fn warn_of_estimates(&self) {
         let reason = debal_liquidity::Reason::NotFinite;
-        let channel = self.keeper.desk.picture(|pass| {
+        let channel = self.keeper.approvals.picture(|pass| {
             let found = pass.channels.iter().find(|(_, verdict)| verdict.code == reason.code());
             found.map(|(channel, _)| ChannelId(channel.id))
         });
@@ -309,8 +304,9 @@ impl<'a> Rounds<'a> {
 
     /// A mistyped channel id would leave the real channel without its restrictions.
     fn warn_of_unknown_channels(&self) {
-        let mut unknown: BTreeSet<u64> = self.keeper.desk.policy().settings.channel_ids().collect();
-        self.keeper.desk.picture(|picture| {
+        let mut unknown: BTreeSet<u64> =
+            self.keeper.approvals.policy().settings.channel_ids().collect();
+        self.keeper.approvals.picture(|picture| {
             picture.channels.iter().for_each(|(channel, _)| _ = unknown.remove(&channel.id));
         });
         let warning = |id| {
@@ -329,22 +325,18 @@ impl Round for Rounds<'_> {
 
     async fn pass(&mut self) -> Result<Vec<Proposal>, KeeperError> {
         let mut proposals = self.plan().await?;
-        let policy = self.keeper.desk.policy();
+        let policy = self.keeper.approvals.policy();
         proposals.retain(|proposal| {
-            let kind = proposal.quote.method;
-            let method = self.shared.methods.get(kind);
-            policy.mode_of(kind) == Mode::Act
-                && (kind == MethodKind::Circular
-                    || method.is_some_and(|method| method.needs_start()))
+            policy.mode == Mode::Act && proposal.quote.method == Method::Circular
         });
-        self.shared.methods.iter().for_each(|method| method.limit_payments(&mut proposals));
+        self.shared.cycles.limit_payments(&mut proposals);
         Ok(proposals)
     }
 
     async fn execute(&mut self, proposal: &Proposal) -> Result<bool, KeeperError> {
         self.stagger(proposal).await;
 
-        let approvals = &self.keeper.desk;
+        let approvals = &self.keeper.approvals;
         let channel = proposal.need.channel;
         let served = approvals.book(|book| book.read().serving(channel, now_s()).is_some());
         // The mode may have been lowered since the proposal was approved.
@@ -355,13 +347,12 @@ impl Round for Rounds<'_> {
         if !self.spender.claim(self.shared).await? {
             return Ok(false);
         }
-        let methods = &self.shared.methods;
-        let held = methods.hold(Some(channel)).await;
+        let held = self.shared.cycles.hold(channel);
         self.shared.heartbeat.next_pass_in(PAYMENT_TIME);
         let started =
             if held.is_ok() { self.start(proposal).await.map(|()| true) } else { Ok(false) };
         self.shared.heartbeat.next_pass_in(Duration::ZERO);
-        methods.release(Some(channel)).await;
+        self.shared.cycles.release(channel);
         started
     }
 }

@@ -3,7 +3,7 @@
 
 use super::Shared;
 use super::warnings::Topic;
-use crate::node::{ClientError, Marker, MarkerError};
+use crate::node::{Marker, MarkerError};
 use debal_keeper::KeeperError;
 use std::time::{Duration, Instant};
 
@@ -27,10 +27,6 @@ pub(super) struct Spender {
 impl Spender {
     /// Whether this agent may pay. It marks the node if necessary.
     pub(super) async fn claim(&mut self, shared: &Shared) -> Result<bool, KeeperError> {
-        // A version 1 member that settles has marked the node before it started.
-        if shared.requirements().legs {
-            return Ok(true);
-        }
         if let Some(marker) = &self.marker {
             let Some(other) = marker.successor() else { return Ok(true) };
             self.marker = None;
@@ -47,7 +43,7 @@ impl Spender {
                 return Ok(false);
             }
             // Payments need the same permissions, and report their lack better.
-            Err(MarkerError::Node(ClientError::Forbidden { .. })) => {}
+            Err(MarkerError::Node(debal_node::Error::Forbidden { .. })) => {}
             Err(MarkerError::Node(error)) => return Err(KeeperError::Node(error.to_string())),
         }
         self.refusal = None;

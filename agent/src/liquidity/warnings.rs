@@ -10,7 +10,7 @@ pub(super) enum Topic {
     OtherAgent,
     /// The configuration file is not, or not fully, in force.
     ConfigFile,
-    IgnoredVariables,
+    IgnoredSettings,
     UnknownChannels,
     /// Keys of the fee rules that have no effect.
     FeeKeys,
@@ -34,7 +34,7 @@ impl Topic {
     const fn event_kind(self) -> &'static str {
         match self {
             Self::OtherAgent => "other_agent",
-            Self::ConfigFile | Self::IgnoredVariables | Self::UnknownChannels => "settings_problem",
+            Self::ConfigFile | Self::IgnoredSettings | Self::UnknownChannels => "settings_problem",
             Self::FeeKeys | Self::PrivateRates | Self::Limits | Self::NotFinite => "fee_fault",
             Self::OwnPayments => "payments_unknown",
             Self::CannotForward => "cannot_forward",

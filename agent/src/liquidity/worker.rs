@@ -5,15 +5,14 @@ use super::inputs::Inputs;
 use super::own_payments::OwnPayments;
 use super::requests::RequestWatcher;
 use super::rounds::Rounds;
-use super::{FeeAccess, RoundEnd, Shared, node_setup, outage, reload};
+use super::{RoundEnd, Shared, node_setup, outage, reload};
 use crate::events::report;
 use crate::node::Probe;
 use debal_fees_history::FeeHistory;
 use debal_fees_manager::{FIRST_PAUSE, FeeNode, Listener, listen};
 use debal_keeper::Keeper;
-use debal_keeper::keeper::{Last, News};
 use debal_keeper::pass::OwnRecords;
-use debal_rebalance::PayerRef;
+use debal_keeper::runner::{Event, Last};
 use debal_rebalance::engine::Payer;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -48,15 +47,11 @@ async fn manage(
     };
     let (failures_tx, failures_rx) = mpsc::channel(FAILED_FORWARDS_QUEUE);
     let inputs = Inputs {
-        fees: fees.as_deref().map(|node| FeeRules::new(node, Listener::new(failures_rx), shared)),
-        fees_optional: config.fee_access != FeeAccess::Required,
-        fees_failed: false,
+        fees: FeeRules::new(&*fees, Listener::new(failures_rx), shared),
         fee_reading: None,
         own_payments: OwnPayments::default(),
         own_records: OwnRecords::default(),
-        methods: &shared.methods,
         shared,
-        forwards: Vec::new(),
         planned: BTreeSet::new(),
         started_ms: 0,
     };
@@ -67,10 +62,10 @@ async fn manage(
         last.note_restart();
     }
     let keeper = Keeper {
-        desk: Arc::clone(approvals),
-        node: &PayerRef::new(node),
+        approvals: Arc::clone(approvals),
+        node,
         state: Some(context.store.directory.path().to_owned()),
-        tell: Box::new(|News { kind, text }| report(&context.feed, kind, text)),
+        tell: Box::new(|Event { kind, text }| report(&context.feed, kind, text)),
         // Other nodes' fees change slowly, and a failed HTLC corrects them.
         graph_s: config.keeping.every.as_secs().saturating_mul(6),
         last,
@@ -78,17 +73,15 @@ async fn manage(
     let mut rounds = Rounds::new(keeper, inputs, shared, stopping);
     let watcher = RequestWatcher::new(shared, node);
     let follow_node = async {
-        if let Some(fees) = fees.as_deref() {
-            let poll = async {
-                loop {
-                    tokio::time::sleep(RETRY_AFTER).await;
-                    fees.look_again().await;
-                }
-            };
-            let (heard_tx, heard_rx) = mpsc::channel(FAILED_FORWARDS_QUEUE);
-            let relay = watcher.relay(heard_rx, failures_tx);
-            tokio::join!(listen(fees, heard_tx, FIRST_PAUSE), relay, poll, watcher.poll_failures());
-        }
+        let poll = async {
+            loop {
+                tokio::time::sleep(RETRY_AFTER).await;
+                fees.look_again().await;
+            }
+        };
+        let (heard_tx, heard_rx) = mpsc::channel(FAILED_FORWARDS_QUEUE);
+        let relay = watcher.relay(heard_rx, failures_tx);
+        tokio::join!(listen(&*fees, heard_tx, FIRST_PAUSE), relay, poll, watcher.poll_failures());
         std::future::pending().await
     };
     tokio::select! {
@@ -99,18 +92,12 @@ async fn manage(
 }
 
 /// Waits until the node answers.
-async fn connect_fees(shared: &Shared, probe: &Probe) -> Option<Box<dyn FeeNode>> {
+async fn connect_fees(shared: &Shared, probe: &Probe) -> Box<dyn FeeNode> {
     shared.context.node.wait_for_baking().await;
-    if shared.config.fee_access == FeeAccess::Absent {
-        return None;
-    }
     loop {
         let started = Instant::now();
         match shared.context.node.fees().await {
-            Ok(node) => {
-                let methods = shared.methods.iter().cloned();
-                return Some(methods.fold(node, |node, method| method.hide_own_forwards(node)));
-            }
+            Ok(node) => return shared.cycles.hide_own_forwards(node),
             Err(why) => {
                 outage::pass_failed(shared, probe, &why).await;
                 shared.last_round.send_replace(Some(RoundEnd { started, error: Some(why) }));

@@ -1,16 +1,18 @@
-//! The metrics of a group's member. They have the names that a version 1 network uses, so the
-//! same alerts and panels work for both.
+//! The metrics of a group's member.
 
 use super::{Labels, Metrics, seconds, signed};
 use crate::clock;
+use crate::events::{Feed, FeedEvent};
 use debal_cycles::Event;
 use debal_liquidity::status::NetworkStatus;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+use std::sync::Arc;
 
 /// The digits by which a label names a member. An alias can change, and need not be unique.
 const KEY_DIGITS: usize = 16;
+const EVENTS_PER_READ: usize = 256;
 
 /// The members' network. These have samples only under the goal `balance`.
 #[derive(Default)]
@@ -99,6 +101,29 @@ impl Metrics {
         self.gauges.gossip_peers.set(i64::try_from(others_online).unwrap_or(i64::MAX));
         if let Some(epoch) = led_epoch {
             self.gauges.round_leader.set(signed(epoch));
+        }
+    }
+}
+
+impl Metrics {
+    /// Counts the elections that `feed` reports, until it closes.
+    pub(crate) async fn count_elections(self: Arc<Self>, feed: Feed) {
+        let mut cursor = 0;
+        loop {
+            let page = feed.follow(cursor, EVENTS_PER_READ).await;
+            for (_, entry) in &page.entries {
+                let outcome = match entry.what {
+                    FeedEvent::LeaderElected { .. } => "certified",
+                    FeedEvent::EpochSkipped { .. } => "skipped",
+                    FeedEvent::Report { .. } => continue,
+                };
+                self.rounds.add(vec![("outcome", outcome.to_owned())], 1);
+            }
+
+            if page.closed {
+                return;
+            }
+            cursor = page.cursor;
         }
     }
 }

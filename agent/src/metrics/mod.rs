@@ -5,7 +5,6 @@
 
 mod group;
 mod rings;
-mod window;
 
 pub(crate) use rings::RingSample;
 
@@ -16,13 +15,10 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
-use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
-pub use crate::compat::metrics::*;
 pub use debal_metrics::serve;
-pub use window::Window;
 
 type Labels = Vec<(&'static str, String)>;
 
@@ -38,14 +34,6 @@ impl Labelled {
         self.family.get_or_create(&labels).inc_by(amount);
         self.seen.lock().unwrap_or_else(PoisonError::into_inner).insert(labels);
     }
-
-    fn read(&self, name: &str, into: &mut BTreeMap<String, u64>) {
-        for labels in &*self.seen.lock().unwrap_or_else(PoisonError::into_inner) {
-            let values: Vec<&str> = labels.iter().map(|(_, value)| value.as_str()).collect();
-            let value = self.family.get_or_create(labels).get();
-            into.insert(format!("{name}_{}", values.join("_")), value);
-        }
-    }
 }
 
 /// All metrics of one agent.
@@ -57,14 +45,6 @@ pub struct Metrics {
     pub(crate) duration_seconds: Histogram,
     pub(crate) hops: Histogram,
     pub(crate) rounds: Labelled,
-    messages: Labelled,
-    rejects: Labelled,
-    direct_bytes: Labelled,
-    sent_bytes: Labelled,
-    journal: Labelled,
-    policy_changes: Labelled,
-    pub(crate) plans: Labelled,
-    flush: Mutex<Window>,
     pub(crate) gauges: Gauges,
     network: group::NetworkGauges,
     rings: rings::RingGauges,
@@ -74,23 +54,15 @@ pub struct Metrics {
 #[derive(Default)]
 pub(crate) struct Gauges {
     pub(crate) budget_remaining_msat: Family<Labels, Gauge>,
-    pub(crate) htlcs_inflight: Gauge,
     pub(crate) htlc_oldest_age_seconds: Gauge,
-    pub(crate) channel_out_fee_ppm: Family<Labels, Gauge>,
     pub(crate) channel_local_msat: Family<Labels, Gauge>,
     pub(crate) round_leader: Gauge,
     pub(crate) gossip_peers: Gauge,
-    pub(crate) price_ppm: Gauge,
-    pub(crate) price_rounds: Gauge,
-    pub(crate) price_neighbours: Gauge,
     /// These have no sample before the first pass, because a zero would raise an alarm.
     can_send_msat: Family<Labels, Gauge>,
     can_receive_msat: Family<Labels, Gauge>,
     capacity_shortfall_msat: Family<Labels, Gauge>,
     backend_up: Family<Labels, Gauge>,
-    pub(crate) legs_open: Gauge,
-    pub(crate) legs_incoming_msat: Gauge,
-    pub(crate) legs_back_by_height: Gauge,
 }
 
 impl Gauges {
@@ -128,21 +100,11 @@ impl Gauges {
             "Remaining fee budget",
             self.budget_remaining_msat.clone(),
         );
-        registry.register(
-            "htlcs_inflight",
-            "Open HTLCs of the embedded ledger",
-            self.htlcs_inflight.clone(),
-        );
         registry.register_with_unit(
             "htlc_oldest_age",
             "Age of the oldest open transfer",
             Unit::Seconds,
             self.htlc_oldest_age_seconds.clone(),
-        );
-        registry.register(
-            "channel_out_fee_ppm",
-            "Fee rate of the channel",
-            self.channel_out_fee_ppm.clone(),
         );
         registry.register(
             "channel_local_msat",
@@ -155,28 +117,6 @@ impl Gauges {
             self.round_leader.clone(),
         );
         registry.register("gossip_peers", "Members connected", self.gossip_peers.clone());
-        for (name, help, gauge) in [
-            ("price_ppm", "This node's price after the latest price rounds", &self.price_ppm),
-            (
-                "price_rounds",
-                "Price rounds this node took part in before the latest epoch",
-                &self.price_rounds,
-            ),
-            ("price_neighbours", "Neighbours that sent this node a quote", &self.price_neighbours),
-            ("legs_open", "HTLCs of cycles open at the Lightning node", &self.legs_open),
-            (
-                "legs_incoming_msat",
-                "Amount of open cycle HTLCs that this node has to claim",
-                &self.legs_incoming_msat,
-            ),
-            (
-                "legs_back_by_height",
-                "Block by which the agent must be online; 0 if nothing is open",
-                &self.legs_back_by_height,
-            ),
-        ] {
-            registry.register(name, help, gauge.clone());
-        }
         registry.register(
             "backend_up",
             "Whether the backend is responding",
@@ -195,14 +135,6 @@ impl Default for Metrics {
             duration_seconds: Histogram::new(exponential_buckets(0.005, 2.0, 14)),
             hops: Histogram::new((2..=8).map(f64::from)),
             rounds: Labelled::default(),
-            messages: Labelled::default(),
-            rejects: Labelled::default(),
-            direct_bytes: Labelled::default(),
-            sent_bytes: Labelled::default(),
-            journal: Labelled::default(),
-            policy_changes: Labelled::default(),
-            plans: Labelled::default(),
-            flush: Mutex::new(Window::new(4_096)),
             gauges: Gauges::default(),
             network: group::NetworkGauges::default(),
             rings: rings::RingGauges::default(),
@@ -222,13 +154,6 @@ impl Metrics {
         let families = [
             ("rebalance_attempts", "Finished cycles and circular payments", &self.attempts),
             ("rounds", "Completed epochs", &self.rounds),
-            ("messages", "Protocol messages, by kind and direction", &self.messages),
-            ("rejects", "Messages rejected", &self.rejects),
-            ("direct_bytes", "Bytes of direct messages", &self.direct_bytes),
-            ("sent_bytes", "Bytes of direct messages sent, by kind", &self.sent_bytes),
-            ("journal", "Journal appends and flushes", &self.journal),
-            ("policy_changes", "Channel policy updates", &self.policy_changes),
-            ("plans", "Plans received, by whether their proof could be checked", &self.plans),
         ];
         for (name, help, counter) in families {
             registry.register(name, help, counter.family.clone());
@@ -255,41 +180,6 @@ impl Metrics {
         self.rings.register(registry);
     }
 
-    /// Counts one protocol message on its way `in` or `out`.
-    pub fn message(&self, way: &'static str, name: &'static str) {
-        self.messages.add(vec![("name", name.to_owned()), ("way", way.to_owned())], 1);
-    }
-
-    /// Counts bytes of a direct message.
-    pub fn direct(&self, way: &'static str, bytes: usize) {
-        let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
-        self.direct_bytes.add(vec![("way", way.to_owned())], bytes);
-    }
-
-    /// Counts a direct message that leaves.
-    pub fn sent(&self, name: &'static str, bytes: usize) {
-        self.message("out", name);
-        self.direct("out", bytes);
-        let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
-        self.sent_bytes.add(vec![("name", name.to_owned())], bytes);
-    }
-
-    /// Counts a refused message.
-    pub fn reject(&self, reason: &'static str) {
-        self.rejects.add(vec![("reason", reason.to_owned())], 1);
-    }
-
-    /// Counts journal records.
-    pub fn appended(&self, records: u64) {
-        self.journal.add(vec![("what", "records".to_owned())], records);
-    }
-
-    /// Counts a journal flush and its time.
-    pub fn flushed(&self, us: u64) {
-        self.journal.add(vec![("what", "flushes".to_owned())], 1);
-        self.flush.lock().unwrap_or_else(PoisonError::into_inner).add(us);
-    }
-
     pub(crate) fn attempt(&self, result: &str, reason: &str) {
         let labels = vec![("result", result.to_owned()), ("reason", reason.to_lowercase())];
         self.attempts.add(labels, 1);
@@ -306,13 +196,6 @@ impl Metrics {
 
     pub(crate) fn backend_up(&self, kind: &str, up: bool) {
         self.gauges.backend_up.get_or_create(&vec![("kind", kind.to_owned())]).set(up.into());
-    }
-
-    /// Sets the gauges of an agent in no network, from what its control socket says.
-    pub fn observe_alone(&self, status: &Value) {
-        if let Ok(status) = serde::Deserialize::deserialize(status) {
-            self.observe_beside("lnd", &status);
-        }
     }
 
     /// The same for any kind of node.
@@ -337,40 +220,12 @@ impl Metrics {
         self.backend_up(kind, status.trouble.is_none());
     }
 
-    /// Counts a change of a forwarding policy.
-    pub fn policy_change(&self, strategy: &'static str) {
-        self.policy_changes.add(vec![("strategy", strategy.to_owned())], 1);
-    }
-
     /// The Prometheus text.
     ///
     /// # Errors
     /// Never for the types registered here; the encoder's signature has one.
     pub fn text(&self) -> Result<String, std::fmt::Error> {
         self.with_registry(|registry| debal_metrics::text(registry))
-    }
-
-    /// Every counter by name.
-    #[must_use]
-    pub fn flat(&self) -> BTreeMap<String, u64> {
-        let mut flat = BTreeMap::new();
-        self.attempts.read("rebalance_attempts", &mut flat);
-        self.rounds.read("rounds", &mut flat);
-        self.messages.read("messages", &mut flat);
-        self.rejects.read("rejects", &mut flat);
-        self.direct_bytes.read("direct_bytes", &mut flat);
-        self.sent_bytes.read("sent_bytes", &mut flat);
-        self.journal.read("journal", &mut flat);
-        self.policy_changes.read("policy_changes", &mut flat);
-        self.plans.read("plans", &mut flat);
-        flat.insert("rebalance_moved_msat".to_owned(), self.moved_msat.get());
-        flat.insert("rebalance_fees_msat".to_owned(), self.fees_msat.get());
-        let flush = self.flush.lock().unwrap_or_else(PoisonError::into_inner);
-        flat.insert("flush_p50_us".to_owned(), flush.quantile_ppm(500_000));
-        flat.insert("flush_p99_us".to_owned(), flush.quantile_ppm(990_000));
-        flat.insert("flush_p50_ms".to_owned(), flush.quantile_ppm(500_000).div_ceil(1_000));
-        flat.insert("flush_p99_ms".to_owned(), flush.quantile_ppm(990_000).div_ceil(1_000));
-        flat
     }
 }
 
@@ -380,26 +235,4 @@ pub(crate) fn signed(value: u64) -> i64 {
 
 pub(crate) fn seconds(ms: u64) -> f64 {
     std::time::Duration::from_millis(ms).as_secs_f64()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_flat_list_and_the_prometheus_text_tell_the_same() {
-        let metrics = Metrics::default();
-        metrics.message("in", "summary");
-        metrics.message("in", "summary");
-        metrics.reject("stale");
-        metrics.flushed(700);
-        let flat = metrics.flat();
-        assert_eq!(flat["messages_summary_in"], 2);
-        assert_eq!(flat["rejects_stale"], 1);
-        assert_eq!(flat["journal_flushes"], 1);
-        assert_eq!(flat["flush_p50_us"], 700);
-        let text = metrics.text().unwrap();
-        assert!(text.contains("debal_messages_total{name=\"summary\",way=\"in\"} 2"), "{text}");
-        assert!(text.contains("debal_rejects_total{reason=\"stale\"} 1"), "{text}");
-    }
 }

@@ -1,5 +1,5 @@
 //! The gauges of every ring and group. They have names of their own, because a new label on the
-//! released ones would change the operators' sums and alerts.
+//! existing ones would change the operators' sums and alerts.
 
 use super::group::NetworkGauges;
 use super::{Labels, Metrics};

@@ -5,7 +5,7 @@ use super::{Cause, Fault, NodeClient, Requirements, lnd_config};
 use crate::config::{Baking, ConfigError};
 use debal_liquidity::Mode;
 use debal_lnd::records::{LIST_INVOICES, PENDING_CHANNELS};
-use debal_settle::permission::{Task, group_lnd_methods};
+use debal_node::permission::{Task, group_lnd_methods};
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
@@ -54,7 +54,7 @@ impl Requirements {
 
     /// The methods of a baked macaroon. It can read the books, and never has those of swaps.
     fn baked_methods(&self) -> Vec<&'static str> {
-        let of_tasks = self.advised_tasks().into_iter().flat_map(Task::lnd_methods);
+        let of_tasks = self.tasks().into_iter().flat_map(Task::lnd_methods);
         let of_group = group_lnd_methods().filter(|_| self.joins_cycles());
         let of_books = debal_lnd::circular::allow_list().chain([LIST_INVOICES, PENDING_CHANNELS]);
         let all: BTreeSet<_> =
@@ -130,12 +130,12 @@ mod tests {
         use futures::FutureExt as _;
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("baked");
-        let place = debal_lnd::Place {
+        let place = debal_lnd::LndConfig {
             directory: Some(directory.path().into()),
             grpc: Some("127.0.0.1:0".into()),
             ..Default::default()
         };
-        let own = debal_lnd::Place { macaroon: Some(file.clone()), ..place.clone() };
+        let own = debal_lnd::LndConfig { macaroon: Some(file.clone()), ..place.clone() };
         let node = NodeClient::new(crate::config::NodeAccess::Lnd(own));
 
         let task = node.start_baking(Baking { place, file }, Requirements::default());
@@ -154,7 +154,7 @@ mod tests {
     fn a_baked_macaroon_never_writes_on_chain_and_an_observers_cannot_pay() {
         let observer = Requirements::default().baked_methods().join(" ");
         assert!(observer.contains("/ListPayments") && !observer.contains("/Send"), "{observer}");
-        let widest = Requirements { swaps: true, ..Requirements::default() }.with_dashboard();
+        let widest = Requirements::default().with_dashboard();
         let widest = widest.baked_methods().join(" ");
         assert!(widest.contains("/SendToRouteV2") && widest.contains("/UpdateChannelPolicy"));
         for word in ["Psbt", "SendCoins", "NewAddress", "Publish", "OpenChannel", "Bake"] {

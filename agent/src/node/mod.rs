@@ -12,18 +12,11 @@ mod records;
 
 pub(crate) use bakery::bake;
 pub(crate) use marker::{Marker, MarkerError};
-pub(crate) use permissions::{MissingPermissions, Requirements, missing_lnd_methods};
+pub(crate) use permissions::{MissingPermissions, Requirements};
 pub(crate) use probe::{Cause, Fault, Probe};
 pub(crate) use records::{Identity, RecordError, Records};
 
-// The other modules use these two crates of version 1 only through here and `keys`.
-#[cfg(test)]
-pub(crate) use debal_htlc::Result as ClientResult;
-pub(crate) use debal_htlc::{Error as ClientError, HtlcNode, LightningNode};
-pub(crate) use debal_settle::invoice::payee as invoice_payee;
-pub(crate) use debal_settle::lnd::hold_expiry_delta;
-pub(crate) use debal_settle::peers::{OnGreeting, PeerLink};
-pub(crate) use debal_settle::permission::{self, Task};
+pub(crate) use debal_node::permission::{self, Task};
 
 use crate::config::{ConfigError, NodeAccess};
 use debal_access::Access;
@@ -35,10 +28,12 @@ use debal_keeper::graph::GraphCache;
 use debal_ldk_client::LdkNode;
 use debal_lnd::payments::Payments;
 use debal_lnd::payments::rebates::Rebates;
-use debal_lnd::{ClosedChannel, Config, Grant, Lnd, Place, PlaceError, Prefer, Transport};
-use debal_rebalance::cln::ClnPayer;
+use debal_lnd::{ClosedChannel, Config, Grant, Lnd, LndConfig, PlaceError, Prefer, Transport};
+use debal_node::MemberNode;
+use debal_node::peers::PeerLink;
 use debal_rebalance::engine::Payer;
-use debal_rebalance::lnd::LndPayer;
+use debal_rebalance::engine::cln::ClnPayer;
+use debal_rebalance::engine::lnd::LndPayer;
 use debal_rebalance::rebates::{ClnRebates, LndRebates, RebateNode};
 use ldk::{LdkFees, LdkPayer, LdkPeers, LdkRebates};
 use std::path::Path;
@@ -67,8 +62,8 @@ fn invalid(error: impl std::fmt::Display) -> ConfigError {
     ConfigError::Invalid(error.to_string())
 }
 
-fn refused(error: impl std::fmt::Display) -> ClientError {
-    ClientError::Refused(error.to_string())
+fn refused(error: impl std::fmt::Display) -> debal_node::Error {
+    debal_node::Error::Refused(error.to_string())
 }
 
 impl NodeClient {
@@ -130,12 +125,6 @@ impl NodeClient {
         })
     }
 
-    /// The same, but an LDK node shows no graph, so that no circular payment is quoted for it.
-    pub(crate) fn payer_without_ldk_routes(&self) -> Result<Box<dyn Payer>, ConfigError> {
-        let NodeAccess::Ldk { address, token } = &self.access else { return self.payer() };
-        Ok(Box::new(LdkPayer::without_graph(LdkNode::at(address, token).map_err(invalid)?)))
-    }
-
     /// Creates and pays the invoices of rebates.
     pub(crate) fn rebates(&self) -> Result<Box<dyn RebateNode>, ConfigError> {
         Ok(match &self.access {
@@ -150,21 +139,21 @@ impl NodeClient {
     }
 
     /// Signs with the node's key, marks the node as in use, and holds HTLCs.
-    pub(crate) fn signer(&self) -> Result<Arc<dyn HtlcNode>, ClientError> {
+    pub(crate) fn signer(&self) -> Result<Arc<dyn MemberNode>, debal_node::Error> {
         Ok(match &self.access {
             NodeAccess::Lnd(place) => {
                 let config = client_config(place).map_err(refused)?;
-                Arc::new(debal_settle::LndNode::new(config).map_err(refused)?)
+                Arc::new(debal_node::LndNode::new(config).map_err(refused)?)
             }
             NodeAccess::Cln { socket } => {
-                Arc::new(debal_settle::ClnNode::new(socket.clone(), Limits::default()))
+                Arc::new(debal_node::ClnNode::new(socket.clone(), Limits::default()))
             }
             NodeAccess::Ldk { address, token } => Arc::new(LdkNode::at(address, token)?),
         })
     }
 
     /// Connects to peers and exchanges custom messages.
-    pub(crate) fn peers(&self) -> Result<Arc<dyn PeerLink>, ClientError> {
+    pub(crate) fn peers(&self) -> Result<Arc<dyn PeerLink>, debal_node::Error> {
         Ok(match &self.access {
             NodeAccess::Lnd(place) => {
                 let config = client_config(place).map_err(refused)?;
@@ -176,7 +165,9 @@ impl NodeClient {
             NodeAccess::Ldk { address, token } if self.has_ldk_messages => {
                 Arc::new(LdkPeers(LdkNode::at(address, token)?))
             }
-            NodeAccess::Ldk { .. } => return Err(ldk::no_discovery()),
+            NodeAccess::Ldk { .. } => {
+                return Err(refused("custom messages are not enabled on this node"));
+            }
         })
     }
 
@@ -192,6 +183,27 @@ impl NodeClient {
         match lnd_reader(lnd_config(place).ok()?).ok()?.closed_channels().await {
             Err(debal_lnd::Error::Denied { .. }) => Some(Vec::new()),
             answer => answer.ok(),
+        }
+    }
+
+    /// The memos of the invoices for which lnd holds an HTLC; `None` if it does not respond. Other
+    /// nodes, and a macaroon that may not read them, report none.
+    pub(crate) async fn held_invoice_memos(&self) -> Option<Vec<String>> {
+        let NodeAccess::Lnd(place) = &self.access else { return Some(Vec::new()) };
+        let lnd = Payments::new(lnd_config(place).ok()?).ok()?;
+
+        let read = async {
+            let mut memos = Vec::new();
+            for channel in lnd.list_channels().await? {
+                for htlc in channel.htlcs.iter().filter(|htlc| htlc.incoming) {
+                    memos.extend(lnd.lookup_invoice(htlc.hash).await?.map(|invoice| invoice.memo));
+                }
+            }
+            Ok(memos)
+        };
+        match read.await {
+            Err(debal_lnd::Error::Denied { .. }) => Some(Vec::new()),
+            memos => memos.ok(),
         }
     }
 
@@ -223,14 +235,14 @@ fn invalid_place(error: &PlaceError) -> ConfigError {
 }
 
 /// The configuration of a client that waits for lnd's files as it waits for lnd's port.
-fn client_config(place: &Place) -> Result<Config, ConfigError> {
+fn client_config(place: &LndConfig) -> Result<Config, ConfigError> {
     let config =
         place.config_awaiting_files(Prefer::Grpc).map_err(|error| invalid_place(&error))?;
     Ok(with_candidate_addresses(config, place))
 }
 
 /// Lets each connection try both lnd's default address and that of `lnd.conf`, if none is set.
-pub(crate) fn with_candidate_addresses(mut config: Config, place: &Place) -> Config {
+pub(crate) fn with_candidate_addresses(mut config: Config, place: &LndConfig) -> Config {
     let candidates = Selection::of(&place.into()).candidates;
     let mut addresses =
         candidates.iter().filter_map(|candidate| candidate.lnd.address(Transport::Grpc).ok()?);
@@ -244,7 +256,7 @@ pub(crate) fn with_candidate_addresses(mut config: Config, place: &Place) -> Con
 ///
 /// # Errors
 /// [`ConfigError`] names the key to change.
-pub fn lnd_config(place: &Place) -> Result<Config, ConfigError> {
+pub fn lnd_config(place: &LndConfig) -> Result<Config, ConfigError> {
     let config = place.config(Prefer::Grpc).map_err(|error| invalid_place(&error))?;
     Ok(with_candidate_addresses(config, place))
 }
@@ -253,7 +265,7 @@ pub fn lnd_config(place: &Place) -> Result<Config, ConfigError> {
 ///
 /// # Errors
 /// A human-readable message.
-pub async fn lnd_fees(place: &Place) -> Result<LndNode, String> {
+pub async fn lnd_fees(place: &LndConfig) -> Result<LndNode, String> {
     let config = lnd_config(place).map_err(|error| error.to_string())?;
     let lnd = lnd_reader(config).map_err(|error| error.to_string())?;
     LndNode::connect(lnd, false).await.map_err(|error| error.to_string())
@@ -273,6 +285,6 @@ pub(crate) async fn cln_channels(socket: &Path) -> debal_cln::Result<Vec<debal_c
 }
 
 /// Lets the next agent in at once. If the node does not answer now, that one waits some seconds.
-pub async fn vacate(node: &dyn HtlcNode) {
+pub async fn vacate(node: &dyn MemberNode) {
     let _ = tokio::time::timeout(VACATE_MAX, node.vacate()).await;
 }

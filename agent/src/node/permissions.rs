@@ -8,7 +8,7 @@ use crate::config::{AgentConfig, LiquidityConfig};
 use crate::store::DataDir;
 use debal_liquidity::Mode;
 use debal_lnd::Grant;
-use debal_settle::permission::{Task, group_lnd_methods};
+use debal_node::permission::{Task, group_lnd_methods};
 
 /// The parts of a configuration that need permissions.
 #[derive(Clone, Copy, Debug, Default)]
@@ -20,15 +20,10 @@ pub(crate) struct Requirements {
     /// A macaroon that could not restore them would leave them lowered.
     pub(crate) has_lowered_limits: bool,
     pub(crate) in_group: bool,
-    /// The cycles of a version 1 network settle on the node.
-    pub(crate) legs: bool,
-    pub(crate) finds_peers: bool,
-    pub(crate) swaps: bool,
 }
 
 impl Requirements {
     pub(crate) fn of(config: &AgentConfig, liquidity: &LiquidityConfig) -> Self {
-        let lightning = config.lightning.as_ref();
         let directory = DataDir::new(&config.data_dir);
         let mut limits = directory.limit_records().into_iter().flatten();
         Self {
@@ -37,9 +32,6 @@ impl Requirements {
             announces_limits: liquidity.announces_limits(),
             has_lowered_limits: limits.any(|record| record.needs_restoring()),
             in_group: directory.has_group() || !liquidity.rings.is_empty(),
-            legs: lightning.is_some_and(|node| node.settle) && config.is_version_1(),
-            finds_peers: lightning.is_some_and(|node| node.find_peers),
-            swaps: liquidity.has_swaps(),
         }
     }
 
@@ -60,38 +52,28 @@ impl Requirements {
     /// The tasks without which the agent cannot do what is configured.
     pub(crate) fn tasks(&self) -> Vec<Task> {
         let is_needed = |task: &Task| match task {
-            Task::Observe => !self.legs || self.mode.is_some() || self.swaps,
+            Task::Observe => true,
             Task::Fees => {
                 self.has_lowered_limits
                     || (self.acts() && (self.has_rules || self.announces_limits))
             }
-            Task::Settle => self.acts() || self.legs || self.joins_cycles(),
-            Task::Join => self.finds_peers || self.in_group,
+            Task::Settle => self.acts() || self.joins_cycles(),
+            Task::Join => self.in_group,
         };
         Task::ALL.into_iter().filter(is_needed).collect()
     }
 
-    /// The tasks of a new macaroon. A version 1 member does better with two that it can lack.
-    pub(crate) fn advised_tasks(&self) -> Vec<Task> {
-        let needed = self.tasks();
-        let is_useful = |task: &Task| self.legs && matches!(task, Task::Observe | Task::Join);
-        Task::ALL.into_iter().filter(|task| needed.contains(task) || is_useful(task)).collect()
-    }
-
     /// The arguments with which `debal permissions` prints that macaroon, in any directory.
     pub(crate) fn arguments(&self) -> String {
-        let mut tasks = self.advised_tasks();
+        let mut tasks = self.tasks();
         tasks.retain(|task| !self.joins_cycles() || *task == Task::Fees);
         let group = self.joins_cycles().then_some("group");
         let words = group.into_iter().chain(tasks.iter().map(|task| task.name()));
-        words.chain(self.swaps.then_some("--swaps")).collect::<Vec<_>>().join(" ")
+        words.collect::<Vec<_>>().join(" ")
     }
 
     pub(crate) fn advice(&self) -> String {
         let by_hand = format!("the command that `debal permissions {}` prints", self.arguments());
-        if self.swaps {
-            return format!("Bake a macaroon with {by_hand}");
-        }
         let group = if self.in_group { " --group" } else { "" };
         format!("Bake a macaroon with `debal permissions --bake{group}`, or with {by_hand}")
     }
@@ -100,10 +82,9 @@ impl Requirements {
     pub(crate) fn missing(&self, grants: &[Grant]) -> Vec<&'static str> {
         let of_tasks = self.tasks().into_iter().flat_map(Task::lnd_methods);
         let of_group = group_lnd_methods().filter(|_| self.joins_cycles());
-        let of_swaps = debal_lnd::coins::allow_list().filter(|_| self.swaps);
         // Only joining a group needs the node's signature.
         let unneeded: &[&str] = if self.in_group { &[] } else { &["SignMessage"] };
-        missing_lnd_methods(of_tasks.chain(of_group).chain(of_swaps), grants, unneeded)
+        missing_lnd_methods(of_tasks.chain(of_group), grants, unneeded)
     }
 }
 
@@ -148,7 +129,7 @@ pub(crate) fn missing_lnd_methods(
 ) -> Vec<&'static str> {
     let missing = needed.filter(|(name, _)| !debal_lnd::covers(grants, name));
     let short = missing.filter_map(|(name, _)| name.rsplit('/').next());
-    // Cleaning up and mission control are optional, and only `debal swaps recover` lists invoices.
+    // Cleaning up, mission control and the list of invoices are optional.
     let optional = |name: &str| {
         name.starts_with("Delete")
             || ["ListInvoices", "QueryMissionControl"].contains(&name)

@@ -28,7 +28,7 @@ pub(crate) struct Identity {
 /// A failure to read the node's records.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum RecordError {
-    #[error("they are read only from an lnd or Core Lightning outside a version 1 network")]
+    #[error("they are read only from an lnd or Core Lightning")]
     Unsupported,
     #[error("no file names the node; start the agent, or pass --lnddir or --cln-rpc")]
     Unnamed,

@@ -2,8 +2,8 @@
 //!
 //! The budget, `debal profit` and the dashboard all read them here, so that they agree.
 
-use debal_rebalance::map::Key;
-use debal_rebalance::moves::{self, Move};
+use debal_rebalance::engine::moves::{self, Move};
+use debal_rebalance::search::graph::Key;
 use debal_store::history::{MoveKind, MoveRow};
 use std::path::Path;
 

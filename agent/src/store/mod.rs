@@ -5,6 +5,7 @@ mod group_state;
 mod held_fees;
 mod last_config;
 pub(crate) mod manual;
+mod old_network;
 pub(crate) mod reader;
 mod trusted;
 mod writer;
@@ -18,7 +19,7 @@ use debal_crypto::SeedFile;
 use debal_fees::announced::LimitRecord;
 use debal_fees_history::{FeeHistory, HistoryError};
 use debal_keeper::{Book, BookError};
-use debal_store::{DirLock, LockError};
+use debal_store::{DirLock, History, LockError};
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -82,6 +83,11 @@ impl DataDir {
 
     pub(crate) fn history(&self) -> PathBuf {
         self.0.join("history.sqlite")
+    }
+
+    /// Opens the history for writing. The caller holds the directory's lock.
+    pub(crate) fn open_history(&self) -> Result<History, debal_store::history::HistoryError> {
+        History::open(&self.history())
     }
 
     /// Exists from the alarm about a start on a full disk until a start succeeds.
@@ -162,31 +168,6 @@ impl DataDir {
     pub(crate) fn cycle_journal(&self) -> PathBuf {
         self.0.join("cycles")
     }
-
-    /// Exists from `debal init` until the identity first runs in a version 1 network. Without it,
-    /// a missing journal has been lost.
-    pub(crate) fn new_identity_marker(&self) -> PathBuf {
-        self.0.join("identity.new")
-    }
-
-    /// Names the version 1 network in which this directory has run.
-    pub(crate) fn network_file(&self) -> PathBuf {
-        self.0.join("network")
-    }
-
-    /// Whether this directory has moved from a version 1 network to groups.
-    pub(crate) fn has_left_network(&self) -> bool {
-        self.network_left_file().exists()
-    }
-
-    pub(crate) fn mark_network_left(&self) -> io::Result<()> {
-        let text = "This agent has left its version 1 network and ignores the genesis file.\n";
-        debal_text::replace(&self.network_left_file(), text.as_bytes())
-    }
-
-    fn network_left_file(&self) -> PathBuf {
-        self.0.join("network.left")
-    }
 }
 
 /// The data directory of a running agent.
@@ -201,6 +182,6 @@ impl Store {
     /// The caller holds the directory's lock.
     pub(crate) fn open(directory: DataDir) -> Self {
         let held_fees = Arc::new(HeldFees::new(&directory));
-        Self { history: HistoryWriter::open(&directory.history()), held_fees, directory }
+        Self { history: HistoryWriter::open(&directory), held_fees, directory }
     }
 }

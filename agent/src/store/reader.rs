@@ -7,7 +7,7 @@ use super::{DataDir, manual};
 use debal_fees::ids::IdMap;
 use debal_fees_history::books::{Forwards, Tables};
 use debal_fees_history::{FeeHistory, ForwardRow};
-use debal_rebalance::run::usual_state;
+use debal_rebalance::search::run::usual_state;
 use debal_store::history::{ChannelPeerRow, MoveKind, MoveRow};
 use debal_store::{History, HistoryError};
 use debal_types::ChannelId;
@@ -111,7 +111,7 @@ impl HistoryReader {
         }
         let history = Some(History::open_read_only(&path)?);
         let mut reader = Self { history, ..Self::without_agent(directory)? };
-        // An agent of an earlier release has ids in the budget's file, which may be damaged.
+        // Directories of earlier releases have ids in the budget's file, which may be damaged.
         if let Ok(budget) = DataDir::new(directory).open_budget() {
             reader.ids.merge(budget.channel_ids().map());
         }

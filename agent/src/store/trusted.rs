@@ -1,9 +1,9 @@
 //! The members that the operator trusts, and the goal under which that was last decided.
 
 use super::DataDir;
-use crate::keys::LightningKey;
 use debal_cycles::NodeKey;
 use debal_liquidity::Goal;
+use debal_node::LightningKey;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -2,17 +2,15 @@
 //!
 //! History may be lost: a row that cannot be written is logged, and no decision reads it.
 
-use super::Store;
 use super::reader::{ReadError, signed};
-use crate::compat::event::core_json;
-use crate::events::{self, Entry, Feed, FeedEvent};
+use super::{DataDir, Store};
+use crate::events::{self, Entry, Feed};
 use crate::supervisor::{Supervisor, Task};
 use crate::{clock, task};
 use debal_fees_history::FeeHistory;
 use debal_store::History;
 use debal_store::history::{ChannelSampleRow, EventRow, HistoryError, HistoryRow};
 use std::ops::Range;
-use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -27,9 +25,9 @@ const SAMPLES_KEPT_DAYS: u64 = 90;
 pub(crate) struct HistoryWriter(Option<Arc<Mutex<History>>>);
 
 impl HistoryWriter {
-    pub(super) fn open(path: &Path) -> Self {
+    pub(super) fn open(directory: &DataDir) -> Self {
         let opened =
-            History::open(path).map_err(|error| tracing::warn!(%error, "history is disabled"));
+            directory.open_history().map_err(|error| tracing::warn!(%error, "history is disabled"));
         Self(opened.ok().map(|history| Arc::new(Mutex::new(history))))
     }
 
@@ -51,11 +49,11 @@ impl HistoryWriter {
     }
 
     pub(crate) fn insert_event(&self, entry: &Entry) {
-        let detail = match &entry.what {
-            FeedEvent::Core(event) => core_json(event),
-            FeedEvent::Agent { text, .. } => serde_json::json!({ "text": text }),
-        };
-        self.insert(&EventRow { at_ms: entry.at_unix_ms, kind: events::kind(&entry.what), detail });
+        self.insert(&EventRow {
+            at_ms: entry.at_unix_ms,
+            kind: entry.what.kind().to_owned(),
+            detail: entry.what.detail(),
+        });
     }
 
     /// The agent's own newest events, oldest first, as the dashboard shows them.
@@ -157,7 +155,6 @@ fn prune(store: &Store, keep_days: Option<u64>, now_ms: u64) -> Result<(), ReadE
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::DataDir;
     use debal_fees_history::ForwardRow;
 
     #[test]

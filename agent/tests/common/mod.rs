@@ -5,7 +5,6 @@
 
 pub mod plugins;
 pub mod released;
-pub mod v1;
 
 use debal_test_support::wait_for;
 use rustix::process::{Pid, Signal, kill_process};

@@ -3,8 +3,8 @@
 use crate::harness::{Harness, channel};
 use crate::statement::check_against_lnd;
 use debal_lnd_network::{NewChannel, Policy};
-use debal_protocol::ChannelId;
 use debal_test_support::needs;
+use debal_types::ChannelId;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;

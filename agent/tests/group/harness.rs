@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::runtime::Runtime;
 
 /// Longest wait for one condition, on a busy machine.
-const LIMIT: Duration = Duration::from_secs(120);
+pub const LIMIT: Duration = Duration::from_secs(120);
 pub const CAPACITY_SAT: u64 = 1_000_000;
 /// Settings with which members want free cycles to half of their capacity, and pay for nothing.
 pub const FREE_CYCLES: &str = "[rebalancing]\nenforce_target = true\n[caps]\nfee_max_ppm = 0\n";

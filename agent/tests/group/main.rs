@@ -3,8 +3,10 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod balance;
+mod breakpoints;
 #[path = "../common/mod.rs"]
 mod common;
+mod crashes;
 mod cycles;
 mod dashboard;
 mod harness;
@@ -25,6 +27,7 @@ mod requests;
 mod rings;
 mod shop;
 mod soak;
+mod spending;
 mod statement;
 mod tutorial;
 mod upgrade;

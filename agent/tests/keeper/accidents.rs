@@ -3,7 +3,7 @@
 use super::{found, now_s, wait_for_polls};
 use crate::common::{Agent, free_address};
 use debal_lnd_fake::{Fake, lopsided};
-use debal_settle::permission::Task;
+use debal_node::permission::Task;
 use serde_json::json;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};

@@ -6,7 +6,7 @@ use debal_lnd_fake::proto::routerrpc::{
     FailureDetail, HtlcEvent, HtlcInfo, LinkFailEvent, htlc_event,
 };
 use debal_lnd_fake::{Fake, Fault, chan_id, lopsided};
-use debal_settle::permission::Task;
+use debal_node::permission::Task;
 use debal_test_support::{needs, wait_for};
 use serde_json::Value;
 

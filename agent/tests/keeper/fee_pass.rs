@@ -9,7 +9,7 @@ use super::{fee_changes, found, now_s, wait_for_polls};
 use crate::common::Agent;
 use debal_fees_history::{ChangeState, FeeHistory, Intent, Origin, Policy};
 use debal_lnd_fake::{Fake, Fault, OWN_KEY, chan_id, lopsided};
-use debal_settle::permission::Task;
+use debal_node::permission::Task;
 use debal_test_support::{run_concurrently, wait_for};
 use serde_json::json;
 use std::time::Duration;

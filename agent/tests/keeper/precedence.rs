@@ -3,7 +3,7 @@
 use crate::common::{Agent, free_address};
 use crate::{found, now_s};
 use debal_lnd_fake::{Fake, Fault, lopsided};
-use debal_settle::permission::Task;
+use debal_node::permission::Task;
 use debal_test_support::system_directory;
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -4,7 +4,7 @@ use super::{fee_changes, start, start_with_rules, wait_for_polls};
 use crate::common::Agent;
 use debal_lnd_lab as lab;
 use debal_lnd_network::Ground;
-use debal_settle::permission::{Task, bake_macaroon};
+use debal_node::permission::{Task, bake_macaroon};
 use debal_test_support::{needs, wait_for};
 use serde_json::Value;
 use std::path::Path;

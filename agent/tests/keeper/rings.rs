@@ -3,7 +3,7 @@
 use super::{found, now_s};
 use crate::common::Agent;
 use debal_lnd_fake::{Fake, lopsided};
-use debal_settle::permission::Task;
+use debal_node::permission::Task;
 use serde_json::{Value, json};
 
 /// A mode needs a node, but these commands work while it is offline.

@@ -9,7 +9,7 @@ use crate::{found, now_s};
 use debal::Daemon;
 use debal::daemon::{Error, Mode, Remedy, TodoItem, TodoKind};
 use debal_lnd_fake::{Fake, chan_id, lopsided};
-use debal_settle::permission::Task;
+use debal_node::permission::Task;
 use debal_test_support::{needs, wait_for_async};
 use serde_json::json;
 use std::time::Duration;

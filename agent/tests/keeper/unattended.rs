@@ -2,9 +2,9 @@
 
 use super::{found, local_sat, now_s, start, start_with_rules, wait_for_polls};
 use crate::common::Agent;
-use debal::manager::ChannelId;
+use debal::daemon::ChannelId;
 use debal_lnd_fake::{Fake, Fault, Wallet, chan_id, lopsided};
-use debal_settle::permission::Task;
+use debal_node::permission::Task;
 use debal_test_support::wait_for;
 use serde_json::{Value, json};
 

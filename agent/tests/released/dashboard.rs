@@ -3,7 +3,7 @@
 use super::lnd::{beside_lnd, lightning_table};
 use super::snapshot::{Facts, Snapshot, add_fields};
 use debal_lnd_fake::{PEERS, chan_id};
-use debal_web::{AdminAction, Ask, Request};
+use debal_web::{AdminAction, Request};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -72,7 +72,7 @@ async fn the_dashboards_requests_keep_their_responses() {
     let channel = chan_id(2).to_string();
 
     for request in reads(&channel) {
-        let is_known = Ask::deserialize(&request).is_ok() || Request::deserialize(&request).is_ok();
+        let is_known = Request::deserialize(&request).is_ok();
         assert!(is_known, "{request}");
         snapshot.poll(&subject("ask", &request), || facts(&agent.exchange(request.clone())));
     }

@@ -55,7 +55,7 @@ async fn an_agent_alone_beside_lnd_keeps_its_output() {
     let channel = chan_id(2).to_string();
     node.poll_socket(snapshot, json!({ "op": "channel_settings", "channel": channel }));
     node.check_columns(snapshot, &["payments", "forwards", "cycles", "events", "profit", "advise"]);
-    node.poll(snapshot, &["doctor --config debal.toml", "group status", "rebates", "bans"]);
+    node.poll(snapshot, &["doctor --config debal.toml", "group status", "rebates"]);
     for line in [
         "advise",
         "set policy.theta 0.25",
@@ -69,23 +69,6 @@ async fn an_agent_alone_beside_lnd_keeps_its_output() {
         node.check(snapshot, line);
     }
     released.finish();
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_beside_lnd_keeps_its_output() {
-    let (mut snapshot, (lnd, mut node)) = (Snapshot::open("output-member"), beside_lnd().await);
-    let settings = lightning_table(&lnd) + "settle = true\n[swaps]\nenabled = true\n";
-    node.write("debal.toml", &settings);
-    // The scripted lnd cannot sign, so the network is one that the release founded, with this seed.
-    let genesis = include_str!("../../../tests/released/genesis-htlc.json");
-    debal::init::create(&node.path(""), Some(&[7; 32])).unwrap();
-    node.write("genesis.json", genesis);
-    let member = &serde_json::from_str::<Value>(genesis).unwrap()["members"][0];
-    lnd.with(|lnd| lnd.key = member["lightning"]["key"].as_str().unwrap().to_owned());
-    node.start();
-    node.poll(&mut snapshot, &["status", "swaps", "roster", "bans", "group status"]);
-    node.poll_metrics(&mut snapshot);
-    snapshot.finish();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -5,9 +5,7 @@
 mod commands;
 
 mod dashboard;
-mod ledger;
-mod lnd;
-mod mixed;
+pub mod lnd;
 
 use crate::common::Agent;
 use crate::common::released::snapshot;
@@ -81,14 +79,13 @@ fn commands_that_need_no_node_keep_their_output() {
         "status --no-such-flag",
         "status",
         "verify absent",
-        "pay {}",
         "agent --check --set no.such=key",
         "init",
         "init --full --data-dir full",
         "permissions group",
         "permissions rebalance",
         "group join debal1invalid",
-        "permissions observe fees settle join --swaps",
+        "permissions observe fees settle join",
         "completions bash",
         "import regolancer.toml",
         "import absent",

@@ -38,7 +38,6 @@ enum Kind {
 
 impl AmountError {
     /// Both readings of an ambiguous text, each in a form that has only one.
-    #[doc(hidden)]
     #[must_use]
     pub fn readings(&self) -> Option<String> {
         let text = Some(self.text.trim()).filter(|text| text.len() <= 40)?;
@@ -118,7 +117,6 @@ const TIME_UNITS: [(&[&str], u64); 5] = [
 ///
 /// # Errors
 /// The text is malformed, ambiguous, a fraction of the unit, or too large.
-#[doc(hidden)]
 pub fn in_unit(text: &str, unit: &str) -> Result<u64, AmountError> {
     let length_ms =
         |name: &str| Some(TIME_UNITS.iter().find(|(names, _)| names.contains(&name))?.1);
@@ -152,7 +150,6 @@ pub fn in_unit(text: &str, unit: &str) -> Result<u64, AmountError> {
 ///
 /// # Errors
 /// The text is malformed, or finer than 1 ppm.
-#[doc(hidden)]
 pub fn share_ppm(text: &str) -> Result<u64, AmountError> {
     // No share reaches a thousand, so a separator can only be the decimal mark.
     let lower = ascii_digits(text).to_lowercase().replacen(',', ".", 1);
@@ -164,7 +161,6 @@ pub fn share_ppm(text: &str) -> Result<u64, AmountError> {
 }
 
 /// Whether a new value is so far below the old one that it may be a typing error.
-#[doc(hidden)]
 #[must_use]
 pub const fn is_large_cut(old: u64, new: u64) -> bool {
     new.saturating_mul(2) < old

@@ -19,7 +19,6 @@ pub fn command<T: Parser>(
 }
 
 /// A parsed command line. Its matches have the source of each value, and any further arguments.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Parsed<T> {
     pub args: T,

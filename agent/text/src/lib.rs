@@ -20,7 +20,6 @@ mod shown;
 mod table;
 
 #[cfg(feature = "commands")]
-#[doc(hidden)]
 pub use command::Parsed;
 #[cfg(feature = "commands")]
 pub use command::command;
@@ -30,7 +29,6 @@ pub use lines::{stderr, wrapped};
 pub use number::{ascii_digits, is_space, whole};
 pub use replace::replace;
 pub use shown::{odd_letter, shell_word, visible};
-#[doc(hidden)]
 pub use table::{
     CheckedRow, DigitGrouping, Header, RowNotes, Table, ambiguous_mark, column_key, stream_rows,
 };

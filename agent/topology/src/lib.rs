@@ -25,9 +25,7 @@ mod table;
 pub use builder::{GraphBuilder, RawPolicy};
 pub use cut::cut;
 pub use error::InputError;
-#[doc(hidden)]
 pub use names::NodeNames;
-#[doc(hidden)]
 pub use source::load_topology;
 pub use source::{embedded, load, read_bounded, unpack};
 pub use table::{FREE, numbered_id, numbered_key};
@@ -120,7 +118,6 @@ pub struct Graph {
 }
 
 /// A graph with the private facts that a table can add. They stay valid for any piece of it.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topology {
     pub graph: Graph,

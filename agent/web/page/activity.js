@@ -1,4 +1,4 @@
-// Forwards, rebalances, cycles and swaps, read from the agent's books.
+// Forwards, rebalances and cycles, read from the agent's books.
 
 import { ask } from "./agent.js";
 import * as cycle from "./cycle.js";
@@ -84,8 +84,6 @@ async function load() {
 export function refresh(status, nameOf) {
   [names, inGroup] = [nameOf, status.cycles != null];
   part("[value=cycles]").hidden = status.group === null && !inGroup;
-  // Only a version 1 network has swaps.
-  part("[value=swaps]").hidden = status.group !== undefined && status.swaps == null;
   return load();
 }
 

@@ -37,7 +37,7 @@ export async function administer(action, what) {
   return answer.ok;
 }
 
-/** The consequences of a change of rings, as the agent words them. An agent of an earlier release has no preview. */
+/** The consequences of a change of rings, as the agent words them. */
 export async function effectsOf(preview) {
   const { ok, error } = await postAdmin(preview);
   return ok?.effects ?? [`The agent cannot show what this does to your groups: ${error?.message}`];

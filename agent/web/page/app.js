@@ -12,7 +12,6 @@ import * as earnings from "./earnings.js";
 import * as fees from "./fees.js";
 import * as forms from "./forms.js";
 import * as group from "./group.js";
-import * as map from "./map.js";
 import * as network from "./network.js";
 import * as panels from "./panels.js";
 import * as rings from "./rings.js";
@@ -36,7 +35,6 @@ const known = {};
 let days = 30;
 let returnsAt = 0;
 let offersSetup = true;
-let shownEpoch = null;
 let stop = () => {};
 const aliases = new Map();
 
@@ -63,17 +61,6 @@ const MODES = {
 const NO_MODE = ["Mode not set: cycles run", "The group's cycles run within your budget; payments and fee changes are only shown"];
 
 const isPaused = () => status.rebalancing === false;
-
-/** The alerts of version 1, which the to-do list does not know. */
-function networkAlerts() {
-  const back = panels.legs(status, names);
-  return [
-    ...(status.swaps?.open ?? []).filter(swap => swap.alert).map(swap => `Swap with ${names(swap.channel)}: ${swap.alert}`),
-    back?.near && `Keep the agent running: it must be online at block ${back.block}, ${back.left}`,
-    panels.leaderless(status),
-    status.draining && "The agent is draining and starts nothing new",
-  ].filter(Boolean);
-}
 
 /** Only an agent with a Lightning node takes manual rebalances and settings. */
 const takesOrders = () => status.fee_max_ppm != null && !status.read_only;
@@ -118,12 +105,10 @@ function render() {
   panels.requests(status);
   panels.htlcs(status, names);
   group.show(selected, known);
-  panels.leader(status, known.roster, names);
-  map.map(status, [...all.values()], known.network, names);
   fees.show(known.settings, all, names);
   settings.show(known.settings, status, known.month);
   const shownTitle = verdict.show(selected, views.current().view);
-  tasks.showAlerts(status, networkAlerts(), shownTitle);
+  tasks.showAlerts(status, shownTitle);
   tasks.show(status, all);
   const { channel: id } = views.current();
   if (!id) return;
@@ -136,7 +121,6 @@ function render() {
 /** The questions for the view on the screen, by the name of their answer. */
 function questions({ view }) {
   const inGroup = view === "group" && status.cycles;
-  const inNetwork = status.members != null;
   // The yield needs the whole history.
   const wantsReturns = ["overview", "channels"].includes(view) && Date.now() - returnsAt > RETURNS_MS;
   if (wantsReturns) returnsAt = Date.now();
@@ -146,8 +130,6 @@ function questions({ view }) {
     returns: wantsReturns && { op: "returns", days },
     feeChanges: { op: "fee_changes" },
     settings: { op: "settings" },
-    roster: inNetwork && { op: "roster" },
-    network: inNetwork && { op: "network" },
     groupStatement: ["overview", "group"].includes(view) && status.cycles && { op: "group_statement", days },
     rebates: inGroup && { op: "rebates" },
     plan: inGroup && status.group && { op: "group_plan", group: rings.selectedLabel() },
@@ -177,17 +159,12 @@ async function aside() {
   });
   if (place.channel) answers.push(channelView.load(place.channel, days).then(render));
   if (place.view === "history") answers.push(activity.refresh(status, names));
-  if (status.leader && status.leader_epoch !== shownEpoch) {
-    shownEpoch = status.leader_epoch;
-    for (const op of ["verify", "certificate"]) byId(op).hidden = (await tryAsk({ op })) === null;
-  }
   await Promise.all(answers);
   panels.happened(events);
 }
 
 function receive(name) {
   if (!status) return;
-  if (name === "network") for (const { node, alias } of known.network?.nodes ?? []) if (alias) aliases.set(node, alias);
   if (["money", "returns", "settings"].includes(name)) channels.earn(known.money, known.returns, heldFees());
   if (["feeChanges", "settings"].includes(name)) panels.fees(known.feeChanges, names, heldFees());
   if (name === "settings" && offersSetup) {
@@ -215,8 +192,6 @@ function showConnected() {
   live(read ? `Connected; balances read ${read}` : "Live", true);
 }
 
-/** Cycles that ended just now; the next status says which balances they moved. */
-let ended = [];
 
 const hear = {
   status(told) {
@@ -242,21 +217,16 @@ const hear = {
     aside();
   },
   changes({ fields, channels: changed, gone }) {
-    const moved = changed.map(channel => ({ peer: channel.peer, by: channel.local_msat - (all.get(channel.channel)?.local_msat ?? 0) }));
     Object.assign(status, fields);
     learn(changed);
     for (const channel of changed) all.set(channel.channel, channel);
     for (const id of gone) all.delete(id);
     channels.change(changed, gone);
     render();
-    for (const cycle of ended) map.cycle(cycle, moved, status.node);
-    ended = [];
     if (["waiting", "mode", "looked_unix_ms"].some(field => field in fields)) soon();
     showConnected();
   },
   events(told) {
-    const done = told.filter(event => ["cycle_ended", "cycle_passed"].includes(event.kind) && event.outcome === "committed");
-    if (events.length > 0) ended.push(...done);
     events = [...events, ...told].slice(-EVENTS_MAX);
     panels.happened(events);
     if (told.length) soon();
@@ -359,25 +329,16 @@ byId("rebalance-open").addEventListener("click", () => openRebalance({}));
 byId("test").addEventListener("click", event =>
   panels.decide(event.target, { op: "test_message" }, "Test notification sent."));
 byId("all").addEventListener("change", () => panels.happened(events));
-byId("verify").addEventListener("click", async () => {
-  const place = byId("leader").querySelector(".proof");
-  try {
-    const told = await ask({ op: "verify" });
-    place.replaceChildren(panels.proof(told, known.roster, names));
-  } catch (error) {
-    place.replaceChildren(el("p", { class: "alarm" }, `Invalid: ${error.message}`));
-  }
-});
 async function saveCertificate() {
   const label = rings.selectedLabel();
-  const told = await ask(label ? { op: "group_certificate", group: label } : { op: "certificate" }).catch(error => panels.say(error.message));
+  const told = await ask({ op: "certificate", group: label }).catch(error => panels.say(error.message));
   if (!told) return;
-  const link = el("a", { href: URL.createObjectURL(new Blob([told.file])), download: `leader-${told.epoch ?? status.leader_epoch}.txt` });
+  const link = el("a", { href: URL.createObjectURL(new Blob([told.file])), download: `leader-${told.epoch}.txt` });
   link.click();
   setTimeout(() => URL.revokeObjectURL(link.href), 10_000);
   panels.say("Saved. `debal verify FILE` checks it on any machine.");
 }
-for (const id of ["certificate", "group-certificate"]) byId(id).addEventListener("click", saveCertificate);
+byId("group-certificate").addEventListener("click", saveCertificate);
 document.addEventListener("keydown", event => {
   const typing = event.target.matches("input, select, textarea");
   if (event.key === "/" && !typing && !byId("desk").hidden) {

@@ -12,17 +12,16 @@ const part = name => byId("channel").querySelector(name);
 let loaded = {};
 
 const times = list => list.map(time => (time == null ? "over a week" : span(time))).join(" / ");
-const share = value => `${Math.round(value / 10_000)} %`;
 
 /** Everything that is known of a channel, as pairs. */
 function facts(channel, why, earned) {
-  const { decision, fees, carries, own } = why;
+  const { fees, own } = why;
   const forecast = channel.kept_by_ring ? null : why.forecast;
   const pairs = [
     ["Local balance", `${sat(channel.local_msat)} (${percent(channel.local_msat, channel.capacity_msat)} %)`],
     ["Capacity", sat(channel.capacity_msat)],
     earned && ["Earned in the period", `${sat(income(earned))}; spent ${sat(costs(earned))}`],
-    channel.target_msat != null && !decision && ["Target", `${sat(channel.target_msat)} (${percent(channel.target_msat, channel.capacity_msat)} %)`],
+    channel.target_msat != null && ["Target", `${sat(channel.target_msat)} (${percent(channel.target_msat, channel.capacity_msat)} %)`],
     why.learned_fee ? ["Fee rule", capitalized(why.learned_fee)] : channel.fee_rule && ["Fee rule", `[${channel.fee_rule}]`],
     channel.fee_ppm != null && ["Our fee", `${ppm(channel.fee_ppm)} + ${number(channel.base_fee_msat)} msat`],
     channel.peer_fee_ppm != null && ["Peer's fee", `${ppm(channel.peer_fee_ppm)} + ${number(channel.peer_base_fee_msat)} msat`],
@@ -34,21 +33,14 @@ function facts(channel, why, earned) {
     forecast?.saturation_s?.[0] != null && ["Full in (10 / 50 / 90 %)", times(forecast.saturation_s)],
     why.blocked_by && why.blocked_by !== "none" && !why.reason && ["Blocked by", spaced(why.blocked_by)],
     why.bid && ["Group", why.bid.text],
-    why.manager && ["Paid rebalance", why.manager.explanation],
-    (why.manager ?? why).next && !["approval", "paused"].includes(why.reason) && ["Next step", (why.manager ?? why).next],
-    decision && ["Target", `${share(decision.target_ppm)} local, by the ${decision.by}`],
-    decision?.bid_ppm > 0 && ["Fee limit", `at most ${ppm(decision.bid_ppm)}`],
-    fees && !fees.fault && fees.fee_before_ppm !== fees.fee_after_ppm && ["Our fee rate after a rebalance", ppm(fees.fee_after_ppm)],
-    fees && !fees.fault && (fees.worth_ppm || !why.reason) && ["A rebalance earns", `up to ${ppm(fees.worth_ppm)}`],
-    fees?.fault && ["Fee rules", fees.fault],
+    why.next && !["approval", "paused"].includes(why.reason) && ["Next step", why.next],
+    fees && fees.fee_before_ppm !== fees.fee_after_ppm && ["Our fee rate after a rebalance", ppm(fees.fee_after_ppm)],
+    fees && (fees.worth_ppm || !why.reason) && ["A rebalance earns", `up to ${ppm(fees.worth_ppm)}`],
     fees && ["Demand per day", `${sat(fees.demand_out_msat_per_day)} out, ${sat(fees.demand_in_msat_per_day)} in`],
     (own?.sent_sat_per_day || own?.received_sat_per_day) && ["Own payments per day", `${number(own.sent_sat_per_day)} sat sent, ${number(own.received_sat_per_day)} sat received`],
     own?.reserved_send_sat && ["Kept for payments", `up to ${number(own.reserved_send_sat)} sat of local balance`],
     own?.reserved_receive_sat && ["Kept for receipts", `up to ${number(own.reserved_receive_sat)} sat of inbound capacity`],
   ];
-  for (const [part, out, into] of carries?.chances_ppm ?? []) {
-    pairs.push([`Success probability of ${sat((channel.capacity_msat / 1e6) * part)}`, `${share(out)} out, ${share(into)} in`]);
-  }
   return [...pairs.filter(Boolean), ["Peer", channel.peer]];
 }
 

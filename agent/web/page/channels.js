@@ -59,9 +59,7 @@ function plan(why) {
 }
 
 export function standing(channel) {
-  if (channel.frozen) return "frozen";
-  if (channel.peer_up !== false) return "";
-  return channel.active ? "agent offline" : "offline";
+  return channel.peer_up === false ? "offline" : "";
 }
 
 const remote = ({ remote_msat, capacity_msat, local_msat, locked_msat = 0 }) => remote_msat ?? capacity_msat - local_msat - locked_msat;
@@ -165,12 +163,11 @@ function count() {
   const channels = [...rows.values()].map(({ channel }) => channel);
   const sum = amount => channels.reduce((total, channel) => total + amount(channel), 0);
   const [outbound, inbound] = [sum(channel => channel.local_msat), sum(remote)];
-  const [dry, frozen] = [soonDry(), channels.filter(channel => channel.frozen).length];
-  const offline = channels.filter(standing).length - frozen;
+  const dry = soonDry();
+  const offline = channels.filter(standing).length;
   put(byId("totals"), [
     `Outbound ${sat(outbound)} (${percent(outbound, outbound + inbound)} %), inbound ${sat(inbound)}`,
     offline && `${counted(offline, "channel")} offline`,
-    frozen && `${counted(frozen, "channel")} frozen`,
     dry && `${counted(dry, "channel")} depleted or full within 6 h`,
   ].filter(Boolean).join(" · "));
   byId("targets").hidden = !channels.some(channel => channel.target_msat != null);

@@ -31,7 +31,6 @@ const CYCLE_ROWS = [
   ["Cycles settled", arm => number(arm.cycles)],
   ["Moved by cycles, sat", arm => number(arm.moved_msat / 1000)],
 ];
-const VERSION_1_ROWS = [...PAYMENT_ROWS, ["Imbalance (0 is even)", arm => arm.imbalance.toFixed(3)], ...CYCLE_ROWS];
 const GROUP_ROWS = [
   ...PAYMENT_ROWS,
   ["At the first attempt", arm => percentOf(arm.succeeded_at_once, arm.payments)],
@@ -132,7 +131,7 @@ export function show(cluster) {
   put(part(".who"), leadership(cluster));
   lines.replaceChildren(...drawChannels(channels, nodes));
   part("thead").replaceChildren(el("tr", {}, el("th", { scope: "col" }, "Rebalancing"), ...arms.map(arm => el("th", { scope: "col" }, arm.name))));
-  part("tbody").replaceChildren(...(cluster.members ? GROUP_ROWS : VERSION_1_ROWS).map(([name, of]) =>
+  part("tbody").replaceChildren(...GROUP_ROWS.map(([name, of]) =>
     el("tr", {}, el("th", { scope: "row" }, name), ...arms.map(arm => el("td", {}, arm.elapsed_ms ? of(arm) : "–")))));
   put(part(".senders"), SENDERS[cluster.settings?.senders] ?? "");
   imbalance.show(arms);

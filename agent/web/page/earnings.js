@@ -9,9 +9,8 @@ const DAY_MS = 86_400_000;
 const DAYS_MAX = 100;
 const BEST = 5;
 
-/** An agent of an earlier release reports only forwards and its own rebalances. */
-export const income = sums => sums.income_msat ?? sums.earned_msat;
-export const costs = sums => sums.costs_msat ?? sums.spent_msat;
+export const income = sums => sums.income_msat;
+export const costs = sums => sums.costs_msat;
 
 export const net = sums => income(sums) - costs(sums);
 

@@ -17,7 +17,7 @@ const WARNING = "Listed nodes are trusted: they are admitted as voters, and unde
 /** @param {Setting} setting @returns {string[]} */
 const savedEntries = ({ value }) => JSON.parse(value ?? "[]");
 
-/** All lists by their keys. An agent of an earlier release has one, or none. @param {Settings | null | undefined} settings @returns {Record<string, Setting>} */
+/** All lists by their keys. @param {Settings | null | undefined} settings @returns {Record<string, Setting>} */
 export function listsOf(settings) {
   if (!settings?.values[MEMBERS]) return {};
 

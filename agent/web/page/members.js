@@ -72,7 +72,7 @@ function voteButton(label, member, vote) {
   return el("button", { type: "button", "aria-label": `${label} ${nameOf(member)}`, onclick }, `${label}…`);
 }
 
-/** Whether a member and this node lend to each other. An agent of an earlier release reports only its own side. @param {Trust} lending */
+/** Whether a member and this node lend to each other. @param {Trust} lending */
 function lendingFacts({ trusted, revoked, listed, delisted, has_goal, trusts_us }) {
   return [
     listed && "listed",

@@ -1,9 +1,8 @@
-// Confirmations, open HTLCs, the leader, fee changes and events. What the agent does not support is null here and stays hidden.
+// Confirmations, open HTLCs, fee changes and events. What the agent does not support is null here and stays hidden.
 
 import { ask } from "./agent.js";
-import { ago, byId, counted, el, keep, number, percent, put, sat, span, spaced, withCode } from "./words.js";
+import { ago, byId, counted, el, keep, number, put, sat, spaced, withCode } from "./words.js";
 
-const BLOCK_S = 600;
 const FEE_CHANGES_MAX = 30;
 const EVENTS_SHOWN = 30;
 
@@ -54,21 +53,6 @@ export async function decide(button, question, done) {
 /** Has the dashboard read everything again. */
 export const changed = () => document.dispatchEvent(new Event("changed"));
 
-/** Open legs of cycles, and by when the agent has to be back. */
-export function legs(status, names) {
-  const open = status.legs ?? [];
-  byId("legs").hidden = open.length === 0;
-  const first = Math.min(...open.map(leg => leg.back_by ?? Infinity));
-  const left = block => `in ${number(block - status.height)} blocks, about ${span(Math.max(0, block - status.height) * BLOCK_S)}`;
-  const text = first === Infinity ? "Nothing is at risk if the agent stops now." :
-    `If the agent stops, it must be online again by block ${first} (${left(first)}), or it can lose the incoming HTLC.`;
-  put(byId("legs").querySelector("p"), text);
-  byId("legs").querySelector(".items").replaceChildren(...open.map(leg =>
-    el("li", {}, el("div", {}, `${sat(leg.amount_msat)} ${leg.side === "in" || leg.side === "incoming" ? "from" : "to"} ${names(leg.peer)}`,
-      el("p", { class: "soft" }, [`channel ${leg.channel}`, leg.back_by ? `claim by block ${leg.back_by}` : "", leg.expiry ? `expires at ${leg.expiry}` : ""].filter(Boolean).join(" · "))))));
-  return first === Infinity ? null : { block: first, left: left(first), near: first - status.height <= 36 };
-}
-
 /** The HTLCs in the node's channels, the first to expire first. */
 export function htlcs({ pending_htlcs: pending, height }, names) {
   byId("htlcs").hidden = pending == null;
@@ -84,37 +68,6 @@ export function requests(status) {
   byId("requests").hidden = texts.length === 0;
   put(byId("requests").firstChild, counted(texts.length, "rebalancing request"));
   keep(byId("requests").querySelector(".items"), texts.map(text => el("li", {}, el("div", {}, text))), JSON.stringify(texts));
-}
-
-/** Says so if more than the current election has passed without a leader. */
-export function leaderless({ leader, epoch, leader_epoch }) {
-  return leader && epoch > leader_epoch + 1 ? `No leader for ${epoch - leader_epoch} epochs: no cycles are planned` : null;
-}
-
-/** The leader; certificate and proof come on demand. */
-export function leader(status, roster, names) {
-  const section = byId("leader");
-  section.hidden = status.members == null;
-  if (section.hidden) return;
-  const leads = status.leader ? `${names(status.leader)} leads epoch ${status.leader_epoch}.` : "None yet: the first election is in progress.";
-  const text = leaderless(status) ?? leads;
-  put(section.querySelector(".who"), text[0].toUpperCase() + text.slice(1));
-  const members = roster?.members ?? [];
-  const total = members.reduce((sum, member) => sum + member.weight, 0);
-  const details = section.querySelector("details");
-  details.hidden = members.length === 0;
-  put(details.firstChild, `${members.length} members`);
-  const coming = (roster?.waiting ?? []).map(change => el("li", {}, `${names(change.node)} ${change.change} in epoch ${change.from_epoch}`));
-  const items = members.map(member => el("li", {}, `${names(member.node)}: ${percent(member.weight, total)} % of the votes`));
-  keep(section.querySelector(".members"), [...items, ...coming], JSON.stringify([roster, items.map(item => item.textContent)]));
-}
-
-/** What `debal verify` says, in words. */
-export function proof(told, roster, names) {
-  const votes = `${names(told.leader)} was elected for epoch ${told.epoch} with ${percent(told.weight, told.total_weight)} % of the weight (${told.votes} votes).`;
-  const same = roster && told.roster ? (told.roster === roster.digest ? "The voters match this node's roster." : "The voters differ from the current members: compare the roster of that epoch.") : "";
-  const few = told.crash_faults_only ? "With fewer than 4 members this does not protect against a dishonest member." : "";
-  return el("p", {}, el("b", {}, "Valid. "), [votes, same, few].filter(Boolean).join(" "));
 }
 
 const FEES = [["fee_ppm", "ppm"], ["base_fee_msat", "msat base"], ["inbound_fee_ppm", "ppm inbound"], ["inbound_base_fee_msat", "msat base inbound"]];

@@ -22,7 +22,7 @@ let selected;
 /** @param {string} selector */
 const part = selector => /** @type {HTMLElement} */ (document.querySelector(`#rings ${selector}`));
 
-/** The `group` of a request. A node with one group needs none, and an agent of an earlier release accepts none. */
+/** The `group` of a request. A node with one group needs none. */
 export const selectedLabel = () => selected;
 
 /** @param {string} label */

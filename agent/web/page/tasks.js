@@ -109,12 +109,12 @@ function headline(status, count, channels) {
 
 const tasksOf = status => (status.read_only ? [] : (status.todo ?? []).filter(item => !isAlert(item)));
 
-/** The alerts stand above every view. `texts` are those of version 1. The verdict with `shownTitle` has its own card. */
-export function showAlerts(status, texts, shownTitle) {
+/** The alerts stand above every view. The verdict with `shownTitle` has its own card. */
+export function showAlerts(status, shownTitle) {
   const items = (status.todo ?? []).filter(item => isAlert(item) && item.title !== shownTitle);
   const alert = ({ id, title, detail, peer }) =>
     el("li", { "data-id": id }, el("b", {}, title), ...withCode(detail ? `: ${detail} ` : " "), peer && peerLink(peer));
-  keep(byId("alerts"), [...items.map(alert), ...texts.map(text => el("li", {}, ...withCode(text)))], JSON.stringify([items, texts]));
+  keep(byId("alerts"), items.map(alert), JSON.stringify(items));
 }
 
 /** The items about one peer, in the view of its channel. */

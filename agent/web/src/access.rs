@@ -19,7 +19,6 @@ const TABLE: &[(&str, Access)] = &[
     // These only read.
     ("activity", Access::Session),
     ("approvals", Access::Session),
-    ("audit", Access::Session),
     ("certificate", Access::Session),
     ("channel_settings", Access::Session),
     ("channel_timeline", Access::Session),
@@ -27,13 +26,11 @@ const TABLE: &[(&str, Access)] = &[
     ("events", Access::Session),
     ("fee_changes", Access::Session),
     ("fee_sources", Access::Session),
-    ("group_certificate", Access::Session),
     ("group_cycles", Access::Session),
     ("group_plan", Access::Session),
     ("group_statement", Access::Session),
     ("held_back", Access::Session),
     ("money", Access::Session),
-    ("network", Access::Session),
     ("place_ring", Access::Session),
     ("preview_departure", Access::Session),
     ("preview_fees", Access::Session),
@@ -42,10 +39,8 @@ const TABLE: &[(&str, Access)] = &[
     ("read_number", Access::Session),
     ("rebates", Access::Session),
     ("returns", Access::Session),
-    ("roster", Access::Session),
     ("settings", Access::Session),
     ("status", Access::Session),
-    ("verify", Access::Session),
     ("why", Access::Session),
     // These stay within the limits that the password has set. SECURITY.md lists them.
     ("approve", Access::Session),
@@ -86,7 +81,7 @@ impl Access {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{AdminAction, Ask, Request};
+    use crate::{AdminAction, Request};
     use std::collections::BTreeSet;
 
     /// serde lists all variants when it refuses an unknown one.
@@ -97,7 +92,7 @@ mod tests {
 
     #[test]
     fn every_request_of_every_route_has_exactly_one_row() {
-        let all = &(&ops::<Ask>() | &ops::<Request>()) | &ops::<AdminAction>();
+        let all = &ops::<Request>() | &ops::<AdminAction>();
         let mut rows: Vec<&str> = TABLE.iter().map(|(op, _)| *op).collect();
         rows.sort_unstable();
         assert_eq!(rows, Vec::from_iter(all));
@@ -113,10 +108,10 @@ mod tests {
     #[test]
     fn naming_a_group_neither_avoids_the_password_nor_opens_another_order() {
         let order = |op: &str| serde_json::json!({ "op": op, "group": "north", "member": "bob" });
-        let promotion = crate::desk::Query::parse(&order("group_promote")).unwrap();
+        let promotion = serde_json::from_value::<Request>(order("group_promote")).unwrap();
         assert_eq!(serde_json::json!(promotion), order("group_promote"));
         assert_eq!(Access::of(&promotion), Access::Password);
-        assert!(promotion.changes());
-        assert!(crate::desk::Query::parse(&order("group_remove")).is_err());
+        assert!(promotion.is_order());
+        assert!(serde_json::from_value::<Request>(order("group_remove")).is_err());
     }
 }

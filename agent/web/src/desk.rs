@@ -2,10 +2,9 @@
 //!
 //! Reads are answered from memory for a moment. Decisions never are, and are never repeated.
 
-use crate::admin::{AdminAction, AdminRequest};
+use crate::admin::AdminRequest;
 use crate::request::Request;
-use crate::source::{Answer, Ask, Refusal, Source};
-use serde::{Deserialize, Serialize};
+use crate::source::{Answer, Refusal, Source};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,49 +20,11 @@ const FRESH: Duration = Duration::from_millis(900);
 /// How long the source may take to read something.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// Either kind of request.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(untagged)]
-pub enum Query {
-    Ask(Ask),
-    Request(Request),
-}
-
-impl From<Ask> for Query {
-    fn from(ask: Ask) -> Self {
-        Self::Ask(ask)
-    }
-}
-
-impl Query {
-    pub fn parse(json: &Value) -> serde_json::Result<Self> {
-        // Only `AdminAction` reads the group of these two orders.
-        let request = match AdminAction::deserialize(json) {
-            Ok(AdminAction::GroupInvite { group: Some(group) }) => Ok(Request::InviteTo { group }),
-            Ok(AdminAction::GroupPromote { group: Some(group), member }) => {
-                Ok(Request::PromoteIn { group, member })
-            }
-            _ => Request::deserialize(json),
-        };
-        match request {
-            Ok(request) => Ok(Self::Request(request)),
-            Err(_) => Ask::deserialize(json).map(Self::Ask),
-        }
-    }
-
-    pub const fn changes(&self) -> bool {
-        match self {
-            Self::Ask(ask) => ask.changes(),
-            Self::Request(request) => request.is_order(),
-        }
-    }
-}
-
 /// Asks the source for many.
 pub struct Desk {
     source: Arc<dyn Source>,
     slots: Semaphore,
-    kept: Mutex<BTreeMap<Query, (Instant, Arc<Value>)>>,
+    kept: Mutex<BTreeMap<Request, (Instant, Arc<Value>)>>,
 }
 
 impl Desk {
@@ -71,13 +32,12 @@ impl Desk {
         Self { source, slots: Semaphore::new(ASKED_MAX), kept: Mutex::default() }
     }
 
-    fn kept(&self) -> MutexGuard<'_, BTreeMap<Query, (Instant, Arc<Value>)>> {
+    fn kept(&self) -> MutexGuard<'_, BTreeMap<Request, (Instant, Arc<Value>)>> {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Answers a question, perhaps with what somebody else was just told.
-    pub async fn read(&self, ask: impl Into<Query>) -> Result<Arc<Value>, Refusal> {
-        let ask = ask.into();
+    pub async fn read(&self, ask: Request) -> Result<Arc<Value>, Refusal> {
         if let Some((since, answer)) = self.kept().get(&ask)
             && since.elapsed() < FRESH
         {
@@ -95,18 +55,15 @@ impl Desk {
     }
 
     /// Asks the source itself.
-    pub async fn now(&self, ask: impl Into<Query>) -> Answer {
-        let ask = ask.into();
+    pub async fn now(&self, ask: Request) -> Answer {
         let closed = |_| Refusal::new("stopped", "the agent is stopping");
         let slot = self.slots.acquire().await.map_err(closed)?;
-        let changes = ask.changes();
+        let changes = ask.is_order();
         let mut answer = match ask {
-            Query::Ask(Ask::Status) => crate::status::ask(&*self.source).await,
-            Query::Ask(ask) => self.source.ask(ask).await,
-            Query::Request(Request::ReadNumber { text, unit, old }) => {
+            Request::ReadNumber { text, unit, old } => {
                 crate::number::read(&text, &unit, old.as_deref())
             }
-            Query::Request(request) => self.source.request(request).await,
+            request => self.source.ask(request).await,
         };
         drop(slot);
         if changes {
@@ -166,7 +123,7 @@ mod tests {
 
     #[async_trait::async_trait]
     impl Source for Counting {
-        async fn ask(&self, _: Ask) -> Answer {
+        async fn ask(&self, _: Request) -> Answer {
             let asked = self.0.fetch_add(1, Ordering::Relaxed);
             Ok(json!({ "asked": asked, "changes": [{ "channel": 879_609_302_548_480u64 }] }))
         }
@@ -175,14 +132,14 @@ mod tests {
     #[tokio::test]
     async fn many_windows_cost_one_question_and_a_decision_is_never_answered_from_memory() {
         let desk = Desk::new(Arc::new(Counting::default()));
-        let first = desk.read(Ask::Status).await.unwrap();
+        let first = desk.read(Request::Status).await.unwrap();
         assert_eq!(first["changes"][0]["channel"], "800x5x0");
-        assert_eq!(desk.read(Ask::Status).await.unwrap()["asked"], 0);
-        assert_eq!(desk.read(Ask::Roster).await.unwrap()["asked"], 1);
-        let decline = Ask::Decline { id: "7".to_owned() };
+        assert_eq!(desk.read(Request::Status).await.unwrap()["asked"], 0);
+        assert_eq!(desk.read(Request::Approvals).await.unwrap()["asked"], 1);
+        let decline = Request::Decline { id: "7".to_owned() };
         assert_eq!(desk.now(decline.clone()).await.unwrap()["asked"], 2);
         assert_eq!(desk.now(decline).await.unwrap()["asked"], 3);
         // And what it changed is seen at once.
-        assert_eq!(desk.read(Ask::Status).await.unwrap()["asked"], 4);
+        assert_eq!(desk.read(Request::Status).await.unwrap()["asked"], 4);
     }
 }

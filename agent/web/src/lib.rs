@@ -30,23 +30,17 @@ mod secret;
 mod serve;
 mod socket;
 mod source;
-mod status;
 pub mod tell;
 mod top;
 pub mod words;
 
-#[doc(hidden)]
 pub use access::Access;
-#[doc(hidden)]
 pub use admin::{AdminAction, AdminRequest, NEEDS_PASSWORD};
-pub use money::{Moved, date, money};
+pub use money::date;
 pub use request::{Activity, Request};
 pub use secret::Secret;
+pub use serve::PASSWORD_MIN;
 pub use serve::{Door, Setup, Web, WebError};
-#[doc(hidden)]
-pub use serve::{Options, PASSWORD_MIN};
 pub use socket::Socket;
-pub use source::{Answer, Ask, Refusal, Source};
-#[doc(hidden)]
-pub use status::{add_todo, lacks_todo};
+pub use source::{Answer, Refusal, Source};
 pub use top::top;

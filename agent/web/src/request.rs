@@ -1,4 +1,4 @@
-//! Requests beyond [`crate::Ask`], which is released and cannot gain variants.
+//! The requests that the dashboard, `debal top` and the notifier send to the agent.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -21,11 +21,70 @@ pub enum Activity {
     FailedForwards,
 }
 
-/// As JSON each is a request of the control socket.
+/// A request to the agent. As JSON each is a request of the control socket: `{"op":"why","channel":"..."}`.
+/// There `id` is the request's own number, and what is `id` here is called `which`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
-#[non_exhaustive]
 pub enum Request {
+    /// The node at a glance, with its channels.
+    Status,
+    /// What the node would do with a channel, and what stands in the way.
+    Why {
+        /// The channel.
+        channel: String,
+    },
+    /// What happened after a cursor.
+    Events {
+        /// The cursor of the last answer; 0 for all that is kept.
+        after: u64,
+    },
+    /// The certificate of an epoch's leader, as a file; the newest if no epoch is named.
+    Certificate {
+        /// The group, if the node has several.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        group: Option<String>,
+        /// The epoch.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        epoch: Option<u64>,
+    },
+    /// What was earned and spent: `{"span_days","earned_msat","spent_msat",
+    /// "channels":[{"channel","earned_msat","spent_msat"}],
+    /// "days":[{"day","earned_msat","spent_msat"}]}`, days in order. The whole, each channel and
+    /// each day also have `income_msat` and `costs_msat`, which add leases, on-chain fees and other
+    /// tools' rebalances; `not_counted` names those that could not be read.
+    Money {
+        /// Over so many days up to now.
+        days: u32,
+    },
+    /// Changes of fees, the newest first: `{"changes":[...]}`, each as the fee rules' history has
+    /// it (`id`, `channel`, `origin`, `state`, `decided_s`, `reason`, `undoes`, `old`, `new`).
+    FeeChanges,
+    /// What waits for the operator's word: `{"approvals":[{"id","what","why","cost_msat",
+    /// "about_ppm","gain_msat","expires_unix_ms"}]}`, of which `id` and `what` are needed. `would`
+    /// is a list of the same, without `id`, where the agent only watches.
+    Approvals,
+    /// Take part in rebalancing, or not.
+    SetRebalancing {
+        /// Whether.
+        enabled: bool,
+    },
+    /// Carry out what waits.
+    Approve {
+        /// Which.
+        id: String,
+    },
+    /// Drop what waits.
+    Decline {
+        /// Which.
+        id: String,
+    },
+    /// Take a change of fees back.
+    RollBackFee {
+        /// Its number.
+        id: i64,
+    },
+    /// Send a test message to every service that is configured.
+    TestMessage,
     /// The newest rows of a list, the newest first: `{"rows":[{"at_unix_ms","channel_in",
     /// "alias_in","channel_out","alias_out","amount_msat","net_msat"}]}`.
     Activity {
@@ -70,49 +129,49 @@ pub enum Request {
         dry_run: bool,
     },
     /// An invitation that admits one node to the group: `{"invitation","expires_in_s","addresses"}`.
-    GroupInvite {},
+    GroupInvite {
+        /// The group, if the node has several.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        group: Option<String>,
+    },
     /// A vote to make a guest a voter: `{"role","promotion_votes","majority"}`.
     GroupPromote {
+        /// The group, if the node has several.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        group: Option<String>,
         /// Its node key.
         member: String,
     },
     /// Bills and pays the open rebates, and answers like [`Self::Rebates`].
     SettleRebates {},
     /// The offers and cycles of the current epoch, like `debal group plan --json`.
-    #[doc(hidden)]
     GroupPlan {
         /// The group, if the node has several.
         #[serde(skip_serializing_if = "Option::is_none")]
         group: Option<String>,
     },
     /// The statement of the group's cycles, like that of `debal group status --json`.
-    #[doc(hidden)]
     GroupStatement {
         /// Over so many days up to now.
         days: u32,
     },
     /// Capital, yield and payback, of the node and by channel.
-    #[doc(hidden)]
     Returns {
         /// Over so many days up to now.
         days: u32,
     },
     /// A channel's balance, fee rate and sales over time: `{"steps"}`.
-    #[doc(hidden)]
     ChannelTimeline {
         /// The channel.
         channel: String,
         /// Over so many days up to now.
         days: u32,
     },
-    /// The channels whose rebalance is held back, each like [`crate::Ask::Why`]: `{"channels"}`.
-    #[doc(hidden)]
+    /// The channels whose rebalance is held back, each like [`Self::Why`]: `{"channels"}`.
     HeldBack {},
     /// The node-wide settings, without secrets, and the channels with a fee set by hand.
-    #[doc(hidden)]
     Settings {},
     /// Parses a typed number: `{"value","is_large_cut"}`. The dashboard's server answers it.
-    #[doc(hidden)]
     ReadNumber {
         /// The text.
         text: String,
@@ -121,14 +180,7 @@ pub enum Request {
         /// The value that it replaces.
         old: Option<String>,
     },
-    /// The latest certificate of one of several groups.
-    #[doc(hidden)]
-    GroupCertificate {
-        /// The group.
-        group: String,
-    },
     /// The manual payment in a ring's verdict: `{"moved_sat","fee_msat"}`.
-    #[doc(hidden)]
     BalanceRing {
         /// The ring's name.
         ring: String,
@@ -136,22 +188,6 @@ pub enum Request {
         amount_sat: u64,
         /// The fee that the operator has accepted.
         max_fee_sat: u64,
-    },
-    /// [`Self::GroupInvite`] for one of several groups. A released variant cannot gain a field.
-    #[doc(hidden)]
-    #[serde(rename = "group_invite", skip_deserializing)]
-    InviteTo {
-        /// The group.
-        group: String,
-    },
-    /// The same for [`Self::GroupPromote`].
-    #[doc(hidden)]
-    #[serde(rename = "group_promote", skip_deserializing)]
-    PromoteIn {
-        /// The group.
-        group: String,
-        /// The guest's node key.
-        member: String,
     },
 }
 
@@ -161,13 +197,16 @@ impl Request {
     pub const fn is_order(&self) -> bool {
         matches!(
             self,
-            Self::SetChannelSettings { .. }
+            Self::SetRebalancing { .. }
+                | Self::Approve { .. }
+                | Self::Decline { .. }
+                | Self::RollBackFee { .. }
+                | Self::TestMessage
+                | Self::SetChannelSettings { .. }
                 | Self::RunRebalance { .. }
                 | Self::BalanceRing { .. }
-                | Self::GroupInvite {}
+                | Self::GroupInvite { .. }
                 | Self::GroupPromote { .. }
-                | Self::InviteTo { .. }
-                | Self::PromoteIn { .. }
                 | Self::SettleRebates {}
         )
     }

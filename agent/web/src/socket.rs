@@ -3,9 +3,9 @@
 //! One connection for each request. It must never ask again by itself: what was decided once is
 //! carried out once.
 
+use crate::Request;
 use crate::admin::AdminRequest;
-use crate::request::Request;
-use crate::source::{Answer, Ask, Refusal, Source};
+use crate::source::{Answer, Refusal, Source};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 use std::io::ErrorKind;
@@ -43,12 +43,8 @@ impl Socket {
 
 #[async_trait]
 impl Source for Socket {
-    async fn ask(&self, ask: Ask) -> Answer {
+    async fn ask(&self, ask: Request) -> Answer {
         self.exchange(json!(ask)).await
-    }
-
-    async fn request(&self, request: Request) -> Answer {
-        self.exchange(json!(request)).await
     }
 
     async fn administer(&self, request: AdminRequest) -> Answer {
@@ -93,10 +89,10 @@ mod tests {
     use tokio::io::{AsyncBufReadExt, BufReader};
 
     async fn answered(with: &'static str) -> (Answer, String) {
-        asked(Ask::Why { channel: "1x2x3".to_owned() }, with).await
+        asked(Request::Why { channel: "1x2x3".to_owned() }, with).await
     }
 
-    async fn asked(ask: Ask, with: &'static str) -> (Answer, String) {
+    async fn asked(ask: Request, with: &'static str) -> (Answer, String) {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("control.sock");
         let listener = tokio::net::UnixListener::bind(&path).unwrap();
@@ -121,7 +117,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_decision_names_what_it_is_about_beside_the_requests_number() {
-        let decline = Ask::Decline { id: "r7".to_owned() };
+        let decline = Request::Decline { id: "r7".to_owned() };
         let (_, line) = asked(decline, "{\"id\":1,\"ok\":{}}\n").await;
         let line: Value = serde_json::from_str(&line).unwrap();
         assert_eq!(line, json!({ "id": 1, "op": "decline", "which": "r7" }));
@@ -132,7 +128,7 @@ mod tests {
         let unknown = "{\"id\":1,\"error\":{\"kind\":\"bad_request\",\"message\":\"no why\"}}\n";
         assert!(answered(unknown).await.0.unwrap_err().is_absent());
         assert_eq!(answered("").await.0.unwrap_err().kind, "no_agent");
-        let nowhere = Socket::new("absent.sock").ask(Ask::Status).await.unwrap_err();
+        let nowhere = Socket::new("absent.sock").ask(Request::Status).await.unwrap_err();
         assert!(nowhere.message.contains("start it with `debal agent`"), "{nowhere}");
     }
 }

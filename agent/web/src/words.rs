@@ -2,13 +2,10 @@
 //!
 //! Names come from other nodes: here they are text and nothing else.
 
-#[doc(hidden)]
 pub mod failures;
 mod group;
-#[doc(hidden)]
 pub mod ring;
 
-#[doc(hidden)]
 pub use group::group_lines;
 pub use group::group_summary;
 
@@ -24,6 +21,11 @@ const NAME_MAX: usize = 40;
 const LINE_MAX: usize = 400;
 const TURNS: [std::ops::RangeInclusive<char>; 3] =
     ['\u{200e}'..='\u{200f}', '\u{202a}'..='\u{202e}', '\u{2066}'..='\u{2069}'];
+
+/// `1 cycle`, `2 cycles`.
+fn counted(number: u64, what: &str) -> String {
+    format!("{number} {what}{}", if number == 1 { "" } else { "s" })
+}
 
 /// How much something matters.
 #[derive(
@@ -155,15 +157,7 @@ pub fn span(seconds: u64) -> String {
     }
 }
 
-/// When a channel of a status will be depleted or full: seconds, and the words for it. `why`,
-/// `top`, notifications and the dashboard all show this forecast.
-#[must_use]
-pub fn outlook(channel: &Value) -> Option<(u64, String)> {
-    channel_outlook(&ChannelStatus::deserialize(channel).ok()?)
-}
-
-/// [`outlook`] of a typed channel.
-#[doc(hidden)]
+/// When a channel will be depleted or full: seconds, and the words for it.
 #[must_use]
 pub fn channel_outlook(channel: &ChannelStatus) -> Option<(u64, String)> {
     let ends = [(channel.depletion_ms, "Depleted"), (channel.saturation_ms, "Full")].into_iter();
@@ -180,14 +174,7 @@ pub fn channel_outlook(channel: &ChannelStatus) -> Option<(u64, String)> {
     ))
 }
 
-/// The 10th and 90th percentile of a `why`'s forecast, for the end that comes first.
-#[must_use]
-pub fn forecast_range(forecast: &Value) -> Option<String> {
-    percentiles(&Forecast::deserialize(forecast).ok()?)
-}
-
-/// [`forecast_range`] of a typed forecast.
-#[doc(hidden)]
+/// The 10th and 90th percentile of a forecast, for the end that comes first.
 #[must_use]
 pub fn percentiles(forecast: &Forecast) -> Option<String> {
     let ends = [(forecast.depletion_s, "depleted"), (forecast.saturation_s, "full")].into_iter();
@@ -200,7 +187,6 @@ pub fn percentiles(forecast: &Forecast) -> Option<String> {
 }
 
 /// A channel's own payments and receipts, and the liquidity that is kept for them.
-#[doc(hidden)]
 #[must_use]
 pub fn own_payments(own: &OwnFlows) -> Option<String> {
     if *own == OwnFlows::default() {
@@ -238,51 +224,10 @@ pub fn event(event: &Value, names: &Names) -> Said {
             Weight::Notice,
             format!("Epoch {} has no leader; no cycles are planned in it", number("epoch")),
         ),
-        "prices_settled" => {
-            let (price, epoch) = (event["price_ppm"].as_i64().unwrap_or(0), number("epoch"));
-            (Weight::Info, format!("The price rounds for epoch {epoch} settled at {price} ppm"))
+        kind => {
+            let weight = Weight::deserialize(&event["weight"]).unwrap_or_default();
+            (weight, event["text"].as_str().map_or_else(|| spaced(kind), line))
         }
-        "plan_made" if number("cycles") == 0 => {
-            (Weight::Info, "This node planned no cycles".to_owned())
-        }
-        "plan_made" => {
-            let (cycles, amount) = (counted(number("cycles"), "cycle"), sat(number("amount_msat")));
-            (Weight::Info, format!("This node planned {cycles} for {amount}"))
-        }
-        "plan_seen" if number("cycles") == 0 => {
-            (Weight::Info, format!("{} planned no cycles", node("leader")))
-        }
-        "plan_seen" => {
-            let (cycles, ours) = (counted(number("cycles"), "cycle"), number("ours"));
-            let text = format!("{} planned {cycles}, {ours} with this node", node("leader"));
-            (Weight::Info, text)
-        }
-        "cycle_ended" | "cycle_passed" => cycle(event),
-        "cycle_refused" => {
-            let by = event["node"]
-                .as_str()
-                .map_or_else(String::new, |by| format!(" by {}", names.name(by)));
-            (Weight::Info, format!("A cycle was refused{by}: {}", spaced(text("reason"))))
-        }
-        "accused" => (
-            Weight::Warning,
-            format!("{} violated the protocol: {}", node("node"), line(text("what"))),
-        ),
-        "request_changed" if event["requests"].as_bool() == Some(true) => {
-            let why = match text("reason") {
-                "kappa" => "outbound liquidity is low",
-                "theta" => "a channel is low on liquidity",
-                "tau" => "a channel will soon be depleted",
-                other => other,
-            };
-            (Weight::Info, format!("This node requests liquidity: {}", spaced(why)))
-        }
-        "request_changed" => (Weight::Info, "This node no longer needs liquidity".to_owned()),
-        "rejected" => {
-            let (message, reason) = (spaced(text("message")), spaced(text("reason")));
-            (Weight::Info, format!("Refused a {message} from {}: {reason}", node("from")))
-        }
-        _ => money(event, names),
     };
     // A name can stand first: "this node".
     let text = match text.strip_prefix("this node") {
@@ -290,79 +235,6 @@ pub fn event(event: &Value, names: &Names) -> Said {
         None => text,
     };
     Said { weight, text }
-}
-
-/// `1 cycle`, `2 cycles`.
-fn counted(number: u64, what: &str) -> String {
-    format!("{number} {what}{}", if number == 1 { "" } else { "s" })
-}
-
-fn cycle(event: &Value) -> (Weight, String) {
-    let (amount, hops) = (event["amount_msat"].as_u64(), event["hops"].as_u64().unwrap_or(0));
-    let amount = sat(amount.unwrap_or(0));
-    if event["outcome"].as_str() != Some("committed") {
-        let text = format!("A cycle of {amount} over {hops} hops failed; nothing moved");
-        return (Weight::Info, text);
-    }
-    let fee = match event["fee_msat"].as_u64().unwrap_or(0) {
-        0 => "with no fee".to_owned(),
-        fee => format!("for {}", sat(fee)),
-    };
-    (Weight::Notice, format!("Rebalanced {amount} over {hops} hops, {fee}"))
-}
-
-fn money(event: &Value, names: &Names) -> (Weight, String) {
-    let text = |field: &str| event[field].as_str().unwrap_or("-");
-    let amount = sat(event["amount_msat"].as_u64().unwrap_or(0));
-    match text("kind") {
-        "payment_ended" if text("outcome") == "committed" => {
-            let fee = sat(event["fee_msat"].as_u64().unwrap_or(0));
-            (Weight::Notice, format!("Paid {amount}, fee {fee}"))
-        }
-        "payment_ended" => {
-            let reason = spaced(text("reason"));
-            (Weight::Info, format!("A payment of {amount} failed ({reason}); nothing moved"))
-        }
-        "payment_received" => (Weight::Notice, format!("Received {amount}")),
-        "payment_held" => (Weight::Info, format!("Holding an incoming payment of {amount}")),
-        "hop_lost" => {
-            let channel = plain(text("channel"));
-            (
-                Weight::Alarm,
-                format!("Lost {amount} on channel {channel}: it was not claimed in time"),
-            )
-        }
-        "stray_leg" if text("what") == "found" => {
-            let channel = plain(text("channel"));
-            let said =
-                format!("Channel {channel} holds {amount} of a cycle that is not in the journal");
-            (Weight::Warning, said)
-        }
-        "stray_leg" if text("what") == "unverified" => {
-            let channel = plain(text("channel"));
-            let said = format!(
-                "The node has no record of a cycle's {amount} on channel {channel}: it was never \
-                 sent, or its payment was deleted and the amount may be lost"
-            );
-            (Weight::Alarm, said)
-        }
-        "channel_opened" => {
-            let peer = names.name(text("peer"));
-            (Weight::Notice, format!("Channel {} with {peer} is open", plain(text("channel"))))
-        }
-        "channel_frozen" => {
-            let (channel, reason) = (plain(text("channel")), line(text("reason")));
-            (Weight::Alarm, format!("Channel {channel} is frozen: {reason}"))
-        }
-        kind => {
-            // The agent's own words, or the name of something newer than this table.
-            let told = event["text"].as_str().map(line);
-            let named = event["weight"]
-                .as_str()
-                .and_then(|name| serde_json::from_value(Value::String(name.to_owned())).ok());
-            (named.unwrap_or_default(), told.unwrap_or_else(|| spaced(kind)))
-        }
-    }
 }
 
 #[cfg(test)]
@@ -387,12 +259,14 @@ mod tests {
     #[test]
     fn the_outlook_is_the_end_that_comes_first() {
         let of = |depletion_ms: Value, saturation_ms: Value| {
-            outlook(&json!({ "depletion_ms": depletion_ms, "saturation_ms": saturation_ms }))
+            let channel = json!({ "depletion_ms": depletion_ms, "saturation_ms": saturation_ms });
+            channel_outlook(&ChannelStatus::deserialize(channel).unwrap())
         };
         assert_eq!(of(json!(9_000_000), json!(600_000)).unwrap().1, "Full in 10 min");
         assert_eq!(of(json!(0), Value::Null).unwrap().1, "Depleted");
         assert_eq!(of(Value::Null, Value::Null), None);
-        let range = forecast_range(&json!({ "depletion_s": [600, 10_800, null] }));
+        let depletion_s = [Some(600), Some(10_800), None];
+        let range = percentiles(&Forecast { depletion_s, ..Forecast::default() });
         assert_eq!(range.unwrap(), "80 % likely to be depleted in 10 min to over a week");
     }
 
@@ -402,36 +276,19 @@ mod tests {
             { "peer": "bb".repeat(32), "alias": "ACINQ\u{1b}[2J\u{202e}" },
         ]});
         let names = Names::of(&status);
-        let opened =
-            json!({ "kind": "channel_opened", "channel": "1x2x3", "peer": "bb".repeat(32) });
-        assert_eq!(event(&opened, &names).text, "Channel 1x2x3 with ACINQ[2J is open");
-        let led = json!({ "kind": "epoch_certified", "epoch": 7, "leader": "cc".repeat(32) });
-        assert_eq!(event(&led, &names).text, "cccccccc…cccc leads epoch 7");
+        let led_by = |leader: &str| {
+            let led = json!({ "kind": "epoch_certified", "epoch": 7, "leader": leader.repeat(32) });
+            event(&led, &names).text
+        };
+        assert_eq!(led_by("bb"), "ACINQ[2J leads epoch 7");
+        assert_eq!(led_by("aa"), "This node leads epoch 7");
+        assert_eq!(led_by("cc"), "cccccccc…cccc leads epoch 7");
     }
 
     #[test]
-    fn sentences_begin_with_a_capital_and_count_as_people_do() {
-        let names = Names::of(&json!({ "node": "ab" }));
-        let said = |value: Value| event(&value, &names).text;
-        let plan = |cycles: u64| json!({ "kind": "plan_seen", "leader": "ab", "cycles": cycles, "ours": 1 });
-        assert_eq!(said(plan(0)), "This node planned no cycles");
-        assert_eq!(said(plan(1)), "This node planned 1 cycle, 1 with this node");
-        assert_eq!(said(plan(2)), "This node planned 2 cycles, 1 with this node");
-        let asks = json!({ "kind": "request_changed", "requests": true, "reason": "tau" });
-        assert_eq!(said(asks), "This node requests liquidity: a channel will soon be depleted");
-    }
-
-    #[test]
-    fn what_costs_money_matters_more_than_the_course_of_things() {
+    fn an_event_has_the_agents_text_and_weight() {
         let of = |value: Value| event(&value, &Names::default());
-        let frozen = of(json!({ "kind": "channel_frozen", "channel": "1x2x3", "reason": "fork" }));
-        assert_eq!(
-            (frozen.weight, frozen.text.as_str()),
-            (Weight::Alarm, "Channel 1x2x3 is frozen: fork")
-        );
-        let moved = json!({ "kind": "cycle_ended", "outcome": "committed", "hops": 3,
-            "amount_msat": 50_000_000, "fee_msat": 0 });
-        assert_eq!(of(moved).text, "Rebalanced 50,000 sat over 3 hops, with no fee");
+
         let newer =
             of(json!({ "kind": "node_away", "text": "lnd does not answer", "weight": "warning" }));
         assert_eq!((newer.weight, newer.text.as_str()), (Weight::Warning, "lnd does not answer"));

@@ -27,35 +27,25 @@ pub enum Capability {
     /// Marks bids as urgent, and prefers those as the leader.
     Urgency = 3,
     /// Lets a node replace its lost identity.
-    #[doc(hidden)]
     Replacement = 4,
     /// Publishes a low limit on its cycles in one plan, and keeps such limits as the leader.
-    #[doc(hidden)]
     CycleLimit = 5,
     /// Lends to trusted members under the goal `balance`, and plans such loans as the leader.
-    #[doc(hidden)]
     Lending = 6,
     /// Names its open requests and whether it forwards, and follows those as the leader.
-    #[doc(hidden)]
     Participation = 7,
     /// Renews its loans within an epoch, and plans with such loans as the leader.
-    #[doc(hidden)]
     Refresh = 8,
     /// Shares private channels with trusted members, and plans over those of others.
-    #[doc(hidden)]
     PrivateChannels = 9,
     /// As the leader, values a sat by its scarcity while every member does. It has no payload.
-    #[doc(hidden)]
     Scarcity = 10,
     /// Votes as its list changes, and can be in several groups.
-    #[doc(hidden)]
     Rings = 11,
     /// As the leader, values a sat by the payments that it enables while every member does. Reads
     /// counts of forwards, and the scores of plans.
-    #[doc(hidden)]
     Demand = 12,
     /// Responds when a member that has lost its connection calls it by gossip (G39).
-    #[doc(hidden)]
     RollCall = 13,
 }
 

@@ -24,13 +24,11 @@ mod account;
 mod announcements;
 mod conduct;
 mod cycle_limit;
-#[doc(hidden)]
 pub mod demand;
 mod epoch;
 mod extension;
 mod key;
 mod leader;
-#[doc(hidden)]
 pub mod lending;
 pub mod limits;
 mod member;
@@ -39,15 +37,11 @@ pub mod mutant;
 mod node;
 mod observation;
 mod offers;
-#[doc(hidden)]
 pub mod participant;
-#[doc(hidden)]
 pub mod participation;
 mod payload;
 mod plan;
-#[doc(hidden)]
 pub mod private;
-#[doc(hidden)]
 pub mod refresh;
 mod report;
 mod state;
@@ -59,10 +53,8 @@ mod urgency;
 mod tests;
 
 pub use account::Balance;
-#[doc(hidden)]
 pub use account::{SMALLEST_DUE_MSAT, rebate_fee_cap_msat};
 pub use conduct::{PartyRole, Suspension};
-#[doc(hidden)]
 pub use cycle_limit::CycleLimit;
 pub use epoch::{Epoch, EpochEffect, EpochInput, EpochView, PlanRequest};
 pub use extension::{Capabilities, Capability, Extension};
@@ -71,7 +63,6 @@ pub use leader::Leader;
 pub use member::{
     Conditions, CreditLimits, Effect, Event, Input, InvoiceTerms, Member, OwnCycle, Step, Task,
 };
-#[doc(hidden)]
 pub use member::{GroupId, PaybackRoom, RebatePayment};
 pub use message::{Consent, Message, Statement};
 pub use node::{ChannelState, Forward, NodeState};

@@ -94,7 +94,6 @@ pub enum Message {
 
 impl Message {
     /// The one cycle that the message is about, if any.
-    #[doc(hidden)]
     #[must_use]
     pub const fn cycle(&self) -> Option<CycleId> {
         match self {

@@ -32,16 +32,12 @@ pub enum Mutant {
     /// D5: every statement may cost the base fee.
     UnlimitedBaseFees,
     /// G24: a replaced identity's approval counts beside its node's replacement.
-    #[doc(hidden)]
     ReplacedIdentityVotes,
     /// L10: no refresh follows a loan that was withheld for a cycle in flight.
-    #[doc(hidden)]
     ForgetWithheldLoans,
     /// U4: an offer is published although its private channel no longer counts.
-    #[doc(hidden)]
     StalePrivateOffers,
     /// M2: the cycles of other groups use up neither a loan nor the exposure.
-    #[doc(hidden)]
     ExposurePerGroup,
 }
 
@@ -60,14 +56,12 @@ pub fn plant(mutant: Option<Mutant>) {
 }
 
 #[cfg(feature = "mutants")]
-#[doc(hidden)]
 #[must_use]
 pub fn planted(mutant: Mutant) -> bool {
     PLANTED.get() == Some(mutant)
 }
 
 #[cfg(not(feature = "mutants"))]
-#[doc(hidden)]
 #[must_use]
 pub const fn planted(_: Mutant) -> bool {
     false

@@ -60,7 +60,6 @@ pub struct Offer {
     /// The channels' local balance when the offer was made. Later changes use up its tiers.
     pub local_sat: u64,
     /// The channels' capacity when the offer was made. A splice that changes it voids the offer.
-    #[doc(hidden)]
     pub capacity_sat: Option<u64>,
     /// The amounts to receive, highest bid first.
     pub receive: Tiers,
@@ -73,7 +72,6 @@ pub struct Offer {
 
 impl Offer {
     /// Whether a cycle into these channels can cost anything.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_bid(&self) -> bool {
         self.receive.iter().any(|tier| tier.price_ppm > 0)
@@ -97,16 +95,13 @@ pub struct Offers {
     /// Whether this member opens cycles.
     pub opens: bool,
     /// Whether this member refuses to forward cycles (L8).
-    #[doc(hidden)]
     pub opens_only: bool,
     /// The digits of the amounts that this member forwards; draw new ones for each summary. Without
     /// them a dishonest leader can collect the fees of this node's customers.
     pub tag: Option<AmountTag>,
     /// The names of the private channels, by the node's own ids, which are never published (U1).
-    #[doc(hidden)]
     pub private_names: BTreeMap<ChannelId, ChannelId>,
     /// The only debtors that a summary may name (M5); `None` for all.
-    #[doc(hidden)]
     pub roster: Option<BTreeSet<NodeKey>>,
 }
 
@@ -129,14 +124,12 @@ impl Default for Offers {
 
 impl Offers {
     /// The id by which the group knows one of our channels.
-    #[doc(hidden)]
     #[must_use]
     pub fn published_id(&self, own: ChannelId) -> ChannelId {
         self.private_names.get(&own).copied().unwrap_or(own)
     }
 
     /// The node's own id for a channel of a plan. A plan cannot name a private one by that id.
-    #[doc(hidden)]
     #[must_use]
     pub fn own_id(&self, published: ChannelId) -> Option<ChannelId> {
         let named = self.private_names.iter().find(|(_, name)| **name == published);

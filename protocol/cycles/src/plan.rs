@@ -108,7 +108,6 @@ pub enum CycleError {
 
 impl Cycle {
     /// The probability that a non-member is online, which a cycle's includes once for each.
-    #[doc(hidden)]
     pub const ONLINE_PPM: u32 = 980_000;
 
     /// A cycle that passes [`Self::check`].
@@ -222,14 +221,12 @@ impl Cycle {
     }
 
     /// Whether the cycle costs no party anything.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_free(&self) -> bool {
         self.parties.iter().all(|party| party.share_msat == 0)
     }
 
     /// Each party, with the channel on which it receives.
-    #[doc(hidden)]
     pub fn targets(&self) -> impl Iterator<Item = (NodeKey, ChannelId)> {
         self.parties.iter().filter_map(|party| Some((party.node, self.hops_of(party)?.0.channel)))
     }

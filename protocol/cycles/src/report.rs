@@ -102,12 +102,10 @@ pub enum Refusal {
     Unavailable,
     /// The plan has more of the member's cycles than it accepts. This is sent as
     /// [`Self::Unavailable`], because an earlier agent would drop the whole batch.
-    #[doc(hidden)]
     #[error("the plan has more cycles than its caps.cycles_per_plan")]
     CycleLimit,
     /// One of the member's payments is stuck on the route, so another party must open the cycle.
     /// This is sent as [`Self::Credit`], for which every leader keeps it as a forwarder.
-    #[doc(hidden)]
     #[error("one of its payments is stuck on that route, so it only forwards")]
     StuckPayment,
 }

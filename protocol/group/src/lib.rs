@@ -29,7 +29,6 @@ mod error;
 mod finality;
 mod invitation;
 pub mod limits;
-#[doc(hidden)]
 pub mod list;
 mod machine;
 mod message;
@@ -44,9 +43,7 @@ pub use crypto::{Crypto, VerifyBinding};
 pub use debal_cycles::{Capabilities, Capability, NodeKey};
 pub use error::{GroupError, JoinRefusal};
 pub use invitation::{Invitation, InvitationError};
-#[doc(hidden)]
 pub use machine::ballots::Ballot;
 pub use machine::{Effect, Group, MemberStatus, Standing, Verdict};
 pub use records::{Charter, Profile};
-#[doc(hidden)]
 pub use replacement::ReplacementRefusal;

@@ -3,6 +3,7 @@
 
 mod capabilities;
 mod dishonest;
+mod fairness;
 mod forks;
 mod formation;
 mod introductions;

@@ -57,6 +57,16 @@ pub fn decode_record<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T,
     decode_with(bytes, bincode::config::standard().with_limit::<RECORD_MAX_BYTES>())
 }
 
+/// Decodes the beginning of a journal record, and ignores the rest.
+///
+/// # Errors
+/// [`Reject::Undecodable`].
+pub fn decode_prefix<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Reject> {
+    let config = bincode::config::standard().with_limit::<RECORD_MAX_BYTES>();
+    let decoded = bincode::serde::decode_from_slice(bytes, config);
+    decoded.map(|(value, _)| value).map_err(|error| Reject::Undecodable(error.to_string()))
+}
+
 fn decode_with<T: Serialize + DeserializeOwned, C: bincode::config::Config>(
     bytes: &[u8],
     config: C,

@@ -3,24 +3,17 @@
 //! Results go to standard output and the files asked for; what is being done goes to standard
 //! error.
 
-use crate::alone::{forecasts, month, public, small, sparse};
-use crate::v1::payers;
-use clap::parser::ValueSource;
+use crate::alone::{forecasts, month, small, sparse};
 use clap::{ArgMatches, FromArgMatches as _, ValueEnum as _};
+use debal_bench::BenchError;
 use debal_bench::experiment::Watch;
-use debal_bench::graphs::{Generator, GraphSource};
 use debal_bench::report::{Column, Report, csv, json, jsons, page, plots, table};
-use debal_bench::{BenchError, b1, b2, b3, b4, b5};
 use debal_learn::needs::{self, NeedModel};
 use debal_train::experiment::Experiment;
-use debal_train::{b10, b11, b12};
+use debal_train::{b11, b12};
 use indicatif::{ProgressBar, ProgressStyle};
-use sim_cluster::cli::{
-    AddedToB9, AloneCommand, B9Node, BenchCommand, BenchOptions, Family, OutputOptions,
-    SparseVariant,
-};
+use sim_cluster::cli::{AloneCommand, B9Node, B9Options, OutputOptions, SparseVariant};
 use sim_cluster::error::ClusterError;
-use sim_cluster::topology;
 use std::io::Write as _;
 use std::path::Path;
 
@@ -28,8 +21,7 @@ use std::path::Path;
 #[derive(Clone, Copy)]
 pub struct Extras<'a> {
     pub needs_model: Option<&'a Path>,
-    pub realistic: bool,
-    /// The parsed options of `b9`, some of which its released type cannot hold.
+    /// The parsed options of `b9`, which include the laboratory's own.
     pub b9: Option<&'a ArgMatches>,
 }
 
@@ -37,76 +29,7 @@ pub struct Extras<'a> {
 ///
 /// # Errors
 /// A graph that is none, a method that fails, a file that cannot be written.
-pub fn run(command: &BenchCommand, extras: Extras<'_>) -> Result<(), ClusterError> {
-    match command {
-        BenchCommand::B1(options) => {
-            let chosen = b1::Options {
-                source: source(options),
-                balances: options.balances,
-                seeds: options.seeds,
-            };
-            let methods = b1::methods(&options.methods)?;
-            let report = watched(|watch| b1::run(&chosen, &methods, watch))?;
-            let swaps = b1::through_the_chain(&report).filter(|_| !options.output.json);
-            write(&options.output, &[(report, &b1::COLUMNS, &b1::PLOTS)])?;
-            if let Some(swaps) = swaps {
-                say(&format!("\nwith on-chain swaps:\n{}", table(&swaps, &b1::CHAIN)));
-            }
-            Ok(())
-        }
-        BenchCommand::B2 { options, demand } => {
-            let chosen = b2::Options {
-                source: source(options),
-                seeds: options.seeds,
-                payments: demand.payments as usize,
-                one_way: f64::from(demand.dag) / 100.0,
-                attempts: demand.attempts,
-            };
-            let methods = b2::methods(&options.methods)?;
-            let report = watched(|watch| b2::run(&chosen, &methods, watch))?;
-            write(&options.output, &[(report, &b2::COLUMNS, &b2::PLOTS)])
-        }
-        BenchCommand::B3(options) => {
-            let report = watched(|watch| b3::run(options.seeds, &options.methods, watch))?;
-            write(&options.output, &[(report, &b3::COLUMNS, &b3::PLOTS)])
-        }
-        BenchCommand::B5(options) => {
-            let chosen = b5::Options {
-                members: options.nodes.clone(),
-                seeds: options.seeds,
-                epochs: options.epochs,
-                curves: options.curves,
-                words: options.methods.clone(),
-            };
-            let parts = watched(|watch| b5::run(&chosen, watch))?;
-            let parts: Vec<Part<'_>> =
-                parts.into_iter().map(|part| (part.report, part.columns, part.plots)).collect();
-            write(&options.output, &parts)
-        }
-        BenchCommand::B6(options) => {
-            let report = watched(|watch| payers::run(options, watch))?;
-            write(&options.output, &[(report, &payers::COLUMNS, &payers::PLOTS)])
-        }
-        BenchCommand::Alone(command) => alone(command, extras),
-        BenchCommand::B4 { options, paths } => {
-            let read = |path| std::fs::read(path).map_err(|e| ClusterError::io("read", path, &e));
-            let chosen = b4::Options {
-                source: source(options),
-                seeds: options.seeds,
-                payments: paths.payments.map(|count| count as usize),
-                pairs: paths.pairs as usize,
-                one_way: f64::from(paths.dag) / 100.0,
-                start: paths.start,
-                model: paths.model.as_deref().map(read).transpose()?,
-            };
-            let rows = b4::rows(&options.methods)?;
-            let report = watched(|watch| b4::run(&chosen, &rows, watch))?;
-            write(&options.output, &[(report, &b4::COLUMNS, &b4::PLOTS)])
-        }
-    }
-}
-
-fn alone(command: &AloneCommand, extras: Extras<'_>) -> Result<(), ClusterError> {
+pub fn run(command: &AloneCommand, extras: Extras<'_>) -> Result<(), ClusterError> {
     match command {
         AloneCommand::B7 { seeds, output } => {
             let mut parts: Vec<Part<'_>> = Vec::new();
@@ -116,59 +39,46 @@ fn alone(command: &AloneCommand, extras: Extras<'_>) -> Result<(), ClusterError>
             parts.push((watched(|watch| small::many(*seeds, watch))?, &small::MANY, &small::PLOTS));
             write(output, &parts)
         }
-        AloneCommand::B8 { graph, balances, wishes, methods, output } => {
-            let report = watched(|watch| {
-                let graph = graph.as_deref().map_or_else(topology::embedded, topology::load)?;
-                let balances = public::Balances { shares: *balances, realistic: extras.realistic };
-                public::run(&graph, balances, *wishes as usize, methods, watch)
-            })?;
-            write(output, &[(report, &public::COLUMNS, &public::PLOTS)])
-        }
-        AloneCommand::B9 { seeds, days, every, drawn, output } => {
-            let usage = |text: String| ClusterError::Usage(text);
-            let given = extras.b9.ok_or_else(|| usage("b9 has no options".to_owned()))?;
-            let added =
-                AddedToB9::from_arg_matches(given).map_err(|error| usage(error.to_string()))?;
-            let is_sparse = added.node == Some(B9Node::Sparse);
-            let or_sparse = |id: &str, value: u64, sparse_default: u64| {
-                let is_given = given.value_source(id) == Some(ValueSource::CommandLine);
-                if is_sparse && !is_given { sparse_default } else { value }
-            };
-            let options = month::Options {
-                seeds: u64::from(added.first_seed)..=u64::from(added.first_seed) + seeds - 1,
-                days: or_sparse("days", *days, sparse::DAYS),
-                every_h: or_sparse("every", *every, sparse::EVERY_H),
-                model: &need_model(extras.needs_model)?,
-                has_payback_limit: !added.no_payback,
-                experiment: &Experiment::from_arg_matches(given)
-                    .map_err(|error| usage(error.to_string()))?,
-            };
-            if is_sparse && *drawn {
-                return Err(usage(
-                    "--node sparse always draws its network; omit --drawn".to_owned(),
-                ));
-            }
-            if !is_sparse && !added.variants.is_empty() {
-                return Err(usage("--variants needs --node sparse".to_owned()));
-            }
-            if !is_sparse && options.experiment.no_rebalancing {
-                return Err(usage("--no-rebalancing needs --node sparse".to_owned()));
-            }
-            let only = match added.node {
-                Some(B9Node::Sparse) => return sparse_node(&added.variants, &options, output),
-                Some(B9Node::OneWay) => Some("one way"),
-                Some(B9Node::Router) => Some("router"),
-                Some(B9Node::Quiet) => Some("quiet"),
-                None => None,
-            };
-            let report = watched(|watch| month::run(only, *drawn, &options, watch))?;
-            write(output, &[(report.clone(), &month::COLUMNS, &month::PLOTS)])?;
-            if !output.json {
-                say_forecasts(report);
-            }
-            Ok(())
-        }
+        AloneCommand::B9(options) => month_of_one_node(options, extras),
     }
+}
+
+fn month_of_one_node(b9: &B9Options, extras: Extras<'_>) -> Result<(), ClusterError> {
+    let B9Options { seeds, days, every, drawn, output, .. } = b9;
+    let usage = |text: String| ClusterError::Usage(text);
+    let given = extras.b9.ok_or_else(|| usage("b9 has no options".to_owned()))?;
+    let is_sparse = b9.node == Some(B9Node::Sparse);
+    let options = month::Options {
+        seeds: u64::from(b9.first_seed)..=u64::from(b9.first_seed) + seeds - 1,
+        days: days.unwrap_or(if is_sparse { sparse::DAYS } else { 30 }),
+        every_h: every.unwrap_or(if is_sparse { sparse::EVERY_H } else { 6 }),
+        model: &need_model(extras.needs_model)?,
+        has_payback_limit: !b9.no_payback,
+        experiment: &Experiment::from_arg_matches(given)
+            .map_err(|error| usage(error.to_string()))?,
+    };
+    if is_sparse && *drawn {
+        return Err(usage("--node sparse always draws its network; omit --drawn".to_owned()));
+    }
+    if !is_sparse && !b9.variants.is_empty() {
+        return Err(usage("--variants needs --node sparse".to_owned()));
+    }
+    if !is_sparse && options.experiment.no_rebalancing {
+        return Err(usage("--no-rebalancing needs --node sparse".to_owned()));
+    }
+    let only = match b9.node {
+        Some(B9Node::Sparse) => return sparse_node(&b9.variants, &options, output),
+        Some(B9Node::OneWay) => Some("one way"),
+        Some(B9Node::Router) => Some("router"),
+        Some(B9Node::Quiet) => Some("quiet"),
+        None => None,
+    };
+    let report = watched(|watch| month::run(only, *drawn, &options, watch))?;
+    write(output, &[(report.clone(), &month::COLUMNS, &month::PLOTS)])?;
+    if !output.json {
+        say_forecasts(report);
+    }
+    Ok(())
 }
 
 fn sparse_node(
@@ -212,12 +122,6 @@ fn need_model(file: Option<&Path>) -> Result<NeedModel, ClusterError> {
     let file = file.map(read).transpose()?;
     let model = NeedModel::read(file.as_deref().unwrap_or(needs::MODEL));
     Ok(model.map_err(|refused| BenchError::Usage(format!("--needs-model: {refused}")))?)
-}
-
-/// B10, whose rows are worlds and not methods.
-pub fn membership(options: &b10::Options) -> Result<(), ClusterError> {
-    let report = counted(|watch| b10::run(options, watch))?;
-    print(&report, options.json.then(|| serde_json::to_string_pretty(&report)))
 }
 
 /// B11, whose rows are group sizes.
@@ -270,18 +174,6 @@ fn watched<T>(
     })?;
     bar.finish_and_clear();
     Ok(report)
-}
-
-fn source(options: &BenchOptions) -> GraphSource {
-    if let Some(path) = &options.graph {
-        return GraphSource::File(path.clone());
-    }
-    let family = match options.generate {
-        Family::ChungLu => Generator::ChungLu,
-        Family::BarabasiAlbert => Generator::BarabasiAlbert,
-        Family::HolmeKim => Generator::HolmeKim,
-    };
-    GraphSource::Generated(family, options.nodes)
 }
 
 fn write(output: &OutputOptions, parts: &[Part<'_>]) -> Result<(), ClusterError> {

@@ -5,13 +5,11 @@
 
 mod alone;
 mod bench;
-mod fees;
 mod tools;
-mod v1;
 
 use clap::{Args as _, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use debal_train::experiment;
-use sim_cluster::cli::{AddedToB9, BenchCommand};
+use sim_cluster::cli::AloneCommand;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -29,21 +27,15 @@ struct Line {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Measure version 1 (b1 to b6), one node (b7 to b9) and groups (b10 to b12)
+    /// Measure one node (b7, b9) and groups (b11, b12)
     Bench {
         /// For b9 and b11: a model from `debal learn train --what needs`, not the built-in one
         #[arg(long, value_name = "FILE")]
         needs_model: Option<PathBuf>,
-        /// For b8: make the dearer side the emptier one in four of five channels, as on mainnet
-        #[arg(long)]
-        realistic: bool,
         /// The experiment.
         #[command(subcommand)]
         command: Experiment,
     },
-    /// Measure learned fees and the speed of the fee history
-    #[command(subcommand)]
-    Fees(fees::Command),
     /// Train and evaluate models (`debal learn --help`)
     #[command(disable_help_flag = true)]
     Learn {
@@ -58,9 +50,7 @@ enum Command {
 #[derive(Debug, Subcommand)]
 enum Experiment {
     #[command(flatten)]
-    Single(BenchCommand),
-    /// What do members gain by rebalancing together instead of alone?
-    B10(debal_train::b10::Options),
+    Single(AloneCommand),
     /// What do members earn from customers in a month, alone and together?
     B11(debal_train::b11::Options),
     /// How well does a group with the goal `balance` balance a network?
@@ -71,7 +61,6 @@ impl Experiment {
     fn run(&self, extras: bench::Extras<'_>) -> Result<(), sim_cluster::error::ClusterError> {
         match self {
             Self::Single(command) => bench::run(command, extras),
-            Self::B10(options) => bench::membership(options),
             Self::B11(options) => bench::earnings(options, extras.needs_model),
             Self::B12(options) => bench::balancing(options),
         }
@@ -79,20 +68,18 @@ impl Experiment {
 }
 
 fn main() -> ExitCode {
-    let add_options = |bench| {
-        AddedToB9::augment_bench(bench).mut_subcommand("b9", experiment::Experiment::augment_args)
-    };
+    let add_options =
+        |bench: clap::Command| bench.mut_subcommand("b9", experiment::Experiment::augment_args);
     let matches = Line::command().mut_subcommand("bench", add_options).get_matches();
     let line = Line::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     match line.command {
         Command::Tool(tool) => tool.run(),
-        Command::Fees(command) => fees::run(&command),
         Command::Learn { words } => {
             debal_train::cli::run(&words, &mut std::io::stdout(), &mut std::io::stderr()).into()
         }
-        Command::Bench { command, needs_model, realistic } => {
+        Command::Bench { command, needs_model } => {
             let b9 = matches.subcommand().and_then(|(_, bench)| bench.subcommand_matches("b9"));
-            let extras = bench::Extras { needs_model: needs_model.as_deref(), realistic, b9 };
+            let extras = bench::Extras { needs_model: needs_model.as_deref(), b9 };
             match command.run(extras) {
                 Ok(()) => ExitCode::SUCCESS,
                 Err(error) => {

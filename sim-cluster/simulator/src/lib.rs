@@ -12,12 +12,3 @@ mod outcome;
 pub mod parallel;
 pub mod streams;
 pub mod suite;
-mod v1;
-
-pub use v1::marks::Marks;
-pub use v1::mutants::Mutant;
-pub use v1::run::{Options, Outcome, run};
-pub use v1::scenario::Scenario;
-pub use v1::{
-    away, batch, chart, crash_points, marks, mutants, run, scenario, shrink, swaps, watch, world,
-};

@@ -4,75 +4,24 @@
 
 #![allow(clippy::panic, clippy::unwrap_used)]
 
-use debal_simulator::batch::Batch;
-use debal_simulator::parallel::default_threads;
-use debal_simulator::{Options, Scenario, run, swaps};
-use debal_test_support::{runs_all_cases, seed};
-use std::ops::Range;
-
-/// Twenty of the first `count` seeds, or all before a release. Only all of them reach every mark.
-fn seeds(count: u64) -> Range<u64> {
-    let first = seed() % (count - 19);
-    if runs_all_cases() { 0..count } else { first..first + 20 }
-}
-
-#[test]
-fn two_hundred_seeds_hold_every_invariant_and_reach_every_mark() {
-    let seeds = seeds(200);
-    let sum = Batch::run(seeds.clone(), None, default_threads(), |_| {});
-    assert_eq!(sum.seeds, seeds.end - seeds.start);
-    assert!(sum.failures.is_empty(), "{:#?}", sum.failures);
-    if runs_all_cases() {
-        assert_eq!(sum.missing_marks(), Vec::<&str>::new());
-    }
-}
-
-#[test]
-fn the_same_seeds_hold_over_lightning_and_reach_every_mark_of_it() {
-    let draw = |seed| Scenario::from_seed(seed).over_lightning();
-    let sum = Batch::run_drawn(seeds(150), default_threads(), draw, |_| {});
-    assert!(sum.failures.is_empty(), "{:#?}", sum.failures);
-    if runs_all_cases() {
-        assert_eq!(sum.missing_marks(), Vec::<&str>::new());
-    }
-}
+use debal_simulator::{forwarded, parallel};
+use std::ops::ControlFlow;
 
 #[test]
 fn the_number_of_threads_changes_no_result() {
-    let batch = |threads| Batch::run(40..48, None, threads, |_| {}).json(1.0, &[]);
-    let alone = batch(1);
-    assert_eq!(alone, batch(2));
-    assert_eq!(alone, batch(5));
-}
+    let outcomes = |threads| {
+        let mut outcomes = Vec::new();
+        let run = |seed| forwarded::run_market(seed, None);
+        parallel::in_order(40..48, threads, run, |_, outcome| {
+            outcomes.push(outcome);
+            ControlFlow::Continue(())
+        });
+        outcomes
+    };
 
-/// Shrunk scenarios of mended bugs; they stay for ever.
-const REGRESSIONS: [&str; 2] = [
-    include_str!("regressions/stray-release.scn"),
-    include_str!("regressions/pause-ends-with-its-fault.scn"),
-];
-
-#[test]
-fn scenarios_that_once_failed_hold_now() {
-    for text in REGRESSIONS {
-        let Ok(scenario) = Scenario::from_text(text) else { panic!("unreadable scenario") };
-        let outcome = run(&scenario, Options::default());
-        assert_eq!(outcome.violations, [], "seed {}", scenario.seed);
-    }
-}
-
-#[test]
-fn a_hundred_seeds_of_swaps_cost_no_honest_member_anything_and_reach_every_fault() {
-    let mut reached = std::collections::BTreeSet::new();
-    for seed in 0..100 {
-        let outcome = swaps::run(seed, None);
-        assert_eq!(outcome.violations, [], "seed {seed}: {:#?}", outcome.story);
-        reached.extend(outcome.counts.into_keys());
-    }
-    assert_eq!(reached.iter().filter(|what| what.starts_with("fault")).count(), 8);
-    for ending in ["buyer: done", "buyer: rolled back", "seller: done", "seller: rolled back"] {
-        assert!(reached.contains(ending), "{ending}");
-    }
-    assert_eq!(swaps::run(7, None), swaps::run(7, None));
+    let alone = outcomes(1);
+    assert_eq!(alone, outcomes(2));
+    assert_eq!(alone, outcomes(5));
 }
 
 #[test]
@@ -141,32 +90,32 @@ fn rings_remove_their_shortages_after_faults_and_then_rest() {
 #[test]
 fn groups_outlive_absent_members_partitions_and_cheats() {
     for seed in 0..9 {
-        assert_eq!(debal_simulator::groups::run(seed).violations, [], "seed {seed}");
+        assert_eq!(debal_simulator::groups::run(seed, None).violations, [], "seed {seed}");
     }
 }
 
 #[test]
 fn partitions_heal_in_seeds_that_once_failed() {
     for seed in [266, 930_092, 930_417, 930_710, 930_769, 932_425] {
-        assert_eq!(debal_simulator::groups::run(seed).violations, [], "seed {seed}");
+        assert_eq!(debal_simulator::groups::run(seed, None).violations, [], "seed {seed}");
     }
 }
 
 #[test]
 fn a_listed_node_returns_after_losing_its_seat_to_its_abandoned_identity() {
-    assert_eq!(debal_simulator::groups::run(94_000_510).violations, []);
+    assert_eq!(debal_simulator::groups::run(94_000_510, None).violations, []);
 }
 
 #[test]
 fn a_listed_node_returns_although_only_its_vanished_inviter_knew_its_identity() {
     for seed in [95_000_138, 95_001_527, 96_000_788] {
-        assert_eq!(debal_simulator::groups::run(seed).violations, [], "seed {seed}");
+        assert_eq!(debal_simulator::groups::run(seed, None).violations, [], "seed {seed}");
     }
 }
 
 #[test]
 fn two_lost_identities_with_unknown_capabilities_are_both_replaced() {
-    assert_eq!(debal_simulator::groups::run(98_000_826).violations, []);
+    assert_eq!(debal_simulator::groups::run(98_000_826, None).violations, []);
 }
 
 #[test]

@@ -14,8 +14,8 @@ use crate::launch::lightning::failed;
 use crate::launch::{Agent, Cluster, Starter, start_lightning};
 use crate::nodes::audit_at_rest;
 use crate::run::{ClusterAudit, Progress, Tally, drive_by, pay_over_ldk};
-use crate::topology::Graph;
 use debal_ldk_client::{LdkNode, NetworkError};
+use debal_topology::Graph;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -123,7 +123,7 @@ impl<'a> GroupPlan<'a> {
 }
 
 /// Runs chaos on a group. The last quarter of its members lie, and the last never pays.
-pub(crate) async fn chaos(
+pub(crate) async fn run_group(
     group: GroupPlan<'_>,
     starter: &Arc<dyn Starter>,
     progress: &Progress,

@@ -11,7 +11,6 @@ mod proxy;
 pub(crate) mod report;
 pub(crate) mod soak;
 
-pub use crate::v1::chaos::{Fault, Kind, chaos, draw};
-pub(crate) use group::{GroupChaos, GroupPlan, chaos as chaos_of_group};
+pub(crate) use group::{GroupChaos, GroupPlan, run_group};
 pub use proxy::{Link, Proxies};
-pub use report::{ChaosPlan, ChaosReport, FaultCounts, LegChaos, Outcomes};
+pub use report::{ChaosPlan, ChaosReport, FaultCounts};

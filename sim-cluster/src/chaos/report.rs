@@ -3,8 +3,7 @@
 use crate::demand::Payment;
 use crate::launch::Backend;
 use crate::run::ClusterAudit;
-use crate::topology::Graph;
-use debal_protocol::market::Market;
+use debal_topology::Graph;
 use serde::Serialize;
 use std::path::PathBuf;
 
@@ -19,8 +18,6 @@ pub struct ChaosPlan {
     pub seed: u64,
     /// Length of an epoch.
     pub epoch_ms: u64,
-    /// Price rounds.
-    pub market: Market,
     /// How long faults are made.
     pub duration_ms: u64,
     /// What end 0 of every channel owns at the start.
@@ -76,9 +73,6 @@ pub struct ChaosReport {
     pub invariants_checked: u64,
     /// Checks that failed, in words.
     pub violations: Vec<String>,
-    /// What only chaos over Lightning has.
-    #[serde(flatten, skip_serializing_if = "Option::is_none")]
-    pub lightning: Option<LegChaos>,
 }
 
 impl ChaosReport {
@@ -89,47 +83,7 @@ impl ChaosReport {
             && self.open_locks == 0
             && self.violations.is_empty()
             && self.channels_equal == self.channels
-            && self.lightning.is_none_or(|lightning| lightning.is_clean())
     }
-}
-
-/// What chaos over Lightning tells beyond that on the ledger.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct LegChaos {
-    /// Kills after which the leg that was aimed at was still held or in flight.
-    pub kills_on_open_legs: u64,
-    /// Agents killed.
-    pub agents_killed: u64,
-    /// Lightning nodes killed; together with its agent in every third case.
-    pub nodes_killed: u64,
-    /// Blocks that came meanwhile.
-    pub blocks: u64,
-    /// How cycles ended, by what the nodes say of their legs.
-    #[serde(flatten)]
-    pub outcomes: Outcomes,
-    /// Channels that closed.
-    pub channels_lost: u64,
-    /// What nodes own beyond or below their own accounts.
-    pub unexplained_msat: u64,
-}
-
-impl LegChaos {
-    /// Whether every cycle was whole, every channel open, every msat explained.
-    #[must_use]
-    pub const fn is_clean(&self) -> bool {
-        self.outcomes.partial_cycles == 0 && self.channels_lost == 0 && self.unexplained_msat == 0
-    }
-}
-
-/// Cycles by their end.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Outcomes {
-    /// Every leg was claimed.
-    pub cycles_committed: u64,
-    /// Some legs were paid, and all came back.
-    pub cycles_rolled_back: u64,
-    /// Some were claimed, others were not.
-    pub partial_cycles: u64,
 }
 
 /// Figures of a run that are not in its audit.
@@ -163,7 +117,6 @@ pub(crate) fn report(
         lost_msat: audit.lost_msat,
         invariants_checked: audit.invariants_checked,
         violations: audit.violations,
-        lightning: None,
     }
 }
 

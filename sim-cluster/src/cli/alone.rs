@@ -1,9 +1,7 @@
 //! The words of `bench b7` to `b9`: one node that rebalances alone.
 
 use super::OutputOptions;
-use crate::balances::StartingBalances;
 use clap::{Args, Subcommand, ValueEnum, value_parser};
-use std::path::PathBuf;
 
 /// Experiments on one node.
 #[derive(Clone, Debug, Subcommand)]
@@ -17,49 +15,28 @@ pub enum AloneCommand {
         #[command(flatten)]
         output: OutputOptions,
     },
-    /// How many HTLCs and how much in fees does one rebalance take on a public graph?
-    B8 {
-        /// Graph file: lngraph or lnd describegraph, gzip or plain [default: the shipped 12 nodes]
-        #[arg(long, value_name = "FILE")]
-        graph: Option<PathBuf>,
-        /// Distribution of balances
-        #[arg(long, value_enum, default_value_t = StartingBalances::Uniform)]
-        balances: StartingBalances,
-        /// Number of target channels
-        #[arg(long, value_name = "N", default_value_t = 1_000, value_parser = value_parser!(u32).range(1..=100_000))]
-        wishes: u32,
-        /// Only rows whose name contains one of these (separated by commas)
-        #[arg(long, value_name = "WORDS", value_delimiter = ',')]
-        methods: Vec<String>,
-        /// Output options
-        #[command(flatten)]
-        output: OutputOptions,
-    },
     /// Does a node earn more in a month of unattended rebalancing than with none?
-    B9 {
-        /// Number of paired seeds per kind of node
-        #[arg(long, value_name = "N", default_value_t = 30, value_parser = value_parser!(u64).range(1..=1_000))]
-        seeds: u64,
-        /// Days measured, after the history; 90 by default with --node sparse
-        #[arg(long, value_name = "N", default_value_t = 30, value_parser = value_parser!(u64).range(1..=365))]
-        days: u64,
-        /// Polling interval in hours; 24 by default with --node sparse
-        #[arg(long, value_name = "HOURS", default_value_t = 6, value_parser = value_parser!(u64).range(1..=24))]
-        every: u64,
-        /// Generate a new network for each seed, in addition to new payments and balances
-        #[arg(long)]
-        drawn: bool,
-        /// Output options
-        #[command(flatten)]
-        output: OutputOptions,
-    },
+    B9(B9Options),
 }
 
-// Options of `b9` that the released variant cannot hold. A doc comment would replace its help.
-#[doc(hidden)]
+/// The options of `b9`.
 #[derive(Clone, Debug, Args)]
-#[non_exhaustive]
-pub struct AddedToB9 {
+pub struct B9Options {
+    /// Number of paired seeds per kind of node
+    #[arg(long, value_name = "N", default_value_t = 30, value_parser = value_parser!(u64).range(1..=1_000))]
+    pub seeds: u64,
+    /// Days measured, after the history [default: 30; 90 with --node sparse]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..=365))]
+    pub days: Option<u64>,
+    /// Polling interval in hours [default: 6; 24 with --node sparse]
+    #[arg(long, value_name = "HOURS", value_parser = value_parser!(u64).range(1..=24))]
+    pub every: Option<u64>,
+    /// Generate a new network for each seed, in addition to new payments and balances
+    #[arg(long)]
+    pub drawn: bool,
+    /// Output options
+    #[command(flatten)]
+    pub output: OutputOptions,
     /// The first seed
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub first_seed: u32,
@@ -74,15 +51,7 @@ pub struct AddedToB9 {
     pub no_payback: bool,
 }
 
-impl AddedToB9 {
-    /// Adds the options to the parser of `bench`.
-    #[must_use]
-    pub fn augment_bench(bench: clap::Command) -> clap::Command {
-        bench.mut_subcommand("b9", Self::augment_args)
-    }
-}
-
-#[doc(hidden)]
+/// A kind of node in `b9`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum B9Node {
     /// 24 payments a day, half of them from sources to sinks
@@ -95,7 +64,7 @@ pub enum B9Node {
     Sparse,
 }
 
-#[doc(hidden)]
+/// A variant of the sparse node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum SparseVariant {
     /// Demand as on the real node

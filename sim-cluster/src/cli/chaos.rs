@@ -7,25 +7,19 @@ use super::run::{agents_directory, kept};
 use super::topology::{self, GroupNetwork, Overrides};
 use crate::balances::StartingBalances;
 use crate::chaos::soak::{self, Clock, SoakSummary};
-use crate::chaos::{
-    ChaosPlan, ChaosReport, GroupChaos, GroupPlan, LegChaos, Outcomes, chaos_of_group,
-};
+use crate::chaos::{ChaosPlan, ChaosReport, GroupChaos, GroupPlan, run_group};
 use crate::demand::{Amounts, DemandOptions, Pattern, schedule};
 use crate::error::ClusterError;
 use crate::group::Goal;
 use crate::launch::{Backend, ProcessStarter, Starter};
 use crate::report::number;
-use crate::run::{Progress, SwapFigures};
-use crate::topology::Graph;
-use crate::v1::chaos::{SwapChaos, chaos, chaos_over_ldk};
+use crate::run::Progress;
+use debal_topology::Graph;
 use serde::Serialize;
 use std::sync::Arc;
 
 /// Payments per second while faults are made.
 const PAYMENTS_PER_SECOND: f64 = 4.0;
-/// Most agents of version 1: every ordered pair has a port, and processes have about a thousand
-/// file handles.
-const MAX_AGENTS: usize = 20;
 /// A day of a soak takes several epochs, so they are as short as a busy machine allows.
 const SOAK_EPOCH_PER_NODE_MS: u64 = 400;
 /// Name of the file for programs.
@@ -36,33 +30,7 @@ const JSON_NAME: &str = "chaos.json";
 struct Written<'a> {
     #[serde(flatten)]
     report: &'a ChaosReport,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    swaps: Option<&'a SwapChaos>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    group: Option<&'a GroupChaos>,
-}
-
-/// Makes the plan.
-///
-/// # Errors
-/// Whatever the network options refuse.
-pub fn plan(options: &ChaosOptions) -> Result<ChaosPlan, ClusterError> {
-    let net = &options.network;
-    let graph = topology::load(net)?.graph;
-    let backend = Backend::named(&net.backend)?;
-    if backend == Backend::Lnd {
-        let text = "chaos requires --backend ledger or --backend ldk";
-        return Err(ClusterError::Usage(text.to_owned()));
-    }
-    if graph.nodes.len() > MAX_AGENTS {
-        let text = format!(
-            "chaos puts a proxy between every pair of agents and supports at most {MAX_AGENTS}, \
-             not {}; select a subgraph with --nodes",
-            graph.nodes.len()
-        );
-        return Err(ClusterError::Usage(text));
-    }
-    plan_on(options, graph, backend)
+    group: &'a GroupChaos,
 }
 
 fn plan_on(
@@ -85,21 +53,10 @@ fn plan_on(
     let first_msat = net.balances.draw(&graph, net.seed);
     let directory = agents_directory(&options.out);
     let (seed, epoch_ms) = (net.seed, net.epoch_ms(graph.nodes.len()));
-    let market = net.market();
-    Ok(ChaosPlan {
-        graph,
-        backend,
-        seed,
-        epoch_ms,
-        market,
-        duration_ms,
-        first_msat,
-        payments,
-        directory,
-    })
+    Ok(ChaosPlan { graph, backend, seed, epoch_ms, duration_ms, first_msat, payments, directory })
 }
 
-/// The options of `chaos --group`.
+/// The options of `chaos`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct GroupOptions {
     pub(super) overrides: Overrides,
@@ -125,7 +82,6 @@ fn group_plan(
         backend: Backend::Ldk,
         seed: net.seed,
         epoch_ms: net.epoch_ms.unwrap_or(SOAK_EPOCH_PER_NODE_MS * graph.nodes.len() as u64),
-        market: net.market(),
         // A soak makes each day's payments and faults itself.
         duration_ms: 0,
         payments: Vec::new(),
@@ -164,34 +120,22 @@ fn soak_network(net: &NetworkOptions, overrides: Overrides) -> Result<GroupNetwo
 ///
 /// # Errors
 /// Anything that fails, and a cluster that is not clean afterwards.
-pub(super) async fn run(
-    options: &ChaosOptions,
-    group: Option<GroupOptions>,
-) -> Result<(), ClusterError> {
-    let days = group.and_then(|group| group.days);
+pub(super) async fn run(options: &ChaosOptions, group: GroupOptions) -> Result<(), ClusterError> {
+    let days = group.days;
     let clock = days.map(|_| Clock::preload(&options.out)).transpose()?;
-    let (plan, members) = match group {
-        Some(group) => group_plan(options, group)?,
-        None => (plan(options)?, Vec::new()),
-    };
+    let (plan, members) = group_plan(options, group)?;
     let starter: Arc<dyn Starter> = Arc::new(ProcessStarter::this_executable()?);
     let progress = Progress::standard();
-    let report = if let Some(GroupOptions { goal, two_rings, .. }) = group {
-        let lists = two_rings.then(|| soak::network::two_rings(plan.seed));
-        let group = GroupPlan { chaos: &plan, members: &members, goal, lists: lists.as_ref() };
-        let report = match days.zip(clock) {
-            Some((days, clock)) => soak::run(group, days, clock, &starter, &progress).await,
-            None => chaos_of_group(group, &starter, &progress).await,
-        };
-        report.map(|(it, group)| (it, None, Some(group)))
-    } else if plan.backend == Backend::Ldk {
-        chaos_over_ldk(&plan, &starter, &progress).await.map(|(it, swaps)| (it, Some(swaps), None))
-    } else {
-        chaos(&plan, &starter, &progress).await.map(|report| (report, None, None))
+    let GroupOptions { goal, two_rings, .. } = group;
+    let lists = two_rings.then(|| soak::network::two_rings(plan.seed));
+    let group = GroupPlan { chaos: &plan, members: &members, goal, lists: lists.as_ref() };
+    let report = match days.zip(clock) {
+        Some((days, clock)) => soak::run(group, days, clock, &starter, &progress).await,
+        None => run_group(group, &starter, &progress).await,
     };
     progress.finish();
-    let (report, swaps, group) = report.map_err(|error| kept(error, &plan.directory))?;
-    let written = Written { report: &report, swaps: swaps.as_ref(), group: group.as_ref() };
+    let (report, group) = report.map_err(|error| kept(error, &plan.directory))?;
+    let written = Written { report: &report, group: &group };
     let text = serde_json::to_string_pretty(&written)
         .map_err(|e| ClusterError::Failed(format!("cannot write the report: {e}")))?;
     let path = options.out.join(JSON_NAME);
@@ -199,13 +143,9 @@ pub(super) async fn run(
     if options.json {
         println!("{text}");
     } else {
-        print!("{}{}", summary(&report), group.as_ref().map(group_lines).unwrap_or_default());
-        if let Some(SwapChaos { figures, kills_on_open_swaps: kills }) = swaps {
-            let SwapFigures { done, rolled_back, .. } = figures;
-            println!("swaps       {done} done, {rolled_back} rolled back; {kills} kills hit one");
-        }
+        print!("{}{}", summary(&report), group_lines(&group));
     }
-    if group.as_ref().is_some_and(|group| group.cycles_committed == 0) {
+    if group.cycles_committed == 0 {
         let length = if days.is_some() { "--days" } else { "--minutes" };
         eprintln!(
             "warning: no cycle committed, so this run tested neither settlement nor rebates; \
@@ -243,7 +183,7 @@ pub fn summary(report: &ChaosReport) -> String {
          afterwards  {settled}; pending HTLCs {locks}\n\
          audit       {equal} of {channels} channels equal at both ends, {checks} checks, \
          {violations} failed\n\
-         lost        {lost} msat\n{legs}",
+         lost        {lost} msat\n",
         nodes = report.nodes,
         channels = report.channels,
         minutes = report.minutes,
@@ -258,29 +198,10 @@ pub fn summary(report: &ChaosReport) -> String {
         checks = report.invariants_checked,
         violations = report.violations.len(),
         lost = report.lost_msat,
-        legs = report.lightning.as_ref().map_or_else(String::new, legs),
     )
 }
 
-/// The lines that only chaos over Lightning has.
-fn legs(chaos: &LegChaos) -> String {
-    let Outcomes { cycles_committed, cycles_rolled_back, partial_cycles } = chaos.outcomes;
-    format!(
-        "legs        {hits} kills hit a leg that was held or in flight ({agents} agents, {nodes} \
-         Lightning nodes), during {blocks} blocks\n\
-         cycles      {cycles_committed} committed, {cycles_rolled_back} rolled back, \
-         {partial_cycles} partial\n\
-         Lightning   {lost} channels lost, {unexplained} msat unexplained\n",
-        hits = chaos.kills_on_open_legs,
-        agents = chaos.agents_killed,
-        nodes = chaos.nodes_killed,
-        blocks = chaos.blocks,
-        lost = chaos.channels_lost,
-        unexplained = chaos.unexplained_msat,
-    )
-}
-
-/// The lines that only chaos on a group has.
+/// The lines about the group.
 fn group_lines(chaos: &GroupChaos) -> String {
     if let Some(soak) = &chaos.soak {
         return soak_lines(chaos, soak);

@@ -1,9 +1,8 @@
 //! The options of `run` and `up` for a group, and the experiment that follows from them.
 
 use super::options::{RunOptions, fraction};
-use super::run::{plan_on, plan_with};
+use super::run::plan_on;
 use super::topology::{self, Overrides};
-use super::workload::WorkloadOptions;
 use crate::balances::StartingBalances;
 use crate::error::ClusterError;
 use crate::fault::{Fault, ScheduledFault, find_member};
@@ -72,12 +71,6 @@ pub(super) struct ComparisonOptions {
     no_fault: bool,
 }
 
-/// The ids of both sets of options.
-pub(super) const OPTIONS: [&str; 12] = [
-    "goal", "senders", "fault", "set", "kappa", "theta", "tau", "delta_t", "scorer", "slowdown",
-    "arms", "no_fault",
-];
-
 #[derive(Debug, Args)]
 pub(super) struct UpOptions {
     /// Leave one member's node without an agent, and print the command that joins the library's
@@ -123,7 +116,6 @@ pub(super) struct GroupCommand {
     pub(super) purpose: Purpose,
     pub(super) scenario: Scenario,
     pub(super) run: RunOptions,
-    pub(super) workload: WorkloadOptions,
     pub(super) overrides: Overrides,
     pub(super) options: ExperimentOptions,
 }
@@ -174,20 +166,18 @@ impl GroupCommand {
         let duration = if is_endless { Some(LAP_S) } else { given.duration };
         let run = RunOptions { duration, ..given.clone() };
 
-        let ((mut plan, settings), mut members) = match self.scenario {
+        let ((plan, settings), mut members) = match self.scenario {
             Scenario::Economy => (economy_plan(run, is_interactive)?, economy::MEMBERS.collect()),
             Scenario::Network => (network_plan(run)?, (0..network::NODES).collect()),
             Scenario::Routers => (routers_plan(run)?, routers::MEMBERS.collect()),
             Scenario::Mainnet => {
                 let network = topology::for_group(&run.network, self.overrides)?;
                 // A replayed trace repeats after its own length.
-                let mut workload = self.workload;
-                workload.lap_ms = is_endless.then_some(LAP_S as u64 * 1_000);
-                let (plan, settings) = plan_with(&given, workload, network.graph)?;
+                given.workload.lap_ms = is_endless.then_some(LAP_S as u64 * 1_000);
+                let (plan, settings) = plan_on(&given, network.graph)?;
                 ((RunPlan { first_msat: network.first_msat, ..plan }, settings), network.members)
             }
         };
-        plan.swaps = false;
         let spare = match self.purpose {
             Purpose::Up(UpOptions { spare: true }) => members.pop(),
             _ => None,

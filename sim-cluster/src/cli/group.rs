@@ -6,7 +6,7 @@ use super::run::{announce, conclude, kept, publish};
 use super::{Interrupts, browser, interrupted, welcome};
 use crate::error::ClusterError;
 use crate::launch::Backend;
-use crate::report::{self, Shown};
+use crate::report::{self};
 use crate::run::experiment::{self, ArmError, ArmFailure, Controls};
 use crate::run::{Page, Progress};
 use debal_web::Door;
@@ -54,15 +54,14 @@ pub(super) async fn run(command: &GroupCommand) -> Result<(), ClusterError> {
         failure => failure,
     };
     let wall_s = started.elapsed().as_secs_f64();
-    let (report, group) =
+    let report =
         report::group::of_results(&experiment, results, failure.as_ref(), settings, wall_s);
-    let shown = Shown { report: &report, group: Some(&group) };
     match failure {
         None | Some(ArmFailure { error: ArmError::Stopped, .. }) => {
-            conclude(&command.run, &plan, &page, shown).await
+            conclude(&command.run, &plan, &page, &report).await
         }
         Some(failure) => {
-            publish(&command.run, &page, shown).await?;
+            publish(&command.run, &page, &report).await?;
             Err(kept(ClusterError::Failed(failure.to_string()), &plan.directory))
         }
     }

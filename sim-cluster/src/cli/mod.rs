@@ -3,12 +3,12 @@
 //! Results go to standard output, everything else to standard error. Exit codes: 0 done, 1 failed,
 //! 2 usage, 3 invalid input.
 
-mod added;
 mod alone;
 mod browser;
 mod chaos;
 mod experiment;
 mod group;
+mod invocation;
 pub(crate) mod options;
 mod remote;
 mod report;
@@ -18,20 +18,13 @@ mod welcome;
 mod workload;
 
 pub use alone::AloneCommand;
-#[doc(hidden)]
-pub use alone::{AddedToB9, B9Node, SparseVariant};
-pub use chaos::plan as chaos_plan;
-pub use options::{
-    BenchCommand, BenchOptions, ChaosOptions, Command, ElectionOptions, FairnessOptions, Family,
-    ModelsOptions, NetworkOptions, OutputOptions, PayersOptions, ReportOptions, RingsOptions,
-    RunOptions,
-};
-pub use run::plan;
+pub use alone::{B9Node, B9Options, SparseVariant};
+use options::Command;
+pub use options::OutputOptions;
 
 use crate::error::ClusterError;
-use crate::v1::cli::{fairness, models, rings};
-use added::Invocation;
 use clap::Parser;
+use invocation::Invocation;
 use std::future::Future;
 use std::process::ExitCode;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -39,19 +32,16 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 /// Run clusters of DEBAL agents on real Lightning topologies.
 #[derive(Debug, Parser)]
 #[command(name = "sim-cluster", version, about, max_term_width = 100)]
-pub struct Arguments {
+struct Arguments {
     /// The subcommand.
     #[command(subcommand)]
-    pub command: Command,
+    command: Command,
 }
 
 /// Parses the command line and does what it says.
 #[must_use]
 pub fn main() -> ExitCode {
-    if added::is_for_laboratory(std::env::args_os()) {
-        return debal::cli::lab::run(std::env::args_os().skip(1));
-    }
-    let invocation = match added::parse(std::env::args_os()) {
+    let invocation = match invocation::parse(std::env::args_os()) {
         Ok(parsed) => parsed,
         Err(error) => {
             // Help and version are no errors; clap prints both kinds where they belong.
@@ -60,35 +50,12 @@ pub fn main() -> ExitCode {
         }
     };
     exit_code(match invocation {
-        Invocation::Released { command, workload, swaps } => {
-            return run_released(command, workload, swaps);
-        }
+        Invocation::Simulate(words) => return debal_simulator::cli::run(words),
+        Invocation::Bench => return debal::cli::lab::run(std::env::args_os().skip(1)),
+        Invocation::Report(options) => report::report(&options),
         Invocation::Group(command) => block_on(group::run(&command)),
-        Invocation::GroupChaos { options, group } => {
-            until_interrupted(chaos::run(&options, Some(group)))
-        }
+        Invocation::Chaos { options, group } => until_interrupted(chaos::run(&options, group)),
         Invocation::Remote(command) => block_on(command.run()),
-    })
-}
-
-fn run_released(command: Command, workload: workload::WorkloadOptions, swaps: bool) -> ExitCode {
-    if let Some(note) = crate::v1::cli::note(&command) {
-        drop(writeln!(debal_text::stderr(), "note: {note}"));
-    }
-
-    exit_code(match command {
-        Command::Simulate { arguments } => {
-            let texts = arguments.into_iter().map(|text| text.to_string_lossy().into_owned());
-            return debal_simulator::cli::main_with(texts);
-        }
-        Command::Run(options) => until_interrupted(run::run(&options, workload, swaps)),
-        Command::Chaos(options) => until_interrupted(chaos::run(&options, None)),
-        Command::Rings(options) => until_interrupted(rings::run(&options)),
-        Command::Models(options) => until_interrupted(models::run(&options)),
-        // The words were checked here, so that a slip needs no second program.
-        Command::Bench { .. } => return debal::cli::lab::run(std::env::args_os().skip(1)),
-        Command::Fairness(options) => fairness::run(&options),
-        Command::Report(options) => report::report(&options),
     })
 }
 

@@ -2,12 +2,16 @@
 //!
 //! A value out of range is refused here, before anything starts.
 
+use super::experiment::{ComparisonOptions, ExperimentOptions, UpOptions};
+use super::remote::{RemoteCommand, UP_DIRECTORY};
+use super::topology::MemberCount;
+use super::workload::WorkloadOptions;
 use crate::balances::StartingBalances;
 use crate::demand::Pattern;
-use crate::launch::{Decides, Learning, Scores};
+use crate::group::Goal;
+use crate::scenario::Scenario;
 use clap::builder::RangedU64ValueParser;
-use clap::{Args, Subcommand, ValueEnum};
-use debal_protocol::market::{Market, PlanMode};
+use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
 /// Shortest default epoch.
@@ -21,39 +25,48 @@ const DURATION_EPOCHS: u64 = 10;
 
 /// What `sim-cluster` can do.
 #[derive(Debug, Subcommand)]
-pub enum Command {
+pub(super) enum Command {
     /// Send the same payments with no rebalancing, with members alone, and with them in a group
-    #[command(mut_arg("backend", |backend| backend.default_value("ldk")))]
-    // docs/dev/cluster.md explains this share. The ledger has no chain to serve it with.
-    #[command(mut_arg("dag_share", |share| {
-        share.default_value("0.45").default_value_if("backend", "ledger", "0.05")
+    Run {
+        #[command(flatten)]
+        run: RunOptions,
+        #[command(flatten)]
+        comparison: ComparisonOptions,
+        #[command(flatten)]
+        experiment: ExperimentOptions,
+    },
+    /// Leave a group running, with customers, until Ctrl-C
+    #[command(mut_arg("out", |out| {
+        out.default_value(UP_DIRECTORY).help("Directory for the nodes, the agents and the report")
     }))]
-    Run(RunOptions),
+    #[command(mut_arg("duration", |duration| duration.help("Stop after this time [default: never]")))]
+    Up {
+        #[command(flatten)]
+        run: RunOptions,
+        #[command(flatten)]
+        up: UpOptions,
+        #[command(flatten)]
+        experiment: ExperimentOptions,
+    },
     /// Kill, pause and partition real agents under load, then check that no funds are missing
-    /// (`chaos --group`)
+    #[command(mut_arg("backend", |backend| backend.value_parser(["ldk"]).hide(true)))]
     Chaos(ChaosOptions),
-    /// Search for protocol bugs in seeded, virtual-time simulations (`simulate --groups`,
-    /// `simulate --settlement forwarded`)
+    /// Search for protocol bugs in seeded, virtual-time simulations
     #[command(disable_help_flag = true)]
     Simulate {
         /// Options of the simulator
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        arguments: Vec<std::ffi::OsString>,
+        arguments: Vec<String>,
     },
-    /// Measure the latency and throughput of atomic rings, and the disk's flush time
-    Rings(RingsOptions),
-    /// Compare how often each member leads with its weight, over many simulated epochs
-    Fairness(FairnessOptions),
-    /// Run the same payments with models off, then on, on subgraphs of a network, and compare
-    Models(ModelsOptions),
-    /// Measure the rebalancing of one node (b7 to b9) or of a group (b10 to b12)
+    /// Measure the rebalancing of one node (b7, b9) or of a group (b11, b12)
     Bench {
-        /// The experiment.
         #[command(subcommand)]
         command: BenchCommand,
     },
     /// Print the table of an earlier run and regenerate its report
     Report(ReportOptions),
+    #[command(flatten)]
+    Remote(RemoteCommand),
 }
 
 /// Which network, whatever is done with it.
@@ -75,25 +88,15 @@ pub struct NetworkOptions {
     /// Distribution of starting balances
     #[arg(long, value_enum, default_value_t = StartingBalances::Uniform)]
     pub balances: StartingBalances,
-    /// Method by which members compute their offers: leader, market or hybrid (plan.mode)
-    #[arg(long, value_name = "MODE", default_value = "leader", value_parser = plan_mode)]
-    pub plan_mode: PlanMode,
-    /// Price rounds before each epoch (plan.rounds)
-    #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u8).range(2..=64))]
-    pub plan_rounds: u8,
-    /// Settlement backend: Lightning nodes on a private chain (`ldk`, or `lnd` as built by
-    /// tests/lnd/build.sh), or the embedded `ledger`
-    #[arg(long, value_name = "NAME", default_value = "ledger")]
+    /// Nodes that run an agent [default: those that the topology marks, or two thirds]
+    #[arg(long, value_name = "N|all")]
+    pub(super) members: Option<MemberCount>,
+    /// The embedded LDK nodes, or lnd as built by tests/lnd/build.sh
+    #[arg(long, value_name = "NAME", default_value = "ldk", value_parser = ["ldk", "lnd"])]
     pub backend: String,
 }
 
 impl NetworkOptions {
-    /// The members' part in price rounds.
-    #[must_use]
-    pub const fn market(&self) -> Market {
-        Market { mode: self.plan_mode, rounds: self.plan_rounds }
-    }
-
     /// Length of an epoch in a network of `nodes`, milliseconds. All agents share this machine: an
     /// epoch costs it work by the square of the nodes.
     #[must_use]
@@ -106,6 +109,9 @@ impl NetworkOptions {
 /// Options of `run`.
 #[derive(Clone, Debug, Args)]
 pub struct RunOptions {
+    /// Network and workload [default: economy, or mainnet if another option describes either]
+    #[arg(long, value_enum)]
+    pub(super) scenario: Option<Scenario>,
     /// The network.
     #[command(flatten)]
     pub network: NetworkOptions,
@@ -129,22 +135,11 @@ pub struct RunOptions {
     /// Selection of senders and recipients
     #[arg(long, value_enum, default_value_t = Pattern::Drift)]
     pub demand: Pattern,
-    /// Share of one-directional payments, as from customers to shops, which cycles cannot sustain;
-    /// the default on the ledger is 0.05
-    #[arg(long, value_name = "SHARE", default_value_t = 0.05, value_parser = fraction)]
+    /// Share of one-directional payments, as from customers to shops, which cycles cannot sustain
+    #[arg(long, value_name = "SHARE", default_value_t = 0.45, value_parser = fraction)]
     pub dag_share: f64,
-    /// Rebalance without on-chain swaps, which is the default of `run`
-    #[arg(long)]
-    pub no_swaps: bool,
-    /// Add an arm in which payers get the summaries as hints and rebalancing is off
-    #[arg(long)]
-    pub knowing_arm: bool,
-    /// Maximum routes per payment
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=20))]
-    pub attempts: u32,
-    /// Forecast and policy options.
     #[command(flatten)]
-    pub learning: Learning,
+    pub(super) workload: WorkloadOptions,
     /// Output directory for the report
     #[arg(long, value_name = "DIR", default_value = "cluster-run")]
     pub out: PathBuf,
@@ -166,35 +161,6 @@ impl RunOptions {
     }
 }
 
-/// Options of `models`.
-#[derive(Clone, Debug, Args)]
-pub struct ModelsOptions {
-    /// Number of subgraphs, one per seed starting at --seed; without --topology always the
-    /// shipped one
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=100))]
-    pub pieces: u64,
-    /// Samples of balances and demand per subgraph
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=100))]
-    pub draws: u64,
-    /// The agents' policy when models are off
-    #[arg(long, value_enum, value_name = "POLICY", default_value_t = Decides::Off)]
-    pub against: Decides,
-    /// The route scorer when models are off
-    #[arg(long, value_enum, value_name = "SCORES", default_value_t = Scores::Prior)]
-    pub against_scores: Scores,
-    /// A run.
-    #[command(flatten)]
-    pub run: RunOptions,
-}
-
-impl ModelsOptions {
-    /// The arm with models off.
-    #[must_use]
-    pub const fn off(&self) -> Learning {
-        Learning { policy: self.against, scores: self.against_scores, ..self.run.learning }
-    }
-}
-
 /// Options of `chaos`.
 #[derive(Clone, Debug, Args)]
 pub struct ChaosOptions {
@@ -204,6 +170,22 @@ pub struct ChaosOptions {
     /// Duration of fault injection in minutes
     #[arg(long, value_name = "M", default_value_t = 3.0, value_parser = minutes)]
     pub minutes: f64,
+    /// What the members rebalance for [default: earnings; balance with --days]
+    #[arg(long, value_enum)]
+    pub(super) goal: Option<Goal>,
+    /// Run for N days of a clock that jumps, and audit each; operators also restore, reinstall,
+    /// revoke, leave and join. Needs libfaketime. The network is a ring of four members with
+    /// 2 s epochs unless options describe another, and gains a non-member
+    #[arg(long, value_name = "N", conflicts_with = "minutes")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=365))]
+    pub(super) days: Option<u32>,
+    /// With --days, the members keep two rings of three from lists, which share two nodes and
+    /// one channel
+    #[arg(long, requires = "days", conflicts_with_all = ["topology", "nodes", "members"])]
+    pub(super) two_rings: bool,
+    /// The command always runs a group.
+    #[arg(long, hide = true)]
+    group: bool,
     /// Output directory for the summary
     #[arg(long, value_name = "DIR", default_value = "cluster-chaos")]
     pub out: PathBuf,
@@ -215,205 +197,25 @@ pub struct ChaosOptions {
     pub keep: bool,
 }
 
-/// Options of `rings`.
-#[derive(Clone, Debug, Args)]
-pub struct RingsOptions {
-    /// Number of ring members
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = RangedU64ValueParser::<usize>::new().range(3..=20))]
-    pub size: usize,
-    /// Rings measured sequentially
-    #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=10_000))]
-    pub rounds: u32,
-    /// Settlement backend: the embedded `ledger`, or `ldk` or `lnd`, which are compared with an
-    /// ordinary circular payment
-    #[arg(long, value_name = "NAME", default_value = "ledger")]
-    pub backend: String,
-    /// Rings started concurrently
-    #[arg(long, value_name = "N", default_value_t = 40, value_parser = clap::value_parser!(u32).range(1..=50))]
-    pub at_once: u32,
-    /// Data directory of the agents; its disk is the one measured
-    #[arg(long, value_name = "DIR", default_value = "cluster-rings")]
-    pub out: PathBuf,
-    /// Print the figures as JSON
-    #[arg(long)]
-    pub json: bool,
-}
-
-/// Options of `fairness`.
-#[derive(Clone, Debug, Args)]
-pub struct FairnessOptions {
-    /// Epochs simulated
-    #[arg(long, value_name = "N", default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(100..=10_000_000))]
-    pub epochs: u64,
-    /// Number of members
-    #[arg(long, value_name = "N", default_value_t = 32, value_parser = RangedU64ValueParser::<usize>::new().range(4..=256))]
-    pub members: usize,
-    /// Random seed
-    #[arg(long, value_name = "N", default_value_t = 1)]
-    pub seed: u64,
-    /// Print the figures as JSON
-    #[arg(long)]
-    pub json: bool,
-}
-
 /// The experiments.
 #[derive(Debug, Subcommand)]
 pub enum BenchCommand {
-    /// How much of the skew that any circulation could remove does each method remove?
-    B1(BenchOptions),
-    /// How many more payments succeed with each method, and how much does it move?
-    B2 {
-        /// Graph, seeds, output
-        #[command(flatten)]
-        options: BenchOptions,
-        /// Demand
-        #[command(flatten)]
-        demand: DemandOptions,
-    },
-    /// What does one relay node earn in RebEL's environment? Trains two policies per seed
-    B3(BenchOptions),
-    /// How many first attempts succeed with each method's liquidity estimates?
-    B4 {
-        /// Graph, seeds, output
-        #[command(flatten)]
-        options: BenchOptions,
-        /// Path query options
-        #[command(flatten)]
-        paths: PathOptions,
-    },
-    /// How reliably and quickly is a leader elected, is it fair, and does cheating pay?
-    B5(ElectionOptions),
-    /// What does rebalancing change for senders that retry on other routes, as LDK does?
-    B6(PayersOptions),
     /// One node alone
     #[command(flatten)]
     Alone(super::AloneCommand),
+    /// What do members earn from customers in a month, alone and together?
+    #[command(disable_help_flag = true)]
+    B11(LaboratoryOptions),
+    /// How well does a group with the goal `balance` balance a network?
+    #[command(disable_help_flag = true)]
+    B12(LaboratoryOptions),
 }
 
-/// Options of `bench b6`.
-#[derive(Clone, Debug, Args)]
-pub struct PayersOptions {
-    /// Graph file: lngraph or lnd describegraph, gzip or plain [default: the shipped 12 nodes]
-    #[arg(long, value_name = "FILE")]
-    pub graph: Option<PathBuf>,
-    /// Use a connected subgraph of N nodes, a different one for each seed
-    #[arg(long, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(3..=1_000))]
-    pub nodes: Option<usize>,
-    /// Number of seeds, starting at 1
-    #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=1_000))]
-    pub seeds: u64,
-    /// Distribution of starting balances
-    #[arg(long, value_enum, default_value_t = StartingBalances::Uniform)]
-    pub balances: StartingBalances,
-    /// Multiplier for all amounts
-    #[arg(long, value_name = "FACTOR", default_value_t = 1.0, value_parser = factor)]
-    pub load: f64,
-    /// Percentage of one-directional payments (the DAG share)
-    #[arg(long, value_name = "PERCENT", default_value_t = 5, value_parser = clap::value_parser!(u8).range(0..=100))]
-    pub dag: u8,
-    /// Only rows whose name contains one of these (separated by commas)
-    #[arg(long, value_name = "WORDS", value_delimiter = ',')]
-    pub methods: Vec<String>,
-    /// Output options
-    #[command(flatten)]
-    pub output: OutputOptions,
-}
-
-/// Path query options in `bench b4`.
-#[derive(Clone, Debug, Args)]
-pub struct PathOptions {
-    /// Warm-up payments [default: 4.76 per channel, 120,000 on the core of 2021]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(100..=10_000_000))]
-    pub payments: Option<u32>,
-    /// Random pairs of sender and recipient
-    #[arg(long, value_name = "N", default_value_t = 1_500, value_parser = clap::value_parser!(u32).range(10..=100_000))]
-    pub pairs: u32,
-    /// Percentage of one-directional payments (the DAG share)
-    #[arg(long, value_name = "PERCENT", default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=100))]
-    pub dag: u8,
-    /// Distribution of balances before the first payment
-    #[arg(long, value_enum, default_value_t = StartingBalances::Half)]
-    pub start: StartingBalances,
-    /// Model file instead of the shipped one
-    #[arg(long, value_name = "FILE")]
-    pub model: Option<PathBuf>,
-}
-
-/// What is paid in `bench b2`.
-#[derive(Clone, Debug, Args)]
-pub struct DemandOptions {
-    /// Payments per run; the second half is measured
-    #[arg(long, value_name = "N", default_value_t = 200_000, value_parser = clap::value_parser!(u32).range(100..=10_000_000))]
-    pub payments: u32,
-    /// Percentage of one-directional payments (the DAG share)
-    #[arg(long, value_name = "PERCENT", default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=100))]
-    pub dag: u8,
-    /// Maximum routes per payment
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=20))]
-    pub attempts: u32,
-}
-
-/// A family of generated graphs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Family {
-    /// Degrees and capacities as on Lightning in 2021
-    ChungLu,
-    /// Few short cycles, widely varying capacities: the hard case
-    BarabasiAlbert,
-    /// Many triangles, more uniform capacities
-    HolmeKim,
-}
-
-/// Options of every experiment.
-#[derive(Clone, Debug, Args)]
-pub struct BenchOptions {
-    /// Graph file: lngraph, lnd describegraph or node1,node2,capacity_sat, gzip or plain
-    /// [default: a generated graph]
-    #[arg(long, value_name = "FILE")]
-    pub graph: Option<PathBuf>,
-    /// Family of the generated graph
-    #[arg(long, value_enum, default_value_t = Family::ChungLu)]
-    pub generate: Family,
-    /// Nodes of the generated graph
-    #[arg(long, value_name = "N", default_value_t = 2_000)]
-    pub nodes: usize,
-    /// Number of seeds, starting at 1
-    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=1_000))]
-    pub seeds: u64,
-    /// Distribution of starting balances
-    #[arg(long, value_enum, default_value_t = StartingBalances::Uniform)]
-    pub balances: StartingBalances,
-    /// Only rows whose name contains one of these (separated by commas)
-    #[arg(long, value_name = "WORDS", value_delimiter = ',')]
-    pub methods: Vec<String>,
-    /// Output options
-    #[command(flatten)]
-    pub output: OutputOptions,
-}
-
-/// Options of `bench b5`.
-#[derive(Clone, Debug, Args)]
-pub struct ElectionOptions {
-    /// Members of the roster, separated by commas; above 256 only the leader distribution is
-    /// measured
-    #[arg(long, value_name = "N", value_delimiter = ',', default_value = "50", value_parser = RangedU64ValueParser::<usize>::new().range(4..=10_000))]
-    pub nodes: Vec<usize>,
-    /// Number of seeds, starting at 1
-    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=1_000))]
-    pub seeds: u64,
-    /// Simulated epochs per seed
-    #[arg(long, value_name = "N", default_value_t = 200, value_parser = clap::value_parser!(u64).range(3..=1_000_000))]
-    pub epochs: u64,
-    /// Use real elliptic-curve cryptography instead of keyed hashes (slow; measures the cost of a
-    /// step)
-    #[arg(long)]
-    pub curves: bool,
-    /// Only rows whose name contains one of these (separated by commas)
-    #[arg(long, value_name = "WORDS", value_delimiter = ',')]
-    pub methods: Vec<String>,
-    /// Output options
-    #[command(flatten)]
-    pub output: OutputOptions,
+/// Options that only `debal-lab` knows.
+#[derive(Debug, Args)]
+pub struct LaboratoryOptions {
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+    words: Vec<String>,
 }
 
 /// What an experiment writes besides its table.
@@ -447,10 +249,6 @@ pub(super) fn bounded(text: &str, low: f64, high: f64) -> Result<f64, String> {
     let value: f64 = text.parse().map_err(|_| format!("{text:?} is not a number"))?;
     let inside = (low..=high).contains(&value);
     if inside { Ok(value) } else { Err(format!("{value} is not between {low} and {high}")) }
-}
-
-fn plan_mode(text: &str) -> Result<PlanMode, String> {
-    PlanMode::named(text).ok_or_else(|| format!("{text:?} is not leader, market or hybrid"))
 }
 
 fn minutes(text: &str) -> Result<f64, String> {

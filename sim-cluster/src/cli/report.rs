@@ -12,13 +12,11 @@ use crate::report;
 /// A directory without a readable report, or a page that cannot be written.
 pub fn report(options: &ReportOptions) -> Result<(), ClusterError> {
     let report = report::read(&options.directory)?;
-    let group = report::read_group(&options.directory)?;
-    let shown = report::Shown { report: &report, group: group.as_ref() };
-    let html = shown.write_page(&options.directory)?;
+    let html = report.write_page(&options.directory)?;
     if options.json {
-        print!("{}", shown.json()?);
+        print!("{}", report.json()?);
     } else {
-        println!("{}", shown.table());
+        println!("{}", report.table());
         println!("\n{}", html.display());
     }
     Ok(())

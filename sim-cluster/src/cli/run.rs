@@ -3,38 +3,16 @@
 //! Whatever can be refused is refused before the first agent starts.
 
 use super::options::RunOptions;
-use super::workload::{Workload, WorkloadBuilder, WorkloadOptions};
-use super::{browser, topology};
+use super::workload::{Workload, WorkloadBuilder};
 use crate::error::ClusterError;
-use crate::launch::{Backend, ProcessStarter, Starter};
-use crate::report::{self, SettingsReport, Shown};
+use crate::launch::Backend;
+use crate::report::{Report, SettingsReport};
 use crate::run::{Page, Progress, RunPlan};
-use crate::topology::Graph;
+use debal_topology::Graph;
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Makes the plan of a run and the settings its report quotes.
-///
-/// # Errors
-/// A refused topology or trace, a demand that cannot be.
-pub fn plan(options: &RunOptions) -> Result<(RunPlan, SettingsReport), ClusterError> {
-    load_and_plan(options, WorkloadOptions::default())
-}
-
-fn load_and_plan(
-    options: &RunOptions,
-    workload: WorkloadOptions,
-) -> Result<(RunPlan, SettingsReport), ClusterError> {
-    let graph = topology::load(&options.network)?.graph;
-    if options.knowing_arm && Backend::named(&options.network.backend)? == Backend::Ledger {
-        let text = "--knowing-arm: on the ledger, senders already use the summaries in every arm";
-        return Err(ClusterError::Usage(text.to_owned()));
-    }
-    plan_with(options, workload, graph)
-}
-
-/// The same on a network that is there already.
+/// Plans a run on a network.
 ///
 /// # Errors
 /// A refused trace, a demand that cannot be.
@@ -42,18 +20,11 @@ pub fn plan_on(
     options: &RunOptions,
     graph: Graph,
 ) -> Result<(RunPlan, SettingsReport), ClusterError> {
-    plan_with(options, WorkloadOptions::default(), graph)
-}
-
-pub(super) fn plan_with(
-    options: &RunOptions,
-    workload: WorkloadOptions,
-    graph: Graph,
-) -> Result<(RunPlan, SettingsReport), ClusterError> {
     let net = &options.network;
     let epoch_ms = net.epoch_ms(graph.nodes.len());
     let Workload { payments, duration_ms, payments_per_second, source } =
-        WorkloadBuilder::new(options, workload, &graph).build(|warning| super::warn(&warning))?;
+        WorkloadBuilder::new(options, options.workload, &graph)
+            .build(|warning| super::warn(&warning))?;
 
     let settings = SettingsReport {
         backend: net.backend.clone(),
@@ -65,8 +36,8 @@ pub(super) fn plan_with(
         payments_per_second,
         #[allow(clippy::cast_precision_loss)]
         duration_s: duration_ms as f64 / 1_000.0,
-        attempts: options.attempts,
-        plan_mode: net.plan_mode,
+        attempts: 1,
+        experiment: None,
     };
     let first_msat = net.balances.draw(&graph, net.seed);
     let plan = RunPlan {
@@ -74,13 +45,9 @@ pub(super) fn plan_with(
         backend: Backend::named(&net.backend)?,
         seed: net.seed,
         epoch_ms,
-        market: net.market(),
         duration_ms,
-        attempts: options.attempts,
         first_msat,
         payments,
-        learning: options.learning,
-        swaps: !options.no_swaps,
         directory: agents_directory(&options.out),
     };
     Ok((plan, settings))
@@ -90,43 +57,6 @@ pub(super) fn plan_with(
 pub fn agents_directory(out: &std::path::Path) -> PathBuf {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     out.join(format!("agents-{}", now.as_millis()))
-}
-
-/// Runs a version 1 network, reports, and removes its directories unless asked to keep them.
-///
-/// # Errors
-/// Whatever fails; the agents' directories then stay.
-pub(super) async fn run(
-    options: &RunOptions,
-    workload: WorkloadOptions,
-    swaps: bool,
-) -> Result<(), ClusterError> {
-    let started = Instant::now();
-    let (plan, settings) = load_and_plan(options, workload)?;
-    let plan = RunPlan { swaps, ..plan };
-    let starter: Arc<dyn Starter> = Arc::new(ProcessStarter::this_executable()?);
-    let page = Page::new(&plan);
-    browser::serve(&page).await.inspect(browser::open);
-    let progress = Progress::standard().with_page(page.clone());
-    announce(&plan, &progress);
-    let wall_s = || started.elapsed().as_secs_f64();
-    let reports = async {
-        let outcome = crate::v1::run::run(&plan, &starter, &progress).await?;
-        let mut knowing = None;
-        if options.knowing_arm {
-            progress.finish();
-            // The page has room for two arms.
-            let progress = Progress::standard();
-            let outcome = crate::v1::run::run_knowing(&plan, &starter, &progress).await;
-            progress.finish();
-            knowing = Some(outcome?);
-        }
-        Ok(report::build_with(&plan, &outcome, knowing.as_ref(), settings, wall_s()))
-    };
-    let reports = reports.await;
-    progress.finish();
-    let report = reports.map_err(|error| kept(error, &plan.directory))?;
-    conclude(options, &plan, &page, Shown { report: &report, group: None }).await
 }
 
 pub(super) fn announce(plan: &RunPlan, progress: &Progress) {
@@ -144,18 +74,18 @@ pub(super) fn announce(plan: &RunPlan, progress: &Progress) {
 pub(super) async fn publish(
     options: &RunOptions,
     page: &Page,
-    shown: Shown<'_>,
+    report: &Report,
 ) -> Result<(), ClusterError> {
-    let [json, html] = shown.write(&options.out)?;
+    let [json, html] = report.write(&options.out)?;
     if options.json {
-        print!("{}", shown.json()?);
+        print!("{}", report.json()?);
     } else {
-        println!("{}", shown.table());
+        println!("{}", report.table());
         println!("\n{} (HTML), {} (JSON)", html.display(), json.display());
     }
-    let state = match shown.group.and_then(|group| group.failure()) {
+    let state = match report.failure() {
         Some(_) => "ended early".to_owned(),
-        None => format!("finished, {} msat lost", shown.report.audit.lost_msat),
+        None => format!("finished, {} msat lost", report.audit.lost_msat),
     };
     page.finish(&format!("{state}; see {}", html.display())).await;
     Ok(())
@@ -166,10 +96,9 @@ pub(super) async fn conclude(
     options: &RunOptions,
     plan: &RunPlan,
     page: &Page,
-    shown: Shown<'_>,
+    report: &Report,
 ) -> Result<(), ClusterError> {
-    publish(options, page, shown).await?;
-    let report = shown.report;
+    publish(options, page, report).await?;
     let sound =
         report.audit.lost_msat == 0 && report.audit.violations == 0 && report.audit.open_locks == 0;
     if !sound {

@@ -3,7 +3,7 @@
 //! Readers ignore fields they do not know, so an agent may say more. Amounts are msat, times are
 //! Unix milliseconds, nodes and digests are lower-case hex.
 
-use crate::topology::Policy;
+use debal_topology::Policy;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 

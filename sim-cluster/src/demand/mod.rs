@@ -3,18 +3,16 @@
 //! The list depends on graph, options and seed alone. It must never depend on what the cluster does
 //! with it: the two arms are compared on the very same payments.
 
-mod amounts;
+pub(crate) mod amounts;
 mod pairs;
 pub(crate) mod replay;
 pub(crate) mod trace;
 
 pub use amounts::Amounts;
-pub(crate) use amounts::{change as amount_change, scaled as scaled_amount};
 pub use pairs::Pattern;
-pub use trace::load as load_trace;
 
 use crate::random;
-use crate::topology::Graph;
+use debal_topology::Graph;
 use pairs::Pairs;
 use serde::{Deserialize, Serialize};
 
@@ -93,7 +91,7 @@ pub(crate) fn arrivals(per_second: f64, duration_ms: u64, seed: u64) -> impl Ite
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::topology::embedded;
+    use debal_topology::embedded;
 
     const OPTIONS: DemandOptions = DemandOptions {
         pattern: Pattern::Drift,

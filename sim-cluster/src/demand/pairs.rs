@@ -5,8 +5,8 @@
 //! serve them for ever. Neither may look at balances.
 
 use crate::random::{self, Weighted};
-use crate::topology::Graph;
 use clap::ValueEnum;
+use debal_topology::Graph;
 use rand::Rng;
 use rand::seq::SliceRandom;
 use serde::{Deserialize, Serialize};
@@ -130,7 +130,7 @@ fn distinct<const N: usize>(weights: &Weighted, nodes: usize, rng: &mut impl Rng
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::topology::embedded;
+    use debal_topology::embedded;
 
     /// Net payments of each node after `count` draws.
     fn net(dag_share: f64, pattern: Pattern, count: i32) -> Vec<i32> {
@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn a_graph_too_small_for_triples_is_refused() {
-        let piece = crate::topology::cut(&embedded().unwrap(), 2, 1).unwrap();
+        let piece = debal_topology::cut(&embedded().unwrap(), 2, 1).unwrap();
         assert!(Pairs::draw(&piece, Pattern::Drift, 0.0, 1).is_err());
         assert!(Pairs::draw(&piece, Pattern::Uniform, 0.0, 1).is_ok());
     }

@@ -140,7 +140,7 @@ impl Trap<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_protocol::ChannelId;
+    use debal_types::ChannelId;
 
     #[test]
     fn the_failed_hop_is_an_inner_one_and_of_a_non_member_if_possible() {

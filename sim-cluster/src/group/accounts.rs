@@ -7,8 +7,8 @@ use crate::error::ClusterError;
 use crate::launch::Agent;
 use crate::nodes::Nodes;
 use crate::run::ClusterAudit;
-use debal_htlc::LightningKey;
 use debal_ldk_client::wire::routing::{History, RouteHtlc};
+use debal_node::LightningKey;
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -312,7 +312,7 @@ impl Accounts {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use debal_protocol::ChannelId;
+    use debal_types::ChannelId;
     use serde_json::json;
 
     /// Member 0 opens a cycle through member 1 (fee 500) and a non-member (fee 100). Each bears 50

@@ -8,7 +8,7 @@ use debal_ldk_client::wire::routing::RouteHtlc;
 use debal_liquidity::status::{
     ElectionStatus, Explanation, GroupState, LimitStatus, RequestStatus, Scid,
 };
-use debal_protocol::ChannelId;
+use debal_types::ChannelId;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::json;

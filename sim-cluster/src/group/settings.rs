@@ -3,10 +3,10 @@
 use crate::error::ClusterError;
 use crate::launch::{ProcessStarter, Starter, is_launcher_key};
 use crate::run::experiment::{Arm, Experiment};
-use crate::topology::{Channel, Graph};
 use clap::ValueEnum;
 use debal::config::table::KNOBS;
 use debal::config::{AgentConfig, ConfigError, Sources};
+use debal_topology::{Channel, Graph};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -57,6 +57,6 @@ fn identity(seed: u64, index: usize, data: &Path) -> Result<Identity, ClusterErr
     let mut bytes = [0u8; 32];
     let number = u64::try_from(index).unwrap_or(u64::MAX);
     random::stream(seed, "identity", number).fill_bytes(&mut bytes);
-    debal::init::create(data, Some(&bytes))
+    debal::init::create(data, Some(&bytes), debal::init::STARTER_CONFIG)
         .map_err(|e| ClusterError::Failed(format!("identity of agent {index}: {e}")))
 }

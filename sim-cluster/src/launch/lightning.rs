@@ -4,8 +4,8 @@
 //! here. What a topology announces and LDK has no word for is said in [`fee`].
 
 use crate::error::ClusterError;
-use crate::topology::{Channel, Graph, Policy};
 use debal_ldk_client::{Fee, LdkNetwork, NetworkError, NewChannel, Program};
+use debal_topology::{Channel, Graph, Policy};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
@@ -16,10 +16,8 @@ const CLOSED_MSAT: u32 = u32::MAX;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Backend {
-    /// The agents' own ledger.
-    #[default]
-    Ledger,
     /// LDK nodes on a regtest chain.
+    #[default]
     Ldk,
     /// lnd nodes on a regtest chain.
     Lnd,
@@ -32,11 +30,10 @@ impl Backend {
     /// A name that cannot run a cluster.
     pub fn named(name: &str) -> Result<Self, ClusterError> {
         match name {
-            "ledger" => Ok(Self::Ledger),
             "ldk" => Ok(Self::Ldk),
             "lnd" => Ok(Self::Lnd),
             other => Err(ClusterError::Usage(format!(
-                "--backend {other}: a cluster runs on `ledger`, `ldk` or `lnd`; Core Lightning \
+                "--backend {other}: a cluster runs on `ldk` or `lnd`; Core Lightning \
                  needs nodes of its own"
             ))),
         }

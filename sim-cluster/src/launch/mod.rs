@@ -6,18 +6,12 @@
 
 mod agent;
 mod files;
-mod learning;
 pub(crate) mod lightning;
 mod process;
 
-pub use crate::v1::launch::{
-    Beside, Layout, LightningTable, LndNodes, Settings, bind_keys, lightning_table, links,
-    open_channels, prepare, prepare_beside, start_lnd,
-};
 pub use agent::Agent;
-pub(crate) use agent::{ChannelOffer, READ_LIMIT};
+pub(crate) use agent::READ_LIMIT;
 pub(crate) use files::{free_ports, identify};
-pub use learning::{Decides, Learning, Scores};
 pub use lightning::{Backend, start_lightning};
 pub(crate) use process::is_launcher_key;
 pub use process::{ProcessStarter, Running, Signal, Starter};

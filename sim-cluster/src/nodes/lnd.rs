@@ -9,9 +9,7 @@ use crate::error::ClusterError;
 use crate::group::Links;
 use crate::launch::lightning::closed_or;
 use crate::run::{ClusterAudit, LightningFigures, PaymentResult, RunPlan};
-use crate::topology::{Channel, Graph, Policy};
 use async_trait::async_trait;
-use debal_htlc::LightningKey;
 use debal_ldk_client::wire::routing::{History, RouteHtlc};
 use debal_lnd::payments::{self, Outcome, PaymentAddress, PaymentHash, Payments, Route};
 use debal_lnd::{Config, LndConfig, NodeKey, Prefer};
@@ -19,7 +17,9 @@ use debal_lnd_network::{
     ForwardInterceptor, Ground, InterceptedForward, LndAudit, LndNetwork, NewChannel, Rest,
     commitment_msat, list, number, programs, text,
 };
-use debal_protocol::ChannelId;
+use debal_node::LightningKey;
+use debal_topology::{Channel, Graph, Policy};
+use debal_types::ChannelId;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use serde_json::{Value, json};

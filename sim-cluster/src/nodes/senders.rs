@@ -3,8 +3,8 @@
 use super::{Hop, Nodes, came_to_nothing, max_fee_msat, millis_since};
 use crate::demand::Payment;
 use crate::run::PaymentResult;
-use crate::topology::Graph;
 use clap::ValueEnum;
+use debal_topology::Graph;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};

@@ -6,6 +6,7 @@ use super::data::{
     ArmReport, Arms, AuditReport, ChannelDetail, CycleReport, Detail, ElectionReport, GainReport,
     GossipReport, LightningReport, NodeDetail, Report, SettingsReport, TopologyReport,
 };
+use super::group::{Members, SharedCycles};
 use super::ideal;
 use crate::measure::{drained, quantile};
 use crate::run::{ArmOutcome, CycleOutcome, CycleSeen, Observations, RunOutcome, RunPlan};
@@ -19,28 +20,21 @@ const WINDOW_FRACTION: u64 = 5;
 const MAX_FINDINGS: usize = 100;
 
 /// Builds the report.
-#[must_use]
-pub fn build(
+pub(super) fn build(
     plan: &RunPlan,
     outcome: &RunOutcome,
     settings: SettingsReport,
-    wall_s: f64,
-) -> Report {
-    build_with(plan, outcome, None, settings, wall_s)
-}
-
-/// The same with the arm in which payers only know, if it was run.
-pub(crate) fn build_with(
-    plan: &RunPlan,
-    outcome: &RunOutcome,
-    knowing: Option<&ArmOutcome>,
-    settings: SettingsReport,
+    group: Members,
     wall_s: f64,
 ) -> Report {
     let seen = &outcome.on.observations;
     let elections = elections(seen);
     let epochs = elections.certified.saturating_add(elections.skipped);
-    let arms = Arms { off: arm(plan, &outcome.off), on: arm(plan, &outcome.on) };
+    let arms = Arms {
+        off: arm(plan, &outcome.off),
+        alone: arm(plan, &outcome.alone),
+        on: arm(plan, &outcome.on),
+    };
     Report {
         topology: TopologyReport {
             source: plan.graph.source.clone(),
@@ -59,29 +53,24 @@ pub(crate) fn build_with(
         elections,
         gossip: gossip(&outcome.on, epochs),
         cycles: cycles(seen),
-        gain: Some(gain(plan, outcome, knowing, &arms)),
+        gain: Some(gain(plan, outcome, &arms)),
         arms,
-        audit: audit(outcome, knowing.map(|arm| ("off, knowing", arm))),
+        audit: audit(outcome),
         memory_mib_per_agent: mean_mib(&outcome.on.rss_bytes),
         wall_s: rounded(wall_s),
         lightning: lightning(outcome),
         settings,
+        group,
         detail: detail(plan, outcome),
     }
 }
 
-fn gain(
-    plan: &RunPlan,
-    outcome: &RunOutcome,
-    knowing: Option<&ArmOutcome>,
-    Arms { off, on }: &Arms,
-) -> GainReport {
-    let reserve_percent = ideal::reserve_percent(plan);
-    let ideal = ideal::delivered(&plan.graph, &plan.first_msat, &plan.payments, reserve_percent);
+fn gain(plan: &RunPlan, outcome: &RunOutcome, Arms { off, on, .. }: &Arms) -> GainReport {
+    let ideal =
+        ideal::delivered(&plan.graph, &plan.first_msat, &plan.payments, ideal::RESERVE_PERCENT);
     let ideal_ratio = ratio(count(ideal), count(plan.payments.len()));
     GainReport {
         ideal_ratio,
-        knowing_arm: knowing.map(|outcome| arm(plan, outcome)),
         knowing_points: rounded((ideal_ratio - off.success_ratio) * 100.0),
         rebalancing_points: rounded((on.success_ratio - off.success_ratio) * 100.0),
         drained_off: count(drained(&plan.graph, &outcome.off.final_msat)),
@@ -131,14 +120,7 @@ fn gossip(arm: &ArmOutcome, epochs: u64) -> GossipReport {
         (shares > 0.0)
             .then(|| rounded(named(arm, name).iter().fold(0.0, |sum, each| sum + each) / shares))
     };
-    let delivery_ms = |share| quantile(&arm.delivery_us, share).map(|us| ratio(us, 1_000));
-    GossipReport {
-        delivery_p50_ms: delivery_ms(0.5),
-        delivery_p99_ms: delivery_ms(0.99),
-        bytes_per_node_per_epoch: share("gossip_bytes_out"),
-        quotes_per_node_per_epoch: share("messages_quote_out"),
-        quote_bytes_per_node_per_epoch: share("sent_bytes_quote"),
-    }
+    GossipReport { bytes_per_node_per_epoch: share("gossip_bytes_out") }
 }
 
 fn named(arm: &ArmOutcome, name: &str) -> Vec<f64> {
@@ -150,7 +132,6 @@ fn lightning(outcome: &RunOutcome) -> Option<LightningReport> {
     let (off, on) = (outcome.off.lightning.as_ref()?, outcome.on.lightning.as_ref()?);
     let rss_bytes = [off.rss_bytes.as_slice(), on.rss_bytes.as_slice()].concat();
     Some(LightningReport {
-        swaps: on.swaps.clone(),
         opened_s: rounded(f64::midpoint(off.opened_s, on.opened_s)),
         fees_msat: off.fees_msat.saturating_add(on.fees_msat),
         chain_fees_sat: off.chain_fees_sat.saturating_add(on.chain_fees_sat),
@@ -181,6 +162,7 @@ fn cycles(seen: &Observations) -> CycleReport {
         commit_p50_ms: quantile(&times, 0.5),
         commit_p99_ms: quantile(&times, 0.99),
         moved_msat: committed.iter().fold(0, |sum, cycle| sum.saturating_add(cycle.amount_msat)),
+        of_members: SharedCycles::default(),
     }
 }
 
@@ -241,9 +223,9 @@ fn seconds(ms: u64) -> f64 {
     ratio(ms, 1_000)
 }
 
-pub(super) fn audit(outcome: &RunOutcome, third: Option<(&str, &ArmOutcome)>) -> AuditReport {
-    let mut arms = vec![("off", &outcome.off.audit), ("on", &outcome.on.audit)];
-    arms.extend(third.map(|(name, arm)| (name, &arm.audit)));
+pub(super) fn audit(outcome: &RunOutcome) -> AuditReport {
+    let arms =
+        [("off", &outcome.off.audit), ("on", &outcome.on.audit), ("alone", &outcome.alone.audit)];
     let sum = |get: fn(&crate::run::ClusterAudit) -> u64| {
         arms.iter().fold(0u64, |sum, (_, audit)| sum.saturating_add(get(audit)))
     };
@@ -267,19 +249,20 @@ fn mean_mib(bytes: &[u64]) -> f64 {
 
 fn detail(plan: &RunPlan, outcome: &RunOutcome) -> Detail {
     let nodes = plan.graph.nodes.iter().zip(plan.graph.node_capacities_sat()).enumerate();
-    let node = |(index, (node, capacity_sat)): (usize, (&crate::topology::Node, u64))| NodeDetail {
+    let node = |(index, (node, capacity_sat)): (usize, (&debal_topology::Node, u64))| NodeDetail {
         alias: node.alias.clone(),
         pubkey: node.pubkey.clone(),
         node: outcome.on.nodes.get(index).cloned().unwrap_or_default(),
         capacity_sat,
     };
     let at = |list: &[u64], index: usize| list.get(index).copied().unwrap_or(0);
-    let channel = |(index, channel): (usize, &crate::topology::Channel)| ChannelDetail {
+    let channel = |(index, channel): (usize, &debal_topology::Channel)| ChannelDetail {
         channel: channel.id.to_string(),
         ends: channel.ends,
         capacity_msat: channel.capacity_msat(),
         before_msat: at(&plan.first_msat, index),
         after_off_msat: at(&outcome.off.final_msat, index),
+        after_alone_msat: outcome.alone.final_msat.get(index).copied(),
         after_on_msat: at(&outcome.on.final_msat, index),
     };
     let channels = plan.graph.channels.iter().enumerate().map(channel).collect();

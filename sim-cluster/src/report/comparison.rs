@@ -2,7 +2,7 @@
 
 use super::contributions::Contribution;
 use super::data::{ArmReport, Report};
-use super::group::{GroupReport, MemberFigures};
+use super::group::MemberFigures;
 use super::table::{dash, failed_htlcs, gini, number, percent, ppm, sat};
 use crate::group::Goal;
 use crate::nodes::Senders;
@@ -33,7 +33,7 @@ pub(super) fn signed_sat(msat: i64) -> String {
     format!("{}{}", if msat <= -1_000 { "-" } else { "" }, sat(msat.unsigned_abs()))
 }
 
-impl GroupReport {
+impl Report {
     fn each_arm(&self, value: impl Fn(&MemberFigures) -> String) -> Vec<String> {
         Arm::ALL.into_iter().filter_map(|arm| self.figures(arm)).map(value).collect()
     }
@@ -44,23 +44,20 @@ impl GroupReport {
         self.finished_arms().map(value).collect()
     }
 
-    pub(super) fn customers<'a>(
-        &'a self,
-        report: &'a Report,
-    ) -> impl Iterator<Item = &'a ArmReport> {
+    pub(super) fn customers(&self) -> impl Iterator<Item = &ArmReport> {
         self.finished_arms().map(|arm| match arm {
-            Arm::Off => &report.arms.off,
+            Arm::Off => &self.arms.off,
             Arm::Alone => &self.arms.alone,
-            Arm::Together => &report.arms.on,
+            Arm::Together => &self.arms.on,
         })
     }
 
-    pub(super) fn payments_per_arm(&self, report: &Report) -> u64 {
-        self.customers(report).next().map_or(0, |arm| arm.payments)
+    pub(super) fn payments_per_arm(&self) -> u64 {
+        self.customers().next().map_or(0, |arm| arm.payments)
     }
 
     /// The circumstances without which the figures would mislead.
-    pub(super) fn remarks(&self, report: &Report) -> Vec<String> {
+    pub(super) fn remarks(&self) -> Vec<String> {
         let mut remarks = Vec::new();
         if let Some(cause) = self.failure().and_then(|failure| failure.lines().next()) {
             remarks.push(format!("This report is incomplete: {}.", cause.trim_end_matches(':')));
@@ -88,7 +85,7 @@ impl GroupReport {
             *reasons.entry(reason).or_default() += 1;
         }
         if self.has(Arm::Together)
-            && report.cycles.planned == 0
+            && self.cycles.planned == 0
             && let Some((reason, _)) = reasons.into_iter().max_by_key(|(_, epochs)| *epochs)
         {
             remarks.push(format!("The leaders planned no cycle. Most often, {reason}."));
@@ -133,16 +130,16 @@ impl GroupReport {
     }
 
     /// The rows that both the terminal and the page show.
-    pub(super) fn main_rows(&self, report: &Report) -> Vec<Row> {
-        let mut rows = self.payment_rows(report);
+    pub(super) fn main_rows(&self) -> Vec<Row> {
+        let mut rows = self.payment_rows();
         rows.extend(self.network_rows());
-        rows.extend(self.member_rows(report));
+        rows.extend(self.member_rows());
         rows
     }
 
     /// A payment without a route sends no HTLC, so the failed payments stand beside the HTLCs.
-    fn payment_rows(&self, report: &Report) -> Vec<Row> {
-        let each = |value: fn(&ArmReport) -> String| self.customers(report).map(value).collect();
+    fn payment_rows(&self) -> Vec<Row> {
+        let each = |value: fn(&ArmReport) -> String| self.customers().map(value).collect();
         let mut rows = vec![
             Row {
                 name: "failed HTLCs",
@@ -166,7 +163,7 @@ impl GroupReport {
             },
         ];
 
-        rows.extend(report.gain.as_ref().map(|gain| Row {
+        rows.extend(self.gain.as_ref().map(|gain| Row {
             name: "payments no flow could carry",
             values: self.each_arm(|_| percent(1.0 - gain.ideal_ratio)),
             description: "those that would fail even if senders knew every balance, and split \
@@ -222,7 +219,7 @@ impl GroupReport {
         rows
     }
 
-    fn member_rows(&self, report: &Report) -> Vec<Row> {
+    fn member_rows(&self) -> Vec<Row> {
         let rebates =
             self.figures(Arm::Together).map(|arm| arm.rebalancing.clone()).unwrap_or_default();
         vec![
@@ -239,7 +236,7 @@ impl GroupReport {
             },
             Row {
                 name: "customers' fees, ppm",
-                values: self.customers(report).map(ppm).collect(),
+                values: self.customers().map(ppm).collect(),
                 description: "routing fees that senders paid per million delivered",
             },
             Row {
@@ -249,7 +246,7 @@ impl GroupReport {
             },
             Row {
                 name: "cycles committed / rolled back",
-                values: self.together_only(report.cycles.committed, report.cycles.rolled_back),
+                values: self.together_only(self.cycles.committed, self.cycles.rolled_back),
                 description: "planned by the leader; a cycle that rolls back moves nothing",
             },
             Row {
@@ -270,7 +267,7 @@ impl GroupReport {
     }
 
     /// The rows that only the page shows.
-    pub(super) fn detail_rows(&self, report: &Report) -> Vec<Row> {
+    pub(super) fn detail_rows(&self) -> Vec<Row> {
         let mut rows = vec![
             Row {
                 name: "attempts for each payment",
@@ -282,7 +279,7 @@ impl GroupReport {
             },
             Row {
                 name: "Gini coefficient after",
-                values: self.customers(report).map(|arm| gini(arm.imbalance_after)).collect(),
+                values: self.customers().map(|arm| gini(arm.imbalance_after)).collect(),
                 description: "of each node's outbound shares, averaged over members and non-members",
             },
             Row {
@@ -308,11 +305,13 @@ impl GroupReport {
                 description: "circular payments and cycles that were failed back",
             },
         ];
-        if self.cycles.scored_by_model > 0 {
+        if self.cycles.of_members.scored_by_model > 0 {
             rows.push(Row {
                 name: "GNN-scored / via non-members",
-                values: self
-                    .together_only(self.cycles.scored_by_model, self.cycles.through_non_members),
+                values: self.together_only(
+                    self.cycles.of_members.scored_by_model,
+                    self.cycles.of_members.through_non_members,
+                ),
                 description: "committed cycles of two or more members: those with a hop that the \
                               GNN estimated, and those that passed a non-member",
             });
@@ -346,7 +345,7 @@ impl GroupReport {
     }
 
     /// Why each arm gains or does not. Only the economy is simple enough to say.
-    pub(super) fn explanations(&self, report: &Report) -> Vec<Explanation> {
+    pub(super) fn explanations(&self) -> Vec<Explanation> {
         if self.group.scenario != Scenario::Economy {
             return Vec::new();
         }
@@ -365,7 +364,7 @@ impl GroupReport {
             let scaled_fees = arm.rebalancing.external_fees_msat.saturating_mul(1_000_000);
             scaled_fees.checked_div(arm.rebalancing.rebalanced_msat)
         });
-        let together = match cost_ppm.filter(|_| report.cycles.committed > 0) {
+        let together = match cost_ppm.filter(|_| self.cycles.committed > 0) {
             Some(ppm) => format!("Rebalancing cost {ppm} ppm, which the members of a cycle share."),
             None => "No cycle committed in this run.".to_owned(),
         };
@@ -375,7 +374,7 @@ impl GroupReport {
     }
 
     /// The table at the end of a run, at most 80 columns wide.
-    pub(super) fn table(&self, report: &Report) -> String {
+    pub(crate) fn table(&self) -> String {
         let faults = self
             .group
             .timeline
@@ -383,27 +382,27 @@ impl GroupReport {
             .iter()
             .map(|fault| format!("At {} s: {}", fault.at_s, fault.effect));
         let remarks: String =
-            faults.chain(self.remarks(report)).map(|remark| wrapped(&remark, 2)).collect();
+            faults.chain(self.remarks()).map(|remark| wrapped(&remark, 2)).collect();
         if self.finished_arms().next().is_none() {
             return remarks.trim_end().to_owned();
         }
         let mut table = Table::new();
         table.load_style(ASCII_MARKDOWN);
         table.set_header([""].into_iter().chain(self.finished_arms().map(Arm::name)));
-        for row in self.main_rows(report) {
+        for row in self.main_rows() {
             table.add_row([row.name.to_owned()].into_iter().chain(row.values));
         }
         for column in table.column_iter_mut().skip(1) {
             column.set_cell_alignment(CellAlignment::Right);
         }
-        let verdict = self.verdict_text(report);
+        let verdict = self.verdict_text();
         let mut prose = wrapped(&self.introduction(), 0);
-        for Explanation { arm, text } in self.explanations(report) {
+        for Explanation { arm, text } in self.explanations() {
             prose += &wrapped(&format!("{arm:<10}{text}"), 10);
         }
         prose.extend(self.conditions().into_iter().map(|condition| wrapped(condition, 0)));
 
-        let contributions = self.contributions(report);
+        let contributions = self.contributions();
         if !contributions.is_empty() {
             prose.push('\n');
         }
@@ -420,12 +419,12 @@ impl GroupReport {
              {wall_s:.0} s in total\n\
              {checks} checks, {violations} failed",
             members = self.group.members.len(),
-            nodes = report.topology.nodes,
-            payments = number(self.payments_per_arm(report)),
-            epochs = report.epochs,
-            wall_s = report.wall_s,
-            checks = number(report.audit.invariants_checked),
-            violations = report.audit.violations,
+            nodes = self.topology.nodes,
+            payments = number(self.payments_per_arm()),
+            epochs = self.epochs,
+            wall_s = self.wall_s,
+            checks = number(self.audit.invariants_checked),
+            violations = self.audit.violations,
         )
     }
 }

@@ -4,7 +4,6 @@
 
 use super::data::{CycleReport, Report};
 use super::estimates::{mean_loss, sample_size};
-use super::group::GroupReport;
 use super::table::sat;
 use super::timeline::chance;
 use crate::group::{Goal, Outcome, RouteScorer};
@@ -21,8 +20,8 @@ pub(super) struct Contribution {
     pub(super) text: String,
 }
 
-impl GroupReport {
-    pub(super) fn contributions(&self, report: &Report) -> Vec<Contribution> {
+impl Report {
+    pub(super) fn contributions(&self) -> Vec<Contribution> {
         if !self.has(Arm::Together) {
             return Vec::new();
         }
@@ -36,9 +35,9 @@ impl GroupReport {
         let mut lines = vec![
             line("requests", requests(timeline, has_goal_balance)),
             line("gossip", gossip(timeline, self.group.members.len())),
-            line("election", election(report)),
+            line("election", election(self)),
             line("GNN", gnn(timeline, is_gnn_off)),
-            line("engine", engine(report)),
+            line("engine", engine(self)),
         ];
         lines.extend(limits(timeline).map(|text| line("limits", text)));
         lines

@@ -3,13 +3,13 @@
 //! Fields may be added; the ones here must never change their name, unit or meaning. A value that
 //! was not observed is null, never a made-up 0.
 
+use super::group::{ExperimentSettings, Members, SharedCycles};
 use crate::balances::StartingBalances;
 use crate::demand::Pattern;
-use debal_protocol::market::PlanMode;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The fields of an arm that did not run or finish are null, which the released types cannot hold.
+/// The fields of an arm that did not run or finish are null.
 pub(super) fn null_as_default<'de, D: serde::Deserializer<'de>, T: Default + Deserialize<'de>>(
     field: D,
 ) -> Result<T, D::Error> {
@@ -17,7 +17,7 @@ pub(super) fn null_as_default<'de, D: serde::Deserializer<'de>, T: Default + Des
 }
 
 /// The whole report. Elections, gossip, cycles, leaders and memory are of the arm with rebalancing.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Report {
     /// The network.
     pub topology: TopologyReport,
@@ -38,7 +38,7 @@ pub struct Report {
     /// Cycles.
     #[serde(deserialize_with = "null_as_default")]
     pub cycles: CycleReport,
-    /// The two arms.
+    /// The three arms.
     pub arms: Arms,
     /// Where a gain can come from; reports of earlier versions lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -55,12 +55,14 @@ pub struct Report {
     pub lightning: Option<LightningReport>,
     /// How the run was set up.
     pub settings: SettingsReport,
+    /// The members, and their figures in each arm.
+    pub(crate) group: Members,
     /// What the pictures are drawn from.
     pub detail: Detail,
 }
 
 /// The network.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopologyReport {
     /// File and how it was cut.
     pub source: String,
@@ -73,7 +75,7 @@ pub struct TopologyReport {
 }
 
 /// Elections; times run from the epoch's start to the certificate at each agent.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ElectionReport {
     /// Epochs with a certified leader.
     pub certified: u64,
@@ -89,24 +91,14 @@ pub struct ElectionReport {
 }
 
 /// Gossip.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct GossipReport {
-    /// Median time from publishing a message to an agent receiving it.
-    pub delivery_p50_ms: Option<f64>,
-    /// 99th percentile of the same.
-    pub delivery_p99_ms: Option<f64>,
     /// Bytes sent per node and epoch.
     pub bytes_per_node_per_epoch: Option<f64>,
-    /// Quotes of price rounds sent per node and epoch; they are no gossip.
-    #[serde(default)]
-    pub quotes_per_node_per_epoch: Option<f64>,
-    /// Their bytes.
-    #[serde(default)]
-    pub quote_bytes_per_node_per_epoch: Option<f64>,
 }
 
 /// Cycles.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CycleReport {
     /// In published plans.
     pub planned: u64,
@@ -125,30 +117,26 @@ pub struct CycleReport {
     pub commit_p99_ms: Option<u64>,
     /// Sum of the amounts of committed cycles (each counted once, not per hop).
     pub moved_msat: u64,
+    #[serde(flatten)]
+    pub(crate) of_members: SharedCycles,
 }
 
-impl CycleReport {
-    /// The reason most refusals gave.
-    #[must_use]
-    pub fn mostly(&self) -> Option<&str> {
-        let most = self.refusals.iter().max_by_key(|(_, count)| **count);
-        most.map(|(reason, _)| reason.as_str())
-    }
-}
-
-/// The two arms.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+/// The three arms.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Arms {
     /// Without rebalancing.
     #[serde(deserialize_with = "null_as_default")]
     pub off: ArmReport,
-    /// With rebalancing.
+    /// Each member rebalances by itself.
+    #[serde(deserialize_with = "null_as_default")]
+    pub alone: ArmReport,
+    /// The members rebalance together.
     #[serde(deserialize_with = "null_as_default")]
     pub on: ArmReport,
 }
 
 /// What knowing and what rebalancing add to the arm without rebalancing.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct GainReport {
     /// Share that payers would deliver who knew every balance. It is computed, as maximum flows.
     pub ideal_ratio: f64,
@@ -160,28 +148,10 @@ pub struct GainReport {
     pub drained_off: u64,
     /// The same with it.
     pub drained_on: u64,
-    /// With `--knowing-arm`: payers hear the summaries, and nobody rebalances.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub knowing_arm: Option<ArmReport>,
-}
-
-impl Report {
-    /// Points of the gain by knowing and by rebalancing. Unless an arm has measured it, knowing is
-    /// credited with all that payers would gain who knew everything.
-    pub(super) fn split(&self, gain: &GainReport) -> (f64, f64) {
-        let all = gain.rebalancing_points;
-        let knowing = match &gain.knowing_arm {
-            Some(arm) => (arm.success_ratio - self.arms.off.success_ratio) * 100.0,
-            // On the ledger the payers of both arms know the same.
-            None if self.lightning.is_none() => 0.0,
-            None => gain.knowing_points.min(all).max(0.0),
-        };
-        (knowing, all - knowing)
-    }
 }
 
 /// One arm.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ArmReport {
     /// Payments tried.
     pub payments: u64,
@@ -217,7 +187,7 @@ pub struct ArmReport {
 }
 
 /// Both arms' audits.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditReport {
     /// Initial total minus final total; the absolute values of both arms added.
     pub lost_msat: u64,
@@ -232,11 +202,8 @@ pub struct AuditReport {
 }
 
 /// The Lightning nodes of both arms.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct LightningReport {
-    /// Swaps of the arm with rebalancing.
-    #[serde(default)]
-    pub swaps: crate::run::SwapFigures,
     /// Seconds from the first process to the last channel that every node knows, mean of the arms.
     pub opened_s: f64,
     /// Fees paid to the nodes between, as the nodes themselves count them.
@@ -250,7 +217,7 @@ pub struct LightningReport {
 }
 
 /// How the run was set up.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct SettingsReport {
     /// Channel backend.
     pub backend: String,
@@ -270,13 +237,13 @@ pub struct SettingsReport {
     pub duration_s: f64,
     /// Routes a payment may try.
     pub attempts: u32,
-    /// How members' offers came about.
-    #[serde(default)]
-    pub plan_mode: PlanMode,
+    /// It is set once the arms have run.
+    #[serde(flatten)]
+    pub(crate) experiment: Option<ExperimentSettings>,
 }
 
 /// What the pictures are drawn from.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Detail {
     /// Nodes in graph order.
     pub nodes: Vec<NodeDetail>,
@@ -285,7 +252,7 @@ pub struct Detail {
 }
 
 /// One node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeDetail {
     /// Announced name.
     pub alias: String,
@@ -298,7 +265,7 @@ pub struct NodeDetail {
 }
 
 /// One channel.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChannelDetail {
     /// Short channel id.
     pub channel: String,
@@ -311,6 +278,8 @@ pub struct ChannelDetail {
     /// At the end without rebalancing.
     #[serde(deserialize_with = "null_as_default")]
     pub after_off_msat: u64,
+    /// At the end of the arm `alone`.
+    pub after_alone_msat: Option<u64>,
     /// At the end with rebalancing.
     #[serde(deserialize_with = "null_as_default")]
     pub after_on_msat: u64,

@@ -3,27 +3,19 @@
 //! Figures take their numbers from the report as they are; they never smooth or fill gaps.
 
 use super::data::{ArmReport, Report};
-use super::group::{GroupReport, MemberFigures};
+use super::group::MemberFigures;
 use super::svg::{ALONE, INK, OFF, ON, inline};
 use crate::run::experiment::Arm;
 use crate::run::imbalance::Imbalance;
 use plotters::chart::ChartBuilder;
-use plotters::element::{PathElement, Rectangle, Text};
 use plotters::prelude::{IntoDrawingArea, SVGBackend};
 use plotters::series::LineSeries;
-use plotters::style::text_anchor::{HPos, Pos, VPos};
-use plotters::style::{Color, IntoFont, TextStyle};
+use plotters::style::{Color, IntoFont};
 
 /// Width of a curve, drawing units.
 const WIDTH: u32 = 760;
 /// Height of a curve.
 const HEIGHT: u32 = 300;
-/// Most nodes shown in the leadership figure.
-const MAX_BARS: usize = 25;
-/// Height of one leadership bar with its gap.
-const BAR_HEIGHT: u32 = 24;
-/// Room for names left of the bars.
-const NAME_WIDTH: i32 = 220;
 
 /// What a drawing failed with.
 pub type DrawingError = Box<dyn std::error::Error + Send + Sync>;
@@ -47,7 +39,7 @@ fn as_percent(share: &f64) -> String {
 }
 
 /// The customers' failed HTLCs so far, in each arm.
-pub(super) fn failed_htlcs_so_far(group: &GroupReport) -> Result<String, DrawingError> {
+pub(super) fn failed_htlcs_so_far(group: &Report) -> Result<String, DrawingError> {
     let [off, alone, on] = Arm::ALL.map(|arm| -> Vec<(f64, f64)> {
         let points = group.figures(arm).into_iter().flat_map(|arm| &arm.failed_htlcs_over_time);
         points.map(|(at_s, count)| (*at_s, *count as f64)).collect()
@@ -105,10 +97,7 @@ pub fn imbalance(report: &Report, alone: Option<&ArmReport>) -> Result<String, D
 
 /// The imbalance between members over time, above the irreducible part of one arm's. Without a
 /// channel between two members, all their channels count.
-pub(super) fn members_imbalance(
-    group: &GroupReport,
-    floor_of: Arm,
-) -> Result<String, DrawingError> {
+pub(super) fn members_imbalance(group: &Report, floor_of: Arm) -> Result<String, DrawingError> {
     fn charted(arm: &MemberFigures) -> &[Imbalance] {
         arm.between_members().unwrap_or(&arm.imbalance_over_time)
     }
@@ -167,50 +156,4 @@ fn curves(chart: &Curves<'_>) -> Result<String, DrawingError> {
         area.present()?;
     }
     Ok(inline(&svg, chart.label))
-}
-
-/// Epochs led by each node as bars, with a mark where its share of the capacity would put it.
-///
-/// # Errors
-/// The plotting library's.
-#[allow(clippy::cast_precision_loss, clippy::cast_possible_truncation)]
-pub fn leadership(report: &Report) -> Result<String, DrawingError> {
-    let total: u64 = report.detail.nodes.iter().map(|node| node.capacity_sat).sum();
-    let certified = report.elections.certified as f64;
-    let mut rows: Vec<(String, u64, f64)> = report
-        .detail
-        .nodes
-        .iter()
-        .map(|node| {
-            let led = report.leaders.get(&node.node).copied().unwrap_or(0);
-            let expected = node.capacity_sat as f64 / total.max(1) as f64 * certified;
-            (node.alias.chars().take(24).collect(), led, expected)
-        })
-        .collect();
-    rows.sort_by(|a, b| b.1.cmp(&a.1).then(b.2.total_cmp(&a.2)));
-    rows.truncate(MAX_BARS);
-    let longest = rows.iter().map(|(_, led, expected)| (*led as f64).max(*expected));
-    let scale = f64::from(WIDTH as i32 - NAME_WIDTH - 60) / longest.fold(1.0, f64::max);
-    let height = BAR_HEIGHT * u32::try_from(rows.len()).unwrap_or(0) + 8;
-    let mut svg = String::new();
-    {
-        let area = SVGBackend::with_string(&mut svg, (WIDTH, height)).into_drawing_area();
-        let font = || ("sans-serif", 14).into_font().color(&INK);
-        let right = font().pos(Pos::new(HPos::Right, VPos::Center));
-        let left: TextStyle<'_> = font().pos(Pos::new(HPos::Left, VPos::Center));
-        for (row, (alias, led, expected)) in (0i32..).zip(&rows) {
-            let top = row * BAR_HEIGHT as i32 + 6;
-            let middle = top + BAR_HEIGHT as i32 / 2 - 3;
-            let end = NAME_WIDTH + (*led as f64 * scale) as i32;
-            let mark = NAME_WIDTH + (expected * scale) as i32;
-            area.draw(&Text::new(alias.clone(), (NAME_WIDTH - 8, middle), right.clone()))?;
-            area.draw(&Rectangle::new([(NAME_WIDTH, top), (end, top + 16)], ON.filled()))?;
-            let line = vec![(mark, top - 3), (mark, top + 19)];
-            area.draw(&PathElement::new(line, INK.stroke_width(2)))?;
-            let after = (end.max(mark) + 8, middle);
-            area.draw(&Text::new(led.to_string(), after, left.clone()))?;
-        }
-        area.present()?;
-    }
-    Ok(inline(&svg, "Epochs led by each node, and its share of the capacity"))
 }

@@ -1,9 +1,7 @@
-//! The additional report fields of a group's run. In `report.json`, `arms.on` is the group.
-//!
-//! The released types cannot gain fields, so these mirror their place in the JSON.
+//! The parts of the report that describe the group. In `report.json`, `arms.on` is the group.
 
 use super::build;
-use super::data::{ArmReport, Report, SettingsReport, null_as_default};
+use super::data::{Report, SettingsReport};
 use super::epoch::ExampleEpoch;
 use super::verdict::FailedPayments;
 use crate::fault::ScheduledFault;
@@ -20,35 +18,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct GroupReport {
-    pub(super) arms: MoreArms,
-    #[serde(deserialize_with = "null_as_default")]
-    pub(super) cycles: MoreCycles,
-    pub(super) settings: MoreSettings,
-    pub(super) group: Members,
-    pub(super) detail: MoreDetail,
-}
-
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct MoreDetail {
-    pub(super) channels: Vec<MoreChannelDetail>,
-}
-
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct MoreChannelDetail {
-    /// The balance of end 0 at the end of the arm `alone`.
-    pub(super) after_alone_msat: Option<u64>,
-}
-
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct MoreSettings {
-    /// Reports of earlier versions lack it.
-    #[serde(flatten)]
-    pub(super) experiment: Option<ExperimentSettings>,
-}
-
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct ExperimentSettings {
+pub(crate) struct ExperimentSettings {
     arms: Vec<Arm>,
     pub(super) faults: Vec<ScheduledFault>,
     /// Real seconds for each second of the other settings.
@@ -63,22 +33,7 @@ pub(super) struct ExperimentSettings {
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct MoreArms {
-    /// Each member rebalances by itself.
-    #[serde(deserialize_with = "null_as_default")]
-    pub(super) alone: ArmReport,
-}
-
-/// Counts of committed cycles with at least two members.
-#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct MoreCycles {
-    shared: u64,
-    pub(super) through_non_members: u64,
-    pub(super) scored_by_model: u64,
-}
-
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Members {
+pub(crate) struct Members {
     /// Their node numbers, the founder first.
     pub(super) members: Vec<usize>,
     #[serde(default)]
@@ -167,16 +122,15 @@ fn mean(payments: &[PaymentResult], count: fn(&PaymentResult) -> u64) -> Option<
     (!payments.is_empty()).then(|| build::rounded(total as f64 / payments.len() as f64))
 }
 
-impl MoreDetail {
-    fn of(alone: Option<&GroupArm>, channels: usize) -> Self {
-        let channel = |index| MoreChannelDetail {
-            after_alone_msat: alone.and_then(|arm| arm.outcome.final_msat.get(index).copied()),
-        };
-        Self { channels: (0..channels).map(channel).collect() }
-    }
+/// Counts of committed cycles with at least two members.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SharedCycles {
+    shared: u64,
+    pub(super) through_non_members: u64,
+    pub(super) scored_by_model: u64,
 }
 
-impl MoreCycles {
+impl SharedCycles {
     fn of(together: &GroupArm) -> Self {
         let count = |counts: fn(&CycleRow) -> bool| {
             let shared =
@@ -198,7 +152,7 @@ pub(crate) fn of_results(
     failure: Option<&ArmFailure>,
     mut settings: SettingsReport,
     wall_s: f64,
-) -> (Report, GroupReport) {
+) -> Report {
     let Results { mut plan, slowdown, mut arms, timeline, .. } = results;
     let together = arms.get(&Arm::Together);
     if let Some(last) =
@@ -208,44 +162,34 @@ pub(crate) fn of_results(
         settings.duration_s = (last.at_ms / 1_000 / u64::from(slowdown)) as f64;
     }
     let figures = |arm| arms.get(&arm).map(|arm| MemberFigures::of(&plan, arm));
-    let group = GroupReport {
-        arms: MoreArms {
-            alone: arms
-                .get(&Arm::Alone)
-                .map(|arm| build::arm(&plan, &arm.outcome))
-                .unwrap_or_default(),
-        },
-        cycles: together.map(MoreCycles::of).unwrap_or_default(),
-        settings: MoreSettings {
-            experiment: Some(ExperimentSettings {
-                arms: experiment.arms.clone(),
-                faults: experiment.faults.clone(),
-                slowdown,
-                senders: experiment.senders,
-                has_given_balances: plan.first_msat
-                    != settings.balances.draw(&plan.graph, plan.seed),
-                agents: experiment.agents.recorded.clone(),
-            }),
-        },
-        detail: MoreDetail::of(arms.get(&Arm::Alone), plan.graph.channels.len()),
-        group: Members {
-            members: experiment.members.clone(),
-            scenario: experiment.scenario,
-            example_epoch: together.and_then(ExampleEpoch::choose),
-            off: figures(Arm::Off),
-            alone: figures(Arm::Alone),
-            together: figures(Arm::Together),
-            timeline,
-            failure: failure.map(ToString::to_string),
-        },
+    let group = Members {
+        members: experiment.members.clone(),
+        scenario: experiment.scenario,
+        example_epoch: together.and_then(ExampleEpoch::choose),
+        off: figures(Arm::Off),
+        alone: figures(Arm::Alone),
+        together: figures(Arm::Together),
+        timeline,
+        failure: failure.map(ToString::to_string),
     };
+    settings.experiment = Some(ExperimentSettings {
+        arms: experiment.arms.clone(),
+        faults: experiment.faults.clone(),
+        slowdown,
+        senders: experiment.senders,
+        has_given_balances: plan.first_msat != settings.balances.draw(&plan.graph, plan.seed),
+        agents: experiment.agents.recorded.clone(),
+    });
+    let shared_cycles = together.map(SharedCycles::of).unwrap_or_default();
+
     let [off, alone, on] =
         Arm::ALL.map(|arm| arms.remove(&arm).map(|arm| arm.outcome).unwrap_or_default());
-    let outcome = RunOutcome { off, on };
-    let mut report = build::build(&plan, &outcome, settings, wall_s);
-    report.audit = build::audit(&outcome, Some(("alone", &alone)));
-    report.gain = report.gain.filter(|_| group.has(Arm::Off) && group.has(Arm::Together));
-    (report, group)
+    let mut report = build::build(&plan, &RunOutcome { off, alone, on }, settings, group, wall_s);
+    report.cycles.of_members = shared_cycles;
+    if !report.has(Arm::Off) || !report.has(Arm::Together) {
+        report.gain = None;
+    }
+    report
 }
 
 /// Replaces the placeholders of an arm without a result.
@@ -266,26 +210,10 @@ fn clear_arm(whole: &mut Value, arm: Arm) {
     }
 }
 
-/// Adds the fields of `more` at the same places in `whole`.
-fn merge(whole: &mut Value, more: Value) {
-    match (whole, more) {
-        (Value::Object(whole), Value::Object(more)) => {
-            for (name, value) in more {
-                merge(whole.entry(name).or_insert(Value::Null), value);
-            }
-        }
-        (Value::Array(whole), Value::Array(more)) => {
-            whole.iter_mut().zip(more).for_each(|(entry, value)| merge(entry, value));
-        }
-        (whole, more) => *whole = more,
-    }
-}
-
-impl GroupReport {
+impl Report {
     /// The whole of `report.json`.
-    pub(super) fn merged(&self, report: &Report) -> serde_json::Result<Value> {
-        let mut whole = serde_json::to_value(report)?;
-        merge(&mut whole, serde_json::to_value(self)?);
+    pub(super) fn to_value(&self) -> serde_json::Result<Value> {
+        let mut whole = serde_json::to_value(self)?;
         for arm in Arm::ALL.into_iter().filter(|arm| !self.has(*arm)) {
             clear_arm(&mut whole, arm);
         }

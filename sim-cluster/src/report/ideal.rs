@@ -1,12 +1,11 @@
 //! What payers would deliver who knew every balance, split without limit and paid no fees.
 //!
 //! A cycle leaves every cut of the network as it was, so this figure is the same with any
-//! cycles (decision 014). It shows how much there is to gain without swaps.
+//! cycles. It shows how much there is to gain without swaps.
 
 use crate::demand::Payment;
-use crate::launch::Backend;
-use crate::run::{PaymentResult, RunPlan};
-use crate::topology::Graph;
+use crate::run::PaymentResult;
+use debal_topology::Graph;
 use petgraph::algo::ford_fulkerson;
 use petgraph::graph::{DiGraph, NodeIndex};
 
@@ -26,9 +25,7 @@ pub fn delivered(
 }
 
 /// LDK and lnd both ask their peer to keep a hundredth of a channel.
-pub(super) fn reserve_percent(plan: &RunPlan) -> u64 {
-    u64::from(plan.backend != Backend::Ledger)
-}
+pub(super) const RESERVE_PERCENT: u64 = 1;
 
 /// For each of an arm's payments, whether a flow could carry it after those that were delivered.
 pub(super) fn feasibility(
@@ -54,7 +51,7 @@ pub(super) fn feasibility(
 }
 
 fn both_ends(graph: &Graph, first_msat: &[u64]) -> Vec<[u64; 2]> {
-    let both = |(channel, first): (&crate::topology::Channel, &u64)| {
+    let both = |(channel, first): (&debal_topology::Channel, &u64)| {
         [*first, channel.capacity_msat().saturating_sub(*first)]
     };
     graph.channels.iter().zip(first_msat).map(both).collect()
@@ -93,7 +90,7 @@ mod tests {
 
     #[test]
     fn payments_split_and_no_cycle_changes_what_arrives() {
-        let mut graph = crate::topology::embedded().unwrap();
+        let mut graph = debal_topology::embedded().unwrap();
         graph.channels.truncate(3);
         for (channel, ends) in graph.channels.iter_mut().zip([[0, 1], [1, 2], [2, 0]]) {
             (channel.ends, channel.capacity_sat) = (ends, 100);

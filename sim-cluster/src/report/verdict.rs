@@ -1,7 +1,7 @@
 //! The first lines of a group's result: what failed in each arm, and what rebalancing cost.
 
 use super::data::{ArmReport, Report};
-use super::group::{GroupReport, MemberFigures};
+use super::group::MemberFigures;
 use super::ideal;
 use super::svg::escape;
 use super::table::{number, sat};
@@ -45,8 +45,8 @@ struct FailedPayment {
 
 impl FailedPayments {
     pub(super) fn new(plan: &RunPlan, results: &[PaymentResult]) -> Self {
-        let reserve_percent = ideal::reserve_percent(plan);
-        let feasible = ideal::feasibility(&plan.graph, &plan.first_msat, results, reserve_percent);
+        let feasible =
+            ideal::feasibility(&plan.graph, &plan.first_msat, results, ideal::RESERVE_PERCENT);
         let infeasible = feasible.iter().filter(|is_feasible| !**is_feasible).count() as u64;
 
         let numbered = results.iter().zip(feasible).zip(1..);
@@ -137,8 +137,8 @@ struct Verdict {
     failed_payments: Vec<String>,
 }
 
-impl GroupReport {
-    fn verdicts(&self, report: &Report) -> Vec<Verdict> {
+impl Report {
+    fn verdicts(&self) -> Vec<Verdict> {
         let verdict = |(arm, customers): (Arm, &ArmReport)| {
             let members = self.figures(arm)?;
             let failed = members.failed_payments.as_ref();
@@ -146,15 +146,15 @@ impl GroupReport {
             summary.extend(cost(arm, members).map(|cost| format!(" {cost}")));
 
             let listed = failed.into_iter().flat_map(|failed| &failed.listed);
-            let failed_payments = listed.map(|payment| payment.sentence(report)).collect();
+            let failed_payments = listed.map(|payment| payment.sentence(self)).collect();
             Some(Verdict { arm: arm.name(), summary, failed_payments })
         };
-        self.finished_arms().zip(self.customers(report)).filter_map(verdict).collect()
+        self.finished_arms().zip(self.customers()).filter_map(verdict).collect()
     }
 
     /// The verdict and the first failed payments, for the terminal.
-    pub(super) fn verdict_text(&self, report: &Report) -> String {
-        let verdicts = self.verdicts(report);
+    pub(super) fn verdict_text(&self) -> String {
+        let verdicts = self.verdicts();
         let line = |arm: &str, text: &str| wrapped(&format!("{arm:<10}{text}"), 10);
         let mut text: String =
             verdicts.iter().map(|verdict| line(verdict.arm, &verdict.summary)).collect();
@@ -165,25 +165,21 @@ impl GroupReport {
         for Verdict { arm, failed_payments, .. } in &verdicts {
             text.extend(failed_payments.iter().take(MAX_SHOWN).map(|payment| line(arm, payment)));
             if failed_payments.len() > MAX_SHOWN {
-                text += &line(arm, "report.html lists the others.");
+                text += &line(arm, "self.html lists the others.");
             }
         }
         text
     }
 
-    pub(super) fn write_verdict(&self, page: &mut String, report: &Report) -> std::fmt::Result {
-        for Verdict { arm, summary, .. } in self.verdicts(report) {
+    pub(super) fn write_verdict(&self, page: &mut String) -> std::fmt::Result {
+        for Verdict { arm, summary, .. } in self.verdicts() {
             write!(page, "<p class=\"verdict\"><strong>{arm}:</strong> {summary}</p>")?;
         }
         Ok(())
     }
 
-    pub(super) fn write_failed_payments(
-        &self,
-        page: &mut String,
-        report: &Report,
-    ) -> std::fmt::Result {
-        let mut verdicts = self.verdicts(report);
+    pub(super) fn write_failed_payments(&self, page: &mut String) -> std::fmt::Result {
+        let mut verdicts = self.verdicts();
         verdicts.retain(|verdict| !verdict.failed_payments.is_empty());
         if !verdicts.is_empty() {
             write!(page, "<h2>Failed payments</h2><p>{FLOW_DEFINITION}</p>")?;

@@ -14,7 +14,7 @@ use crate::fault::{FaultQueue, Injector};
 use crate::group::{self, Accounts, CycleRow, Outcome, RebalancingFigures, SettledCycle};
 use crate::measure;
 use crate::nodes::audit_at_rest;
-use crate::topology::Graph;
+use debal_topology::Graph;
 use futures::FutureExt as _;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -384,7 +384,6 @@ impl<'a> Sampler<'a> {
                 final_msat,
                 observations: self.seen,
                 counters: self.counters,
-                delivery_us: Vec::new(),
                 rss_bytes,
                 audit,
                 lightning: Some(lightning),

@@ -5,9 +5,9 @@ use super::timeline::EpochRecord;
 use crate::launch::READ_LIMIT;
 use crate::measure::ratio;
 use crate::scenario::{Scenario, economy};
-use crate::topology::Channel;
-use debal::daemon::{BalanceEstimate, Prediction};
 use debal_liquidity::status::Scid;
+use debal_rebalance::search::estimator::{BalanceEstimate, Prediction};
+use debal_topology::Channel;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -143,8 +143,8 @@ impl Observations {
 /// Collects the events of all agents in the background until it is told to finish.
 pub struct Observer {
     observations: Arc<Mutex<Observations>>,
-    finish: watch::Sender<bool>,
-    followers: JoinSet<()>,
+    _finish: watch::Sender<bool>,
+    _followers: JoinSet<()>,
 }
 
 impl Observer {
@@ -158,20 +158,12 @@ impl Observer {
             let (agent, observations) = (Arc::clone(agent), Arc::clone(&observations));
             followers.spawn(follow(agent, observations, finished.clone()));
         }
-        Self { observations, finish, followers }
+        Self { observations, _finish: finish, _followers: followers }
     }
 
     /// A look at what is known now.
     pub fn read<T>(&self, look: impl FnOnce(&Observations) -> T) -> T {
         look(&self.observations.lock().unwrap_or_else(PoisonError::into_inner))
-    }
-
-    /// Reads what the agents still have, stops, and returns everything.
-    pub async fn finish(mut self) -> Observations {
-        self.finish.send_replace(true);
-        while self.followers.join_next().await.is_some() {}
-        let mut observations = self.observations.lock().unwrap_or_else(PoisonError::into_inner);
-        std::mem::take(&mut *observations)
     }
 }
 

@@ -1,7 +1,6 @@
 //! The results of one arm.
 
 use super::{Observations, PaymentResult};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The imbalance at one moment.
@@ -28,9 +27,6 @@ pub struct ArmOutcome {
     pub observations: Observations,
     /// Counters of every agent at the end.
     pub counters: Vec<BTreeMap<String, f64>>,
-    /// Microseconds from publishing to receiving, one per message and receiver that are still
-    /// known.
-    pub delivery_us: Vec<u64>,
     /// Resident memory of every agent at the end, bytes.
     pub rss_bytes: Vec<u64>,
     /// The audit.
@@ -75,22 +71,4 @@ pub struct LightningFigures {
     pub forced_closes: u64,
     /// Resident memory of every node at the end, bytes.
     pub rss_bytes: Vec<u64>,
-    /// Swaps between the nodes.
-    pub swaps: SwapFigures,
-}
-
-/// What swaps moved and cost.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct SwapFigures {
-    /// Balance and coins changed hands.
-    pub done: u64,
-    /// The buyer took its coins back.
-    pub rolled_back: u64,
-    /// Sum of the amounts of those that are done.
-    pub moved_sat: u64,
-    /// What miners got for all of them.
-    pub fees_sat: u64,
-    /// What wallets that ended with less have given, together.
-    pub drawn_sat: u64,
 }

@@ -14,9 +14,9 @@ use crate::fault::{FaultError, FaultHandle};
 use crate::launch::Agent;
 use crate::layout::{SIDE, layout, parallel_offsets};
 use crate::measure;
-use crate::topology::Graph;
 use async_trait::async_trait;
-use debal_web::{Answer, Ask, Refusal, Request, Socket, Source};
+use debal_topology::Graph;
+use debal_web::{Answer, Refusal, Request, Socket, Source};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -126,11 +126,6 @@ impl Page {
         self.state().cluster["stage"] = json!(text);
     }
 
-    pub(crate) fn begin(&self, rebalancing: bool, agents: &[Arc<Agent>]) {
-        let names = agents.iter().map(|agent| agent.node().to_owned()).collect();
-        self.begin_arm(usize::from(rebalancing), names, agents);
-    }
-
     /// Clears the figures of an earlier, faster attempt.
     pub(super) fn begin_session(&self, slowdown: u32) {
         let cluster = &mut self.state().cluster;
@@ -231,8 +226,8 @@ fn entries<'a>(value: &'a mut Value, list: &str) -> impl Iterator<Item = &'a mut
 
 #[async_trait]
 impl Source for Page {
-    async fn ask(&self, ask: Ask) -> Answer {
-        if ask != Ask::Status {
+    async fn ask(&self, ask: Request) -> Answer {
+        if ask != Request::Status {
             return Err(Refusal::absent());
         }
         let mut state = self.state();
@@ -280,23 +275,15 @@ impl Member {
 
 #[async_trait]
 impl Source for Member {
-    async fn request(&self, request: Request) -> Answer {
-        self.socket(request.is_order())?.request(request).await
-    }
-
-    async fn ask(&self, ask: Ask) -> Answer {
-        let answer = self.socket(ask.changes())?.ask(ask.clone()).await;
+    async fn ask(&self, ask: Request) -> Answer {
+        let answer = self.socket(ask.is_order())?.ask(ask.clone()).await;
         let mut answer =
             answer.map_err(|no| if no.kind == "no_agent" { not_running() } else { no })?;
         let state = self.page.state();
-        match ask {
-            Ask::Status => {
-                answer["read_only"] = json!(true);
-                state.name(&mut answer, "node");
-                entries(&mut answer, "channels").for_each(|channel| state.name(channel, "peer"));
-            }
-            Ask::Network => entries(&mut answer, "nodes").for_each(|node| state.name(node, "node")),
-            _ => {}
+        if ask == Request::Status {
+            answer["read_only"] = json!(true);
+            state.name(&mut answer, "node");
+            entries(&mut answer, "channels").for_each(|channel| state.name(channel, "peer"));
         }
         Ok(answer)
     }

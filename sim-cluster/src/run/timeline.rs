@@ -271,7 +271,7 @@ impl Timeline {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use debal_protocol::ChannelId;
+    use debal_types::ChannelId;
     use serde_json::json;
 
     fn record(timeline: &mut Timeline, round: u8, outcome: &str) {

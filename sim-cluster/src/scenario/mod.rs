@@ -7,9 +7,9 @@ pub(crate) mod routers;
 use crate::group::{Goal, Preset};
 use crate::nodes::Senders;
 use crate::run::experiment::Arm;
-use crate::topology::{Channel, InboundFee, Policy};
 use clap::ValueEnum;
-use debal_protocol::ChannelId;
+use debal_topology::{Channel, InboundFee, Policy};
+use debal_types::ChannelId;
 use rand::Rng;
 use serde::{Deserialize, Serialize};
 

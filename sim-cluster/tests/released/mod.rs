@@ -34,6 +34,6 @@ fn commands_and_flags_are_kept() {
 #[test]
 fn the_simulator_keeps_its_report() {
     let directory = tempfile::tempdir().unwrap();
-    let line = ["simulate", "--seeds", "1", "--nodes", "3", "--json"];
+    let line = ["simulate", "--seeds", "1", "--json"];
     check_report("simulate", &sim_cluster(directory.path(), &line));
 }

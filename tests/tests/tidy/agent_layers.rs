@@ -1,10 +1,9 @@
-//! The structure of `agent/src`: its layers, and the seam that version 1 sits behind.
+//! The structure of `agent/src`: its layers, and what only one of them may do.
 
 use super::{assert_none, files, named_below};
 
-/// The top-level modules, lowest first. Each may import only those before it, and `compat`.
-const LAYERS: [&str; 22] = [
-    "keys",
+/// The top-level modules, lowest first. Each may import only those before it.
+const LAYERS: [&str; 21] = [
     "task",
     "clock",
     "shutdown",
@@ -19,7 +18,7 @@ const LAYERS: [&str; 22] = [
     "books",
     "fees",
     "web",
-    "discovery",
+    "migration",
     "doctor",
     "liquidity",
     "group",
@@ -28,7 +27,7 @@ const LAYERS: [&str; 22] = [
     "cli",
 ];
 
-/// A source file of the daemon: in `agent/src`, and outside `v1` and `compat`.
+/// A source file of the daemon.
 struct Source {
     /// The path below `agent/src`.
     path: String,
@@ -55,7 +54,7 @@ fn daemon_sources() -> Vec<Source> {
     for (name, text) in files("rs") {
         let Some(path) = name.strip_prefix("agent/src/") else { continue };
         let module = path.split(['/', '.']).next().unwrap();
-        if !["v1", "compat", "lib", "main"].contains(&module) {
+        if !["lib", "main"].contains(&module) {
             let code = without_comments(&text);
             sources.push(Source { path: path.to_owned(), module: module.to_owned(), code });
         }
@@ -75,7 +74,6 @@ fn named_outside(owner: &str, words: &[&str]) -> Vec<String> {
     offenders
 }
 
-/// This also keeps out version 1's released paths, such as `crate::driver`, which are in no layer.
 #[test]
 fn the_agents_modules_import_only_lower_layers() {
     let mut offenders = Vec::new();
@@ -83,39 +81,12 @@ fn the_agents_modules_import_only_lower_layers() {
         let layer = LAYERS.iter().position(|layer| *layer == source.module);
         let layer = layer.unwrap_or_else(|| panic!("{} is in no layer", source.module));
         for import in named_below(&source.code, "crate") {
-            let is_seam = import == "compat" || (import == "v1" && source.path == "cli/mod.rs");
-            if !is_seam && !LAYERS[..=layer].contains(&import) {
+            if !LAYERS[..=layer].contains(&import) {
                 offenders.push(format!("{} imports {import}", source.path));
             }
         }
     }
     assert_none("imports against the agent's layers", &offenders);
-}
-
-#[test]
-fn the_daemon_names_no_crate_of_version_1() {
-    let mut offenders = Vec::new();
-    for source in daemon_sources() {
-        for word in ["debal_protocol", "debal_backends", "debal_swap", "DriverHandle", "super::v1"]
-        {
-            if source.code.contains(word) {
-                offenders.push(format!("{}: {word}", source.path));
-            }
-        }
-    }
-    assert_none("version 1 outside v1 and compat", &offenders);
-}
-
-#[test]
-fn only_node_and_keys_name_the_clients_of_version_1() {
-    let mut sources = daemon_sources();
-    sources.retain(|source| !["node", "keys"].contains(&source.module.as_str()));
-    sources.retain(|source| {
-        source.code.contains("debal_htlc") || source.code.contains("debal_settle")
-    });
-
-    let offenders: Vec<String> = sources.into_iter().map(|source| source.path).collect();
-    assert_none("debal-htlc or debal-settle outside node and keys", &offenders);
 }
 
 #[test]

@@ -1,12 +1,7 @@
-//! Rules for the documentation: references resolve, and version 1 stays in its own pages.
+//! Rules for the documentation: its references resolve.
 
 use super::{assert_none, files, root, sources};
 use std::path::Path;
-
-/// Mentions of version 1 in all pages that describe the current product.
-const VERSION_1_MAX_MENTIONS: usize = 10;
-/// Pages that may mention version 1 freely.
-const VERSION_1_PAGES: [&str; 3] = ["docs/v1/", "protocol/v1/SPEC.md", "CHANGELOG.md"];
 
 /// The lines of a page that are outside code blocks.
 fn prose(page: &str) -> impl Iterator<Item = &str> {
@@ -53,11 +48,6 @@ fn named_pages(text: &str) -> impl Iterator<Item = &str> {
         })
 }
 
-fn version_1_mentions(page: &str) -> usize {
-    let words: Vec<&str> = page.split_whitespace().collect();
-    words.join(" ").to_lowercase().matches("version 1").count()
-}
-
 #[test]
 fn links_and_anchors_resolve() {
     let mut checked = 0;
@@ -99,18 +89,4 @@ fn pages_named_in_source_exist() {
     }
     assert!(checked > 20, "only {checked} mentions of pages were found");
     assert_none("these pages do not exist", &missing);
-}
-
-#[test]
-fn version_1_stays_in_its_own_pages() {
-    let mut total = 0;
-    let mut pages = Vec::new();
-    for (name, page) in files("md") {
-        let mentions = version_1_mentions(&page);
-        if mentions > 0 && !VERSION_1_PAGES.iter().any(|prefix| name.starts_with(prefix)) {
-            total += mentions;
-            pages.push(format!("{name}: {mentions}"));
-        }
-    }
-    assert!(total <= VERSION_1_MAX_MENTIONS, "move text to docs/v1:\n  {}", pages.join("\n  "));
 }

@@ -3,9 +3,8 @@
 use super::{assert_none, files};
 
 /// Files that start a tool with the user's own settings, and never one of our programs.
-const TOOL_RUNNERS: [&str; 5] = [
-    "agent/lightning/settle/tests/real.rs", // the user's script that mines blocks
-    "agent/web/tests/suite/chrome/mod.rs",  // the browser
+const TOOL_RUNNERS: [&str; 4] = [
+    "agent/web/tests/suite/chrome/mod.rs", // the browser
     "tests/support/isolation.rs",
     "tests/tests/outside.rs",       // rustc
     "tests/tests/tidy/features.rs", // cargo

@@ -3,7 +3,7 @@
 //! It must never print a macaroon, and never go on with a certificate that was not pinned.
 
 use crate::Shown;
-use crate::args::{Access, Memory};
+use crate::args::{Memory, NodeOptions};
 use crate::failure::Failure;
 use debal_access::selection::Selection;
 use debal_breaker::Breaker;
@@ -17,8 +17,8 @@ use serde_json::json;
 use std::fs::File;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-async fn client(access: &Access) -> Result<Lnd, Failure> {
-    let candidates = Selection::of(&access.node()).candidates;
+async fn client(access: &NodeOptions) -> Result<Lnd, Failure> {
+    let candidates = Selection::of(&access.node).candidates;
     let chosen = choose(&candidates).await;
     let chosen = chosen.map_err(|error| Failure::of(1, "node", error.to_string()))?;
 
@@ -34,16 +34,16 @@ async fn client(access: &Access) -> Result<Lnd, Failure> {
 const ASKED_AGAIN: Duration = Duration::from_secs(300);
 
 /// Connects for one pass; also what is to be said about the credentials.
-pub async fn connect(access: &Access) -> Result<(Box<dyn FeeNode>, String), Failure> {
+pub async fn connect(access: &NodeOptions) -> Result<(Box<dyn FeeNode>, String), Failure> {
     connect_for(access, Some(ASKED_AGAIN)).await
 }
 
 /// Connects; `asked_again` is for a single pass.
 pub async fn connect_for(
-    access: &Access,
+    access: &NodeOptions,
     asked_again: Option<Duration>,
 ) -> Result<(Box<dyn FeeNode>, String), Failure> {
-    if let Some(socket) = access.node().cln_socket() {
+    if let Some(socket) = access.node.cln_socket() {
         let node = ClnNode::connect(Cln::new(socket, debal_cln::Limits::default())).await;
         return Ok((Box::new(node.map_err(|error| failed(&error))?), String::new()));
     }
@@ -65,7 +65,7 @@ pub async fn connect_for(
 }
 
 /// The circuit breaker, if one is named; a note where others could listen.
-pub fn breaker(access: &Access, notes: &mut String) -> Result<Option<Breaker>, Failure> {
+pub fn breaker(access: &NodeOptions, notes: &mut String) -> Result<Option<Breaker>, Failure> {
     let Some(address) = &access.circuitbreaker else { return Ok(None) };
     let breaker = Breaker::new(address);
     let breaker = breaker.map_err(|error| Failure::of(2, "usage", error.to_string()))?;

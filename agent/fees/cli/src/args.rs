@@ -2,7 +2,6 @@
 //!
 //! Only words: what they do is in the neighbouring modules.
 
-pub use crate::compat::Access;
 use std::path::PathBuf;
 
 use clap::{ArgAction, Args as Group, Parser, Subcommand, ValueEnum};
@@ -89,13 +88,13 @@ pub enum Command {
         given: Given,
         /// The node to query if no state is given.
         #[command(flatten)]
-        access: Access,
+        access: NodeOptions,
     },
     /// Apply rules to a node and record each change.
     Apply {
         /// The node.
         #[command(flatten)]
-        access: Access,
+        access: NodeOptions,
         /// Show what would change, without changing anything.
         #[arg(long)]
         dry_run: bool,
@@ -108,7 +107,7 @@ pub enum Command {
     ChargeLnd {
         /// The node.
         #[command(flatten)]
-        access: Access,
+        access: NodeOptions,
         /// Show what would change, without changing anything.
         #[arg(long)]
         dry_run: bool,
@@ -120,7 +119,7 @@ pub enum Command {
     Snapshot {
         /// The node.
         #[command(flatten)]
-        access: Access,
+        access: NodeOptions,
         /// Output file [default: standard output].
         #[arg(short, long, value_name = "STATE.json")]
         output: Option<PathBuf>,
@@ -129,7 +128,7 @@ pub enum Command {
     Rollback {
         /// The node.
         #[command(flatten)]
-        access: Access,
+        access: NodeOptions,
         /// Select all changes of the last run that changed something.
         #[arg(long)]
         last_run: bool,
@@ -145,7 +144,7 @@ pub enum Command {
     Daemon {
         /// The node.
         #[command(flatten)]
-        access: Access,
+        access: NodeOptions,
         /// Keep running instead of exiting after one pass.
         #[arg(long)]
         watch: bool,
@@ -210,7 +209,7 @@ pub enum Command {
 }
 
 impl Command {
-    pub(crate) const fn access_mut(&mut self) -> Option<&mut Access> {
+    pub(crate) const fn access_mut(&mut self) -> Option<&mut NodeOptions> {
         match self {
             Self::TestChannel { access, .. }
             | Self::Apply { access, .. }
@@ -223,7 +222,6 @@ impl Command {
     }
 
     /// The history, if the command has one.
-    #[doc(hidden)]
     pub fn memory_mut(&mut self) -> Option<&mut Memory> {
         match self {
             Self::Replay { memory, .. } | Self::Status { memory } | Self::Report { memory, .. } => {
@@ -244,7 +242,8 @@ pub struct Memory {
 
 /// The node, and what only fee commands need to know about it.
 #[derive(Debug, Clone, Group)]
-pub(crate) struct NodeOptions {
+pub struct NodeOptions {
+    /// The node.
     #[command(flatten)]
     pub node: debal_access::Access,
     /// Try REST before gRPC.

@@ -6,7 +6,7 @@
 
 use crate::Shown;
 use crate::access::{breaker, connect, connect_for, history, now_s};
-use crate::args::{Access, Common, DialectName};
+use crate::args::{Common, DialectName, NodeOptions};
 use crate::evaluate::passed_over;
 use crate::failure::Failure;
 use crate::live::{RuleFile, block, rule_file};
@@ -76,7 +76,7 @@ impl Signals {
 
 /// Runs passes until a signal; one pass without an interval.
 pub fn run(
-    access: &Access,
+    access: &NodeOptions,
     common: &Common,
     how: Daemon<'_>,
     err: &mut dyn Write,

@@ -13,7 +13,7 @@ use debal_fees_learn::DAY_S;
 use debal_fees_learn::traffic::WINDOW_DAYS;
 use serde_json::Value;
 
-use crate::args::{Access, Common, DialectName, Given};
+use crate::args::{Common, DialectName, Given, NodeOptions};
 use crate::failure::Failure;
 use crate::{Shown, read};
 
@@ -261,7 +261,7 @@ pub fn explanation(explanation: &Explanation, indent: &str) -> String {
 pub fn test_channel(
     channel: &str,
     given: &Given,
-    access: &Access,
+    access: &NodeOptions,
     common: &Common,
 ) -> Result<Shown, Failure> {
     let chan_id = scid::read(channel).ok_or_else(|| {

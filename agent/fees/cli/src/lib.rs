@@ -5,7 +5,6 @@
 
 mod access;
 mod args;
-mod compat;
 mod daemon;
 mod evaluate;
 mod failure;
@@ -26,8 +25,7 @@ use debal_access::selection::{Inputs, Precedence, Selection, select};
 use debal_text::Parsed;
 use std::io::Write;
 
-pub use args::{Access, Args, Command, Common, DialectName, Form, Given, Memory};
-#[doc(hidden)]
+pub use args::{Args, Command, Common, DialectName, Form, Given, Memory, NodeOptions};
 pub use live::compile_rule_file;
 pub use live::{RuleFile, read_rule_file};
 
@@ -44,7 +42,6 @@ pub fn run(args: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
 }
 
 /// Runs a parsed command line on the selected node.
-#[doc(hidden)]
 pub fn run_on(
     parsed: Parsed<Args>,
     selection: &Selection,
@@ -53,7 +50,7 @@ pub fn run_on(
 ) -> u8 {
     let Parsed { mut args, matches } = parsed;
     if let Some(access) = args.command.access_mut() {
-        access.set_node(selection.access.clone());
+        access.node = selection.access.clone();
     }
 
     // `run_command` cannot tell the default from the same value as an option.

@@ -3,7 +3,7 @@
 //! They must never send what the manager has not written down.
 
 use crate::access::{breaker, connect, failed, history, now_s, question};
-use crate::args::{Access, Common, DialectName};
+use crate::args::{Common, DialectName, NodeOptions};
 use crate::evaluate::{options, passed_over};
 use crate::failure::Failure;
 use crate::show::Reader;
@@ -85,7 +85,7 @@ pub fn stopped(error: &ManagerError) -> Failure {
 
 /// `apply`.
 pub fn apply(
-    access: &Access,
+    access: &NodeOptions,
     common: &Common,
     dry_run: bool,
     dialect: Option<DialectName>,
@@ -94,7 +94,7 @@ pub fn apply(
 }
 
 fn apply_for(
-    access: &Access,
+    access: &NodeOptions,
     common: &Common,
     (dry_run, dialect): (bool, Option<DialectName>),
     reader: Reader,
@@ -151,7 +151,7 @@ pub struct Reading {
 
 /// The node as rules see it: what the given rules look at, or everything.
 pub fn state(
-    access: &Access,
+    access: &NodeOptions,
     common: &Common,
     dialect: Option<DialectName>,
 ) -> Result<Reading, Failure> {
@@ -186,7 +186,11 @@ pub fn state(
 }
 
 /// `snapshot`.
-pub fn snapshot(access: &Access, common: &Common, output: Option<&Path>) -> Result<Shown, Failure> {
+pub fn snapshot(
+    access: &NodeOptions,
+    common: &Common,
+    output: Option<&Path>,
+) -> Result<Shown, Failure> {
     let Reading { state, notes, .. } = state(access, common, None)?;
     let channels = state.channels.len();
     let text = format!("{}\n", json!(state));
@@ -199,7 +203,7 @@ pub fn snapshot(access: &Access, common: &Common, output: Option<&Path>) -> Resu
 
 /// `charge-lnd`: its flags, its language, its exit codes (0 ran, 1 did not).
 pub fn charge_lnd(
-    access: &Access,
+    access: &NodeOptions,
     common: &Common,
     (dry_run, check): (bool, bool),
 ) -> Result<Shown, Failure> {

@@ -5,7 +5,7 @@
 
 use crate::Shown;
 use crate::access::{Writer, connect, history, now_s, question};
-use crate::args::{Access, Common};
+use crate::args::{Common, NodeOptions};
 use crate::failure::Failure;
 use crate::live::{LEARNED_S, block, rule_file, stopped};
 use crate::show;
@@ -17,7 +17,7 @@ use serde_json::json;
 use std::collections::BTreeMap;
 
 /// The history: the file itself where something is to be changed.
-fn memory(access: &Access, execute: bool) -> Result<(Option<Writer>, FeeHistory), Failure> {
+fn memory(access: &NodeOptions, execute: bool) -> Result<(Option<Writer>, FeeHistory), Failure> {
     if execute {
         return history(&access.memory).map(|(writer, history)| (Some(writer), history));
     }
@@ -31,7 +31,7 @@ fn points(state: &NodeState) -> BTreeMap<u64, String> {
 }
 
 /// `rollback --last-run`: what a wrong rule file did, without waiting for evidence.
-pub fn last_run(access: &Access, as_json: bool, execute: bool) -> Result<Shown, Failure> {
+pub fn last_run(access: &NodeOptions, as_json: bool, execute: bool) -> Result<Shown, Failure> {
     let (_writer, history) = memory(access, execute)?;
     block(async {
         let (node, notes) = connect(access).await?;
@@ -92,7 +92,7 @@ fn judge(
 
 /// `rollback`. A threshold other than the default replaces the rule file's.
 pub fn rollback(
-    access: &Access,
+    access: &NodeOptions,
     common: &Common,
     execute: bool,
     threshold: f64,

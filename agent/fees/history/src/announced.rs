@@ -29,7 +29,6 @@ const CHANGES_SEARCHED: u32 = 10_000;
 
 impl FeeHistory {
     /// The records of announced limits, by key.
-    #[doc(hidden)]
     pub fn limit_records(&self) -> Result<BTreeMap<String, LimitRecord>, HistoryError> {
         let mut records = BTreeMap::new();
         self.wrap(visit(&self.connection, "announced_limits", "key", |row| {
@@ -42,7 +41,6 @@ impl FeeHistory {
     }
 
     /// Replaces a record, and begins or ends its lowered period.
-    #[doc(hidden)]
     pub fn store_limit_record(
         &self,
         key: &str,
@@ -75,7 +73,6 @@ impl FeeHistory {
     }
 
     /// The limit in a channel's last recorded policy, if it can be the ceiling of a lowered one.
-    #[doc(hidden)]
     pub fn last_ceiling_msat(
         &self,
         channel: u64,
@@ -90,7 +87,6 @@ impl FeeHistory {
     }
 
     /// Whether a recorded change has set a channel's limit to this amount.
-    #[doc(hidden)]
     pub fn has_set_limit(&self, channel: u64, msat: u64) -> Result<bool, HistoryError> {
         let changes = self.confirmed(channel, CHANGES_SEARCHED)?;
         let mut limits = changes.iter().map(|change| [change.old, change.new]);
@@ -99,7 +95,6 @@ impl FeeHistory {
     }
 
     /// Deletes the record of a closed channel.
-    #[doc(hidden)]
     pub fn delete_limit_record(&self, key: &str) -> Result<(), HistoryError> {
         let sql = "DELETE FROM announced_limits WHERE key = ?1";
         self.wrap(self.connection.execute(sql, [key])).map(drop)
@@ -107,7 +102,6 @@ impl FeeHistory {
 
     /// The periods since `from_s` in which a channel's limit was lowered, oldest first. One that
     /// has not ended lasts for ever.
-    #[doc(hidden)]
     pub fn lowered_periods(&self, channel: u64, from_s: i64) -> Result<Vec<Span>, HistoryError> {
         // A history that is only read may be of an earlier release.
         if !self.wrap(has_table(&self.connection, "lowered_periods"))? {

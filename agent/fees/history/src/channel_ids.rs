@@ -11,13 +11,11 @@ pub(crate) const TABLE: &str =
 
 impl FeeHistory {
     /// The ids that the node's channels have had.
-    #[doc(hidden)]
     pub fn channel_ids(&self) -> Result<IdMap, HistoryError> {
         self.wrap(read(&self.connection))
     }
 
     /// Changes the map in one transaction, and returns it.
-    #[doc(hidden)]
     pub fn update_channel_ids(
         &self,
         change: impl FnOnce(&mut IdMap),
@@ -38,7 +36,6 @@ impl FeeHistory {
     }
 
     /// The ids of one block under which forwards are stored.
-    #[doc(hidden)]
     pub fn forwarding_ids_in(&self, block: u64) -> Result<Vec<u64>, HistoryError> {
         let sql = "SELECT channel_in FROM forwards WHERE channel_in BETWEEN ?1 AND ?2 UNION \
                    SELECT channel_out FROM forwards WHERE channel_out BETWEEN ?1 AND ?2";

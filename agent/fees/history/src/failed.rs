@@ -15,7 +15,6 @@ use std::collections::BTreeMap;
 /// Failures of a channel that are kept each day.
 pub const FAILED_PER_DAY: i64 = 500;
 /// lnd's failure detail for a lack of local balance.
-#[doc(hidden)]
 pub const INSUFFICIENT_BALANCE: &str = "INSUFFICIENT_BALANCE";
 /// Failures read at once; of more, the newest.
 const READ_MAX: i64 = 1_000_000;
@@ -89,7 +88,6 @@ impl FeeHistory {
 
     /// Counts the new ones among the failures for lack of balance of a node that keeps them itself.
     /// Only recent balances show their cause, so counting begins with the first call.
-    #[doc(hidden)]
     pub fn count_kept_failures(
         &self,
         failures: &[debal_fees::state::FailedForward],
@@ -111,7 +109,6 @@ impl FeeHistory {
 
     /// By channel: the forwards that failed for lack of balance on some days. Beyond
     /// [`FAILED_PER_DAY`], their share is taken to be that of the kept ones.
-    #[doc(hidden)]
     pub fn balance_failures(
         &self,
         days: std::ops::Range<i64>,

@@ -37,7 +37,6 @@ impl FeeHistory {
     ///
     /// # Errors
     /// [`HistoryError`] names file and reason.
-    #[doc(hidden)]
     pub fn learning_starts(&self) -> Result<BTreeMap<u64, Start>, HistoryError> {
         let sql = "SELECT channel, fee_ppm, local_share_ppm, is_estimated, configured_ppm, at_s, \
                    market_ppm, market_at_s, resumed_ppm, was_automated \
@@ -68,7 +67,6 @@ impl FeeHistory {
     ///
     /// # Errors
     /// [`HistoryError`] names file and reason.
-    #[doc(hidden)]
     pub fn keep_learning_starts(
         &mut self,
         starts: &BTreeMap<u64, Start>,
@@ -121,7 +119,6 @@ impl FeeHistory {
     ///
     /// # Errors
     /// [`HistoryError`] names file and reason.
-    #[doc(hidden)]
     pub fn operator_rate(&self, channel: u64) -> Result<Option<OperatorRate>, HistoryError> {
         let sql = "SELECT new_fee_ppm, ended_s, origin = 'foreign' FROM changes WHERE channel = ?1 \
                    AND state = 'confirmed' AND origin IN ('rules', 'foreign') \

@@ -9,7 +9,6 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 mod announced;
-#[doc(hidden)]
 pub mod books;
 mod borrowed;
 mod changes;
@@ -28,7 +27,6 @@ mod seen;
 pub use changes::{DecidedLast, Intent, Part};
 pub use error::HistoryError;
 pub use failed::FAILED_PER_DAY;
-#[doc(hidden)]
 pub use failed::INSUFFICIENT_BALANCE;
 pub use kept::{Bounds, OpeningRow, Owner};
 pub use limits::{LimitChange, PeerLimit};
@@ -96,7 +94,6 @@ impl FeeHistory {
 
     /// How SQLite would answer the questions of every pass, one line a step: for tests, which must
     /// not find a scan of a table that grows.
-    #[doc(hidden)]
     pub fn plan(&self, sql: &str) -> Result<Vec<String>, HistoryError> {
         let read = || {
             let mut statement = self.connection.prepare(&format!("EXPLAIN QUERY PLAN {sql}"))?;

@@ -55,7 +55,6 @@ impl FeeHistory {
     ///
     /// # Errors
     /// [`HistoryError`] names file and reason.
-    #[doc(hidden)]
     pub fn sections_of_changes(
         &self,
         since_s: i64,

@@ -45,7 +45,6 @@ impl FeeHistory {
     ///
     /// # Errors
     /// [`HistoryError`] names file and reason.
-    #[doc(hidden)]
     pub fn installed_s(&self) -> Result<Option<i64>, HistoryError> {
         let sql = "SELECT min(at_s) FROM first_seen";
         self.wrap(self.connection.query_row(sql, [], |row| row.get(0)))

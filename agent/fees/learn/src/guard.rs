@@ -6,7 +6,6 @@
 
 mod node;
 
-#[doc(hidden)]
 pub use node::{ChannelPast, NodePast};
 
 use crate::span::{Forward, Sample, Span, usable_s, within};
@@ -126,7 +125,6 @@ pub fn judge(watch: &Watch, known: &Known<'_>, changed_s: i64, now_s: i64) -> Ve
 }
 
 /// A change of one channel of a [`NodePast`].
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy)]
 pub struct Change<'a> {
     /// The channel.
@@ -140,7 +138,6 @@ pub struct Change<'a> {
 }
 
 /// The revenue after one or more changes, and the estimate of it without them.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Effect {
     /// The fees after the change.

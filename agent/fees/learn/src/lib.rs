@@ -23,12 +23,10 @@ pub mod demand;
 pub mod guard;
 pub mod learner;
 pub mod market;
-#[doc(hidden)]
 pub mod pricing;
 pub mod replay;
 pub mod span;
 pub mod supply;
-#[doc(hidden)]
 pub mod traffic;
 
 /// Seconds of a day.

@@ -86,7 +86,6 @@ impl Manager<'_> {
     ///
     /// # Errors
     /// [`ManagerError::History`].
-    #[doc(hidden)]
     pub fn estimate_demand(
         &mut self,
         state: &NodeState,
@@ -111,7 +110,6 @@ impl Manager<'_> {
     ///
     /// # Errors
     /// [`ManagerError::History`].
-    #[doc(hidden)]
     pub fn note_automatic_rebalances(
         &self,
         reading: &mut Reading,

@@ -6,7 +6,6 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
-#[doc(hidden)]
 mod announcer;
 mod apply;
 mod approval;
@@ -36,31 +35,24 @@ mod snapshot;
 mod trials;
 mod undo;
 
-#[doc(hidden)]
 pub use announcer::{Announcer, ChannelLimit, Following, Treatment};
 pub use apply::{Applied, ChannelRun, Outcome};
 pub use approval::Proposal;
 pub use cln::ClnNode;
-#[doc(hidden)]
 pub use cln::fundings::fundings_in;
-#[doc(hidden)]
 pub use demand::learn_from_history;
 pub use error::{ManagerError, NodeError};
 pub use failures::{FIRST_PAUSE, Heard, Listener, listen};
 pub use limits::LimitRun;
 pub use lnd::LndNode;
 pub use metrics::FeeMetrics;
-#[doc(hidden)]
 pub use node::Settlements;
 pub use node::{Failures, FeeNode, Page, Place, Target};
 pub use pace::Pace;
-#[doc(hidden)]
 pub use pass::{AutoRollback, Pass, Plan, Reading, Run};
 pub use policy::{changed, recorded, wanted};
 pub use recent::RecentForwards;
-#[doc(hidden)]
 pub use sections::{SectionEffect, SectionReport, section_reports};
-#[doc(hidden)]
 pub use undo::hides_old_limit;
 pub use undo::{Candidate, Undone};
 

@@ -94,7 +94,6 @@ fn graph_id(channel: &Channel) -> u64 {
 
 impl Manager<'_> {
     /// The ids of the node's channels, as of the last [`Self::snapshot`].
-    #[doc(hidden)]
     #[must_use]
     pub const fn channel_ids(&self) -> &IdMap {
         &self.lineage.map

@@ -44,7 +44,6 @@ pub struct Page {
 pub type Failures = BoxStream<'static, Result<FailedForward, NodeError>>;
 
 /// The channel of each incoming HTLC that settles. The stream ends with its first error.
-#[doc(hidden)]
 pub type Settlements = BoxStream<'static, Result<u64, NodeError>>;
 
 /// A node whose fees are managed.
@@ -97,26 +96,22 @@ pub trait FeeNode: Send + Sync {
 
     /// By channel of the last [`state`](FeeNode::state): the id that a splice keeps. A node that
     /// cannot splice has none.
-    #[doc(hidden)]
     fn permanent_ids(&self) -> BTreeMap<u64, String> {
         BTreeMap::new()
     }
 
     /// The channels of the last [`state`](FeeNode::state) that have a pending splice.
-    #[doc(hidden)]
     fn splicing(&self) -> BTreeSet<u64> {
         BTreeSet::new()
     }
 
     /// Opens the stream of settlements, each of which is already in its channel's balance. It stays
     /// silent on a node that reports none.
-    #[doc(hidden)]
     async fn settlements(&self) -> Result<Settlements, NodeError> {
         Ok(Box::pin(futures::stream::pending()))
     }
 
     /// The fundings in the node's records; `None` if they cannot be read now.
-    #[doc(hidden)]
     async fn fundings(&self) -> Result<Option<Fundings>, NodeError> {
         Ok(None)
     }
@@ -136,7 +131,6 @@ pub trait FeeNode: Send + Sync {
     ///
     /// # Errors
     /// [`NodeError::Unknown`] if it may or may not be in force.
-    #[doc(hidden)]
     async fn replace_max_htlc(
         &self,
         _target: Target<'_>,
@@ -147,14 +141,12 @@ pub trait FeeNode: Send + Sync {
     }
 
     /// How many times faster than real time its network runs. Only a test network's does.
-    #[doc(hidden)]
     async fn clock_scale(&self) -> Result<u32, NodeError> {
         Ok(1)
     }
 
     /// Gives a node that keeps its failures the operator's limit of each channel whose announced
     /// one may be lower. An HTLC between the two has failed for lack of balance.
-    #[doc(hidden)]
     async fn set_ceilings(&self, _ceilings_msat: BTreeMap<u64, u64>) {}
 
     /// Switches a channel on or off. On means: on, or left to the node where it refuses that.
@@ -175,7 +167,6 @@ pub trait FeeNode: Send + Sync {
     }
 
     /// Whether its failed forwards show that it is set to forward nothing.
-    #[doc(hidden)]
     fn rejects_forwards(&self) -> bool {
         false
     }

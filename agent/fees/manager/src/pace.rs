@@ -24,7 +24,6 @@ pub struct Pace {
 
 impl Pace {
     /// The start of the rules' digest of a fee that is set by hand.
-    #[doc(hidden)]
     pub const BY_HAND: &str = "manual-";
     /// As a person who types `apply` wants it: now. Only what was taken back stays so.
     pub const MANUAL: Self = Self { cool_down_s: 0, per_day: u32::MAX, hold_off_s: 14 * DAY_S };

@@ -135,7 +135,6 @@ impl Manager<'_> {
     ///
     /// # Errors
     /// As for [`Self::apply`].
-    #[doc(hidden)]
     pub async fn run(
         &mut self,
         rules: &Rules,
@@ -158,7 +157,6 @@ impl Manager<'_> {
     ///
     /// # Errors
     /// [`ManagerError`] if the node, the circuit breaker or the history fails.
-    #[doc(hidden)]
     pub async fn read(
         &mut self,
         rules: &Rules,
@@ -178,7 +176,6 @@ impl Manager<'_> {
     ///
     /// # Errors
     /// As for [`Self::read`].
-    #[doc(hidden)]
     pub async fn read_for_preview(
         &mut self,
         rules: &Rules,
@@ -253,7 +250,6 @@ impl Manager<'_> {
 
     /// Decides every change of a pass, without IO or a clock. `state` is that of `reading`; the
     /// agent has moved its forwards to the valuation, because a large node has too many to copy.
-    #[doc(hidden)]
     #[must_use]
     pub fn decide(
         &self,
@@ -279,7 +275,6 @@ impl Manager<'_> {
     ///
     /// # Errors
     /// [`ManagerError::History`]; failures of the node are in the result.
-    #[doc(hidden)]
     pub async fn execute(
         &mut self,
         rules: &Rules,

@@ -28,7 +28,6 @@ impl RecentForwards {
     };
 
     /// The model, with its sums of the older forwards.
-    #[doc(hidden)]
     pub const fn demand_model(&mut self) -> &mut DemandModel {
         &mut self.demand_model
     }

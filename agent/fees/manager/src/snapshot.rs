@@ -207,7 +207,6 @@ impl Manager<'_> {
     ///
     /// # Errors
     /// [`ManagerError::History`].
-    #[doc(hidden)]
     pub fn remember(&mut self, state: &NodeState, now_s: i64) -> Result<(), ManagerError> {
         self.note_outage(state, now_s)?;
         let of = |channel: &Channel| SampleRow {

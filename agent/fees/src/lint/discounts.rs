@@ -166,7 +166,6 @@ fn limit_of(collected: &Collected<'_>, channel: &Channel, decision: &Decision) -
 
 impl Rules {
     /// The stated discounts that no channel could ever get.
-    #[doc(hidden)]
     #[must_use]
     pub fn impossible_discounts(&self) -> Vec<Fault> {
         let mut outcomes = Outcomes::default();
@@ -175,7 +174,6 @@ impl Rules {
     }
 
     /// The same, and those that none of their present channels gets.
-    #[doc(hidden)]
     #[must_use]
     pub fn unused_discounts(&self, state: &NodeState, decisions: &[Decision]) -> Vec<Fault> {
         let facts = Facts::new(state);

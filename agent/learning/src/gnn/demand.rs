@@ -4,8 +4,9 @@
 //! the members' counts. It reads no fee or `max_htlc`: those can follow the balance, so a cycle
 //! would change the forecast that chose it.
 
+use super::features::Position;
 use super::math::{exp, ln};
-use super::{ARC_FEATURES, Features, Graph, Network, Position};
+use super::{ARC_FEATURES, Features, Graph, Network};
 use crate::model::{Kind, ModelFile, Refused};
 use crate::{NotFinite, check_finite};
 
@@ -75,7 +76,6 @@ pub fn features(graph: &Graph, counts: &[Option<u32>]) -> Features {
     Features {
         arcs: (0..graph.arcs()).zip(from_counts(counts)).map(arc_row).collect(),
         nodes: (0..graph.nodes()).map(node_row).collect(),
-        reported: Vec::new(),
     }
 }
 
@@ -124,8 +124,8 @@ impl DemandGnn {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::gnn::Channel;
     use crate::gnn::balances::{self, BalanceModel};
-    use crate::gnn::{Channel, Scorer};
 
     #[test]
     fn extreme_counts_and_capacities_have_a_forecast() {
@@ -146,6 +146,5 @@ mod tests {
     fn no_other_graph_model_stands_in_for_it() {
         assert!(DemandGnn::new(&ModelFile::read(balances::MODEL).unwrap()).is_err());
         assert!(BalanceModel::new(&ModelFile::read(MODEL).unwrap()).is_err());
-        assert!(matches!(Scorer::from_bytes(MODEL), Scorer::Prior { .. }));
     }
 }

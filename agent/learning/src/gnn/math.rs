@@ -43,11 +43,6 @@ pub fn exp(x: f64) -> f64 {
     sum * f64::from_bits(exponent << 52)
 }
 
-/// 1 / (1 + e^-x).
-pub fn logistic(x: f64) -> f64 {
-    1.0 / (1.0 + exp(-x))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -60,7 +55,7 @@ mod tests {
             let y = x.exp();
             assert!((ln(y) - x).abs() < 1e-11, "{y}");
         }
-        assert_eq!((ln(1.0), exp(0.0), logistic(0.0)), (0.0, 1.0, 0.5));
+        assert_eq!((ln(1.0), exp(0.0)), (0.0, 1.0));
     }
 
     #[test]

@@ -4,7 +4,6 @@
 //! Only basic arithmetic and square roots are used, in a fixed order, so a model gives the same
 //! result on every machine. Tensors of other shapes than [`shapes`] are refused.
 
-use super::curve::{Curve, RAMPS};
 use super::features::{ARC_FEATURES, Features, NODE_FEATURES};
 use super::graph::Graph;
 use super::rows::{Affine, GROUP, Work, add, each, multiply, relu};
@@ -13,8 +12,8 @@ use crate::net::Misfit;
 
 /// Numbers an arc or a node carries between layers.
 pub const WIDTH: usize = 32;
-/// Numbers about an arc that come out: where its curve starts, and its steps.
-pub const OUTPUTS: usize = 1 + RAMPS;
+/// The number of outputs for each arc.
+pub const OUTPUTS: usize = 16;
 /// Most layers a model may have.
 pub const LAYERS_MAX: usize = 4;
 
@@ -128,16 +127,7 @@ impl Network {
         })
     }
 
-    /// One curve per arc.
-    pub fn curves(&self, graph: &Graph, features: &Features) -> Vec<Curve> {
-        let curve = |raw: [f32; OUTPUTS]| {
-            let [start, steps @ ..] = raw;
-            Curve::Falls { start, steps: steps.map(positive) }
-        };
-        self.raw(graph, features).into_iter().map(curve).collect()
-    }
-
-    /// What comes out per arc before steps are made positive: what training compares.
+    /// The outputs of each arc.
     pub fn raw(&self, graph: &Graph, features: &Features) -> Vec<[f32; OUTPUTS]> {
         self.raw_on(graph, features, 1)
     }
@@ -266,9 +256,4 @@ fn means(graph: &Graph, arcs: &[Row], node: usize, out: &mut Row, back: &mut Row
     }
     let share = 1.0 / leaving.len().max(1) as f32;
     out.iter_mut().chain(back).for_each(|value| *value *= share);
-}
-
-/// (x + sqrt(x^2 + 4)) / 2: the shape of softplus with nothing but a square root.
-fn positive(x: f32) -> f32 {
-    0.5 * (x + (x * x + 4.0).sqrt())
 }

@@ -1,9 +1,8 @@
-//! Curves, graphs and networks of few numbers.
+//! Graphs and layers, with small networks.
 
 use super::*;
 use crate::model::Tensor;
 use crate::net::Misfit;
-use proptest::prelude::*;
 
 fn triangle() -> Graph {
     let channel = |ends, capacity_msat| Channel { ends, capacity_msat, fees: [None; 2] };
@@ -24,14 +23,7 @@ fn network(layers: usize, value: impl Fn(usize) -> f32) -> Network {
 }
 
 fn seen(graph: &Graph) -> Features {
-    let mut pasts = Pasts::new(3, 2.0);
-    for (arc, seen) in [(0, HopResult::Moved), (3, HopResult::Refused), (4, HopResult::Carried)] {
-        pasts.see(
-            &Bit { arc, amount_msat: 200_000, seen, at: 5 },
-            graph.capacity_msat(arc as usize),
-        );
-    }
-    Features::at(graph, &Position::of(graph), &pasts, 9)
+    demand::features(graph, &[Some(7), None, None, Some(0), Some(2), None])
 }
 
 #[test]
@@ -82,76 +74,5 @@ fn the_numbers_of_nodes_do_not_matter() {
     let (one, two) = (network.raw(&graph, &seen(&graph)), network.raw(&renamed, &seen(&renamed)));
     for (one, two) in one.iter().flatten().zip(two.iter().flatten()) {
         assert!((one - two).abs() < 1e-5, "{one} {two}");
-    }
-}
-
-#[test]
-fn knowing_nothing_is_the_uniform_prior() {
-    assert_eq!(Curve::UNIFORM.probability(999, 250), 0.75);
-    assert_eq!(Curve::UNIFORM.probability(999, 1_000), 0.0);
-    assert_eq!(Curve::UNIFORM.parts(999, 500), 1 << 31);
-    assert_eq!(Curve::UNIFORM.parts(999, 0), u32::MAX);
-}
-
-#[test]
-fn a_wrong_model_falls_back_to_the_prior_and_says_why() {
-    let scorer = Scorer::from_bytes(crate::model::FORECAST);
-    assert_eq!(scorer.says(), "uniform prior: wrong model kind: found forecast, expected arcs");
-    let graph = triangle();
-    assert_eq!(scorer.curves(&graph, &seen(&graph)), vec![Curve::UNIFORM; 6]);
-    assert!(matches!(Scorer::from_bytes(b""), Scorer::Prior { .. }));
-}
-
-#[test]
-fn without_a_model_what_an_end_published_answers_by_itself() {
-    let graph = triangle();
-    let mut pasts = Pasts::new(3, 2.0);
-    pasts.hear(&Report::bucket(3, 8, 4, 5));
-    let features = Features::at(&graph, &Position::of(&graph), &pasts, 5);
-    let curves = Scorer::from_bytes(b"").curves(&graph, &features);
-    let chance = |arc: usize, msat| curves[arc].probability(graph.capacity_msat(arc), msat);
-    assert_eq!((chance(3, 1_000_000), chance(3, 1_125_000)), (1.0, 0.0));
-    assert_eq!((chance(2, 875_000), chance(2, 1_000_000)), (1.0, 0.0));
-    assert_eq!(curves[0], Curve::UNIFORM);
-}
-
-#[test]
-fn scaled_features_are_those_of_a_network_with_as_many_times_the_money() {
-    let times = |times: u64| {
-        let channel = |channel: &Channel| Channel {
-            capacity_msat: channel.capacity_msat * times,
-            ..*channel
-        };
-        let graph = triangle();
-        Graph::new(3, graph.channels().iter().map(channel).collect()).unwrap()
-    };
-    let of = |graph: &Graph| Features::at(graph, &Position::of(graph), &Pasts::new(3, 2.0), 9);
-    let (rich, scaled) = (of(&times(100)), of(&times(1)).scaled(100.0));
-    let both = |features: &Features| {
-        [features.arcs.as_flattened(), features.nodes.as_flattened()].concat()
-    };
-    for (one, two) in both(&rich).iter().zip(both(&scaled)) {
-        assert!((one - two).abs() < 1e-2, "{one} {two}");
-    }
-}
-
-#[test]
-fn the_model_in_the_repository_is_whole() {
-    assert!(matches!(Scorer::shipped(), Scorer::Model { .. }), "{}", Scorer::shipped().says());
-}
-
-proptest! {
-    #[test]
-    fn more_is_never_likelier(
-        seed in 0_usize..1_000, scale in 0.001_f32..1.0, a in 0_u64..=500_000, b in 0_u64..=500_000
-    ) {
-        let value = |index: usize| ((index * 7_919 + seed) % 101) as f32 * scale - 50.0 * scale;
-        let graph = triangle();
-        let (less, more) = (a.min(b), a.max(b));
-        for curve in network(1, value).curves(&graph, &seen(&graph)) {
-            let chance = |amount| curve.probability(500_000, amount);
-            prop_assert!(chance(less) >= chance(more));
-            prop_assert!((0.0..=1.0).contains(&chance(more)));
-        }
     }
 }

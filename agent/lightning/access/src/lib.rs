@@ -6,17 +6,10 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-#[doc(hidden)]
 pub mod candidate;
-mod compat;
-#[doc(hidden)]
 pub mod lnd_conf;
-#[doc(hidden)]
 pub mod options;
-#[doc(hidden)]
 pub mod selection;
-
-pub use compat::names_node;
 
 use clap::{Args, Command};
 use debal_lnd::{Certificate, LndConfig, Macaroon, redacted};
@@ -256,19 +249,6 @@ mod tests {
             Path::new("d/signet/lightning-rpc")
         );
         assert_eq!(parse("--lnddir d").cln_socket(), None);
-    }
-
-    #[test]
-    fn variables_do_not_mix_with_a_node_that_is_named() {
-        let inherited = parse("--lnddir d --grpc other:1 --rest other:2 --tlscert c --macaroon m");
-        let after = |word: &str| {
-            let mut access = inherited.clone();
-            access.ignore_environment_if_named(&[word.to_owned()]);
-            access
-        };
-        assert_eq!(after("--lnd-dir=d"), parse("--lnddir d"));
-        assert_eq!(after("--macaroon=m"), parse("--macaroon m"));
-        assert_eq!(after("--network=regtest"), inherited);
     }
 
     #[test]

@@ -42,7 +42,6 @@ pub fn of_agent(words: &[String]) -> Option<Access> {
 
 impl Access {
     /// The `LND_*` variables.
-    #[doc(hidden)]
     #[must_use]
     pub fn from_variables() -> Self {
         // The command's own parser reports an invalid variable.
@@ -52,7 +51,6 @@ impl Access {
     }
 
     /// Whether anything but the network is set.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_values(&self) -> bool {
         *self != Self { network: self.network.clone(), ..Self::default() }

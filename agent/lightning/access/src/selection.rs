@@ -42,7 +42,7 @@ impl fmt::Display for Source {
     }
 }
 
-/// The released differences between commands, on which scripts depend.
+/// The differences between commands, on which scripts depend.
 #[derive(Clone, Copy, Debug)]
 pub struct Precedence {
     order: &'static [Source],

@@ -72,7 +72,6 @@ pub struct Channel {
 }
 
 /// The channels, with what identifies them across splices.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct ListedChannels {
     pub channels: Vec<Channel>,
@@ -286,7 +285,6 @@ impl Cln {
     ///
     /// # Errors
     /// Those of any read.
-    #[doc(hidden)]
     pub async fn list_channels_with_permanent_ids(&self) -> Result<ListedChannels> {
         let listed: Listed = self.call(LIST_PEER_CHANNELS, json!({})).await?;
         let mut channels = Vec::new();

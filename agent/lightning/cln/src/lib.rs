@@ -32,7 +32,6 @@
 
 mod channel;
 mod client;
-pub mod coins;
 mod error;
 mod forward;
 mod graph;
@@ -41,12 +40,10 @@ mod method;
 mod number;
 pub mod payments;
 pub mod peers;
-#[doc(hidden)]
 pub mod records;
 mod socket;
 mod version;
 
-#[doc(hidden)]
 pub use channel::ListedChannels;
 pub use channel::{Applied, Channel, PendingHtlc, Policy, PolicyUpdate};
 pub use client::{Cln, Identity, Opening};

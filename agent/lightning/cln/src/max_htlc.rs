@@ -13,7 +13,6 @@ impl Cln {
     ///
     /// # Errors
     /// Those of [`Cln::set_channel`].
-    #[doc(hidden)]
     pub async fn set_max_htlc(&self, channel_id: u64, msat: u64) -> Result<()> {
         let params = json!({ "id": channel_text(channel_id), "htlcmax": msat });
         self.call::<IgnoredAny>(SET_CHANNEL, params).await.map(drop)

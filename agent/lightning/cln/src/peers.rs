@@ -10,13 +10,11 @@ use crate::number::text;
 use crate::socket::Limits;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
 const LIST_PEERS: &str = "listpeers";
 const SEND: &str = "sendcustommsg";
-const GREETINGS: &str = "debal1-greetings";
 const FRAMES: &str = "debal1-frames";
 const CONNECT: &str = "connect";
 
@@ -25,10 +23,9 @@ const MAX_HOST: usize = 255;
 /// The methods from this index on are for connecting to a peer.
 const FIRST_CONNECTING: usize = 4;
 
-static METHODS: [Method; 7] = [
+static METHODS: [Method; 6] = [
     read(LIST_PEERS, 64 * MIB, 4),
     Method { kind: Kind::Repeatable, ..read(SEND, MIB, 1) },
-    read(GREETINGS, 4 * MIB, 1),
     read(FRAMES, 16 * MIB, 4),
     read(GET_INFO, MIB, 1),
     read(LIST_NODES, MIB, 1),
@@ -63,11 +60,6 @@ struct Peer {
     connected: bool,
     #[serde(default)]
     netaddr: Vec<String>,
-}
-
-#[derive(Deserialize)]
-struct Greetings {
-    greetings: BTreeMap<String, String>,
 }
 
 #[derive(Deserialize)]
@@ -153,17 +145,8 @@ impl Peers {
     /// Waits for frames of the agents' transport, and returns them in order with their senders.
     ///
     /// # Errors
-    /// As [`Peers::greetings`]; also when nothing has come for a long time: ask again.
+    /// The plugin is not running, or the node does not respond. Also when nothing has come for a long time: ask again.
     pub async fn frames(&self) -> Result<Vec<(String, String)>> {
         Ok(self.cln.call::<Frames>(FRAMES, json!({})).await?.frames)
-    }
-
-    /// Each peer's newest greeting since this was last asked.
-    ///
-    /// # Errors
-    /// [`crate::Error::Unimplemented`] without a holding program that keeps them; those of any
-    /// read.
-    pub async fn greetings(&self) -> Result<BTreeMap<String, String>> {
-        Ok(self.cln.call::<Greetings>(GREETINGS, json!({})).await?.greetings)
     }
 }

@@ -16,7 +16,6 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 mod frames;
-mod greetings;
 mod htlc;
 mod legs;
 mod program;

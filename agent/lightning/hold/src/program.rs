@@ -5,7 +5,6 @@
 
 use crate::GIVES_BACK_BEFORE;
 use crate::frames::Frames;
-use crate::greetings::Greetings;
 use crate::htlc::{Htlc, Terms, is_hash};
 use crate::legs::{Decision, Leg, Legs};
 use crate::store::Store;
@@ -57,7 +56,6 @@ pub struct Program {
     changes: VecDeque<String>,
     newest: u64,
     waiting: VecDeque<(Value, u64)>,
-    greetings: Greetings,
     frames: Frames,
 }
 
@@ -114,7 +112,6 @@ impl Program {
             changes: VecDeque::new(),
             newest: 0,
             waiting: VecDeque::new(),
-            greetings: Greetings::default(),
             frames: Frames::default(),
         }
     }
@@ -130,10 +127,7 @@ impl Program {
             return Ok(match method {
                 "block_added" => self.block(params),
                 "sendpay_success" => self.paid(params),
-                "custommsg" => {
-                    self.greetings.hear(params);
-                    replies(self.frames.receive(params))
-                }
+                "custommsg" => replies(self.frames.receive(params)),
                 _ => Vec::new(),
             });
         };
@@ -152,7 +146,6 @@ impl Program {
             Some("claim") => self.claim(params, &mut out),
             Some("giveback") => self.give_back(params, &mut out),
             Some("leg") => self.leg(params),
-            Some("greetings") => Ok(self.greetings.take()),
             Some("frames") => return Ok(replies(self.frames.request(id.clone()))),
             Some("changes") => {
                 let after = params.get("after").and_then(Value::as_u64).unwrap_or(0);
@@ -184,7 +177,6 @@ impl Program {
                 method("leg", "payment_hash [taken]", "Returns the state of a leg"),
                 method("changes", "[after]", "Waits until a leg changes"),
                 method("frames", "", "Waits for messages between the agents of a group"),
-                method("greetings", "", "Returns the messages that peers' agents have sent"),
             ],
         })
     }

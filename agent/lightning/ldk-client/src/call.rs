@@ -29,7 +29,7 @@ pub enum CallError {
     #[error("debal-ldk at {0} received the request but did not respond")]
     Lost(SocketAddr),
     /// The process said no.
-    #[error("{}", debal_htlc::Error::from(.0.clone()))]
+    #[error("{}", debal_node::Error::from(.0.clone()))]
     Refused(Refusal),
 }
 

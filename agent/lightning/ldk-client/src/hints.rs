@@ -2,8 +2,8 @@
 
 use crate::CallError;
 use crate::node::{LIMIT, LdkNode};
-use debal_htlc::LightningKey;
-use debal_protocol::ChannelId;
+use debal_node::LightningKey;
+use debal_types::ChannelId;
 use serde::{Deserialize, Serialize};
 
 /// What one direction of a channel carries.

@@ -1,4 +1,4 @@
-//! Talks to `debal-ldk` processes: a Lightning node as [`HtlcNode`], what a cluster needs beside
+//! Talks to `debal-ldk` processes: a Lightning node as [`MemberNode`], what a cluster needs beside
 //! that, and the regtest chain under both.
 //!
 //! LDK itself is never linked here, so an agent can use this crate. Every address is one of this
@@ -10,20 +10,19 @@ mod audit;
 mod call;
 mod chain;
 mod hints;
+mod htlc;
 mod launch;
 mod network;
 mod node;
 mod peers;
 mod routing;
-mod wallet;
 pub mod wire;
 
 pub use audit::NetworkAudit;
 pub use call::{CallError, Caller};
 pub use chain::{Chain, TreasuryOutput};
-pub use debal_htlc::HtlcNode;
 pub use hints::{Hint, Hints};
+pub use htlc::{Hold, Incoming, LegState, Outgoing};
 pub use launch::{NodePlace, Process, Program, TOKEN_NAME};
 pub use network::{Fee, LdkNetwork, Member, NetworkError, NewChannel};
 pub use node::LdkNode;
-pub use wallet::WalletRequest;

@@ -5,8 +5,8 @@
 
 use crate::wire::{FUNDING_FEE_SAT, TreasuryOutput};
 use crate::{CallError, Chain, LdkNode, NodePlace, Process, Program};
-use debal_htlc::LightningKey;
-use debal_protocol::ChannelId;
+use debal_node::LightningKey;
+use debal_types::ChannelId;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;

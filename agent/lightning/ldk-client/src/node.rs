@@ -1,27 +1,23 @@
 //! A `debal-ldk node` process behind the port to Lightning nodes, and what a cluster asks of it
 //! beyond that.
 
-use crate::call::read_line;
+use crate::LegState;
 use crate::wire::{
     ChannelFields, ChannelList, Hop, Invoice, LedgerFields, LegFields, Network, NodeInfo,
-    NodeRequest, Opening, Paid, Ready, StateFields,
+    NodeRequest, Opening, Paid, StateFields,
 };
 use crate::{CallError, Caller};
 use async_trait::async_trait;
-use debal_htlc::{
-    Channels, Error, Hold, HtlcNode, LegState, LightningChannel, LightningKey, LightningNode,
-    PayPeer, Result,
+use debal_crypto::{LockHash, Secret};
+use debal_node::{
+    Channels, Error, LightningChannel, LightningKey, LightningNode, MemberNode, Result,
 };
-use debal_protocol::htlc::PaymentSecret;
-use debal_protocol::{ChannelId, LockHash, Secret};
-use futures::StreamExt;
-use futures::stream::{self, BoxStream};
+use debal_types::ChannelId;
 use serde::de::DeserializeOwned;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::AsyncWriteExt as _;
 
 /// Time of every question but payments.
 pub(crate) const LIMIT: Duration = Duration::from_secs(60);
@@ -197,13 +193,30 @@ fn repeatable(error: CallError) -> Error {
     }
 }
 
+impl LdkNode {
+    /// Acts on a held HTLC.
+    pub async fn claim(&self, secret: &Secret) -> Result<()> {
+        self.ask(NodeRequest::Claim { secret: secret.clone() }).await.map_err(repeatable)
+    }
+
+    /// Acts on a held HTLC.
+    pub async fn give_back(&self, hash: LockHash) -> Result<()> {
+        self.ask(NodeRequest::GiveBack { hash }).await.map_err(repeatable)
+    }
+
+    /// Acts on a held HTLC.
+    pub async fn state(&self, hash: LockHash) -> Result<LegState> {
+        let state: StateFields = self.ask(NodeRequest::State { hash }).await.map_err(repeatable)?;
+        Ok(state.into())
+    }
+}
+
 #[async_trait]
-impl HtlcNode for LdkNode {
+impl MemberNode for LdkNode {
     async fn info(&self) -> Result<LightningNode> {
         let info = self.about().await.map_err(repeatable)?;
         let NodeInfo { key, alias, implementation, chain, height, synced, .. } = info;
-        let gives_back_before = info.gives_back_before;
-        Ok(LightningNode { key, alias, implementation, chain, height, synced, gives_back_before })
+        Ok(LightningNode { key, alias, implementation, chain, height, synced })
     }
 
     async fn channels(&self) -> Result<Channels> {
@@ -223,51 +236,7 @@ impl HtlcNode for LdkNode {
         Ok(Channels { height: list.height, channels })
     }
 
-    async fn hold(&self, hold: Hold) -> Result<PaymentSecret> {
-        let ready: Ready = self.ask(NodeRequest::Hold(hold.into())).await.map_err(repeatable)?;
-        Ok(ready.payment_secret)
-    }
-
-    async fn pay_peer(&self, pay: PayPeer) -> Result<()> {
-        let asked = self.0.ask_once(&NodeRequest::PayPeer(pay.into()), LIMIT).await;
-        asked.map_err(|error| match error {
-            CallError::NotAsked(..) => Error::NotSent(error.to_string()),
-            CallError::Lost(_) => Error::Ambiguous,
-            CallError::Refused(refusal) => refusal.into(),
-        })
-    }
-
-    async fn claim(&self, secret: &Secret) -> Result<()> {
-        self.ask(NodeRequest::Claim { secret: secret.clone() }).await.map_err(repeatable)
-    }
-
-    async fn give_back(&self, hash: LockHash) -> Result<()> {
-        self.ask(NodeRequest::GiveBack { hash }).await.map_err(repeatable)
-    }
-
-    async fn state(&self, hash: LockHash) -> Result<LegState> {
-        let state: StateFields = self.ask(NodeRequest::State { hash }).await.map_err(repeatable)?;
-        Ok(state.into())
-    }
-
     async fn sign(&self, text: &str) -> Result<String> {
         self.ask(NodeRequest::Sign { text: text.to_owned() }).await.map_err(repeatable)
-    }
-
-    fn changes(&self) -> BoxStream<'static, LockHash> {
-        let caller = Arc::clone(&self.0);
-        let open = async move {
-            let mut connection = caller.connect().await.ok()?;
-            let asked = serde_json::to_string(&NodeRequest::Changes {}).ok()? + "\n";
-            connection.get_mut().write_all(asked.as_bytes()).await.ok()?;
-            Some(connection)
-        };
-        let next = |connection: Option<_>| async move {
-            let mut connection = connection?;
-            let line = read_line(&mut connection).await?;
-            let hash = std::str::from_utf8(&line).ok()?.trim().parse().ok()?;
-            Some((hash, Some(connection)))
-        };
-        stream::once(open).flat_map(move |connection| stream::unfold(connection, next)).boxed()
     }
 }

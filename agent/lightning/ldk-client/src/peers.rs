@@ -4,24 +4,21 @@ use crate::CallError;
 use crate::call::read_line;
 use crate::node::{LIMIT, LdkNode};
 use crate::wire::peers::{Frame, PeerRequest};
-use debal_htlc::LightningKey;
+use debal_node::LightningKey;
 use serde_json::json;
 use tokio::io::AsyncWriteExt as _;
 
 impl LdkNode {
-    #[doc(hidden)]
     pub async fn connected_peers(&self) -> Result<Vec<LightningKey>, CallError> {
         self.0.ask(&PeerRequest::ConnectedPeers {}, LIMIT).await
     }
 
     /// Fails unless the peer is connected.
-    #[doc(hidden)]
     pub async fn send_frame(&self, frame: Frame) -> Result<(), CallError> {
         self.0.ask(&PeerRequest::SendFrame(frame), LIMIT).await
     }
 
     /// Passes on the incoming frames in order, until the node stops or would have to skip one.
-    #[doc(hidden)]
     pub async fn receive_frames(&self, mut received: impl FnMut(Frame)) -> Result<(), CallError> {
         let lost = || CallError::Lost(self.0.address());
         let request = format!("{}\n", json!(PeerRequest::SubscribeFrames {}));

@@ -1,15 +1,16 @@
 //! The calls of [`crate::wire::routing`]. Each may be repeated after a lost answer.
 #![allow(clippy::missing_errors_doc)]
 
+use crate::Hold;
 use crate::node::{LIMIT, LdkNode};
 use crate::wire::Ready;
 use crate::wire::routing::{
     ChannelDetails, FailedForward, Graph, History, InvoiceStatus, InvoiceTerms, PaymentStatus,
     RouteFailure, RouteHtlc, RoutingRequest, SettledForward,
 };
-use debal_htlc::Hold;
-use debal_protocol::htlc::PaymentSecret;
-use debal_protocol::{ChannelId, LockHash, Secret};
+use debal_crypto::{LockHash, Secret};
+use debal_types::ChannelId;
+use debal_types::PaymentSecret;
 
 type Result<T> = std::result::Result<T, crate::CallError>;
 
@@ -29,7 +30,7 @@ impl LdkNode {
         self.0.ask(&RoutingRequest::Forwards { since_ms }, LIMIT).await
     }
 
-    /// As [`debal_htlc::HtlcNode::hold`], but any channel with the same peer may deliver the HTLC:
+    /// Prepares to hold an HTLC. Any channel with the same peer may deliver the HTLC:
     /// a forwarding node chooses among parallel channels.
     pub async fn hold_from_peer(&self, hold: Hold) -> Result<PaymentSecret> {
         let ready: Ready = self.0.ask(&RoutingRequest::HoldFromPeer(hold.into()), LIMIT).await?;
@@ -37,7 +38,7 @@ impl LdkNode {
     }
 
     /// Sends a payment over exactly this route, unless the hash was sent before. Its result is
-    /// the outgoing half of [`debal_htlc::HtlcNode::state`].
+    /// the outgoing half of [`Self::state`].
     pub async fn send_to_route(
         &self,
         hash: LockHash,
@@ -116,49 +117,41 @@ impl LdkNode {
 
     /// A fault: while it is enabled, [`Self::send_to_route`] and [`Self::route_failure`] wait for
     /// [`Self::resume`].
-    #[doc(hidden)]
     pub async fn intercept(&self, enabled: bool) -> Result<()> {
         self.0.ask(&RoutingRequest::Intercept { enabled }, LIMIT).await
     }
 
     /// The first HTLC of each payment that waits.
-    #[doc(hidden)]
     pub async fn intercepted(&self) -> Result<Vec<RouteHtlc>> {
         self.0.ask(&RoutingRequest::Intercepted {}, LIMIT).await
     }
 
     /// Sends the waiting payment whose first HTLC has this amount.
-    #[doc(hidden)]
     pub async fn resume(&self, amount_msat: u64) -> Result<()> {
         self.0.ask(&RoutingRequest::Resume { amount_msat }, LIMIT).await
     }
 
     /// Announces a channel's largest HTLC. LDK does not enforce it.
-    #[doc(hidden)]
     pub async fn set_max_htlc(&self, channel: ChannelId, max_msat: u64) -> Result<()> {
         self.0.ask(&RoutingRequest::SetMaxHtlc { channel, max_msat }, LIMIT).await
     }
 
     /// How many times faster than real time the node's network runs.
-    #[doc(hidden)]
     pub async fn clock_scale(&self) -> Result<u32> {
         self.0.ask(&RoutingRequest::ClockScale {}, LIMIT).await
     }
 
     /// Has the node's router forget the results of its earlier payments.
-    #[doc(hidden)]
     pub async fn reset_scorer(&self) -> Result<()> {
         self.0.ask(&RoutingRequest::ResetScorer {}, LIMIT).await
     }
 
     /// Waits a while for forwards that fail after a Unix microsecond, and returns them in order.
-    #[doc(hidden)]
     pub async fn failed_forwards(&self, since_us: u64) -> Result<Vec<FailedForward>> {
         self.0.ask(&RoutingRequest::FailedForwards { since_us }, LIMIT).await
     }
 
     /// Whether the node has given a payment up, and only waits for its parts to return.
-    #[doc(hidden)]
     pub async fn is_abandoned(&self, hash: LockHash) -> Result<bool> {
         self.0.ask(&RoutingRequest::IsAbandoned { hash }, LIMIT).await
     }

@@ -14,7 +14,6 @@ const BAKE: &str = "/lnrpc.Lightning/BakeMacaroon";
 
 /// The root key of DEBAL's macaroons. Deleting it revokes them all, and no others: lnd's own
 /// macaroons have key 0. The manual names this number.
-#[doc(hidden)]
 pub const ROOT_KEY_ID: u64 = 33_225;
 
 // It needs `macaroon:generate`, which the released `Permission` cannot name. lnd stores only the
@@ -49,7 +48,6 @@ pub fn can_bake(grants: &[Grant]) -> bool {
 }
 
 /// The command that bakes a macaroon for `methods` by hand, beside lnd.
-#[doc(hidden)]
 #[must_use]
 pub fn command<'a>(methods: impl IntoIterator<Item = &'a str>) -> String {
     let uris: String = methods.into_iter().map(|method| format!(" uri:{method}")).collect();

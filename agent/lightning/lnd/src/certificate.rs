@@ -81,7 +81,6 @@ impl Certificate {
     }
 
     /// Whether `path` is no file name, but a certificate as text.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_inline(path: &Path) -> bool {
         path.to_str().is_some_and(encoded::is_certificate)

@@ -99,7 +99,6 @@ impl Address {
     }
 
     /// Whether both are spellings of one address.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {
         let host = |address: &Self| match address.host.to_ascii_lowercase() {
@@ -180,7 +179,6 @@ impl Config {
     }
 
     /// Sets a gRPC address for the case that no connection or handshake succeeds at `grpc`.
-    #[doc(hidden)]
     pub fn set_grpc_fallback(&mut self, address: Option<Address>) {
         self.certificate.grpc_fallback = address;
     }

@@ -39,21 +39,17 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
-#[doc(hidden)]
 pub mod bakery;
 mod body;
 mod certificate;
-#[doc(hidden)]
 pub mod choice;
 pub mod circular;
 mod client;
-pub mod coins;
 mod config;
 mod convert;
 mod encoded;
 mod error;
 mod failure;
-#[doc(hidden)]
 pub mod files;
 mod graph;
 mod grpc;
@@ -67,12 +63,10 @@ pub mod peers;
 mod permission;
 mod place;
 mod reads;
-#[doc(hidden)]
 pub mod records;
 mod rest;
 #[cfg(test)]
 mod samples;
-#[doc(hidden)]
 pub mod services;
 mod tls;
 mod types;
@@ -82,7 +76,7 @@ mod writes;
 /// The message types of `proto/`, as tests/tests/protos.rs writes them.
 #[allow(missing_docs, clippy::all, clippy::pedantic)]
 mod proto {
-    // `PayReq` remains for the scripted node, whose types are released.
+    // `PayReq` remains for the scripted node.
     #[allow(dead_code)]
     pub(crate) mod lnrpc {
         include!("../generated/lnrpc.rs");
@@ -95,9 +89,6 @@ mod proto {
     }
     pub(crate) mod invoicesrpc {
         include!("../generated/invoicesrpc.rs");
-    }
-    pub(crate) mod chainrpc {
-        include!("../generated/chainrpc.rs");
     }
     pub(crate) mod walletrpc {
         include!("../generated/walletrpc.rs");
@@ -114,8 +105,6 @@ pub use history::{Forward, ForwardPages, HistoryQuery};
 pub use htlc::{HtlcEvent, HtlcEventKind, HtlcEvents, HtlcKind, LinkFailure};
 pub use macaroon::{Grant, Macaroon};
 pub use permission::{Audit, Permission, Permissions, allow_list, audit, covers, permissions};
-/// The released name of [`LndConfig`].
-pub use place::LndConfig as Place;
 pub use place::{LndConfig, PlaceError};
 pub use types::{
     Activity, Balance, Channel, ChannelFees, ChannelPoint, ClosedChannel, FeeEstimate, FeeReport,

@@ -93,7 +93,6 @@ impl LndConfig {
     }
 
     /// The address of one interface, if it is used.
-    #[doc(hidden)]
     pub fn address(&self, transport: Transport) -> Result<Option<Address>, PlaceError> {
         let text = match transport {
             Transport::Grpc => self.grpc.clone().or_else(|| self.rest.is_none().then(default_grpc)),
@@ -106,14 +105,12 @@ impl LndConfig {
     }
 
     /// The file from which the macaroon is read, if that succeeds.
-    #[doc(hidden)]
     #[must_use]
     pub fn macaroon_file(&self) -> Option<PathBuf> {
         self.load_macaroon(false).ok()?.file().map(PathBuf::from)
     }
 
     /// The first pinned certificate, without the rest of its chain, in hex.
-    #[doc(hidden)]
     #[must_use]
     pub fn first_certificate(&self) -> Option<String> {
         self.load_certificate(false).ok()?.pins.first().map(|pin| hex::encode(&pin.der))

@@ -25,7 +25,6 @@ impl Entry {
 impl Book {
     /// Brings the payback accounts up to date with the node's records. Returns the purchases that
     /// only those records had, as after a restore of the data directory.
-    #[doc(hidden)]
     pub fn reconcile_payback(&mut self, activity: &Activity<'_>, now_s: u64) -> Vec<MarkedPayment> {
         let missing = self.missing_purchases(activity.marked, now_s);
         self.payback.replay(activity, &missing, now_s);
@@ -38,7 +37,6 @@ impl Book {
 
     /// The purchases that are neither booked nor in flight, each with the sum of its payments,
     /// oldest first.
-    #[doc(hidden)]
     #[must_use]
     pub fn missing_purchases(&self, marked: &[MarkedPayment], now_s: u64) -> Vec<MarkedPayment> {
         let mut by_id = BTreeMap::<&str, MarkedPayment>::new();
@@ -61,14 +59,12 @@ impl Book {
 
     /// The time from which [`Activity::outflows`] must have the node's own payments; `None` if no
     /// bought balance is left.
-    #[doc(hidden)]
     #[must_use]
     pub fn payments_needed_since_s(&self, now_s: u64) -> Option<u64> {
         self.payback.payments_needed_since_s(now_s)
     }
 
     /// Gives a reservation the mark that its payments are to carry.
-    #[doc(hidden)]
     pub fn mark_purchase(&mut self, reservation: u64) -> Option<Mark> {
         let entry = self.entries.iter_mut().find(|entry| entry.id == reservation)?;
         let at_s = entry.time.at_s;
@@ -79,26 +75,22 @@ impl Book {
 
     /// Takes all routing fees of rebates that the cycle journal lists, and books the new ones.
     /// `trusted` are those among them whose creditors the operator trusts.
-    #[doc(hidden)]
     pub fn mirror_rebate_fees(&mut self, fees: Vec<RebateFee>, trusted: &[RebateFee], now_s: u64) {
         self.payback.mirror_rebate_fees(fees, trusted, now_s);
     }
 
     /// Whether routing rebates to trusted members has cost more than its limit in 30 days.
-    #[doc(hidden)]
     #[must_use]
     pub fn exceeds_rebate_fees(&self, policy: &Policy, now_s: u64) -> bool {
         policy.lends() && self.payback.trusted_rebate_fees_msat(now_s) > policy.rebate_fees_msat
     }
 
     /// Takes all cycles that the cycle journal lists, and books those that have newly committed.
-    #[doc(hidden)]
     pub fn mirror_cycles(&mut self, cycles: Vec<CyclePurchase>, now_s: u64) {
         self.payback.mirror_cycles(cycles, now_s);
     }
 
     /// The amount that a reservation is to buy.
-    #[doc(hidden)]
     #[must_use]
     pub fn reserved_sat(&self, id: u64) -> u64 {
         self.entries.iter().find(|entry| entry.id == id).map_or(0, |entry| entry.amount_sat)
@@ -116,7 +108,6 @@ impl Book {
     }
 
     /// The payback account of a peer, whose public key is in hex.
-    #[doc(hidden)]
     #[must_use]
     pub fn peer_payback(&self, peer: &str, limits: &PaybackLimits, now_s: u64) -> Account {
         let reserved_msat = self.in_flight_msat(|other, _| other == peer);
@@ -124,7 +115,6 @@ impl Book {
     }
 
     /// The payback account of the node.
-    #[doc(hidden)]
     #[must_use]
     pub fn node_payback(&self, limits: &PaybackLimits, now_s: u64) -> Account {
         let reserved_msat =
@@ -133,7 +123,6 @@ impl Book {
     }
 
     /// The tighter of the two accounts that limit a need; `None` if the limit does not apply to it.
-    #[doc(hidden)]
     #[must_use]
     pub fn payback(&self, need: &Need, limits: &PaybackLimits, now_s: u64) -> Option<Account> {
         if !limits.scope.covers(need.origin) {
@@ -145,13 +134,11 @@ impl Book {
 
     /// Whether the operator should be notified of a peer's unrecovered cost. It is true once, and
     /// again when that cost has doubled or has been recovered in between.
-    #[doc(hidden)]
     pub fn take_peer_payback_notice(&mut self, peer: &str, now_s: u64) -> bool {
         self.payback.take_peer_notice(peer, now_s)
     }
 
     /// The same for the node. `is_blocking` says whether its limit holds a rebalance back.
-    #[doc(hidden)]
     pub fn take_node_payback_notice(&mut self, account: &Account, is_blocking: bool) -> bool {
         self.payback.take_node_notice(account, is_blocking)
     }

@@ -32,13 +32,11 @@ impl Node {
             routing_hour_msat: unlimited,
             routing_day_msat: unlimited,
             peer_day_msat: unlimited,
-            swap_day_msat: unlimited,
         };
         let policy = Policy {
             mode: Mode::Act,
             group_mode: Mode::Act,
             fee_max_ppm: 5_000,
-            swap_fee_max_ppm: 5_000,
             limits,
             payback: PaybackLimits::new(scope, 500_000, 1_500_000),
             ..Policy::default()
@@ -196,9 +194,9 @@ fn an_exempt_target_keeps_buying_and_leaves_the_other_peers_their_limit() {
 #[test]
 fn open_reservations_and_cycles_count_and_a_cycle_is_booked_once() {
     let mut node = Node::new(Scope::Demand);
-    let swap = Quote::new(Method::Swap, 1_000_000, 100_000, 150_000);
+    let quote = Quote::new(Method::Circular, 1_000_000, 100_000, 150_000);
     let need = node.need(1, Origin::Demand);
-    let proposal = choose(&need, vec![swap], &node.policy, &node.book, NOW_S).unwrap().remove(0);
+    let proposal = choose(&need, vec![quote], &node.policy, &node.book, NOW_S).unwrap().remove(0);
     let reservation = node.book.reserve(&proposal, &node.policy, NOW_S).unwrap();
     let bought = Bought::new(400_000, 120_000);
     let mut cycle = CyclePurchase::new("c1".to_owned(), key(1), Origin::Demand, bought);

@@ -6,7 +6,6 @@ use crate::capacity::OwnFlows;
 use crate::payback::Level;
 use crate::{Method, Reason, Remaining};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 /// The answer of `debal why`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -14,7 +13,7 @@ use serde_json::Value;
 pub struct Explanation {
     /// The channel.
     pub channel: ChannelStatus,
-    /// `receive` or `nothing`; in version 1 also `send`.
+    /// `receive` or `nothing`.
     pub want: String,
     /// The amount that is available as a source.
     pub send_msat: u64,
@@ -62,14 +61,6 @@ pub struct Explanation {
     pub own: OwnFlows,
     /// The fee learner's reason for its rate.
     pub learned_fee: Option<String>,
-    /// Set only by version 1, like the remaining fields.
-    pub urgency: u64,
-    /// Whether price rounds have set its offer.
-    pub priced: bool,
-    /// The decision of version 1's policy.
-    pub decision: Value,
-    /// The payers' estimate on the embedded ledger.
-    pub carries: Value,
 }
 
 /// A channel's demand, and the gain of a rebalance at its fee rates.
@@ -88,10 +79,6 @@ pub struct FeeValue {
     pub demand_in_msat_per_day: u64,
     /// The node's fee limit.
     pub fee_max_ppm: u32,
-    /// Set only by version 1.
-    pub price_ppm: i64,
-    /// Set only by version 1.
-    pub fault: Option<String>,
 }
 
 /// When a channel will be depleted or full.
@@ -157,8 +144,8 @@ impl Obstacle {
     pub fn of(reason: &Reason, fee_rate_ppm: u64) -> Option<Self> {
         match *reason {
             Reason::Budget(remaining) => Some(Self::Budget(remaining)),
-            Reason::FeeLimit { method, cost_ppm, own_limit: false, .. } => {
-                (method != Method::Swap).then_some(Self::FeeLimit { cost_ppm })
+            Reason::FeeLimit { cost_ppm, own_limit: false, .. } => {
+                Some(Self::FeeLimit { cost_ppm })
             }
             // After a loss the limit does its job, and raising it is no advice.
             Reason::Payback(account) if account.remaining_msat() == account.limit_msat => {

@@ -1,7 +1,7 @@
 //! The agent's reports: its status, a channel's explanation, its proposals and its to-do list.
 //!
-//! Their serialisation is the JSON of the control socket, so a released field keeps its name.
-//! Missing fields are read as defaults, because a command may talk to an older agent.
+//! Their serialisation is the JSON of the control socket, so a field keeps its name.
+//! Missing fields are read as defaults, because an agent runs on while its package is upgraded.
 
 mod announced_limits;
 mod capacity;
@@ -56,8 +56,6 @@ pub struct Status {
     pub mode: Option<Mode>,
     /// `Some(false)` during a pause.
     pub rebalancing: Option<bool>,
-    /// Set only by version 1.
-    pub draining: bool,
     /// The number of proposals that await approval.
     pub waiting: usize,
     /// The cost of all rebalancing in the last hour, with that of payments in flight.
@@ -184,12 +182,8 @@ pub struct ChannelStatus {
     pub splice: Option<PendingSplice>,
     /// The target of the local balance.
     pub target_msat: u64,
-    /// Set only by version 1.
-    pub reserved_msat: u64,
     /// The local share of the capacity.
     pub outbound_percent: u64,
-    /// Set only by version 1.
-    pub frozen: bool,
     /// Whether the agent lets it deplete on purpose.
     pub left_alone: bool,
     /// Whether a ring keeps rebalancing it, so that its forecast is no cause for alarm.

@@ -145,7 +145,6 @@ impl LightningLink {
     }
 
     /// Whether a peer's message belongs to one of this link's streams.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_stream_of(&self, peer: LightningPeer, message: &[u8]) -> bool {
         let Some(frame) = Frame::decode(message) else { return false };

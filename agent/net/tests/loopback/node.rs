@@ -5,7 +5,7 @@ use std::{collections::VecDeque, time::Duration};
 
 use debal_net::{
     Multiaddr, NetConfig, NetEvent, NetHandle, NetLimits, NetOptions, PeerKey, Topic, Verdict,
-    start_with,
+    start,
 };
 use tokio::{sync::mpsc, time::timeout};
 use zeroize::Zeroizing;
@@ -45,7 +45,7 @@ impl Node {
 
     pub async fn start_with(config: NetConfig, options: NetOptions) -> Self {
         let listens = !config.listen.is_empty();
-        let (handle, events) = start_with(config, options).await.unwrap();
+        let (handle, events) = start(config, options).await.unwrap();
         let key = handle.local_key();
         let address = "/memory/0".parse().unwrap();
         let unseen = VecDeque::new();

@@ -97,7 +97,9 @@ async fn a_taken_port_keeps_the_node_from_starting_by_name() {
     let sibling = Node::start(config(78)).await;
     let by_a_program = format!("/ip4/127.0.0.1/tcp/{port}").parse().unwrap();
     for address in [by_a_program, sibling.address.clone()] {
-        match start(NetConfig { listen: vec![address.clone()], ..config(77) }).await {
+        match start(NetConfig { listen: vec![address.clone()], ..config(77) }, Default::default())
+            .await
+        {
             Err(NetError::Listen { address: named, .. }) => assert_eq!(named, address),
             other => panic!("started on a taken port: {:?}", other.is_ok()),
         }

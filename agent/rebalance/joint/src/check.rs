@@ -4,7 +4,7 @@ use crate::Planner;
 use crate::stuck::StuckHop;
 use debal_cycles::participant::CheckedRoutes;
 use debal_cycles::{Cycle, CycleError, CycleId, NodeKey, OwnCycle, PaymentHash};
-use debal_rebalance::map::{Hop, Map};
+use debal_rebalance::search::graph::{Hop, Map};
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
 
@@ -38,7 +38,6 @@ pub enum RouteError {
     #[error("the fee for channel {0} is too high")]
     Overpaid(ChannelId),
     /// The channel leads to a non-party that may hold one of our stuck payments.
-    #[doc(hidden)]
     #[error("channel {0} leads to a node of a stuck payment")]
     Stuck(ChannelId),
 }
@@ -64,7 +63,6 @@ impl Planner {
     ///
     /// # Errors
     /// The reason to refuse the route.
-    #[doc(hidden)]
     pub fn check_own_cycle(
         &self,
         id: CycleId,

@@ -172,7 +172,6 @@ fn exceeded_limit(market: &Market<'_>) -> EmptyPlan {
 
 impl Planner {
     /// Why `leader` has planned no cycle: for the loans if we lend, and otherwise for the offers.
-    #[doc(hidden)]
     #[must_use]
     pub fn explain_request(&self, request: &PlanRequest, leader: NodeKey, now_s: u64) -> EmptyPlan {
         let reason = self.explain_open_routes(request, leader, now_s);
@@ -204,14 +203,12 @@ impl Planner {
     }
 
     /// The limits that keep our circle's most valuable cycle from being done within an epoch.
-    #[doc(hidden)]
     #[must_use]
     pub fn slowing_limits(&self, request: &PlanRequest, leader: NodeKey, now_s: u64) -> Vec<Limit> {
         Diagnosis::new(self, request, leader, now_s).slowing_limits().unwrap_or_default()
     }
 
     /// Why these offers yield no cycle on our graph, given that they do not.
-    #[doc(hidden)]
     #[must_use]
     pub fn explain_empty_plan(&self, offers: &BTreeMap<NodeKey, Summary>, now_s: u64) -> EmptyPlan {
         let market = Market::new(self, &self.network, offers, &BTreeSet::new(), 0, now_s);

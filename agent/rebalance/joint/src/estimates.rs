@@ -5,7 +5,7 @@ mod tests;
 
 use crate::Planner;
 use debal_cycles::NodeKey;
-use debal_rebalance::belief::BalanceEstimate;
+use debal_rebalance::search::estimator::BalanceEstimate;
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,6 @@ const MAX_CHANNELS: usize = 500;
 
 impl Planner {
     /// The estimates of the channels between non-members; none on a public graph.
-    #[doc(hidden)]
     #[must_use]
     pub fn hidden_balances(
         &self,

@@ -108,7 +108,6 @@ impl Planner {
 
     /// [`Self::needed_bids_ppm`], given everything that `leader` knew. A lender's channels are
     /// priced in its circle, where that has a route.
-    #[doc(hidden)]
     #[must_use]
     pub fn needed_bids_in(
         &self,

@@ -4,7 +4,7 @@
 //! Only our own HTLCs have lasting effects.
 
 use crate::network::Side;
-use debal_rebalance::map::Policy;
+use debal_rebalance::search::graph::Policy;
 use std::collections::BTreeMap;
 
 /// Another member's report holds for this long.

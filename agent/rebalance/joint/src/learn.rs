@@ -5,10 +5,10 @@ use crate::failures::Source;
 use debal_cycles::limits::{BUCKETS, OBSERVATIONS};
 use debal_cycles::private::is_private_name;
 use debal_cycles::{Cycle, FeePolicy, HopFailure, NodeKey, Observation, Outcome, Refusal, Summary};
-use debal_rebalance::belief::{FADE_S, Way, Witness};
 use debal_rebalance::engine::failures::Finding;
 use debal_rebalance::engine::node::FailureReason;
-use debal_rebalance::map::Policy;
+use debal_rebalance::search::estimator::{FADE_S, Way, Witness};
+use debal_rebalance::search::graph::Policy;
 use debal_types::ChannelId;
 use std::sync::Arc;
 
@@ -73,7 +73,6 @@ impl Planner {
     }
 
     /// Takes in only the balances of a summary, as a refresh repeats them.
-    #[doc(hidden)]
     pub fn learn_balances(&mut self, member: NodeKey, summary: &Summary, now_s: u64) {
         let Some(node) = self.network.node(member) else { return };
         let witness = Witness::of(&member.into());

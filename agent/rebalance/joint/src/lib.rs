@@ -68,31 +68,22 @@ mod tests;
 mod worth;
 
 pub use check::RouteError;
-pub use debal_rebalance::belief::{Calibration, Prior};
-#[doc(hidden)]
+pub use debal_rebalance::search::estimator::{Calibration, Prior};
 pub use empty::EmptyPlan;
-#[doc(hidden)]
 pub use learn::UNREADABLE_FAILURE;
-#[doc(hidden)]
 pub use limit::{Limit, LimitKind};
-#[doc(hidden)]
 pub use private::PrivateGraph;
-#[doc(hidden)]
 pub use rebates::rebate_route;
-#[doc(hidden)]
 pub use scoring::Scoring;
-#[doc(hidden)]
 pub use shared::IndexedGraph;
-#[doc(hidden)]
 pub use source::HopSource;
-#[doc(hidden)]
 pub use worth::Worth;
 
 use debal_cycles::{Cycle, NodeKey, Observation, PlanRequest, Summary, Urgency};
-use debal_rebalance::belief::{Beliefs, ModelGraph, Way};
-use debal_rebalance::journal::{self, JournalError};
-use debal_rebalance::moves;
-use debal_rebalance::node::Graph;
+use debal_rebalance::engine::journal::{self, JournalError};
+use debal_rebalance::engine::moves;
+use debal_rebalance::engine::node::Graph;
+use debal_rebalance::search::estimator::{Beliefs, ModelGraph, Way};
 use debal_types::ChannelId;
 use failures::FailureHistory;
 use network::Network;
@@ -157,7 +148,7 @@ impl Planner {
     }
 
     /// Sets whether the node's graph has inbound fees; see
-    /// [`debal_rebalance::node::Node::sees_inbound_fees`].
+    /// [`debal_rebalance::engine::node::Node::sees_inbound_fees`].
     #[must_use]
     pub fn with_inbound_fees(self, sees_inbound_fees: bool) -> Self {
         Self { sees_inbound_fees, ..self }

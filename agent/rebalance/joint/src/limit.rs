@@ -55,7 +55,7 @@ pub enum LimitKind {
 }
 
 fn thousands(number: impl Into<u64>) -> String {
-    debal_rebalance::show::thousands(number.into())
+    debal_rebalance::output::thousands(number.into())
 }
 
 impl Limit {

@@ -10,7 +10,7 @@ use crate::refusals::Refusals;
 use crate::scoring::Scoring;
 use debal_cycles::limits::{DEBT_MSAT, PLAN_CYCLES};
 use debal_cycles::{Cycle, CycleLimit, NodeKey, Scorer, Summary, Tiers, Urgency};
-use debal_rebalance::belief::{Beliefs, Witness};
+use debal_rebalance::search::estimator::{Beliefs, Witness};
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 

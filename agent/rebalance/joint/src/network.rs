@@ -1,9 +1,9 @@
 //! The public graph, indexed for the planner.
 
 use debal_cycles::NodeKey;
-use debal_rebalance::belief::{ModelGraph, Way};
-use debal_rebalance::map::{Arc, Edge, Map, Policy};
-use debal_rebalance::node::Graph;
+use debal_rebalance::engine::node::Graph;
+use debal_rebalance::search::estimator::{ModelGraph, Way};
+use debal_rebalance::search::graph::{Arc, Edge, Map, Policy};
 use debal_types::ChannelId;
 use std::collections::HashMap;
 

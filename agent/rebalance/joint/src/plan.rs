@@ -57,7 +57,6 @@ impl Planner {
     /// cycles of a plan can run concurrently, and none depends on another's success.
     ///
     /// A plan moves no funds by itself: each party checks its own part before it consents.
-    #[doc(hidden)]
     pub fn plan_request(&mut self, request: &PlanRequest, entropy: u64, now_s: u64) -> Vec<Cycle> {
         self.refresh_estimates(now_s);
         self.failures.forget(now_s);

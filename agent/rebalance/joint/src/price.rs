@@ -78,7 +78,6 @@ fn is_waived(hops: &[Ends], sat: u64, flow_sat: u64) -> bool {
 
 impl Planner {
     /// The scores of the `cycles` that were planned for `request`; `None` if none has a score.
-    #[doc(hidden)]
     #[must_use]
     pub fn scores(
         &self,

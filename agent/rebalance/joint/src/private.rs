@@ -1,7 +1,7 @@
 //! The members' private channels as edges of a graph, and the ids of their hops in an onion (U3).
 
 use debal_cycles::private::{AgreedChannel, Forwarding};
-use debal_rebalance::map::{Edge, Hop, Policy};
+use debal_rebalance::search::graph::{Edge, Hop, Policy};
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 

@@ -2,7 +2,7 @@
 
 use crate::network::Network;
 use debal_cycles::{NodeKey, rebate_fee_cap_msat};
-use debal_rebalance::map::{Arc, Edge, Hop, Map};
+use debal_rebalance::search::graph::{Arc, Edge, Hop, Map};
 use std::cell::RefCell;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
@@ -168,7 +168,7 @@ fn search_in(order: Order, map: &Map, rebate: Rebate, max_fee_msat: u64) -> Foun
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_rebalance::map::Policy;
+    use debal_rebalance::search::graph::Policy;
 
     fn edge(from: u8, to: u8, base_msat: u64) -> Edge {
         Edge {

@@ -5,7 +5,7 @@
 use crate::Planner;
 use crate::network::Side;
 use debal_cycles::{Cycle, NodeKey};
-use debal_rebalance::map::Map;
+use debal_rebalance::search::graph::Map;
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, VecDeque};
 

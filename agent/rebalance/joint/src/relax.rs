@@ -14,7 +14,7 @@ use debal_cycles::lending::{Lending, Loan};
 use debal_cycles::limits::HOP_MSAT;
 use debal_cycles::participation::Participation;
 use debal_cycles::{Credit, NodeKey, PlanRequest, rebate_fee_cap_msat};
-use debal_rebalance::map::{Arc, Policy};
+use debal_rebalance::search::graph::{Arc, Policy};
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -39,7 +39,6 @@ impl Default for Scoring {
 
 impl Planner {
     /// Sets the planner's models, forecast and price.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_scoring(self, scoring: Scoring) -> Self {
         Self { scoring, ..self }

@@ -4,8 +4,8 @@ use crate::Planner;
 use crate::failures::Source;
 use crate::network::Network;
 use debal_cycles::NodeKey;
-use debal_rebalance::journal::JournalError;
-use debal_rebalance::node::Graph;
+use debal_rebalance::engine::journal::JournalError;
+use debal_rebalance::engine::node::Graph;
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,7 +30,6 @@ fn may_touch(network: &Network, channel: u64, nodes: &BTreeSet<NodeKey>) -> bool
 
 impl Planner {
     /// [`Self::set_graph`] with a graph that other planners can share.
-    #[doc(hidden)]
     pub fn set_indexed_graph(&mut self, graph: IndexedGraph, now_s: u64) {
         self.failures.forget(now_s);
         self.refusals.forget(now_s);
@@ -41,14 +40,12 @@ impl Planner {
 
     /// Hands the graph over to another group's planner, with the policies that our own failed
     /// payments have corrected. The estimates stay.
-    #[doc(hidden)]
     pub fn detach_graph(&mut self) -> IndexedGraph {
         let empty = Arc::new(Network::new(&Graph::default()));
         IndexedGraph(std::mem::replace(&mut self.network, empty))
     }
 
     /// Undoes [`Self::detach_graph`], given a graph with the same channels.
-    #[doc(hidden)]
     pub fn attach_graph(&mut self, IndexedGraph(network): IndexedGraph) {
         self.network = network;
         // Gossip reaches us later than a failure message does.
@@ -61,7 +58,6 @@ impl Planner {
     ///
     /// # Errors
     /// Those of [`Self::sync`].
-    #[doc(hidden)]
     pub fn sync_except(
         &mut self,
         foreign: &BTreeSet<NodeKey>,
@@ -78,14 +74,12 @@ impl Planner {
     }
 
     /// Whether a channel has an end among `nodes`, or is unknown.
-    #[doc(hidden)]
     #[must_use]
     pub fn may_touch(&self, channel: ChannelId, nodes: &BTreeSet<NodeKey>) -> bool {
         may_touch(&self.network, channel.0, nodes)
     }
 
     /// The other end of one of a member's channels.
-    #[doc(hidden)]
     #[must_use]
     pub fn peer(&self, member: NodeKey, channel: ChannelId) -> Option<NodeKey> {
         self.network.peer(member, channel)
@@ -96,7 +90,7 @@ impl Planner {
 mod tests {
     use super::*;
     use debal_cycles::{ChannelSummary, Summary};
-    use debal_rebalance::map::{Edge, Policy};
+    use debal_rebalance::search::graph::{Edge, Policy};
     use debal_types::Bounded;
 
     const NOW_S: u64 = 1_800_000_000;

@@ -43,7 +43,6 @@ impl Planner {
     }
 
     /// The source of each of [`Self::hop_probabilities_ppm`].
-    #[doc(hidden)]
     #[must_use]
     pub fn hop_sources(&self, cycle: &Cycle, now_s: u64) -> Vec<HopSource> {
         let is_party = |node: u32| cycle.party(self.network.map.key(node).into()).is_some();

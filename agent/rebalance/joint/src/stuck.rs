@@ -7,7 +7,7 @@
 use crate::Planner;
 use crate::failures::REPORTED_S;
 use debal_cycles::{Attempt, Cycle, NodeKey, Outcome};
-use debal_rebalance::map::Key;
+use debal_rebalance::search::graph::Key;
 use debal_rebalance::search::stuck::{PendingRoute, StuckRoutes};
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
@@ -50,13 +50,11 @@ pub(crate) enum StuckHop {
 
 impl Planner {
     /// Replaces the stuck cycles in which the node is a party.
-    #[doc(hidden)]
     pub fn set_stuck_cycles(&mut self, cycles: Vec<Attempt>) {
         self.stuck.cycles = cycles;
     }
 
     /// Replaces the members that the operator trusts.
-    #[doc(hidden)]
     pub fn set_trusted(&mut self, members: BTreeSet<NodeKey>) {
         self.stuck.trusted = members.into_iter().chain([self.me]).map(Key::from).collect();
     }

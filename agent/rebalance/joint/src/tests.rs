@@ -7,8 +7,8 @@ use super::*;
 use debal_cycles::{
     AmountTag, ChannelSummary, Credit, FeePolicy, HopFailure, Outcome, Refusal, Scorer, Tier,
 };
-use debal_rebalance::map::{Edge, Map, Policy};
-use debal_rebalance::node::{HopResult, ResultOf};
+use debal_rebalance::engine::node::{HopResult, ResultOf};
+use debal_rebalance::search::graph::{Edge, Map, Policy};
 use debal_types::Bounded;
 
 const NOW_S: u64 = 1_800_000_000;

@@ -33,7 +33,7 @@ pub enum NotOpen {
 
 /// The snapshot of the last pass.
 #[derive(Clone, Debug)]
-pub struct Picture {
+pub struct PassSummary {
     /// The node's key, alias and block height.
     pub info: Info,
     /// The node's channels, each with the pass's decision for it.
@@ -47,7 +47,7 @@ pub struct Picture {
 #[derive(Default)]
 pub(crate) struct State {
     pub(crate) book: Book,
-    pub(crate) last_pass: Option<Picture>,
+    pub(crate) last_pass: Option<PassSummary>,
     pub(crate) policy: Arc<Policy>,
     pub(crate) chosen: Vec<Proposal>,
     pub(crate) advisor: Arc<Advisor>,
@@ -71,9 +71,6 @@ pub struct ApprovalQueue {
     wake: Notify,
     stop: Stop,
 }
-
-/// The former name of [`ApprovalQueue`].
-pub use ApprovalQueue as Desk;
 
 impl std::fmt::Debug for ApprovalQueue {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -123,20 +120,17 @@ impl ApprovalQueue {
     }
 
     /// The stuck cycles that the node has opened. Its circular payments avoid their routes.
-    #[doc(hidden)]
     #[must_use]
     pub fn stuck_cycles(&self) -> Vec<debal_cycles::Attempt> {
         self.state().stuck_cycles.clone()
     }
 
     /// Replaces [`Self::stuck_cycles`].
-    #[doc(hidden)]
     pub fn set_stuck_cycles(&self, cycles: Vec<debal_cycles::Attempt>) {
         self.state().stuck_cycles = cycles;
     }
 
     /// Sets the rings whose first cycles may end a shortage of the node's totals.
-    #[doc(hidden)]
     pub fn set_forming_ring(&self, ring: crate::lending::FormingRing) {
         self.state().forming_ring = ring;
     }
@@ -178,14 +172,12 @@ impl ApprovalQueue {
     }
 
     /// The node's total send and receive capacity and its own payment flows, as of the last pass.
-    #[doc(hidden)]
     #[must_use]
     pub fn capacity(&self) -> Option<Arc<CapacityReport>> {
         self.state().capacity.clone()
     }
 
     /// The last pass's facts for a channel's announced limit.
-    #[doc(hidden)]
     #[must_use]
     pub fn limit_basis(&self, channel: u64) -> crate::announced_limits::LimitBasis {
         let basis = self.capacity().and_then(|report| report.limit_bases.get(&channel).copied());
@@ -197,7 +189,6 @@ impl ApprovalQueue {
     }
 
     /// The offers that the last pass would have made to a group; `None` if the node is in one.
-    #[doc(hidden)]
     #[must_use]
     pub fn offer_preview(&self) -> Option<OfferPreview> {
         self.state().offer_preview
@@ -210,7 +201,7 @@ impl ApprovalQueue {
     /// Stores the result of a pass.
     pub(crate) fn publish(
         &self,
-        picture: Picture,
+        picture: PassSummary,
         chosen: Vec<Proposal>,
         details: BTreeMap<u64, VerdictDetails>,
         requests: Vec<AnsweredRequest>,
@@ -235,7 +226,7 @@ impl ApprovalQueue {
     }
 
     /// Reads the snapshot of the last pass, if one has finished.
-    pub fn picture<T>(&self, read: impl FnOnce(&Picture) -> T) -> Option<T> {
+    pub fn picture<T>(&self, read: impl FnOnce(&PassSummary) -> T) -> Option<T> {
         self.state().last_pass.as_ref().map(read)
     }
 
@@ -268,7 +259,6 @@ impl ApprovalQueue {
     }
 
     /// Whether the state lock is held, so that a query would block.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_locked(&self) -> bool {
         matches!(self.state.try_lock(), Err(TryLockError::WouldBlock))

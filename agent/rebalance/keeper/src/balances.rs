@@ -25,7 +25,6 @@ impl State {
 
 impl ApprovalQueue {
     /// Takes a reading that began at `read_ms`, unless a later one has ended first.
-    #[doc(hidden)]
     pub fn note_balances(&self, channels: &[Channel], read_ms: u64, now_ms: u64) {
         let channels = channels.iter().map(|channel| (channel.id, channel.clone())).collect();
         let mut state = self.state();
@@ -36,13 +35,11 @@ impl ApprovalQueue {
     }
 
     /// Records that the node did not list its channels.
-    #[doc(hidden)]
     pub fn note_failed_reading(&self) {
         self.state().balances.has_failed = true;
     }
 
     /// Whether the last reading or the last pass has failed.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_node_failing(&self) -> bool {
         let state = self.state();
@@ -50,14 +47,12 @@ impl ApprovalQueue {
     }
 
     /// The time of the newest reading, in Unix milliseconds.
-    #[doc(hidden)]
     #[must_use]
     pub fn balances_read_ms(&self) -> Option<u64> {
         self.state().balances.read_ms
     }
 
     /// The selected channels of the last pass, with their newest balances.
-    #[doc(hidden)]
     pub fn current_channels(&self, is_selected: impl Fn(&Channel) -> bool) -> Vec<Channel> {
         let state = self.state();
         let channels = state.last_pass.iter().flat_map(|pass| &pass.channels);
@@ -66,7 +61,6 @@ impl ApprovalQueue {
     }
 
     /// The ids of those `channels` that stuck or expiring HTLCs exclude from rebalancing.
-    #[doc(hidden)]
     #[must_use]
     pub fn held_among(&self, channels: &[Channel]) -> BTreeSet<u64> {
         self.picture(|pass| held_channels(channels, pass.info.height, &pass.hanging))
@@ -74,7 +68,6 @@ impl ApprovalQueue {
     }
 
     /// The node's totals at the newest balances.
-    #[doc(hidden)]
     #[must_use]
     pub fn current_capacity(&self) -> Option<NodeCapacity> {
         let report = self.capacity()?;

@@ -11,7 +11,8 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-pub use crate::compat::{Left, Refill};
+mod refill;
+use refill::Refill;
 
 /// The name of the file of budgets and proposals in the state directory.
 pub const FILE_NAME: &str = "keeper.json";
@@ -84,8 +85,6 @@ pub struct Book {
     written: String,
     /// Whether the pending HTLCs in memory may differ from those on disk.
     unsaved: bool,
-    /// A copy of the proposed circular payments, so that methods can return a borrowed [`Refill`].
-    pub(crate) circular_proposals: Vec<Refill>,
 }
 
 impl Book {
@@ -110,15 +109,7 @@ impl Book {
             stored.book.restore(Proposal::from(&refill));
         }
         let written = serde_json::to_string(&stored).unwrap_or_default();
-        let circular_proposals = Refill::queue(&stored.book);
-        Ok(Self {
-            path: Some(path),
-            circular_proposals,
-            stored,
-            history_ids: None,
-            written,
-            unsaved: false,
-        })
+        Ok(Self { path: Some(path), stored, history_ids: None, written, unsaved: false })
     }
 
     /// A copy that is kept in memory only.
@@ -127,7 +118,6 @@ impl Book {
         Self {
             stored: self.stored.clone(),
             history_ids: self.history_ids.clone(),
-            circular_proposals: self.circular_proposals.clone(),
             ..Self::default()
         }
     }
@@ -152,7 +142,6 @@ impl Book {
         if self.unsaved || self.stored.book != before {
             self.save().inspect_err(|_| self.stored.book = before)?;
         }
-        self.circular_proposals = Refill::queue(&self.stored.book);
         Ok(result)
     }
 

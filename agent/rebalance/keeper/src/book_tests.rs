@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::config::{Mode, Terms};
+use debal_liquidity::{Limit, Method, Need, Policy, Quote, Remaining, Source, Spent};
 
 const HOUR_S: u64 = 3_600;
 const DAY_S: u64 = 86_400;
@@ -24,84 +25,107 @@ fn terms() -> Terms {
     }
 }
 
-fn rebalance(from: u64, to: u64) -> Refill {
-    Refill {
-        id: String::new(),
-        from,
-        to,
-        names: ["River".to_owned(), "ACINQ".to_owned()],
-        peer: "ab".to_owned(),
-        sat: 400_000,
-        max_ppm: 250,
-        about_ppm: 120,
-        gain_msat: 300_000,
-        why: String::new(),
-        made_s: NOW,
-        approved: false,
-    }
+fn rebalance(from: u64, to: u64) -> Proposal {
+    let source = Source::new(from, "River", 0);
+    let quote = Quote::new(Method::Circular, 400_000, 48_000, 100_000).with_source(source);
+    Proposal::new(Need::new(to, 400_000, 300_000), quote, 300_000, NOW)
+}
+
+fn propose(book: &mut Book, proposals: &[Proposal], mode: Mode, now_s: u64) {
+    let policy = Policy::from(&Terms { mode, ..terms() });
+    book.update(|book| book.propose(proposals, &policy, now_s)).unwrap();
+}
+
+fn decide(book: &mut Book, id: &str, approve: bool, now_s: u64) -> bool {
+    book.update(|book| book.decide(id, approve, now_s)).unwrap().is_some()
+}
+
+fn record(book: &mut Book, msat: u64, now_s: u64) -> u64 {
+    book.update(|book| book.record(Method::Circular, "ab", msat, now_s)).unwrap()
+}
+
+fn remaining(book: &Book, peer: &str, now_s: u64) -> Remaining {
+    book.read().remaining(&Policy::from(&terms()).limits, Method::Circular, peer, now_s)
+}
+
+fn cooldown_s(book: &Book, from: u64, to: u64, now_s: u64) -> u64 {
+    book.read().cooldown_left_s(Method::Circular, (from, to), DAY_S, now_s)
 }
 
 #[test]
 fn a_reservation_counts_after_a_crash() {
     let directory = tempfile::tempdir().unwrap();
     let mut book = Book::open(directory.path()).unwrap();
-    let id = book.set_aside("ab", 60_000, NOW).unwrap();
+    let id = record(&mut book, 60_000, NOW);
     drop(book);
+
     let mut book = Book::open(directory.path()).unwrap();
-    let left = book.left(&terms(), "ab", [0, 0], NOW + 5);
-    assert_eq!((left.msat, left.code), (40_000, "budget_hour"));
-    // Fees that other methods paid from the same budget count too.
-    assert_eq!(book.left(&terms(), "ab", [30_000, 30_000], NOW + 5).msat, 10_000);
-    book.paid(id, 10_000).unwrap();
-    assert_eq!(book.left(&terms(), "ab", [0, 0], NOW + 5).msat, 90_000);
-    book.set_aside("ab", 100_000, NOW + HOUR_S).unwrap();
-    let left = book.left(&terms(), "ab", [0, 0], NOW + 3 * HOUR_S);
-    assert_eq!((left.msat, left.code), (10_000, "budget_peer"));
-    assert_eq!(book.left(&terms(), "cd", [0, 0], NOW + 3 * HOUR_S).code, "budget_day");
-    assert_eq!(book.left(&terms(), "ab", [0, 0], NOW + 2 * DAY_S).msat, 100_000);
+    let left = remaining(&book, "ab", NOW + 5);
+    assert_eq!((left.msat, left.limit.code()), (40_000, "budget_hour"));
+
+    // The fees of cycles count against the same budget.
+    let mut with_cycles = book.copy();
+    with_cycles.update(|book| book.mirror_cycle_fees(Spent::new(30_000, 30_000))).unwrap();
+    assert_eq!(remaining(&with_cycles, "ab", NOW + 5).msat, 10_000);
+
+    book.update(|book| book.set_cost(id, 10_000)).unwrap();
+    assert_eq!(remaining(&book, "ab", NOW + 5).msat, 90_000);
+    record(&mut book, 100_000, NOW + HOUR_S);
+    let left = remaining(&book, "ab", NOW + 3 * HOUR_S);
+    assert_eq!((left.msat, left.limit.code()), (10_000, "budget_peer"));
+    assert_eq!(remaining(&book, "cd", NOW + 3 * HOUR_S).limit, Limit::RoutingDay);
+    assert_eq!(remaining(&book, "ab", NOW + 2 * DAY_S).msat, 100_000);
 }
 
 #[test]
 fn the_cooldown_blocks_the_reverse_rebalance() {
     let mut book = Book::default();
-    book.ended(&rebalance(1, 2), true, NOW).unwrap();
-    assert_eq!(book.rests_s(2, 1, DAY_S, NOW + 10), DAY_S - 10);
-    assert_eq!(book.rests_s(1, 2, DAY_S, NOW + 10), 0, "the same way again is no way back");
-    book.ended(&rebalance(3, 4), false, NOW).unwrap();
-    assert_eq!(book.rests_s(3, 4, 0, NOW), 1_800);
+    book.update(|book| book.note_attempt(Method::Circular, (1, 2), true, NOW)).unwrap();
+    assert_eq!(cooldown_s(&book, 2, 1, NOW + 10), DAY_S - 10);
+    assert_eq!(cooldown_s(&book, 1, 2, NOW + 10), 0, "the same direction is no reversal");
+
+    book.update(|book| book.note_attempt(Method::Circular, (3, 4), false, NOW)).unwrap();
+    assert_eq!(cooldown_s(&book, 3, 4, NOW), 1_800);
 }
 
 #[test]
 fn a_proposal_is_decided_once_and_keeps_its_id() {
     let directory = tempfile::tempdir().unwrap();
     let mut book = Book::open(directory.path()).unwrap();
-    book.propose(&[rebalance(1, 2), rebalance(3, 4)], Mode::Suggest, NOW).unwrap();
-    let costlier = Refill { max_ppm: 900, ..rebalance(1, 2) };
-    book.propose(&[costlier, rebalance(3, 4)], Mode::Suggest, NOW + 60).unwrap();
-    let shown: Vec<_> = book.waiting().map(|one| (one.id.clone(), one.max_ppm)).collect();
-    assert_eq!(shown, [("r1".to_owned(), 250), ("r2".to_owned(), 250)]);
-    assert!(book.decide("r1", true, NOW + 70).unwrap().is_some());
-    assert!(book.decide("r1", true, NOW + 70).unwrap().is_none(), "twice");
-    assert!(book.decide("r2", false, NOW + 70).unwrap().is_some());
-    assert!(book.rests_s(3, 4, 0, NOW + 80) > 0);
+    propose(&mut book, &[rebalance(1, 2), rebalance(3, 4)], Mode::Suggest, NOW);
+    let mut costlier = rebalance(1, 2);
+    costlier.quote.max_cost_msat = 360_000;
+    propose(&mut book, &[costlier, rebalance(3, 4)], Mode::Suggest, NOW + 60);
+
+    let waiting = book.read().waiting();
+    let shown: Vec<_> = waiting.map(|one| (one.id.as_str(), one.quote.max_ppm())).collect();
+    assert_eq!(shown, [("r1", 250), ("r2", 250)]);
+    assert!(decide(&mut book, "r1", true, NOW + 70));
+    assert!(!decide(&mut book, "r1", true, NOW + 70), "twice");
+    assert!(decide(&mut book, "r2", false, NOW + 70));
+    assert!(cooldown_s(&book, 3, 4, NOW + 80) > 0);
     drop(book);
+
     let mut book = Book::open(directory.path()).unwrap();
-    assert_eq!((book.waiting().count(), book.approved().count()), (0, 1));
+    assert_eq!((book.read().waiting().count(), book.read().approved().count()), (0, 1));
     // In `observe` mode the approval queue is empty.
-    book.propose(&[rebalance(5, 6)], Mode::Observe, NOW + 90).unwrap();
-    assert_eq!((book.waiting().count(), book.approved().count()), (0, 0));
+    propose(&mut book, &[rebalance(5, 6)], Mode::Observe, NOW + 90);
+    assert_eq!((book.read().waiting().count(), book.read().approved().count()), (0, 0));
 }
 
 #[test]
 fn an_expired_proposal_is_renewed_and_an_unprofitable_one_is_withdrawn() {
     let mut book = Book::default();
-    book.propose(&[rebalance(1, 2)], Mode::Suggest, NOW).unwrap();
-    assert!(book.decide("r1", true, NOW + OPEN_S).unwrap().is_none(), "too old");
-    let fresh = Refill { made_s: NOW + OPEN_S, ..rebalance(1, 2) };
-    book.propose(&[fresh], Mode::Suggest, NOW + OPEN_S).unwrap();
-    assert_eq!(book.waiting().next().unwrap().id, "r2");
-    book.propose(&[], Mode::Suggest, NOW + OPEN_S + 1).unwrap();
-    assert_eq!(book.waiting().count(), 0);
+    propose(&mut book, &[rebalance(1, 2)], Mode::Suggest, NOW);
+    assert!(!decide(&mut book, "r1", true, NOW + OPEN_S), "too old");
+
+    let mut fresh = rebalance(1, 2);
+    fresh.made_s = NOW + OPEN_S;
+    propose(&mut book, &[fresh], Mode::Suggest, NOW + OPEN_S);
+    assert_eq!(book.read().waiting().next().unwrap().id, "r2");
+
+    propose(&mut book, &[], Mode::Suggest, NOW + OPEN_S + 1);
+    assert_eq!(book.read().waiting().count(), 0);
 }
 
 #[test]
@@ -143,12 +167,16 @@ fn a_released_book_keeps_its_spending_cooldown_and_approvals() {
     std::fs::write(directory.path().join(FILE_NAME), old).unwrap();
     let old: serde_json::Value = serde_json::from_str(old).unwrap();
     let waiting: Refill = serde_json::from_value(old["waiting"][0].clone()).unwrap();
+    let waiting = Proposal::from(&waiting);
     // The first iteration rewrites the old file in the current format, which the second reads.
     for paid_msat in [182_350, 182_351] {
         let mut book = Book::open(directory.path()).unwrap();
-        assert_eq!(book.spent_msat(WRITTEN_S), [paid_msat; 2]);
-        assert_eq!(book.rests_s(waiting.to, waiting.from, DAY_S, WRITTEN_S), DAY_S - 3);
-        assert_eq!(book.waiting().collect::<Vec<_>>(), [&waiting]);
-        assert!(book.set_aside("ab", 1, WRITTEN_S).unwrap() > 3, "no number is used twice");
+        assert_eq!(book.read().spent(WRITTEN_S), Spent::new(paid_msat, paid_msat));
+        assert_eq!(
+            cooldown_s(&book, waiting.need.channel, waiting.quote.source_id(), WRITTEN_S),
+            DAY_S - 3
+        );
+        assert_eq!(book.read().waiting().collect::<Vec<_>>(), [&waiting]);
+        assert!(record(&mut book, 1, WRITTEN_S) > 3, "no number is used twice");
     }
 }

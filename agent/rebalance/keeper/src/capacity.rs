@@ -59,13 +59,13 @@ fn sum(amounts: impl Iterator<Item = u64>) -> u64 {
 }
 
 fn splicing(channels: &[Channel]) -> BTreeSet<u64> {
-    channels.iter().filter(|channel| channel.splice().is_some()).map(|channel| channel.id).collect()
+    channels.iter().filter(|channel| channel.splice.is_some()).map(|channel| channel.id).collect()
 }
 
 fn pending_sat(channel: &Channel) -> ByDirection<u64> {
     ByDirection::from_fn(|direction| {
         let is_incoming = direction == Direction::Receive;
-        let htlcs = channel.htlcs().filter(|htlc| htlc.incoming == is_incoming);
+        let htlcs = channel.htlcs.iter().filter(|htlc| htlc.incoming == is_incoming);
         // A splice-in will be there to send, like an outgoing HTLC that fails.
         let splice_sat = if is_incoming { 0 } else { channel.splice_in_sat() };
         sum(htlcs.map(|htlc| htlc.sat)).saturating_add(splice_sat)
@@ -88,7 +88,7 @@ impl CapacityReport {
             let Some(newer) = newer else { continue };
 
             access.pending_sat = pending_sat(newer);
-            access.channel.pending_sat = sum(newer.open.iter().map(|htlc| htlc.sat));
+            access.channel.pending_sat = newer.pending_sat();
             access.channel.local_sat = newer.local_sat;
             access.channel.can_send_sat = newer.can_send_sat;
             access.channel.can_receive_sat = newer.can_receive_sat;
@@ -113,8 +113,7 @@ impl CapacityReport {
         let returned_sat = sum(returned.map(|channel| channel.capacity_sat));
 
         let local_sat = sum(channels.iter().map(|channel| channel.local_sat));
-        let htlcs = channels.iter().flat_map(|channel| &channel.open);
-        let pending_sat = sum(htlcs.map(|htlc| htlc.sat));
+        let pending_sat = sum(channels.iter().map(Channel::pending_sat));
         let gained_sat = local_sat.saturating_sub(self.local_sat);
         let lost_sat = (self.local_sat.saturating_add(self.pending_sat))
             .saturating_sub(local_sat.saturating_add(pending_sat));

@@ -18,7 +18,6 @@ impl ChannelIds {
         self.map.current(id)
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub const fn map(&self) -> &IdMap {
         &self.map
@@ -42,7 +41,6 @@ impl ChannelIds {
 impl crate::ApprovalQueue {
     /// Resolves earlier channel ids through `ids`, the fee history's map, from now on. The book's
     /// own map must already be merged into it.
-    #[doc(hidden)]
     pub fn use_channel_ids(&self, ids: &IdMap) -> Result<(), crate::BookError> {
         self.book(|book| book.use_channel_ids(ChannelIds { map: ids.clone() }))?;
         self.move_settings();

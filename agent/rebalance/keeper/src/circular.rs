@@ -41,7 +41,7 @@ impl Keeper<'_> {
     /// now, at its maximum cost; the payback limit counts the fees in the payment journal of
     /// `node`.
     pub(crate) fn close_interrupted(&self, node: &Key, now_s: u64) -> Result<(), BookError> {
-        self.desk.update(|book| {
+        self.approvals.update(|book| {
             let open: Vec<_> =
                 book.reservations().filter(|it| it.method == Method::Circular).collect();
             for held in open {
@@ -51,7 +51,7 @@ impl Keeper<'_> {
                 let cost_msat = journaled.unwrap_or(u64::MAX).min(held.max_cost_msat);
                 let bought = Bought::new(book.reserved_sat(held.id), cost_msat);
                 let outcome = Outcome::Moved { cost_msat: held.max_cost_msat };
-                book.finish_with(held.id, outcome, bought, now_s);
+                book.finish_purchase(held.id, outcome, bought, now_s);
             }
         })
     }
@@ -65,18 +65,19 @@ impl Keeper<'_> {
         proposal: &Proposal,
         now_s: u64,
     ) -> Result<Done, KeeperError> {
-        let policy = self.desk.policy();
+        let policy = self.approvals.policy();
         if policy.mode == Mode::Observe {
             return Err(KeeperError::Node("no payments are made in observe mode".to_owned()));
         }
         let failed = |error: PayerError| KeeperError::Node(error.to_string());
-        let Info { key, height, .. } = self.payer().info().await.map_err(failed)?;
+        let Info { key, height, .. } = self.node.info().await.map_err(failed)?;
         self.close_interrupted(&key, now_s)?;
-        let channels = self.payer().channels().await.map_err(failed)?;
+        let channels = self.node.channels().await.map_err(failed)?;
         let reserved = match self.recheck(proposal, &policy, (&channels, height), now_s) {
             Ok(current) => {
-                let held =
-                    self.desk.update(|book| book.reserve(&current.proposal, &policy, now_s))?;
+                let held = self
+                    .approvals
+                    .update(|book| book.reserve(&current.proposal, &policy, now_s))?;
                 held.map(|held| (current, held))
             }
             Err(reason) => Err(reason),
@@ -84,7 +85,7 @@ impl Keeper<'_> {
         let done = match reserved {
             Ok((current, held)) => self.send(&current, &held, &policy, now_s).await?,
             Err(reason) => {
-                self.desk.update(|book| book.withdraw(&proposal.id))?;
+                self.approvals.update(|book| book.withdraw(&proposal.id))?;
                 Done { why: Some(reason.to_string()), ..Done::default() }
             }
         };
@@ -125,9 +126,9 @@ impl Keeper<'_> {
     ) -> Result<CheckedPayment, Reason> {
         let Proposal { need, quote, .. } = proposal;
         let stuck: Vec<Pending> =
-            self.desk.book(|book| book.hanging(STUCK_AFTER_S, now_s).copied().collect());
+            self.approvals.book(|book| book.hanging(STUCK_AFTER_S, now_s).copied().collect());
         let held = held_channels(listed, height, &stuck);
-        let capacity = self.desk.capacity().unwrap_or_default();
+        let capacity = self.approvals.capacity().unwrap_or_default();
         let state_of = |id: u64| {
             let mut state =
                 channel_state(listed.iter().find(|channel| channel.id == id)?, height, &held);
@@ -173,7 +174,7 @@ impl Keeper<'_> {
     ) -> Result<(), Reason> {
         let PaymentChannels { source, target, .. } = channels;
 
-        self.desk.book(|book| {
+        self.approvals.book(|book| {
             let book = book.read();
             let pair = (source.id, target.id);
             if book.cooldown_left_s(Method::Circular, pair, policy.cooldown_s, now_s) > 0 {
@@ -197,7 +198,7 @@ impl Keeper<'_> {
         let fee_sat = sat.saturating_mul(max_ppm) / 1_000_000;
         let send_limit_sat = sat.saturating_add(fee_sat).saturating_add(max_ppm).saturating_add(1);
 
-        let backoffs = self.desk.book(|book| book.read().backoffs.clone());
+        let backoffs = self.approvals.book(|book| book.read().backoffs.clone());
         let source_htlcs = backoffs.source_htlcs(&hex(&source.peer), &hex(&target.peer), now_s);
 
         let mut options = search_options(policy);
@@ -208,7 +209,7 @@ impl Keeper<'_> {
         options.avoided_hops.extend(refused_hops(&backoffs, target.peer, now_s));
         options.source_failure_limit = Some(source_htlcs);
         options.drops_stuck_source = true;
-        options.stuck_cycles = self.desk.stuck_cycles();
+        options.stuck_cycles = self.approvals.stuck_cycles();
         options
     }
 
@@ -223,22 +224,22 @@ impl Keeper<'_> {
         let to = held.channel;
         let request = Request::new([quote.source_id()].into(), to, quote.amount_sat, held.max_ppm);
 
-        let payer = self.payer();
+        let payer = self.node;
         let node = RunNode::new(&*payer).with_graph(&self.last.graph);
         let budget = Budget { run_msat: Some(held.max_cost_msat), day_msat: None };
         let terms = run::Terms { budget, state: self.state.clone(), ..run::Terms::default() };
 
         let mut options = self.payment_options(payment, policy, now_s);
-        options.stop = Some(self.desk.stop_signal());
+        options.stop = Some(self.approvals.stop_signal());
         // Save a payment in `engine::moves` if its success is found only after a crash or outage.
         options.records_moves = true;
-        let mark = self.desk.update(|book| book.mark_purchase(held.id))?;
+        let mark = self.approvals.update(|book| book.mark_purchase(held.id))?;
         options.label = mark.map(|mark| mark.to_string());
         let result = match run::execute(node, &request, &terms, &options, now_s).await {
             Ok(result) => result,
             Err(error) => {
                 if !error.may_have_paid() {
-                    self.desk.update(|book| book.finish(held.id, Outcome::Released, now_s))?;
+                    self.approvals.update(|book| book.finish(held.id, Outcome::Released, now_s))?;
                 }
                 return Err(KeeperError::Node(error.to_string()));
             }
@@ -266,11 +267,11 @@ impl Keeper<'_> {
             Outcome::Failed { cost_msat }
         };
         let ended_s = now_s.saturating_add(report.took_ms.div_ceil(1_000));
-        self.desk.update(|book| {
+        self.approvals.update(|book| {
             // The payback limit counts only fees paid: a stuck payment's invoice is cancelled, so
             // it should fail back. The budget still counts its fee, as a precaution.
             let bought = Bought::new(report.moved_sat, report.fee_msat);
-            book.finish_with(held.id, outcome, bought, ended_s);
+            book.finish_purchase(held.id, outcome, bought, ended_s);
             book.note_purchase(to, report.moved_sat, report.fee_msat, ended_s);
             record_run(&mut book.backoffs, &payment.channels, &result, ended_s);
         })?;
@@ -288,12 +289,11 @@ impl Keeper<'_> {
     /// [`KeeperError::Node`].
     pub async fn end_open(&mut self) -> Result<(), KeeperError> {
         let Some(state) = self.state.clone() else { return Ok(()) };
-        let info =
-            self.payer().info().await.map_err(|error| KeeperError::Node(error.to_string()))?;
+        let info = self.node.info().await.map_err(|error| KeeperError::Node(error.to_string()))?;
         if run::count_open(&state, &info.key) == 0 {
             return Ok(());
         }
-        let ended = run::end_open(&*self.payer(), &state).await;
+        let ended = run::end_open(self.node, &state).await;
         let ended = ended.map_err(|failure| KeeperError::Node(failure.message))?;
         if ended > 0 {
             self.report("refill_ended", format!("Resolved {ended} payments from a previous run"));

@@ -38,7 +38,6 @@ pub struct Terms {
 impl Terms {
     /// The configuration's defaults in `act` mode, for simulations. A test in the agent checks that
     /// the two match.
-    #[doc(hidden)]
     pub const DEFAULT: Self = Self {
         mode: Mode::Act,
         target_ppm: 500_000,
@@ -55,7 +54,6 @@ impl Terms {
     };
 
     /// The rebalancing policy of the configuration that `debal init` writes, but in `act` mode.
-    #[doc(hidden)]
     #[must_use]
     pub fn default_policy() -> Policy {
         let mut policy = Policy::from(&Self::DEFAULT);

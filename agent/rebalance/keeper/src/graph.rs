@@ -111,7 +111,6 @@ impl GraphCache {
     }
 
     /// The cached channels that have both ends among `nodes`.
-    #[doc(hidden)]
     #[must_use]
     pub fn edges_among(&self, nodes: &BTreeSet<Key>) -> Vec<Edge> {
         let state = self.state();
@@ -153,7 +152,6 @@ impl GraphCache {
 
     /// Whether a lowered limit on a member's channel has been lifted since it was cached. The next
     /// pass then reads the members' channels, so that no plan is held to that limit.
-    #[doc(hidden)]
     pub async fn has_lifted_limit(&self, node: &dyn Payer) -> bool {
         let lowered = self.state().lowered_limits();
         if lowered.is_empty() {

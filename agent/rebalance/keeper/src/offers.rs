@@ -36,7 +36,6 @@ pub struct GroupTerms {
     /// capacity.
     pub lend_band_ppm: u32,
     /// Replaces `lend_band_ppm` for loans on channels with trusted members, if it is wider.
-    #[doc(hidden)]
     pub trusted_band_ppm: u32,
     /// The minimum ask for local balance below the target.
     pub price_ppm: u32,
@@ -45,16 +44,12 @@ pub struct GroupTerms {
     /// For each recent cycle: the incoming peer, its start in Unix seconds, and its cost in msat.
     pub costs: Vec<(NodeKey, u64, u64)>,
     /// The other members, classified by trust. Empty unless the goal is `balance`.
-    #[doc(hidden)]
     pub partners: Partners,
     /// Limits `has_partners` and `partners` to the peers whose own group has them.
-    #[doc(hidden)]
     pub support: PeerSupport,
     /// Whether the node takes part in cycles only as their opener.
-    #[doc(hidden)]
     pub opens_only: bool,
     /// Whether the node publishes only loans, and no bids or asks. Set by the pass.
-    #[doc(hidden)]
     pub lends_only: bool,
 }
 
@@ -74,10 +69,8 @@ pub struct GroupOffers {
     /// The policy behind these offers, to detect a configuration reload during the pass.
     pub policy: Arc<Policy>,
     /// The limits of the loans, under the goal `balance`.
-    #[doc(hidden)]
     pub lending: Option<LendingLimits>,
     /// Whether the node takes part in cycles only as their opener.
-    #[doc(hidden)]
     pub opens_only: bool,
     /// The channels of [`Self::bidding`] whose needs wait for the loans of trusted members.
     pub(crate) borrowing: BTreeSet<u64>,
@@ -134,7 +127,6 @@ fn is_too_small(bids: &[Tier; 2], need: &Need, policy: &Policy) -> bool {
 
 impl GroupTerms {
     /// The configuration's defaults, for simulations. A test in the agent checks that they match.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_default_limits() -> Self {
         Self { lend_band_ppm: 200_000, exposure_sat: 20_000_000, ..Self::default() }
@@ -210,7 +202,7 @@ impl Bidding {
             let cost_ppm = ppm(quote.cost_msat.saturating_add(loss_msat), quote.amount_sat);
             LoneQuote::new(quote.amount_sat, rate(cost_ppm), quote.probability_ppm)
         };
-        let max_ppm = survey.policy.max_price_ppm(need, Method::Cycle, need.value_ppm());
+        let max_ppm = survey.policy.max_price_ppm(need, need.value_ppm());
         let quotes: Vec<_> = quotes.iter().map(lone).collect();
         let bids = Tier::bids(need.amount_sat, rate(max_ppm), &quotes);
         Some(survey.within_payback(bids, need))

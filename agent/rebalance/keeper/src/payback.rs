@@ -40,7 +40,7 @@ fn peer_balances(inputs: &Inputs<'_>) -> BTreeMap<String, PeerBalance> {
         let spendable_sat = channel.local_sat.saturating_sub(reserve_sat);
         let balance = balances.entry(hex(&channel.peer)).or_default();
         balance.spendable_sat = balance.spendable_sat.saturating_add(spendable_sat);
-        for htlc in channel.htlcs() {
+        for htlc in channel.htlcs.iter() {
             balance.pending_sat = balance.pending_sat.saturating_add(htlc.sat);
             if !htlc.incoming {
                 balance.outgoing_sat = balance.outgoing_sat.saturating_add(htlc.sat);

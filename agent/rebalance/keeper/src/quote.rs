@@ -6,7 +6,7 @@ use crate::circular::search_options;
 use crate::failing_peers::refused_hops;
 use crate::parallel::substitutes;
 use crate::survey::{Survey, percent};
-use crate::{NodeSnapshot, terms};
+use crate::{NodeSnapshot, config};
 use debal_cycles::limits::TIERS;
 use debal_cycles::{Tier, Tiers};
 use debal_liquidity::{ChannelState, Method, Need, Policy, Quote, Reason, Source};
@@ -165,11 +165,11 @@ impl Survey<'_> {
         let quotes = self.search_quotes(need, sources.clone(), quoter).await?;
         // The search compares only routing fees, so it can miss a source that is cheaper once the
         // value of its balance is counted.
-        let limit_ppm = self.policy.max_price_ppm(need, Method::Circular, need.value_ppm());
+        let limit_ppm = self.policy.max_price_ppm(need, need.value_ppm());
         let worth_ppm = need.value_ppm().max(limit_ppm);
         let losses = quotes.iter().flatten().map(|quote| ppm(loss_msat(quote), quote.amount_sat));
         let cheap_ppm =
-            losses.max().unwrap_or(0).saturating_sub(terms::part(worth_ppm, SAVING_PPM));
+            losses.max().unwrap_or(0).saturating_sub(config::part(worth_ppm, SAVING_PPM));
         let count = sources.len();
         let mut cheap = sources;
         cheap.retain(|id, sat| self.loss_ppm(*id, need.amount_sat.min(*sat)) < cheap_ppm);
@@ -187,7 +187,7 @@ impl Survey<'_> {
         sources: BTreeMap<u64, u64>,
         quoter: &mut Quoter,
     ) -> Result<Vec<Result<Quote, Reason>>, String> {
-        let max_ppm = self.policy.max_price_ppm(need, Method::Circular, need.value_ppm());
+        let max_ppm = self.policy.max_price_ppm(need, need.value_ppm());
         let request =
             Request::new(sources.keys().copied().collect(), need.channel, need.amount_sat, max_ppm);
         let mut options = search_options(&self.policy);

@@ -24,13 +24,13 @@ const fn msat(sat: u64) -> u64 {
 
 impl ApprovalQueue {
     /// The status fields that describe spending, proposals and the last pass.
-    #[doc(hidden)]
     #[must_use]
     pub fn status(&self, now_s: u64) -> Status {
         let requests = self.requests().iter().map(request_status).collect();
         let state = self.state();
         let policy = &state.policy;
-        let [fees_hour_msat, fees_day_msat] = state.book.spent_msat(now_s);
+        let spent = state.book.read().spent(now_s);
+        let (fees_hour_msat, fees_day_msat) = (spent.hour_msat, spent.day_msat);
         let ceiling = policy.limits.ceiling();
         let account = state.book.read().node_payback(&policy.payback, now_s);
         let mut status = Status {
@@ -60,7 +60,6 @@ impl ApprovalQueue {
     }
 
     /// The rebalances that await approval, and those that only `observe` mode prevents.
-    #[doc(hidden)]
     #[must_use]
     pub fn proposals(&self) -> Proposals {
         let state = self.state();
@@ -75,7 +74,6 @@ impl ApprovalQueue {
     }
 
     /// The rebalances that a setting held back in the last pass.
-    #[doc(hidden)]
     #[must_use]
     pub fn held_back(&self) -> Vec<HeldBack> {
         let state = self.state();
@@ -95,7 +93,6 @@ impl ApprovalQueue {
     }
 
     /// The oldest channel of each peer whose channels are kept apart because their fees differ.
-    #[doc(hidden)]
     #[must_use]
     pub fn unequal_fees(&self) -> Vec<Scid> {
         let state = self.state();
@@ -111,7 +108,6 @@ impl ApprovalQueue {
     }
 
     /// Corrects the report on a channel whose payments were reduced to `remaining` after the pass.
-    #[doc(hidden)]
     pub fn revise_decision(&self, channel: u64, remaining: &[Proposal], cause: &str) {
         let state = &mut *self.state();
         let remaining = remaining.iter().filter(|proposal| proposal.need.channel == channel);
@@ -133,7 +129,6 @@ impl ApprovalQueue {
     }
 
     /// The last pass's decision for a channel, and its reasons.
-    #[doc(hidden)]
     #[must_use]
     pub fn explain(&self, id: ChannelId) -> Option<Explanation> {
         let requests = self.requests();
@@ -261,7 +256,7 @@ fn channel_status(channel: &Channel, verdict: &Verdict, policy: &Policy) -> Chan
         local_msat: msat(channel.local_sat),
         remote_msat: msat(remote_sat),
         locked_msat: msat(channel.htlcs_sat()),
-        splice: channel.splice(),
+        splice: channel.splice,
         target_msat: msat(settings.target_sat(channel.capacity_sat).unwrap_or(default_sat)),
         outbound_percent: percent(channel.local_sat, channel.capacity_sat),
         left_alone: matches!(

@@ -18,11 +18,9 @@ pub struct AnsweredRequest {
     /// The threshold that was crossed.
     pub request: Request,
     /// The forwarding fees that are expected to be lost in a week at the current balance.
-    #[doc(hidden)]
     pub stake_msat: u64,
     /// Whether a rebalance or an action by the operator is needed. If not, the channel's balance
     /// leaves no demand unserved.
-    #[doc(hidden)]
     pub needs_action: bool,
     statement: String,
     answer: String,

@@ -12,9 +12,9 @@ use async_trait::async_trait;
 use debal_fees::learned::RefillCosts;
 use debal_fees::{NodeState, Rules};
 use debal_fees_learn::traffic::NodeDemand;
-use debal_liquidity::{Need, Proposal, Quote, Reason, Spent, thousands};
-use debal_rebalance::PayerRef;
+use debal_liquidity::{Proposal, Spent, thousands};
 use debal_rebalance::RoutingHistory;
+use debal_rebalance::engine::Payer;
 use debal_rebalance::engine::node::{Channel, Graph};
 use debal_rebalance::search::run::count_open;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,17 +30,13 @@ pub enum KeeperError {
     Node(String),
     /// The [`StateSource`] failed.
     #[error("{0}")]
-    Eyes(String),
+    State(String),
     /// The file of budgets and proposals could not be read or written.
     #[error(transparent)]
     Book(#[from] BookError),
 }
 
-/// The former name of [`KeeperError`].
-pub use KeeperError as Trouble;
-
-/// The inputs of a pass other than balances and the graph: fee rules, forwards, and the quotes of
-/// cycles and swaps.
+/// The inputs of a pass other than balances and the graph: fee rules, forwards, and the group's terms.
 #[async_trait(?Send)]
 pub trait StateSource {
     /// The fee rules and the node's state, with recent settled and failed forwards.
@@ -51,7 +47,6 @@ pub trait StateSource {
 
     /// The demand estimated from the node's history; `None` to estimate it from the forwards of
     /// [`Self::state`], which is called first.
-    #[doc(hidden)]
     fn demand(&mut self) -> Option<Arc<NodeDemand>> {
         None
     }
@@ -69,45 +64,31 @@ pub trait StateSource {
 
     /// The node's fee income in the last [`debal_liquidity::payback::INCOME_DAYS`], if more history
     /// is available than [`Self::state`] returns. Called after that method.
-    #[doc(hidden)]
     fn income_msat(&mut self, _now_s: u64) -> Option<u64> {
         None
     }
 
     /// The node's own payments and invoices. Called after [`Self::state`].
-    #[doc(hidden)]
     fn own_records(&mut self) -> OwnRecords {
         OwnRecords::default()
     }
 
     /// Decides the fee policies to set after this pass, and stores them for the agent to apply.
-    #[doc(hidden)]
     fn decide_fees(&mut self, _rules: &Rules, _state: &NodeState, _costs: &RefillCosts) -> Fees {
         Fees::default()
     }
 
-    /// The quotes of methods other than circular payments, or their reasons for not quoting.
-    async fn quotes(&mut self, _need: &Need) -> Vec<Result<Quote, Reason>> {
-        Vec::new()
+    /// The cost of group cycles in the last hour and day.
+    fn cycle_fees(&mut self) -> Spent {
+        Spent::default()
     }
 
-    /// Channels that group cycles will rebalance at no cost. Each counts as a free quote.
-    async fn provided(&mut self) -> BTreeSet<u64> {
-        BTreeSet::new()
-    }
-
-    /// The cost of group cycles in the last hour and day, in msat.
-    async fn elsewhere(&mut self) -> [u64; 2] {
-        [0, 0]
-    }
-
-    /// The terms of the node's group, if the group runs its cycles as ordinary forwards.
+    /// The terms of the node's group, if it has one.
     async fn group(&mut self) -> Option<GroupTerms> {
         None
     }
 
     /// The terms on which a node outside a group would join one, for the offer preview.
-    #[doc(hidden)]
     fn prospective_group(&mut self, _state: &NodeState) -> Option<ProspectiveGroup> {
         None
     }
@@ -120,12 +101,9 @@ pub trait StateSource {
 /// of its failed forwards counts as demand.
 pub const SALES_DAYS: u32 = 90;
 
-/// The former name of [`StateSource`].
-pub use StateSource as Eyes;
-
 /// An event to report to the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct News {
+pub struct Event {
     /// The stable, machine-readable event type.
     pub kind: &'static str,
     /// A human-readable message.
@@ -146,13 +124,13 @@ pub struct Done {
 /// Runs the liquidity manager's passes on one node.
 pub struct Keeper<'a> {
     /// The proposals, policy and last pass's result, shared with the operator.
-    pub desk: Arc<ApprovalQueue>,
+    pub approvals: Arc<ApprovalQueue>,
     /// The node; in `observe` it is only read.
-    pub node: &'a dyn debal_rebalance::node::Node,
+    pub node: &'a dyn Payer,
     /// The directory for routing history and open payments.
     pub state: Option<PathBuf>,
     /// Receives events.
-    pub tell: Box<dyn FnMut(News) + 'a>,
+    pub tell: Box<dyn FnMut(Event) + 'a>,
     /// The maximum age of the cached public graph, in seconds.
     pub graph_s: u64,
     /// State from the previous pass.
@@ -162,7 +140,6 @@ pub struct Keeper<'a> {
 /// State carried from one pass to the next.
 #[derive(Debug, Default)]
 pub struct Last {
-    #[doc(hidden)]
     pub graph: GraphCache,
     pub(crate) memory: Memory,
     /// The version of the graph that was last sent to the group's planner.
@@ -173,7 +150,6 @@ pub struct Last {
 
 impl Last {
     /// Notes that the agent has restarted. The node may have been down too, as in a power cut.
-    #[doc(hidden)]
     pub const fn note_restart(&mut self) {
         self.memory.outages.note_node_down();
     }
@@ -186,22 +162,11 @@ impl Advisers for SourceAdvisers<'_> {
     fn fees(&mut self, rules: &Rules, state: &NodeState, costs: &RefillCosts) -> Fees {
         self.0.decide_fees(rules, state, costs)
     }
-
-    async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {
-        self.0.quotes(need).await
-    }
 }
 
 impl<'a> Keeper<'a> {
-    /// The `node` field as a [`PayerRef`]. The field keeps its type for API compatibility.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn payer(&self) -> PayerRef<'a> {
-        PayerRef::from_node(self.node)
-    }
-
     pub(crate) fn report(&mut self, kind: &'static str, text: String) {
-        (self.tell)(News { kind, text });
+        (self.tell)(Event { kind, text });
     }
 
     /// Reads the node and chooses a method for each need. The most profitable proposal comes first.
@@ -214,7 +179,7 @@ impl<'a> Keeper<'a> {
         now_s: u64,
     ) -> Result<Vec<Proposal>, KeeperError> {
         self.last.graph.set_max_age(self.graph_s);
-        let node = NodeSnapshot::with_cache(&*self.payer(), &self.last.graph, now_s).await;
+        let node = NodeSnapshot::with_cache(self.node, &self.last.graph, now_s).await;
         let version = self.last.graph.version(now_s);
         if node.is_err() {
             self.last.memory.outages.note_node_down();
@@ -222,13 +187,12 @@ impl<'a> Keeper<'a> {
         let node = node.map_err(|error| KeeperError::Node(error.to_string()))?;
         self.close_interrupted(&node.info.key, now_s)?;
         self.follow_channels(&node.channels.iter().map(|channel| channel.id).collect()).await?;
-        let (rules, state) = source.state(now_s).await.map_err(KeeperError::Eyes)?;
-        let [hour_msat, day_msat] = source.elsewhere().await;
+        let (rules, state) = source.state(now_s).await.map_err(KeeperError::State)?;
         let own_records = source.own_records();
         let stuck_htlcs = self.track_stuck_htlcs(&node, &own_records)?;
         // Read the policy before the group's terms, so that a configuration reload in between marks
         // the offers as outdated.
-        let policy = self.desk.policy();
+        let policy = self.approvals.policy();
         let mut inputs = Inputs {
             node: &node,
             is_graph_syncing: self.last.graph.is_syncing(),
@@ -239,15 +203,14 @@ impl<'a> Keeper<'a> {
             sales_sat: source.sales_sat(),
             income_msat: source.income_msat(now_s),
             own_records,
-            cycle_fees: Spent::new(hour_msat, day_msat),
+            cycle_fees: source.cycle_fees(),
             group: source.group().await,
             prospective_group: None,
-            free_cycles: source.provided().await,
             stuck_htlcs,
             has_open_payments: (self.state.as_deref())
                 .is_some_and(|state| count_open(state, &node.info.key) > 0),
-            stuck_cycles: self.desk.stuck_cycles(),
-            hop_results: self.payer().hop_results().await,
+            stuck_cycles: self.approvals.stuck_cycles(),
+            hop_results: self.node.hop_results().await,
             routing_history: RoutingHistory::read(self.state.as_deref(), &node.info),
         };
         if inputs.group.is_none() {
@@ -256,7 +219,7 @@ impl<'a> Keeper<'a> {
 
         let advisers = &mut SourceAdvisers(&mut *source);
         let Decision { proposals, offers, events, .. } =
-            self.desk.run_pass(inputs, &mut self.last.memory, advisers).await?;
+            self.approvals.run_pass(inputs, &mut self.last.memory, advisers).await?;
 
         events.into_iter().for_each(&mut self.tell);
         let version = offers.as_ref().map(|_| version);
@@ -272,12 +235,12 @@ impl<'a> Keeper<'a> {
         if self.last.identified == *open_ids {
             return Ok(());
         }
-        let aliases = self.payer().channel_aliases().await;
+        let aliases = self.node.channel_aliases().await;
         let mut aliases = aliases.map_err(|error| KeeperError::Node(error.to_string()))?;
         // A channel whose id has changed since `open_ids` was read is left to the next pass.
         aliases.retain(|channel| open_ids.contains(&channel.id));
-        self.desk.book(|book| book.observe_channels(&aliases))?;
-        self.desk.move_settings();
+        self.approvals.book(|book| book.observe_channels(&aliases))?;
+        self.approvals.move_settings();
         self.last.identified.clone_from(open_ids);
         Ok(())
     }
@@ -289,7 +252,7 @@ impl<'a> Keeper<'a> {
         own: &OwnRecords,
     ) -> Result<Vec<Pending>, BookError> {
         let open = node.channels.iter().flat_map(|channel| {
-            channel.htlcs().filter_map(move |htlc| {
+            channel.htlcs.iter().filter_map(move |htlc| {
                 Some(Pending {
                     channel: channel.id,
                     incoming: htlc.incoming,
@@ -301,7 +264,7 @@ impl<'a> Keeper<'a> {
             })
         });
         let open = open.collect();
-        let (new, all) = self.desk.book(|book| {
+        let (new, all) = self.approvals.book(|book| {
             book.see(open)?;
             let new = book.news_of_hanging(STUCK_AFTER_S, node.now_s);
             Ok::<_, BookError>((new, book.hanging(STUCK_AFTER_S, node.now_s).copied().collect()))

@@ -27,8 +27,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use crate::compat::Sight;
-
 /// The amount and expected earnings of a rebalance that a channel needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Wish {
@@ -192,7 +190,7 @@ pub fn channel_state(channel: &Channel, height: u32, stuck: &BTreeSet<u64>) -> C
     let mut state =
         ChannelState::new(channel.id, channel.peer, channel.capacity_sat, channel.local_sat);
     plain(&channel.name).clone_into(&mut state.alias);
-    state.pending_sat = channel.open.iter().map(|htlc| htlc.sat).fold(0, u64::saturating_add);
+    state.pending_sat = channel.pending_sat();
     (state.can_send_sat, state.can_receive_sat) = (channel.can_send_sat, channel.can_receive_sat);
     (state.online, state.stuck) = (channel.usable, stuck.contains(&channel.id));
     state.height = height;

@@ -28,10 +28,10 @@ use async_trait::async_trait;
 use debal_fees::{NodeState, Options, Rules};
 use debal_fees_learn::traffic::NodeDemand;
 use debal_keeper::{
-    ApprovalQueue, Book, Keeper, Mode, Refill, StateSource, Terms,
-    keeper::{Last, News},
+    ApprovalQueue, Book, Keeper, Mode, StateSource, Terms,
+    runner::{Event, Last},
 };
-use debal_liquidity::{ChannelSettings, Method, Need, Policy, Proposal, Quote, Reason};
+use debal_liquidity::{ChannelSettings, Method, Policy, Proposal, Spent};
 use debal_rebalance::engine::NodeKey;
 use debal_rebalance::engine::node::{
     Arrival, Channel, ChannelAliases, Graph, HopResult, Info, OpenHtlc, Payment, PaymentStatus,
@@ -40,8 +40,8 @@ use debal_rebalance::engine::node::{
 use debal_rebalance::engine::payer::{
     HoldRequest, Payer, PaymentHash, PaymentSecret, Preimage, Result,
 };
-use debal_rebalance::map::{Edge, Key};
-use debal_rebalance::model::{Network, read};
+use debal_rebalance::engine::simulated::{Network, read};
+use debal_rebalance::search::graph::{Edge, Key};
 use debal_types::ChannelId;
 use serde_json::{Value, json};
 use std::cell::RefCell;
@@ -135,9 +135,6 @@ impl World {
     }
 }
 
-// For the released field `Keeper::node`.
-debal_rebalance::impl_released_node!(World);
-
 #[async_trait]
 impl Payer for World {
     async fn info(&self) -> Result<Info> {
@@ -145,11 +142,11 @@ impl Payer for World {
     }
     async fn channels(&self) -> Result<Vec<Channel>> {
         let mut channels = self.network.channels().await?;
-        channels.iter_mut().for_each(|channel| channel.open.extend(self.hangs));
+        channels.iter_mut().for_each(|channel| channel.htlcs.extend(self.hangs));
         if *self.rival.lock().unwrap() == Rival::Pending {
             for channel in &mut channels {
                 let sat = channel.can_receive_sat;
-                channel.open.push(OpenHtlc { incoming: true, sat, expiry: 900 });
+                channel.htlcs.push(OpenHtlc { incoming: true, sat, expiry: 900 });
             }
         }
         Ok(channels)
@@ -230,7 +227,6 @@ impl Payer for World {
 /// What the node forwarded in the week before.
 struct Past<'a> {
     world: &'a World,
-    provided: BTreeSet<u64>,
 }
 
 #[async_trait(?Send)]
@@ -278,31 +274,42 @@ impl StateSource for Past<'_> {
         }
         Some(Arc::new(debal_fees::demand::estimate(&state, 7)))
     }
-
-    async fn provided(&mut self) -> BTreeSet<u64> {
-        self.provided.clone()
-    }
 }
 
-type Heard = Rc<RefCell<Vec<News>>>;
+type Heard = Rc<RefCell<Vec<Event>>>;
 
 /// A keeper over a directory, and what it says.
 fn keeper<'a>(world: &'a World, terms: Terms, directory: &Path) -> (Keeper<'a>, Heard) {
-    let desk = Arc::new(ApprovalQueue::new(terms, Book::open(directory).unwrap()));
+    let approvals = Arc::new(ApprovalQueue::new(terms, Book::open(directory).unwrap()));
     let heard = Heard::default();
     let hears = Rc::clone(&heard);
     let tell = Box::new(move |news| hears.borrow_mut().push(news));
     let state = Some(directory.to_owned());
-    (Keeper { desk, node: world, state, tell, graph_s: 0, last: Last::default() }, heard)
+    (Keeper { approvals, node: world, state, tell, graph_s: 0, last: Last::default() }, heard)
 }
 
-async fn pass(keeper: &mut Keeper<'_>, world: &World, now_s: u64) -> Vec<Refill> {
-    let mut source = Past { world, provided: BTreeSet::new() };
-    keeper.pass(&mut source, now_s).await.unwrap()
+async fn pass(keeper: &mut Keeper<'_>, world: &World, now_s: u64) -> Vec<Proposal> {
+    let mut source = Past { world };
+    let mut proposals = keeper.plan(&mut source, now_s).await.unwrap();
+    proposals.retain(|proposal| proposal.quote.method == Method::Circular);
+    proposals
 }
 
 async fn why(keeper: &Keeper<'_>, world: &World, peer: &str) -> Value {
-    keeper.desk.why(ChannelId(world.with(peer).await.id)).unwrap()
+    json!(keeper.approvals.explain(ChannelId(world.with(peer).await.id)).unwrap())
+}
+
+/// The fees that count in the hour and in the day before `now_s`.
+fn spent(keeper: &Keeper<'_>, now_s: u64) -> Spent {
+    keeper.approvals.book(|book| book.read().spent(now_s))
+}
+
+/// The time for which a rebalance cannot be reversed.
+fn reverse_cooldown_s(keeper: &Keeper<'_>, proposal: &Proposal, now_s: u64) -> u64 {
+    let reverse = (proposal.need.channel, proposal.quote.source_id());
+    keeper
+        .approvals
+        .book(|book| book.read().cooldown_left_s(Method::Circular, reverse, DAY_S, now_s))
 }
 
 #[tokio::test(start_paused = true)]
@@ -313,11 +320,11 @@ async fn observing_says_what_it_would_do_and_pays_nothing() {
     let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
     let found = pass(&mut keeper, &world, NOW).await;
     assert!(!found.is_empty());
-    assert!(found.iter().all(|one| one.gain_msat > one.cost_msat()), "{found:?}");
-    let refused = keeper.refill(&found[0], NOW).await.unwrap_err();
+    assert!(found.iter().all(|one| one.gain_msat > one.quote.max_cost_msat), "{found:?}");
+    let refused = keeper.pay_circular(&found[0], NOW).await.unwrap_err();
     assert!(refused.to_string().contains("no payments are made in observe mode"), "{refused}");
     assert_eq!((world.network.attempts(), world.locals().await), (0, before));
-    let told = keeper.desk.approvals();
+    let told = serde_json::json!(keeper.approvals.proposals());
     assert_eq!(
         (&told["mode"], told["approvals"].as_array().unwrap().len()),
         (&json!("observe"), 0)
@@ -335,21 +342,21 @@ async fn a_suggestion_is_paid_once_it_is_approved_and_not_before() {
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, heard) = keeper(&world, terms(Mode::Suggest), directory.path());
     pass(&mut keeper, &world, NOW).await;
-    let told = keeper.desk.approvals();
+    let told = serde_json::json!(keeper.approvals.proposals());
     let id = told["approvals"][0]["id"].as_str().unwrap().to_owned();
     assert_eq!(
-        (world.network.attempts(), keeper.desk.book(|book| book.approved().count())),
+        (world.network.attempts(), keeper.approvals.book(|book| book.read().approved().count())),
         (0, 0)
     );
-    assert!(keeper.desk.decide("r99", true, NOW).is_err());
-    keeper.desk.decide(&id, true, NOW).unwrap();
-    let refill = keeper.desk.book(|book| book.approved().next().cloned()).unwrap();
-    let done = keeper.refill(&refill, NOW).await.unwrap();
-    assert!(done.moved_msat > 0 && done.fee_msat <= refill.cost_msat(), "{done:?}");
-    assert_eq!(keeper.desk.book(|book| book.spent_msat(NOW)), [done.fee_msat; 2]);
+    assert!(keeper.approvals.resolve("r99", true, NOW).is_err());
+    keeper.approvals.resolve(&id, true, NOW).unwrap();
+    let refill = keeper.approvals.book(|book| book.read().approved().next().cloned()).unwrap();
+    let done = keeper.pay_circular(&refill, NOW).await.unwrap();
+    assert!(done.moved_msat > 0 && done.fee_msat <= refill.quote.max_cost_msat, "{done:?}");
+    assert_eq!(spent(&keeper, NOW), Spent::new(done.fee_msat, done.fee_msat));
     assert!(heard.borrow().iter().any(|news| news.kind == "refill"), "{heard:?}");
     // The way back is closed for a day.
-    let rests = keeper.desk.book(|book| book.rests_s(refill.to, refill.from, DAY_S, NOW + 60));
+    let rests = reverse_cooldown_s(&keeper, &refill, NOW + 60);
     assert!((DAY_S - 60..DAY_S).contains(&rests), "counted from the payment's end: {rests}");
 }
 
@@ -363,7 +370,7 @@ async fn acting_refills_what_sells_and_takes_nobody_below_its_floor() {
     for _ in 0..12 {
         let found = pass(&mut keeper, &world, now_s).await;
         let Some(best) = found.first() else { break };
-        let done = keeper.refill(best, now_s).await.unwrap();
+        let done = keeper.pay_circular(best, now_s).await.unwrap();
         (moved, spent) = (moved + done.moved_msat / 1_000, spent + done.fee_msat);
         now_s += 600;
     }
@@ -389,8 +396,8 @@ async fn a_source_that_sells_its_own_balance_does_not_hide_an_idle_one() {
         let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
         let target = world.with("cyd").await.id;
         let refills = pass(&mut keeper, &world, NOW).await;
-        let wanted = refills.iter().filter(|refill| refill.to == target);
-        wanted.map(|refill| refill.from).collect::<BTreeSet<_>>()
+        let wanted = refills.iter().filter(|refill| refill.need.channel == target);
+        wanted.map(|refill| refill.quote.source_id()).collect::<BTreeSet<_>>()
     };
     let cheapest = sources(&[("cyd", 100_000)]).await;
     let others = sources(&[("cyd", 100_000), ("ada", 500_000)]).await;
@@ -441,17 +448,6 @@ async fn every_refusal_names_the_limit_and_the_change_that_helps() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn members_refill_at_no_cost_before_anybody_is_paid() {
-    let world = World::new(&[("cyd", 100_000)]);
-    let directory = tempfile::tempdir().unwrap();
-    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
-    let provided = BTreeSet::from([world.with("cyd").await.id]);
-    let found = keeper.pass(&mut Past { world: &world, provided }, NOW).await.unwrap();
-    assert_eq!(found, []);
-    assert_eq!(why(&keeper, &world, "cyd").await["reason"], "members");
-}
-
-#[tokio::test(start_paused = true)]
 async fn no_refill_joins_an_htlc_that_hangs_and_it_is_said_once() {
     let open = OpenHtlc { incoming: false, sat: 7_000, expiry: 820 };
     let world = World { hangs: Some(open), ..World::new(&[("cyd", 100_000)]) };
@@ -480,62 +476,20 @@ async fn channels_that_no_way_leads_to_do_not_keep_another_from_being_priced() {
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
     assert_eq!(pass(&mut keeper, &world, NOW).await, []);
-    assert_eq!(pass(&mut keeper, &world, NOW + 600).await[0].names, ["hub", "z"]);
-}
-
-/// The same past, and a swap at this rate, in ppm, for every need.
-struct WithSwap<'a>(Past<'a>, u64);
-
-#[async_trait(?Send)]
-impl StateSource for WithSwap<'_> {
-    fn demand(&mut self) -> Option<Arc<NodeDemand>> {
-        self.0.demand()
-    }
-    async fn state(&mut self, now_s: u64) -> std::result::Result<(Arc<Rules>, NodeState), String> {
-        self.0.state(now_s).await
-    }
-
-    async fn quotes(&mut self, need: &Need) -> Vec<std::result::Result<Quote, Reason>> {
-        let cost_msat = need.amount_sat * self.1 / 1_000;
-        vec![Ok(Quote::new(Method::Swap, need.amount_sat, cost_msat, cost_msat))]
-    }
+    let found = pass(&mut keeper, &world, NOW + 600).await.remove(0);
+    assert_eq!([found.quote.source.unwrap().alias, found.need.alias], ["hub", "z"]);
 }
 
 fn change_policy(keeper: &Keeper<'_>, change: impl FnOnce(&mut Policy)) {
-    let mut policy = Policy::clone(&keeper.desk.policy());
+    let mut policy = Policy::clone(&keeper.approvals.policy());
     change(&mut policy);
-    keeper.desk.set_policy(policy);
+    keeper.approvals.set_policy(policy);
 }
 
 fn set(keeper: &Keeper<'_>, channel: u64, change: impl FnOnce(&mut ChannelSettings)) {
     let mut settings = ChannelSettings::default();
     change(&mut settings);
     change_policy(keeper, |policy| _ = policy.settings.insert_channel(channel, settings));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_swap_is_chosen_only_without_a_better_route_and_then_serves_the_need_alone() {
-    let (world, directory) = (World::new(&[("cyd", 100_000)]), tempfile::tempdir().unwrap());
-    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
-    change_policy(&keeper, |it| {
-        (it.swap_fee_max_ppm, it.limits.swap_day_msat) = (2_500, 5_000_000)
-    });
-    let mut source = WithSwap(Past { world: &world, provided: BTreeSet::new() }, 1_040);
-    let methods = |all: &[Proposal]| all.iter().map(|it| it.quote.method).collect::<BTreeSet<_>>();
-    let routes = keeper.plan(&mut source, NOW).await.unwrap();
-    assert_eq!(methods(&routes), [Method::Circular].into());
-
-    change_policy(&keeper, |policy| policy.floor_ppm = 1_000_000);
-    let swaps = keeper.plan(&mut source, NOW).await.unwrap();
-    assert_eq!(methods(&swaps), [Method::Swap].into());
-    let policy = keeper.desk.policy();
-    keeper.desk.update(|book| book.reserve(&swaps[0], &policy, NOW)).unwrap().unwrap();
-
-    change_policy(&keeper, |policy| policy.floor_ppm = 500_000);
-    assert_eq!(keeper.plan(&mut source, NOW + 600).await.unwrap(), []);
-    assert_eq!(why(&keeper, &world, "cyd").await["explanation"], "a swap is in progress");
-    let late = keeper.pay_circular(&routes[0], NOW + 600).await.unwrap();
-    assert_eq!((late.why.as_deref(), world.network.attempts()), (Some("a swap is in progress"), 0));
 }
 
 #[tokio::test(start_paused = true)]
@@ -547,15 +501,23 @@ async fn settings_per_channel_choose_targets_sources_and_fee_limits() {
     set(&keeper, cyd.id, |it| it.target_sat = target_sat);
     let found = pass(&mut keeper, &world, NOW).await;
     assert_eq!(
-        found.iter().map(|it| (it.to == cyd.id).then_some(it.sat)).sum::<Option<u64>>(),
+        found
+            .iter()
+            .map(|it| (it.need.channel == cyd.id).then_some(it.quote.amount_sat))
+            .sum::<Option<u64>>(),
         Some(300_000)
     );
 
     // A setting also stops what was planned before it.
-    set(&keeper, found[0].from, |it| it.never_source = Some(true));
-    assert_eq!(keeper.refill(&found[0], NOW).await.unwrap().moved_msat, 0);
-    assert!(pass(&mut keeper, &world, NOW).await.iter().all(|it| it.from != found[0].from));
-    set(&keeper, found[0].from, |_| {});
+    set(&keeper, found[0].quote.source_id(), |it| it.never_source = Some(true));
+    assert_eq!(keeper.pay_circular(&found[0], NOW).await.unwrap().moved_msat, 0);
+    assert!(
+        pass(&mut keeper, &world, NOW)
+            .await
+            .iter()
+            .all(|it| it.quote.source_id() != found[0].quote.source_id())
+    );
+    set(&keeper, found[0].quote.source_id(), |_| {});
 
     set(&keeper, cyd.id, |it| (it.target_sat, it.fee_ratio_ppm) = (target_sat, Some(2_000)));
     assert_eq!(pass(&mut keeper, &world, NOW).await, []);
@@ -564,15 +526,4 @@ async fn settings_per_channel_choose_targets_sources_and_fee_limits() {
     set(&keeper, cyd.id, |it| (it.target_sat, it.never_target) = (target_sat, Some(true)));
     assert_eq!(pass(&mut keeper, &world, NOW).await, []);
     assert_eq!(why(&keeper, &world, "cyd").await["reason"], "never_target");
-}
-
-#[test]
-fn released_names_still_resolve() {
-    fn implements_eyes<T: debal_keeper::Eyes + debal_keeper::keeper::Eyes>() {}
-    implements_eyes::<Past<'_>>();
-    let queue: debal_keeper::desk::Desk =
-        debal_keeper::Desk::new(terms(Mode::Act), Book::default());
-    assert_eq!(queue.terms().mode, Mode::Act);
-    let error: debal_keeper::keeper::Trouble = debal_keeper::Trouble::Eyes("no rules".to_owned());
-    assert_eq!(error.to_string(), "no rules");
 }

@@ -4,6 +4,8 @@
 //! nothing moved.
 
 use crate::command::connection::{Access, connect};
+use crate::command::output;
+use crate::engine::moves;
 use crate::engine::stop::Stop;
 use crate::failure::Failure;
 use crate::search::graph::Map;
@@ -13,11 +15,10 @@ use crate::search::report::{FinalReport, Report, payment};
 use crate::search::run::{Terms, execute_ask, unix_s, usual_state};
 use crate::search::session::{Budget, Try};
 use crate::search::targets::{Aim, Ask, LEAST_SAT};
-use crate::{moves, show};
 use clap::{CommandFactory, Parser};
-use debal_access::selection::{Inputs, Precedence, Selection, select};
+use debal_access::selection::Selection;
 use debal_liquidity::Settings;
-use debal_text::{Parsed, amount};
+use debal_text::amount;
 use std::cell::RefCell;
 use std::io::Write;
 use std::path::PathBuf;
@@ -82,7 +83,6 @@ pub struct Args {
     (--data-dir DIR). --config FILE applies the channel settings of a debal.toml.\n\n\
     Exit codes: 0 full amount moved, 1 failed, 2 wrong usage, 3 invalid input, 4 part of it \
     moved, 5 nothing moved.")]
-#[doc(hidden)]
 pub struct CommandLine {
     #[command(flatten)]
     pub args: Args,
@@ -183,36 +183,7 @@ fn ratio(text: &str) -> Result<u64, String> {
     ppm.ok_or_else(|| "expected a ratio between 0 and 10, such as 0.5".to_owned())
 }
 
-/// Whether a command line names a Lightning node; `debal rebalance` asks the agent otherwise.
-#[must_use]
-pub fn names_node<'a>(words: impl Iterator<Item = &'a str>) -> bool {
-    debal_access::names_node(words)
-}
-
-/// Runs one command line (without the program's name and the word `rebalance`), prints its result
-/// to `out` and its progress to `err`, and returns the exit code.
-pub fn run(args: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    run_with(args, &Settings::default(), out, err)
-}
-
-/// Runs one command line like [`run`], with the operator's settings per channel and peer.
-pub fn run_with(
-    words: &[String],
-    settings: &Settings,
-    out: &mut dyn Write,
-    err: &mut dyn Write,
-) -> u8 {
-    let Parsed { args, matches } = match Parsed::new(command(), words, out, err) {
-        Ok(parsed) => parsed,
-        Err(code) => return code,
-    };
-
-    let inputs = Inputs::new(debal_access::options::given(&matches), None);
-    run_on(&args, &select(&inputs, Precedence::REBALANCE, || None), settings, out, err)
-}
-
 /// Runs a parsed command line on the selected node.
-#[doc(hidden)]
 pub fn run_on(
     line: &CommandLine,
     selection: &Selection,
@@ -226,7 +197,7 @@ pub fn run_on(
             let text = if args.json {
                 format!("{}\n", serde_json::to_string(&ended).unwrap_or_default())
             } else {
-                show::final_report(&ended)
+                output::final_report(&ended)
             };
             // A closed pipe, as with `| head`, is not an error.
             let _ = out.write_all(text.as_bytes());
@@ -339,7 +310,7 @@ fn work(
                 if args.dry_run {
                     shown.outcome = "would be tried".to_owned();
                 }
-                let _ = err.write_all(show::payment(&shown).as_bytes());
+                let _ = err.write_all(output::payment(&shown).as_bytes());
             }
             let (Some(place), Some(paid)) = (&place, moves::of(map, one)) else { return };
             if let Err(error) = moves::write(place, &paid) {
@@ -349,7 +320,7 @@ fn work(
         };
         let mut note = |text: &str| {
             let _ =
-                err.borrow_mut().write_all(show::wrapped(&format!("skipped: {text}")).as_bytes());
+                err.borrow_mut().write_all(output::wrapped(&format!("skipped: {text}")).as_bytes());
         };
         let request = (&ask, &terms, &options);
         let run_node = crate::search::RunNode::new(&*node);
@@ -413,12 +384,5 @@ mod tests {
         command().debug_assert();
         let drain = ask(&parse("--to-half --max-ppm 1 --from !ada").unwrap()).unwrap();
         assert_eq!(drain.goal(), crate::search::request::Goal::Drain(50));
-    }
-
-    #[test]
-    fn a_command_line_without_a_node_is_the_agents() {
-        let named = |line: &str| names_node(line.split_whitespace());
-        assert!(named("--to-half --max-ppm 300 --lnddir d") && named("--grpc=localhost:1"));
-        assert!(!named("--from 1x2x3 --to 4x5x6 --amount 5 --data-dir d"));
     }
 }

@@ -234,7 +234,8 @@ impl Payer for ClnPayer {
                 can_send_sat: liquidity.sendable_msat / 1_000,
                 can_receive_sat: liquidity.receivable_msat / 1_000,
                 usable: channel.active,
-                open: pending.collect(),
+                htlcs: pending.collect(),
+                splice: None,
             };
             Some(current.with_splice(liquidity.splice))
         };

@@ -86,7 +86,6 @@ impl FailureReason {
     }
 
     /// A failure that names no node. Its position is reported as 0, and has no meaning.
-    #[doc(hidden)]
     #[must_use]
     pub fn unreadable() -> Self {
         Self::Other(UNREADABLE.to_owned())

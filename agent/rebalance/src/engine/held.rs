@@ -40,11 +40,12 @@ impl HeldHtlcs {
             // Zero stands for an expiry that the node did not report.
             htlc.expiry != 0 && htlc.expiry.saturating_sub(height) <= margin
         };
-        if let Some(expiry) = channel.htlcs().filter(is_expiring).map(|htlc| htlc.expiry).min() {
+        if let Some(expiry) = channel.htlcs.iter().filter(is_expiring).map(|htlc| htlc.expiry).min()
+        {
             return Some(Self::Expiring(expiry));
         }
 
-        let held: Vec<&OpenHtlc> = channel.htlcs().filter(|htlc| is_held(htlc)).collect();
+        let held: Vec<&OpenHtlc> = channel.htlcs.iter().filter(|htlc| is_held(htlc)).collect();
         let held_sat = held.iter().map(|htlc| htlc.sat).fold(0, u64::saturating_add);
         if held_sat >= (channel.capacity_sat / 100 * HELD_PERCENT).max(1) {
             return Some(Self::Amount(held_sat));
@@ -67,7 +68,8 @@ mod tests {
             can_send_sat: 490_000,
             can_receive_sat: 390_000,
             usable: true,
-            open: vec![OpenHtlc { incoming: false, sat, expiry: 800 + blocks_left }; count],
+            splice: None,
+            htlcs: vec![OpenHtlc { incoming: false, sat, expiry: 800 + blocks_left }; count],
         };
         HeldHtlcs::find(&channel, 800, |_| is_held)
     }

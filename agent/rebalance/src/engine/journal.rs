@@ -257,7 +257,6 @@ impl Journal {
 }
 
 /// The routes of the stuck payments in a node's directory, read without locking its journal.
-#[doc(hidden)]
 #[must_use]
 pub fn stuck_routes(directory: &Path) -> Vec<PendingRoute> {
     Journal::snapshot(directory).stuck_routes().cloned().collect()

@@ -250,7 +250,8 @@ impl Payer for LndPayer {
                 can_send_sat: open.room_msat(false) / 1_000,
                 can_receive_sat: open.room_msat(true) / 1_000,
                 usable: channel.active,
-                open: pending.collect(),
+                htlcs: pending.collect(),
+                splice: None,
             }
         };
         Ok(channels.iter().map(read).collect())

@@ -1,7 +1,7 @@
-//! The data that a [`Payer`](super::Payer) reports and receives. Ids and keys are plain integers
-//! and arrays, to keep the public API compatible.
+//! The data that a [`Payer`](super::Payer) reports and receives.
 
 use crate::search::graph::{Edge, Hop, Key, Policy};
+use debal_liquidity::status::PendingSplice;
 
 /// The result of a call to the node.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -58,29 +58,39 @@ pub struct Channel {
     pub can_receive_sat: u64,
     /// Whether the channel is active, with its peer online.
     pub usable: bool,
-    /// The pending HTLCs. A pending splice is one more incoming entry, with the amount that it adds
-    /// to `local_sat`, and with `u32::MAX` as its expiry.
-    pub open: Vec<OpenHtlc>,
+    /// The pending HTLCs.
+    pub htlcs: Vec<OpenHtlc>,
+    /// A splice that is not locked yet.
+    pub splice: Option<PendingSplice>,
 }
 
 impl Channel {
+    /// The amount of the pending HTLCs in both directions.
+    #[must_use]
+    pub fn htlcs_sat(&self) -> u64 {
+        self.htlcs.iter().map(|htlc| htlc.sat).fold(0, u64::saturating_add)
+    }
+
+    /// The amount whose owner is not decided yet: the HTLCs, and what a splice will add.
+    #[must_use]
+    pub fn pending_sat(&self) -> u64 {
+        self.htlcs_sat().saturating_add(self.splice_in_sat())
+    }
+
     /// The local balance if every pending HTLC ends in our favour, and a pending splice confirms.
-    #[doc(hidden)]
     #[must_use]
     pub fn highest_local_sat(&self) -> u64 {
-        self.open.iter().map(|htlc| htlc.sat).fold(self.local_sat, u64::saturating_add)
+        self.local_sat.saturating_add(self.pending_sat())
     }
 
     /// Whether the funder cannot pay the commitment fee of another HTLC without using its reserve.
     /// Nothing else closes both directions while most of the capacity is free.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_funder_below_reserve(&self) -> bool {
-        let pending_sat = self.highest_local_sat() - self.local_sat;
         self.usable
             && self.can_send_sat == 0
             && self.can_receive_sat == 0
-            && pending_sat < self.capacity_sat / 2
+            && self.pending_sat() < self.capacity_sat / 2
     }
 }
 
@@ -224,4 +234,32 @@ pub enum PaymentStatus {
     Paid,
     /// The payment failed or was never sent: no HTLC is in flight, and none can be accepted.
     Over,
+}
+
+impl From<Error> for super::PayerError {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Refused(_) => Self::rejected(error),
+            Error::Lost(_) => Self::no_response(error),
+        }
+    }
+}
+
+impl From<super::PayerError> for Error {
+    fn from(error: super::PayerError) -> Self {
+        let text = error.to_string();
+        if error.may_have_changed() { Self::Lost(text) } else { Self::Refused(text) }
+    }
+}
+
+impl From<debal_lnd::Error> for Error {
+    fn from(error: debal_lnd::Error) -> Self {
+        super::PayerError::from(error).into()
+    }
+}
+
+impl From<debal_cln::Error> for Error {
+    fn from(error: debal_cln::Error) -> Self {
+        super::PayerError::from(error).into()
+    }
 }

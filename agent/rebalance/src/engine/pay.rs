@@ -196,8 +196,9 @@ async fn check_limits(
         return Ok(Vec::new());
     };
     let channels = read_channels(node, &options.stop).await.map_err(Resolution::NotSent)?;
-    let pending =
-        |id: u64| channels.iter().filter(move |channel| channel.id == id).flat_map(Channel::htlcs);
+    let pending = |id: u64| {
+        channels.iter().filter(move |channel| channel.id == id).flat_map(|channel| &channel.htlcs)
+    };
 
     // The source's balance lacks our HTLC once that is sent. It regains the commitment fees of all
     // pending HTLCs, whichever way they end.

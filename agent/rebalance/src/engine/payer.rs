@@ -127,14 +127,12 @@ impl Preimage {
         Sha256::digest(self.0).into()
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub const fn new(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
 
     /// Returns the secret bytes, for [`Payer::settle`] alone.
-    #[doc(hidden)]
     #[must_use]
     pub const fn expose(&self) -> &[u8; 32] {
         &self.0

@@ -1,24 +1,16 @@
 //! A channel while a splice is pending, and the graph after one.
-//!
-//! [`Channel`] is released and cannot gain a field, so it lists a pending splice in `open`, as an
-//! amount that may become ours and never expires. Sums over `open` then count it towards targets
-//! and ceilings, and never towards a floor. Code about HTLCs themselves uses [`Channel::htlcs`].
-//! The released [`crate::node::Node`] omits the entry.
 
-use super::node::{Channel, OpenHtlc};
+use super::node::Channel;
 use crate::search::graph::{Edge, Hop, Key};
 use debal_cln::payments::splice::SpliceEffect;
 use debal_liquidity::status::PendingSplice;
 use std::collections::BTreeMap;
 
-/// No HTLC has this expiry: values from 500,000,000 are not block heights.
-const SPLICE_EXPIRY: u32 = u32::MAX;
 /// Core Lightning keeps a spent channel in its graph for this many blocks (BOLT 7).
 const SPENT_BLOCKS: u64 = 72;
 
 impl Channel {
     /// Applies a pending splice to the reading of the current funding.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_splice(mut self, splice: Option<SpliceEffect>) -> Self {
         let Some(splice) = splice else { return self };
@@ -29,44 +21,14 @@ impl Channel {
         self.can_send_sat = splice.sendable_msat(msat(self.can_send_sat)) / 1_000;
         self.can_receive_sat = splice.receivable_msat(msat(self.can_receive_sat)) / 1_000;
 
-        let sat = splice.local_gain_msat / 1_000;
-        self.open.push(OpenHtlc { incoming: true, sat, expiry: SPLICE_EXPIRY });
+        self.splice = Some(PendingSplice { incoming_msat: msat(splice.local_gain_msat / 1_000) });
         self
     }
 
-    /// Removes the entry of a pending splice from `open`, for programs that take it for an HTLC.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_htlcs_only(self) -> Self {
-        Self { open: self.htlcs().copied().collect(), ..self }
-    }
-
-    /// The pending splice, if any.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn splice(&self) -> Option<PendingSplice> {
-        let entry = self.open.iter().find(|entry| entry.expiry == SPLICE_EXPIRY)?;
-        Some(PendingSplice { incoming_msat: entry.sat.saturating_mul(1_000) })
-    }
-
     /// The amount that a pending splice will add to the local balance.
-    #[doc(hidden)]
     #[must_use]
     pub fn splice_in_sat(&self) -> u64 {
-        self.splice().map_or(0, |splice| splice.incoming_msat / 1_000)
-    }
-
-    /// The pending HTLCs.
-    #[doc(hidden)]
-    pub fn htlcs(&self) -> impl Iterator<Item = &OpenHtlc> + Clone {
-        self.open.iter().filter(|entry| entry.expiry != SPLICE_EXPIRY)
-    }
-
-    /// The amount of the pending HTLCs in both directions.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn htlcs_sat(&self) -> u64 {
-        self.htlcs().map(|htlc| htlc.sat).fold(0, u64::saturating_add)
+        self.splice.map_or(0, |splice| splice.incoming_msat / 1_000)
     }
 }
 
@@ -77,7 +39,7 @@ pub(crate) fn uncovered_hop(channels: &[Channel], hops: &[Hop]) -> Option<usize>
         let hop = hops.get(position)?;
         let channel = channels.iter().find(|channel| channel.id == hop.id)?;
         let is_covered = hop.amount_msat <= liquidity_sat(channel).saturating_mul(1_000);
-        (channel.splice().is_some() && !is_covered).then_some(position)
+        (channel.splice.is_some() && !is_covered).then_some(position)
     };
 
     exceeds(0, |channel| channel.can_send_sat)

@@ -1,6 +1,6 @@
 //! Parses an invoice's payment secret and final CLTV delta, to pay it over an explicit route.
 //!
-//! The node has already verified the invoice, but our released lnd client type lacks these fields.
+//! The node has already verified the invoice, but our lnd client lacks these fields.
 
 use crate::engine::node::{Error, Result};
 

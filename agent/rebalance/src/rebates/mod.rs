@@ -105,7 +105,6 @@ pub enum PaymentState {
 }
 
 /// One of our channels that is not announced.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PrivateChannel {
     /// The short channel id, as in [`crate::engine::Payer::channels`].
@@ -123,7 +122,6 @@ pub struct PrivateChannel {
 }
 
 /// The result of a payment over a given route.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RouteAttempt {
     /// The state of the payment.
@@ -171,14 +169,12 @@ pub trait RebateNode: Send + Sync {
     async fn public_channels(&self) -> Result<BTreeSet<u64>>;
 
     /// Our open channels that are private.
-    #[doc(hidden)]
     async fn private_channels(&self) -> Result<Vec<PrivateChannel>> {
         Ok(Vec::new())
     }
 
     /// Pays an invoice over `hops`, whose CLTV deltas exclude the invoice's final delta. Sends
     /// nothing if a payment with the same hash is pending or settled.
-    #[doc(hidden)]
     async fn pay_over(&self, _invoice: &str, _hops: &[Hop], _height: u32) -> Result<RouteAttempt> {
         Err(Error::Refused("this node pays only over routes of its own choice".to_owned()))
     }

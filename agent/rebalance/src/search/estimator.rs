@@ -20,7 +20,6 @@ pub use bound::Bound;
 pub use prior::{ModelGraph, Prior};
 pub use scores::Calibration;
 pub use shared::{OwnFinding, Witness};
-#[doc(hidden)]
 pub use snapshot::{BalanceEstimate, Prediction};
 pub(crate) use stored::Stored;
 
@@ -139,7 +138,6 @@ impl Beliefs {
     }
 
     /// Forgets what was learned about the selected channels since `earlier`.
-    #[doc(hidden)]
     pub fn restore(&mut self, earlier: &Self, is_selected: &dyn Fn(u64) -> bool) {
         self.entries.retain(|id, _| !is_selected(*id));
         self.entries.extend(earlier.entries.iter().filter(|(id, _)| is_selected(**id)));

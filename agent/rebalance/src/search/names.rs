@@ -207,7 +207,6 @@ impl Names {
 }
 
 /// Parses the result of [`hex`].
-#[doc(hidden)]
 #[must_use]
 pub fn parse_key(hex: &str) -> Option<Key> {
     crate::engine::cln::bytes(hex)

@@ -46,28 +46,20 @@ pub struct Options {
     /// discovered only after a crash or an outage is saved for it in [`crate::engine::moves`].
     pub records_moves: bool,
     /// The label of each payment in the node's records.
-    #[doc(hidden)]
     pub label: Option<String>,
     /// Floors and ceilings beside those that follow from the request and the other options.
-    #[doc(hidden)]
     pub limits: BalanceLimits,
     /// The channels on which a payment may arrive in place of a parallel target channel.
-    #[doc(hidden)]
     pub substitutes: Vec<u64>,
     /// A source channel is given up after this many HTLCs in a row have not got beyond its peer.
-    #[doc(hidden)]
     pub source_failure_limit: Option<u32>,
     /// Gives up the source channel of a stuck payment, because the caller has others to try first.
-    #[doc(hidden)]
     pub drops_stuck_source: bool,
     /// The stuck cycles that the node has opened. Their routes are avoided like the journal's.
-    #[doc(hidden)]
     pub stuck_cycles: Vec<debal_cycles::Attempt>,
     /// The hops that are excluded from routes, as pairs of sending and receiving node.
-    #[doc(hidden)]
     pub avoided_hops: Vec<[crate::search::graph::Key; 2]>,
     /// By channel: the most that the run sends over it, fees included.
-    #[doc(hidden)]
     pub send_limits_sat: BTreeMap<u64, u64>,
 }
 

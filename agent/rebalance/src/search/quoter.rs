@@ -15,7 +15,6 @@ use crate::search::targets::Read;
 use std::path::Path;
 
 /// The stored results of a node's earlier circular payments.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct RoutingHistory {
     beliefs: Beliefs,
@@ -53,7 +52,6 @@ impl Quoter {
     }
 
     /// Indexes a graph for dry runs, using payment results that are already loaded.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_history(
         node: (Info, Vec<Channel>, &Graph),
@@ -101,7 +99,6 @@ impl Quoter {
     ///
     /// # Errors
     /// The request contradicts itself or the settings.
-    #[doc(hidden)]
     pub async fn plan_over(
         &mut self,
         channels: Vec<Channel>,

@@ -114,19 +114,16 @@ pub struct RunResult {
     /// By channel: the reason that it was unusable, or received less than requested.
     pub shortfalls: BTreeMap<u64, Shortfall>,
     /// Whether other payments have left a source or target channel no room.
-    #[doc(hidden)]
     pub was_superseded: bool,
     /// The payments that the run leaves open, also those of earlier runs.
     pub(crate) open_payments: usize,
     /// Whether the node did not confirm the cancellation of one of them.
     pub(crate) may_be_held: bool,
     /// By source or target channel: the HTLCs that its peer has failed.
-    #[doc(hidden)]
     pub peer_failures: BTreeMap<u64, PeerFailures>,
 }
 
 /// The HTLCs of a run that failed at one peer, after the last one that it forwarded.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct PeerFailures {
     /// Whether the peer has forwarded any HTLC of the run.

@@ -118,7 +118,6 @@ pub fn count_open(state: &Path, node: &crate::search::graph::Key) -> usize {
 
 /// The fees in msat of a node's settled and pending rebalance payments since `since_s`; `None` if
 /// its journal does not reach back that far. The journal is read without locking it.
-#[doc(hidden)]
 #[must_use]
 pub fn fees_since(
     state: &Path,

@@ -1,7 +1,6 @@
 //! The Lightning node that pays for a rebalance, and the source of its channel graph.
 
 use super::graph::Hop;
-use crate::compat::PayerRef;
 use crate::engine::node::Graph;
 use crate::engine::payer::Result;
 use crate::engine::{Payer, Resolution};
@@ -20,14 +19,14 @@ pub trait GraphSource: Send + Sync {
 /// The node on which a run pays.
 #[derive(Clone, Copy)]
 pub struct RunNode<'a> {
-    pub(crate) payer: PayerRef<'a>,
+    pub(crate) payer: &'a dyn Payer,
     pub(crate) graph_source: Option<&'a dyn GraphSource>,
 }
 
 impl<'a> RunNode<'a> {
     /// A node whose whole graph is read for each run.
     pub const fn new(payer: &'a dyn Payer) -> Self {
-        Self { payer: PayerRef::new(payer), graph_source: None }
+        Self { payer, graph_source: None }
     }
 
     /// Takes the graph from `source` instead of the node.
@@ -38,7 +37,7 @@ impl<'a> RunNode<'a> {
 
     pub(crate) async fn graph(&self, now_s: u64) -> Result<Graph> {
         match self.graph_source {
-            Some(source) => source.graph(&*self.payer, now_s).await,
+            Some(source) => source.graph(self.payer, now_s).await,
             None => self.payer.graph().await,
         }
     }

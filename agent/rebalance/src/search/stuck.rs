@@ -94,7 +94,6 @@ impl StuckRoutes {
 
     /// The same for cycles. A payment that has also passed other nodes is no evidence against a
     /// channel between two `trusted` ones, where only the limit for each node applies.
-    #[doc(hidden)]
     pub fn among(map: &Map, routes: &[&PendingRoute], trusted: &BTreeSet<Key>) -> Self {
         let is_trusted = |node: &String| bytes(node).is_some_and(|key| trusted.contains(&key));
         let inside = routes.iter().copied().filter(|route| route.nodes.iter().all(is_trusted));

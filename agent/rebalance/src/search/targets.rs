@@ -131,9 +131,9 @@ impl Read {
         (mut beliefs, before): (Beliefs, &[Seen]),
         now_s: u64,
     ) -> Self {
-        let open = channels
-            .iter()
-            .flat_map(|channel| channel.htlcs().map(|htlc| (channel.id, htlc.sat, htlc.expiry)));
+        let open = channels.iter().flat_map(|channel| {
+            channel.htlcs.iter().map(|htlc| (channel.id, htlc.sat, htlc.expiry))
+        });
         let seen = open.map(|(channel, sat, expiry)| {
             let same = |one: &&Seen| (one.channel, one.sat, one.expiry) == (channel, sat, expiry);
             let since_s = before.iter().find(same).map_or(now_s, |one| one.since_s.min(now_s));

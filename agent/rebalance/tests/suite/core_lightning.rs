@@ -1,20 +1,22 @@
 //! Circular payments on a scripted Core Lightning with the real holding programs inside.
 
+use crate::rebalance;
 use debal_cln_fake::{
     BETWEEN, Fake, Fault, Network, OWN_KEY, OpenChannel, PEERS, Plugin, chan_id, circle,
 };
 use debal_hold::Program;
-use debal_rebalance::ask::{Aim, Ask};
-use debal_rebalance::cln::ClnPayer;
-use debal_rebalance::map::Map;
-use debal_rebalance::node::Node;
-use debal_rebalance::pay::{Order, Outcome, Preimage, pay};
-use debal_rebalance::report::Report;
-use debal_rebalance::run::{Terms, rebalance};
-use debal_settle::permission::{Task, create_rune};
+use debal_node::permission::{Task, create_rune};
+use debal_rebalance::engine::Outcome;
+use debal_rebalance::engine::Payer;
+use debal_rebalance::engine::cln::ClnPayer;
+use debal_rebalance::engine::pay::{Order, PayOptions, pay};
+use debal_rebalance::engine::payer::Preimage;
+use debal_rebalance::search::graph::Map;
+use debal_rebalance::search::report::Report;
+use debal_rebalance::search::run::Terms;
+use debal_rebalance::search::targets::{Aim, Ask};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 
 /// A holding program as lightningd runs it.
 struct Held(Program);
@@ -184,8 +186,8 @@ pub(crate) async fn pay_around(lab: &Lab, channels: &[u64], discount_msat: u64) 
     let mut hops = map.price(&[first, between, last], msat, 40, false).unwrap();
     hops[0].amount_msat -= discount_msat;
     let preimage = Preimage::draw().unwrap();
-    pay(&payer, &Order { preimage, hops, msat, channels: channels.to_vec(), height: info.height })
-        .await
+    let order = Order { preimage, hops, msat, channels: channels.to_vec(), height: info.height };
+    pay(&payer, &order, &PayOptions::default()).await.into()
 }
 
 #[tokio::test]
@@ -234,11 +236,7 @@ async fn without_the_holding_programs_nothing_is_paid_and_the_command_says_why()
     let run = |more: &[&str]| {
         let words = ["--to-half", "--max-ppm", "300", "--cln-rpc", &socket];
         let words: Vec<String> = words.iter().chain(more).map(|word| (*word).to_owned()).collect();
-        tokio::task::spawn_blocking(move || {
-            let (mut out, mut err) = (Vec::new(), Vec::new());
-            let code = debal_rebalance::cli::run(&words, &mut out, &mut err);
-            (code, String::from_utf8(err).unwrap())
-        })
+        tokio::task::spawn_blocking(move || crate::run_command(false, &words))
     };
     let state = tempfile::tempdir().unwrap();
     let place = state.path().display().to_string();
@@ -270,30 +268,4 @@ async fn nothing_is_paid_while_the_node_is_behind_the_chain() {
     lab.fake.with(|node| node.synced = false);
     assert!(lab.half(&Terms::default()).await.unwrap_err().contains("not synced"));
     assert!(!lab.fake.calls().iter().any(|call| call == "sendpay"));
-}
-
-#[test]
-fn sigterm_while_an_htlc_arrives_leaves_nothing_held() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    let lab = runtime.block_on(async { Lab::start(true) });
-    let state = tempfile::tempdir().unwrap();
-    let (started, pid) = std::sync::mpsc::channel::<u32>();
-    let home = state.path().to_owned();
-    lab.network.tamper(move |_| {
-        if let Ok(pid) = pid.recv() {
-            let mut shell = debal_test_support::command("sh", &home);
-            shell.args(["-c", &format!("kill -TERM {pid}")]).status().unwrap();
-        }
-    });
-    let mut command =
-        debal_test_support::command(env!("CARGO_BIN_EXE_debal-rebalance"), state.path());
-    command.args(["--to-half", "--max-ppm", "300", "--json", "--cln-rpc"]).arg(lab.fake.socket());
-    let child =
-        command.arg("--state-dir").arg(state.path()).stdout(Stdio::piped()).spawn().unwrap();
-    started.send(child.id()).unwrap();
-    drop(started);
-    let ended = child.wait_with_output().unwrap();
-    let report: Value = serde_json::from_slice(&ended.stdout).expect("a report, not a kill");
-    assert_eq!(report["htlcs"], 1);
-    assert!(lab.fake.with(|node| node.channels.iter().all(|channel| channel.htlcs.is_empty())));
 }

@@ -5,12 +5,10 @@
 
 use crate::core_lightning::{Lab, pay_around};
 use debal_cln_fake::{BETWEEN, Fault, PEERS, chan_id};
-use debal_rebalance::cln::ClnPayer;
+use debal_rebalance::engine::Outcome;
 use debal_rebalance::engine::node::FailureReason;
-use debal_rebalance::node::Node;
-use debal_rebalance::pay::Outcome;
 use debal_rebalance::rebates::{ClnRebates, PaymentState, RebateNode};
-use debal_rebalance::run::Terms;
+use debal_rebalance::search::run::Terms;
 use serde_json::json;
 
 const SOURCE: usize = 0;
@@ -29,13 +27,7 @@ impl Lab {
         let options = ["--max-ppm", "300", "--cln-rpc", &socket, "--state-dir", &state];
         let words: Vec<String> = command.into_iter().chain(options).map(str::to_owned).collect();
 
-        let run = move || {
-            let mut out = Vec::new();
-            let mut err = Vec::new();
-            let run = if is_ring { debal_rebalance::ring::run } else { debal_rebalance::cli::run };
-            run(&words, &mut out, &mut err);
-            String::from_utf8([out, err].concat()).unwrap()
-        };
+        let run = move || crate::run_command(is_ring, &words).1;
         let text = tokio::task::spawn_blocking(run).await.unwrap();
         text.split_whitespace().collect::<Vec<_>>().join(" ")
     }
@@ -71,16 +63,6 @@ async fn both_commands_aim_at_the_balances_that_a_splice_leaves() {
             assert!(text.contains(&format!("The splice of 800000x{}x1", 101 + channel)), "{text}");
         }
     }
-}
-
-#[tokio::test]
-async fn the_released_trait_lists_no_htlc_for_a_splice() {
-    let lab = Lab::start(true);
-    lab.fake.begin_splice(SOURCE, -1_800_000, 0);
-
-    let channels = Node::channels(&ClnPayer::new(lab.fake.socket())).await.unwrap();
-    assert_eq!(channels[SOURCE].open, []);
-    assert!(channels[SOURCE].can_send_sat <= 100_000);
 }
 
 #[tokio::test]

@@ -2,8 +2,8 @@
 
 use debal_fees::state::Forward;
 use debal_fees::{NodeState, Options, Rules};
-use debal_rebalance::ask::Aim;
-use debal_rebalance::report::{Payment, Report};
+use debal_rebalance::search::report::{Payment, Report};
+use debal_rebalance::search::targets::Aim;
 use debal_rebalance::suggest::suggest;
 
 const FULL: &str = "800000x1x0";

@@ -4,7 +4,6 @@ use super::Admin;
 use crate::api::find_invitation;
 use crate::api::history::Result;
 use crate::config::GroupConfig;
-use crate::error::no_node;
 use crate::group;
 use debal_keeper::preview::OfferPreview;
 use debal_liquidity::{Mode, fee_text, thousands};
@@ -33,7 +32,7 @@ impl Admin {
         let parsed = pasted.map(find_invitation).transpose()?;
         let invitation = parsed.as_ref().map(debal_group::Invitation::encode);
         let mut answer = self.group.answer_in(name, group::Request::Check { invitation }).await?;
-        let config = self.manager.group_config().ok_or_else(no_node)?;
+        let config = self.manager.group_config();
         let preview = self.manager.offer_preview().await;
         let mut notice = Vec::new();
         if let Some(parsed) = parsed {

@@ -6,7 +6,6 @@ use crate::config::{Changes, NewList, PlacementError, RingName, read_members};
 use crate::error::ApiError;
 use crate::group::{RingChange, RingState};
 use debal_cycles::NodeKey;
-use debal_liquidity::Goal;
 use debal_rebalance::ring::AcceptedQuote;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -44,7 +43,7 @@ impl Admin {
 
     /// The consequences of saving `settings`, and of leaving the group with the label `leaves`.
     pub(super) fn preview_rings(&self, settings: &Changes, leaves: Option<&str>) -> Result {
-        let goal = self.manager.group_config().map_or(Goal::Earnings, |config| config.goal);
+        let goal = self.manager.group_config().goal;
         let state =
             RingState::read(&self.store.directory, self.file().rings()?, goal, self.own_key());
 
@@ -129,8 +128,6 @@ impl Admin {
     }
 
     fn has_in_force(&self, name: &RingName) -> bool {
-        self.manager
-            .group_config()
-            .is_some_and(|config| config.rings.iter().any(|ring| ring.name == *name))
+        self.manager.group_config().rings.iter().any(|ring| ring.name == *name)
     }
 }

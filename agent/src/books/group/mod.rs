@@ -112,7 +112,7 @@ impl StoredCycle {
 }
 
 impl Terms {
-    /// For a cycle without an event: after a crash, or from the node's time in a version 1 network.
+    /// For a cycle without an event: after a crash, or from a migrated directory.
     const fn of_net_cost(row: &MoveRow) -> Self {
         Self {
             sent_msat: row.out_msat,

@@ -9,12 +9,12 @@ use super::{
     Channels, NewForwards, OpenChannel, Result, Update, UpdateError, Updated, funding_height,
 };
 use crate::books::{COSTS_FROM, DAY_S, FORWARDS_FROM, Part};
-use crate::keys::LightningKey;
 use crate::store::reader::signed;
 use debal_cln::Error;
 use debal_cln::records::{ChannelRecord, Event, MoveList, Records, Tag};
 use debal_fees::ids::ListedChannel;
 use debal_fees_history::books::{Entry, EntryKind, Forwards};
+use debal_node::LightningKey;
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 

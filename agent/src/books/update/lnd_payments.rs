@@ -9,7 +9,7 @@ use debal_fees_history::books::{Cursor, Entry, EntryKind, List, ListedRecord};
 use debal_lnd::records::{
     LIST_INVOICES, LIST_PAYMENTS, ListQuery, OpenRecord, Payment, Receipt, Records, Settled,
 };
-use debal_rebalance::lnd::INVOICE_MEMO;
+use debal_rebalance::engine::lnd::INVOICE_MEMO;
 use std::cell::RefCell;
 use tokio::sync::OnceCell;
 

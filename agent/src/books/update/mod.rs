@@ -25,7 +25,7 @@ use debal_fees::ids::IdMap;
 use debal_fees_history::books::{ChannelRow, Tables};
 use debal_fees_history::{FeeHistory, ForwardRow, HistoryError, Owner};
 use debal_fees_manager::NodeError;
-use debal_rebalance::map::Key;
+use debal_rebalance::search::graph::Key;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::oneshot;

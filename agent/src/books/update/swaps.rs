@@ -43,7 +43,7 @@ impl Providers {
     }
 
     pub(super) fn recognise(&self, payment: &Payment, now_s: u64) -> Option<ProviderPayment> {
-        let signer = || crate::node::invoice_payee(&payment.invoice).map(NodeKey);
+        let signer = || debal_node::invoice::payee(&payment.invoice).map(NodeKey);
         let provider = self.keys.get(&payment.payee.or_else(signer)?.to_string())?.clone();
 
         let htlcs = payment.htlcs.iter();

@@ -6,7 +6,7 @@ use crate::books::advice::{ChannelAdvice, Doubt, Protection, Verdict};
 use crate::cli::Shown;
 use crate::cli::report::{self, Record};
 use crate::clock;
-use debal_rebalance::names::hex;
+use debal_rebalance::search::names::hex;
 use debal_types::ChannelId;
 use serde_json::{Value, json};
 

@@ -6,7 +6,7 @@ use crate::books::advice::{ChannelAdvice, Doubt, IDLE_DAYS, Protection, Verdict,
 use crate::books::commands::folded;
 use crate::cli::report::{Entry, percent, table};
 use crate::cli::show::{sat, short, thousands};
-use debal_rebalance::names::hex;
+use debal_rebalance::search::names::hex;
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! `debal group trust`: lists and changes the members that may borrow free of charge.
 
 use super::selection::Selection;
-use crate::api::{Extension, Op};
+use crate::api::Op;
 use crate::cli::args::Target;
 use crate::cli::show::table;
 use crate::cli::{Failure, Shown, client, typed};
@@ -33,7 +33,7 @@ pub(super) fn run(
     group: &mut Selection,
 ) -> Result<Shown, Failure> {
     if all || member.is_some() {
-        group.ask(&target, &Extension::GroupTrust { member, revoke })?;
+        group.ask(&target, &Op::GroupTrust { member, revoke })?;
     }
 
     let groups: Vec<GroupStatus> = if group.is_named() {

@@ -232,11 +232,11 @@ fn report(
 fn bake_if_needed(sources: &Sources, path: &Path) -> Result<Option<String>, Failure> {
     let config = AgentConfig::load(sources.clone())?;
     let requirements = Requirements::of(&config, &LiquidityConfig::load(sources)?);
-    let Some(lightning) = config.lightning else {
+    let Some(access) = config.node else {
         return Ok(Some("No Lightning node is configured yet; see `debal doctor`.\n".to_owned()));
     };
 
-    let missing = MissingPermissions::of(&NodeClient::new(lightning.node), &requirements);
+    let missing = MissingPermissions::of(&NodeClient::new(access), &requirements);
     Ok(missing.warnings().next().map(|_| match permissions::bake_for(path) {
         Ok(baked) => baked.text,
         Err(failure) => wrapped(

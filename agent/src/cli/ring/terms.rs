@@ -5,11 +5,10 @@ use super::{AgentState, Host, bullets};
 use crate::config::{GroupConfig, LiquidityConfig, Placement};
 use debal_liquidity::payback::Scope;
 use debal_liquidity::{Mode, Policy, Thresholds, thousands};
-use debal_rebalance::node::Channel;
+use debal_rebalance::engine::node::Channel;
 use debal_rebalance::ring::ListedMember;
 use debal_text::wrapped;
 use debal_web::words::plain;
-use std::time::Duration;
 
 /// The limits that `--one-owner` raises.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -66,7 +65,7 @@ pub(super) struct Terms<'a> {
 impl Terms<'_> {
     pub(super) fn text(&self) -> String {
         let config = &self.host.config;
-        let keeping = self.liquidity.of_member(config, Duration::MAX);
+        let keeping = self.liquidity.keeping(config);
         let policy = self.liquidity.policy(&keeping, self.mode);
         let group = self.liquidity.group(config);
 

@@ -1,25 +1,8 @@
 //! The keys of `[lightning]`, `[group]` and `[swaps]`: the node, and limits on its funds at risk.
 
-use super::{Kind, Knob, SAT, SHARE, knob, whole};
+use super::{Kind, Knob, SAT, SHARE, knob};
 
 pub(super) const KNOBS: &[Knob] = &[
-    knob(
-        "lightning.settle",
-        Kind::Switch,
-        "",
-        "false",
-        "Version 1 networks: settle cycles with HTLCs over this node's channels \
-         (docs/v1/legs.md). Not needed in a group or for circular payments.",
-    ),
-    knob(
-        "lightning.find_peers",
-        Kind::Switch,
-        "",
-        "false",
-        "Version 1 networks: find channel peers that run DEBAL and connect to them, without \
-         `bootstrap`. Disabled by default, because every channel peer learns that you run it, and \
-         agents connect without Tor.",
-    ),
     knob(
         "lightning.grpc",
         Kind::Text,
@@ -96,39 +79,6 @@ pub(super) const KNOBS: &[Knob] = &[
     ),
     knob("lightning.ldk_token", Kind::Path, "", "", "Authentication token file of the LDK node."),
     knob(
-        "lightning.exposure_sat",
-        SAT,
-        "sat",
-        "500000",
-        "Version 1 networks: maximum amount locked with one peer. An agent that is offline too \
-         long can lose it.",
-    ),
-    knob(
-        "lightning.exposure_share",
-        SHARE,
-        "share",
-        "0.01",
-        "Version 1 networks: maximum amount locked with one peer, as a share of the node's \
-         capacity; the smaller of the two limits applies.",
-    ),
-    knob(
-        "lightning.sat_blocks",
-        whole(0, 1_000_000_000_000),
-        "sat x blocks",
-        "500000000",
-        "Version 1 networks: maximum amount locked with one peer, multiplied by the blocks it can \
-         stay locked; the default is 500,000 sat for a week.",
-    ),
-    knob(
-        "lightning.leg_min_sat",
-        SAT,
-        "sat",
-        "10000",
-        "Version 1 networks: minimum HTLC of a cycle; the default is ten times the cost of \
-         claiming it on-chain at 3 sat/vB. Unless you set it, it rises with the node's fee \
-         estimate.",
-    ),
-    knob(
         "group.members",
         Kind::List,
         "",
@@ -200,51 +150,5 @@ pub(super) const KNOBS: &[Knob] = &[
         "",
         "",
         "The same for a GNN from `debal learn train --what demand`.",
-    ),
-    knob(
-        "swaps.enabled",
-        Kind::Switch,
-        "",
-        "false",
-        "Version 1 networks: buy local balance from a member with on-chain funds when that is the \
-         best quote, and sell local balance to members. Disabled by default, because it spends \
-         from the node's wallet and pays on-chain fees.",
-    ),
-    knob(
-        "swaps.below",
-        SHARE,
-        "share",
-        "0.2",
-        "A swap is considered only for a channel whose local balance is below this.",
-    ),
-    knob(
-        "swaps.max_sat",
-        SAT,
-        "sat",
-        "500000",
-        "Maximum amount in open swaps with one peer. It can be lost if this agent is offline for \
-         days.",
-    ),
-    knob(
-        "swaps.max_fee_ppm",
-        whole(0, 100_000),
-        "ppm",
-        "2500",
-        "Maximum on-chain fee of a swap's two transactions. Keep it below the fee income that you \
-         expect from the amount.",
-    ),
-    knob(
-        "swaps.fees_day_sat",
-        SAT,
-        "sat",
-        "5000",
-        "Fee budget for swaps per 24 hours, and per 144 blocks.",
-    ),
-    knob(
-        "swaps.keep_sat",
-        SAT,
-        "sat",
-        "200000",
-        "On-chain reserve that swaps leave in the wallet for closing channels.",
     ),
 ];

@@ -1,6 +1,6 @@
 //! The keys of the fee rules, the planner, the history and the dashboard.
 
-use super::{Kind, Knob, SAT, SHARE, knob, whole};
+use super::{Kind, Knob, SHARE, knob, whole};
 
 pub(super) const KNOBS: &[Knob] = &[
     knob(
@@ -27,13 +27,6 @@ pub(super) const KNOBS: &[Knob] = &[
         "gRPC address of circuitbreaker, which receives the rule file's `cb_*` limits in act mode.",
     ),
     knob(
-        "fees.interval_s",
-        whole(1, 86_400),
-        "s",
-        "600",
-        "Interval between runs of the fee rules. A channel's fees change at most twice a day.",
-    ),
-    knob(
         "fees.horizon_h",
         whole(1, 8_760),
         "h",
@@ -54,21 +47,6 @@ pub(super) const KNOBS: &[Knob] = &[
         "share",
         "0.2",
         "Minimum profit of a rebalance, as a share of its value.",
-    ),
-    knob(
-        "planner.max_hops",
-        whole(2, 8),
-        "hops",
-        "6",
-        "Version 1 networks: maximum hops of a cycle planned by this node as leader; longer cycles \
-         fail more often.",
-    ),
-    knob(
-        "planner.min_amount_sat",
-        SAT,
-        "sat",
-        "1000",
-        "Version 1 networks: minimum amount of a cycle planned by this node as leader.",
     ),
     knob(
         "history.keep_days",

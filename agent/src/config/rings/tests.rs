@@ -33,7 +33,7 @@ fn each_list_comes_from_its_strongest_place() {
         ("DEBAL_GROUP_RINGS_B".to_owned(), ",".to_owned()),
     ];
     assert_eq!(sizes(&sources), ["default 2", "a-1 3", "b 2"]);
-    assert_eq!(sources.ignored_variables().len(), 1);
+    assert_eq!(sources.ignored_settings().len(), 1);
 
     sources.flags = vec![format!("group.rings.a-1={}", list(&[0, 4, 5, 6]))];
     assert_eq!(sizes(&sources), ["default 2", "a-1 4", "b 2"]);
@@ -53,7 +53,7 @@ fn a_named_list_is_saved_shown_reloaded_and_removed() {
     assert!(file.shown(KEY).unwrap().contains(&list(&[1])));
     assert!(sources.changes().unwrap().contains(KEY));
     assert_eq!(LiquidityConfig::load(&sources).unwrap().differences(&before), [TABLE]);
-    assert!(!table::needs_restart(TABLE, false));
+    assert!(!table::needs_restart(TABLE));
 
     let removal = [(KEY.to_owned(), None)].into();
     file.set(&removal).unwrap();

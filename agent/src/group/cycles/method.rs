@@ -1,33 +1,25 @@
-//! The group's cycles as a method of the liquidity manager.
+//! The cycle service as the liquidity manager sees it.
 
 use super::Handle;
 use super::policy::CustomerForwards;
 use crate::config::{AgentConfig, GroupConfig, LiquidityConfig};
-use crate::liquidity::{Method, MethodError, MethodKind, reserve_for_cycles};
+use crate::liquidity::Cycles;
 use async_trait::async_trait;
 use debal_fees_manager::FeeNode;
 use debal_keeper::graph::PlanningGroup;
 use debal_keeper::{GroupOffers, GroupTerms};
 use debal_liquidity::{Mode, Proposal, Reason, Spent};
-use debal_rebalance::node::Graph;
+use debal_rebalance::engine::node::Graph;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 #[async_trait]
-impl Method for Handle {
-    fn kind(&self) -> MethodKind {
-        MethodKind::Cycle
-    }
-
-    async fn start(&self, proposal: &Proposal) -> Result<(), MethodError> {
-        reserve_for_cycles(&self.policy.approvals, proposal)
-    }
-
+impl Cycles for Handle {
     fn reconfigure(&self, config: &AgentConfig, liquidity: &LiquidityConfig) -> Option<Mode> {
         self.policy.reconfigure(liquidity.group(config))
     }
 
-    async fn refresh(&self) {
+    fn prepare_pass(&self) {
         self.policy.prepare_pass();
     }
 
@@ -35,8 +27,8 @@ impl Method for Handle {
         self.policy.pass_terms().await
     }
 
-    fn group_config(&self) -> Option<GroupConfig> {
-        Some(self.groups.config())
+    fn group_config(&self) -> GroupConfig {
+        self.groups.config()
     }
 
     fn take_planned(&self) -> BTreeSet<u64> {
@@ -60,15 +52,12 @@ impl Method for Handle {
         self.policy.note_turn(proposal, moved_sat);
     }
 
-    async fn hold(&self, channel: Option<u64>) -> Result<(), Reason> {
-        // Cycles reserve under the budget's own lock, so the budget needs no hold.
-        channel.map_or(Ok(()), |channel| self.policy.hold(channel))
+    fn hold(&self, channel: u64) -> Result<(), Reason> {
+        self.policy.hold(channel)
     }
 
-    async fn release(&self, channel: Option<u64>) {
-        if let Some(channel) = channel {
-            self.policy.release(channel);
-        }
+    fn release(&self, channel: u64) {
+        self.policy.release(channel);
     }
 
     fn planning_group(&self) -> Option<PlanningGroup> {
@@ -83,7 +72,7 @@ impl Method for Handle {
         self.policy.spent()
     }
 
-    fn hide_own_forwards(self: Arc<Self>, node: Box<dyn FeeNode>) -> Box<dyn FeeNode> {
+    fn hide_own_forwards(&self, node: Box<dyn FeeNode>) -> Box<dyn FeeNode> {
         Box::new(CustomerForwards { node, cycles: Arc::clone(&self.policy) })
     }
 

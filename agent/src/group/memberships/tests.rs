@@ -42,7 +42,7 @@ impl Host {
         let liquidity = LiquidityConfig::load(&sources).unwrap();
 
         let context = Context {
-            node: crate::node::NodeClient::new(agent.lightning.clone().unwrap().node),
+            node: crate::node::NodeClient::new(agent.node.clone().unwrap()),
             store: Store::open(directory.clone()),
             feed: Feed::new(8),
             metrics: Arc::default(),

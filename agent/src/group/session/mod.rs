@@ -285,6 +285,6 @@ impl Session {
     }
 
     pub(super) fn is_dialling(&self, node: NodeKey) -> bool {
-        self.link.direct.node_dialer.is_dialling(crate::keys::LightningKey(node.into()))
+        self.link.direct.node_dialer.is_dialling(debal_node::LightningKey(node.into()))
     }
 }

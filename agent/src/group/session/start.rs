@@ -11,11 +11,11 @@ use crate::group::joining::RosterCheck;
 use crate::group::link::LinkEnd;
 use crate::group::node::Keys;
 use crate::group::settings::TransportSettings;
-use crate::node::PeerLink;
 use crate::store::StateFile;
 use crate::supervisor::{Supervisor, Task};
 use debal_group::{Group, Invitation};
 use debal_net::{NetConfig, NetError, NetLimits, NetOptions, TopicLimits};
+use debal_node::peers::PeerLink;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -63,7 +63,7 @@ impl Session {
         options.dial_ip = tcp;
         options.closed = true;
         let config = net_config(&group, &keys, &transport);
-        let (net, events) = debal_net::start_with(config, options).await?;
+        let (net, events) = debal_net::start(config, options).await?;
 
         let mut tasks = JoinSet::new();
         let (peers, peers_receiver) = watch::channel(Vec::new());

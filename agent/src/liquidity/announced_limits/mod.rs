@@ -16,7 +16,7 @@ use debal_fees_manager::ChannelLimit;
 use debal_keeper::announced_limits::RoundingCause;
 use debal_liquidity::status::todo::{LimitFindings, RefusingLimit};
 use debal_liquidity::status::{ChannelStatus, LimitStatus, Scid};
-use debal_rebalance::node;
+use debal_rebalance::engine::node;
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -131,9 +131,9 @@ impl AnnouncedLimits {
 
     pub(super) fn note_balances(&self, channels: &[node::Channel]) {
         let settled = |channel: &node::Channel| {
-            let outgoing = channel.htlcs().filter(|htlc| !htlc.incoming).map(|htlc| htlc.sat);
+            let outgoing = channel.htlcs.iter().filter(|htlc| !htlc.incoming).map(|htlc| htlc.sat);
             let local_sat = outgoing.fold(channel.local_sat, u64::saturating_add);
-            (channel.id, SettledBalance { local_sat, is_splicing: channel.splice().is_some() })
+            (channel.id, SettledBalance { local_sat, is_splicing: channel.splice.is_some() })
         };
         let balances: BTreeMap<u64, SettledBalance> = channels.iter().map(settled).collect();
 

@@ -2,14 +2,14 @@
 
 use super::RESTORE_WITHIN;
 use crate::books::commands::Commands;
-use crate::keys::LightningKey;
 use crate::liquidity::warnings::Topic;
-use crate::liquidity::{FeeAccess, Shared, now_s};
+use crate::liquidity::{Shared, now_s};
 use debal_fees::announced::Reason;
 use debal_fees::state::Channel;
 use debal_fees_history::FeeHistory;
 use debal_fees_manager::{Announcer, ChannelLimit, Following, Treatment};
 use debal_liquidity::{Mode, Settings};
+use debal_node::LightningKey;
 use debal_types::ChannelId;
 use futures::StreamExt as _;
 use std::collections::BTreeSet;
@@ -62,9 +62,6 @@ pub(in crate::liquidity) async fn run(shared: &Shared, stopping: watch::Receiver
         }
     };
 
-    if shared.config.fee_access == FeeAccess::Absent {
-        return deadline.await;
-    }
     tokio::select! {
         () = task.follow_and_restore() => {}
         () = watch_settlements(shared) => {}

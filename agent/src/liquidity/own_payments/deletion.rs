@@ -6,7 +6,7 @@ use debal_fees_history::HistoryError;
 use debal_fees_history::books::Tables;
 use debal_keeper::pass::Deletion;
 use debal_lnd::records::{LIST_PAYMENTS, ListQuery};
-use debal_rebalance::lnd::INVOICE_MEMO;
+use debal_rebalance::engine::lnd::INVOICE_MEMO;
 
 /// Whether the node still lists a payment from before this time. The bookkeeper of Core Lightning
 /// keeps those that were deleted.

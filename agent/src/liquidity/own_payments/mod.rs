@@ -23,7 +23,7 @@ use debal_liquidity::capacity::{ByDirection, NodeCapacity, Opening, OwnFlows, Ro
 use debal_liquidity::payback::{Scope, TRIAL_S};
 use debal_lnd::payments::PaymentHash;
 use debal_lnd::records::Held;
-use debal_rebalance::node::OpenHtlc;
+use debal_rebalance::engine::node::OpenHtlc;
 use debal_types::ChannelId;
 use openings::Openings;
 use std::sync::Arc;
@@ -147,8 +147,7 @@ impl OwnPayments {
         demand: &mut Arc<NodeDemand>,
         now_s: u64,
     ) -> Result<OwnRecords, ReadError> {
-        let rebates: Vec<[u8; 32]> =
-            shared.methods.iter().flat_map(|method| method.take_rebate_hashes()).collect();
+        let rebates = shared.cycles.take_rebate_hashes();
         let held = self.update(shared, now_s).await;
         let unread = self.failure.as_ref().map(|failure| &failure.cause);
         if let Some(Unread::Failed(UpdateError::Records(RecordError::Unsupported))) = unread {

@@ -1,6 +1,5 @@
 //! Reads from the books what the payback limit needs of the node's own payments.
 
-use crate::keys::LightningKey;
 use crate::node::{NodeClient, Records};
 use debal_fees::state::Forward;
 use debal_fees_history::books::{Entry, EntryKind, Forwards, LabelledRebalance, Tables};
@@ -8,7 +7,8 @@ use debal_fees_history::{FeeHistory, HistoryError};
 use debal_keeper::ApprovalQueue;
 use debal_keeper::pass::{OwnRecords, SentHtlc};
 use debal_liquidity::payback::{Mark, MarkedPayment, TRIAL_S};
-use debal_rebalance::map::Key;
+use debal_node::LightningKey;
+use debal_rebalance::search::graph::Key;
 
 const DAY_S: u64 = 86_400;
 const SECOND_NS: i64 = 1_000_000_000;

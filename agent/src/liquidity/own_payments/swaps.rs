@@ -12,7 +12,7 @@ use debal_keeper::pass::OwnRecords;
 use debal_liquidity::capacity::{Answer, Direction, EndedSwap, Transfer, Transfers};
 use debal_liquidity::status::todo::RecentSwap;
 use debal_lnd::records::Held;
-use debal_rebalance::node::OpenHtlc;
+use debal_rebalance::engine::node::OpenHtlc;
 use std::collections::{BTreeMap, BTreeSet};
 
 const DAY_S: u64 = 86_400;

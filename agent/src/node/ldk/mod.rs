@@ -7,11 +7,11 @@ mod rebates;
 
 pub(super) use fees::LdkFees;
 pub(super) use payer::LdkPayer;
-pub(super) use peers::{LdkPeers, no_discovery};
+pub(super) use peers::LdkPeers;
 pub(super) use rebates::LdkRebates;
 
 use debal_ldk_client::CallError;
-use debal_rebalance::node::Error;
+use debal_rebalance::engine::node::Error;
 use std::time::Duration;
 
 fn call_error(error: CallError) -> Error {

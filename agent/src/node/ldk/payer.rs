@@ -4,11 +4,12 @@
 use super::{Backoff, call_error};
 use async_trait::async_trait;
 use debal_crypto::{LockHash, Secret};
-use debal_htlc::{Hold, HtlcNode as _, Incoming, LegState, LightningKey, Outgoing};
 use debal_ldk_client::wire::routing::{
     ChannelDetails, ChannelPolicy, FailureCause, GraphEdge, RouteFailure, RouteHtlc,
 };
 use debal_ldk_client::{CallError, LdkNode};
+use debal_ldk_client::{Hold, Incoming, LegState, Outgoing};
+use debal_node::LightningKey;
 use debal_rebalance::engine::NodeKey;
 use debal_rebalance::engine::node::{
     Arrival, Channel, ChannelAliases, FailureReason, Graph, HopResult, Info, OpenHtlc, Payment,
@@ -17,7 +18,7 @@ use debal_rebalance::engine::node::{
 use debal_rebalance::engine::payer::{
     HoldRequest, Payer, PayerError, PaymentHash, PaymentSecret, Preimage, Result,
 };
-use debal_rebalance::map::{Edge, Hop, Policy};
+use debal_rebalance::search::graph::{Edge, Hop, Policy};
 use debal_types::{ChannelId, Height, Msat};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -30,19 +31,13 @@ const MAX_MISSED: u32 = 50;
 
 pub(crate) struct LdkPayer {
     node: LdkNode,
-    has_graph: bool,
     /// The payment secret of each expected payment. The node accepts no other.
     secrets: Mutex<BTreeMap<[u8; 32], [u8; 32]>>,
 }
 
 impl LdkPayer {
     pub(crate) fn new(node: LdkNode) -> Self {
-        Self { node, has_graph: true, secrets: Mutex::default() }
-    }
-
-    /// A payer that finds no routes.
-    pub(crate) fn without_graph(node: LdkNode) -> Self {
-        Self { has_graph: false, ..Self::new(node) }
+        Self { node, secrets: Mutex::default() }
     }
 
     fn secrets(&self) -> MutexGuard<'_, BTreeMap<[u8; 32], [u8; 32]>> {
@@ -72,9 +67,9 @@ impl LdkPayer {
     }
 }
 
-fn port_error(error: debal_htlc::Error) -> PayerError {
+fn port_error(error: debal_node::Error) -> PayerError {
     match error {
-        debal_htlc::Error::Unavailable(_) => PayerError::no_response(error.to_string()),
+        debal_node::Error::Unavailable(_) => PayerError::no_response(error.to_string()),
         error => PayerError::rejected(error.to_string()),
     }
 }
@@ -117,7 +112,8 @@ fn channel(ChannelDetails { fields, peer_alias, htlcs, .. }: ChannelDetails) -> 
         can_send_sat: fields.can_send_msat.0 / 1_000,
         can_receive_sat: fields.can_receive_msat.0 / 1_000,
         usable: fields.usable,
-        open: open.collect(),
+        htlcs: open.collect(),
+        splice: None,
     }
 }
 
@@ -134,9 +130,6 @@ impl Payer for LdkPayer {
     }
 
     async fn graph(&self) -> Result<Graph> {
-        if !self.has_graph {
-            return Ok(Graph::default());
-        }
         let graph = self.node.graph().await.map_err(call_error)?;
         let edge = |edge: GraphEdge| Edge {
             id: edge.channel.0,

@@ -1,18 +1,14 @@
 //! Custom messages to the peers that a cluster has connected. The node dials no others.
 
-use crate::node::{OnGreeting, PeerLink};
 use async_trait::async_trait;
-use debal_htlc::{Error, LightningKey, Result};
 use debal_ldk_client::wire::peers::Frame;
 use debal_ldk_client::{CallError, LdkNode};
+use debal_node::peers::{OnFrame, PeerLink};
+use debal_node::{Error, LightningKey, Result};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 pub(crate) struct LdkPeers(pub(crate) LdkNode);
-
-pub(crate) fn no_discovery() -> Error {
-    Error::Refused("peer discovery requires lnd or Core Lightning".to_owned())
-}
 
 fn link_error(error: CallError) -> Error {
     match error {
@@ -28,19 +24,11 @@ impl PeerLink for LdkPeers {
         Ok(peers.into_iter().map(|peer| (peer, None)).collect())
     }
 
-    async fn greet(&self, _: LightningKey, _: &[u8]) -> Result<()> {
-        Err(no_discovery())
-    }
-
-    async fn hear(&self, _: OnGreeting<'_>) -> Result<()> {
-        Err(no_discovery())
-    }
-
     async fn send_frame(&self, peer: LightningKey, frame: &[u8]) -> Result<()> {
         self.0.send_frame(Frame { peer, payload: frame.to_vec() }).await.map_err(link_error)
     }
 
-    async fn receive_frames(&self, received: OnGreeting<'_>) -> Result<()> {
+    async fn receive_frames(&self, received: OnFrame<'_>) -> Result<()> {
         let ended = self.0.receive_frames(|frame| received(frame.peer, &frame.payload));
         ended.await.map_err(link_error)
     }

@@ -6,7 +6,7 @@ use debal_fees::NodeState;
 use debal_fees_history::{FeeHistory, ForwardRow};
 use debal_fees_learn::DAY_S;
 use debal_lnd_fake::{Fake, lopsided};
-use debal_settle::permission::Task;
+use debal_node::permission::Task;
 use debal_test_support::{needs, wait_for};
 
 const RULES: &str = "[all]\nstrategy = static\nfee_ppm = 4000\n";

@@ -5,7 +5,7 @@ use crate::{found, now_s, start_with, wait_for_polls};
 use debal_fees::learned::RULE_FILE;
 use debal_lnd_fake::proto::lnrpc::{Hop, Route};
 use debal_lnd_fake::{Fake, OWN_KEY, PEERS, chan_id, lopsided};
-use debal_settle::permission::Task;
+use debal_node::permission::Task;
 use serde_json::Value;
 use std::path::PathBuf;
 use tempfile::TempDir;

@@ -3,7 +3,7 @@
 use super::world::{Backend, Channel, Flow, HUB, HubChannel, Kind, OWN_NODE, Random, World};
 use super::world::{digest, hex, key, scid};
 use crate::common::plugins::hold_plugins;
-use debal::manager::ChannelId;
+use debal::daemon::ChannelId;
 use debal_cln_fake::{Door, Fake, Fault, Network, OpenChannel, sample};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};

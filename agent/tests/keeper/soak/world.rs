@@ -2,7 +2,7 @@
 //!
 //! Each peer also has a large channel with one hub, through which circular payments return.
 
-use debal::manager::ChannelId;
+use debal::daemon::ChannelId;
 use sha2::{Digest as _, Sha256};
 
 pub const HOUR_S: u64 = 3_600;

@@ -3,8 +3,8 @@
 //! Each window has its own task, which ends with it. It must never run ahead of a slow window: what
 //! is not taken is not asked for.
 
+use crate::Request;
 use crate::desk::Desk;
-use crate::source::Ask;
 use crate::words::{self, Names};
 use hyper::body::Bytes;
 use serde_json::{Map, Value, json};
@@ -108,7 +108,7 @@ impl Window {
 
     /// Events after the cursor; none where there are none, or no agent.
     async fn page(&mut self) -> Vec<Value> {
-        let Ok(page) = self.desk.read(Ask::Events { after: self.cursor }).await else {
+        let Ok(page) = self.desk.read(Request::Events { after: self.cursor }).await else {
             return Vec::new();
         };
         if let Some(earlier) = page["earlier"].as_array() {
@@ -131,7 +131,7 @@ impl Window {
 
     /// Shows what changed in the status; whether anything did.
     async fn look(&mut self) -> Result<bool, Gone> {
-        let status = match self.desk.read(Ask::Status).await {
+        let status = match self.desk.read(Request::Status).await {
             Ok(status) => status,
             Err(refusal) => {
                 self.say("lost", &json!(refusal)).await?;

@@ -53,26 +53,27 @@ pub struct Setup {
     pub password: Option<Secret>,
     /// Signs the cookies: with the same key and password they outlive a restart. Drawn if absent.
     pub key: Option<[u8; 32]>,
-}
-
-impl Default for Setup {
-    fn default() -> Self {
-        let listen = SocketAddr::from(([127, 0, 0, 1], 8_088));
-        Self { listen, hosts: Vec::new(), password: None, key: None }
-    }
-}
-
-/// The options beyond [`Setup`], which is released and cannot gain fields.
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct Options {
     /// With this file, a logout lasts beyond a restart.
     pub logins_file: Option<PathBuf>,
     /// Whether logins may send an [`crate::AdminAction`]. It has no effect without a password.
     pub admin: bool,
     /// While this is set, `/health` fails.
-    #[doc(hidden)]
     pub is_unhealthy: Arc<AtomicBool>,
+}
+
+impl Default for Setup {
+    fn default() -> Self {
+        let listen = SocketAddr::from(([127, 0, 0, 1], 8_088));
+        Self {
+            listen,
+            hosts: Vec::new(),
+            password: None,
+            key: None,
+            logins_file: None,
+            admin: false,
+            is_unhealthy: Arc::default(),
+        }
+    }
 }
 
 /// Why the page is not served.
@@ -143,19 +144,6 @@ impl Web {
     /// # Errors
     /// The port is taken, or the password too short.
     pub async fn open(setup: Setup, source: Arc<dyn Source>) -> Result<Self, WebError> {
-        Self::open_with(setup, source, Options::default()).await
-    }
-
-    /// As [`Web::open`], with further options.
-    ///
-    /// # Errors
-    /// As [`Web::open`].
-    #[doc(hidden)]
-    pub async fn open_with(
-        setup: Setup,
-        source: Arc<dyn Source>,
-        options: Options,
-    ) -> Result<Self, WebError> {
         let short = |password: &Secret| password.reveal().chars().count() < PASSWORD_MIN;
         if setup.password.as_ref().is_some_and(short) {
             return Err(WebError::Password);
@@ -171,13 +159,13 @@ impl Web {
         let taken = |error| WebError::Bind(setup.listen, error);
         let listener = TcpListener::bind(setup.listen).await.map_err(taken)?;
         let at = listener.local_addr().map_err(taken)?;
-        let gate = Gate::new(key, setup.password.as_ref(), setup.hosts, options.logins_file);
-        let admin = options.admin && gate.has_password();
+        let gate = Gate::new(key, setup.password.as_ref(), setup.hosts, setup.logins_file);
+        let admin = setup.admin && gate.has_password();
         let members = source.members().into_iter().map(Desk::new).map(Arc::new).collect();
         let shop = Arc::new(Shop {
             gate,
             admin,
-            is_unhealthy: options.is_unhealthy,
+            is_unhealthy: setup.is_unhealthy,
             desk: Arc::new(Desk::new(source)),
             members,
         });

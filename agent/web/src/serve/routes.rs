@@ -9,7 +9,7 @@ use super::gate::Closed;
 use super::{Shop, live, now_s};
 use crate::access::Access;
 use crate::admin::{AdminAction, AdminRequest, NEEDS_PASSWORD};
-use crate::desk::{Desk, Query};
+use crate::desk::Desk;
 use crate::secret::Secret;
 use crate::source::Refusal;
 use http_body_util::{BodyExt, Limited};
@@ -280,7 +280,7 @@ impl Shop {
     }
 
     async fn one(desk: Arc<Desk>, question: Value, is_admin: bool) -> Value {
-        let answer = match Query::parse(&question) {
+        let answer = match crate::Request::deserialize(&question) {
             Err(error) => Err(Refusal::new("invalid", error.to_string())),
             Ok(ask) if is_admin && Access::of(&ask) != Access::Session => {
                 match AdminAction::deserialize(json!(ask)) {
@@ -290,7 +290,7 @@ impl Shop {
                     Err(_) => Err(Refusal::new(NEEDS_PASSWORD, "this request needs the password")),
                 }
             }
-            Ok(ask) if ask.changes() => {
+            Ok(ask) if ask.is_order() => {
                 tracing::info!(?ask, "dashboard action");
                 desk.now(ask).await
             }

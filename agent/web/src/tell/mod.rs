@@ -96,9 +96,6 @@ struct Node {
     name: String,
 }
 
-/// The released name of [`Notifier`].
-pub use Notifier as Teller;
-
 impl Notifier {
     /// Returns `None` if no service is configured.
     #[must_use]
@@ -119,7 +116,6 @@ impl Notifier {
     }
 
     /// Names the node before it has responded. Each status renews the name.
-    #[doc(hidden)]
     pub fn set_node(&self, key: &str, alias: &str) {
         let name = Some(words::plain(alias)).filter(|alias| !alias.is_empty());
         let node = Node { key: key.to_owned(), name: name.unwrap_or_else(|| words::short(key)) };
@@ -131,7 +127,6 @@ impl Notifier {
     }
 
     /// Sends an alarm to all services at once, without retries. It does not need the agent.
-    #[doc(hidden)]
     pub async fn send_alarm(&self, text: String) {
         let message = Message { weight: Weight::Alarm, title: "DEBAL: alarm".to_owned(), text };
         let mut sending = JoinSet::new();
@@ -161,7 +156,7 @@ impl Notifier {
         results
     }
 
-    /// The same as the answer to [`crate::Ask::TestMessage`].
+    /// The same as the answer to [`crate::Request::TestMessage`].
     ///
     /// # Errors
     /// The error of each service that failed.
@@ -192,7 +187,6 @@ impl Notifier {
     }
 
     /// The HTTP status with which each service refuses messages for good, by its name.
-    #[doc(hidden)]
     #[must_use]
     pub fn refusing_services(&self) -> BTreeMap<String, u16> {
         let status =
@@ -201,7 +195,6 @@ impl Notifier {
     }
 
     /// The chat to which Telegram's lasting refusal refers the operator.
-    #[doc(hidden)]
     #[must_use]
     pub fn new_telegram_chat(&self) -> Option<i64> {
         self.refusals.lasting("telegram")?.new_chat

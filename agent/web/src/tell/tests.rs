@@ -1,7 +1,7 @@
 //! Every service, with a server of our own on this machine in its place.
 
 use super::*;
-use crate::Ask;
+use crate::Request;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -84,7 +84,7 @@ struct FullShop;
 
 #[async_trait::async_trait]
 impl Source for FullShop {
-    async fn ask(&self, _: Ask) -> crate::Answer {
+    async fn ask(&self, _: Request) -> crate::Answer {
         Ok(json!({ "node": "02ab", "alias": "shop\r\n", "can_receive_msat": 1_000,
             "capacity_warnings": [{ "id": "w1",
             "direction": "receive", "available_sat": 1, "amount_sat": 7, "channels": ["1x2x3"],
@@ -253,18 +253,18 @@ struct Happening;
 
 #[async_trait::async_trait]
 impl Source for Happening {
-    async fn ask(&self, ask: Ask) -> crate::Answer {
+    async fn ask(&self, ask: Request) -> crate::Answer {
         let now_ms = now_s() * 1_000 + 1_000;
         let event = |at_ms, channel| {
-            json!({ "at_unix_ms": at_ms, "kind": "channel_frozen", "channel": channel,
-                "reason": "the peer signed two states" })
+            json!({ "at_unix_ms": at_ms, "kind": "funds_at_risk", "weight": "alarm",
+                "text": format!("An HTLC in {channel} expires soon") })
         };
         match ask {
-            Ask::Events { after: 0 } => {
+            Request::Events { after: 0 } => {
                 Ok(json!({ "cursor": 2, "events": [event(1, "1x1x1"), event(now_ms, "2x2x2")] }))
             }
-            Ask::Events { after } => Ok(json!({ "cursor": after, "events": [] })),
-            Ask::Status => Ok(json!({})),
+            Request::Events { after } => Ok(json!({ "cursor": after, "events": [] })),
+            Request::Status => Ok(json!({})),
             _ => Err(crate::Refusal::absent()),
         }
     }
@@ -277,7 +277,7 @@ async fn what_happens_is_told_and_what_happened_before_is_not() {
     let running = tokio::spawn(notifier.run(Arc::new(Happening)));
     let (_, body) = heard.await.unwrap();
     running.abort();
-    let text = "Channel 2x2x2 is frozen: the peer signed two states";
+    let text = "An HTLC in 2x2x2 expires soon";
     assert_eq!((&body["message"], &body["weight"]), (&json!(text), &json!("alarm")));
 }
 
@@ -361,7 +361,7 @@ struct DeletedWebhook;
 
 #[async_trait::async_trait]
 impl Source for DeletedWebhook {
-    async fn ask(&self, _: Ask) -> crate::Answer {
+    async fn ask(&self, _: Request) -> crate::Answer {
         Ok(json!({ "channels": [], "refusing_services": { "webhook": 404 } }))
     }
 }

@@ -1,4 +1,4 @@
-//! What no event tells but a look at the status does: money that has to be claimed soon, channels
+//! What no event tells but a look at the status does: channels
 //! that run dry, budgets that are used up, fees that were set back, and questions that
 //! wait for the operator.
 //!
@@ -15,10 +15,6 @@ use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// So many blocks before an agent must have been back, its operator should know: six hours.
-const NEAR_BLOCKS: u64 = 36;
-/// An hour: now somebody has to look.
-const CLOSE_BLOCKS: u64 = 6;
 /// A channel that lasts less than this runs dry, here as on the page.
 const DRY_MS: u64 = 6 * 3_600_000;
 /// It has recovered only when it lasts this long, or every forward near the line would be news.
@@ -50,7 +46,6 @@ impl Watch {
         let mut status = Status::default();
         match answer {
             Ok(answer) => {
-                legs(answer, &mut found);
                 status = Status::deserialize(answer).unwrap_or_default();
             }
             Err(refusal) => {
@@ -150,7 +145,7 @@ pub(super) const fn week(at_s: u64) -> u64 {
     (at_s / 86_400 + 3) / 7
 }
 
-/// The weekly report, from an answer to [`crate::Ask::Money`].
+/// The weekly report, from an answer to [`crate::Request::Money`].
 pub(super) fn earnings(money: &Value) -> Option<Said> {
     let sums = Sums::of(money)?;
     let mut text = format!(
@@ -199,34 +194,18 @@ fn budget(status: &Status) -> Option<(String, Said)> {
     Some((format!("budget {period}"), Said { weight: Weight::Warning, text }))
 }
 
-fn legs(status: &Value, found: &mut Vec<(String, Said)>) {
-    let Some(height) = status["height"].as_u64() else { return };
-    for leg in status["legs"].as_array().into_iter().flatten() {
-        let Some(back_by) = leg["back_by"].as_u64() else { continue };
-        let left = back_by.saturating_sub(height);
-        if left > NEAR_BLOCKS {
-            continue;
-        }
-        let weight = if left > CLOSE_BLOCKS { Weight::Warning } else { Weight::Alarm };
-        let amount = sat(leg["amount_msat"].as_u64().unwrap_or(0));
-        let channel = plain(leg["channel"].as_str().unwrap_or("-"));
-        let text = format!(
-            "{amount} on channel {channel} must be claimed by block {back_by}, in {left} blocks: \
-             keep the agent and the node running"
-        );
-        let key = format!("leg {} {} {}", leg["cycle"], leg["hop"], weight.name());
-        found.push((key, Said { weight, text }));
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use debal_liquidity::status::todo::Findings;
     use serde_json::json;
 
-    fn with_todo(mut status: Value, approvals: &Value) -> Result<Value, Refusal> {
-        crate::add_todo(&mut status, approvals);
-        Ok(status)
+    fn with_todo(status: Value, approvals: &Value) -> Result<Value, Refusal> {
+        let mut status = Status::deserialize(status).unwrap();
+        let proposals = Deserialize::deserialize(approvals).unwrap();
+        status.build_todo(&Findings { proposals, ..Findings::default() });
+        status.todo.retain(|item| !item.dismissible);
+        Ok(json!(status))
     }
 
     fn texts(said: Vec<(String, Said)>) -> Vec<String> {
@@ -314,23 +293,6 @@ mod tests {
             [Said { weight: Weight::Warning, text: text.to_owned() }]
         );
         assert_eq!(watch.rollbacks(&all), []);
-    }
-
-    #[test]
-    fn a_claim_that_comes_near_is_told_once_and_again_when_it_is_close() {
-        let at = |height: u64| {
-            Ok(json!({ "height": height, "legs": [{ "cycle": "ab", "hop": 1, "channel": "1x2x3",
-                "amount_msat": 5_000_000, "back_by": 1_000 }] }))
-        };
-        let mut watch = Watch::default();
-        assert_eq!(watch.look(&at(900)), []);
-        let near = watch.look(&at(964));
-        assert_eq!(near[0].1.weight, Weight::Warning);
-        assert!(
-            near[0].1.text.starts_with("5,000 sat on channel 1x2x3 must be claimed by block 1000")
-        );
-        assert_eq!(watch.look(&at(965)), []);
-        assert_eq!(watch.look(&at(994))[0].1.weight, Weight::Alarm);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use super::model::{COLUMNS, MENU, Model, Row as ChannelRow, View};
 use crate::money::Sums;
-use crate::words::{Weight, group_lines, line, plain, ring, sat, span, thousands};
+use crate::words::{Weight, group_lines, line, plain, ring, sat, thousands};
 use debal_liquidity::status::Status;
 use debal_liquidity::status::todo::Priority;
 use ratatui::Frame;
@@ -47,7 +47,7 @@ pub fn draw(frame: &mut Frame<'_>, model: &mut Model) {
     match model.view {
         View::Channels => channels(frame, body, model),
         View::Channel => pairs(frame, body, &model.channel()),
-        View::Members if model.status.group.is_some() => {
+        View::Members => {
             pairs(frame, body, &group_pairs(&model.status));
         }
         View::Help => {
@@ -61,7 +61,7 @@ pub fn draw(frame: &mut Frame<'_>, model: &mut Model) {
 
 fn header(model: &Model) -> Vec<Line<'static>> {
     let status = &model.status;
-    if model.raw_status().is_null() {
+    if !model.has_status() {
         return vec![Line::from("connecting to the agent ...")];
     }
     let node = plain(status.node_name().unwrap_or("-"));
@@ -73,9 +73,9 @@ fn header(model: &Model) -> Vec<Line<'static>> {
     let moves = if status.is_paused() { "  rebalancing paused, fees still change" } else { "" };
     let second = match status.todo.first().filter(|item| item.priority == Priority::Alert) {
         Some(alert) => Line::styled(line(&format!("{}: {}", alert.title, alert.detail)), BAD),
-        None => network_line(model).unwrap_or_else(|| group_line(status)),
+        None => group_line(status),
     };
-    let mut third: Vec<String> = back_by(model.raw_status()).into_iter().collect();
+    let mut third: Vec<String> = Vec::new();
     if !status.todo.is_empty() {
         third.push(format!("{} to do (m)", status.todo.len()));
     }
@@ -114,6 +114,9 @@ fn group_pairs(status: &Status) -> Vec<(String, String)> {
         lines.extend(verdict.week.iter().flat_map(ring::results).map(|text| ("", text)));
     }
     lines.extend(group_lines(status, true));
+    if lines.is_empty() {
+        lines.push(("group", "none".to_owned()));
+    }
     lines.into_iter().map(|(label, text)| (label.to_owned(), text)).collect()
 }
 
@@ -130,26 +133,6 @@ fn group_line(status: &Status) -> Line<'static> {
     let lines = group_lines(status, false).into_iter().take(2).rev();
     let text: String = lines.map(|(label, text)| format!("{label} {text}  ")).collect();
     Line::from(if text.is_empty() { "not in a group".to_owned() } else { text })
-}
-
-/// The leader and size of a version 1 network.
-fn network_line(model: &Model) -> Option<Line<'static>> {
-    let status = model.raw_status();
-    let members = status["members"].as_u64()?;
-    let leader = status["leader"].as_str().map_or_else(
-        || "none yet".to_owned(),
-        |leader| format!("{} (epoch {})", model.names.name(leader), status["leader_epoch"]),
-    );
-    let text = format!("{leader}  members {members}  peers {}", status["peers"]);
-    Some(Line::from(vec![Span::styled("leader ", NAME), Span::raw(text)]))
-}
-
-/// By when an agent that stops has to be back.
-fn back_by(status: &Value) -> Option<String> {
-    let legs = status["legs"].as_array()?;
-    let block = legs.iter().filter_map(|leg| leg["back_by"].as_u64()).min()?;
-    let left = block.saturating_sub(status["height"].as_u64()?);
-    Some(format!("be online by block {block} ({})", span(left.saturating_mul(600))))
 }
 
 fn footer(model: &Model) -> String {
@@ -281,17 +264,6 @@ fn lines_of(model: &Model) -> (&'static str, Vec<(String, Style)>) {
                 ))
             });
             ("Fee changes, newest first", said.collect())
-        }
-        View::Members => {
-            let members = all(&model.news.roster["members"]);
-            let total: u64 = members.clone().filter_map(|member| member["weight"].as_u64()).sum();
-            let said = members.map(|member| {
-                let weight = member["weight"].as_u64().unwrap_or(0);
-                let share = weight.saturating_mul(100) / total.max(1);
-                let name = model.names.name(member["node"].as_str().unwrap_or("-"));
-                plainly(format!("{name:<20} {share:>3} % of the votes"))
-            });
-            ("Members", said.collect())
         }
         _ => {
             let said = model.events.iter().rev().map(|said| {

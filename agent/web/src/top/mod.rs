@@ -6,7 +6,8 @@
 mod draw;
 mod model;
 
-use crate::source::{Ask, Source};
+use crate::Request;
+use crate::source::Source;
 use model::{Key, Model, News, Then};
 use ratatui::Terminal;
 use ratatui::backend::TermionBackend;
@@ -127,20 +128,19 @@ async fn fetch(
 ) {
     let (mut cursor, mut money) = (0, Value::Null);
     for round in (0..MONEY_EVERY).cycle() {
-        let mut news = News { status: crate::status::ask(&*source).await, ..News::default() };
-        let events = source.ask(Ask::Events { after: cursor }).await.unwrap_or_default();
+        let mut news = News { status: source.ask(Request::Status).await, ..News::default() };
+        let events = source.ask(Request::Events { after: cursor }).await.unwrap_or_default();
         cursor = events["cursor"].as_u64().unwrap_or(cursor);
         news.events = events["events"].as_array().cloned().unwrap_or_default();
         let given = |answer: crate::Answer| answer.unwrap_or(Value::Null);
         if round == 0 {
-            money = given(source.ask(Ask::Money { days: 30 }).await);
+            money = given(source.ask(Request::Money { days: 30 }).await);
         }
         news.money = money.clone();
-        news.changes = given(source.ask(Ask::FeeChanges).await);
-        news.roster = given(source.ask(Ask::Roster).await);
+        news.changes = given(source.ask(Request::FeeChanges).await);
         let channels = wants.borrow().clone();
         for channel in channels {
-            if let Ok(why) = source.ask(Ask::Why { channel: channel.clone() }).await {
+            if let Ok(why) = source.ask(Request::Why { channel: channel.clone() }).await {
                 news.whys.push((channel, why));
             }
         }

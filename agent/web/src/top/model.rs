@@ -1,7 +1,8 @@
 //! What is on the screen, and what keys do to it. It draws nothing and asks nobody.
 
+use crate::Request;
 use crate::money::Sums;
-use crate::source::{Ask, Refusal};
+use crate::source::Refusal;
 use crate::words::{self, Names, Said, plain, sat};
 use debal_liquidity::status::todo::Remedy;
 use debal_liquidity::status::{ChannelStatus, Explanation, Status, TodoItem};
@@ -32,7 +33,7 @@ pub enum Key {
 pub enum Then {
     GoOn,
     Quit,
-    Do(Ask),
+    Do(Request),
 }
 
 /// What the agent told.
@@ -42,7 +43,6 @@ pub struct News {
     pub events: Vec<Value>,
     pub money: Value,
     pub changes: Value,
-    pub roster: Value,
     pub whys: Vec<(String, Value)>,
 }
 
@@ -53,7 +53,6 @@ impl Default for News {
             events: Vec::new(),
             money: Value::Null,
             changes: Value::Null,
-            roster: Value::Null,
             whys: Vec::new(),
         }
     }
@@ -130,7 +129,7 @@ pub struct Model {
     pub said: String,
     pub events: Vec<Said>,
     /// A question that `y` answers.
-    pub question: Option<(String, Ask)>,
+    pub question: Option<(String, Request)>,
     whys: BTreeMap<String, Explanation>,
     /// The channel that is open.
     open: String,
@@ -176,18 +175,17 @@ impl Model {
         Then::GoOn
     }
 
-    /// The status as it arrived, for the fields of version 1.
-    pub fn raw_status(&self) -> &Value {
-        self.news.status.as_ref().unwrap_or(&Value::Null)
+    /// Whether the agent has answered yet.
+    pub fn has_status(&self) -> bool {
+        self.news.status.as_ref().is_ok_and(|status| !status.is_null())
     }
 
     fn row(&self, channel: &ChannelStatus, nets: &BTreeMap<&str, i64>) -> Row {
         let id = channel.channel.to_string();
-        let state = match (channel.frozen, channel.peer_up) {
-            (true, _) => "frozen",
-            (_, false) => "offline",
-            _ if channel.splice.is_some() => "splice",
-            _ => "active",
+        let state = match channel.splice {
+            _ if !channel.peer_up => "offline",
+            Some(_) => "splice",
+            None => "active",
         };
         Row {
             state,
@@ -243,9 +241,8 @@ impl Model {
             View::Todo => self.items().count(),
             View::Fees => listed(&self.news.changes["changes"]),
             View::Events => self.events.len(),
-            View::Members => listed(&self.news.roster["members"]),
             View::Menu => MENU.len(),
-            View::Channel | View::Help => 0,
+            View::Channel | View::Members | View::Help => 0,
         }
     }
 
@@ -327,10 +324,12 @@ impl Model {
                     _ => String::new(),
                 };
                 match (letter, item.needs_approval()) {
-                    ('y', true) => Some((format!("Approve{price}: {title}?"), Ask::Approve { id })),
-                    ('n', true) => Some((format!("Decline: {title}?"), Ask::Decline { id })),
+                    ('y', true) => {
+                        Some((format!("Approve{price}: {title}?"), Request::Approve { id }))
+                    }
+                    ('n', true) => Some((format!("Decline: {title}?"), Request::Decline { id })),
                     ('n', false) if item.dismissible => {
-                        Some((format!("Hide for a month: {title}?"), Ask::Decline { id }))
+                        Some((format!("Hide for a month: {title}?"), Request::Decline { id }))
                     }
                     _ => None,
                 }
@@ -341,7 +340,7 @@ impl Model {
                 let channel = text(&change["channel"]);
                 let fee = &change["old"]["fee_ppm"];
                 let question = format!("Revert the fee of {channel} to {fee} ppm?");
-                Some((question, Ask::RollBackFee { id }))
+                Some((question, Request::RollBackFee { id }))
             }
             (_, 'p') => self.status.rebalancing.map(|on| {
                 let question = if on {
@@ -349,7 +348,7 @@ impl Model {
                 } else {
                     "Resume rebalancing?"
                 };
-                (question.to_owned(), Ask::SetRebalancing { enabled: !on })
+                (question.to_owned(), Request::SetRebalancing { enabled: !on })
             }),
             _ => None,
         };
@@ -386,11 +385,9 @@ fn explanation_lines(why: &Explanation) -> Vec<(&'static str, String)> {
     if let Some(text) = words::own_payments(&why.own) {
         lines.push(("Own payments", text));
     }
-    let plan = match (why.want.as_str(), why.receive_msat, why.send_msat) {
-        ("receive", 0, _) => "needs local balance, but no rebalance is possible now".to_owned(),
-        ("send", _, 0) => "has surplus local balance that cannot be moved now".to_owned(),
-        ("receive", msat, _) => format!("rebalance up to {} in", sat(msat)),
-        ("send", _, msat) => format!("rebalance up to {} out", sat(msat)),
+    let plan = match (why.want.as_str(), why.receive_msat) {
+        ("receive", 0) => "needs local balance, but no rebalance is possible now".to_owned(),
+        ("receive", msat) => format!("rebalance up to {} in", sat(msat)),
         _ => "no rebalance needed".to_owned(),
     };
     lines.push(("Plan", plan));

@@ -2,6 +2,7 @@
 
 use super::super::draw::draw;
 use super::*;
+use debal_liquidity::status::todo::Findings;
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
 use serde_json::json;
@@ -9,21 +10,24 @@ use serde_json::json;
 fn channel(id: &str, alias: &str, local_sat: u64, capacity_sat: u64) -> Value {
     json!({ "channel": id, "peer": format!("{alias}{}", "0".repeat(60)), "alias": alias,
         "local_msat": local_sat * 1_000, "capacity_msat": capacity_sat * 1_000,
-        "peer_up": true, "frozen": false, "fee_ppm": 620, "peer_fee_ppm": 75,
+        "peer_up": true, "fee_ppm": 620, "peer_fee_ppm": 75,
         "depletion_ms": (local_sat == 10).then_some(10_800_000) })
 }
 
 fn model() -> Model {
     let mut model = Model::default();
-    let mut status = json!({ "node": "ab".repeat(32), "alias": "mine", "mode": "suggest",
-            "rebalancing": true, "members": 4, "peers": 3, "height": 900, "fees_day_msat": 82_000,
-            "legs": [{ "back_by": 936 }], "can_send_msat": 5_000, "can_receive_msat": 7_000,
+    let status = json!({ "node": "ab".repeat(32), "alias": "mine", "mode": "suggest",
+            "rebalancing": true, "height": 900, "fees_day_msat": 82_000,
+            "can_send_msat": 5_000, "can_receive_msat": 7_000,
             "channels": [channel("1x1x1", "carol", 10, 100), channel("2x2x2", "alice", 90, 100),
                 channel("3x3x3", "bob\u{1b}[31m", 1_234_567, 5_000_000)] });
     let change = json!({ "id": "7", "kind": "fee", "what": "Raise a fee", "why": "it sells out" });
-    crate::add_todo(&mut status, &json!({ "approvals": [change] }));
+    let mut status = Status::deserialize(status).unwrap();
+    let proposals = Deserialize::deserialize(json!({ "approvals": [change] })).unwrap();
+    status.build_todo(&Findings { proposals, ..Findings::default() });
+    status.todo.retain(|item| !item.dismissible);
     model.hear(News {
-        status: Ok(status),
+        status: Ok(json!(status)),
         changes: json!({ "changes": [{ "id": 3, "channel": "1x1x1", "state": "confirmed",
             "old": { "fee_ppm": 500 }, "new": { "fee_ppm": 620 }, "reason": "flow" }] }),
         ..News::default()
@@ -48,7 +52,7 @@ fn channels_show_bars_names_and_when_they_run_dry_in_eighty_columns() {
     let mut model = model();
     let shown = screen(&mut model);
     assert!(shown.contains("DEBAL mine  suggest"), "{shown}");
-    assert!(shown.contains("be online by block 936 (6 h)   1 to do (m)   spent 82 sat"), "{shown}");
+    assert!(shown.contains("1 to do (m)   spent 82 sat"), "{shown}");
     assert!(
         shown.contains(
             "active  carol       [|         ]  10%          10   620    75 Depleted in 3 h"
@@ -96,12 +100,12 @@ fn nothing_is_decided_without_a_second_key() {
     assert_eq!(typed(&mut model, "y"), Then::GoOn);
     assert!(screen(&mut model).contains("[y/N] Approve: Raise a fee?"));
     assert_eq!(typed(&mut model, "x"), Then::GoOn);
-    assert_eq!(typed(&mut model, "yy"), Then::Do(Ask::Approve { id: "7".to_owned() }));
-    assert_eq!(typed(&mut model, "ny"), Then::Do(Ask::Decline { id: "7".to_owned() }));
+    assert_eq!(typed(&mut model, "yy"), Then::Do(Request::Approve { id: "7".to_owned() }));
+    assert_eq!(typed(&mut model, "ny"), Then::Do(Request::Decline { id: "7".to_owned() }));
     typed(&mut model, "mjj\n");
     assert!(screen(&mut model).contains("500 -> 620 ppm"));
-    assert_eq!(typed(&mut model, "ry"), Then::Do(Ask::RollBackFee { id: 3 }));
-    assert_eq!(typed(&mut model, "py"), Then::Do(Ask::SetRebalancing { enabled: false }));
+    assert_eq!(typed(&mut model, "ry"), Then::Do(Request::RollBackFee { id: 3 }));
+    assert_eq!(typed(&mut model, "py"), Then::Do(Request::SetRebalancing { enabled: false }));
 }
 
 #[test]

@@ -4,12 +4,11 @@
 
 use crate::chrome::{Browser, Page};
 use crate::fake::{Fake, HOSTILE};
-use debal_test_support::{needs, try_wait_for};
-use debal_web::{Answer, Ask, Door, Refusal, Request, Setup, Source, Web};
+use debal_test_support::needs;
+use debal_web::{Answer, Door, Refusal, Request, Setup, Source, Web};
 use serde_json::json;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
@@ -193,15 +192,7 @@ fn observing(browser: &mut Browser, runtime: &Runtime) {
     browser.key(&page, "Enter");
     browser.shows(&page, "#channel", "Demand per day");
     assert_eq!(browser.eval(&page, "document.activeElement.matches('#channel h1')"), true);
-    browser.visit(&page, "group");
-    // Balances move, and so does the picture. It draws a trail only if the event and the new
-    // balances arrive in the same refresh, which a busy machine can miss.
-    let shows_trail = [(3, 0), (0, 3)].into_iter().cycle().take(20).any(|(from, to)| {
-        fake.move_between(from, to, 25_000_000);
-        let has_trail = || browser.eval(&page, "document.querySelector('.trail') !== null") == true;
-        try_wait_for(Duration::from_secs(3), has_trail).is_ok()
-    });
-    assert!(shows_trail);
+
     browser.shoot(&page, "observe-dark");
     is_clean(browser, &page, &door);
 }
@@ -215,20 +206,17 @@ fn deciding(browser: &mut Browser, runtime: &Runtime) {
     assert_eq!(browser.nameless(&page), Vec::<String>::new());
     browser.click(&page, "#todo .main");
     browser.until(&page, "!document.querySelector('#todo li')");
-    assert_eq!(fake.decided(), [Ask::Approve { id: "r-17".to_owned() }]);
+    assert_eq!(fake.ordered(), [Request::Approve { id: "r-17".to_owned() }]);
 
     browser.visit(&page, "fees");
     browser.click(&page, "#fees button");
     browser.until(&page, "document.querySelector('#sure').open");
     browser.shoot(&page, "rollback");
-    assert_eq!(fake.decided().len(), 1, "nothing is set back before it is confirmed");
+    assert_eq!(fake.ordered().len(), 1, "nothing is set back before it is confirmed");
     browser.eval(&page, "document.querySelector('#sure [value=yes]').click()");
     browser.until(&page, "document.querySelector('#fees').innerText.includes('620 → 500 ppm')");
-    assert_eq!(fake.decided().last(), Some(&Ask::RollBackFee { id: 3 }));
+    assert_eq!(fake.ordered().last(), Some(&Request::RollBackFee { id: 3 }));
 
-    browser.visit(&page, "group");
-    browser.click(&page, "#verify");
-    browser.until(&page, "document.querySelector('.proof').innerText.startsWith('Valid.')");
     is_clean(browser, &page, &door);
 }
 
@@ -265,7 +253,7 @@ fn member(browser: &mut Browser, runtime: &Runtime) {
         "[...document.querySelectorAll('.days text')].map(text => text.textContent).join()";
     let labels = browser.eval(&page, labels).to_string();
     assert!(labels.contains(",0,200,400,600,") && labels.matches(' ').count() == 5, "{labels}");
-    lists(browser, &page, &fake);
+    lists(browser, &page);
     fake.set("mode", json!(null));
     browser.shows(&page, "#mode", "Mode not set: cycles run");
     fake.set("mode", json!("suggest"));
@@ -273,10 +261,10 @@ fn member(browser: &mut Browser, runtime: &Runtime) {
     browser.visit(&page, "");
     browser.click(&page, "#approve-all");
     browser.shows(&page, "#sure", "Approve 2 rebalances for at most 151 sat, and 1 fee change?");
-    assert_eq!(fake.decided(), []);
+    assert_eq!(fake.ordered(), []);
     browser.click(&page, "#sure [value=yes]");
     browser.until(&page, "!document.querySelector('#todo li')");
-    assert_eq!(fake.decided(), ["r1", "r2", "f1"].map(|id| Ask::Approve { id: id.to_owned() }));
+    assert_eq!(fake.ordered(), ["r1", "r2", "f1"].map(|id| Request::Approve { id: id.to_owned() }));
 
     browser.visit(&page, "channels");
     browser.click(&page, "[data-channel='800000x10x0'] .name");
@@ -335,23 +323,22 @@ fn daily_look(browser: &mut Browser, runtime: &Runtime) {
     }
     let invitation = browser.eval(&page, "document.querySelector('#invitation textarea').value");
     assert_eq!(invitation, "debal1example");
-    assert_eq!(fake.ordered()[1..], [Request::SettleRebates {}, Request::GroupInvite {}]);
+    assert_eq!(
+        fake.ordered()[1..],
+        [Request::SettleRebates {}, Request::GroupInvite { group: None }]
+    );
     browser.shoot(&page, "invitation");
     is_clean(browser, &page, &door);
 }
 
-fn lists(browser: &mut Browser, page: &Page, fake: &Fake) {
+fn lists(browser: &mut Browser, page: &Page) {
     let rows =
         |count| format!("document.querySelectorAll('#activity tbody tr').length === {count}");
     browser.visit(page, "history");
     browser.until(page, &rows(10));
     browser.click(page, "#activity .older");
     browser.until(page, &rows(30));
-    assert_eq!(browser.eval(page, "document.querySelector('[value=swaps]').hidden"), true);
-    fake.set("swaps", json!({ "open": [] }));
-    browser.shows(page, "[value=swaps]", "Swaps");
-    browser.click(page, "[value=swaps]");
-    browser.shows(page, "#activity", "on-chain → alice");
+
     browser.click(page, "[value=cycles]");
     browser.shows(page, "#activity", "example → alice → grace → erin → dave → example");
     browser.shows(page, "#activity", "Settled · probability 83 % · 27 sat below own quote");
@@ -387,7 +374,7 @@ fn manual_rebalance(browser: &mut Browser, page: &Page, fake: &Fake) {
         let to = "800000x10x0".to_owned();
         Request::RunRebalance { from: None, to, amount_sat: 200_000, max_ppm: 300, dry_run }
     };
-    assert_eq!(fake.ordered(), [true, false].map(order));
+    assert!(fake.ordered().ends_with(&[true, false].map(order)));
     browser.click(page, "#rebalance [value=close]");
 }
 
@@ -486,7 +473,7 @@ struct Cluster;
 
 #[async_trait::async_trait]
 impl Source for Cluster {
-    async fn ask(&self, ask: Ask) -> Answer {
+    async fn ask(&self, ask: Request) -> Answer {
         let arm = json!({ "name": "on", "elapsed_ms": 1, "total_ms": 2, "payments": 8,
             "succeeded": 7, "imbalance": 0.25, "drained": 1, "cycles": 1, "moved_msat": 5_000 });
         let cluster = json!({
@@ -496,7 +483,7 @@ impl Source for Cluster {
             "cycles": [{ "id": "c", "path": [0, 1], "amount_msat": 5_000 }],
         });
         let status = json!({ "channels": [], "read_only": true, "cluster": cluster });
-        if ask == Ask::Status { Ok(status) } else { Err(Refusal::absent()) }
+        if ask == Request::Status { Ok(status) } else { Err(Refusal::absent()) }
     }
 
     fn members(&self) -> Vec<Arc<dyn Source>> {
@@ -532,7 +519,7 @@ fn elsewhere(browser: &mut Browser, runtime: &Runtime) {
         let script = ELSEWHERE.replace("HOST", &door.address().to_string());
         assert_eq!(browser.eval(&page, &script), "", "{from}");
     }
-    assert_eq!(fake.decided(), []);
+    assert_eq!(fake.ordered(), []);
 }
 
 /// A site that forbids its pages nothing.

@@ -16,7 +16,7 @@ fn metrics(text: &str) -> BTreeSet<String> {
 
 #[test]
 fn the_board_and_the_rules_name_only_metrics_that_an_agent_has() {
-    let agent = text("agent/src/metrics/mod.rs") + &text("agent/src/v1/swaps/shown.rs");
+    let agent = text("agent/src/metrics/mod.rs");
     let fees = text("agent/fees/manager/src/metrics.rs");
     let mut named = metrics(&text("contrib/grafana/debal.json"));
     named.extend(metrics(&text("contrib/grafana/alerts.yml")));

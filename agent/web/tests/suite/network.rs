@@ -5,8 +5,8 @@ use crate::chrome::{Browser, Page};
 use crate::fake::{Fake, HOSTILE, node};
 use debal_test_support::needs;
 use debal_web::{
-    AdminAction, AdminRequest, Answer, Ask, Door, NEEDS_PASSWORD, Options, Refusal, Request,
-    Secret, Setup, Source, Web,
+    AdminAction, AdminRequest, Answer, Door, NEEDS_PASSWORD, Refusal, Request, Secret, Setup,
+    Source, Web,
 };
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
@@ -141,7 +141,7 @@ fn several_rings(browser: &mut Browser, runtime: &Runtime) {
             browser.click(&page, "#invite");
             browser.click(&page, "#sure [value=yes]");
             browser.shows(&page, "#invitation", "Send this privately");
-            assert_eq!(fake.ordered(), [Request::InviteTo { group: "ring-2".to_owned() }]);
+            assert_eq!(fake.ordered(), [Request::GroupInvite { group: Some("ring-2".to_owned()) }]);
         }
         is_clean(browser, &page, &door);
         browser.close(page);
@@ -206,14 +206,10 @@ impl Listed {
 
 #[async_trait::async_trait]
 impl Source for Listed {
-    async fn ask(&self, ask: Ask) -> Answer {
-        self.fake.ask(ask).await
-    }
-
-    async fn request(&self, request: Request) -> Answer {
+    async fn ask(&self, request: Request) -> Answer {
         match request {
             Request::Settings {} => Ok(self.settings()),
-            other => self.fake.request(other).await,
+            other => self.fake.ask(other).await,
         }
     }
 
@@ -247,12 +243,10 @@ impl Source for Listed {
 
 fn serve_admin(runtime: &Runtime, agent: &Arc<Listed>) -> Door {
     let password = Some(Secret::new(PASSWORD.to_owned()));
-    let setup = Setup { listen: "127.0.0.1:0".parse().unwrap(), password, ..Setup::default() };
-    let mut options = Options::default();
-    options.admin = true;
+    let setup =
+        Setup { listen: "127.0.0.1:0".parse().unwrap(), password, admin: true, ..Setup::default() };
 
-    let web =
-        runtime.block_on(Web::open_with(setup, Arc::clone(agent) as Arc<_>, options)).unwrap();
+    let web = runtime.block_on(Web::open(setup, Arc::clone(agent) as Arc<_>)).unwrap();
     let door = web.door();
     runtime.spawn(web.run());
     door

@@ -1,7 +1,7 @@
 //! The server as strangers, other sites and slow clients meet it, over real connections.
 
 use crate::fake::Fake;
-use debal_web::{Ask, Door, Options, Secret, Setup, Web};
+use debal_web::{Door, Request, Secret, Setup, Web};
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -16,16 +16,15 @@ async fn site() -> Site {
 }
 
 async fn site_with(host: &str, admin: bool) -> Site {
-    let mut options = Options::default();
-    options.admin = admin;
     let fake = Arc::new(Fake::with_channels(3));
     let setup = Setup {
         listen: "127.0.0.1:0".parse().unwrap(),
         hosts: vec![host.to_owned()],
         password: Some(Secret::new("correct horse".to_owned())),
-        key: None,
+        admin,
+        ..Setup::default()
     };
-    let web = Web::open_with(setup, Arc::clone(&fake) as Arc<_>, options).await.unwrap();
+    let web = Web::open(setup, Arc::clone(&fake) as Arc<_>).await.unwrap();
     let door = web.door();
     tokio::spawn(web.run());
     Site { fake, door }
@@ -175,10 +174,10 @@ async fn decisions_need_the_cookie_and_our_own_page() {
         let answer = site.post("/api/ask", &headers, APPROVE).await;
         assert!(answer.starts_with("HTTP/1.1 40"), "{headers}\n{answer}");
     }
-    assert_eq!(site.fake.decided(), []);
+    assert_eq!(site.fake.ordered(), []);
     let answer = site.post("/api/ask", &window, APPROVE).await;
     assert!(answer.ends_with(r#"{"ok":{}}"#), "{answer}");
-    assert_eq!(site.fake.decided(), [Ask::Approve { id: "r-17".to_owned() }]);
+    assert_eq!(site.fake.ordered(), [Request::Approve { id: "r-17".to_owned() }]);
 }
 
 const LEAVE_GROUP: &str = r#"{"action":{"op":"leave_group"}}"#;
@@ -305,8 +304,8 @@ async fn news_come_by_themselves() {
     };
     let first = until("event: events").await;
     assert!(first.contains("event: status\ndata: {"), "{first}");
-    assert!(first.contains("Rebalanced 250,000 sat over 3 hops, with no fee"), "{first}");
+    assert!(first.contains("Moved 250,000 sat"), "{first}");
     site.fake.move_between(0, 1, 7_000_000);
     let then = until("event: changes").await;
-    assert!(then.contains("Rebalanced 7,000 sat"), "{then}");
+    assert!(then.contains("Moved 7000 sat"), "{then}");
 }

@@ -34,16 +34,12 @@ pub struct EpochView {
     /// The age of this member's newest offers; `None` if it has none that are valid.
     pub offers_age_ms: Option<u64>,
     /// The result of [`crate::Member::cycle_limits`].
-    #[doc(hidden)]
     pub cycle_limits: BTreeMap<NodeKey, usize>,
     /// The result of [`crate::Member::lender`], if the leader could plan with a refresh.
-    #[doc(hidden)]
     pub lender: Option<Lender>,
     /// Whether every member, online or not, has announced [`crate::Capability::Scarcity`] (L4).
-    #[doc(hidden)]
     pub values_scarcity: bool,
     /// Whether every member, online or not, has announced [`crate::Capability::Demand`] (L4).
-    #[doc(hidden)]
     pub values_payments: bool,
 }
 
@@ -70,13 +66,10 @@ pub enum EpochInput {
     /// The member's [`crate::Event::Declined`].
     Declined(CycleId, NodeKey),
     /// A member's loans, which may be our own.
-    #[doc(hidden)]
     Lending(NodeKey, Lending),
     /// A lender's participation, which may be our own.
-    #[doc(hidden)]
     Participation(NodeKey, Participation),
     /// A lender's refresh, which may be our own.
-    #[doc(hidden)]
     Refresh(NodeKey, Refresh),
 }
 
@@ -95,31 +88,22 @@ pub struct PlanRequest {
     /// The channels that each member has marked as urgent in this epoch.
     pub urgent: BTreeMap<NodeKey, Urgency>,
     /// The most cycles of the members that accept fewer than the default.
-    #[doc(hidden)]
     pub cycle_limits: BTreeMap<NodeKey, usize>,
     /// The members' loans, after the cycles of earlier rounds.
-    #[doc(hidden)]
     pub lending: BTreeMap<NodeKey, Lending>,
     /// All members, including those without a summary.
-    #[doc(hidden)]
     pub members: BTreeSet<NodeKey>,
     /// The lenders' open requests, and whether they forward.
-    #[doc(hidden)]
     pub participation: BTreeMap<NodeKey, Participation>,
     /// The members whose channels free cycles of earlier rounds have refilled, with those channels.
-    #[doc(hidden)]
     pub refilled: BTreeSet<(NodeKey, ChannelId)>,
     /// The members that have failed their own hop as forwarders in earlier rounds.
-    #[doc(hidden)]
     pub failed_forwarders: BTreeSet<NodeKey>,
     /// Whether the plan values a sat by its scarcity; see [`EpochView::values_scarcity`].
-    #[doc(hidden)]
     pub values_scarcity: bool,
     /// Whether the plan values a sat by its payments; see [`EpochView::values_payments`].
-    #[doc(hidden)]
     pub values_payments: bool,
     /// The counts of the members that share them (L13).
-    #[doc(hidden)]
     pub forward_counts: BTreeMap<NodeKey, ForwardCounts>,
 }
 
@@ -144,12 +128,10 @@ pub enum EpochEffect {
     /// Release the needs that the plans have not served to the node's own circular payments.
     EndTurn,
     /// Publish the result of [`crate::Member::refresh`], and send it in [`EpochInput::Refresh`].
-    #[doc(hidden)]
     Refresh {
         /// Whether the members that we trust should refresh too.
         asks_circle: bool,
     },
     /// Give the estimator a member's refresh, which may be our own.
-    #[doc(hidden)]
     LearnRefresh(NodeKey, Refresh),
 }

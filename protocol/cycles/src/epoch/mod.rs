@@ -124,7 +124,6 @@ impl Epoch {
     }
 
     /// The certified leader of this epoch or the last.
-    #[doc(hidden)]
     #[must_use]
     pub fn leader_of(&self, epoch: u64) -> Option<NodeKey> {
         self.leaders.get(&epoch).copied()

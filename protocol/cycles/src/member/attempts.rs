@@ -61,7 +61,6 @@ impl Attempt {
 
 impl Member {
     /// The open cycles that are overdue (F8). A consent counts only while our node has its HTLC.
-    #[doc(hidden)]
     #[must_use]
     pub fn stuck_cycles(&self, now_ms: u64) -> Vec<Attempt> {
         let is_stuck = |attempt: &&Attempt| {

@@ -144,7 +144,6 @@ impl Member {
     }
 
     /// The open requests, by peer.
-    #[doc(hidden)]
     #[must_use]
     pub fn corrections(&self) -> BTreeMap<NodeKey, CorrectionState> {
         let state = |(peer, correction): (&NodeKey, &Correction)| {
@@ -166,7 +165,6 @@ impl Member {
 
     /// Takes the bid that the cheapest cycle into each channel needs, and keeps it for the requests
     /// that this epoch's plans have left unserved.
-    #[doc(hidden)]
     pub fn note_needed_prices(&mut self, needed_ppm: &BTreeMap<ChannelId, u32>) {
         let mut corrections = std::mem::take(&mut self.group.corrections);
         for (peer, correction) in &mut corrections {
@@ -181,7 +179,6 @@ impl Member {
     }
 
     /// The extension to publish with the loans of [`Self::lend`], if it says anything.
-    #[doc(hidden)]
     #[must_use]
     pub fn participation(&self, epoch: u64) -> Option<Participation> {
         let request = |(peer, correction): (&NodeKey, &Correction)| {

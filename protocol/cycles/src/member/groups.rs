@@ -46,7 +46,6 @@ impl Member {
     ///
     /// A group's plans and messages must be handled here. All other inputs concern the whole node,
     /// and can be handled anywhere.
-    #[doc(hidden)]
     pub fn in_group<T>(&mut self, id: GroupId, act: impl FnOnce(&mut Self) -> T) -> T {
         let outer = self.group.id;
         self.select_group(Some(id));
@@ -65,7 +64,6 @@ impl Member {
     }
 
     /// Forgets a group's offers, plans and reservations. Its binding cycles and its debts stay.
-    #[doc(hidden)]
     pub fn leave_group(&mut self, id: GroupId) {
         self.other_groups.remove(&Some(id));
         self.planned.retain(|_, planned| planned.group != Some(id));
@@ -73,7 +71,6 @@ impl Member {
     }
 
     /// The group that has planned a cycle, as far as the recent plans or the journal name it.
-    #[doc(hidden)]
     #[must_use]
     pub fn group_of(&self, cycle: CycleId) -> Option<GroupId> {
         let planned = || self.planned.get(&cycle)?.group;
@@ -85,13 +82,11 @@ impl Member {
     }
 
     /// The offers in force in all groups.
-    #[doc(hidden)]
     pub fn all_offers(&self) -> impl Iterator<Item = &Offers> {
         self.other_groups.values().chain([&self.group]).map(|group| &group.offers)
     }
 
     /// Ends the offer and the loan for the channels with one peer.
-    #[doc(hidden)]
     pub fn withdraw_offer(&mut self, peer: NodeKey) {
         self.group.offers.peers.remove(&peer);
         self.group.corrections.remove(&peer);

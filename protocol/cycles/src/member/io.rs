@@ -43,25 +43,19 @@ pub struct Conditions {
     /// The members that are online, and the former members that a statement can reach (D9).
     pub online: BTreeSet<NodeKey>,
     /// The remainder of the payback limit. The member lowers it as it reserves.
-    #[doc(hidden)]
     pub payback: PaybackRoom,
     /// Whether the node has recently lost an earlier journal (D10).
-    #[doc(hidden)]
     pub has_lost_records: bool,
     /// The members to which this agent has no connection of its own (F11).
-    #[doc(hidden)]
     pub disconnected: BTreeSet<NodeKey>,
     /// Whether the routing fees of rebates have passed their limit, which the offers show only
     /// after the next pass (L8).
-    #[doc(hidden)]
     pub opens_only: bool,
     /// Whether the journal must name the group of each cycle (M1).
-    #[doc(hidden)]
     pub has_several_groups: bool,
 }
 
 /// The most that further cycles may cost before forwards have recovered earlier ones (F4).
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PaybackRoom {
@@ -86,7 +80,6 @@ impl PaybackRoom {
 }
 
 /// A rebate that this member has paid.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RebatePayment {
     /// The time at which the payment succeeded, in Unix milliseconds.
@@ -106,7 +99,6 @@ pub struct OwnCycle {
     /// The hash of a fresh preimage.
     pub hash: PaymentHash,
     /// Whether the route would repeat a stuck payment of ours, so that we refuse it (F8).
-    #[doc(hidden)]
     pub is_blocked: bool,
 }
 
@@ -245,14 +237,12 @@ pub enum Event {
     /// A member has wasted our offers too often.
     Suspended(Suspension),
     /// A member bills so many msat from before the journal was lost. The operator must decide.
-    #[doc(hidden)]
     DebtUnverified(NodeKey, u64),
 }
 
 impl Effect {
     /// The one cycle that the effect is about, if any. Only that cycle's group may learn of it
     /// (M1).
-    #[doc(hidden)]
     #[must_use]
     pub const fn cycle(&self) -> Option<CycleId> {
         match self {

@@ -56,7 +56,6 @@ impl Moved {
 impl Member {
     /// Makes the loans of an epoch from the last reading of the node, and returns the extension to
     /// publish. They end with the offers of [`Self::set_offers`], which comes first.
-    #[doc(hidden)]
     pub fn lend(&mut self, epoch: u64, limits: LendingLimits, now_ms: u64) -> Lending {
         self.update_corrections(&limits.requests, now_ms);
         self.make_loans(epoch, limits, now_ms)
@@ -107,7 +106,6 @@ impl Member {
 
     /// Takes the place of [`Self::lend`] in an epoch without loans. A need that is offered again
     /// later has not waited.
-    #[doc(hidden)]
     pub fn stop_lending(&mut self) {
         self.group.corrections.clear();
     }
@@ -178,7 +176,6 @@ impl Member {
     }
 
     /// Names the author of the plans that follow.
-    #[doc(hidden)]
     pub const fn set_leader(&mut self, leader: Option<NodeKey>) {
         self.group.leader = leader;
     }

@@ -154,20 +154,17 @@ impl Member {
     }
 
     /// The offers in force.
-    #[doc(hidden)]
     #[must_use]
     pub const fn offers(&self) -> &Offers {
         &self.group.offers
     }
 
     /// Takes the limit that a member has published, which may be our own.
-    #[doc(hidden)]
     pub fn set_cycle_limit(&mut self, member: NodeKey, limit: CycleLimit) {
         self.group.cycle_limits.insert(member, limit);
     }
 
     /// The most cycles in one plan of `epoch`, of the members that have published a limit.
-    #[doc(hidden)]
     #[must_use]
     pub fn cycle_limits(&self, epoch: u64) -> BTreeMap<NodeKey, usize> {
         let current = self.group.cycle_limits.iter().filter(|(_, limit)| limit.epoch == epoch);
@@ -175,7 +172,6 @@ impl Member {
     }
 
     /// Replaces the credit limits. Debts above a lower one stay, and allow no further credit.
-    #[doc(hidden)]
     pub const fn set_credit_limits(&mut self, limits: CreditLimits) {
         self.limits = limits;
     }

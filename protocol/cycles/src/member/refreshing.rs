@@ -10,7 +10,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 impl Member {
     /// Ends the offers and the loans. The tags stay, so that a refresh needs no new one.
-    #[doc(hidden)]
     pub fn withdraw_offers(&mut self) {
         self.group.offers = Offers { tag: self.group.offers.tag, ..Offers::default() };
         self.group.loans = None;
@@ -23,7 +22,6 @@ impl Member {
 
     /// Our state as a lender under the manager's newest `offers` and `limits`, which it made at
     /// `made_ms`. `None` without a trusted member, or while a cycle is changing the balances.
-    #[doc(hidden)]
     #[must_use]
     pub fn lender(
         &self,
@@ -55,7 +53,6 @@ impl Member {
     ///
     /// Only the channels and the limits of `offers` are taken. The ordinary offers in force keep
     /// their remaining amounts, and the tag stays.
-    #[doc(hidden)]
     pub fn refresh(
         &mut self,
         epoch: u64,

@@ -45,7 +45,6 @@ pub(super) enum Treatment {
 
 impl Member {
     /// The amounts that await the operator's decision, by creditor.
-    #[doc(hidden)]
     pub fn unverified_debts(&self) -> impl Iterator<Item = (NodeKey, u64)> {
         let pending = self.unverified.iter().filter(|(_, debt)| debt.decision == Decision::Pending);
         pending.map(|(creditor, debt)| (*creditor, sum_msat(&debt.items)))
@@ -53,7 +52,6 @@ impl Member {
 
     /// Approves or declines a creditor's unverified debt. Nothing is journaled, so a restart asks
     /// again.
-    #[doc(hidden)]
     pub fn decide_unverified_debt(&mut self, creditor: NodeKey, approve: bool) {
         if let Some(debt) = self.unverified.get_mut(&creditor)
             && debt.decision == Decision::Pending

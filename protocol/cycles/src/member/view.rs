@@ -43,7 +43,6 @@ impl Member {
     }
 
     /// The rebate payments of the last day, newest first.
-    #[doc(hidden)]
     pub fn rebate_payments(&self) -> impl Iterator<Item = RebatePayment> {
         // Each payment appends to both lists, and only the newer list has the creditor.
         let mut base_fees = self.state.additions.base_fees.iter().rev();
@@ -54,7 +53,6 @@ impl Member {
     }
 
     /// The epoch of a cycle that is recent, open, or has committed in the last day.
-    #[doc(hidden)]
     #[must_use]
     pub fn epoch_of(&self, id: CycleId) -> Option<u64> {
         let mut own = self.in_flight().chain(self.committed_since(0));
@@ -63,7 +61,6 @@ impl Member {
     }
 
     /// The cycles whose rebates the open invoice with this hash would settle.
-    #[doc(hidden)]
     #[must_use]
     pub fn billed_cycles(&self, hash: PaymentHash) -> Vec<CycleId> {
         let mut bills = self.state.accounts.values().flat_map(|account| {

@@ -19,7 +19,6 @@ pub struct Ballot {
 
 impl Group {
     /// Verifies the ticket and the votes of the current epoch's certificate, but not its roster.
-    #[doc(hidden)]
     #[must_use]
     pub fn verify_election(&self) -> Option<VerifiedCertificate> {
         let (tally, roster) = self.election.result(Some(self.epoch()))?;
@@ -27,7 +26,6 @@ impl Group {
     }
 
     /// One entry for each member that the current election counts.
-    #[doc(hidden)]
     #[must_use]
     pub fn ballots(&self) -> Vec<Ballot> {
         let Some(received) = self.election.ballots(self.epoch()) else { return Vec::new() };

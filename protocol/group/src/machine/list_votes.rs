@@ -47,7 +47,6 @@ impl ListState {
 impl Group {
     /// Votes to remove the members whose keys were deleted since the last call, and to promote the
     /// listed guests. Call it about once a second.
-    #[doc(hidden)]
     pub fn follow_list(&mut self, list: &MemberList, now: Now) {
         if self.standing() != Standing::Member || !list.keys().contains(&self.profile.node) {
             return;
@@ -61,7 +60,6 @@ impl Group {
     }
 
     /// The members that [`Self::follow_list`] would begin to vote against.
-    #[doc(hidden)]
     #[must_use]
     pub fn members_deleted_by(&self, list: &MemberList) -> BTreeSet<NodeKey> {
         if !list.keys().contains(&self.profile.node) {
@@ -137,7 +135,6 @@ impl Group {
     }
 
     /// The former members that have left by their own notice.
-    #[doc(hidden)]
     #[must_use]
     pub fn departed_nodes(&self) -> BTreeSet<NodeKey> {
         let mut profiles = self.newest_profiles();

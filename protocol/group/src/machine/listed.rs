@@ -24,7 +24,6 @@ fn are_mostly_listed<'a>(voters: impl Iterator<Item = &'a Member>, list: &Member
 
 impl Group {
     /// This membership as an input of [`crate::list::Formation`].
-    #[doc(hidden)]
     #[must_use]
     pub fn situation(&self, list: &MemberList, now: Now) -> Situation {
         if self.standing() != Standing::Member {
@@ -49,7 +48,6 @@ impl Group {
     }
 
     /// The keys of the list that this group last followed, if any.
-    #[doc(hidden)]
     #[must_use]
     pub const fn listed_keys(&self) -> &BTreeSet<NodeKey> {
         &self.list.keys
@@ -73,7 +71,6 @@ impl Group {
 
     /// Whether a node that was admitted `member_for_ms` ago stays. `None` while that depends on
     /// voters that it may still hear.
-    #[doc(hidden)]
     #[must_use]
     pub fn suits_newcomer(&self, list: &MemberList, member_for_ms: u64) -> Option<bool> {
         // A seat that it has just been given says nothing about the group.
@@ -91,7 +88,6 @@ impl Group {
     }
 
     /// Whether a ring without a group takes this one. It needs only the stored state.
-    #[doc(hidden)]
     #[must_use]
     pub fn can_be_adopted_by(&self, list: &MemberList) -> bool {
         let mut members = self.roster.members().iter();
@@ -99,7 +95,6 @@ impl Group {
     }
 
     /// Whether a ring keeps this group, if the operator has joined it for that ring.
-    #[doc(hidden)]
     #[must_use]
     pub fn can_follow(&self, list: &MemberList) -> bool {
         let is_listed = |member: &Member| list.keys().contains(&member.node());
@@ -121,7 +116,6 @@ impl Group {
     ///
     /// # Errors
     /// Those of [`Self::invite`].
-    #[doc(hidden)]
     pub fn invite_listed(
         &mut self,
         node: NodeKey,
@@ -143,7 +137,6 @@ impl Group {
     }
 
     /// The nodes that may ask this member for admission now.
-    #[doc(hidden)]
     #[must_use]
     pub fn open_invitations(&self, now: Now) -> OpenInvitations {
         let mut open = OpenInvitations::default();

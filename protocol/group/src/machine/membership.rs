@@ -124,7 +124,6 @@ impl Group {
     }
 
     /// The addresses of `node` in the invitation that admitted this member, if it was the inviter.
-    #[doc(hidden)]
     #[must_use]
     pub fn invitation_addresses(&self, node: NodeKey) -> &[String] {
         let invitation = self.own_invitation.as_ref().filter(|own| own.inviter == node);

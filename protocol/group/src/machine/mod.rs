@@ -113,13 +113,10 @@ pub struct MemberStatus {
     /// The capabilities that the member announces; `None` until they are known.
     pub capabilities: Option<Capabilities>,
     /// Whether the member cannot be elected, because its identity was replaced again within a week.
-    #[doc(hidden)]
     pub barred: bool,
     /// The id of the member's profile. A node that leaves and joins again gets another.
-    #[doc(hidden)]
     pub profile: Digest,
     /// The profile of the lost identity that the member has succeeded without leaving (G23).
-    #[doc(hidden)]
     pub replaced_profile: Option<Digest>,
 }
 

@@ -25,7 +25,6 @@ pub(super) enum Rejoining {
 impl Group {
     /// The digest for which the caller must make a second [`Profile`], as it did for the group's
     /// id, and pass it to [`Group::sign_replacement`].
-    #[doc(hidden)]
     #[must_use]
     pub fn replacement_to_sign(&self) -> Option<Digest> {
         let Some(Rejoining::Unsigned(terms)) = self.rejoining else { return None };
@@ -36,7 +35,6 @@ impl Group {
     ///
     /// # Errors
     /// [`GroupError::Binding`] if `proof` is not for [`Group::replacement_to_sign`].
-    #[doc(hidden)]
     pub fn sign_replacement(&mut self, proof: Profile, now: Now) -> Result<(), GroupError> {
         let Some(Rejoining::Unsigned(terms)) = self.rejoining else { return Ok(()) };
         let signed = SignedTerms { terms, proof };
@@ -51,14 +49,12 @@ impl Group {
     }
 
     /// Whether this node waits for its earlier identity to be replaced.
-    #[doc(hidden)]
     #[must_use]
     pub const fn is_replacing(&self) -> bool {
         matches!(self.rejoining, Some(Rejoining::Unsigned(_) | Rejoining::Signed(_)))
     }
 
     /// The inviter's reason for not replacing this node's earlier identity.
-    #[doc(hidden)]
     #[must_use]
     pub const fn replacement_refusal(&self) -> Option<&ReplacementRefusal> {
         match &self.rejoining {
@@ -68,7 +64,6 @@ impl Group {
     }
 
     /// The time at which this agent replaced an earlier identity of its node, if it did.
-    #[doc(hidden)]
     #[must_use]
     pub fn replaced_at_ms(&self) -> Option<u64> {
         let is_ours = |replacement: &&Replacement| {
@@ -78,7 +73,6 @@ impl Group {
     }
 
     /// Whether another identity has replaced this one.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_replaced(&self) -> bool {
         self.roster.replacements().any(|replacement| replacement.replaced() == Some(self.id))

@@ -2,7 +2,6 @@
 
 use debal_planner::circulation::{CertificateError, Error as CirculationError};
 use debal_planner::cycles::CycleError;
-use debal_planner::prices::{PriceError, SettleError};
 use debal_topology::InputError;
 use debal_train::world::WorldError;
 use sim_cluster::error::ClusterError;
@@ -22,12 +21,6 @@ pub enum BenchError {
     /// The exact solver's answer is not proven.
     #[error("invalid certificate of the optimum: {0}")]
     Certificate(#[from] CertificateError),
-    /// The price rounds refused the problem.
-    #[error("the price rounds failed: {0}")]
-    Prices(#[from] PriceError),
-    /// What the rounds came to could not be settled.
-    #[error("settlement failed: {0}")]
-    Settle(#[from] SettleError),
     /// Cutting cycles failed.
     #[error("cycle decomposition failed: {0}")]
     Cycles(#[from] CycleError),

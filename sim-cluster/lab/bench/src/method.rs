@@ -5,7 +5,6 @@
 
 use crate::BenchError;
 use crate::states::State;
-use debal_train::world::traffic::Traffic;
 
 /// What a method did to a state.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -41,30 +40,6 @@ pub trait Method: Send + Sync {
     /// Whether nodes keep what they own: true for all but swaps. What says so is checked.
     fn keeps_wealth(&self) -> bool {
         true
-    }
-
-    /// Itself with other parameters: the best of them on seeds apart is the one that is measured.
-    /// None for a method that has nothing to tune.
-    fn candidates(&self) -> Vec<Box<dyn Method>> {
-        Vec::new()
-    }
-
-    /// The parameters that were tuned, for people; empty for a method without.
-    fn parameters(&self) -> String {
-        String::new()
-    }
-
-    /// As [`Method::settle`], for methods that also look at what ends of channels saw so far.
-    ///
-    /// # Errors
-    /// As [`Method::settle`].
-    fn settle_seeing(
-        &self,
-        state: &State,
-        _traffic: &Traffic,
-        seed: u64,
-    ) -> Result<Outcome, BenchError> {
-        self.settle(state, seed)
     }
 
     /// Rebalances once. `seed` is for its own draws.

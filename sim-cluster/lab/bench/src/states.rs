@@ -92,7 +92,6 @@ impl Demands for State {
 }
 
 /// The name of a way to draw balances.
-#[doc(hidden)]
 #[must_use]
 pub const fn balances_name(balances: StartingBalances) -> &'static str {
     match balances {

@@ -8,7 +8,7 @@ use debal::Forecasts;
 use debal_bench::BenchError;
 use debal_bench::figures::Figure;
 use debal_bench::report::Column;
-use debal_keeper::keeper::Last;
+use debal_keeper::runner::Last;
 use debal_keeper::{ApprovalQueue, Book, Keeper, StateSource as _};
 use debal_rebalance::engine::Payer as _;
 use debal_train::keeper::TERMS;
@@ -75,7 +75,7 @@ async fn expected_demand(
     now_s: u64,
 ) -> Result<BTreeMap<u64, u64>, BenchError> {
     let mut keeper = Keeper {
-        desk: Arc::new(ApprovalQueue::new(TERMS, Book::default())),
+        approvals: Arc::new(ApprovalQueue::new(TERMS, Book::default())),
         node: &node.network.without_graph(),
         state: None,
         tell: Box::new(drop),
@@ -83,7 +83,7 @@ async fn expected_demand(
         last: Last::default(),
     };
     keeper.plan(node, now_s).await.map_err(broken)?;
-    let demands = keeper.desk.picture(|snapshot| {
+    let demands = keeper.approvals.picture(|snapshot| {
         let channels = snapshot.channels.iter();
         channels.map(|(channel, verdict)| (channel.id, verdict.demand.out_msat_per_day)).collect()
     });

@@ -4,13 +4,13 @@
 
 use super::broken;
 use debal_bench::BenchError;
-use debal_rebalance::ask::{Aim, Ask, Read, Role};
+use debal_rebalance::engine::Outcome;
 use debal_rebalance::engine::Payer;
-use debal_rebalance::journal::Journal;
-use debal_rebalance::map::Map;
-use debal_rebalance::model::Network;
-use debal_rebalance::pay::Outcome;
-use debal_rebalance::session::{Session, Start, Try};
+use debal_rebalance::engine::journal::Journal;
+use debal_rebalance::engine::simulated::Network;
+use debal_rebalance::search::graph::Map;
+use debal_rebalance::search::session::{Session, Start, Try};
+use debal_rebalance::search::targets::{Aim, Ask, Read, Role};
 
 /// Any time will do: nothing fades within a run.
 pub const NOW_S: u64 = 1_800_000_000;
@@ -125,7 +125,12 @@ impl<'a> Job<'a> {
         let start = Start { map, beliefs, wish, now_s: NOW_S, height, ..Start::default() };
         let work = async {
             let (mut journal, mut tell) = (Journal::default(), |_: &Map, _: &Try| {});
-            let mut session = Session::new(self.network, &mut journal, &mut tell, start);
+            let mut session = Session::on(
+                Some(debal_rebalance::search::RunNode::new(self.network)),
+                &mut journal,
+                &mut tell,
+                start,
+            );
             session.run().await.map_err(broken)?;
             let (now, tries, _) = session.finish();
             read.map = now.map;

@@ -1,5 +1,5 @@
 //! Experiments on one node that rebalances alone, by circular payments: B7 on small networks
-//! beside the optimum, B8 on a public graph, B9 over a month.
+//! beside the optimum, and B9 over a month.
 //!
 //! DEBAL's rows must always come from the product's own code, which sees no balance but its own.
 
@@ -8,11 +8,9 @@ mod job;
 pub mod month;
 mod networks;
 mod node;
-pub mod public;
 mod run;
 pub mod small;
 pub mod sparse;
-mod swaps;
 #[cfg(test)]
 mod tests;
 mod tools;

@@ -1,9 +1,8 @@
 //! Experiment B9: does a node earn more in a month with the liquidity manager in `act` than with
-//! none? It does so by the rule, by the learned policy, and by the rule with swaps enabled.
+//! none? It does so by the rule, and by the learned policy.
 
 use super::forecasts::{self, ForecastLog};
 use super::run::{Agent, Fees, Run, Schedule, simulate};
-use super::swaps::SwapLimits;
 use super::traffic::{KINDS, Kind, Steady};
 use super::{column, drive, exactly, mean, ratio, row, with_interval};
 use debal_bench::BenchError;
@@ -59,14 +58,13 @@ impl Options<'_> {
     }
 }
 
-/// Returns the month without rebalancing, and those by the rule, by the learned policy and with
-/// swaps.
+/// Returns the month without rebalancing, and those by the rule and by the learned policy.
 async fn months(
     kind: Kind,
     seed: u64,
     drawn: bool,
     options: &Options<'_>,
-) -> Result<(Run, [Run; 3]), BenchError> {
+) -> Result<(Run, [Run; 2]), BenchError> {
     let schedule = Schedule {
         history_days: HISTORY_DAYS,
         days: options.days,
@@ -78,11 +76,10 @@ async fn months(
         simulate(node, customers, schedule, agent).await
     };
     let policy = &options.experiment.policy(options.has_payback_limit);
-    let rule = Agent { model: None, swaps: None, policy, kill_seed: Some(seed) };
+    let rule = Agent { model: None, policy, kill_seed: Some(seed) };
     let arms = [
         month(Some(rule)).await?,
         month(Some(Agent { model: Some(options.model), ..rule })).await?,
-        month(Some(Agent { swaps: Some(SwapLimits::from_defaults()?), ..rule })).await?,
     ];
     Ok((month(None).await?, arms))
 }
@@ -103,7 +100,6 @@ fn summed(name: &str, seeds: &[[&Run; 3]]) -> Row {
         ("seeds_below", exactly(each().filter(|gain| *gain < 0.0).count() as f64)),
         ("worst_percent", exactly(each().fold(f64::MAX, f64::min))),
         ("refills", mean(seeds, |[.., act]| act.circular.len() as f64)),
-        ("swaps", mean(seeds, |[.., act]| act.swaps.len() as f64)),
         ("kills", exactly(seeds.iter().map(|[.., act]| f64::from(act.kills)).sum())),
     ];
     row(name, metrics)
@@ -127,7 +123,7 @@ pub fn run(
             }
             let logs: Vec<&ForecastLog> = all.iter().map(|(off, _)| &off.forecasts).collect();
             let mut scores = forecasts::scores(&logs);
-            for (arm, suffix) in ["", ", learned", ", swaps"].into_iter().enumerate() {
+            for (arm, suffix) in ["", ", learned"].into_iter().enumerate() {
                 let seeds: Vec<_> =
                     all.iter().map(|(off, arms)| [off, &arms[0], &arms[arm]]).collect();
                 let mut row = summed(&format!("{}{suffix}", kind.name), &seeds);

@@ -1,7 +1,7 @@
 //! Networks of 13 nodes: copies of those on which real tools were measured, and more like them.
 
 use debal_bench::BenchError;
-use debal_rebalance::model::{Line, read};
+use debal_rebalance::engine::simulated::{Line, read};
 use rand::Rng;
 use rand::seq::IndexedRandom;
 use sim_cluster::random::stream;

@@ -1,7 +1,6 @@
 //! The routing node of B9: its channels, its forwards, and the history that its agent reads.
 
 use super::job::NOW_S;
-use super::swaps::SwapLimits;
 use super::{DAY_S, broken, networks};
 use async_trait::async_trait;
 use debal_bench::BenchError;
@@ -12,9 +11,8 @@ use debal_fees_learn::traffic::NodeDemand;
 use debal_keeper::StateSource;
 use debal_keeper::pass::{FeePolicies, Fees};
 use debal_liquidity::payback::INCOME_DAYS;
-use debal_liquidity::{Need, Quote, Reason};
-use debal_rebalance::map::Policy;
-use debal_rebalance::model::{Line, Network};
+use debal_rebalance::engine::simulated::{Line, Network};
+use debal_rebalance::search::graph::Policy;
 use debal_train::fees::{self, FeeHistory, FeeManager};
 use debal_train::keeper::{TERMS, node_state};
 use rand::Rng;
@@ -55,8 +53,6 @@ pub struct RoutingNode {
     /// Oldest first.
     pub forwards: Vec<Forward>,
     pub failed: Vec<FailedForward>,
-    /// With these, every peer sells swaps.
-    pub swaps: Option<SwapLimits>,
     /// Whether the next pass decides fees.
     pub are_fees_due: bool,
     decided_fees: FeePolicies,
@@ -90,7 +86,6 @@ impl RoutingNode {
             network,
             forwards: Vec::new(),
             failed: Vec::new(),
-            swaps: None,
             are_fees_due: false,
             decided_fees: FeePolicies::new(),
             history: FeeHistory::default(),
@@ -148,22 +143,6 @@ impl RoutingNode {
     pub fn fees_since_msat(&self, since_s: u64) -> u64 {
         let forwards = self.forwards_since(since_s).iter();
         forwards.filter_map(|forward| forward.fee_msat).sum::<i64>().unsigned_abs()
-    }
-
-    fn channel(&self, id: u64) -> Option<&OwnChannel> {
-        self.channels.iter().find(|channel| channel.state.chan_id == id)
-    }
-
-    /// The peer pays `sat` over a channel, for on-chain funds.
-    pub fn swap_in(&self, id: u64, sat: u64) -> Result<(), BenchError> {
-        let paid = self.channel(id).and_then(|channel| {
-            self.network.balances(|all| {
-                all[channel.arc ^ 1] = all[channel.arc ^ 1].checked_sub(sat * 1_000)?;
-                all[channel.arc] += sat * 1_000;
-                Some(())
-            })
-        });
-        paid.ok_or_else(|| broken("a swap exceeds the peer's balance"))
     }
 
     /// The open channels, and the forwards of the period from which demand is estimated.
@@ -292,13 +271,5 @@ impl StateSource for RoutingNode {
         let fees = self.fee_manager.decide(rules, state, costs);
         self.decided_fees.clone_from(&fees.policies);
         fees
-    }
-
-    async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {
-        let (Some(swaps), Some(channel)) = (self.swaps, self.channel(need.channel)) else {
-            return Vec::new();
-        };
-        let local_share = self.local_sat(channel) as f64 / channel.state.funds.capacity as f64;
-        swaps.quote(need.amount_sat, local_share).map_or_else(Vec::new, |quote| vec![Ok(quote)])
     }
 }

@@ -6,16 +6,15 @@
 use super::forecasts::ForecastLog;
 use super::job::NOW_S;
 use super::node::RoutingNode;
-use super::swaps::SwapLimits;
 use super::{DAY_S, HOUR_S, broken};
 use async_trait::async_trait;
 use debal_bench::BenchError;
-use debal_keeper::keeper::Last;
 use debal_keeper::pass::{Round, run_round};
+use debal_keeper::runner::Last;
 use debal_keeper::{Advisor, ApprovalQueue, Book, Keeper, Terms};
 use debal_learn::needs::NeedModel;
-use debal_liquidity::{Method, Outcome, Policy, Proposal};
-use debal_rebalance::model::Network;
+use debal_liquidity::{Policy, Proposal};
+use debal_rebalance::engine::simulated::Network;
 use debal_train::keeper::TERMS;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -60,7 +59,6 @@ pub enum Fees {
 pub struct Agent<'a> {
     /// The learned policy; otherwise the rule decides.
     pub model: Option<&'a NeedModel>,
-    pub swaps: Option<SwapLimits>,
     pub policy: &'a Policy,
     /// With a seed, the agent keeps its book on disk, and is killed in some of its rebalances.
     pub kill_seed: Option<u64>,
@@ -78,7 +76,6 @@ pub struct Run {
     pub node: RoutingNode,
     start_s: u64,
     pub circular: Vec<Cost>,
-    pub swaps: Vec<Cost>,
     pub kills: u32,
     /// Empty if an agent has rebalanced, or fees were learned.
     pub forecasts: ForecastLog,
@@ -100,7 +97,7 @@ fn check_budget<'a>(
 
 impl Run {
     pub fn spent_sat(&self) -> f64 {
-        self.circular.iter().chain(&self.swaps).map(|cost| cost.msat).sum::<u64>() as f64 / 1e3
+        self.circular.iter().map(|cost| cost.msat).sum::<u64>() as f64 / 1e3
     }
 
     pub fn net_sat(&self) -> f64 {
@@ -113,26 +110,6 @@ impl Run {
         check_budget(self.circular.iter(), HOUR_S, hour_msat, now_s)?;
         check_budget(self.circular.iter(), DAY_S, day_msat, now_s)?;
         check_budget(self.circular.iter().filter(|cost| cost.peer == peer), DAY_S, peer_msat, now_s)
-    }
-
-    /// A swap that completes at once, from a wallet without limit. Returns whether the limits still
-    /// allowed it, after the earlier swaps of its pass.
-    fn swap(
-        &mut self,
-        queue: &ApprovalQueue,
-        proposal: &Proposal,
-        now_s: u64,
-    ) -> Result<bool, BenchError> {
-        let policy = queue.policy();
-        let cost_msat = proposal.quote.cost_msat;
-        let held = queue.update(|book| book.reserve(proposal, &policy, now_s)).map_err(broken)?;
-        let Ok(held) = held else { return Ok(false) };
-        self.node.swap_in(held.channel, proposal.quote.amount_sat)?;
-        let moved = Outcome::Moved { cost_msat };
-        queue.update(|book| book.finish(held.id, moved, now_s)).map_err(broken)?;
-        self.swaps.push(Cost { at_s: now_s, peer: proposal.need.peer.clone(), msat: cost_msat });
-        let day_msat = self.node.swaps.map_or(0, |swaps| swaps.day_msat);
-        check_budget(self.swaps.iter(), DAY_S, day_msat, now_s).map(|()| true)
     }
 }
 
@@ -167,14 +144,11 @@ async fn start<'a>(
     if let Some(model) = agent.model {
         queue.set_advisor(Advisor::deciding(model.clone()));
     }
-    let mut policy = agent.policy.clone();
-    if let Some(swaps) = agent.swaps {
-        swaps.add_to(&mut policy);
-    }
+    let policy = agent.policy.clone();
     queue.set_policy(policy);
     let state = Some(directory.to_owned());
     let mut keeper = Keeper {
-        desk: queue,
+        approvals: queue,
         node,
         state,
         tell: Box::new(drop),
@@ -215,9 +189,6 @@ impl Round for AgentRound<'_, '_> {
 
     async fn execute(&mut self, proposal: &Proposal) -> Result<bool, BenchError> {
         let Self { manager, run, now_s } = self;
-        if proposal.quote.method == Method::Swap {
-            return run.swap(&manager.keeper.desk, proposal, *now_s);
-        }
         let kill_after = manager.kills.as_mut().and_then(|rng| {
             let is_due = rng.random_bool(KILL_SHARE);
             Some(rng.random_range(0..KILL_TURNS)).filter(|_| is_due)
@@ -243,12 +214,11 @@ impl Round for AgentRound<'_, '_> {
 /// Without an `agent`, nothing is rebalanced and the forecasts are scored. A budget that is
 /// exceeded is an error.
 pub async fn simulate(
-    mut node: RoutingNode,
+    node: RoutingNode,
     mut customers: impl Customers,
     schedule: Schedule,
     agent: Option<Agent<'_>>,
 ) -> Result<Run, BenchError> {
-    node.swaps = agent.and_then(|agent| agent.swaps);
     let network = &node.network.clone();
     let directory = tempfile::tempdir().map_err(|error| BenchError::Write(error.to_string()))?;
     let directory = directory.path();
@@ -266,7 +236,6 @@ pub async fn simulate(
         node,
         start_s: NOW_S + first_h * HOUR_S,
         circular: Vec::new(),
-        swaps: Vec::new(),
         kills: 0,
         forecasts: ForecastLog::default(),
     };

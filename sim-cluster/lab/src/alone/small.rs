@@ -8,7 +8,7 @@ use super::{column, drive, exactly, mean, ratio, row, with_interval};
 use debal_bench::BenchError;
 use debal_bench::experiment::Watch;
 use debal_bench::report::{Column, Report, Row};
-use debal_rebalance::model::{Best, Line, Network, Sender, best};
+use debal_rebalance::engine::simulated::{Best, Line, Network, Sender, best};
 
 /// Network, fee limit, and the HTLCs that the real tools sent there on lnd 0.20.1, one run each, in
 /// the order of [`Tool::ALL`].

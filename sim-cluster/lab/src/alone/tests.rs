@@ -1,12 +1,11 @@
-//! What the pages of B7 to B9 claim, at a size that takes seconds.
+//! What the pages of B7 and B9 claim, at a size that takes seconds.
 
 #![allow(clippy::unwrap_used)]
 
-use super::{forecasts, month, public, small, sparse};
+use super::{forecasts, month, small, sparse};
 use debal_bench::report::{Report, table};
 use debal_learn::needs::{self, NeedModel};
 use debal_train::experiment::Experiment;
-use sim_cluster::balances::StartingBalances;
 use sim_cluster::cli::SparseVariant;
 
 fn figure(report: &Report, method: &str, metric: &str) -> f64 {
@@ -33,19 +32,6 @@ fn debal_comes_near_the_optimum_and_the_other_tools_near_their_real_htlcs() {
 }
 
 #[test]
-fn wishes_on_a_graph_are_repeatable_and_a_graph_without_any_is_refused() {
-    let graph = sim_cluster::topology::embedded().unwrap();
-    let run = |shares| {
-        public::run(&graph, public::Balances { shares, realistic: true }, 10, &[], &mut |_| {})
-    };
-    let report = run(StartingBalances::Uniform).unwrap();
-    assert!(figure(&report, "debal", "moved") > 0.0, "{report:?}");
-    assert_eq!(run(StartingBalances::Uniform).unwrap(), report);
-    assert!(run(StartingBalances::Half).unwrap_err().to_string().contains("--balances"));
-    narrow(&table(&report, &public::COLUMNS));
-}
-
-#[test]
 fn a_node_whose_payments_flow_one_way_earns_more_with_the_keeper() {
     let model = NeedModel::read(needs::MODEL).unwrap();
     let options = month::Options {
@@ -57,7 +43,7 @@ fn a_node_whose_payments_flow_one_way_earns_more_with_the_keeper() {
         experiment: &Experiment::default(),
     };
     let report = month::run(None, false, &options, &mut |_| {}).unwrap();
-    for arm in ["one way", "one way, learned", "one way, swaps"] {
+    for arm in ["one way", "one way, learned"] {
         assert!(figure(&report, arm, "gain_percent") > 0.0, "{arm}: {report:?}");
     }
     narrow(&table(&report, &month::COLUMNS));

@@ -5,7 +5,7 @@
 
 use super::job::{Job, Reached};
 use debal_bench::BenchError;
-use debal_rebalance::model::{Request, Sender, Sent};
+use debal_rebalance::engine::simulated::{Request, Sender, Sent};
 use rand::Rng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use sim_cluster::random::stream;

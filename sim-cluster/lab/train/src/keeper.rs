@@ -3,7 +3,7 @@
 use debal_fees::NodeState;
 use debal_fees::state::StateError;
 use debal_keeper::Terms;
-use debal_rebalance::map::Policy;
+use debal_rebalance::search::graph::Policy;
 use serde_json::{Value, json};
 
 /// The agent's defaults, but for the mode.

@@ -6,7 +6,7 @@
 use crate::{Error, failure};
 use bitcoin::constants::ChainHash;
 use bitcoin::secp256k1::{PublicKey, Secp256k1, SecretKey};
-use debal_rebalance::map::Policy;
+use debal_rebalance::search::graph::Policy;
 use lightning::ln::channel_state::{ChannelCounterparty, ChannelDetails};
 use lightning::ln::msgs::UnsignedChannelUpdate;
 use lightning::ln::types::ChannelId;

@@ -1,4 +1,4 @@
-//! Simulators and training behind `debal learn`, and experiments B3 and B10 to B12.
+//! Simulators and training behind `debal learn`, and the benchmarks B11 and B12.
 //!
 //! Deterministic by seed on any number of threads. It must never be needed for a decision of a
 //! running node: what it makes are model files, and a node without them has its rule.
@@ -6,31 +6,24 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 pub mod arcs;
-pub mod b10;
 pub mod b11;
-#[doc(hidden)]
 pub mod b12;
 pub mod cli;
 pub mod draw;
 pub mod es;
-#[doc(hidden)]
 pub mod experiment;
-#[doc(hidden)]
 pub mod fees;
 mod group;
 pub mod keeper;
-#[doc(hidden)]
 pub mod ldk;
 mod needs;
 pub mod nets;
 pub mod pool;
 pub mod stats;
 mod tables;
-mod v1;
 pub mod world;
 
 pub use stats::Row;
-pub use v1::{b3, node, rebel, rounds, ttd};
 
 /// How far something long has come.
 #[derive(Debug, Clone, PartialEq, Eq)]

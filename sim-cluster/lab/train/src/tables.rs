@@ -1,4 +1,4 @@
-//! The tables in which B10 to B12 print their figures.
+//! The tables in which B11 and B12 print their figures.
 
 use clap::ValueEnum;
 use comfy_table::presets::ASCII_MARKDOWN;

@@ -3,7 +3,7 @@
 //! Experiments B2 and B4 measure in it and the arcs' network learns in it, so both mean the same
 //! world. It must never draw but by seed, nor let a payment depend on what is measured.
 
-pub use crate::v1::world::{demand, graphs, payments, search, traffic};
+pub mod search;
 
 use debal_topology::balances::StartingBalances;
 use debal_topology::{Graph, InputError, random};

@@ -22,7 +22,6 @@ mod setchannel;
 pub use around::{BETWEEN, circle};
 pub use fault::{Door, Fault};
 pub use model::{Node, OWN_KEY, OpenChannel, PEERS, chan_id, sample};
-#[doc(hidden)]
 pub use moves::Accounts;
 pub use pay::{Network, Plugin, pair};
 
@@ -85,20 +84,17 @@ impl Fake {
     }
 
     /// Reads or changes its records of balance changes, which then replace [`Node::income`].
-    #[doc(hidden)]
     pub fn accounts<T>(&self, change: impl FnOnce(&mut Accounts) -> T) -> T {
         change(self.inner.accounts.lock().unwrap().get_or_insert_default())
     }
 
     /// Adds fields to a channel in `listpeerchannels`, such as `inflight` during a splice.
-    #[doc(hidden)]
     pub fn set_channel_fields(&self, scid: &str, fields: Value) {
         self.inner.channel_fields.lock().unwrap()[scid] = fields;
     }
 
     /// Begins a splice that changes each side's balance by so many sat. Like lightningd, the node
     /// goes on reporting and sending the amounts of the current funding.
-    #[doc(hidden)]
     pub fn begin_splice(&self, index: usize, local_sat: i64, remote_sat: i64) {
         let channel = self.with(|node| {
             node.channels[index].state = "CHANNELD_AWAITING_SPLICE";
@@ -134,7 +130,6 @@ impl Fake {
     }
 
     /// Applies the `nth` call of `method`, counted as in [`Self::fail`], and never answers it.
-    #[doc(hidden)]
     pub fn hang_after(&self, method: &'static str, nth: u32) {
         self.inner.faults.lock().unwrap().add(method, nth, Injected::HangAfter);
     }

@@ -36,7 +36,6 @@ pub mod proto {
     pub mod invoicesrpc {
         include!("../../../../agent/lightning/lnd/generated/invoicesrpc.rs");
     }
-    #[doc(hidden)]
     pub mod records {
         include!("../../../../agent/lightning/lnd/generated/records.rs");
     }
@@ -47,7 +46,6 @@ pub mod proto {
 
 pub use certificate::Shape;
 pub use fault::{Door, Fault, Recorded, Wire};
-#[doc(hidden)]
 pub use lists::Lists;
 pub use macaroon::LEAST;
 pub use model::{Node, OpenChannel, Wallet};
@@ -93,13 +91,11 @@ impl Fake {
     }
 
     /// Lists a Taproot Assets channel with this id as the only closed one, over gRPC.
-    #[doc(hidden)]
     pub fn close_asset_channel(&self, id: u64) {
         *self.inner.closed_asset_channel.lock().unwrap() = Some(id);
     }
 
     /// Reads or changes its payments and invoices. It lists them from then on, over gRPC.
-    #[doc(hidden)]
     pub fn lists<T>(&self, change: impl FnOnce(&mut Lists) -> T) -> T {
         change(self.inner.lists.lock().unwrap().get_or_insert_default())
     }

@@ -186,7 +186,6 @@ impl Ground {
     }
 
     /// Adds options of lnd for the nodes' later starts. They override the usual ones.
-    #[doc(hidden)]
     pub fn add_options(&mut self, options: &[&str]) {
         self.more.extend(options.iter().map(|&option| option.to_owned()));
     }

@@ -15,15 +15,12 @@ mod process;
 mod rest;
 
 pub use audit::LndAudit;
-#[doc(hidden)]
 pub use audit::commitment_msat;
 pub use ground::{Ground, programs};
-#[doc(hidden)]
 pub use intercept::{ForwardInterceptor, InterceptedForward};
 pub use network::{LndNetwork, NewChannel, Opened, Policy};
 pub use process::Process;
 pub use rest::{Invoice, Paid, Rest};
-#[doc(hidden)]
 pub use rest::{list, number, text};
 
 /// What did not work, in words.

@@ -107,7 +107,6 @@ impl LndNetwork {
     }
 
     /// The same with a node for each alias, and further options of lnd.
-    #[doc(hidden)]
     pub async fn start_named(
         programs: &Path,
         directory: &Path,
@@ -177,7 +176,6 @@ impl LndNetwork {
     }
 
     /// Connects a node to a peer at this address, now and whenever the connection is lost.
-    #[doc(hidden)]
     pub async fn keep_connected(&self, node: usize, peer: usize, address: &str) -> Result<()> {
         let rest = &self.member(node)?.rest;
         let key = &self.member(peer)?.key;
@@ -211,7 +209,6 @@ impl LndNetwork {
     }
 
     /// Opens channels that are not announced, and keep lnd's default policies.
-    #[doc(hidden)]
     pub async fn open_private(&self, channels: &[NewChannel]) -> Result<()> {
         self.usable(&self.fund(channels, true).await?).await.map(drop)
     }

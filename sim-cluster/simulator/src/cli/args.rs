@@ -6,51 +6,44 @@
 pub const HELP: &str = "simulate: check the protocols in virtual time with injected faults
 
   --groups                elections and rosters: outages, partitions, cheating
-  --settlement forwarded  cycles and rebates, with customers and dishonest members
+  --settlement forwarded  cycles and rebates, with dishonest members (the default)
   --group-traffic         print a member's daily traffic in groups of 12, 50 and 256
 
   --seeds N        seeds to run (default 50)
   --from S         first seed (default 0)
   --threads T      parallel seeds (default: one per core); results do not depend on it
   --mutant NAME    inject one bug, or `all`, and search 500 seeds for it
-  --json           print the result as JSON
+  --story          print what happened in each seed
+--json           print the result as JSON
 
-Without one of the first three, it checks a version 1 network:
+exit codes: 0 all checks passed, 1 a check failed, 2 usage";
 
-  --settlement S   how cycles move money: ledger (default), or htlc over model nodes
-  --swaps          run swaps against faults and dishonest peers instead of cycles;
-                   --story then lists the events of each seed
-  --nodes N        fix the number of members, 3 to 8
-  --repeat FILE    run one .scn file and show its failure
-  --story          with --repeat: show all events, not only the last ones
-  --crash-points   run the exhaustive crash-point suite for rings of 2 to 4
-  --marks          print every coverage mark
-
-exit codes: 0 all checks passed, 1 a check failed, 2 usage, 3 unreadable file";
+/// The simulated world.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum World {
+    /// Cycles and rebates.
+    Cycles,
+    /// Elections and rosters.
+    Groups,
+    /// The traffic of a member.
+    GroupTraffic,
+}
 
 /// What was asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Args {
+    /// The world, if one is named.
+    pub world: Option<World>,
     /// Seeds to run.
     pub seeds: u64,
     /// First seed.
     pub from: u64,
-    /// Number of members, if fixed.
-    pub nodes: Option<usize>,
     /// Threads, if fixed.
     pub threads: Option<usize>,
-    /// A `.scn` file.
-    pub repeat: Option<String>,
-    /// Draw the whole story of a `.scn` file.
+    /// Print what happened in each seed.
     pub story: bool,
     /// A planted bug, or `all`.
     pub mutant: Option<String>,
-    /// The crash-point suite.
-    pub crash_points: bool,
-    /// Cycles settle over Lightning nodes.
-    pub lightning: bool,
-    /// Print all marks.
-    pub marks: bool,
     /// Print JSON.
     pub json: bool,
     /// Print the help.
@@ -60,16 +53,12 @@ pub struct Args {
 impl Default for Args {
     fn default() -> Self {
         Self {
+            world: None,
             seeds: 50,
             from: 0,
-            nodes: None,
             threads: None,
-            repeat: None,
             story: false,
             mutant: None,
-            crash_points: false,
-            lightning: false,
-            marks: false,
             json: false,
             help: false,
         }
@@ -77,6 +66,15 @@ impl Default for Args {
 }
 
 impl Args {
+    fn select(&mut self, world: World) -> Result<(), String> {
+        match self.world.replace(world) {
+            Some(other) if other != world => {
+                Err("choose one of --groups, --group-traffic and --settlement".to_owned())
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Threads to use.
     #[must_use]
     pub fn threads(&self) -> usize {
@@ -94,33 +92,17 @@ pub fn parse(words: impl IntoIterator<Item = String>) -> Result<Args, String> {
     while let Some(word) = words.next() {
         let mut value = || words.next().ok_or_else(|| format!("{word} needs a value"));
         match word.as_str() {
+            "--groups" => args.select(World::Groups)?,
+            "--group-traffic" => args.select(World::GroupTraffic)?,
+            "--settlement" => match value()?.as_str() {
+                "forwarded" => args.select(World::Cycles)?,
+                other => return Err(format!("--settlement must be forwarded, not {other:?}")),
+            },
             "--seeds" => args.seeds = number(&word, &value()?)?,
             "--from" => args.from = number(&word, &value()?)?,
-            "--nodes" => {
-                let nodes = number(&word, &value()?)?;
-                let nodes = usize::try_from(nodes).unwrap_or(usize::MAX);
-                if !(3..=8).contains(&nodes) {
-                    return Err(format!("--nodes must be 3 to 8, not {nodes}"));
-                }
-                args.nodes = Some(nodes);
-            }
             "--threads" => args.threads = Some(threads(&word, &value()?)?),
             "--story" => args.story = true,
-            "--repeat" => args.repeat = Some(value()?),
             "--mutant" => args.mutant = Some(value()?),
-            "--crash-points" => args.crash_points = true,
-            "--settlement" => {
-                args.lightning = match value()?.as_str() {
-                    "ledger" => false,
-                    "htlc" => true,
-                    other => {
-                        return Err(format!(
-                            "--settlement must be ledger, htlc or forwarded, not {other:?}"
-                        ));
-                    }
-                }
-            }
-            "--marks" => args.marks = true,
             "--json" => args.json = true,
             "--help" | "-h" => args.help = true,
             _ => return Err(format!("unknown option {word}")),
@@ -154,10 +136,9 @@ mod tests {
         assert_eq!(read("--seeds 7 --from 3 --json"), Ok(wanted));
         assert_eq!(read("--seeds x"), Err("--seeds needs a number, not \"x\"".into()));
         assert_eq!(read("--seed 1"), Err("unknown option --seed".into()));
-        assert_eq!(read("--nodes 9"), Err("--nodes must be 3 to 8, not 9".into()));
         assert_eq!(read("--threads 0"), Err("--threads must be 1 to 256, not 0".into()));
-        let wanted = "--settlement must be ledger, htlc or forwarded, not \"lnd\"";
+        let wanted = "--settlement must be forwarded, not \"lnd\"";
         assert_eq!(read("--settlement lnd"), Err(wanted.into()));
-        assert_eq!(read("--repeat"), Err("--repeat needs a value".into()));
+        assert_eq!(read("--mutant"), Err("--mutant needs a value".into()));
     }
 }

@@ -1,10 +1,9 @@
-//! `simulate --swaps`, `--groups` and `--settlement forwarded`: batches of seeds, and hunts for
+//! `simulate --groups` and `--settlement forwarded`: batches of seeds, and hunts for
 //! planted bugs.
 
 use super::{Args, FAILED, HUNT_SEEDS, Progress, USAGE};
 use crate::outcome::{Outcome, Violation};
 use crate::parallel;
-use crate::v1::swaps;
 use crate::{forwarded, groups};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -24,14 +23,6 @@ pub(super) struct Suite<M: 'static> {
     planted: bool,
 }
 
-pub(super) const SWAPS: Suite<debal_swap::mutant::Mutant> = Suite {
-    flag: "--swaps",
-    run: swaps::run,
-    hunt: swaps::hunt,
-    mutants: &swaps::MUTANTS,
-    planted: debal_swap::mutant::COMPILED,
-};
-
 pub(super) const FORWARDED: Suite<debal_cycles::mutant::Mutant> = Suite {
     flag: "--settlement forwarded",
     run: forwarded::run,
@@ -42,7 +33,7 @@ pub(super) const FORWARDED: Suite<debal_cycles::mutant::Mutant> = Suite {
 
 pub(super) const GROUPS: Suite<debal_cycles::mutant::Mutant> = Suite {
     flag: "--groups",
-    run: groups::run_with,
+    run: groups::run,
     hunt: groups::hunt,
     mutants: groups::MUTANTS,
     planted: debal_cycles::mutant::COMPILED,
@@ -64,14 +55,7 @@ pub(super) fn group_traffic(args: &Args) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-pub(super) fn main_with<M: Copy + Sync>(suite: &Suite<M>, args: &Args) -> ExitCode {
-    if args.nodes.is_some() || args.repeat.is_some() || args.crash_points || args.lightning {
-        let flag = suite.flag;
-        eprintln!(
-            "simulate: {flag} takes no --nodes, --repeat, --crash-points or other settlement"
-        );
-        return ExitCode::from(USAGE);
-    }
+pub(super) fn run<M: Copy + Sync>(suite: &Suite<M>, args: &Args) -> ExitCode {
     match &args.mutant {
         Some(name) => hunt_mutants(suite, name, args),
         None => batch(suite, args),

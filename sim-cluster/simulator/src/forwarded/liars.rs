@@ -5,7 +5,7 @@ use super::market::{Side, channel, peer};
 use super::world::{World, index, key};
 use crate::streams::happens;
 use debal_cycles::{Attempt, Cycle, CycleId, Input, Message, Outcome, PaymentHash, Statement};
-use debal_protocol::Bounded;
+use debal_types::Bounded;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 

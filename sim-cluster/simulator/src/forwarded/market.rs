@@ -11,7 +11,7 @@ use debal_cycles::participant::{CheckedRoutes, Terms};
 use debal_cycles::{
     Cycle, Hop, NodeKey, Offer, Offers, OwnCycle, Party, Plan, PlanRequest, Scorer, Summary, Tier,
 };
-use debal_protocol::ChannelId;
+use debal_types::ChannelId;
 use rand::Rng;
 use rand::seq::SliceRandom;
 use std::cmp::Reverse;

@@ -68,14 +68,12 @@ pub fn run(seed: u64, planted: Option<Mutant>) -> Outcome {
 }
 
 /// The first half of [`run`].
-#[doc(hidden)]
 #[must_use]
 pub fn run_market(seed: u64, planted: Option<Mutant>) -> Outcome {
     with_bug(planted, || World::market(seed).map(World::run_market))
 }
 
 /// The second half of [`run`].
-#[doc(hidden)]
 #[must_use]
 pub fn run_rings(seed: u64, planted: Option<Mutant>) -> Outcome {
     with_bug(planted, || World::rings(seed).map(World::run_rings))

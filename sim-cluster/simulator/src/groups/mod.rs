@@ -51,22 +51,16 @@ pub(crate) const MUTANTS: &[(&str, Mutant)] = &[("double-vote", Mutant::Replaced
 
 /// The first seed that breaks a rule with the bug, and none without it. A planted bug has an effect
 /// only with the feature `mutants`.
-#[doc(hidden)]
 #[must_use]
 pub fn hunt(planted: Mutant, seeds_max: u64, threads: usize) -> Option<(u64, Violation)> {
-    crate::outcome::hunt_where(run_with, planted, seeds_max, threads, |_| true)
-}
-
-pub(crate) fn run_with(seed: u64, planted: Option<Mutant>) -> Outcome {
-    debal_cycles::mutant::plant(planted);
-    let outcome = run(seed);
-    debal_cycles::mutant::plant(None);
-    outcome
+    crate::outcome::hunt_where(run, planted, seeds_max, threads, |_| true)
 }
 
 /// Runs each scenario on a group of 4 to 12 members.
 #[must_use]
-pub fn run(seed: u64) -> Outcome {
+pub fn run(seed: u64, planted: Option<Mutant>) -> Outcome {
+    debal_cycles::mutant::plant(planted);
+
     let mut outcome = Outcome::default();
     for (rule, setup, scenario) in SCENARIOS {
         match setup(seed).ok_or("no group was created".into()).and_then(|mut it| scenario(&mut it))
@@ -79,6 +73,8 @@ pub fn run(seed: u64) -> Outcome {
             Err(detail) => outcome.violations.push(Violation { rule, detail }),
         }
     }
+
+    debal_cycles::mutant::plant(None);
     outcome
 }
 

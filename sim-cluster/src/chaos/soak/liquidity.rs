@@ -1,7 +1,7 @@
 //! The balances between each pair of nodes, and the cycles through them.
 
 use crate::measure::ratio;
-use crate::topology::Graph;
+use debal_topology::Graph;
 use std::collections::BTreeMap;
 
 /// The search for cycles ends after this many routes, which only a large network has.

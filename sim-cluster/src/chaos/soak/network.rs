@@ -2,8 +2,8 @@
 
 use crate::group::Lists;
 use crate::random;
-use crate::topology::{Channel, Graph, InboundFee, Node, Policy};
-use debal_protocol::ChannelId;
+use debal_topology::{Channel, Graph, InboundFee, Node, Policy};
+use debal_types::ChannelId;
 use rand::Rng;
 
 const ALIASES: [&str; 4] = ["alice", "bob", "carol", "dave"];

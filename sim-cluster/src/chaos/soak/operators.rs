@@ -173,9 +173,12 @@ impl<'a> Operators<'a> {
         let position = self.position(member);
         let spec = erase(cluster, position)?;
 
-        debal::init::create(&spec.directory, Some(&self.identities.random())).map_err(|error| {
-            ClusterError::Failed(format!("identity of agent {member}: {error}"))
-        })?;
+        debal::init::create(
+            &spec.directory,
+            Some(&self.identities.random()),
+            debal::init::STARTER_CONFIG,
+        )
+        .map_err(|error| ClusterError::Failed(format!("identity of agent {member}: {error}")))?;
         // The others trust the node, whatever its agent's identity.
         self.trust.of(member).clear();
         if self.group.lists.is_some() && self.group.goal == Goal::Balance {

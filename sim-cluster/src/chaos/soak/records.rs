@@ -10,9 +10,9 @@ use crate::group::{self, CycleRow, Membership, Outcome};
 use crate::launch::Agent;
 use crate::launch::lightning::failed;
 use crate::nodes::Nodes as _;
-use crate::topology::Graph;
 use debal_ldk_client::wire::routing::{History, RouteHtlc, SettledForward};
 use debal_ldk_client::{LdkNetwork, NetworkError};
+use debal_topology::Graph;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -322,8 +322,8 @@ fn take_forwards(forwards: &mut Vec<(Direction, SettledForward)>, rebalance: &Re
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_htlc::LightningKey;
-    use debal_protocol::ChannelId;
+    use debal_node::LightningKey;
+    use debal_types::ChannelId;
 
     #[test]
     fn a_repeated_payment_is_new() {

@@ -2,7 +2,7 @@
 
 use super::liquidity::{Direction, Liquidity};
 use crate::demand::Payment;
-use crate::topology::Graph;
+use debal_topology::Graph;
 use rand::Rng;
 use rand::seq::IndexedRandom as _;
 

@@ -6,11 +6,11 @@ use crate::demand::trace::{self, Trace};
 use crate::demand::{self, Amounts, DemandOptions, Payment};
 use crate::error::ClusterError;
 use crate::report::SettingsReport;
-use crate::topology::{Graph, NodeNames};
 use clap::{Args, ValueEnum};
 use debal_text::RowNotes;
+use debal_topology::{Graph, NodeNames};
 
-/// Ends the name of a replayed trace in a report, whose released settings cannot gain a field.
+/// Ends the name of a replayed trace in a report.
 const REPLAYED: &str = ", replayed";
 /// A longer replay gets a warning, unless an option asks for it.
 const LONG_REPLAY_MS: u64 = 3_600_000;
@@ -94,7 +94,7 @@ impl<'a> WorkloadBuilder<'a> {
         };
 
         let bound_msat = demand::max_amount_msat(self.graph);
-        let change = |msat| demand::amount_change(msat, self.run.load, bound_msat);
+        let change = |msat| demand::amounts::change(msat, self.run.load, bound_msat);
         let amounts = trace.amounts_msat(&mut self.notes, change)?;
         if let Some(obstacle) = obstacle {
             self.warnings.push(format!(
@@ -106,7 +106,7 @@ impl<'a> WorkloadBuilder<'a> {
         }
 
         let is_sent =
-            |msat: &&u64| demand::scaled_amount(**msat, self.run.load, bound_msat).is_some();
+            |msat: &&u64| demand::amounts::scaled(**msat, self.run.load, bound_msat).is_some();
         let usable = amounts.iter().filter(is_sent).count();
         let workload = self.draw(&Amounts::Trace(amounts), file)?;
         let sent = workload.payments.len();

@@ -1,8 +1,7 @@
 //! From a command line and a trace to the scheduled payments.
 
 use super::*;
-use crate::cli::added::{Invocation, parse};
-use crate::topology;
+use crate::cli::invocation::{Invocation, parse};
 
 /// The nodes get the positions 7 = 0, ada = 1 and bo = 2.
 const NETWORK: &str = "node1,node2,capacity_sat\nada,bo,4000000\nbo,7,4000000\n7,ada,4000000";
@@ -36,9 +35,9 @@ fn schedule(line: &str, text: &str) -> Outcome {
     }
     let Invocation::Group(command) = parse(words).unwrap() else { panic!("{line}") };
 
-    let graph = topology::load(command.run.network.topology.as_ref().unwrap()).unwrap();
+    let graph = debal_topology::load(command.run.network.topology.as_ref().unwrap()).unwrap();
     let mut messages = String::new();
-    let builder = WorkloadBuilder::new(&command.run, command.workload, &graph);
+    let builder = WorkloadBuilder::new(&command.run, command.run.workload, &graph);
     if let Err(error) = builder.build(|warning| messages += &warning) {
         return Outcome { messages: format!("{messages}{error}"), ..Outcome::default() };
     }

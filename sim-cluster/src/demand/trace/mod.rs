@@ -6,8 +6,8 @@ mod time;
 use self::amount::AmountColumn;
 use self::time::TimeColumn;
 use crate::error::InputError;
-use crate::topology::{NodeNames, read_bounded, unpack};
 use debal_text::{CheckedRow, Header, Row, RowNotes, Table};
+use debal_topology::{NodeNames, read_bounded, unpack};
 use std::path::Path;
 
 /// Largest trace file, in bytes.
@@ -30,20 +30,8 @@ const RECIPIENT: &[&str] = &[
 ];
 const NODE_SUFFIXES: &[&str] = &["", "id", "node", "node_id", "pubkey", "pub", "name", "alias"];
 
-/// Reads the amounts of a trace in msat, in file order; zero amounts are left out.
-///
-/// # Errors
-/// [`InputError`] naming line and column for anything that is not such a trace.
-pub fn load(path: &Path) -> Result<Vec<u64>, InputError> {
-    parse(&path.display().to_string(), &read_text(path)?)
-}
-
 pub(crate) fn read_text(path: &Path) -> Result<String, InputError> {
     unpack(&path.display().to_string(), &read_bounded(path, MAX_FILE_BYTES)?)
-}
-
-fn parse(file: &str, text: &str) -> Result<Vec<u64>, InputError> {
-    Trace::new(file, text)?.amounts_msat(&mut RowNotes::default(), |_| None)
 }
 
 /// A row whose ends are nodes of the network.
@@ -318,6 +306,10 @@ fn quoted(cell: &str) -> String {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
+
+    fn parse(file: &str, text: &str) -> Result<Vec<u64>, InputError> {
+        Trace::new(file, text)?.amounts_msat(&mut RowNotes::default(), |_| None)
+    }
 
     #[test]
     fn every_known_column_is_converted_by_its_stated_rate() {

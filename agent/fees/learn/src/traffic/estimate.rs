@@ -86,7 +86,6 @@ pub struct ChannelDemand {
     /// The amount that has failed for lack of balance, without retries.
     pub failed_sat: u64,
     /// The payments that a lowered limit has kept away in about a week, by its sales in stock.
-    #[doc(hidden)]
     pub deterred_payments: u32,
     /// The number of equal payments that would say as much as the settled and failed ones.
     pub effective_payments: f64,

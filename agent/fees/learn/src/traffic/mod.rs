@@ -81,7 +81,6 @@ pub struct Records {
     /// Its fee rates, beginning with the last one before the period.
     pub rates: Vec<Reign>,
     /// The periods in which it announced a lowered limit.
-    #[doc(hidden)]
     pub lowered: Vec<Span>,
 }
 

@@ -120,7 +120,7 @@ impl Topology {
             inputs
         };
         let arcs = (0..graph.arcs()).map(arc).collect();
-        Self { graph, public: Features { arcs, nodes, reported: Vec::new() } }
+        Self { graph, public: Features { arcs, nodes } }
     }
 
     /// The graph.

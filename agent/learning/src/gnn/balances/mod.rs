@@ -7,7 +7,6 @@
 mod distribution;
 mod inputs;
 mod rule;
-#[doc(hidden)]
 pub mod score;
 
 pub use distribution::{BINS, Distribution};
@@ -56,7 +55,6 @@ impl BalanceModel {
     }
 
     /// The same for a caller that has a better fallback than equal weights.
-    #[doc(hidden)]
     pub fn try_predict(
         &self,
         topology: &Topology,
@@ -80,7 +78,7 @@ impl BalanceModel {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::gnn::{Channel, Fee, Graph, Scorer};
+    use crate::gnn::{Channel, Fee, Graph};
     use rand::seq::IndexedRandom;
     use rand::{Rng, SeedableRng};
     use rand_chacha::ChaCha8Rng;
@@ -135,14 +133,5 @@ mod tests {
         }
         let broken = [Known::new(0, f32::NAN, 1.0)];
         assert_eq!(model.try_predict(&topology(), &broken), Err(NotFinite));
-    }
-
-    #[test]
-    fn the_two_kinds_of_graph_model_refuse_each_other() {
-        assert!(BalanceModel::new(&ModelFile::read(crate::model::ARCS).unwrap()).is_err());
-        assert_eq!(
-            Scorer::from_bytes(MODEL).says(),
-            "uniform prior: wrong model kind: found balances, expected arcs"
-        );
     }
 }

@@ -243,7 +243,6 @@ impl Around {
     ///
     /// # Errors
     /// Those of any read.
-    #[doc(hidden)]
     pub async fn read_channels(&self) -> Result<Vec<ChannelReading>> {
         self.calls.cln.read_channels().await
     }
@@ -257,7 +256,6 @@ impl Around {
     }
 
     /// Both directions of a node's announced channels.
-    #[doc(hidden)]
     pub async fn halves_of_node(&self, key: &str) -> Result<Vec<HalfEdge>> {
         let mut halves = self.halves(json!({ "source": key })).await?;
         halves.extend(self.halves(json!({ "destination": key })).await?);
@@ -265,7 +263,6 @@ impl Around {
     }
 
     /// Both directions of an announced channel.
-    #[doc(hidden)]
     pub async fn halves_of_channel(&self, id: u64) -> Result<Vec<HalfEdge>> {
         self.halves(json!({ "short_channel_id": channel_text(id) })).await
     }
@@ -298,7 +295,6 @@ impl Around {
     }
 
     /// The label of a payment; empty if it has none, or has been deleted.
-    #[doc(hidden)]
     pub async fn label(&self, payment_hash: &str) -> Result<String> {
         let params = json!({ "payment_hash": payment_hash });
         let listed: Value = self.calls.cln.call(LIST_SEND_PAYS, params).await?;
@@ -306,7 +302,6 @@ impl Around {
     }
 
     /// As [`Self::send`], with a label that the node keeps with the payment.
-    #[doc(hidden)]
     pub async fn send_labelled(
         &self,
         hops: &[Hop],

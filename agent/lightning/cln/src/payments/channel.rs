@@ -68,7 +68,6 @@ pub struct LastHop {
 }
 
 /// The amounts that a channel can carry in successive HTLCs.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct Liquidity {
     /// The outbound total in the current funding.
@@ -82,7 +81,6 @@ pub struct Liquidity {
 }
 
 /// Everything that one listing reports of an open channel.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct ChannelReading {
     pub channel: Channel,

@@ -12,11 +12,9 @@ mod layers;
 mod method;
 mod outgoing;
 pub mod rebates;
-#[doc(hidden)]
 pub mod splice;
 mod update;
 
-#[doc(hidden)]
 pub use channel::{ChannelReading, Liquidity};
 pub use channel::{LastHop, OpenChannel, OpenHtlc};
 pub use holder::{Held, HeldState, Holder, Leg};

@@ -230,7 +230,6 @@ impl Rebates {
     ///
     /// # Errors
     /// Those of any read.
-    #[doc(hidden)]
     pub async fn local_aliases(&self) -> Result<BTreeMap<u64, u64>> {
         let listed: AliasedChannels = self.cln.call(LIST_PEER_CHANNELS, json!({})).await?;
         let ids = |channel: AliasedChannel| {
@@ -320,7 +319,6 @@ impl Rebates {
     ///
     /// # Errors
     /// Those of any read.
-    #[doc(hidden)]
     pub async fn channel_emptied_by_splice(&self, msat: u64) -> Result<Option<u64>> {
         let is_emptied = |reading: &ChannelReading| {
             let is_splice_out =
@@ -364,7 +362,6 @@ impl Rebates {
     ///
     /// # Errors
     /// [`Error::Ambiguous`] when the payment may have left; those of any read.
-    #[doc(hidden)]
     pub async fn pay_over(
         &self,
         invoice: &str,

@@ -1,8 +1,8 @@
 //! Thirty-two bytes as hex, for the types that must not print themselves.
 
 use debal_crypto::bytes::{decode_hex, encode_hex};
-use debal_protocol::htlc::PaymentSecret;
-use debal_protocol::{LockHash, Secret};
+use debal_crypto::{LockHash, Secret};
+use debal_types::PaymentSecret;
 use serde::{Deserialize, Deserializer, Serializer, de::Error};
 
 /// A type of 32 bytes.

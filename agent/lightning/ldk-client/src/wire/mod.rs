@@ -5,15 +5,16 @@
 
 mod chain;
 pub mod hex32;
-#[doc(hidden)]
 pub mod peers;
 pub mod routing;
 
 pub use chain::{ChainAudit, ChainRequest, Coin, TreasuryOutput};
 
-use debal_htlc::{Error, Hold, Incoming, LegState, LightningKey, Outgoing, PayPeer};
-use debal_protocol::htlc::{Height, PaymentSecret};
-use debal_protocol::{ChannelId, LockHash, Msat, Secret};
+use crate::{Hold, Incoming, LegState, Outgoing};
+use debal_crypto::{LockHash, Secret};
+use debal_node::{Error, LightningKey};
+use debal_types::{ChannelId, Msat};
+use debal_types::{Height, PaymentSecret};
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 
@@ -33,10 +34,6 @@ pub enum NodeRequest {
     Info {},
     /// Its open channels.
     Channels {},
-    /// Get ready to hold a leg.
-    Hold(HoldFields),
-    /// Pay a leg.
-    PayPeer(PayFields),
     /// Claim a held leg.
     Claim {
         /// What opens it.
@@ -60,8 +57,6 @@ pub enum NodeRequest {
         /// Only those that are held or in flight.
         open: bool,
     },
-    /// From now on this connection carries the hashes of changed legs and takes no more requests.
-    Changes {},
     /// Sign a text with the node's key.
     Sign {
         /// The text.
@@ -143,32 +138,6 @@ impl From<Hold> for HoldFields {
     }
 }
 
-/// [`PayPeer`] as it travels.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct PayFields {
-    /// Payment hash.
-    #[serde(with = "hex32")]
-    pub hash: LockHash,
-    /// Over this channel.
-    pub channel: ChannelId,
-    /// To its other end.
-    pub peer: LightningKey,
-    /// Exactly so much.
-    pub amount_msat: Msat,
-    /// Expiring here.
-    pub expiry: Height,
-    /// What the payee's node demands.
-    #[serde(with = "hex32")]
-    pub payment_secret: PaymentSecret,
-}
-
-impl From<PayPeer> for PayFields {
-    fn from(pay: PayPeer) -> Self {
-        let PayPeer { hash, channel, peer, amount_msat, expiry, payment_secret } = pay;
-        Self { hash, channel, peer, amount_msat, expiry, payment_secret }
-    }
-}
-
 /// Answer of `hold`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Ready {
@@ -192,8 +161,6 @@ pub struct NodeInfo {
     pub height: Height,
     /// Whether it follows the chain.
     pub synced: bool,
-    /// Blocks before its expiry at which a held leg goes back.
-    pub gives_back_before: u32,
     /// Where peers reach it.
     pub peers_at: SocketAddr,
     /// The script that its coins are paid to, hex.
@@ -209,7 +176,7 @@ pub struct ChannelList {
     pub channels: Vec<ChannelFields>,
 }
 
-/// One open channel; the words of [`debal_htlc::LightningChannel`].
+/// One open channel; the words of [`debal_node::LightningChannel`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs)]
 pub struct ChannelFields {

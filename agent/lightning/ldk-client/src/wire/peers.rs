@@ -1,7 +1,7 @@
 //! Requests about a node's peers and their custom messages.
 
 use bitcoin::hex::{DisplayHex as _, FromHex as _};
-use debal_htlc::LightningKey;
+use debal_node::LightningKey;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// The type of the frames between agents. The node ignores all other custom messages.

@@ -1,9 +1,10 @@
 //! An agent's requests to a routing node: its graph, forwards, circular payments and invoices.
 
 use super::{ChannelFields, HoldFields, hex32};
-use debal_htlc::LightningKey;
-use debal_protocol::htlc::PaymentSecret;
-use debal_protocol::{ChannelId, LockHash, Secret};
+use debal_crypto::{LockHash, Secret};
+use debal_node::LightningKey;
+use debal_types::ChannelId;
+use debal_types::PaymentSecret;
 use serde::{Deserialize, Serialize};
 
 /// A request; [`crate::LdkNode`] has a method for each, which names its answer.
@@ -60,30 +61,22 @@ pub enum RoutingRequest {
         duration_ms: u64,
     },
     RefuseToPay {},
-    #[doc(hidden)]
     Intercept {
         enabled: bool,
     },
-    #[doc(hidden)]
     Intercepted {},
-    #[doc(hidden)]
     Resume {
         amount_msat: u64,
     },
-    #[doc(hidden)]
     SetMaxHtlc {
         channel: ChannelId,
         max_msat: u64,
     },
-    #[doc(hidden)]
     ClockScale {},
-    #[doc(hidden)]
     ResetScorer {},
-    #[doc(hidden)]
     FailedForwards {
         since_us: u64,
     },
-    #[doc(hidden)]
     IsAbandoned {
         #[serde(with = "hex32")]
         hash: LockHash,
@@ -189,7 +182,6 @@ pub struct SettledForward {
 }
 
 /// A forward that has failed for lack of local balance.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailedForward {
     pub channel_in: ChannelId,

@@ -104,7 +104,6 @@ impl OpenChannel {
     }
 
     /// The total that can move in one direction whenever the peer is online.
-    #[doc(hidden)]
     #[must_use]
     pub fn room_msat(&self, incoming: bool) -> u64 {
         let channel = &self.channel;
@@ -118,7 +117,6 @@ impl OpenChannel {
     }
 
     /// The commitment fee that one HTLC above the dust limit adds.
-    #[doc(hidden)]
     #[must_use]
     pub const fn htlc_commit_fee_sat(&self) -> u64 {
         self.sat_per_kw.saturating_mul(HTLC_WEIGHT).div_ceil(1_000)

@@ -123,7 +123,6 @@ impl Payments {
     }
 
     /// A channel of the graph; `None` if the graph lacks it.
-    #[doc(hidden)]
     pub async fn edge(&self, channel_id: u64) -> Result<Option<Edge>> {
         match self.lnd.get_chan_info(channel_id).await {
             Err(Error::NotFound { .. }) => Ok(None),
@@ -132,7 +131,6 @@ impl Payments {
     }
 
     /// The announced channels of a node.
-    #[doc(hidden)]
     pub async fn edges_of(&self, node: &crate::NodeKey) -> Result<Vec<Edge>> {
         match self.lnd.get_node_info(node, true).await {
             Err(Error::NotFound { .. }) => Ok(Vec::new()),

@@ -226,7 +226,6 @@ impl Rebates {
     ///
     /// # Errors
     /// Those of [`Payments::send_to_route`].
-    #[doc(hidden)]
     pub async fn send_to_route(&self, hash: PaymentHash, route: &Route) -> Result<Outcome> {
         self.calls.send_to_route(hash, route).await
     }

@@ -12,7 +12,6 @@ use std::collections::BTreeSet;
 
 impl Lnd {
     /// All ids of the open and closed channels that carry assets.
-    #[doc(hidden)]
     pub async fn asset_channels(&self) -> Result<BTreeSet<u64>> {
         let open: records::Channels =
             self.call(LIST_CHANNELS, &lnrpc::ListChannelsRequest::default()).await?;

@@ -80,7 +80,7 @@ pub enum TodoKind {
     /// The group has only two voters, and a guest that could be the third.
     ThirdVoter,
     /// The goal is `balance`, and the operator has not confirmed a member.
-    // `Warning` must stay last for serde, and keep its released number.
+    // `Warning` must stay last for serde.
     UntrustedMember = 22,
     /// The node has paid for rebalances that the payback limit does not count.
     OtherRebalances = 23,

@@ -124,7 +124,6 @@ impl Rules<'_> {
 
 impl TodoItem {
     /// The same item for a group that is not the node's oldest.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_id_in(self, group: &GroupStatus) -> Self {
         Self { id: format!("{}-{}", self.id, group.label), ..self }

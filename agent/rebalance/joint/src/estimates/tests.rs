@@ -5,8 +5,8 @@ use crate::{Prior, Scoring};
 use debal_cycles::{ChannelSummary, Credit, Cycle, HopFailure, Outcome, Summary, Tier};
 use debal_learn::gnn::balances::{BINS, BalanceModel, MODEL};
 use debal_learn::model::ModelFile;
-use debal_rebalance::map::{Edge, Policy};
-use debal_rebalance::node::Graph;
+use debal_rebalance::engine::node::Graph;
+use debal_rebalance::search::graph::{Edge, Policy};
 use debal_types::Bounded;
 
 const NOW_S: u64 = 1_800_000_000;

@@ -5,7 +5,7 @@
 
 use debal_cycles::AmountTag;
 use debal_cycles::limits::FINAL_CLTV_DELTA;
-use debal_rebalance::map::{Arc, Hop, Map};
+use debal_rebalance::search::graph::{Arc, Hop, Map};
 
 /// Steps towards one tag. Four reach it; more are needed where a fee's rounding skips the amount.
 const STEPS: usize = 24;

@@ -20,7 +20,6 @@ pub(super) struct Chooser<'a, 's, 'q> {
     pub(super) survey: &'a Survey<'s>,
     pub(super) group: Option<&'a GroupTerms>,
     pub(super) prospective_group: Option<&'a GroupTerms>,
-    pub(super) free_cycles: &'a BTreeSet<u64>,
     pub(super) advisers: &'a mut (dyn Advisers + 'q),
     pub(super) routes: RouteSearch,
     pub(super) memory: &'a mut Memory,
@@ -72,18 +71,7 @@ impl Chooser<'_, '_, '_> {
             return Ok(None);
         }
         let mut answers = self.advisers.quotes(need).await;
-        let free = Ok(Quote::new(Method::Cycle, need.amount_sat, 0, 0));
-        if self.free_cycles.contains(&need.channel) {
-            answers.push(free.clone());
-        }
-        let has_cycle = answers.iter().flatten().any(|quote| quote.method == Method::Cycle);
-        if serving.is_some() && has_cycle {
-            self.cycles_expected.insert(need.channel);
-            assessment.left_to_cycles();
-            return Ok(None);
-        }
-        // Skip the search if a free cycle covers the whole amount, or if there is no graph.
-        if !answers.contains(&free) && !node.graph.edges.is_empty() {
+        if !node.graph.edges.is_empty() {
             if self.searches == SEARCHES_MAX {
                 self.cycles_expected.extend(self.group.map(|_| need.channel));
                 assessment.reject(&[Reason::Deferred]);

@@ -70,8 +70,6 @@ pub struct Inputs<'a> {
     pub group: Option<GroupTerms>,
     /// The terms on which the node would join a group. Used only to preview its offers.
     pub prospective_group: Option<ProspectiveGroup>,
-    /// The channels that group cycles will rebalance at no cost.
-    pub free_cycles: BTreeSet<u64>,
     /// The HTLCs that are stuck.
     pub stuck_htlcs: Vec<Pending>,
     pub(crate) has_open_payments: bool,
@@ -99,7 +97,6 @@ impl<'a> Inputs<'a> {
             cycle_fees: Spent::default(),
             group: None,
             prospective_group: None,
-            free_cycles: BTreeSet::new(),
             stuck_htlcs: Vec::new(),
             has_open_payments: false,
             stuck_cycles: Vec::new(),
@@ -131,7 +128,9 @@ pub trait Advisers {
     }
 
     /// Quotes for a need from methods other than circular payments, or their reasons for none.
-    async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>>;
+    async fn quotes(&mut self, _need: &Need) -> Vec<Result<Quote, Reason>> {
+        Vec::new()
+    }
 }
 
 /// The state that one pass leaves to the next.
@@ -204,7 +203,6 @@ impl ApprovalQueue {
     ///
     /// # Errors
     /// The book cannot be written, or the route search fails. The previous result then stays.
-    #[doc(hidden)]
     pub async fn run_pass(
         &self,
         inputs: Inputs<'_>,
@@ -251,7 +249,7 @@ impl ApprovalQueue {
 /// Decides fees, demand, valuations, needs, proposals and offers.
 ///
 /// Changes nothing but `memory`, and uses neither IO nor a clock; the route search runs on the
-/// snapshot. Only the quote for a version 1 swap, in [`Advisers::quotes`], queries the node.
+/// snapshot.
 async fn decide(
     mut inputs: Inputs<'_>,
     context: Context<'_>,
@@ -297,7 +295,6 @@ async fn decide(
         survey: &survey,
         group,
         prospective_group: prospect.map(|prospect| &prospect.terms),
-        free_cycles: &inputs.free_cycles,
         advisers,
         routes: RouteSearch::new(inputs.routing_history, inputs.hop_results),
         memory,

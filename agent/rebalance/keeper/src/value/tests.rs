@@ -177,7 +177,8 @@ impl TestNode {
             can_send_sat: channel.local_sat,
             can_receive_sat: CAPACITY_SAT - channel.local_sat,
             usable: self.online,
-            open: Vec::new(),
+            htlcs: Vec::new(),
+            splice: None,
         };
         NodeSnapshot {
             info: Info { key: [9; 33], name: String::new(), height: HEIGHT },

@@ -51,7 +51,7 @@ async fn a_channel_is_valued_at_the_learned_rate_that_will_be_in_force() {
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
     for (new_ppm, expected_ppm) in [(None, 1_500), (Some(900), 900)] {
-        let past = Past { world: &world, provided: [].into() };
+        let past = Past { world: &world };
         keeper.plan(&mut Learner { past, new_ppm }, NOW).await.unwrap();
         assert_eq!(why(&keeper, &world, "cyd").await["value_ppm"], expected_ppm);
     }

@@ -5,8 +5,8 @@ use debal_keeper::graph::PlanningGroup;
 use debal_rebalance::engine::Resolution;
 use debal_rebalance::engine::node::{FailureReason, Graph};
 use debal_rebalance::engine::payer::{Payer, PayerError, Result};
-use debal_rebalance::map::{Edge, Hop, Policy};
 use debal_rebalance::search::GraphSource;
+use debal_rebalance::search::graph::{Edge, Hop, Policy};
 use std::sync::atomic::Ordering;
 
 /// How the node shows its graph.
@@ -53,8 +53,8 @@ async fn a_member_with_ten_rebalances_a_day_reads_the_whole_graph_hourly() {
         let now_s = NOW + epoch * 600;
         let mut proposals = pass(&mut keeper, &world, now_s).await;
         if epoch % 15 == 1 {
-            proposals[0].sat = 10_000;
-            assert!(keeper.refill(&proposals[0], now_s).await.unwrap().moved_msat > 0);
+            proposals[0].quote.amount_sat = 10_000;
+            assert!(keeper.pay_circular(&proposals[0], now_s).await.unwrap().moved_msat > 0);
         }
     }
     assert_eq!(world.graph_reads.load(Ordering::Relaxed), 24);
@@ -126,10 +126,13 @@ async fn a_reused_route_search_quotes_what_a_new_one_does() {
         keeper.graph_s = graph_s;
         let before = pass(&mut keeper, &world, NOW).await;
         let mut part = before[0].clone();
-        part.sat = 60_000;
-        assert!(keeper.refill(&part, NOW).await.unwrap().moved_msat > 0);
+        part.quote.amount_sat = 60_000;
+        assert!(keeper.pay_circular(&part, NOW).await.unwrap().moved_msat > 0);
         let after = pass(&mut keeper, &world, NOW + 60).await;
-        assert!(!after.is_empty() && after[0].sat != before[0].sat, "{before:?} {after:?}");
+        assert!(
+            !after.is_empty() && after[0].quote.amount_sat != before[0].quote.amount_sat,
+            "{before:?} {after:?}"
+        );
         passes.push([before, after]);
     }
     assert_eq!(passes[0], passes[1]);

@@ -13,7 +13,7 @@ use debal_keeper::preview::{OfferPreview, ProspectiveGroup};
 use debal_keeper::{GroupOffers, GroupTerms};
 use debal_liquidity::payback::Scope;
 use debal_liquidity::{ChannelSettings, Method, Policy, Proposal};
-use debal_rebalance::node::{Channel, Graph};
+use debal_rebalance::engine::node::{Channel, Graph};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -54,7 +54,7 @@ impl<'a> Member<'a> {
         let mut terms = GroupTerms::default();
         terms.public = world.locals().await.into_keys().collect();
         (terms.has_partners, terms.lend_band_ppm, terms.exposure_sat) = (true, 200_000, u64::MAX);
-        let past = Past { world, provided: BTreeSet::new() };
+        let past = Past { world };
         Self {
             past,
             terms,
@@ -113,10 +113,11 @@ async fn nothing_is_bid_before_it_is_approved_and_nothing_is_offered_by_an_obser
     let free = &member.offer_for(&cyd).unwrap().receive;
     assert!(free.total_sat() > 0 && whole_msat(free) == 0, "{free:?}");
 
-    let (desk, policy) = (Arc::clone(&keeper.desk), keeper.desk.policy());
-    let id = desk.approvals()["approvals"][0]["id"].as_str().unwrap().to_owned();
-    let approved = desk.resolve(&id, true, NOW).unwrap();
-    desk.update(|book| book.reserve(&approved, &policy, NOW)).unwrap().unwrap();
+    let (approvals, policy) = (Arc::clone(&keeper.approvals), keeper.approvals.policy());
+    let id =
+        serde_json::json!(approvals.proposals())["approvals"][0]["id"].as_str().unwrap().to_owned();
+    let approved = approvals.resolve(&id, true, NOW).unwrap();
+    approvals.update(|book| book.reserve(&approved, &policy, NOW)).unwrap().unwrap();
     let price_msat = approved.quote.max_cost_msat;
     member.terms.costs = vec![(cyd.peer.into(), NOW, price_msat / 2)];
     assert_eq!(member.pass(&mut keeper, false).await, []);
@@ -128,7 +129,7 @@ async fn nothing_is_bid_before_it_is_approved_and_nothing_is_offered_by_an_obser
     member.pass(&mut keeper, false).await;
     assert_eq!(whole_msat(&member.offer_for(&cyd).unwrap().receive), 0);
 
-    desk.set_policy(Policy::from(&terms(Mode::Observe)));
+    approvals.set_policy(Policy::from(&terms(Mode::Observe)));
     member.pass(&mut keeper, false).await;
     let mut offers = member.offers.peers.values();
     assert!(offers.all(|it| it.receive.total_sat() + it.send.total_sat() == 0));
@@ -139,9 +140,9 @@ async fn private_and_excluded_channels_are_not_offered_and_lending_costs_a_targe
     let (world, directory) = (World::new(&[("cyd", 100_000)]), tempfile::tempdir().unwrap());
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
     let (mut member, cyd) = (Member::new(&world).await, world.with("cyd").await);
-    let mut policy = Policy::clone(&keeper.desk.policy());
+    let mut policy = Policy::clone(&keeper.approvals.policy());
     policy.enforce_target = true;
-    keeper.desk.set_policy(policy.clone());
+    keeper.approvals.set_policy(policy.clone());
     member.pass(&mut keeper, false).await;
     let (source, offer) = member.offers.peers.iter().find(|it| it.1.send.total_sat() > 0).unwrap();
     assert_eq!(offer.send.iter().map(|tier| tier.price_ppm).collect::<Vec<_>>(), [0, 1_000]);
@@ -149,7 +150,7 @@ async fn private_and_excluded_channels_are_not_offered_and_lending_costs_a_targe
     let (source, mut settings) = (*source, ChannelSettings::default());
     settings.never_source = Some(true);
     policy.settings.insert_peer(&source.into(), settings);
-    keeper.desk.set_policy(policy.clone());
+    keeper.approvals.set_policy(policy.clone());
     member.terms.public.remove(&cyd.id);
     member.pass(&mut keeper, false).await;
     assert_eq!(member.offers.peers[&source].send, Tiers::default());
@@ -157,7 +158,7 @@ async fn private_and_excluded_channels_are_not_offered_and_lending_costs_a_targe
 
     settings.share = Some(false);
     policy.settings.insert_peer(&source.into(), settings);
-    keeper.desk.set_policy(policy);
+    keeper.approvals.set_policy(policy);
     member.pass(&mut keeper, false).await;
     assert!(!member.offers.peers.contains_key(&source));
 }
@@ -171,7 +172,7 @@ async fn a_need_beside_an_excluded_parallel_channel_goes_to_the_lone_path() {
     parallel.retain(|channel| channel.peer == peer);
     parallel.sort_by_key(|channel| channel.local_sat);
     let (mut policy, mut settings) =
-        (Policy::clone(&keeper.desk.policy()), ChannelSettings::default());
+        (Policy::clone(&keeper.approvals.policy()), ChannelSettings::default());
     settings.never_target = Some(true);
     policy.settings.insert_channel(parallel[1].id, settings);
     // Otherwise the full channel would cover its need.
@@ -179,7 +180,7 @@ async fn a_need_beside_an_excluded_parallel_channel_goes_to_the_lone_path() {
     own_target.target_ppm = Some(500_000);
     policy.settings.insert_channel(parallel[0].id, own_target);
     policy.enforce_target = true;
-    keeper.desk.set_policy(policy);
+    keeper.approvals.set_policy(policy);
 
     member.pass(&mut keeper, false).await;
     assert_eq!(member.offer_for(&parallel[0]).unwrap().receive, Tiers::default());
@@ -222,7 +223,7 @@ async fn bids_stay_within_the_payback_limit_and_end_at_it() {
     let published = member.offers.clone();
     let alone = member.pass(&mut keeper, true).await;
     let paid_msat = keeper.pay_circular(&alone[0], NOW).await.unwrap().fee_msat;
-    let room = keeper.desk.book(|book| {
+    let room = keeper.approvals.book(|book| {
         cycle_room(book.read(), &published.policy, published.peers.iter(), NOW).by_peer_msat
     });
     assert_eq!(room, [(cyd.peer.into(), LIMIT_MSAT - paid_msat)].into());
@@ -238,13 +239,13 @@ async fn a_channel_that_is_not_shared_is_not_reported_as_offered() {
     let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
     let mut member = Member::new(&world).await;
     member.terms.has_partners = false;
-    let mut policy = Policy::clone(&keeper.desk.policy());
+    let mut policy = Policy::clone(&keeper.approvals.policy());
     policy.group_mode = Mode::Act;
     for share in [true, false] {
         let mut settings = ChannelSettings::default();
         settings.share = Some(share);
         policy.settings.insert_channel(world.with("cyd").await.id, settings);
-        keeper.desk.set_policy(policy.clone());
+        keeper.approvals.set_policy(policy.clone());
         member.pass(&mut keeper, false).await;
         let why = super::why(&keeper, &world, "cyd").await.to_string();
         assert_eq!(why.contains("still offered"), share, "{why}");
@@ -261,14 +262,14 @@ async fn an_observer_outside_a_group_previews_the_offers_that_it_then_makes() {
         member.prospective_mode = Some(mode);
         assert_eq!(methods(&member.pass(&mut keeper, false).await), [Method::Circular].into());
         assert!(member.offers.peers.is_empty(), "nothing is published");
-        let preview = keeper.desk.offer_preview().unwrap();
+        let preview = keeper.approvals.offer_preview().unwrap();
         assert!(preview.sell_sat > 0, "{preview:?}");
 
         member.prospective_mode = None;
-        keeper.desk.set_policy(Policy::from(&terms(mode)));
+        keeper.approvals.set_policy(Policy::from(&terms(mode)));
         member.pass(&mut keeper, false).await;
         assert_eq!(OfferPreview::of(&member.offers), preview, "{mode:?}");
-        assert_eq!(keeper.desk.offer_preview(), None);
+        assert_eq!(keeper.approvals.offer_preview(), None);
     }
 }
 
@@ -279,9 +280,9 @@ async fn a_reload_after_the_terms_were_read_outdates_the_offers() {
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
     let mut member = Member::new(&world).await;
 
-    member.reloading = Some(Arc::clone(&keeper.desk));
+    member.reloading = Some(Arc::clone(&keeper.approvals));
     for is_current in [false, true] {
         member.pass(&mut keeper, false).await;
-        assert_eq!(Arc::ptr_eq(&member.offers.policy, &keeper.desk.policy()), is_current);
+        assert_eq!(Arc::ptr_eq(&member.offers.policy, &keeper.approvals.policy()), is_current);
     }
 }

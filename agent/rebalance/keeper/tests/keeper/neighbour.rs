@@ -3,12 +3,12 @@
 use async_trait::async_trait;
 use debal_fees::state::{Forward, Policy};
 use debal_fees::{NodeState, Options, Rules};
-use debal_keeper::look::Look;
+use debal_keeper::NodeSnapshot;
 use debal_keeper::pass::{Advisers, Inputs, Memory};
 use debal_keeper::{Advisor, ApprovalQueue, Book, Terms};
 use debal_learn::needs::{MODEL, NeedModel};
 use debal_liquidity::{Method, Need, Outcome, Proposal, Quote, Reason, Source};
-use debal_rebalance::node::{Channel, Graph, Info};
+use debal_rebalance::engine::node::{Channel, Graph, Info};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
@@ -47,7 +47,7 @@ impl Node {
         [(SOURCE, CAPACITY_SAT - self.target_sat), (TARGET, self.target_sat)]
     }
 
-    fn look(&self, now_s: u64) -> Look {
+    fn look(&self, now_s: u64) -> NodeSnapshot {
         let channel = |(id, local_sat): (u64, u64)| Channel {
             id,
             peer: [u8::from(id == TARGET); 33],
@@ -57,10 +57,16 @@ impl Node {
             can_send_sat: local_sat,
             can_receive_sat: CAPACITY_SAT - local_sat,
             usable: true,
-            open: Vec::new(),
+            htlcs: Vec::new(),
+            splice: None,
         };
         let info = Info { key: [9; 33], name: String::new(), height: 800_000 };
-        Look { info, channels: self.balances().map(channel).into(), graph: Graph::default(), now_s }
+        NodeSnapshot {
+            info,
+            channels: self.balances().map(channel).into(),
+            graph: Graph::default(),
+            now_s,
+        }
     }
 
     fn state(&self, now_s: u64) -> NodeState {

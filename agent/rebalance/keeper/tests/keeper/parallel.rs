@@ -1,11 +1,12 @@
 //! Two channels with the peer `ada`: an empty one and a full one.
 
 use super::{NOW, World, keeper, pass, terms};
-use debal_keeper::{Mode, Refill};
+use debal_keeper::Mode;
+use debal_liquidity::Proposal;
 use debal_liquidity::status::todo::Findings;
 use debal_liquidity::{ChannelSettings, Policy};
 use debal_rebalance::engine::Payer as _;
-use debal_rebalance::model::{Network, PeerFault, read};
+use debal_rebalance::engine::simulated::{Network, PeerFault, read};
 use std::collections::BTreeSet;
 
 /// The second channel has this balance. The route between the two is the cheapest.
@@ -21,12 +22,12 @@ fn world(local_sat: u64, daily_sat: u64) -> World {
     World { network, ..World::new(&[("ada", daily_sat)]) }
 }
 
-async fn proposals(world: &World, configure: impl FnOnce(&mut Policy)) -> Vec<Refill> {
+async fn proposals(world: &World, configure: impl FnOnce(&mut Policy)) -> Vec<Proposal> {
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(world, terms(Mode::Observe), directory.path());
-    let mut policy = Policy::clone(&keeper.desk.policy());
+    let mut policy = Policy::clone(&keeper.approvals.policy());
     configure(&mut policy);
-    keeper.desk.set_policy(policy);
+    keeper.approvals.set_policy(policy);
     pass(&mut keeper, world, NOW).await
 }
 
@@ -42,8 +43,8 @@ async fn a_peer_has_one_need_and_is_not_its_source() {
     for local_sat in [50_000, 2_000_000] {
         let world = world(local_sat, 0);
         let found = proposals(&world, |policy| policy.enforce_target = true).await;
-        let targets: BTreeSet<u64> = found.iter().map(|refill| refill.to).collect();
-        let sources: BTreeSet<u64> = found.iter().map(|refill| refill.from).collect();
+        let targets: BTreeSet<u64> = found.iter().map(|refill| refill.need.channel).collect();
+        let sources: BTreeSet<u64> = found.iter().map(|refill| refill.quote.source_id()).collect();
         assert_eq!(targets.len(), 1, "{found:?}");
         assert_eq!(sources, [world.with("bea").await.id].into());
     }
@@ -59,7 +60,7 @@ async fn a_target_on_the_channel_is_restored_from_the_other_one() {
         policy.settings.insert_channel(channels[0].id, settings);
     });
     let first = found.await.remove(0);
-    assert_eq!([first.to, first.from], [channels[0].id, channels[1].id]);
+    assert_eq!([first.need.channel, first.quote.source_id()], [channels[0].id, channels[1].id]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -70,12 +71,12 @@ async fn core_lightning_pools_only_equal_fees_and_unequal_ones_are_a_finding() {
         let world = World { is_core_lightning, surcharge_ppm, ..world(2_950_000, 0) };
         let directory = tempfile::tempdir().unwrap();
         let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
-        keeper.desk.update_policy(|policy| policy.enforce_target = true);
+        keeper.approvals.update_policy(|policy| policy.enforce_target = true);
         assert_eq!(pass(&mut keeper, &world, NOW).await.is_empty(), is_pooled);
 
-        let mut status = keeper.desk.status(NOW);
+        let mut status = keeper.approvals.status(NOW);
         status.build_todo(&Findings {
-            unequal_fees: keeper.desk.unequal_fees(),
+            unequal_fees: keeper.approvals.unequal_fees(),
             ..Findings::default()
         });
         let items = status
@@ -98,13 +99,13 @@ async fn a_payment_may_arrive_on_a_pooled_channel_that_may_be_a_target() {
         let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
         let mut settings = ChannelSettings::default();
         settings.never_target = Some(never_target);
-        keeper.desk.update_policy(|policy| {
+        keeper.approvals.update_policy(|policy| {
             policy.enforce_target = true;
             policy.settings.insert_channel(before[1].id, settings);
         });
 
         let proposal = pass(&mut keeper, &world, NOW).await.remove(0);
-        let done = keeper.refill(&proposal, NOW).await.unwrap();
+        let done = keeper.pay_circular(&proposal, NOW).await.unwrap();
         let after = world.channels().await.unwrap();
         assert_eq!(after[1].local_sat == before[1].local_sat, never_target, "{done:?}");
 

@@ -23,7 +23,7 @@ fn limited<'a>(world: &'a World, scope: Scope, directory: &Path) -> (Keeper<'a>,
 
 /// Runs a pass and its best payment, and returns the fee.
 async fn rebalance(keeper: &mut Keeper<'_>, world: &World, now_s: u64) -> u64 {
-    let mut source = super::Past { world, provided: [].into() };
+    let mut source = super::Past { world };
     match keeper.plan(&mut source, now_s).await.unwrap().first() {
         Some(best) => keeper.pay_circular(best, now_s).await.unwrap().fee_msat,
         None => 0,
@@ -90,8 +90,7 @@ async fn a_crash_costs_the_limit_only_what_was_paid() {
     }
     world.dies = false;
     let (mut keeper, _) = limited(&world, Scope::Demand, directory.path());
-    let mut status = json!({});
-    keeper.desk.tell(&mut status, NOW + 60);
+    let status = json!(keeper.approvals.status(NOW + 60));
     assert_eq!(status["payback"]["reserved_msat"], LIMIT_MSAT);
     keeper.end_open().await.unwrap();
     pass(&mut keeper, &world, NOW + 60).await;
@@ -106,7 +105,7 @@ async fn a_proposal_that_loses_says_how_much_and_why() {
     let (mut keeper, _) = keeper(&world, terms(Mode::Suggest), directory.path());
     change_policy(&keeper, |policy| policy.enforce_target = true);
     pass(&mut keeper, &world, NOW).await;
-    let approvals = keeper.desk.approvals();
+    let approvals = serde_json::json!(keeper.approvals.proposals());
     let mut proposals = approvals["approvals"].as_array().unwrap().iter();
     let proposal = proposals.find(|proposal| proposal["loss_msat"].as_u64() > Some(999)).unwrap();
     let loss_sat = proposal["loss_msat"].as_u64().unwrap() / 1_000;

@@ -1,7 +1,7 @@
 //! The budget and the approval queue after a crash during a payment.
 
-use super::{DAY_S, Mode, NOW, Terms, World, keeper, pass, terms};
-use debal_liquidity::Limit;
+use super::{DAY_S, Mode, NOW, Terms, World, keeper, pass, reverse_cooldown_s, spent, terms};
+use debal_liquidity::{Limit, Spent};
 use std::time::Duration;
 
 #[tokio::test(start_paused = true)]
@@ -13,13 +13,13 @@ async fn a_crash_while_paying_leaves_the_budget_spent_and_the_payment_ended() {
         let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
         let best = pass(&mut keeper, &world, NOW).await.swap_remove(0);
         let cut = Duration::from_secs(3);
-        assert!(tokio::time::timeout(cut, keeper.refill(&best, NOW)).await.is_err());
-        best.cost_msat()
+        assert!(tokio::time::timeout(cut, keeper.pay_circular(&best, NOW)).await.is_err());
+        best.quote.max_cost_msat
     };
     assert_ne!(world.locals().await, before, "an HTLC is held");
     world.dies = false;
     let (mut keeper, heard) = keeper(&world, terms(Mode::Act), directory.path());
-    assert_eq!(keeper.desk.book(|book| book.spent_msat(NOW + 1)), [cost; 2]);
+    assert_eq!(spent(&keeper, NOW + 1), Spent::new(cost, cost));
     keeper.end_open().await.unwrap();
     assert_eq!(heard.borrow()[0].kind, "refill_ended");
     tokio::time::sleep(Duration::from_secs(5)).await;
@@ -49,11 +49,12 @@ async fn no_budget_is_exceeded_at_whatever_moment_the_keeper_is_killed() {
             let Some(best) = found.first() else { continue };
             let lives = Duration::from_millis(if life == 0 { after_ms } else { 60_000 });
             let before = world.with("cyd").await.local_sat;
-            let killed = tokio::time::timeout(lives, keeper.refill(best, now_s)).await.is_err();
+            let killed =
+                tokio::time::timeout(lives, keeper.pay_circular(best, now_s)).await.is_err();
             paid_unseen += usize::from(killed && world.with("cyd").await.local_sat > before);
         }
-        let spent = had - fortune().await;
-        assert!(spent <= 60, "{spent} sat after a kill at {after_ms} ms");
+        let spent_sat = had - fortune().await;
+        assert!(spent_sat <= 60, "{spent_sat} sat after a kill at {after_ms} ms");
     }
     assert!(paid_unseen >= 3, "{paid_unseen} kills fell between a payment and its booking");
 }
@@ -64,16 +65,24 @@ async fn a_refill_that_a_crash_cut_off_counts_as_made_at_the_next_start() {
     let directory = tempfile::tempdir().unwrap();
     let (mut first, _) = keeper(&world, terms(Mode::Suggest), directory.path());
     pass(&mut first, &world, NOW).await;
-    let refill = first.desk.decide("r1", true, NOW).unwrap();
+    let refill = first.approvals.resolve("r1", true, NOW).unwrap();
     assert!(
-        tokio::time::timeout(Duration::from_secs(3), first.refill(&refill, NOW)).await.is_err()
+        tokio::time::timeout(Duration::from_secs(3), first.pay_circular(&refill, NOW))
+            .await
+            .is_err()
     );
     let (mut second, _) = keeper(&world, terms(Mode::Suggest), directory.path());
     pass(&mut second, &world, NOW + 600).await;
-    let book = second.desk.book(|book| book.copy());
-    assert_eq!(book.approved().count(), 0, "one approval pays once");
-    assert_eq!(book.spent_msat(NOW + 4_000), [refill.cost_msat(); 2]);
-    assert_eq!(book.rests_s(refill.to, refill.from, DAY_S, NOW + 600), DAY_S);
+    assert_eq!(
+        second.approvals.book(|book| book.read().approved().count()),
+        0,
+        "one approval pays once"
+    );
+    assert_eq!(
+        spent(&second, NOW + 4_000),
+        Spent::new(refill.quote.max_cost_msat, refill.quote.max_cost_msat)
+    );
+    assert_eq!(reverse_cooldown_s(&second, &refill, NOW + 600), DAY_S);
 }
 
 #[tokio::test(start_paused = true)]
@@ -83,9 +92,9 @@ async fn a_run_that_fails_before_its_first_payment_releases_the_budget() {
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
     let best = pass(&mut keeper, &world, NOW).await.swap_remove(0);
     std::fs::write(directory.path().join("rebalance"), "in the way of the journal").unwrap();
-    assert!(keeper.refill(&best, NOW).await.is_err());
+    assert!(keeper.pay_circular(&best, NOW).await.is_err());
     assert_eq!(world.network.attempts(), 0);
-    assert_eq!(keeper.desk.book(|book| book.spent_msat(NOW)), [0; 2]);
+    assert_eq!(spent(&keeper, NOW), Spent::new(0, 0));
 }
 
 #[tokio::test(start_paused = true)]
@@ -96,6 +105,6 @@ async fn the_queue_names_the_budget_that_holds_a_rebalance_up() {
         let terms = Terms { day_msat, ..terms(Mode::Act) };
         let (mut keeper, _) = keeper(&world, terms, directory.path());
         pass(&mut keeper, &world, NOW).await;
-        assert_eq!(keeper.desk.exhausted_budget().map(|budget| budget.limit), expected);
+        assert_eq!(keeper.approvals.exhausted_budget().map(|budget| budget.limit), expected);
     }
 }

@@ -5,14 +5,14 @@ use debal_liquidity::{Request, Thresholds};
 use std::time::Duration;
 
 fn set_thresholds(keeper: &Keeper<'_>, kappa_ppm: u32, serves_requests: bool) {
-    let mut policy = Policy::clone(&keeper.desk.policy());
+    let mut policy = Policy::clone(&keeper.approvals.policy());
     policy.thresholds = Thresholds::new(kappa_ppm, 200_000, Duration::ZERO);
     policy.serves_requests = serves_requests;
-    keeper.desk.set_policy(policy);
+    keeper.approvals.set_policy(policy);
 }
 
 fn answer(keeper: &Keeper<'_>, request: Request) -> Option<String> {
-    let requests = keeper.desk.requests();
+    let requests = keeper.approvals.requests();
     requests.iter().find(|answered| answered.request == request).map(|answered| answered.text())
 }
 
@@ -30,7 +30,7 @@ async fn a_request_without_demand_is_answered_and_not_paid_for() {
     assert!(text.contains("no outgoing forwards"), "{text}");
     let text = answer(&keeper, Request::NodeOutbound).unwrap();
     assert!(text.ends_with("a swap in or a new channel (see `debal advise`) would"), "{text}");
-    keeper.desk.pause(true);
+    keeper.approvals.pause(true);
     assert!(answer(&keeper, empty).unwrap().ends_with(": rebalancing is paused"));
 }
 
@@ -45,15 +45,15 @@ async fn under_thresholds_requests_are_paid_for_within_the_limits() {
         let found = pass(&mut keeper, &world, now_s).await;
         for refill in &found {
             let requests = |request| answer(&keeper, request).is_some();
-            let is_requested = requests(Request::Outbound(ChannelId(refill.to)))
-                || requests(Request::Inbound(ChannelId(refill.from)));
-            assert!(is_requested && refill.max_ppm <= 700, "{refill:?}");
+            let is_requested = requests(Request::Outbound(ChannelId(refill.need.channel)))
+                || requests(Request::Inbound(ChannelId(refill.quote.source_id())));
+            assert!(is_requested && refill.quote.max_ppm() <= 700, "{refill:?}");
         }
         if let Some(best) = found.first() {
-            keeper.refill(best, now_s).await.unwrap();
+            keeper.pay_circular(best, now_s).await.unwrap();
         }
     }
-    let [_, day_msat] = keeper.desk.book(|book| book.spent_msat(NOW + 2_400));
+    let day_msat = super::spent(&keeper, NOW + 2_400).day_msat;
     assert!((50_000..=60_000).contains(&day_msat), "{day_msat}");
 }
 
@@ -63,21 +63,21 @@ async fn reports_follow_newer_balances_and_a_payment_that_is_put_off() {
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
     set_thresholds(&keeper, 0, true);
-    let id = pass(&mut keeper, &world, NOW).await[0].to;
-    let why = || keeper.desk.explain(ChannelId(id)).unwrap();
+    let id = pass(&mut keeper, &world, NOW).await[0].need.channel;
+    let why = || keeper.approvals.explain(ChannelId(id)).unwrap();
     assert!(why().receive_msat > 0);
 
-    keeper.desk.revise_decision(id, &[], "it awaits its turn");
+    keeper.approvals.revise_decision(id, &[], "it awaits its turn");
     assert_eq!((why().receive_msat, why().explanation.as_str()), (0, "it awaits its turn"));
     assert!(why().request.is_none_or(|request| request.text.ends_with(": it awaits its turn")));
 
-    let of_pass = keeper.desk.current_channels(|channel| channel.id == id);
+    let of_pass = keeper.approvals.current_channels(|channel| channel.id == id);
     let mut newer = of_pass.clone();
     newer[0].local_sat = 123;
-    keeper.desk.note_balances(&newer, 2_000, 2_000);
-    keeper.desk.note_balances(&of_pass, 1_000, 3_000);
+    keeper.approvals.note_balances(&newer, 2_000, 2_000);
+    keeper.approvals.note_balances(&of_pass, 1_000, 3_000);
     assert_eq!((why().channel.local_msat, why().balances_unix_ms), (123_000, Some(2_000)));
     let is_kept =
-        keeper.desk.picture(|pass| pass.channels.iter().any(|(own, _)| *own == of_pass[0]));
+        keeper.approvals.picture(|pass| pass.channels.iter().any(|(own, _)| *own == of_pass[0]));
     assert_eq!(is_kept, Some(true));
 }

@@ -3,8 +3,6 @@
 //! A probe has a random payment hash with no known preimage, so it can only fail. A payment is
 //! journaled before it is sent, and settled only if the incoming HTLC matches it.
 
-pub use crate::compat::ring::{move_around, probe, widest};
-
 use super::circle::Circle;
 use super::limits::Limits;
 use super::step::timelock;

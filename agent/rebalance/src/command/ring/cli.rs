@@ -8,14 +8,13 @@ use super::limits::Limits;
 use super::listed::{ListedMember, MemberList};
 use super::pasted::Form;
 use super::quote::RingSnapshot;
-use super::{file, keep, show};
+use super::{file, show};
 use crate::command::connection::{Access, Connection, connect, hold_invoice_warning};
 use crate::engine::stop::Stop;
 use crate::failure::Failure;
 use crate::search::graph::Key;
-use clap::{CommandFactory, Parser, Subcommand};
-use debal_access::selection::{Inputs, Precedence, Selection, select};
-use debal_text::Parsed;
+use clap::{Parser, Subcommand};
+use debal_access::selection::Selection;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -41,7 +40,6 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
     after_help = "Exit codes: 0 success or ready, 1 failure, 2 usage error, 3 invalid input, 4 members \
                   must act first, 5 nothing moved."
 )]
-#[doc(hidden)]
 pub struct Args {
     #[command(subcommand)]
     command: Command,
@@ -87,14 +85,13 @@ impl Args {
 /// The options of `debal ring keep --write`.
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("set_up").multiple(true))]
-#[doc(hidden)]
 pub struct SetupOptions {
     /// Show the terms, the first correction and its likely cost. Nothing is written or sent.
-    #[arg(long, group = "set_up", conflicts_with_all = ["name", "genesis_unix_ms"])]
+    #[arg(long, group = "set_up", conflicts_with = "name")]
     pub dry_run: bool,
     /// Make this node's agent form a group with the listed nodes, trust them, and balance the
     /// channels with them. FILE must have the full key of every member, as KEY or KEY@HOST:PORT.
-    #[arg(long, group = "set_up", conflicts_with_all = ["name", "genesis_unix_ms"])]
+    #[arg(long, group = "set_up", conflicts_with = "name")]
     write: bool,
     /// The ring that --write adds or replaces [default: the one with these partners, or a new one
     /// if none has any of them].
@@ -115,7 +112,6 @@ pub struct SetupOptions {
 
 /// The options of `debal ring end`.
 #[derive(Debug, clap::Args)]
-#[doc(hidden)]
 pub struct EndOptions {
     /// The ring's name, as in `debal group status`; needed if there are several.
     #[arg(value_name = "NAME")]
@@ -166,13 +162,6 @@ enum Command {
         /// The group's name.
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
-        /// Create a version 1 network with this start time, in Unix milliseconds, instead of a
-        /// group.
-        #[arg(long, value_name = "MS")]
-        genesis_unix_ms: Option<u64>,
-        /// File with the members' `debal member` lines; reports who is missing.
-        #[arg(long, value_name = "FILE", requires_all = ["name", "genesis_unix_ms"])]
-        lines: Option<PathBuf>,
     },
     /// Stop keeping a ring: leave its group and delete its list. It casts no vote.
     End(EndOptions),
@@ -285,11 +274,7 @@ fn work(mut args: Args, selection: &Selection, err: &mut dyn Write) -> Result<Sh
             }
             Command::Keep { setup, .. } if setup.write || setup.dry_run => Err(needs_agent()),
             Command::End(_) => Err(needs_agent()),
-            Command::Keep { ring, name, genesis_unix_ms, lines, .. } => {
-                let lines = lines.map(|path| keep::lines(&text_of(&path)?)).transpose()?;
-                let founding = (name, genesis_unix_ms);
-                kept(node, (&ring, &listed), founding, lines.as_deref()).await
-            }
+            Command::Keep { ring, name, .. } => kept(node, (&ring, &listed), name).await,
         }
     })
 }
@@ -376,19 +361,7 @@ pub fn read_ring(selection: &Selection, nodes: BTreeSet<Key>) -> Option<RingSnap
     runtime().ok()?.block_on(async { tokio::time::timeout(READ_TIMEOUT, read).await.ok()? })
 }
 
-/// Runs one command line, without the words `debal ring`; returns the exit code.
-pub fn run(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let Parsed { args, matches } = match Parsed::new(Args::command(), words, out, err) {
-        Ok(parsed) => parsed,
-        Err(code) => return code,
-    };
-
-    let inputs = Inputs::new(debal_access::options::given(&matches), None);
-    run_on(args, &select(&inputs, Precedence::RING, || None), out, err)
-}
-
 /// Runs a parsed command line on the selected node.
-#[doc(hidden)]
 pub fn run_on(args: Args, selection: &Selection, out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     let as_json = args.json;
     match work(args, selection, err) {

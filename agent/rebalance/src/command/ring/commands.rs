@@ -378,19 +378,13 @@ fn cron_command(read: &Read, circle: &Circle, (ring, listed): (&Ring, &RingFile)
 pub(super) async fn kept(
     node: &dyn Payer,
     (ring, listed): (&Ring, &RingFile),
-    founding: (Option<String>, Option<u64>),
-    lines: Option<&[String]>,
+    name: Option<String>,
 ) -> Result<Shown, Failure> {
     let read = read_node(node).await?;
     let circle = Circle::new(&read, listed, true)?;
-    let founds_network = founding.1.is_some();
-    let plan = keep::plan(&read, &circle, founding, lines);
-    let code = if plan.members.iter().any(|one| one.line == Some(false)) { 4 } else { 0 };
+    let plan = keep::plan(&read, &circle, name);
     let cron = cron_command(&read, &circle, (ring, listed));
-    let text = if founds_network {
-        keep::text_with(&plan, &file_and_node(ring, &Path::to_owned), &cron)
-    } else {
-        keep::group_text(&plan, &crate::search::names::hex(&read.info.key), &ring.file, &cron)
-    };
-    Ok(Shown { code, text, json: json!(plan) })
+    let text =
+        keep::group_text(&plan, &crate::search::names::hex(&read.info.key), &ring.file, &cron);
+    Ok(Shown { code: 0, text, json: json!(plan) })
 }

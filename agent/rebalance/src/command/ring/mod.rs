@@ -27,10 +27,6 @@ pub mod step;
 mod tests;
 mod titles;
 
-pub use cli::run;
-#[doc(hidden)]
 pub use cli::{Args, EndOptions, SetupOptions, listed_members, read_ring, run_on};
-#[doc(hidden)]
 pub use listed::{ListedMember, MemberList};
-#[doc(hidden)]
 pub use quote::{AcceptedQuote, RingPaid, RingQuote, RingSnapshot};

@@ -3,10 +3,10 @@
 use super::cli::{Paying, Ring, Shown};
 use super::commands::{balance, check, kept, read_node};
 use super::file;
+use crate::engine::Payer;
 use crate::engine::simulated::CustomerPayment;
+use crate::engine::simulated::{Line, Network, read};
 use crate::failure::Failure;
-use crate::model::{Line, Network, read};
-use crate::node::Node;
 use clap::Parser;
 use std::time::Duration;
 
@@ -143,26 +143,13 @@ async fn probes_find_a_smaller_amount_when_liquidity_is_short() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_setup_is_explained_and_missing_member_lines_are_named() {
+async fn the_setup_is_explained() {
     let (network, ring) = (ring([0; 4]), (&options(None), &members("ada bob cyd me")));
-    let plan = kept(&network, ring, (None, None), None).await.unwrap();
+    let plan = kept(&network, ring, None).await.unwrap();
     for words in ["debal group create ring-me\n", "# for cyd\n", "debal ring balance /"] {
         assert!(plan.text.contains(words), "{words}: {}", plan.text);
     }
     assert_eq!(plan.text.matches("debal group invite").count(), 3);
-    let network_plan = kept(&network, ring, (None, Some(5)), None).await.unwrap();
-    assert!(network_plan.text.contains("--network ring-me --genesis-unix-ms 5 --htlc"));
-    let keys: Vec<String> = plan.json["members"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|one| one["key"].as_str().unwrap().to_owned())
-        .collect();
-    let founding = || (Some("r".to_owned()), Some(5));
-    let some = kept(&network, ring, founding(), Some(&keys[..3])).await.unwrap();
-    assert!(some.code == 4 && some.text.ends_with("Missing: cyd.\n"), "{}", some.text);
-    let all = kept(&network, ring, founding(), Some(&keys)).await.unwrap();
-    assert!(all.code == 0 && all.text.contains("debal genesis LINES"), "{}", all.text);
 }
 
 fn igniter(settings: &str) -> file::RingFile {
@@ -268,7 +255,7 @@ async fn every_suggested_command_pays() {
     lines[1].policies[0].base_msat = 1_000;
     for settings in ["", "AMOUNT=1500000"] {
         let (network, listed) = (Network::new(&lines), igniter(settings));
-        let plan = kept(&network, (&options(None), &listed), (None, None), None).await.unwrap();
+        let plan = kept(&network, (&options(None), &listed), None).await.unwrap();
         let cron = follow(&network, &listed, &plan.text).await;
         assert!((970_000..1_000_000).contains(&cron.json["moved_sat"].as_u64().unwrap()));
         assert_eq!(follow(&network, &listed, &plan.text).await.json["moved_sat"], 0);

@@ -1,9 +1,10 @@
 //! Tests of circular payments on a mock lnd, over two parallel channels.
 
 use super::LndPayer;
-use crate::run::{Terms, rebalance, rebalance_with};
+use crate::search::RunNode;
 use crate::search::options::Options;
 use crate::search::report::Report;
+use crate::search::run::{Terms, execute_ask, unix_s};
 use crate::search::targets::{Aim, Ask};
 use debal_lnd::payments::{HoldInvoice, PaymentHash, Payments, allow_list};
 use debal_lnd::{Certificate, Config, Macaroon, Prefer};
@@ -32,7 +33,7 @@ fn ask(sat: u64) -> Ask {
 
 async fn run(fake: &Fake, ask: &Ask) -> Report {
     let payer = LndPayer::new(client(fake));
-    rebalance(&payer, ask, &Terms::default(), &mut |_, _, _| {}).await.unwrap()
+    rebalance(&payer, (ask, &Terms::default(), &Options::default()), || {}).await.unwrap()
 }
 
 #[tokio::test]
@@ -61,7 +62,8 @@ async fn nothing_is_paid_while_the_node_is_behind_the_chain() {
     fake.with(|node| node.behind_answers = u32::MAX);
     fake.forget_calls();
     let payer = LndPayer::new(client(&fake));
-    let refused = rebalance(&payer, &ask(100_000), &Terms::default(), &mut |_, _, _| {}).await;
+    let refused =
+        rebalance(&payer, (&ask(100_000), &Terms::default(), &Options::default()), || {}).await;
     assert!(refused.unwrap_err().message.contains("not synced"));
     assert_eq!(fake.count("/invoicesrpc.Invoices/AddHoldInvoice"), 0);
 }
@@ -72,7 +74,8 @@ async fn every_payment_of_a_long_run_counts_from_the_current_block() {
     fake.with(|node| node.policy(chan_id(0)).max_htlc_msat = 110_000_000);
     let payer = LndPayer::new(client(&fake));
     let (ask, terms) = (ask(300_000), Terms::default());
-    let done = rebalance(&payer, &ask, &terms, &mut |_, _, _| fake.network().mine(30)).await;
+    let done =
+        rebalance(&payer, (&ask, &terms, &Options::default()), || fake.network().mine(30)).await;
     let done = done.unwrap();
     assert!(done.moved_sat == 300_000 && done.htlcs == 3, "{done:?}");
 }
@@ -139,8 +142,17 @@ async fn failed_attempts_are_deleted_where_the_node_permits() {
         fake.network().refuse(chan_id(1), Failure { code, ..Failure::default() });
         let (ask, options) = (ask(100_000), Options { keep_failed, ..Options::default() });
         let terms = Terms::default();
-        let done = rebalance_with(&payer, &ask, &terms, &options, 0, &mut |_, _, _| {}).await;
+        let done = rebalance(&payer, (&ask, &terms, &options), || {}).await;
         assert_eq!(done.unwrap().htlcs, 1);
         assert_eq!(fake.network().records(OWN_KEY), left, "{version} {admin} {keep_failed}");
     }
+}
+
+async fn rebalance(
+    payer: &LndPayer,
+    job: (&Ask, &Terms, &Options),
+    after_attempt: impl Fn(),
+) -> std::result::Result<crate::search::report::Report, crate::failure::Failure> {
+    let on_attempt = &mut |_: &_, _: &_, _: &_| after_attempt();
+    Ok(execute_ask(RunNode::new(payer), job, unix_s(), on_attempt, &mut |_| {}).await?.0.report)
 }

@@ -76,7 +76,6 @@ pub(super) struct Activity {
 
 impl Network {
     /// Starts the record of [`Self::sent_htlcs`].
-    #[doc(hidden)]
     #[must_use]
     pub fn recording(self) -> Self {
         self.0.world().activity.sent = Some(Vec::new());
@@ -84,7 +83,6 @@ impl Network {
     }
 
     /// Deducts a commitment fee for each pending HTLC from our reported balance, as lnd does.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_htlc_commit_fee(self, sat: u64) -> Self {
         self.0.world().activity.htlc_commit_fee_sat = sat;
@@ -92,14 +90,12 @@ impl Network {
     }
 
     /// Our node's HTLCs, the oldest first.
-    #[doc(hidden)]
     #[must_use]
     pub fn sent_htlcs(&self) -> Vec<SentHtlc> {
         self.0.world().activity.sent.clone().unwrap_or_default()
     }
 
     /// Sets or removes the fault of the node with this alias.
-    #[doc(hidden)]
     pub fn set_fault(&self, alias: &str, fault: Option<PeerFault>) {
         self.0.world().activity.faults.send_modify(|faults| {
             faults.remove(&key(alias));
@@ -108,7 +104,6 @@ impl Network {
     }
 
     /// Forwards a customer's payment, if both channels have the balance.
-    #[doc(hidden)]
     pub async fn forward_customer(&self, payment: CustomerPayment) {
         let map = &self.0.map;
         let msat = payment.sat.saturating_mul(1_000);

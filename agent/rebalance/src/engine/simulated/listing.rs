@@ -12,7 +12,6 @@ pub(super) enum Gossip {
     Empty,
 }
 
-#[doc(hidden)]
 impl Network {
     /// The same network, for passes that should search for no route.
     #[must_use]

@@ -11,10 +11,8 @@ mod sender;
 mod splicing;
 
 pub use best::{Best, best};
-#[doc(hidden)]
 pub use busy::{CustomerPayment, PeerFault, SentHtlc};
 pub use sender::{Request, Sender, Sent};
-#[doc(hidden)]
 pub use splicing::Splice;
 
 use crate::engine::node::{
@@ -377,7 +375,8 @@ impl Payer for Network {
                 can_send_sat: sat(number),
                 can_receive_sat: sat(number ^ 1),
                 usable: true,
-                open,
+                htlcs: open,
+                splice: None,
             };
             current.with_splice(world.splice(number, arc.capacity_sat))
         };

@@ -15,7 +15,6 @@ pub struct Splice {
 
 impl Network {
     /// Begins a splice of our channel, unless a side lacks the balance for it.
-    #[doc(hidden)]
     pub fn begin_splice(&self, channel: u64, splice: Splice) -> bool {
         let Some(outgoing) = self.0.map.leaving(channel, self.0.map.me()) else { return false };
         let mut world = self.0.world();

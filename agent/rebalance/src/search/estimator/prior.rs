@@ -75,7 +75,6 @@ impl ModelGraph {
     }
 
     /// Replaces the shipped GNN with `model`.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_model(self, model: BalanceModel) -> Self {
         Self { model: Some(Arc::new(model)), ..self }

@@ -38,7 +38,6 @@ impl Prediction {
 
 impl Beliefs {
     /// The estimated balance of the channel `id`; `None` if it is not in `graph`.
-    #[doc(hidden)]
     #[must_use]
     pub fn snapshot(&self, graph: &ModelGraph, id: u64, now_s: u64) -> Option<BalanceEstimate> {
         let channel = graph.channel(id)?;

@@ -34,7 +34,7 @@ pub(crate) struct SplicingChannel {
 impl SplicingChannel {
     pub(crate) fn of(read: &Read, channel: &Channel) -> Option<Self> {
         Some(Self {
-            splice: channel.splice()?,
+            splice: channel.splice?,
             channel: ChannelId(channel.id).to_string(),
             name: read.names.of(&channel.peer),
         })
@@ -86,7 +86,9 @@ impl FinalReport {
         let mut channels = Vec::new();
         for _ in 0..SETTLING_POLLS {
             channels = read_channels(node, stop).await.unwrap_or_default();
-            if stop.is_requested() || !channels.iter().flat_map(Channel::htlcs).any(is_ours) {
+            if stop.is_requested()
+                || !channels.iter().flat_map(|channel| &channel.htlcs).any(is_ours)
+            {
                 break;
             }
             tokio::time::sleep(SETTLING_INTERVAL).await;

@@ -177,7 +177,7 @@ pub struct Session<'a> {
 
 impl<'a> Session<'a> {
     /// Creates a session, which calls `on_attempt` at the end of each payment.
-    pub(crate) fn on(
+    pub fn on(
         node: Option<RunNode<'a>>,
         journal: &'a mut Journal,
         on_attempt: &'a mut dyn FnMut(&Map, &Try),

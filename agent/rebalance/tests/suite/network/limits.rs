@@ -1,11 +1,12 @@
 //! Exclusions, floors, targets and fee limits of single channels.
 
 use super::{channel_id, half, moved_to, run, run_with, star, words};
+use crate::{rebalance, rebalance_at};
 use debal_liquidity::ChannelSettings;
 use debal_rebalance::Options;
-use debal_rebalance::ask::{Aim, Ask};
-use debal_rebalance::model::Network;
-use debal_rebalance::run::{Terms, rebalance, rebalance_with};
+use debal_rebalance::engine::simulated::Network;
+use debal_rebalance::search::run::Terms;
+use debal_rebalance::search::targets::{Aim, Ask};
 
 /// Options in which the channel on this line of the network has settings of its own.
 fn with_channel(line: u64, change: fn(&mut ChannelSettings)) -> Options {
@@ -42,7 +43,7 @@ async fn settings_keep_channels_out_even_when_they_are_named() {
         let done = run_with(&network, &half(300), &options).await;
         assert!(moved_to(&done, "p0") == 0 && moved_to(&done, "p1") > 330_000, "{done:?}");
         let (ask, terms) = (Ask { to: words("p0"), ..half(300) }, Terms::default());
-        let named = rebalance_with(&network, &ask, &terms, &options, 1, &mut |_, _, _| {}).await;
+        let named = rebalance_at(&network, &ask, &terms, &options, 1, &mut |_, _, _| {}).await;
         assert_eq!(named.unwrap_err().code, 3);
     }
     let options = with_channel(0, |own| own.never_source = Some(true));

@@ -7,15 +7,22 @@ mod quotes;
 mod reasons;
 mod reports;
 
+use crate::{rebalance, rebalance_at};
 use async_trait::async_trait;
-use debal_rebalance::ask::{Aim, Ask};
-use debal_rebalance::model::{Best, Line, Network, best, read};
-use debal_rebalance::node::{
-    Arrival, Channel, End, Graph, Info, Node, OpenHtlc, Payment, Result, Standing,
+use debal_rebalance::engine::node::{
+    Arrival, Channel, ChannelAliases, Graph, HopResult, Info, OpenHtlc, Payment, PaymentStatus,
+    SendResult,
 };
-use debal_rebalance::report::Report;
-use debal_rebalance::run::{Terms, rebalance, rebalance_with};
-use debal_rebalance::session::Budget;
+use debal_rebalance::engine::payer::{
+    HoldRequest, Payer, PaymentHash, PaymentSecret, Preimage, Result,
+};
+use debal_rebalance::engine::simulated::{Best, Line, Network, best, read};
+use debal_rebalance::engine::{ChannelId, NodeKey};
+use debal_rebalance::search::graph::Edge;
+use debal_rebalance::search::report::Report;
+use debal_rebalance::search::run::Terms;
+use debal_rebalance::search::session::Budget;
+use debal_rebalance::search::targets::{Aim, Ask};
 use debal_rebalance::{Options, Stop};
 use debal_rebalance::{engine, search};
 use std::path::Path;
@@ -34,12 +41,12 @@ fn half(max_ppm: u64) -> Ask {
     Ask { from: vec![], to: vec![], avoid: vec![], aim: Aim::Share(50), max_ppm }
 }
 
-async fn run(node: &dyn Node, ask: &Ask, terms: &Terms) -> Report {
+async fn run(node: &dyn Payer, ask: &Ask, terms: &Terms) -> Report {
     rebalance(node, ask, terms, &mut |_, _, _| {}).await.unwrap()
 }
 
-async fn run_with(node: &dyn Node, ask: &Ask, options: &Options) -> Report {
-    rebalance_with(node, ask, &Terms::default(), options, 1, &mut |_, _, _| {}).await.unwrap()
+async fn run_with(node: &dyn Payer, ask: &Ask, options: &Options) -> Report {
+    rebalance_at(node, ask, &Terms::default(), options, 1, &mut |_, _, _| {}).await.unwrap()
 }
 
 fn words(text: &str) -> Vec<String> {
@@ -90,7 +97,7 @@ async fn one_command_comes_near_the_optimum_that_knows_every_balance() {
             let row = done.channels.iter().find(|row| Some(&row.channel) == one.channels.last());
             assert_eq!(row.unwrap().moved_sat, row.unwrap().wished_sat, "{name}: {one:?}");
         }
-        let shown = debal_rebalance::show::report(&done);
+        let shown = debal_rebalance::output::report(&done);
         assert!(shown.lines().all(|line| line.len() <= 80), "{shown}");
         reached += done.moved_sat as f64;
         possible += most.sat;
@@ -235,22 +242,49 @@ impl Wrong {
 }
 
 #[async_trait]
-impl Node for Wrong {
+impl Payer for Wrong {
+    async fn ready(&self) -> Result<()> {
+        Ok(())
+    }
+    async fn channel_aliases(&self) -> Result<Vec<ChannelAliases>> {
+        Ok(Vec::new())
+    }
+    async fn channel_points(&self) -> Result<Option<Vec<ChannelAliases>>> {
+        Ok(None)
+    }
+    async fn edges(&self, _: &[NodeKey], _: &[ChannelId]) -> Result<Option<Vec<Edge>>> {
+        Ok(None)
+    }
+    async fn hop_results(&self) -> Vec<HopResult> {
+        Vec::new()
+    }
+    fn is_graph_syncing(&self) -> bool {
+        false
+    }
+    fn sees_inbound_fees(&self) -> bool {
+        true
+    }
+    fn htlc_commit_fee_sat(&self, _: ChannelId) -> u64 {
+        0
+    }
+    async fn delete_failed(&self, _: PaymentHash) -> Result<()> {
+        Ok(())
+    }
     async fn info(&self) -> Result<Info> {
         self.network.info().await
     }
     async fn channels(&self) -> Result<Vec<Channel>> {
         let mut channels = self.network.channels().await?;
-        channels.iter_mut().for_each(|channel| channel.open.extend(self.hangs));
+        channels.iter_mut().for_each(|channel| channel.htlcs.extend(self.hangs));
         Ok(channels)
     }
     async fn graph(&self) -> Result<Graph> {
         self.network.graph().await
     }
-    async fn hold(&self, hash: [u8; 32], msat: u64) -> Result<[u8; 32]> {
-        self.network.hold(hash, msat).await
+    async fn hold(&self, request: &HoldRequest<'_>) -> Result<PaymentSecret> {
+        self.network.hold(request).await
     }
-    async fn send(&self, payment: &Payment) -> Result<End> {
+    async fn send(&self, payment: &Payment) -> Result<SendResult> {
         let last = payment.hops.last().unwrap().id;
         let delay = self.slow.filter(|(channel, _)| *channel == last).unwrap_or_default().1;
         let (network, payment) = (self.network.clone(), payment.clone());
@@ -260,22 +294,22 @@ impl Node for Wrong {
         });
         sent.await.unwrap()
     }
-    async fn arrival(&self, hash: [u8; 32]) -> Result<Arrival> {
+    async fn arrival(&self, hash: PaymentHash) -> Result<Arrival> {
         let mut arrival = self.network.arrival(hash).await?;
         (self.arrives)(&mut arrival);
         Ok(arrival)
     }
-    async fn settle(&self, preimage: [u8; 32]) -> Result<()> {
+    async fn settle(&self, preimage: &Preimage) -> Result<()> {
         if self.dies {
             std::future::pending::<()>().await;
         }
         self.network.settle(preimage).await
     }
-    async fn cancel(&self, hash: [u8; 32]) -> Result<()> {
+    async fn cancel(&self, hash: PaymentHash) -> Result<()> {
         self.network.cancel(hash).await
     }
-    async fn standing(&self, hash: [u8; 32]) -> Result<Standing> {
-        self.network.standing(hash).await
+    async fn status(&self, hash: PaymentHash) -> Result<PaymentStatus> {
+        self.network.status(hash).await
     }
 }
 

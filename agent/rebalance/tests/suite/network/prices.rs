@@ -1,8 +1,8 @@
 //! A run uses up cheap routes before it pays for expensive ones.
 
 use super::{half, optimum, run};
-use debal_rebalance::model::{Network, read};
-use debal_rebalance::run::Terms;
+use debal_rebalance::engine::simulated::{Network, read};
+use debal_rebalance::search::run::Terms;
 
 /// Network 7 without inbound fees, as on Core Lightning. The first large attempts fail on short,
 /// cheap routes. That leaves a longer route of 25 ppm, and short ones of 850 ppm and more.

@@ -2,10 +2,10 @@
 
 use super::{half, run, run_with, star, words};
 use debal_rebalance::Options;
-use debal_rebalance::ask::{Aim, Ask};
-use debal_rebalance::model::{Line, Network, read};
-use debal_rebalance::report::{Reason, Report};
-use debal_rebalance::run::Terms;
+use debal_rebalance::engine::simulated::{Line, Network, read};
+use debal_rebalance::search::report::{Reason, Report};
+use debal_rebalance::search::run::Terms;
+use debal_rebalance::search::targets::{Aim, Ask};
 
 /// We have 95 % towards ada and 5 % towards bob. Both charge this base fee and rate.
 fn triangle(base_msat: u64, ppm: u64) -> Vec<Line> {

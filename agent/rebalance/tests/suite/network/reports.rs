@@ -1,13 +1,14 @@
 //! Other members' reports save HTLCs, but cannot steer a payment to an expensive route.
 
 use super::{at, channel_id, half};
-use debal_rebalance::ask::{Aim, Ask};
-use debal_rebalance::belief::{Beliefs, Way, Witness};
-use debal_rebalance::model::{Network, read};
-use debal_rebalance::node::Node;
-use debal_rebalance::report::Report;
-use debal_rebalance::run::{Terms, rebalance_at};
-use debal_rebalance::{journal, moves};
+use crate::rebalance_at;
+use debal_rebalance::Options;
+use debal_rebalance::engine::simulated::{Network, read};
+use debal_rebalance::search::estimator::{Beliefs, Way, Witness};
+use debal_rebalance::search::report::Report;
+use debal_rebalance::search::run::Terms;
+use debal_rebalance::search::targets::{Aim, Ask};
+use debal_rebalance::{engine::journal, engine::moves};
 use tempfile::TempDir;
 
 const NOW_S: u64 = 1_800_000_000;
@@ -59,8 +60,9 @@ impl Fork {
     async fn rebalance(&self, max_ppm: u64, dry_run: bool) -> Report {
         let ask = Ask { aim: Aim::Amount(1_000_000), ..half(max_ppm) };
         let terms = Terms { dry_run, ..at(self.state.path()) };
-        let node: &dyn Node = &self.network;
-        rebalance_at(node, &ask, &terms, NOW_S, &mut |_, _, _| {}).await.unwrap()
+        rebalance_at(&self.network, &ask, &terms, &Options::default(), NOW_S, &mut |_, _, _| {})
+            .await
+            .unwrap()
     }
 }
 

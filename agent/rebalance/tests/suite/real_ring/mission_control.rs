@@ -1,13 +1,14 @@
 //! A rebalance on real lnd uses what the node's own payments found.
 
 use super::{NETWORK, wait};
+use crate::rebalance;
 use debal_lnd::payments::{Payments, allow_list};
 use debal_lnd::{Config, Prefer};
 use debal_lnd_lab::{Lab, programs};
-use debal_rebalance::ask::{Aim, Ask};
-use debal_rebalance::lnd::LndPayer;
-use debal_rebalance::report::Report;
-use debal_rebalance::run::{Terms, rebalance};
+use debal_rebalance::engine::lnd::LndPayer;
+use debal_rebalance::search::report::Report;
+use debal_rebalance::search::run::Terms;
+use debal_rebalance::search::targets::{Aim, Ask};
 use debal_test_support::needs;
 use serde_json::Value;
 use std::sync::PoisonError;

@@ -8,7 +8,6 @@ use debal_lnd::peers::{self, Peers};
 use debal_lnd::{Config, Prefer};
 use debal_lnd_lab::{CAPACITY_SAT, Lab, programs};
 use debal_rebalance::rebates::{ClnRebates, LndRebates, RebateNode};
-use debal_rebalance::ring::run;
 use debal_test_support::{needs, wait_for};
 use serde_json::Value;
 use std::sync::{Mutex, PoisonError};
@@ -66,9 +65,7 @@ fn one_command_brings_a_ring_of_real_nodes_to_the_middle() {
         let state = if command == "balance" { vec!["--state-dir", &state] } else { vec![] };
         let words = [command, &file].into_iter().chain(node).chain(state);
         let words: Vec<String> = words.chain(more.iter().copied()).map(str::to_owned).collect();
-        let (mut out, mut err) = (Vec::new(), Vec::new());
-        let code = run(&words, &mut out, &mut err);
-        let text = String::from_utf8([out, err].concat()).unwrap();
+        let (code, text) = crate::run_command(true, &words);
         eprintln!("debal ring {command}: {code}\n{text}");
         (code, text)
     };
@@ -153,9 +150,8 @@ fn rebalance_and_find_no_failed_attempts(lab: &Lab, source: &str, state: &std::p
     );
     let places = ["--lnddir", directory.to_str().unwrap(), "--state-dir", state.to_str().unwrap()];
     let words: Vec<String> = words.split(' ').chain(places).map(str::to_owned).collect();
-    let (mut out, mut err) = (Vec::new(), Vec::new());
-    let code = debal_rebalance::cli::run(&words, &mut out, &mut err);
-    assert_eq!(code, 0, "{}", String::from_utf8([out, err].concat()).unwrap());
+    let (code, text) = crate::run_command(false, &words);
+    assert_eq!(code, 0, "{text}");
     let payments = lab.try_cli(0, &["listpayments", "--include_incomplete"]).unwrap();
     let payments = payments["payments"].as_array().unwrap();
     assert!(payments.iter().all(|payment| payment["status"] != "FAILED"), "{payments:?}");

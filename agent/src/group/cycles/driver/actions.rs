@@ -19,10 +19,10 @@ use debal_cycles::{
     PlanRequest,
 };
 use debal_joint::Planner;
-use debal_rebalance::belief::BalanceEstimate;
 use debal_rebalance::engine::Preimage;
 use debal_rebalance::engine::pay::Order;
-use debal_rebalance::map::Hop;
+use debal_rebalance::search::estimator::BalanceEstimate;
+use debal_rebalance::search::graph::Hop;
 use debal_types::{ChannelId, Now};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -10,8 +10,8 @@ use crate::group::cycles::policy::{BidResult, CyclePolicy, Offering, SharedGroup
 use debal_cycles::participant::{Action, GroupReading, Participant, Update};
 use debal_cycles::{Capability, CycleId, GroupId, NodeKey, PlanRequest};
 use debal_keeper::graph::GraphCache;
-use debal_rebalance::belief::FADE_S;
 use debal_rebalance::engine::pay::Order;
+use debal_rebalance::search::estimator::FADE_S;
 use debal_types::ChannelId;
 use futures::future::{FutureExt as _, LocalBoxFuture};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

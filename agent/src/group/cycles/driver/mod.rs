@@ -32,7 +32,7 @@ use crate::config::ConfigError;
 use crate::liquidity::Context;
 use crate::supervisor::Task;
 use debal_cycles::Input;
-use debal_rebalance::node::Graph;
+use debal_rebalance::engine::node::Graph;
 use rebate_channels::RebateChannels;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot, watch};

@@ -13,10 +13,10 @@ use debal_cycles::{
 use debal_rebalance::engine;
 use debal_rebalance::engine::Payer;
 use debal_rebalance::engine::node::{Error, PaymentStatus, Result};
-use debal_rebalance::map::{Edge, Key};
 use debal_rebalance::rebates::{
     InvoiceState, MAX_CLTV_DELTA, PaymentState, PrivateChannel, RebateNode,
 };
+use debal_rebalance::search::graph::{Edge, Key};
 use debal_types::ChannelId;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
@@ -67,7 +67,7 @@ impl Lightning<'_> {
                 let peer = own.peer.into();
                 let mut channel = ChannelState::new(id, peer, own.capacity_sat, own.local_sat);
                 channel.online = own.usable;
-                channel.pending_sat = own.htlcs().map(|htlc| htlc.sat).collect();
+                channel.pending_sat = own.htlcs.iter().map(|htlc| htlc.sat).collect();
                 channel
             });
             let forwards = self.rebates.forwards(since_ms / 1_000).await?.into_iter().map(|row| {
@@ -210,7 +210,7 @@ impl Lightning<'_> {
         edges.extend(private.edges().filter(|edge| !edge.ends.contains(&info.key)));
         for own in self.payer.channels().await? {
             // An HTLC that a pending splice does not cover would jam the channel, and not fail.
-            let fee_msat = own.splice().map_or(0, |_| max_fee_msat);
+            let fee_msat = own.splice.map_or(0, |_| max_fee_msat);
             let total_msat = terms.amount_msat.saturating_add(fee_msat);
             if !own.usable || own.can_send_sat.saturating_mul(1_000) < total_msat {
                 edges.retain(|edge| edge.id != own.id);

@@ -3,7 +3,7 @@
 
 use crate::events::{Feed, report};
 use crate::node::NodeClient;
-use debal_rebalance::node::{Error, Result};
+use debal_rebalance::engine::node::{Error, Result};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -14,7 +14,7 @@ use debal_cycles::limits::ROUNDS;
 use debal_cycles::participant::{Action, Payload, Update};
 use debal_cycles::{CycleId, Event, GroupId, Message, NodeKey, Outcome, Plan, Summary};
 use debal_joint::Calibration;
-use debal_rebalance::belief::BalanceEstimate;
+use debal_rebalance::search::estimator::BalanceEstimate;
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,8 +2,8 @@
 
 use super::CyclePolicy;
 use crate::group::cycles::groups::JoinedGroup;
-use crate::liquidity::MethodKind;
 use debal_cycles::{Attempt, NodeKey};
+use debal_liquidity::Method;
 use debal_liquidity::{Proposal, Reason};
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
@@ -26,12 +26,12 @@ impl CyclePolicy {
     pub(crate) fn hold(&self, channel: u64) -> Result<(), Reason> {
         if self.awaits_members(channel) {
             let text = AWAITS_MEMBERS.to_owned();
-            return Err(Reason::Unavailable { method: MethodKind::Cycle, text });
+            return Err(Reason::Unavailable { method: Method::Cycle, text });
         }
         if self.has_left_scope(channel) {
             self.approvals.wake();
             let text = "the goal no longer covers this channel".to_owned();
-            return Err(Reason::Unavailable { method: MethodKind::Cycle, text });
+            return Err(Reason::Unavailable { method: Method::Cycle, text });
         }
         self.with_budget(|state| {
             let peers = state.pass.iter().flat_map(|pass| &pass.offers.peers);
@@ -43,7 +43,7 @@ impl CyclePolicy {
                 Some(attempt.peers[0]) == peer || attempt.channels[0].0 == channel
             };
             if state.member.in_flight().any(refills) {
-                return Err(Reason::InProgress(MethodKind::Cycle));
+                return Err(Reason::InProgress(Method::Cycle));
             }
             if let Some(peer) = peer {
                 state.held.insert(channel, peer);

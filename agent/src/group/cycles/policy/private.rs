@@ -6,8 +6,8 @@ use crate::group::cycles::groups::JoinedGroup;
 use debal_cycles::private::{Description, Forwarding, PrivateView, private_name};
 use debal_cycles::{FeePolicy, NodeKey};
 use debal_liquidity::{Goal, Mode};
-use debal_rebalance::map::{Edge, Policy};
 use debal_rebalance::rebates::PrivateChannel;
+use debal_rebalance::search::graph::{Edge, Policy};
 use debal_types::ChannelId;
 
 /// No channel has this id, so its settings are those of the peer.

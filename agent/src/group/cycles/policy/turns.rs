@@ -8,7 +8,7 @@ use crate::group::cycles::groups::List;
 use crate::group::link::GroupLink;
 use debal_cycles::NodeKey;
 use debal_liquidity::{Goal, Method, Origin, Policy, Proposal};
-use debal_rebalance::node::Channel;
+use debal_rebalance::engine::node::Channel;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

@@ -7,7 +7,7 @@ use crate::group::cycles::policy::BidResult;
 use debal_cycles::lending::Lending;
 use debal_cycles::{Cycle, NodeKey, Party, Plan};
 use debal_joint::{EmptyPlan, Limit};
-use debal_rebalance::belief::BalanceEstimate;
+use debal_rebalance::search::estimator::BalanceEstimate;
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -2,7 +2,7 @@
 
 use super::sentences::{name, sat};
 use crate::clock;
-use crate::events::detail::{CycleReport, Detail};
+use crate::events::CycleReport;
 use debal_cycles::demand::{CycleScore, Forecaster};
 use debal_cycles::{Cycle, CycleId, HopFailure, NodeKey, Scorer};
 use debal_joint::HopSource;
@@ -237,16 +237,16 @@ impl Entry {
         shown
     }
 
-    pub(crate) fn detail(&self) -> Option<Detail> {
+    pub(crate) fn report(&self) -> Option<CycleReport> {
         let [target, source] = self.own_channels?;
-        Some(Detail::Cycle(CycleReport {
+        Some(CycleReport {
             id: self.id.clone(),
             epoch: self.epoch,
             amount_msat: self.amount_msat,
             source,
             target,
             cost_msat: self.cost_msat,
-        }))
+        })
     }
 
     /// The kind and text of the event for a cycle that has failed or is stuck.

@@ -15,7 +15,7 @@ use crate::{clock, task};
 use debal_liquidity::status::{
     RingCause, RingPayment, RingState, RingVerdict, RingWeek, partner_message,
 };
-use debal_rebalance::node::Graph;
+use debal_rebalance::engine::node::Graph;
 use debal_rebalance::ring::{RingQuote, RingSnapshot};
 use debal_text::shell_word;
 use std::collections::BTreeMap;

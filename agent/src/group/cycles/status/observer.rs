@@ -1,7 +1,7 @@
 //! Takes the driver's reports on cycles, and passes them to the log, the history and the operator.
 
 use super::{Books, Route, SharedGroupRecord, Status};
-use crate::events::{report, report_with};
+use crate::events::{report, report_cycle};
 use crate::group::cycles::groups::JoinedGroup;
 use crate::group::cycles::policy::OwnChannel;
 use crate::group::link::GroupView;
@@ -57,7 +57,7 @@ impl Status {
         entry.ended.iter().for_each(|ended| books.write_entry(ended));
         books.write(event);
         if let Some((kind, text)) = entry.news {
-            report_with(&self.feed, kind, text, entry.ended.and_then(|ended| ended.detail()));
+            report_cycle(&self.feed, kind, text, entry.ended.and_then(|ended| ended.report()));
         }
     }
 
@@ -71,7 +71,7 @@ impl Status {
         for entry in &unreported {
             books.write_entry(entry);
             let (kind, text) = entry.failure_news();
-            report_with(&self.feed, kind, text, entry.detail());
+            report_cycle(&self.feed, kind, text, entry.report());
         }
     }
 

@@ -9,7 +9,7 @@ use debal_cycles::{NodeKey, Summary, Tier};
 use debal_joint::EmptyPlan;
 use debal_liquidity::status::{BidSummary, Scid};
 use debal_liquidity::{Goal, Mode};
-use debal_rebalance::belief::BalanceEstimate;
+use debal_rebalance::search::estimator::BalanceEstimate;
 use debal_types::ChannelId;
 use serde::Serialize;
 use serde_json::{Value, json};

@@ -210,7 +210,7 @@ impl Status {
             self.policy.approvals.current_channels(|channel| nodes.contains(&channel.peer.into()));
         let held = self.policy.approvals.held_among(&channels);
         let channel = channels.iter().find(|channel| held.contains(&channel.id))?;
-        let expiry = channel.htlcs().map(|htlc| htlc.expiry).min()?;
+        let expiry = channel.htlcs.iter().map(|htlc| htlc.expiry).min()?;
         Some(format!(
             "a stuck HTLC keeps cycles from the channel with {}; it expires at block {expiry}",
             self.alias(channel.peer.into())

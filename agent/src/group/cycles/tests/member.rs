@@ -229,7 +229,7 @@ impl Agent {
         let liquidity = LiquidityConfig::load(sources).unwrap();
         let feed = Feed::new(EVENTS_KEPT);
         let context = Context {
-            node: NodeClient::new(config.lightning.clone().unwrap().node),
+            node: NodeClient::new(config.node.clone().unwrap()),
             store: Store::open(DataDir::new(&config.data_dir)),
             feed: feed.clone(),
             metrics: Arc::default(),
@@ -257,7 +257,7 @@ impl Agent {
     /// The texts of the events of one kind.
     pub(super) fn events(&self, kind: &str) -> Vec<String> {
         let events = self.feed.read(0, EVENTS_KEPT).entries.into_iter();
-        let of_kind = events.filter(|(_, entry)| crate::events::kind(&entry.what) == kind);
+        let of_kind = events.filter(|(_, entry)| entry.what.kind() == kind);
         of_kind.map(|(_, entry)| format!("{:?}", entry.what)).collect()
     }
 

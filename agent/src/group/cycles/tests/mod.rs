@@ -118,7 +118,7 @@ async fn every_limit_binds_summaries_offers_loans_refreshes_and_private_channels
     for row in &rows {
         let is_node_wide = table::find(&row.key).is_some();
         let is_possible = |change: &Change| match change {
-            Change::Reload => !is_node_wide || !table::needs_restart(&row.key, false),
+            Change::Reload => !is_node_wide || !table::needs_restart(&row.key),
             Change::Variable => is_node_wide,
             Change::File | Change::Flag => true,
         };
@@ -139,7 +139,7 @@ async fn every_limit_binds_summaries_offers_loans_refreshes_and_private_channels
 
 #[test]
 fn every_setting_has_a_row() {
-    let node_keys = table::KNOBS.iter().filter(|knob| !table::is_version_1(knob));
+    let node_keys = table::KNOBS.iter();
     let keys: BTreeSet<&str> = node_keys.chain(channels::KEYS).map(|knob| knob.key).collect();
 
     let rows = rows();

@@ -16,7 +16,7 @@ use crate::group::list_link::member_list;
 use crate::group::node::Keys;
 use crate::group::rebalancing::Rebalancing;
 use crate::group::{GroupLinks, Membership, Memberships, RingChange, RingState, Settings};
-use crate::liquidity::{Context, Method as _};
+use crate::liquidity::{Context, Cycles as _};
 use crate::node::NodeClient;
 use crate::store::{DataDir, Store};
 use crate::supervisor::Supervisor;
@@ -92,7 +92,7 @@ impl Host {
         let liquidity = LiquidityConfig::load(sources).unwrap();
         let directory = DataDir::new(&config.data_dir);
         let context = Context {
-            node: NodeClient::new(config.lightning.clone().unwrap().node),
+            node: NodeClient::new(config.node.clone().unwrap()),
             store: Store::open(directory.clone()),
             feed: Feed::new(8),
             metrics: Arc::default(),

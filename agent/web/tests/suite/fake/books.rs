@@ -13,9 +13,6 @@ impl Fake {
         let fake = Self::with_channels(6);
         let mut state = fake.state.lock().unwrap();
         let status = state.status.as_object_mut().unwrap();
-        for field in ["members", "leader", "leader_epoch", "epoch", "legs"] {
-            status.remove(field);
-        }
         let channels = status["channels"].as_array_mut().unwrap();
         let shares = [(9, Some(2)), (86, None), (74, None), (52, None), (14, Some(31)), (45, None)];
         for ((channel, alias), (percent, hours)) in
@@ -132,13 +129,7 @@ fn cycles() -> Value {
     ]})
 }
 
-pub(super) fn answer(state: &mut State, request: Request) -> Answer {
-    if !state.full {
-        return Err(Refusal::absent());
-    }
-    if request.is_order() {
-        state.ordered.push(request.clone());
-    }
+pub(super) fn answer(state: &State, request: Request) -> Answer {
     Ok(match request {
         Request::Activity { kind, channel, limit } => {
             activity(state, kind, channel.as_deref(), limit)
@@ -163,7 +154,7 @@ pub(super) fn answer(state: &mut State, request: Request) -> Answer {
             };
             json!({ "steps": (0..30).map(step).collect::<Value>() })
         }
-        Request::GroupInvite {} | Request::InviteTo { .. } => {
+        Request::GroupInvite { .. } => {
             json!({ "invitation": "debal1example", "expires_in_s": 86_400 })
         }
         Request::GroupPromote { .. } => {

@@ -1,10 +1,12 @@
-//! An agent that is none: it answers like the control socket, from memory, and remembers what an
-//! operator decided. Tests use it, and `cargo run -p debal-web --example look` shows it.
+//! A scripted agent: it answers like the control socket, from memory, and remembers what an
+//! operator decided.
 
 mod books;
 mod ring;
 
-use debal_web::{AdminRequest, Answer, Ask, Refusal, Request, Source};
+use debal_liquidity::status::Status;
+use debal_liquidity::status::todo::Findings;
+use debal_web::{AdminRequest, Answer, Refusal, Request, Source};
 use serde_json::{Value, json};
 use std::sync::Mutex;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -37,7 +39,6 @@ struct State {
     events: Vec<Value>,
     approvals: Vec<Value>,
     changes: Vec<Value>,
-    decided: Vec<Ask>,
     ordered: Vec<Request>,
     /// Whether it has money, approvals and changes at all.
     full: bool,
@@ -66,20 +67,19 @@ fn channel(index: usize) -> Value {
         "channel": format!("{}x{}x{}", 800_000 + index * 37, 10 + index, index % 3),
         "peer": node(index + 1), "alias": if index == 2 { HOSTILE.to_owned() } else { alias },
         "capacity_msat": capacity, "local_msat": local, "remote_msat": capacity - local,
-        "locked_msat": if index == 1 { 50_000_000 } else { 0 }, "reserved_msat": capacity / 100,
+        "locked_msat": if index == 1 { 50_000_000 } else { 0 },
         "fee_ppm": 40 + drawn(index + 11, 900), "base_fee_msat": 0,
         "peer_fee_ppm": 1 + drawn(index + 17, 600), "peer_base_fee_msat": 1_000,
-        "seq": 7, "frozen": false, "peer_up": index != 5,
+        "peer_up": index != 5,
         "depletion_ms": if index.is_multiple_of(4) { json!(7_200_000 + index * 6_000_000) } else { Value::Null },
     })
 }
 
 impl Fake {
-    /// An agent that was just started: no channels, no leader, nothing happened.
+    /// An agent that was just started: no channels, and nothing happened.
     pub fn first_start() -> Self {
         let fake = Self::bare(0);
         let mut state = fake.state.lock().unwrap();
-        state.status["leader"] = Value::Null;
         state.events.clear();
         drop(state);
         fake
@@ -95,7 +95,6 @@ impl Fake {
             "mode",
             "alias",
             "fee_max_ppm",
-            "legs",
             "height",
             "budget_hour_msat",
             "budget_day_msat",
@@ -114,15 +113,10 @@ impl Fake {
     pub fn with_channels(count: usize) -> Self {
         let now_ms = now_ms();
         let status = json!({
-            "node": node(0), "alias": "Corner Shop", "mode": "suggest", "epoch": 1_207,
-            "leader": node(2), "leader_epoch": 1_207, "members": 9, "peers": 8,
-            "addresses": ["/ip4/127.0.0.1/tcp/9800"], "rebalancing": true, "request": "none",
-            "fee_max_ppm": 1_000, "plan_mode": "leader", "fees_hour_msat": 12_000, "fees_day_msat": 82_400,
+            "node": node(0), "alias": "Corner Shop", "mode": "suggest", "rebalancing": true,
+            "fee_max_ppm": 1_000, "fees_hour_msat": 12_000, "fees_day_msat": 82_400,
             "budget_hour_msat": 100_000, "budget_day_msat": 1_000_000, "messages": ["telegram", "mail"],
-            "height": 812_900, "legs": [{
-                "cycle": "ab12", "hop": 1, "side": "incoming", "channel": "800037x11x1",
-                "peer": node(2), "amount_msat": 50_000_000, "expiry": 812_990, "back_by": 812_930,
-            }],
+            "height": 812_900,
             "channels": (0..count).map(channel).collect::<Vec<_>>(), "pid": 1, "rss_bytes": 1,
         });
         let event = |seq: u64, minutes: u64, mut event: Value| {
@@ -131,13 +125,9 @@ impl Fake {
             event
         };
         let events = vec![
-            event(
-                1,
-                90,
-                json!({ "kind": "channel_opened", "channel": "800037x11x1", "peer": node(2) }),
-            ),
+            event(1, 90, json!({ "kind": "group", "text": "Boltz has joined the group" })),
             event(2, 14, json!({ "kind": "epoch_certified", "epoch": 1_207, "leader": node(2) })),
-            event(3, 9, cycle(250_000_000, Some(&[0, 1, 4]))),
+            event(3, 9, json!({ "kind": "cycle_committed", "text": "Moved 250,000 sat" })),
         ];
         let policy = |ppm: u32| {
             json!({ "base_fee_msat": 1_000, "fee_ppm": ppm, "disabled": false,
@@ -156,8 +146,8 @@ impl Fake {
             "cost_msat": 96_000, "about_ppm": 130, "gain_msat": 410_000, "expires_unix_ms": now_ms + 3_600_000,
         })];
         let changes = vec![change(3, 0, 500, 620), change(2, 2, 120, 90), change(1, 0, 450, 500)];
-        let (decided, ordered) = Default::default();
-        let state = State { status, events, approvals, changes, decided, ordered, full: true };
+        let ordered = Vec::new();
+        let state = State { status, events, approvals, changes, ordered, full: true };
         Self { state: Mutex::new(state) }
     }
 
@@ -170,7 +160,7 @@ impl Fake {
         self.state.lock().unwrap().status["channels"][index][field] = value;
     }
 
-    /// Moves an amount out of one channel and into another, as a cycle does, and tells of it.
+    /// Moves an amount between two channels, and reports that as an event.
     pub fn move_between(&self, from: usize, to: usize, amount_msat: u64) {
         let mut state = self.state.lock().unwrap();
         for (index, more) in [(from, false), (to, true)] {
@@ -180,27 +170,34 @@ impl Fake {
             channel["local_msat"] = json!(local);
             channel["remote_msat"] = json!(channel["capacity_msat"].as_u64().unwrap() - local);
         }
-        let mut event = cycle(amount_msat, None);
+        let text = format!("Moved {} sat", amount_msat / 1_000);
+        let mut event = json!({ "kind": "cycle_committed", "text": text });
         event["seq"] = json!(state.events.len() + 1);
         event["at_unix_ms"] = json!(now_ms());
         state.events.push(event);
     }
 
-    /// The rebalances and settings that the operator has sent.
+    /// The operator's orders so far.
     pub fn ordered(&self) -> Vec<Request> {
         self.state.lock().unwrap().ordered.clone()
     }
-
-    /// What the operator decided so far.
-    pub fn decided(&self) -> Vec<Ask> {
-        self.state.lock().unwrap().decided.clone()
-    }
 }
 
-fn cycle(amount_msat: u64, path: Option<&[usize]>) -> Value {
-    let path = path.map(|path| path.iter().map(|index| node(*index)).collect::<Vec<_>>());
-    json!({ "kind": "cycle_ended", "cycle": "ab12", "epoch": 1_207, "outcome": "committed", "hops": 3,
-        "amount_msat": amount_msat, "fee_msat": 0, "duration_ms": 420, "path": path })
+/// The status, with the to-do list that the agent would build from it.
+fn status_with_todo(state: &State) -> Value {
+    let list = if state.status["mode"] == "observe" { "would" } else { "approvals" };
+    let approvals = if state.full { state.approvals.as_slice() } else { &[] };
+    let proposals = serde_json::from_value(json!({ list: approvals })).unwrap();
+
+    let mut typed: Status = serde_json::from_value(state.status.clone()).unwrap();
+    typed.groups = Vec::from_iter(typed.group.clone());
+    typed.build_todo(&Findings { proposals, ..Findings::default() });
+    typed.todo.retain(|item| !item.dismissible);
+
+    let mut status = state.status.clone();
+    status["todo"] = json!(typed.todo);
+    status["observed"] = json!(typed.observed);
+    status
 }
 
 fn why(state: &State, id: &str) -> Answer {
@@ -222,107 +219,71 @@ fn why(state: &State, id: &str) -> Answer {
     };
     if !state.full {
         return Ok(json!({ "channel": channel, "want": want, "send_msat": 0, "receive_msat": 0,
-            "urgency": 0, "priced": false, "blocked_by": "no_leader", "explanation": explanation,
-            "forecast": null, "decision": null, "fees": null, "carries": null }));
+            "blocked_by": "no_leader", "explanation": explanation, "forecast": null, "fees": null }));
     }
     let needed = if want == "nothing" { 0 } else { amount("capacity_msat") / 4 };
     let dry = (percent < 50).then(|| json!([1_800 * percent, 5_400 * percent, 21_600 * percent]));
     Ok(json!({
-        "channel": channel, "want": want, "urgency": 40, "priced": false, "explanation": explanation,
+        "channel": channel, "want": want, "explanation": explanation,
         "send_msat": if want == "send" { needed } else { 0 },
         "receive_msat": if want == "receive" { needed } else { 0 },
         "blocked_by": "none",
         "forecast": { "depletion_s": dry.unwrap_or(json!([null, null, null])),
             "saturation_s": [null, null, null], "by": "learned" },
-        "decision": { "by": "margin rule", "target_ppm": 500_000, "bid_ppm": 120, "lend_ppm": 200_000 },
-        "fees": { "fee_before_ppm": 620, "fee_after_ppm": 480, "worth_ppm": 310, "fault": null,
+        "fees": { "fee_before_ppm": 620, "fee_after_ppm": 480, "worth_ppm": 310,
             "demand_out_msat_per_day": 91_000_000, "demand_in_msat_per_day": 40_000_000 },
-        "carries": { "by": "model arcs", "chances_ppm": [[10_000, 990_000, 980_000], [100_000, 910_000, 870_000]] },
     }))
 }
 
 fn money(state: &State) -> Value {
     let days: Vec<Value> = (0..30usize)
         .map(|day| {
-            json!({ "day": books::day_name(29 - day), "earned_msat": 90_000 + drawn(day, 400_000),
-            "spent_msat": drawn(day + 7, 150_000) })
+            json!({ "day": books::day_name(29 - day), "income_msat": 90_000 + drawn(day, 400_000),
+            "costs_msat": drawn(day + 7, 150_000) })
         })
         .collect();
     let sum = |field: &str| days.iter().filter_map(|day| day[field].as_u64()).sum::<u64>();
     let channels = state.status["channels"].as_array().unwrap().iter().enumerate();
     let channels = channels.map(|(index, channel)| {
-        json!({ "channel": channel["channel"], "earned_msat": drawn(index, 900_000),
-            "spent_msat": drawn(index + 5, 200_000) })
+        json!({ "channel": channel["channel"], "income_msat": drawn(index, 900_000),
+            "costs_msat": drawn(index + 5, 200_000) })
     });
-    json!({ "span_days": 30, "earned_msat": sum("earned_msat"), "spent_msat": sum("spent_msat"),
+    json!({ "span_days": 30, "income_msat": sum("income_msat"), "costs_msat": sum("costs_msat"),
         "channels": channels.collect::<Vec<_>>(), "days": days })
-}
-
-fn network() -> Value {
-    let between =
-        [(0, 1), (0, 2), (0, 4), (1, 4), (2, 20), (20, 21), (21, 4), (1, 22), (22, 6), (3, 23)];
-    let channels = between.map(|(a, b)| json!({ "a": node(a), "b": node(b), "capacity_msat": 1 }));
-    let nodes = [20, 21, 22, 23]
-        .map(|index| json!({ "node": node(index), "alias": format!("Member {index}") }));
-    json!({ "nodes": nodes, "channels": channels })
-}
-
-fn members() -> Value {
-    let members: Vec<Value> = [0, 1, 2, 3, 4, 20, 21, 22, 23]
-        .iter()
-        .map(|index| json!({ "node": node(*index), "weight": 2_000_000 }))
-        .collect();
-    json!({ "epoch": 1_207, "digest": "d1", "members": members, "waiting": [] })
 }
 
 #[async_trait::async_trait]
 impl Source for Fake {
-    async fn request(&self, request: Request) -> Answer {
-        books::answer(&mut self.state.lock().unwrap(), request)
-    }
-
     async fn administer(&self, request: AdminRequest) -> Answer {
         Ok(json!({ "has_password": request.has_password }))
     }
 
-    async fn ask(&self, ask: Ask) -> Answer {
+    async fn ask(&self, ask: Request) -> Answer {
         let mut state = self.state.lock().unwrap();
-        if ask.changes() {
-            state.decided.push(ask.clone());
+        if ask.is_order() {
+            state.ordered.push(ask.clone());
         }
         let full = state.full;
         Ok(match ask {
-            Ask::Status => state.status.clone(),
-            Ask::Why { channel } => return why(&state, &channel),
-            Ask::Events { after } => {
+            Request::Status => status_with_todo(&state),
+            Request::Why { channel } => return why(&state, &channel),
+            Request::Events { after } => {
                 let new: Vec<&Value> = state.events.iter().skip(after as usize).collect();
                 json!({ "cursor": state.events.len(), "missed": 0, "events": new })
             }
-            Ask::Roster if state.status["leader"].is_null() => {
-                json!({ "epoch": 0, "digest": "d0", "members": [], "waiting": [] })
-            }
-            Ask::Roster => members(),
-            Ask::Certificate { .. } if full => json!({ "file": "DEBAL certificate\n" }),
-            Ask::Verify { .. } if full => json!({ "epoch": 1_207, "round": 0, "leader": node(2),
-                "weight": 14_000_000, "total_weight": 18_000_000, "votes": 7, "roster": "d1",
-                "crash_faults_only": false }),
-            Ask::Certificate { .. } | Ask::Verify { .. } => {
+            Request::Certificate { .. } if full => json!({ "file": "DEBAL certificate\n" }),
+            Request::Certificate { .. } => {
                 return Err(Refusal::new("not_found", "no certificate is known here yet"));
             }
-            Ask::SetRebalancing { enabled } => {
+            Request::SetRebalancing { enabled } => {
                 state.status["rebalancing"] = json!(enabled);
                 json!({})
             }
             _ if !full => return Err(Refusal::new("bad_request", "unknown variant")),
-            Ask::Money { .. } => money(&state),
-            Ask::Network => network(),
-            Ask::FeeChanges => json!({ "changes": state.changes }),
-            // Who only watches asks for nothing.
-            Ask::Approvals if state.status["mode"] == "observe" => {
-                json!({ "approvals": [], "would": state.approvals })
-            }
-            Ask::Approvals => json!({ "approvals": state.approvals }),
-            Ask::Approve { id } | Ask::Decline { id } => {
+            Request::Money { .. } => money(&state),
+            Request::FeeChanges => json!({ "changes": state.changes }),
+
+            Request::Approve { id } | Request::Decline { id } => {
                 let before = state.approvals.len();
                 state.approvals.retain(|waits| waits["id"] != id.as_str());
                 if state.approvals.len() == before {
@@ -330,7 +291,7 @@ impl Source for Fake {
                 }
                 json!({})
             }
-            Ask::RollBackFee { id } => {
+            Request::RollBackFee { id } => {
                 let change = state.changes.iter().find(|change| change["id"] == id).cloned();
                 let mut change =
                     change.ok_or_else(|| Refusal::new("not_found", "no such change"))?;
@@ -341,8 +302,8 @@ impl Source for Fake {
                 state.changes.insert(0, change);
                 json!({})
             }
-            Ask::TestMessage => json!({ "sent": ["telegram", "mail"] }),
-            Ask::Audit => json!({ "violations": [], "invariants_checked": 40 }),
+            Request::TestMessage => json!({ "sent": ["telegram", "mail"] }),
+            other => return books::answer(&state, other),
         })
     }
 }

@@ -9,9 +9,7 @@ pub mod exact;
 pub mod local;
 pub mod revive;
 
-pub use crate::v1::methods::{greedy, operators, prices, summaries, swaps};
-
-use crate::method::{Cost, Method, Outcome};
+use crate::method::Cost;
 use crate::states::State;
 use debal_planner::circulation::ResidualArc;
 use debal_planner::cycles::Cycle;
@@ -46,19 +44,4 @@ pub fn leader_cost(nodes: u32, report_bytes: u64, cycles: &[(u32, u64)]) -> Cost
     // Every hop is told to both of its ends.
     let bytes = report_bytes + hops * 2 * HOP_BYTES;
     Cost { rounds: 2, messages: u64::from(nodes) * 2, bytes, ..Cost::default() }
-}
-
-/// Nothing is done.
-#[derive(Debug, Clone, Copy)]
-pub struct Nothing;
-
-impl Method for Nothing {
-    fn name(&self) -> String {
-        "none".to_owned()
-    }
-
-    fn settle(&self, state: &State, _seed: u64) -> Result<Outcome, crate::BenchError> {
-        let held_msat = state.channels.iter().map(|channel| channel.held_msat).collect();
-        Ok(Outcome { held_msat, ..Outcome::default() })
-    }
 }

@@ -86,7 +86,6 @@ async fn run_seed(variant: Variant, seed: u64, options: &Options<'_>) -> Result<
     };
     let agent = Agent {
         model: Some(options.model),
-        swaps: None,
         policy: &options.experiment.policy(options.has_payback_limit),
         kill_seed: None,
     };

@@ -4,9 +4,9 @@
 //! These balances are a test set. Nothing may be trained or tuned on them.
 
 use crate::Error;
-use debal_learn::arcs::balances::score::{TESTED_SHARES, log_loss};
-use debal_learn::arcs::balances::{BalanceModel, Bimodal, Known, Topology};
-use debal_learn::arcs::{Channel, Fee, Graph};
+use debal_learn::gnn::balances::score::{TESTED_SHARES, log_loss};
+use debal_learn::gnn::balances::{BalanceModel, Bimodal, Known, Topology};
+use debal_learn::gnn::{Channel, Fee, Graph};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -8,8 +8,8 @@ use super::module::{Inputs, Module, fresh};
 use super::optimizer::{Effort, State, adam};
 use crate::{Error, Progress, Watch, failure};
 use candle_core::{D, Device, Tensor};
-use debal_learn::arcs::balances::{BINS, BalanceModel, Distribution, Known, Topology};
-use debal_learn::arcs::{Channel, Fee, Graph};
+use debal_learn::gnn::balances::{BINS, BalanceModel, Distribution, Known, Topology};
+use debal_learn::gnn::{Channel, Fee, Graph};
 use debal_topology::generate::Generator;
 use debal_topology::random::{beta, normal, stream};
 use rand::Rng;
@@ -337,8 +337,8 @@ fn mean_loss(module: &Module, seed: u64, checks: u64) -> Result<f64, Error> {
 pub fn train(seed: u64, effort: &Effort, watch: &mut Watch<'_>) -> Result<State, Error> {
     let mut values = fresh(LAYERS, seed);
     values.iter_mut().rev().take(BINS).for_each(|bias| *bias = 0.0);
-    let mut state = State::with_values(seed, false, values);
-    let module = Module::new(LAYERS, false, &state.values)?;
+    let mut state = State::with_values(seed, values);
+    let module = Module::new(LAYERS, &state.values)?;
     let checks = CHECKS.min(effort.steps as u64 / 10 + 1);
     state.first_loss = Some(mean_loss(&module, seed, checks)?);
     while state.step < effort.steps {

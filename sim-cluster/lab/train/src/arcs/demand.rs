@@ -13,7 +13,7 @@ use candle_core::{Device, Tensor};
 use debal_cycles::demand::RoughCount;
 use debal_learn::gnn::demand::{DemandGnn, features, from_counts};
 use debal_learn::gnn::{Channel, Graph};
-use debal_rebalance::map::Policy;
+use debal_rebalance::search::graph::Policy;
 use debal_topology::random::{Weighted, normal, stream};
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -66,7 +66,12 @@ fn network(rng: &mut ChaCha8Rng) -> Network {
             arcs.push(Arc { from, to, capacity_sat, reserve_msat: 0, policy });
         }
     }
-    Network { name: String::new(), arcs, leaving, graph: debal_rebalance::node::Graph::default() }
+    Network {
+        name: String::new(),
+        arcs,
+        leaving,
+        graph: debal_rebalance::engine::node::Graph::default(),
+    }
 }
 
 /// By sender and recipient: the share of all payments, between strangers or recurring partners.
@@ -219,8 +224,8 @@ pub fn train(seed: u64, effort: &Effort, watch: &mut Watch<'_>) -> Result<State,
     let cases = (0..=effort.steps / STEPS_PER_CASE).map(|_| Case::draw(rng));
     let cases = cases.collect::<Result<Vec<Case>, Error>>()?;
 
-    let mut state = State::with_values(seed, false, fresh(LAYERS, seed));
-    let module = Module::new(LAYERS, false, &state.values)?;
+    let mut state = State::with_values(seed, fresh(LAYERS, seed));
+    let module = Module::new(LAYERS, &state.values)?;
     state.first_loss = Some(mean_loss(&module, seed)?);
 
     for case in cases.iter().cycle().take(effort.steps) {

@@ -1,4 +1,4 @@
-//! The same network as `debal_learn::arcs`, in tensors that know their gradients.
+//! The same network as `debal_learn::gnn`, in tensors that know their gradients.
 //!
 //! It must never use `scatter` or `scatter_add`, whose gradients are wrong in candle 0.11:
 //! `index_select` and `index_add` do it.
@@ -6,28 +6,18 @@
 use crate::Error;
 use crate::draw::Draw;
 use candle_core::{Device, Tensor, Var};
-use debal_learn::arcs::{
-    ARC_FEATURES, Features, Graph, KNOTS, NODE_FEATURES, OUTPUTS, RAMPS, WIDTH, ramps, shapes,
-};
+use debal_learn::gnn::{ARC_FEATURES, Features, Graph, NODE_FEATURES, OUTPUTS, WIDTH, shapes};
 use debal_learn::model;
 
 /// Stream of first weights; steps of a training use the streams from 0.
 const FIRST_WEIGHTS: u64 = 1 << 40;
 /// Tensors of one layer.
 const PER_LAYER: usize = 9;
-/// Log-odds of carrying next to nothing, at first.
+/// The largest of the readout's first biases, as log-odds.
 const FIRST_ODDS: f64 = 5.0;
-
-/// A result to be foretold: an arc, the share of its capacity, whether it could.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Label {
-    /// The arc.
-    pub arc: u32,
-    /// Amount / capacity.
-    pub share: f32,
-    /// What came of it.
-    pub passed: bool,
-}
+/// The shares of a capacity from which those biases are derived.
+const KNOTS: [f32; OUTPUTS] =
+    [0.0, 0.025, 0.05, 0.1, 0.15, 0.2, 0.3, 0.4, 0.45, 0.5, 0.55, 0.6, 0.7, 0.8, 0.9, 1.0];
 
 /// One graph at one moment, as tensors.
 #[derive(Debug)]
@@ -62,44 +52,15 @@ impl Inputs {
     }
 }
 
-/// Labels as tensors.
-#[derive(Debug)]
-pub struct Labels {
-    arc: Tensor,
-    ramps: Tensor,
-    passed: Tensor,
-    /// How many there are.
-    pub count: usize,
-}
-
-impl Labels {
-    /// Of a list.
-    pub fn new(labels: &[Label]) -> Result<Self, Error> {
-        let count = labels.len();
-        let arc: Vec<u32> = labels.iter().map(|label| label.arc).collect();
-        let at: Vec<f32> = labels.iter().flat_map(|label| ramps(label.share)).collect();
-        let passed: Vec<f32> =
-            labels.iter().map(|label| f32::from(u8::from(label.passed))).collect();
-        Ok(Self {
-            arc: Tensor::from_vec(arc, count, &Device::Cpu)?,
-            ramps: Tensor::from_vec(at, (count, RAMPS), &Device::Cpu)?,
-            passed: Tensor::from_vec(passed, (count, 1), &Device::Cpu)?,
-            count,
-        })
-    }
-}
-
 /// The network as variables.
 #[derive(Debug)]
 pub struct Module {
     variables: Vec<Var>,
     layers: usize,
-    /// Without messages: an arc sees its channel and the degrees of its ends.
-    local: bool,
 }
 
-/// First weights, in the order of `debal_learn::arcs::shapes`: normal, so that what goes through
-/// keeps its scale; the readout answers with the uniform prior.
+/// First weights, in the order of `debal_learn::gnn::shapes`: normal, so that what goes through
+/// keeps its scale.
 pub fn fresh(layers: usize, seed: u64) -> Vec<f32> {
     let mut draw = Draw::new(seed, FIRST_WEIGHTS);
     let mut values = Vec::new();
@@ -121,7 +82,7 @@ pub fn fresh(layers: usize, seed: u64) -> Vec<f32> {
     values
 }
 
-/// What the readout must say to mean the uniform prior.
+/// The readout's first biases. The shipped models can be trained again only from these.
 fn prior() -> [f32; OUTPUTS] {
     let odds = |share: f64| ((1.0 - share) / share).ln().clamp(-FIRST_ODDS, FIRST_ODDS);
     let mut out = [FIRST_ODDS as f32; OUTPUTS];
@@ -135,8 +96,8 @@ fn prior() -> [f32; OUTPUTS] {
 }
 
 impl Module {
-    /// With `values` in the order of `debal_learn::arcs::shapes`.
-    pub fn new(layers: usize, local: bool, values: &[f32]) -> Result<Self, Error> {
+    /// With `values` in the order of `debal_learn::gnn::shapes`.
+    pub fn new(layers: usize, values: &[f32]) -> Result<Self, Error> {
         let mut variables = Vec::new();
         let mut at = 0;
         for (rows, columns) in shapes(layers) {
@@ -145,7 +106,7 @@ impl Module {
             variables.push(Var::from_tensor(&tensor)?);
             at += rows * columns;
         }
-        Ok(Self { variables, layers, local })
+        Ok(Self { variables, layers })
     }
 
     /// Other values.
@@ -160,7 +121,7 @@ impl Module {
         Ok(())
     }
 
-    /// What comes out per arc, before steps are made positive.
+    /// What comes out per arc.
     pub fn raw(&self, inputs: &Inputs) -> Result<Tensor, Error> {
         let weights = |index: usize| self.variables[index].as_tensor();
         let affine = |x: &Tensor, index: usize| -> Result<Tensor, Error> {
@@ -171,15 +132,11 @@ impl Module {
         for layer in 0..self.layers {
             let first = 4 + layer * PER_LAYER;
             let mut sum = nodes.matmul(weights(first))?;
-            if !self.local {
-                let zeros = nodes.zeros_like()?;
-                let out = zeros.index_add(&inputs.tail, &arcs, 0)?;
-                let back = zeros.index_add(&inputs.head, &arcs, 0)?;
-                let out = out.broadcast_mul(&inputs.share)?;
-                let back = back.broadcast_mul(&inputs.share)?;
-                sum = (sum + out.matmul(weights(first + 1))?)?;
-                sum = (sum + back.matmul(weights(first + 2))?)?;
-            }
+            let zeros = nodes.zeros_like()?;
+            let out = zeros.index_add(&inputs.tail, &arcs, 0)?.broadcast_mul(&inputs.share)?;
+            let back = zeros.index_add(&inputs.head, &arcs, 0)?.broadcast_mul(&inputs.share)?;
+            sum = (sum + out.matmul(weights(first + 1))?)?;
+            sum = (sum + back.matmul(weights(first + 2))?)?;
             nodes = (nodes + sum.broadcast_add(weights(first + 3))?.relu()?)?;
             let other = arcs.index_select(&inputs.back, 0)?;
             let mut sum = arcs.matmul(weights(first + 4))?;
@@ -190,24 +147,6 @@ impl Module {
             arcs = (arcs + sum.broadcast_add(weights(first + 8))?.relu()?)?;
         }
         affine(&arcs, 4 + self.layers * PER_LAYER)
-    }
-
-    /// Mean negative log-likelihood of the labels.
-    pub fn loss(&self, inputs: &Inputs, labels: &Labels) -> Result<Tensor, Error> {
-        let raw = self.raw(inputs)?.index_select(&labels.arc, 0)?;
-        let start = raw.narrow(1, 0, 1)?;
-        let steps = raw.narrow(1, 1, RAMPS)?;
-        let steps = ((&steps + ((&steps * &steps)? + 4.0)?.sqrt()?)? * 0.5)?;
-        let odds = (start - (steps * &labels.ramps)?.sum_keepdim(1)?)?;
-        // ln(1 + e^x) - x y, without overflow.
-        let soft = (odds.relu()? + (odds.abs()?.neg()?.exp()? + 1.0)?.log()?)?;
-        Ok((soft - (odds * &labels.passed)?)?.mean_all()?)
-    }
-
-    /// The loss and its gradient, flat, in the order of the values.
-    pub fn gradient(&self, inputs: &Inputs, labels: &Labels) -> Result<(f32, Vec<f32>), Error> {
-        let loss = self.loss(inputs, labels)?;
-        Ok((loss.to_scalar::<f32>()?, self.gradient_of(&loss)?))
     }
 
     pub(super) fn gradient_of(&self, loss: &Tensor) -> Result<Vec<f32>, Error> {
@@ -223,20 +162,15 @@ impl Module {
     }
 }
 
-/// The values as a model's tensors; without messages the weights that carry them are nought.
-pub fn tensors(layers: usize, local: bool, values: &[f32]) -> Vec<model::Tensor> {
+/// The values as a model's tensors.
+pub fn tensors(layers: usize, values: &[f32]) -> Vec<model::Tensor> {
     let mut at = 0;
-    let carries = |index: usize| {
-        let inside = index.wrapping_sub(4);
-        index >= 4 && inside < layers * PER_LAYER && matches!(inside % PER_LAYER, 1 | 2)
-    };
-    let tensor = |(index, (rows, columns)): (usize, (usize, usize))| {
-        let part = values.get(at..at + rows * columns).unwrap_or_default().to_vec();
+    let tensor = |(rows, columns): (usize, usize)| {
+        let values = values.get(at..at + rows * columns).unwrap_or_default().to_vec();
         at += rows * columns;
-        let values = if local && carries(index) { vec![0.0; rows * columns] } else { part };
         model::Tensor { rows, columns, values }
     };
-    shapes(layers).into_iter().enumerate().map(tensor).collect()
+    shapes(layers).into_iter().map(tensor).collect()
 }
 
 /// How many values a network of so many layers has.
@@ -247,4 +181,69 @@ pub fn count(layers: usize) -> usize {
 /// Width of a layer, for people.
 pub const fn width() -> usize {
     WIDTH
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use debal_learn::gnn::{Channel, Network, demand};
+    use debal_learn::model::ModelFile;
+
+    const LAYERS: usize = 2;
+
+    /// A ring with chords and unequal capacities.
+    fn sample() -> (Graph, Features) {
+        let channel = |number: u32| Channel {
+            ends: [number % 20, (number + 1 + number / 20 * 7) % 20],
+            capacity_msat: 1_000_000_000 * u64::from(1 + number % 5),
+            fees: [None; 2],
+        };
+        let graph = Graph::new(20, (0..50).map(channel).collect()).unwrap();
+        let counts: Vec<_> = (0..100).map(|arc| (arc % 3 != 0).then_some(arc % 11)).collect();
+        let features = demand::features(&graph, &counts);
+        (graph, features)
+    }
+
+    #[test]
+    fn the_agents_inference_agrees_with_the_tensors() {
+        let (graph, features) = sample();
+        let inputs = Inputs::new(&graph, &features).unwrap();
+        let shipped = ModelFile::read(demand::MODEL).unwrap().tensors;
+        let trained: Vec<f32> = shipped.into_iter().flat_map(|tensor| tensor.values).collect();
+
+        for values in [fresh(LAYERS, 7), trained] {
+            let expected = Module::new(LAYERS, &values).unwrap().raw(&inputs).unwrap();
+            let expected: Vec<Vec<f32>> = expected.to_vec2().unwrap();
+            let network = Network::from_tensors(&tensors(LAYERS, &values)).unwrap();
+
+            let found = network.raw(&graph, &features);
+            assert_eq!(found.len(), expected.len());
+            for (found, expected) in found.iter().flatten().zip(expected.iter().flatten()) {
+                assert!((found - expected).abs() <= 1e-4 * found.abs().max(1.0), "{found}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_gradient_is_the_slope_of_the_loss() {
+        const STEP: f64 = 2e-3;
+        let (graph, features) = sample();
+        let inputs = Inputs::new(&graph, &features).unwrap();
+        let values = fresh(LAYERS, 3);
+        let module = Module::new(LAYERS, &values).unwrap();
+        let loss = || module.raw(&inputs).unwrap().tanh().unwrap().mean_all().unwrap();
+
+        let gradient = module.gradient_of(&loss()).unwrap();
+        let length = gradient.iter().map(|slope| f64::from(*slope).powi(2)).sum::<f64>().sqrt();
+        let loss_after = |step: f64| {
+            let moved = values.iter().zip(&gradient);
+            let moved = moved.map(|(value, slope)| value + (step / length) as f32 * slope);
+            module.set(&moved.collect::<Vec<_>>()).unwrap();
+            f64::from(loss().to_scalar::<f32>().unwrap())
+        };
+
+        // Along the gradient, the loss rises by the gradient's length.
+        let slope = (loss_after(STEP) - loss_after(-STEP)) / (2.0 * STEP);
+        assert!((slope / length - 1.0).abs() < 0.03, "{slope} {length}");
+    }
 }

@@ -1,10 +1,6 @@
 //! The size of a training, its checkpoint, and the step of Adam that all GNNs learn by.
 
-use super::module::{count, fresh};
 use serde::{Deserialize, Serialize};
-
-/// Layers of the network.
-pub const LAYERS: usize = 3;
 
 /// How much is drawn and how long is learned.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -56,8 +52,6 @@ pub const CI: Effort = Effort {
 pub struct State {
     /// Seed of all draws.
     pub seed: u64,
-    /// Without messages.
-    pub local: bool,
     /// Steps done.
     pub step: usize,
     /// The weights.
@@ -75,16 +69,10 @@ pub struct State {
 }
 
 impl State {
-    /// A training that has not begun.
-    pub fn new(seed: u64, local: bool) -> Self {
-        Self::with_values(seed, local, fresh(LAYERS, seed))
-    }
-
-    pub(super) fn with_values(seed: u64, local: bool, values: Vec<f32>) -> Self {
+    pub(super) fn with_values(seed: u64, values: Vec<f32>) -> Self {
         let zeros = vec![0.0; values.len()];
         Self {
             seed,
-            local,
             step: 0,
             best: values.clone(),
             values,
@@ -94,14 +82,6 @@ impl State {
             best_loss: None,
             stale: 0,
         }
-    }
-
-    /// Whether all parts have the size of the network, as they must after a file was read.
-    pub fn is_whole(&self) -> bool {
-        let width = count(LAYERS);
-        [&self.values, &self.first, &self.second, &self.best]
-            .iter()
-            .all(|part| part.len() == width && part.iter().all(|value| value.is_finite()))
     }
 }
 

@@ -3,8 +3,8 @@
 use super::announced::{bucket, routable, topology};
 use crate::Error;
 use crate::stats::Row;
-use debal_learn::arcs::balances::score::{TESTED_SHARES, log_loss};
-use debal_learn::arcs::balances::{BalanceModel, Bimodal, Topology};
+use debal_learn::gnn::balances::score::{TESTED_SHARES, log_loss};
+use debal_learn::gnn::balances::{BalanceModel, Bimodal, Topology};
 use debal_topology::balances::StartingBalances;
 use debal_topology::random::stream;
 use rand::Rng;

@@ -305,7 +305,7 @@ impl Simulation<'_> {
             }
             self.step(&mut run.world, now_s);
             if self.is_last_skipped(now_s) {
-                run.tally = Tally::new(&run.world);
+                run.tally = Tally::default();
             }
         }
         run.now_s = self.span_s().end;

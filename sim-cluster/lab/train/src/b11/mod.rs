@@ -19,7 +19,6 @@ mod triggers;
 mod world;
 
 pub use report::Report;
-#[doc(hidden)]
 pub use rival_node::{FeeRates, RivalNode};
 
 use crate::experiment::Experiment;

@@ -5,9 +5,9 @@ use super::world::{STEP_S, is_due};
 use crate::group::history::History;
 use crate::group::world::{Arc, Network, World, channel};
 use debal_fees::state::{FailedForward, Forward};
-use debal_rebalance::map::{self, Edge, Map};
-use debal_rebalance::model;
-use debal_rebalance::node::Graph;
+use debal_rebalance::engine::node::Graph;
+use debal_rebalance::engine::simulated;
+use debal_rebalance::search::graph::{self, Edge, Map};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +26,7 @@ pub struct RivalNode {
 }
 
 /// `network` as B11 represents it. Nothing passes through the peer of a closed channel.
-fn world(network: &model::Network, rates: &FeeRates) -> World<'static> {
+fn world(network: &simulated::Network, rates: &FeeRates) -> World<'static> {
     let map = network.map();
     let me = map.me() as usize;
     let mut arcs = Vec::new();
@@ -62,7 +62,7 @@ fn world(network: &model::Network, rates: &FeeRates) -> World<'static> {
     World { network, members: vec![me], local_msat }
 }
 
-fn edge(map: &Map, [there, back]: &[map::Arc; 2]) -> Edge {
+fn edge(map: &Map, [there, back]: &[graph::Arc; 2]) -> Edge {
     Edge {
         id: there.id,
         capacity_sat: there.capacity_sat,
@@ -104,7 +104,7 @@ impl RivalNode {
     /// at least a week, oldest first.
     pub fn run(
         &mut self,
-        network: &model::Network,
+        network: &simulated::Network,
         rates: &mut FeeRates,
         forwards: &[Forward],
         failed: &[FailedForward],
@@ -137,21 +137,21 @@ mod tests {
     use crate::group::START_S;
 
     /// A full channel to `a`, an empty one to `b`, and a route between them for 100 ppm in all.
-    fn triangle() -> model::Network {
+    fn triangle() -> simulated::Network {
         let text = "network triangle
             me a 1000000 900000 0 500 0 0 0 0
             me b 1000000 100000 0 500 0 0 50 0
             a b 10000000 5000000 0 50 0 0 50 0";
-        model::Network::new(&model::read(text)[0].1)
+        simulated::Network::new(&simulated::read(text)[0].1)
     }
 
-    fn own_arcs(network: &model::Network) -> impl Iterator<Item = (usize, u64)> {
+    fn own_arcs(network: &simulated::Network) -> impl Iterator<Item = (usize, u64)> {
         let map = network.map();
         let arcs = map.arcs().iter().enumerate();
         arcs.filter(|(_, arc)| arc.from == map.me()).map(|(number, arc)| (number, arc.id))
     }
 
-    fn own_sat(network: &model::Network) -> Vec<u64> {
+    fn own_sat(network: &simulated::Network) -> Vec<u64> {
         own_arcs(network).map(|(arc, _)| network.sendable()[arc] / 1_000).collect()
     }
 

@@ -7,7 +7,6 @@ use std::path::PathBuf;
 
 pub(super) const DEFAULT_SEED: u64 = 1;
 pub(super) const DEFAULT_SEEDS: usize = 10;
-pub(super) const DEFAULT_ROUNDS: u8 = 5;
 
 /// Train, evaluate and export the models.
 #[derive(Debug, Parser)]
@@ -43,16 +42,8 @@ pub enum Command {
 /// What is learned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum What {
-    /// Version 1's node policy: a channel end's target, urgency and lending range.
-    Policy,
-    /// The residual of version 1's time-to-depletion forecast.
-    Forecast,
-    /// Success probabilities of arcs.
-    Arcs,
     /// Balances of the channels of a Lightning graph.
     Balances,
-    /// Learned price rounds.
-    Rounds,
     /// Timing and size of a channel's liquidity requests.
     Needs,
     /// Demand for each direction of the channels between a group's members.
@@ -80,16 +71,9 @@ pub struct Train {
     /// Training time profile.
     #[arg(long, value_enum, default_value = "full")]
     pub profile: Profile,
-    /// Maximum generations (for `arcs`, `balances` and `demand`, steps), instead of the profile's.
+    /// Maximum generations (for `balances` and `demand`, steps), instead of the profile's.
     #[arg(long, value_name = "N")]
     pub generations: Option<usize>,
-    /// Rounds of the schedule (`--what rounds`).
-    #[arg(long, value_name = "N", default_value_t = DEFAULT_ROUNDS)]
-    #[arg(value_parser = clap::value_parser!(u8).range(1..=64))]
-    pub rounds: u8,
-    /// For `arcs`: no messages between channels, the ablation of B4.
-    #[arg(long)]
-    pub local: bool,
     /// Model file to write; a .toml of the same name records how it was trained.
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
@@ -113,17 +97,10 @@ pub struct Evaluate {
     /// Samples per metric.
     #[arg(long, default_value_t = DEFAULT_SEEDS)]
     pub seeds: usize,
-    /// Also evaluate `--what forecast` on recorded forwards
-    /// (`unix_ms,chan_in,chan_out,in_msat,out_msat`).
-    #[arg(long, value_name = "FILE")]
-    pub forwards: Option<PathBuf>,
-    /// Also evaluate on this graph file (`--what rounds`), or on pieces of it (`--what balances`).
+    /// Also evaluate `--what balances` on pieces of this graph file.
     #[arg(long, value_name = "FILE")]
     pub graph: Option<PathBuf>,
     /// Score `--what balances` on the real balances that nodes of `--graph` reveal by `max_htlc`.
     #[arg(long, requires = "graph")]
     pub announced: bool,
-    /// Experiment B3 instead of the many-channel node (`--what policy`).
-    #[arg(long)]
-    pub b3: bool,
 }

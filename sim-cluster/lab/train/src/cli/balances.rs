@@ -10,7 +10,7 @@ use crate::arcs::optimizer::{CI, Effort, FULL, State};
 use crate::arcs::pieces::{self, Law};
 use crate::stats::Row;
 use crate::{Error, Watch};
-use debal_learn::arcs::balances::{BalanceModel, MODEL, NAME};
+use debal_learn::gnn::balances::{BalanceModel, MODEL, NAME};
 use debal_learn::model::{Kind, ModelFile};
 use serde_json::json;
 use std::io::Write;
@@ -37,10 +37,8 @@ pub const BALANCES: Recipe = Recipe {
 impl Recipe {
     pub fn train(&self, given: &Train, command: &str, err: &mut dyn Write) -> Result<Shown, Error> {
         let Self { name, data, label, .. } = *self;
-        if given.checkpoint.is_some() || given.local {
-            return Err(Error::Usage(format!(
-                "--what {name} takes neither --checkpoint nor --local"
-            )));
+        if given.checkpoint.is_some() {
+            return Err(Error::Usage(format!("--what {name} takes no --checkpoint")));
         }
         let effort = match given.profile {
             Profile::Full => Effort { steps: self.steps, ..FULL },
@@ -51,7 +49,7 @@ impl Recipe {
         let begun = Instant::now();
         let found = (self.fit)(seed, &Effort { steps, ..effort }, &mut teller(err))?;
         let seconds = begun.elapsed().as_secs_f64();
-        let tensors = module::tensors(LAYERS, false, &found.best);
+        let tensors = module::tensors(LAYERS, &found.best);
         let file =
             ModelFile { kind: Kind::Arcs, name: format!("{name}-{seed}"), version: 1, tensors };
         let (first, best) =

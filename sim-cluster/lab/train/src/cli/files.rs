@@ -3,12 +3,9 @@
 //! It must never leave half a file: everything is written beside its place and then moved there.
 
 use crate::es::State;
-use crate::v1::arcs::training;
-use crate::v1::{node, ttd};
 use crate::{Error, needs};
 use debal_learn::model::{FILE_MAX_BYTES, Kind, ModelFile, Refused};
 use debal_learn::net::Net;
-use debal_learn::rounds;
 use serde::{Deserialize, Serialize};
 use std::io::Read;
 use std::path::Path;
@@ -74,43 +71,6 @@ pub fn write_checkpoint(path: &Path, kind: Kind, state: &State) -> Result<(), Er
     write(path, text.as_bytes())
 }
 
-#[derive(Serialize, Deserialize)]
-struct ArcsCheckpoint {
-    kind: String,
-    training: training::State,
-}
-
-/// Keeps a training of the arcs' network.
-pub fn write_arcs(path: &Path, state: &training::State) -> Result<(), Error> {
-    let kind = Kind::Arcs.name().to_owned();
-    let checkpoint = ArcsCheckpoint { kind, training: state.clone() };
-    let text =
-        serde_json::to_string(&checkpoint).map_err(|error| Error::Usage(error.to_string()))?;
-    write(path, text.as_bytes())
-}
-
-/// A training of the arcs' network.
-pub fn read_arcs(path: &Path) -> Result<training::State, Error> {
-    let bytes = read(path, CHECKPOINT_MAX_BYTES)?;
-    let wrong = |why: String| Error::Content { path: path.display().to_string(), why };
-    let read: ArcsCheckpoint =
-        serde_json::from_slice(&bytes).map_err(|error| wrong(error.to_string()))?;
-    if read.kind != Kind::Arcs.name() || !read.training.is_whole() {
-        return Err(wrong("not a complete checkpoint of --what arcs".to_owned()));
-    }
-    Ok(read.training)
-}
-
-/// Whether a checkpoint says that it is of the arcs' network.
-pub fn is_arcs(path: &Path) -> Result<bool, Error> {
-    #[derive(Deserialize)]
-    struct Head {
-        kind: String,
-    }
-    let bytes = read(path, CHECKPOINT_MAX_BYTES)?;
-    Ok(serde_json::from_slice::<Head>(&bytes).is_ok_and(|head| head.kind == Kind::Arcs.name()))
-}
-
 /// A search of any kind.
 pub fn read_any_checkpoint(path: &Path) -> Result<(Kind, State), Error> {
     let bytes = read(path, CHECKPOINT_MAX_BYTES)?;
@@ -138,25 +98,9 @@ pub fn read_checkpoint(path: &Path, kind: Kind, width: usize) -> Result<State, E
 
 /// The best of a search as a model.
 pub fn model(kind: Kind, state: &State) -> Result<ModelFile, Error> {
-    // The two policies share a kind, and differ in size.
-    let of_needs = kind == Kind::Policy && state.best.len() == Net::count(&needs::SIZES);
-    let name = format!("{}-{}", if of_needs { needs::NAME } else { kind.name() }, state.seed);
-    let sizes: &[usize] = match kind {
-        Kind::Policy if of_needs => &needs::SIZES,
-        Kind::Policy => &node::training::SIZES,
-        Kind::Forecast => &ttd::training::SIZES,
-        Kind::Rounds => {
-            let tensors = rounds::tensors(&state.best).ok_or_else(|| {
-                Error::Usage("the checkpoint's size matches no schedule".to_owned())
-            })?;
-            return Ok(ModelFile { kind, name, version: 1, tensors });
-        }
-        Kind::Arcs => {
-            return Err(Error::Usage(format!("{} has no checkpoint of this kind", kind.name())));
-        }
-    };
-    let net =
-        Net::new(sizes, state.best.clone()).map_err(|misfit| Error::Usage(misfit.to_string()))?;
+    let net = Net::new(&needs::SIZES, state.best.clone())
+        .map_err(|misfit| Error::Usage(misfit.to_string()))?;
+    let name = format!("{}-{}", needs::NAME, state.seed);
     Ok(ModelFile { kind, name, version: 1, tensors: net.tensors() })
 }
 

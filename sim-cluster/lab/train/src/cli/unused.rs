@@ -3,26 +3,18 @@
 //! An unused file is refused, because the figures would be taken for that file's. Other unused
 //! options get a warning.
 
-use super::args::{Command, DEFAULT_ROUNDS, DEFAULT_SEED, DEFAULT_SEEDS, Evaluate, What};
+use super::args::{Command, DEFAULT_SEED, DEFAULT_SEEDS, Evaluate, What};
 use crate::Error;
 
 /// Refuses a file that the evaluation would not read.
 pub(super) fn check_files(given: &Evaluate) -> Result<(), Error> {
-    let reads_graph = matches!(given.what, What::Rounds | What::Balances);
-    let is_b3 = given.b3 && given.what == What::Policy;
+    let reads_graph = matches!(given.what, What::Balances);
     let has_no_samples = given.seeds == 0 && !given.announced;
 
-    let problem = if given.forwards.is_some() && given.what != What::Forecast {
-        "only --what forecast reads --forwards; remove it to evaluate on generated payments"
-    } else if given.graph.is_some() && !reads_graph {
-        "only --what balances and --what rounds read --graph; remove it to evaluate on generated \
+    let problem = if given.graph.is_some() && !reads_graph {
+        "only --what balances reads --graph; remove it to evaluate on generated \
          networks"
-    } else if given.model.is_some() && is_b3 {
-        "--b3 trains its own controller and does not read --model; remove one of them"
-    } else if has_no_samples
-        && given.forwards.is_none()
-        && (given.model.is_some() || given.graph.is_some())
-    {
+    } else if has_no_samples && (given.model.is_some() || given.graph.is_some()) {
         "--seeds 0 takes no sample, so --model and --graph would not be evaluated"
     } else {
         return Ok(());
@@ -33,28 +25,14 @@ pub(super) fn check_files(given: &Evaluate) -> Result<(), Error> {
 /// A sentence for each other option that has no effect.
 pub(super) fn warnings(command: &Command) -> Vec<&'static str> {
     let cases = match command {
-        Command::Train(given) => vec![
-            (
-                given.rounds != DEFAULT_ROUNDS && given.what != What::Rounds,
-                "--rounds has no effect without --what rounds",
-            ),
-            (
-                // `--what balances` and `--what demand` refuse it.
-                given.local && !matches!(given.what, What::Arcs | What::Balances | What::Demand),
-                "--local has no effect without --what arcs",
-            ),
-            (
-                given.seed != DEFAULT_SEED && given.resume,
-                "--seed has no effect with --resume, which uses the checkpoint's seed",
-            ),
-        ],
-        Command::Evaluate(given) => vec![
-            (given.b3 && given.what != What::Policy, "--b3 has no effect without --what policy"),
-            (
-                given.seeds != DEFAULT_SEEDS && given.announced,
-                "--seeds has no effect with --announced",
-            ),
-        ],
+        Command::Train(given) => vec![(
+            given.seed != DEFAULT_SEED && given.resume,
+            "--seed has no effect with --resume, which uses the checkpoint's seed",
+        )],
+        Command::Evaluate(given) => vec![(
+            given.seeds != DEFAULT_SEEDS && given.announced,
+            "--seeds has no effect with --announced",
+        )],
         Command::Export { .. } => Vec::new(),
     };
     cases.into_iter().filter_map(|(applies, warning)| applies.then_some(warning)).collect()

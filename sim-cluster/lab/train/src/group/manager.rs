@@ -28,7 +28,7 @@ use debal_keeper::{Advisor, ApprovalQueue, Book, BookError, GroupOffers, GroupTe
 use debal_liquidity::{
     Limit, Method, Need, Policy, Quote, Reason, Remaining, Reservation, Source, Spent, choose,
 };
-use debal_rebalance::node::{Channel, Graph, Info};
+use debal_rebalance::engine::node::{Channel, Graph, Info};
 use debal_types::{Bounded, ChannelId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::{Context, Poll, Waker};
@@ -185,7 +185,8 @@ impl LiquidityManager {
             can_send_sat: world.spendable_msat(*number) / 1_000,
             can_receive_sat: world.spendable_msat(number ^ 1) / 1_000,
             usable: true,
-            open: Vec::new(),
+            htlcs: Vec::new(),
+            splice: None,
         });
         let info = Info { key: key(self.node).into(), name: String::new(), height: HEIGHT };
         NodeSnapshot { info, channels: channels.collect(), graph: Graph::default(), now_s }

@@ -1,4 +1,4 @@
-//! A simulated group, on the product's own managers, participants and planner. B10 to B12 measure
+//! A simulated group, on the product's own managers, participants and planner. B11 and B12 measure
 //! it, and the GNN's training takes its networks and routes.
 
 pub(crate) mod announced_limits;

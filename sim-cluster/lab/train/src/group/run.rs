@@ -175,7 +175,7 @@ impl<'a, M: Manager> Run<'a, M> {
             invalid_route: None,
             timeline: None,
             now_s: START_S,
-            tally: Tally::new(&world),
+            tally: Tally::default(),
             world,
         }
     }

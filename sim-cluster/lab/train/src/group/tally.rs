@@ -1,18 +1,11 @@
 //! What a simulated group has moved, paid and planned.
 
-use super::world::World;
 use debal_cycles::{Cycle, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The totals of a run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tally {
-    /// By member, net of all fees; a debt that is never paid counts against both sides.
-    pub(crate) gains_sat: Vec<f64>,
-    pub(crate) lack_sat: f64,
-    pub(crate) restored_sat: f64,
-    /// The fees paid to non-members.
-    pub(crate) fees_sat: f64,
     /// The amounts of committed cycles and circular payments.
     pub(crate) moved_sat: f64,
     pub(crate) committed: f64,
@@ -25,8 +18,6 @@ pub(crate) struct Tally {
     /// The same by reason.
     pub(crate) refusals: BTreeMap<String, u64>,
     pub(crate) unpaid_sat: f64,
-    /// The members' shortfall after each epoch.
-    pub(crate) lacks_sat: Vec<f64>,
     pub(crate) slowest_plan_s: f64,
     /// The leaders' plans, and the time of all of them.
     pub(crate) plans: u64,
@@ -48,10 +39,6 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
-    pub(crate) fn new(world: &World<'_>) -> Self {
-        Self { lack_sat: world.group_lack_sat(), ..Self::default() }
-    }
-
     pub(crate) fn count(&mut self, cycle: &Cycle, outcome: Outcome) {
         self.htlcs += match outcome {
             Outcome::RolledBack { hop, .. } => hop.into(),

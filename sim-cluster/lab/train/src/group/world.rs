@@ -3,9 +3,9 @@
 use crate::Error;
 use clap::ValueEnum;
 use debal_cycles::{Cycle, HopFailure, NodeKey, Outcome};
-use debal_learn::arcs::balances::Bimodal;
-use debal_rebalance::map::{Edge, Policy};
-use debal_rebalance::node::Graph;
+use debal_learn::gnn::balances::Bimodal;
+use debal_rebalance::engine::node::Graph;
+use debal_rebalance::search::graph::{Edge, Policy};
 use debal_topology::generate::Generator;
 use debal_topology::random::{beta, normal, stream};
 use debal_types::ChannelId;
@@ -17,8 +17,6 @@ use serde::Serialize;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// Smaller channels are left out.
-const SMALLEST_SAT: u64 = 200_000;
 const PEERS: std::ops::RangeInclusive<usize> = 5..=100;
 
 /// The distribution of hidden balances.
@@ -104,10 +102,6 @@ pub(crate) fn generated(nodes: usize) -> Result<debal_topology::Graph, Error> {
 }
 
 impl Network {
-    pub(crate) fn new(graph: &debal_topology::Graph) -> Self {
-        Self::with_smallest(graph, SMALLEST_SAT)
-    }
-
     /// Channels below `smallest_sat` are left out.
     pub(crate) fn with_smallest(graph: &debal_topology::Graph, smallest_sat: u64) -> Self {
         let mut widest = BTreeMap::new();
@@ -169,16 +163,6 @@ impl Network {
 
     pub(crate) fn routers(&self) -> Vec<usize> {
         (0..self.leaving.len()).filter(|node| PEERS.contains(&self.leaving[*node].len())).collect()
-    }
-
-    pub(crate) fn check_size(&self, members: usize) -> Result<(), Error> {
-        let routers = self.routers().len();
-        if routers >= members {
-            return Ok(());
-        }
-        Err(Error::Usage(format!(
-            "the graph has {routers} nodes with 5 to 100 peers, too few for {members} members; use a larger --graph or fewer --members"
-        )))
     }
 }
 
@@ -259,18 +243,6 @@ impl<'a> World<'a> {
 
     pub(crate) fn spendable_msat(&self, arc: usize) -> u64 {
         self.local_msat[arc].saturating_sub(self.network.arcs[arc].reserve_msat)
-    }
-
-    /// The shortfall of a node's channels below half.
-    pub(crate) fn lack_sat(&self, node: usize) -> u64 {
-        let lack = |arc: &usize| {
-            (self.network.arcs[*arc].capacity_sat / 2).saturating_sub(self.local_sat(*arc))
-        };
-        self.network.leaving[node].iter().map(lack).sum()
-    }
-
-    pub(crate) fn group_lack_sat(&self) -> f64 {
-        self.members.iter().map(|node| self.lack_sat(*node) as f64).sum()
     }
 
     pub(crate) fn funds_msat(&self, node: usize) -> u64 {

@@ -78,13 +78,11 @@ impl Routes {
     }
 
     /// Forgets the results of all earlier payments.
-    #[doc(hidden)]
     pub fn reset_scorer(&self) {
         *self.learn() = new_scorer(&self.graph, &self.log);
     }
 
     /// See [`Self::set_clock_scale`].
-    #[doc(hidden)]
     pub fn clock_scale(&self) -> u32 {
         self.clock_scale.load(Ordering::Relaxed)
     }

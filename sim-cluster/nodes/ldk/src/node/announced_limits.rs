@@ -10,7 +10,7 @@ use bitcoin::secp256k1::PublicKey;
 use debal_ldk_client::wire::Refusal;
 use debal_ldk_client::wire::routing::ChannelPolicy;
 use debal_ldk_parts::Monitors;
-use debal_protocol::ChannelId;
+use debal_types::ChannelId;
 use lightning::ln::channel_state::ChannelDetails;
 use lightning::ln::msgs::{
     BaseMessageHandler, ChannelUpdate, Init, MessageSendEvent, SendOnlyMessageHandler,

@@ -3,10 +3,10 @@
 //! LDK tells of a payment again after a crash, so each is counted by its hash, once. Of a payment
 //! that it passed on it does not say the hash: such a fee may be counted twice.
 
+use debal_crypto::LockHash;
 use debal_ldk_client::wire::routing::SettledForward;
 use debal_ldk_client::wire::{LedgerFields, hex32};
 use debal_ldk_parts::store::{Log, Store};
-use debal_protocol::LockHash;
 use serde::{Deserialize, Serialize};
 use std::collections::HashSet;
 use std::io;

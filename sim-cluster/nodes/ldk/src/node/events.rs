@@ -6,10 +6,10 @@
 use super::books::Entry;
 use super::legs::Outgoing;
 use super::{Node, pay, since_epoch};
-use debal_htlc::LightningKey;
+use debal_crypto::{LockHash, Secret};
 use debal_ldk_client::wire::Closed;
 use debal_ldk_client::wire::routing::{PaymentStatus, SettledForward};
-use debal_protocol::{LockHash, Secret};
+use debal_node::LightningKey;
 use lightning::events::{
     ClosureReason, Event, EventsProvider as _, HTLCHandlingFailureReason, HTLCHandlingFailureType,
 };

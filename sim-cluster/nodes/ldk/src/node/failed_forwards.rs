@@ -5,7 +5,7 @@
 
 use super::{Node, since_epoch};
 use debal_ldk_client::wire::routing::FailedForward;
-use debal_protocol::ChannelId;
+use debal_types::ChannelId;
 use lightning::ln::channel_state::{InboundHTLCDetails, InboundHTLCStateDetails};
 use lightning::ln::types::ChannelId as LdkChannel;
 use lightning::util::config::ChannelConfig;

@@ -2,11 +2,11 @@
 
 use super::Node;
 use super::open::fields;
-use debal_htlc::LightningKey;
 use debal_ldk_client::wire::routing::{
     ChannelDetails, ChannelPolicy, Graph, GraphEdge, PendingHtlc,
 };
-use debal_protocol::ChannelId;
+use debal_node::LightningKey;
+use debal_types::ChannelId;
 use lightning::ln::channel_state;
 use lightning::routing::gossip::{ChannelUpdateInfo, NodeId, NodeInfo};
 

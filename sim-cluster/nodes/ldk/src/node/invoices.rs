@@ -3,11 +3,11 @@
 
 use super::{Node, lock, refused, since_epoch};
 use bitcoin::hashes::Hash as _;
-use debal_htlc::LightningKey;
+use debal_crypto::{LockHash, Secret};
 use debal_ldk_client::wire::routing::{History, InvoiceStatus, InvoiceTerms, PaymentStatus};
 use debal_ldk_client::wire::{Refusal, hex32};
 use debal_ldk_parts::store::{Log, Store};
-use debal_protocol::{LockHash, Secret};
+use debal_node::LightningKey;
 use lightning::bolt11_invoice::{Bolt11Invoice, Bolt11InvoiceDescription, Description};
 use lightning::ln::channelmanager::{
     Bolt11InvoiceParameters, Bolt11PaymentError, PaymentId, Retry, RetryableSendFailure,

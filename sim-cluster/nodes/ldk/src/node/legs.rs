@@ -3,13 +3,14 @@
 //! LDK forgets a payment some time after it has ended, and tells of an incoming one only once. So
 //! each step is written here before it is taken, and a restart takes it again.
 
+use debal_crypto::{LockHash, Secret};
 use debal_ldk_client::wire::routing::{RouteFailure, RouteHtlc};
 use debal_ldk_client::wire::{
     HoldFields, IncomingFields, LegFields, OutgoingFields, StateFields, hex32,
 };
 use debal_ldk_parts::store::{Log, Store};
-use debal_protocol::htlc::{Height, PaymentSecret};
-use debal_protocol::{ChannelId, LockHash, Msat, Secret};
+use debal_types::{ChannelId, Msat};
+use debal_types::{Height, PaymentSecret};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::io;

@@ -1,16 +1,15 @@
 //! Channels and the coins that fund them.
 
 use super::pay::public_key;
-use super::settle::GIVES_BACK_BEFORE;
 use super::start::{CLTV_MIN, PEERS};
 use super::{Node, lock, random, refused};
 use bitcoin::consensus::encode::serialize_hex;
 use bitcoin::secp256k1::PublicKey;
 use bitcoin::{ScriptBuf, Transaction};
-use debal_htlc::LightningKey;
 use debal_ldk_client::wire::{self, ChannelFields, ChannelList, NodeInfo, Refusal};
-use debal_protocol::htlc::Height;
-use debal_protocol::{ChannelId, Msat};
+use debal_node::LightningKey;
+use debal_types::Height;
+use debal_types::{ChannelId, Msat};
 use lightning::ln::channel_state::ChannelDetails;
 use lightning::ln::types::ChannelId as LdkChannel;
 use lightning::sign::{OutputSpender as _, SpendableOutputDescriptor};
@@ -196,7 +195,6 @@ impl Node {
             chain: "regtest".to_owned(),
             height: Height(self.manager.current_best_block().height),
             synced: self.follows.load(std::sync::atomic::Ordering::Relaxed),
-            gives_back_before: GIVES_BACK_BEFORE,
             peers_at: self.options.listen,
             wallet_script: self.wallet.script().to_hex_string(),
         }

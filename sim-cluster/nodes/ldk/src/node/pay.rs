@@ -2,9 +2,10 @@
 
 use super::{Node, lock, refused};
 use bitcoin::secp256k1::PublicKey;
-use debal_htlc::LightningKey;
+use debal_crypto::LockHash;
 use debal_ldk_client::wire::{Hop, HopFailure, Invoice, Paid, Refusal};
-use debal_protocol::{ChannelId, LockHash};
+use debal_node::LightningKey;
+use debal_types::ChannelId;
 use lightning::events::{PathFailure, PaymentFailureReason};
 use lightning::ln::channelmanager::{
     MIN_FINAL_CLTV_EXPIRY_DELTA, PaymentId, RecentPaymentDetails, RecipientOnionFields, Retry,
@@ -38,7 +39,7 @@ impl Node {
         let Ok((PaymentHash(hash), PaymentSecret(secret))) = made else {
             return refused(format!("LDK cannot receive {amount_msat} msat"));
         };
-        let payment_secret = debal_protocol::htlc::PaymentSecret::new(secret);
+        let payment_secret = debal_types::PaymentSecret::new(secret);
         Ok(Invoice { payee: self.key(), hash: LockHash(hash), payment_secret, amount_msat })
     }
 

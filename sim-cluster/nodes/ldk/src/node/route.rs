@@ -4,12 +4,12 @@ use super::graph::policy;
 use super::legs::Outgoing;
 use super::pay::public_key;
 use super::{Node, lock, refused};
+use debal_crypto::LockHash;
 use debal_ldk_client::wire::Refusal;
 use debal_ldk_client::wire::routing::{
     ChannelPolicy, FailureCause, History, RouteFailure, RouteHtlc,
 };
-use debal_protocol::LockHash;
-use debal_protocol::htlc::PaymentSecret;
+use debal_types::PaymentSecret;
 use lightning::events::PathFailure;
 use lightning::routing::gossip::{NetworkUpdate, NodeId};
 use lightning::routing::router::{Path, RouteHop};

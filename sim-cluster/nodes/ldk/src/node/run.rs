@@ -5,7 +5,7 @@ use super::start::block;
 use super::{Node, NodeError, lock, since_epoch};
 use bitcoin::Transaction;
 use bitcoin::consensus::encode::serialize_hex;
-use debal_protocol::LockHash;
+use debal_crypto::LockHash;
 use lightning::chain::Listen as _;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

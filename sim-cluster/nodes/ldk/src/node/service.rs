@@ -2,22 +2,15 @@
 
 use super::{Node, invoices, lock};
 use crate::serve::{Reply, Service, answer};
-use bitcoin::ScriptBuf;
-use bitcoin::consensus::encode::{deserialize_hex, serialize_hex};
-use debal_htlc::LightningKey;
 use debal_ldk_client::wire::peers::PeerRequest;
 use debal_ldk_client::wire::routing::RoutingRequest;
 use debal_ldk_client::wire::{Announced, Network, NodeRequest, Refusal};
-use debal_ldk_client::{Hint, Hints, WalletRequest};
-use debal_protocol::{ChannelId, LockHash};
+use debal_ldk_client::{Hint, Hints};
+use debal_node::LightningKey;
+use debal_types::ChannelId;
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::broadcast::error::RecvError;
-use tokio::sync::mpsc;
-
-/// Changes under way to a reader.
-const CHANGES_QUEUE: usize = 256;
 
 /// A node that can be asked.
 pub(crate) struct NodeService(pub(crate) Arc<Node>);
@@ -29,11 +22,8 @@ impl Service for NodeService {
         }
 
         match serde_json::from_str(line) {
-            Ok(NodeRequest::Changes {}) => Reply::Lines(self.changes()),
             Ok(request) => Reply::Once(self.act(request).await),
             Err(error) => Reply::Once(if let Ok(request) = serde_json::from_str(line) {
-                self.wallet(request).await
-            } else if let Ok(request) = serde_json::from_str(line) {
                 self.routing(request).await
             } else if let Ok(Hints { hints }) = serde_json::from_str(line) {
                 self.hint(hints)
@@ -54,8 +44,6 @@ impl NodeService {
         match request {
             NodeRequest::Info {} => answer(&node.about()),
             NodeRequest::Channels {} => answer(&node.channels()),
-            NodeRequest::Hold(hold) => answer(&node.hold(hold, false)?),
-            NodeRequest::PayPeer(pay) => answer(&node.pay_peer(&pay)?),
             NodeRequest::Claim { secret } => answer(&node.claim(&secret)?),
             NodeRequest::GiveBack { hash } => answer(&node.give_back(hash)?),
             NodeRequest::State { hash } => answer(&node.leg_state(hash)),
@@ -78,8 +66,6 @@ impl NodeService {
             }
             NodeRequest::Ledger {} => answer(&lock(&node.books).ledger),
             NodeRequest::Legs { open } => answer(&lock(&node.legs).list(open)),
-            // Handled before: it has no single answer.
-            NodeRequest::Changes {} => answer(&()),
             NodeRequest::Stop {} => {
                 node.send_out();
                 node.end(String::new());
@@ -158,57 +144,11 @@ impl NodeService {
         }
     }
 
-    async fn wallet(&self, request: WalletRequest) -> Result<Value, Refusal> {
-        let Node { chain, wallet, .. } = &*self.0;
-        let coins = async { chain.coins(wallet.script().to_hex_string()).await.map_err(refusal) };
-        match request {
-            WalletRequest::Balance {} => answer(&wallet.free_sat(&coins.await?)),
-            WalletRequest::Fund { script, sat } => {
-                let script = ScriptBuf::from_hex(&script).map_err(refusal)?;
-                let paid = wallet.pay(&coins.await?, script, sat).map_err(refusal)?;
-                answer(&(serialize_hex(&paid.transaction), paid.fee_sat))
-            }
-            WalletRequest::Discard { transaction } => {
-                wallet.discard(&deserialize_hex(&transaction).map_err(refusal)?);
-                answer(&())
-            }
-            WalletRequest::Publish { transaction } => {
-                answer(&chain.submit(transaction).await.map_err(refusal)?)
-            }
-            WalletRequest::Block { height } => answer(&chain.block(height).await.map_err(refusal)?),
-        }
-    }
-
     fn hint(&self, hints: Vec<Hint>) -> Result<Value, Refusal> {
         for Hint { channel, to, least_msat, most_msat } in hints {
             self.0.routes.heard(channel.0, super::pay::public_key(&to)?, least_msat, most_msat);
         }
         answer(&())
-    }
-
-    fn changes(&self) -> mpsc::Receiver<String> {
-        let (lines, reader) = mpsc::channel(CHANGES_QUEUE);
-        let mut changes = self.0.changes.subscribe();
-        let recent = lock(&self.0.recent).clone();
-        tokio::spawn(async move {
-            for hash in recent {
-                if lines.send(hash.to_string()).await.is_err() {
-                    return;
-                }
-            }
-            loop {
-                let hash: LockHash = match changes.recv().await {
-                    Ok(hash) => hash,
-                    // Some are lost to a reader that is too slow; it asks for states anyway.
-                    Err(RecvError::Lagged(_)) => continue,
-                    Err(RecvError::Closed) => return,
-                };
-                if lines.send(hash.to_string()).await.is_err() {
-                    return;
-                }
-            }
-        });
-        reader
     }
 }
 

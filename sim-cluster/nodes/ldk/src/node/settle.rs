@@ -5,16 +5,16 @@
 
 use super::legs::{Held, Incoming, Leg, Outgoing};
 use super::{Node, lock, refused};
+use debal_crypto::{LockHash, Secret};
 use debal_ldk_client::wire::routing::RouteHtlc;
-use debal_ldk_client::wire::{HoldFields, PayFields, Ready, Refusal, StateFields};
-use debal_protocol::htlc::Height;
-use debal_protocol::{ChannelId, LockHash, Secret};
+use debal_ldk_client::wire::{HoldFields, Ready, Refusal, StateFields};
+use debal_types::ChannelId;
+use debal_types::Height;
 use lightning::chain::channelmonitor::HTLC_FAIL_BACK_BUFFER;
 use lightning::ln::channel_state::ChannelDetails;
 use lightning::ln::channelmanager::{PaymentId, RecipientOnionFields};
 use lightning::ln::types::ChannelId as LdkChannel;
 use lightning::routing::router::{Path, Route, RouteHop};
-use lightning::types::features::{ChannelFeatures, NodeFeatures};
 use lightning::types::payment::{PaymentHash, PaymentPreimage, PaymentSecret};
 
 /// LDK gives a held leg back this many blocks before it expires.
@@ -50,7 +50,7 @@ impl Node {
         let Ok(PaymentSecret(secret)) = secret else {
             return refused(format!("LDK cannot receive {}", hold.amount_msat));
         };
-        let payment_secret = debal_protocol::htlc::PaymentSecret::new(secret);
+        let payment_secret = debal_types::PaymentSecret::new(secret);
         let new = Incoming { hold, payment_secret, state: Held::Waiting, any_channel };
         self.record(|legs| {
             if let Some(Incoming { hold: known, payment_secret, state, .. }) = legs.incoming(hash) {
@@ -65,42 +65,11 @@ impl Node {
         })?
     }
 
-    /// Pays a direct peer. Once this returns the payment is on disk and on its way.
-    pub(super) fn pay_peer(&self, pay: &PayFields) -> Result<(), Refusal> {
-        let (hash, channel) = (pay.hash, self.channel(pay.channel)?);
-        if channel.counterparty.node_id.serialize() != pay.peer.0 {
-            return Err(Refusal::UnknownChannel { channel: pay.channel });
-        }
-        let still = lock(&self.blocks);
-        let height = Height(self.manager.current_best_block().height);
-        // LDK counts from the next block.
-        let blocks = height.plus(1).until(pay.expiry);
-        if blocks == 0 {
-            let message = format!(
-                "the HTLC would expire at block {}, and the current height is {height}",
-                pay.expiry
-            );
-            return Err(Refusal::NotSent { message });
-        }
-        let hop = RouteHop {
-            pubkey: channel.counterparty.node_id,
-            node_features: NodeFeatures::empty(),
-            short_channel_id: pay.channel.0,
-            channel_features: ChannelFeatures::empty(),
-            fee_msat: pay.amount_msat.0,
-            cltv_expiry_delta: blocks,
-            maybe_announced_channel: true,
-        };
-        let sent = self.send_once(hash, &pay.payment_secret, vec![hop], &[]);
-        drop(still);
-        sent.map(|()| self.send_out())
-    }
-
     /// Hands LDK a payment of one part, unless the hash was sent before.
     pub(super) fn send_once(
         &self,
         hash: LockHash,
-        payment_secret: &debal_protocol::htlc::PaymentSecret,
+        payment_secret: &debal_types::PaymentSecret,
         hops: Vec<RouteHop>,
         htlcs: &[RouteHtlc],
     ) -> Result<(), Refusal> {

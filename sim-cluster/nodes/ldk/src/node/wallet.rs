@@ -74,19 +74,6 @@ impl Wallet {
         Ok(Payment { transaction, fee_sat })
     }
 
-    /// What `coins` hold that is not promised.
-    pub(super) fn free_sat(&self, coins: &[Coin]) -> u64 {
-        let promised = self.promised.lock().unwrap_or_else(PoisonError::into_inner);
-        let free = |coin: &&Coin| coin.output.parse().is_ok_and(|at| !promised.contains(&at));
-        coins.iter().filter(free).map(|coin| coin.sat).fold(0, u64::saturating_add)
-    }
-
-    /// Takes back the promise of a payment that will not be published.
-    pub(super) fn discard(&self, transaction: &Transaction) {
-        let mut promised = self.promised.lock().unwrap_or_else(PoisonError::into_inner);
-        promised.retain(|at| transaction.input.iter().all(|input| input.previous_output != *at));
-    }
-
     fn signed(&self, from: OutPoint, sat: u64, output: Vec<TxOut>) -> Result<Transaction, String> {
         let input = TxIn {
             previous_output: from,

@@ -1,18 +1,14 @@
-//! Real processes on a real chain: the port's rules, payments of many hops, and crashes.
+//! Real processes on a real chain: payments of many hops, and crashes.
 
-use async_trait::async_trait;
-use debal_htlc::{HtlcNode, conformance};
+use debal_crypto::{LockHash, Secret};
 use debal_ldk_client::wire::peers::Frame;
 use debal_ldk_client::wire::routing::{FailureCause, InvoiceStatus, PaymentStatus, RouteHtlc};
 use debal_ldk_client::wire::{ChannelFields, Hop, Paid};
 use debal_ldk_client::{Fee, Hint, LdkNetwork, NewChannel, Program};
-use debal_protocol::htlc::PaymentSecret;
-use debal_protocol::{LockHash, Secret};
 use debal_test_support::wait_for_async;
+use debal_types::PaymentSecret;
 use rustix::process::{Pid, Signal, kill_process};
-use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Mutex;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -29,39 +25,6 @@ async fn network(nodes: usize, channels: &[NewChannel]) -> (tempfile::TempDir, L
 const fn even(a: usize, b: usize) -> NewChannel {
     let free = Fee { base_msat: 0, ppm: 0, cltv: 48 };
     NewChannel { ends: [a, b], capacity_sat: 1_000_000, first_msat: 500_000_000, fees: [free; 2] }
-}
-
-struct Pair {
-    nodes: [Arc<dyn HtlcNode>; 2],
-    network: Mutex<LdkNetwork>,
-}
-
-#[async_trait]
-impl conformance::Lab for Pair {
-    fn nodes(&self) -> [Arc<dyn HtlcNode>; 2] {
-        self.nodes.clone()
-    }
-
-    async fn mine(&self, blocks: u32) {
-        self.network.lock().await.mine(blocks).await.unwrap();
-    }
-
-    async fn restart(&self, node: usize) -> bool {
-        self.network.lock().await.restart(node).await.unwrap();
-        true
-    }
-}
-
-#[tokio::test]
-async fn a_node_keeps_the_rules_of_the_port() {
-    let (_directory, network) = network(2, &[even(0, 1), even(0, 1)]).await;
-    let node = |number: usize| Arc::new(network.members[number].node.clone()) as Arc<dyn HtlcNode>;
-    let nodes = [node(0), node(1)];
-    let pair = Pair { nodes, network: Mutex::new(network) };
-    let checks = conformance::run(&pair).await.unwrap();
-    assert_eq!(checks.len(), conformance::CHECKS, "{checks:?}");
-    let audit = pair.network.lock().await.settle(LIMIT).await.unwrap();
-    assert!(audit.is_clean() && audit.forced == 0, "{audit:?}");
 }
 
 async fn pay(network: &LdkNetwork, from: usize, to: usize, msat: u64) -> Paid {

@@ -7,7 +7,7 @@ use debal_cycles::participant::{CheckedRoutes, Participant, Update};
 use debal_cycles::private::{AgreedChannel, Forwarding};
 use debal_cycles::{Cycle, FeePolicy, Plan, PlanRequest};
 use debal_joint::{Planner, PrivateGraph};
-use debal_rebalance::node::Graph;
+use debal_rebalance::engine::node::Graph;
 use rand::Rng;
 
 /// The terms of either end.

@@ -12,7 +12,7 @@ use super::records::{Day, Ending, Party, Rebalance};
 use crate::group::Goal;
 use crate::report::number;
 use crate::run::ClusterAudit;
-use crate::topology::Graph;
+use debal_topology::Graph;
 use serde::Serialize;
 use std::fmt;
 

@@ -5,7 +5,7 @@ use crate::outages::Outages;
 use crate::pass::OwnRecords;
 use debal_liquidity::Goal;
 use debal_liquidity::capacity::{Direction, Role};
-use debal_rebalance::map::{Edge, Key};
+use debal_rebalance::search::graph::{Edge, Key};
 
 const FIRST_PEER: Key = [0; 33];
 const SECOND_PEER: Key = [1; 33];

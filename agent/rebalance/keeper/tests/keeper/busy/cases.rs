@@ -177,7 +177,7 @@ async fn a_small_held_htlc_is_reported_and_stops_nothing() {
     crate::pass(&mut agent, &node.world, NOW).await;
 
     node.round(&mut agent, 60).await;
-    assert_eq!(agent.desk.status(NOW).hanging.len(), 2);
+    assert_eq!(agent.approvals.status(NOW).hanging.len(), 2);
     assert_eq!(node.percent("target0").await, 49);
 }
 
@@ -204,9 +204,9 @@ async fn the_goal_balance_spends_expected_sales_only_within_its_scope() {
         let mut agent = node.agent(50);
         for member in members {
             let peer = node.world.with(member).await.peer;
-            agent.desk.update_policy(|policy| _ = policy.members.insert(peer));
+            agent.approvals.update_policy(|policy| _ = policy.members.insert(peer));
         }
-        agent.desk.update_policy(|policy| {
+        agent.approvals.update_policy(|policy| {
             policy.enforce_target = false;
             policy.thresholds = Thresholds::new(0, 200_000, Duration::ZERO);
             policy.goal_scope = GoalScope::Members;

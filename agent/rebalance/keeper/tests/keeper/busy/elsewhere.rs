@@ -103,10 +103,6 @@ impl debal_keeper::StateSource for Unreachable {
     ) -> Result<(std::sync::Arc<debal_fees::Rules>, debal_fees::NodeState), String> {
         Err("the node does not respond".to_owned())
     }
-
-    async fn provided(&mut self) -> BTreeSet<u64> {
-        BTreeSet::new()
-    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -7,13 +7,12 @@ mod seeded;
 use crate::{NOW, Past, World, keeper, terms};
 use debal_keeper::{Keeper, Mode, Terms};
 use debal_rebalance::Options;
-use debal_rebalance::ask::{Aim, Ask};
 use debal_rebalance::engine::simulated::{
     CustomerPayment, Line, Network, PeerFault, SentHtlc, Splice, read,
 };
-use debal_rebalance::report::Report;
+use debal_rebalance::search::report::Report;
+use debal_rebalance::search::targets::{Aim, Ask};
 use debal_rebalance::search::{RunNode, run};
-use std::collections::BTreeSet;
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -125,7 +124,7 @@ impl BusyNode {
     fn agent(&self, floor_percent: u32) -> Keeper<'_> {
         let terms = Terms { floor_ppm: floor_percent * 10_000, ..terms(Mode::Act) };
         let (agent, _) = keeper(&self.world, terms, self.state.path());
-        agent.desk.update_policy(|policy| policy.enforce_target = true);
+        agent.approvals.update_policy(|policy| policy.enforce_target = true);
         agent
     }
 
@@ -135,7 +134,7 @@ impl BusyNode {
         agent.end_open().await.unwrap();
 
         for _ in 0..50 {
-            let mut past = Past { world: &self.world, provided: BTreeSet::new() };
+            let mut past = Past { world: &self.world };
             let proposals = agent.plan(&mut past, now_s).await.unwrap();
             let Some(best) = proposals.first() else { return };
             agent.pay_circular(best, now_s).await.unwrap();

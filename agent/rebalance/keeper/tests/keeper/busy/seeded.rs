@@ -3,7 +3,7 @@
 //! `DEBAL_BUSY_SEEDS` sets the number of seeds.
 
 use super::*;
-use debal_rebalance::ask::LEAST_SAT;
+use debal_rebalance::search::targets::LEAST_SAT;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -143,7 +143,7 @@ impl Scenario {
             let floor_sat = source.capacity_sat / 100 * u64::from(self.floor_percent);
             assert!(source.local_sat >= floor_sat, "below the floor: {source:?} in {self:?}");
 
-            let pending_sat: u64 = target.open.iter().map(|open| open.sat).sum();
+            let pending_sat: u64 = target.pending_sat();
             let ceiling_sat = target.capacity_sat / 100 * 55;
             assert!(
                 target.local_sat + pending_sat <= ceiling_sat,

@@ -10,7 +10,7 @@ use debal_types::ChannelId;
 use std::time::Duration;
 
 fn choose_goal(keeper: &Keeper<'_>, theta_ppm: u32) {
-    keeper.desk.update_policy(|policy| {
+    keeper.approvals.update_policy(|policy| {
         policy.thresholds = Thresholds::new(0, theta_ppm, Duration::ZERO);
         policy.set_goal(Goal::Balance);
     });
@@ -64,11 +64,11 @@ async fn a_band_ends_at_theta_and_at_the_operators_settings() {
     let mut settings = ChannelSettings::default();
     settings.floor_ppm = Some(450_000);
     settings.never_target = Some(true);
-    keeper.desk.update_policy(|policy| _ = policy.settings.insert_peer(&full.peer, settings));
+    keeper.approvals.update_policy(|policy| _ = policy.settings.insert_peer(&full.peer, settings));
     member.pass(&mut keeper, false).await;
     assert_eq!(member.band(&full), Some(Band { floor_sat: percent(45), ceiling_sat: 0 }));
 
-    keeper.desk.update_policy(|policy| policy.settings = Settings::default());
+    keeper.approvals.update_policy(|policy| policy.settings = Settings::default());
     member.terms.partners.untrusted.insert(full.peer.into());
     member.pass(&mut keeper, false).await;
     assert_eq!(member.band(&full), Some(Band { floor_sat: percent(50), ceiling_sat: percent(50) }));
@@ -96,7 +96,7 @@ async fn only_a_shared_and_managed_channel_opens_a_request() {
     member.terms.public.insert(full.id);
     let mut settings = ChannelSettings::default();
     settings.managed = Some(false);
-    keeper.desk.update_policy(|policy| _ = policy.settings.insert_peer(&full.peer, settings));
+    keeper.approvals.update_policy(|policy| _ = policy.settings.insert_peer(&full.peer, settings));
     member.pass(&mut keeper, false).await;
     assert!(!member.has_request(&full));
 }
@@ -117,11 +117,11 @@ async fn a_router_buys_for_non_members_only_what_sells_and_still_lends_there() {
     let idle = world.channels().await.unwrap().into_iter().find(|own| idle.contains(&own.id));
     let idle = idle.expect("the goal buys for a channel without sales");
 
-    keeper.desk.update_policy(|policy| policy.goal_scope = GoalScope::Members);
+    keeper.approvals.update_policy(|policy| policy.goal_scope = GoalScope::Members);
     assert_eq!(targets(member.pass(&mut keeper, false).await), selling);
     assert!(member.band(&idle).is_some() && !member.has_request(&idle));
 
-    keeper.desk.update_policy(|policy| _ = policy.members.insert(idle.peer));
+    keeper.approvals.update_policy(|policy| _ = policy.members.insert(idle.peer));
     assert!(targets(member.pass(&mut keeper, false).await).contains(&idle.id));
 }
 
@@ -137,7 +137,7 @@ async fn a_routers_expected_sales_are_not_lent_above_the_target_under_any_policy
     assert!(member.band(&selling).unwrap().floor_sat <= selling.capacity_sat / 2);
 
     for serves_requests in [false, true] {
-        keeper.desk.update_policy(|policy| {
+        keeper.approvals.update_policy(|policy| {
             policy.goal_scope = GoalScope::Members;
             policy.serves_requests = serves_requests;
         });
@@ -158,11 +158,14 @@ async fn neither_limit_on_the_fees_of_rebates_ends_the_loans() {
     let fees = [1, 2].map(|ms| RebateFee { at_ms: NOW * 1_000 - ms, msat: 10_000_000 });
     let sells = |member: &Member<'_>| member.offer_for(&full).unwrap().send.total_sat() > 0;
 
-    keeper.desk.update(|book| book.mirror_rebate_fees(fees[..1].to_vec(), &fees, NOW)).unwrap();
+    keeper
+        .approvals
+        .update(|book| book.mirror_rebate_fees(fees[..1].to_vec(), &fees, NOW))
+        .unwrap();
     member.pass(&mut keeper, false).await;
     assert!(member.offers.opens_only && sells(&member) && member.band(&full).is_some());
 
-    keeper.desk.update(|book| book.mirror_rebate_fees(fees.to_vec(), &[], NOW)).unwrap();
+    keeper.approvals.update(|book| book.mirror_rebate_fees(fees.to_vec(), &[], NOW)).unwrap();
     member.pass(&mut keeper, false).await;
     assert!(!sells(&member) && member.band(&full).is_some());
 }
@@ -280,7 +283,7 @@ async fn a_payment_that_meets_another_nodes_correction_is_failed_back_and_tried_
     let world = World::new(&[]);
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
-    let mut past = Past { world: &world, provided: BTreeSet::new() };
+    let mut past = Past { world: &world };
     choose_goal(&keeper, 200_000);
     let proposal = keeper.plan(&mut past, NOW).await.unwrap().remove(0);
     let before = world.locals().await;
@@ -299,7 +302,7 @@ async fn a_request_stays_open_for_ten_minutes_after_a_partial_payment() {
     let world = World::new(&[]);
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
-    let mut past = Past { world: &world, provided: BTreeSet::new() };
+    let mut past = Past { world: &world };
     choose_goal(&keeper, 200_000);
     let mut partial = keeper.plan(&mut past, NOW).await.unwrap().remove(0);
     partial.quote.amount_sat /= 4;

@@ -3,7 +3,7 @@
 use super::{Lenders, Settings, networks};
 use crate::group::world::{World, key};
 use debal_cycles::{CreditLimits, Member};
-use debal_rebalance::map::Policy;
+use debal_rebalance::search::graph::Policy;
 
 const EPOCHS: usize = 40;
 /// The default of `group.rebate_fees_sat` takes hundreds of epochs to reach.

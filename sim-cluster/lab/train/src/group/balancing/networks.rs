@@ -36,7 +36,7 @@ fn world(channels: &[Channel], shares: &[f64], has_bystander: bool) -> World<'st
 }
 
 /// A ring of 3 to 12 nodes, with up to as many further channels. One in three has a bystander.
-/// Most channels are nearly empty at one end, as in B10.
+/// Most channels are nearly empty at one end.
 pub(super) fn draw(mainnet: &[Channel], seed: u64) -> World<'static> {
     let rng = &mut stream(seed, "balancing", 0);
     let nodes: usize = rng.random_range(3..=12);

@@ -5,7 +5,7 @@ use crate::Error;
 use crate::group::world::World;
 use crate::ldk::PaymentAttempt;
 use debal_cycles::{Cycle, Outcome};
-use debal_rebalance::node::Graph;
+use debal_rebalance::engine::node::Graph;
 
 /// The most that leaves an arc within the default band, and no further from half.
 fn harmless_msat(world: &World<'_>, arc: usize) -> u64 {

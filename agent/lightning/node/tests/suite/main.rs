@@ -1,0 +1,45 @@
+//! Permissions and the marker against a second agent, on scripted and real lnd nodes.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+mod marker;
+mod real;
+#[path = "../../../../../tests/lnd/rights.rs"]
+mod rights;
+
+use debal_lnd::{Certificate, Config, Macaroon, Prefer};
+use debal_lnd_fake::{Fake, Sample, Wire, sample};
+use debal_node::permission::Task;
+use debal_node::{LndNode, MemberNode};
+
+/// A client's settings, with a macaroon that grants exactly this task's methods.
+fn config(fake: &Fake, wire: Wire, task: Task) -> Config {
+    let grants = rights::grants(task);
+    let uris: Vec<(&str, &str)> =
+        grants.iter().map(|grant| grant.split_once(':').unwrap()).collect();
+    let macaroon = Macaroon::from_bytes(fake.bake(&uris)).unwrap();
+    let certificate = Certificate::from_pem(fake.certificate_pem().as_bytes()).unwrap();
+
+    let config = Config::new(certificate, macaroon, Prefer::Grpc);
+    match wire {
+        Wire::Grpc => Config { grpc: Some(fake.grpc().parse().unwrap()), ..config },
+        Wire::Rest => Config { rest: Some(fake.rest().parse().unwrap()), ..config },
+    }
+}
+
+#[tokio::test]
+async fn each_task_has_its_rights_over_both_transports() {
+    for wire in [Wire::Grpc, Wire::Rest] {
+        let fake = Fake::start(sample(&Sample::default())).await;
+        rights::each_task_has_its_rights(|task| config(&fake, wire, task)).await;
+    }
+}
+
+#[tokio::test]
+async fn a_macaroon_that_cannot_sign_is_explained() {
+    let fake = Fake::start(sample(&Sample::default())).await;
+    let node = LndNode::new(config(&fake, Wire::Grpc, Task::Fees)).unwrap();
+
+    let denied = node.sign("debal").await.unwrap_err();
+    assert!(denied.to_string().contains("debal permissions join"), "{denied}");
+}

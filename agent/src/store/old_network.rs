@@ -1,0 +1,43 @@
+//! The files that the migration finds, writes and renames.
+
+use super::{DataDir, FEE_HISTORY_NAME};
+use std::io;
+use std::path::PathBuf;
+
+impl DataDir {
+    /// A journal is no sign of that, because early lone agents and group members have one too.
+    pub(crate) fn was_in_old_network(&self) -> bool {
+        self.0.join("network").exists()
+    }
+
+    pub(crate) fn has_left_old_network(&self) -> bool {
+        self.left_marker().exists()
+    }
+
+    /// Release 0.1.9 writes and obeys the same marker.
+    pub(crate) fn mark_old_network_left(&self) -> io::Result<()> {
+        let text = b"This agent has left its version 1 network and ignores the genesis file.\n";
+        debal_text::replace(&self.left_marker(), text)
+    }
+
+    fn left_marker(&self) -> PathBuf {
+        self.0.join("network.left")
+    }
+
+    pub(crate) fn old_swap_journal(&self) -> PathBuf {
+        self.0.join("swaps")
+    }
+
+    /// Renames the fee history to `ledger-fees.sqlite`. The database goes last, so that a crash in
+    /// between is noticed at the next start.
+    pub(crate) fn set_ledger_fees_aside(&self) -> io::Result<()> {
+        for suffix in ["-wal", "-shm", ""] {
+            let name = format!("{FEE_HISTORY_NAME}{suffix}");
+            let from = self.0.join(&name);
+            if from.try_exists()? {
+                std::fs::rename(from, self.0.join(format!("ledger-{name}")))?;
+            }
+        }
+        Ok(())
+    }
+}

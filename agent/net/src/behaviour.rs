@@ -1,11 +1,9 @@
 //! The composed libp2p behaviour. Order matters: what may refuse a connection comes first.
-//! Kademlia keeps only peers that identified themselves as ours; it stores no records.
 
 use libp2p::{
-    PeerId, StreamProtocol, allow_block_list, connection_limits, identify, identity::Keypair, kad,
-    memory_connection_limits, ping, request_response, swarm::NetworkBehaviour,
+    StreamProtocol, connection_limits, identify, identity::Keypair, memory_connection_limits, ping,
+    request_response, swarm::NetworkBehaviour,
 };
-use std::time::Duration;
 
 use crate::{
     codec::DirectCodec,
@@ -13,8 +11,7 @@ use crate::{
     gate::Gate,
     gossip::{self, Gossip},
     limits::{
-        CLOSED_PING_INTERVAL, IDENTIFY_INTERVAL, NetLimits, PING_INTERVAL, STREAM_DEADLINE,
-        STREAMS_PER_CONNECTION,
+        IDENTIFY_INTERVAL, NetLimits, PING_INTERVAL, STREAM_DEADLINE, STREAMS_PER_CONNECTION,
     },
     topic::Names,
 };
@@ -27,12 +24,10 @@ const CONNECTIONS_PER_PEER: u32 = 2;
 pub(crate) struct NetBehaviour {
     pub(crate) connection_limits: connection_limits::Behaviour,
     pub(crate) memory_limits: memory_connection_limits::Behaviour,
-    pub(crate) blocked: allow_block_list::Behaviour<allow_block_list::BlockedPeers>,
     pub(crate) gate: Gate,
     pub(crate) gossip: Gossip,
     pub(crate) direct: request_response::Behaviour<DirectCodec>,
     pub(crate) identify: identify::Behaviour,
-    pub(crate) routing: kad::Behaviour<kad::store::MemoryStore>,
     pub(crate) ping: ping::Behaviour,
     #[cfg(feature = "mdns")]
     pub(crate) mdns: libp2p::swarm::behaviour::toggle::Toggle<libp2p::mdns::tokio::Behaviour>,
@@ -50,9 +45,9 @@ impl NetBehaviour {
         key: &Keypair,
         names: &Names,
         config: &NetConfig,
-        closed: bool,
         #[cfg(feature = "nat")] relay: libp2p::relay::client::Behaviour,
     ) -> Result<Self, NetError> {
+        #[cfg(any(feature = "mdns", feature = "nat"))]
         let me = key.public().to_peer_id();
         let limits = &config.limits;
         let protocol = |name: String| {
@@ -64,9 +59,8 @@ impl NetBehaviour {
             memory_limits: memory_connection_limits::Behaviour::with_max_bytes(
                 limits.max_process_bytes,
             ),
-            blocked: allow_block_list::Behaviour::default(),
             gate: Gate::new(limits.inbound_per_prefix),
-            gossip: gossip::build(key, names, limits, closed)?,
+            gossip: gossip::build(key, names, limits)?,
             direct: request_response::Behaviour::new(
                 [(protocol(names.direct())?, request_response::ProtocolSupport::Full)],
                 request_response::Config::default()
@@ -82,12 +76,7 @@ impl NetBehaviour {
                     .with_interval(IDENTIFY_INTERVAL)
                     .with_push_listen_addr_updates(true),
             ),
-            routing: routing(me, protocol(names.routing())?),
-            ping: ping::Behaviour::new(ping::Config::new().with_interval(if closed {
-                CLOSED_PING_INTERVAL
-            } else {
-                PING_INTERVAL
-            })),
+            ping: ping::Behaviour::new(ping::Config::new().with_interval(PING_INTERVAL)),
             #[cfg(feature = "mdns")]
             mdns: local_discovery(me, config.loopback)?,
             #[cfg(feature = "nat")]
@@ -112,25 +101,10 @@ fn connections(limits: &NetLimits) -> connection_limits::ConnectionLimits {
         .with_max_established_per_peer(Some(CONNECTIONS_PER_PEER))
 }
 
-fn routing(me: PeerId, protocol: StreamProtocol) -> kad::Behaviour<kad::store::MemoryStore> {
-    let mut config = kad::Config::new(protocol);
-    config
-        .set_kbucket_inserts(kad::BucketInserts::Manual)
-        // Records from strangers are announced, not stored; nobody here takes them.
-        .set_record_filtering(kad::StoreInserts::FilterBoth)
-        .set_query_timeout(Duration::from_secs(20))
-        .set_substreams_timeout(STREAM_DEADLINE)
-        // Lookups run when a peer is new or missing. Periodic ones cost 600 MB a day with 50 peers.
-        .set_periodic_bootstrap_interval(None);
-    let mut routing = kad::Behaviour::with_config(me, kad::store::MemoryStore::new(me), config);
-    routing.set_mode(Some(kad::Mode::Server));
-    routing
-}
-
 /// Discovery on the local network; pointless between nodes on one machine.
 #[cfg(feature = "mdns")]
 fn local_discovery(
-    me: PeerId,
+    me: libp2p::PeerId,
     loopback: bool,
 ) -> Result<libp2p::swarm::behaviour::toggle::Toggle<libp2p::mdns::tokio::Behaviour>, NetError> {
     if loopback {

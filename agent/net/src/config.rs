@@ -7,7 +7,7 @@ use libp2p::Multiaddr;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-use crate::{key::PeerKey, lightning::LightningTransport, limits::NetLimits};
+use crate::{lightning::LightningTransport, limits::NetLimits};
 
 /// Everything [`crate::start`] needs.
 pub struct NetConfig {
@@ -17,45 +17,23 @@ pub struct NetConfig {
     pub network: [u8; 32],
     /// Addresses to listen on; none is allowed (dial-only node).
     pub listen: Vec<Multiaddr>,
-    /// Peers to join by; dialled for ever with growing pauses. A dead one costs a warning.
-    pub bootstrap: Vec<(PeerKey, Multiaddr)>,
     /// Caps that an operator may change.
     pub limits: NetLimits,
-    /// Whether 127.0.0.1 and ::1 are ordinary neighbours: believed when a peer states them. Only
-    /// for clusters on one machine.
+    /// Whether all peers run on this machine, which makes discovery on the local network pointless.
     pub loopback: bool,
-    /// Channel counterparties: kept connected, and in small networks always forwarded to.
-    pub explicit_peers: Vec<PeerKey>,
+    /// Connections through the Lightning node, beside those over IP.
+    pub lightning: Option<LightningTransport>,
+    /// Whether peers are dialled over IP, which shows them this machine's address.
+    pub dial_ip: bool,
 }
 
 impl fmt::Debug for NetConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("NetConfig")
             .field("listen", &self.listen)
-            .field("bootstrap", &self.bootstrap)
             .field("limits", &self.limits)
             .field("loopback", &self.loopback)
-            .field("explicit_peers", &self.explicit_peers)
             .finish_non_exhaustive()
-    }
-}
-
-/// Further settings, for [`crate::start_with`].
-#[non_exhaustive]
-pub struct NetOptions {
-    /// Connections through the Lightning node, beside those over IP.
-    pub lightning: Option<LightningTransport>,
-    /// Whether peers are dialled over IP, which shows them this machine's address. Default: yes.
-    pub dial_ip: bool,
-    /// For a consumer that knows all peers and chooses whom to dial. Only peers given a score of 0
-    /// or more by [`crate::NetHandle::set_app_score`] take part in gossip, and nobody is looked up
-    /// or dialled unasked. Default: no.
-    pub closed: bool,
-}
-
-impl Default for NetOptions {
-    fn default() -> Self {
-        Self { lightning: None, dial_ip: true, closed: false }
     }
 }
 

@@ -60,7 +60,6 @@ counters! {
     send_failures: "Direct messages that failed after being queued",
     publish_failures: "Published messages that reached no peer",
     dial_failures: "Dials that failed",
-    redials: "Redials of anchor peers",
     events_lost: "Control events lost because the agent stopped reading",
 }
 

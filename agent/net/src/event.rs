@@ -51,16 +51,6 @@ pub enum NetEvent {
 /// A condition that is reported and survived.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Warning {
-    /// A bootstrap or explicit peer could not be reached; it is dialled again after a pause.
-    #[error("peer {peer} unreachable after {attempts} attempts: {reason}")]
-    AnchorUnreachable {
-        /// The peer.
-        peer: PeerKey,
-        /// Dials that failed in a row.
-        attempts: u32,
-        /// The transport's own words, cut to 256 characters.
-        reason: String,
-    },
     /// A connected peer stated another network id or protocol and was disconnected.
     #[error("peer {peer} belongs to another network: {stated}")]
     ForeignNetwork {

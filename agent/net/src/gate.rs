@@ -1,23 +1,20 @@
-//! Two rules the stock behaviours lack: a cap on inbound connections per address prefix (so that
-//! one network segment can neither fill the handshake slots nor surround the node), and
-//! connections to explicit peers that are never closed for idleness.
-//! It sees addresses and peer ids only, never a payload.
+//! A cap on inbound connections per address prefix, so that one network segment can neither fill
+//! the handshake slots nor surround the node. It sees addresses only, never a payload.
 
 use std::{
-    collections::{HashMap, HashSet, VecDeque},
+    collections::HashMap,
     convert::Infallible,
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
-    task::{Context, Poll, Waker},
+    task::{Context, Poll},
 };
 
 use libp2p::{
     Multiaddr, PeerId,
-    core::{Endpoint, transport::PortUse, upgrade::DeniedUpgrade},
+    core::{Endpoint, transport::PortUse},
     multiaddr::Protocol,
     swarm::{
-        ConnectionDenied, ConnectionHandler, ConnectionHandlerEvent, ConnectionId, FromSwarm,
-        NetworkBehaviour, NotifyHandler, SubstreamProtocol, THandler, THandlerInEvent,
-        THandlerOutEvent, ToSwarm, handler::ConnectionEvent,
+        ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent,
+        THandlerOutEvent, ToSwarm, dummy,
     },
 };
 use thiserror::Error;
@@ -36,34 +33,12 @@ pub(crate) struct Gate {
     /// The prefix under which each inbound connection is counted, pending or established.
     counted: HashMap<ConnectionId, IpAddr>,
     per_prefix: HashMap<IpAddr, u32>,
-    kept: HashSet<PeerId>,
-    connected: HashSet<PeerId>,
-    orders: VecDeque<PeerId>,
-    waker: Option<Waker>,
 }
 
 impl Gate {
     /// A gate that admits `cap` inbound connections per prefix.
     pub(crate) fn new(cap: u32) -> Self {
-        Self {
-            cap,
-            counted: HashMap::new(),
-            per_prefix: HashMap::new(),
-            kept: HashSet::new(),
-            connected: HashSet::new(),
-            orders: VecDeque::new(),
-            waker: None,
-        }
-    }
-
-    /// Keeps connections to `peer` open even when nothing uses them, from now on.
-    pub(crate) fn keep(&mut self, peer: PeerId) {
-        if self.kept.insert(peer) && self.connected.contains(&peer) {
-            self.orders.push_back(peer);
-            if let Some(waker) = self.waker.take() {
-                waker.wake();
-            }
-        }
+        Self { cap, counted: HashMap::new(), per_prefix: HashMap::new() }
     }
 
     fn admit(&mut self, id: ConnectionId, remote: &Multiaddr) -> Result<(), PrefixFull> {
@@ -122,7 +97,7 @@ fn prefix_of(address: IpAddr) -> IpAddr {
 }
 
 impl NetworkBehaviour for Gate {
-    type ConnectionHandler = KeepAlive;
+    type ConnectionHandler = dummy::ConnectionHandler;
     type ToSwarm = Infallible;
 
     fn handle_pending_inbound_connection(
@@ -137,35 +112,27 @@ impl NetworkBehaviour for Gate {
     fn handle_established_inbound_connection(
         &mut self,
         _: ConnectionId,
-        peer: PeerId,
+        _: PeerId,
         _: &Multiaddr,
         _: &Multiaddr,
     ) -> Result<THandler<Self>, ConnectionDenied> {
-        Ok(KeepAlive { kept: self.kept.contains(&peer) })
+        Ok(dummy::ConnectionHandler)
     }
 
     fn handle_established_outbound_connection(
         &mut self,
         _: ConnectionId,
-        peer: PeerId,
+        _: PeerId,
         _: &Multiaddr,
         _: Endpoint,
         _: PortUse,
     ) -> Result<THandler<Self>, ConnectionDenied> {
-        Ok(KeepAlive { kept: self.kept.contains(&peer) })
+        Ok(dummy::ConnectionHandler)
     }
 
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
         match event {
-            FromSwarm::ConnectionEstablished(up) => {
-                self.connected.insert(up.peer_id);
-            }
-            FromSwarm::ConnectionClosed(closed) => {
-                self.release(closed.connection_id);
-                if closed.remaining_established == 0 {
-                    self.connected.remove(&closed.peer_id);
-                }
-            }
+            FromSwarm::ConnectionClosed(closed) => self.release(closed.connection_id),
             FromSwarm::ListenFailure(failed) => self.release(failed.connection_id),
             _ => {}
         }
@@ -180,57 +147,9 @@ impl NetworkBehaviour for Gate {
         match event {}
     }
 
-    fn poll(
-        &mut self,
-        cx: &mut Context<'_>,
-    ) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
-        if let Some(peer_id) = self.orders.pop_front() {
-            let handler = NotifyHandler::Any;
-            return Poll::Ready(ToSwarm::NotifyHandler { peer_id, handler, event: Keep });
-        }
-        self.waker = Some(cx.waker().clone());
+    fn poll(&mut self, _: &mut Context<'_>) -> Poll<ToSwarm<Self::ToSwarm, THandlerInEvent<Self>>> {
         Poll::Pending
     }
-}
-
-/// The order to keep a connection open.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Keep;
-
-/// A connection handler that speaks no protocol and only votes on keeping the connection.
-#[derive(Debug)]
-pub(crate) struct KeepAlive {
-    kept: bool,
-}
-
-impl ConnectionHandler for KeepAlive {
-    type FromBehaviour = Keep;
-    type ToBehaviour = Infallible;
-    type InboundProtocol = DeniedUpgrade;
-    type OutboundProtocol = DeniedUpgrade;
-    type InboundOpenInfo = ();
-    type OutboundOpenInfo = ();
-
-    fn listen_protocol(&self) -> SubstreamProtocol<DeniedUpgrade> {
-        SubstreamProtocol::new(DeniedUpgrade, ())
-    }
-
-    fn connection_keep_alive(&self) -> bool {
-        self.kept
-    }
-
-    fn on_behaviour_event(&mut self, Keep: Keep) {
-        self.kept = true;
-    }
-
-    fn poll(
-        &mut self,
-        _: &mut Context<'_>,
-    ) -> Poll<ConnectionHandlerEvent<DeniedUpgrade, (), Infallible>> {
-        Poll::Pending
-    }
-
-    fn on_connection_event(&mut self, _: ConnectionEvent<'_, DeniedUpgrade, DeniedUpgrade>) {}
 }
 
 #[cfg(test)]

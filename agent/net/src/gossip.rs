@@ -34,18 +34,9 @@ pub(crate) const APP_SCORE_MIN: f64 = -1000.0;
 pub(crate) const APP_SCORE_MAX: f64 = 50.0;
 
 /// Builds gossipsub, subscribed to the four topics and to relayed messages.
-pub(crate) fn build(
-    key: &Keypair,
-    names: &Names,
-    limits: &NetLimits,
-    closed: bool,
-) -> Result<Gossip, NetError> {
+pub(crate) fn build(key: &Keypair, names: &Names, limits: &NetLimits) -> Result<Gossip, NetError> {
     let refuse = |error: &dyn std::fmt::Display| NetError::Gossip(error.to_string());
-    let mut settings = settings(names, limits);
-    if closed {
-        close(&mut settings);
-    }
-    let config = settings.build().map_err(|error| refuse(&error))?;
+    let config = settings(names, limits).build().map_err(|error| refuse(&error))?;
     let ours: Vec<_> =
         Topic::ALL.map(|topic| names.gossip(topic)).into_iter().chain([names.relay()]).collect();
     let filter = MaxCountSubscriptionFilter {
@@ -65,17 +56,21 @@ pub(crate) fn build(
 
 /// Mesh of 3 (at most 5). Every neighbour costs a node one frame and one signature check per
 /// message, because gossipsub verifies a copy before it looks for duplicates. For the same reason a
-/// message is published to the mesh only. Announcements to two other peers repair what is lost.
+/// message is published to the mesh only. Announcements repair what is lost. They go to twelve
+/// neighbours outside the mesh, which is usually all, because a member that misses a plan blocks
+/// its cycles until their consents lapse.
+///
 /// History of 10 heartbeats: a verdict within 7 s still forwards.
 fn settings(names: &Names, limits: &NetLimits) -> ConfigBuilder {
-    let (mut settings, relay) = (ConfigBuilder::default(), names.relay().hash());
+    let mut settings = ConfigBuilder::default();
     settings
         .validation_mode(ValidationMode::Strict)
         .validate_messages()
-        .message_id_fn(move |message| match message.source.filter(|_| message.topic == relay) {
-            // The signer of a relayed message is its sender, so a copy by another is not the same.
-            Some(sender) => content_id(&sender.to_base58(), &message.data),
-            None => content_id(message.topic.as_str(), &message.data),
+        // With the signer in the id, nobody can take over another's message, and the consumer can
+        // rely on its `source`.
+        .message_id_fn(|message| {
+            let signer = message.source.map(|signer| signer.to_base58()).unwrap_or_default();
+            content_id(&(signer + message.topic.as_str()), &message.data)
         })
         .max_transmit_size(
             limits.largest_gossip_bytes() + GOSSIP_OVERHEAD_BYTES + GOSSIP_READ_SLACK_BYTES,
@@ -86,7 +81,7 @@ fn settings(names: &Names, limits: &NetLimits) -> ConfigBuilder {
         .heartbeat_initial_delay(Duration::from_millis(100))
         .heartbeat_interval(Duration::from_millis(700))
         .history_length(10)
-        .history_gossip(3)
+        .history_gossip(2)
         .duplicate_cache_time(Duration::from_secs(120))
         .mesh_n(3)
         .mesh_n_low(3)
@@ -94,7 +89,7 @@ fn settings(names: &Names, limits: &NetLimits) -> ConfigBuilder {
         .mesh_outbound_min(1)
         .retain_scores(2)
         .opportunistic_graft_peers(1)
-        .gossip_lazy(2)
+        .gossip_lazy(12)
         .gossip_factor(0.0)
         .flood_publish(false)
         // On a busy machine a forwarded message may wait for its turn longer than the default 1 s.
@@ -108,26 +103,10 @@ fn settings(names: &Names, limits: &NetLimits) -> ConfigBuilder {
     settings
 }
 
-/// A closed network: the signer is part of a message's id, so nobody can take over another's
-/// message, and the consumer can rely on its `source`.
-///
-/// Announcements go to twelve neighbours outside the mesh, which is usually all. Those may have no
-/// other neighbour, and a member that misses a plan blocks its cycles until their consents lapse.
-fn close(settings: &mut ConfigBuilder) {
-    settings
-        .message_id_fn(|message| {
-            let signer = message.source.map(|signer| signer.to_base58()).unwrap_or_default();
-            content_id(&(signer + message.topic.as_str()), &message.data)
-        })
-        .gossip_lazy(12)
-        .history_gossip(2);
-}
-
-/// The id of a message is its content: the same bytes on the same topic travel once, whoever
-/// signs the frame, and a verdict on them holds for every copy.
-fn content_id(topic: &str, data: &[u8]) -> MessageId {
+/// The id of a message: the same bytes in the same context travel once.
+fn content_id(context: &str, data: &[u8]) -> MessageId {
     let mut hasher = blake3::Hasher::new();
-    hasher.update(topic.as_bytes());
+    hasher.update(context.as_bytes());
     hasher.update(&[0]);
     hasher.update(data);
     let mut id = [0; GOSSIP_ID_BYTES];
@@ -213,9 +192,8 @@ mod tests {
     #[test]
     fn the_settings_and_scores_pass_the_upstream_checks() {
         let key = Keypair::ed25519_from_bytes([1; 32]).unwrap();
-        let built = build(&key, &Names::new(&[3; 32]), &NetLimits::default(), false);
+        let built = build(&key, &Names::new(&[3; 32]), &NetLimits::default());
         assert_eq!(built.map(|gossip| gossip.topics().count()).ok(), Some(5));
-        assert!(build(&key, &Names::new(&[3; 32]), &NetLimits::default(), true).is_ok());
         assert!(thresholds().validate().is_ok());
         let scores = scores(&Names::new(&[3; 32]));
         assert!(scores.validate().is_ok());
@@ -234,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn content_alone_names_a_message() {
+    fn context_and_content_name_a_message() {
         assert_eq!(content_id("a", b"x"), content_id("a", b"x"));
         assert_ne!(content_id("a", b"x"), content_id("b", b"x"));
         assert_ne!(content_id("a", b"x"), content_id("a", b"y"));

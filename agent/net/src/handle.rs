@@ -3,7 +3,6 @@
 //! same caller asked for before it (a dial, a block, a verdict).
 
 use std::{
-    collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},
     time::Instant,
 };
@@ -43,24 +42,12 @@ pub(crate) enum Outgoing {
 /// A request to change how the network task treats peers.
 #[derive(Debug)]
 pub(crate) enum Control {
-    Dial {
-        peer: PeerKey,
-        address: Multiaddr,
-    },
     /// Dial these addresses, in place of those known.
-    DialOnly {
+    Dial {
         peer: PeerKey,
         addresses: Vec<Multiaddr>,
     },
     Disconnect(PeerKey),
-    /// Add an address as if the peer had stated it.
-    Remember {
-        peer: PeerKey,
-        address: Multiaddr,
-    },
-    Block(PeerKey),
-    Unblock(PeerKey),
-    Explicit(PeerKey),
     AppScore(PeerKey, f64),
 }
 
@@ -77,7 +64,6 @@ pub(crate) struct Shared {
     pub(crate) stop: watch::Sender<bool>,
     pub(crate) stopped: watch::Receiver<bool>,
     pub(crate) addresses: watch::Receiver<Vec<Multiaddr>>,
-    pub(crate) peer_addresses: watch::Receiver<BTreeMap<PeerKey, Vec<Multiaddr>>>,
 }
 
 /// The rest of the agent's access to the network. Cheap to clone; the network stops when
@@ -114,17 +100,6 @@ impl NetHandle {
     /// Those of [`Self::send`].
     pub fn send_public(&self, to: PeerKey, bytes: Vec<u8>) -> Result<(), SendRefused> {
         self.hand_over(Outgoing::Public { to, parcel: self.parcel(to, bytes)? })
-    }
-
-    /// The IP addresses of the peers that were connected since the start, to be kept for the next.
-    #[must_use]
-    pub fn peer_addresses(&self) -> watch::Receiver<BTreeMap<PeerKey, Vec<Multiaddr>>> {
-        self.shared.peer_addresses.clone()
-    }
-
-    /// Adds an address from an earlier run. Unlike with [`Self::dial`], newer ones replace it.
-    pub fn remember(&self, peer: PeerKey, address: Multiaddr) {
-        self.order(Control::Remember { peer, address });
     }
 
     fn parcel(&self, to: PeerKey, bytes: Vec<u8>) -> Result<Parcel, SendRefused> {
@@ -166,35 +141,14 @@ impl NetHandle {
         }
     }
 
-    /// Remembers an address of a peer and connects to it.
-    pub fn dial(&self, peer: PeerKey, addr: Multiaddr) {
-        self.order(Control::Dial { peer, address: addr });
-    }
-
     /// Replaces the addresses of a peer and connects to it.
-    pub fn dial_only(&self, peer: PeerKey, addresses: Vec<Multiaddr>) {
-        self.order(Control::DialOnly { peer, addresses });
+    pub fn dial(&self, peer: PeerKey, addresses: Vec<Multiaddr>) {
+        self.order(Control::Dial { peer, addresses });
     }
 
     /// Closes the connections to a peer, which may connect again.
     pub fn disconnect(&self, peer: PeerKey) {
         self.order(Control::Disconnect(peer));
-    }
-
-    /// Disconnects a peer and refuses it from now on.
-    pub fn block(&self, peer: PeerKey) {
-        self.order(Control::Block(peer));
-    }
-
-    /// Undoes [`NetHandle::block`].
-    pub fn unblock(&self, peer: PeerKey) {
-        self.order(Control::Unblock(peer));
-    }
-
-    /// Makes a peer explicit: its connection is kept and redialled, and while few members are
-    /// connected all gossip goes to it.
-    pub fn set_explicit_peer(&self, peer: PeerKey) {
-        self.order(Control::Explicit(peer));
     }
 
     /// Sets the consumer's part of a peer's score, from -1000 (deaf to us) to 50 (survives one

@@ -6,7 +6,7 @@
 //! own exhausted allowance (a message we ignore is not looked at again when it comes from
 //! somebody else). The payload is never looked at.
 //!
-//! In a closed network a signer is charged only for messages that the consumer accepts, and the
+//! A signer is charged only for messages that the consumer accepts, and the
 //! neighbour for those that it ignores. Otherwise replays would use up their signer's allowance.
 
 use std::{
@@ -53,7 +53,6 @@ struct TopicJudge {
 #[derive(Debug)]
 pub(crate) struct Judge {
     topics: [TopicJudge; 4],
-    closed: bool,
     ignored: RateTable<PeerId>,
     known: HashSet<PeerId>,
     known_since: VecDeque<PeerId>,
@@ -61,7 +60,7 @@ pub(crate) struct Judge {
 
 impl Judge {
     /// A judge with these limits.
-    pub(crate) fn new(limits: &NetLimits, closed: bool, now: Instant) -> Self {
+    pub(crate) fn new(limits: &NetLimits, now: Instant) -> Self {
         let topics = Topic::ALL.map(|topic| {
             let limits = limits.topic(topic);
             let rate = Rate { per_second: limits.per_second, burst: limits.burst };
@@ -74,7 +73,7 @@ impl Judge {
         });
         let ignored = Rate { per_second: IGNORED_PER_SECOND, burst: IGNORED_BURST };
         let ignored = RateTable::new(ignored, now);
-        Self { topics, closed, ignored, known: HashSet::new(), known_since: VecDeque::new() }
+        Self { topics, ignored, known: HashSet::new(), known_since: VecDeque::new() }
     }
 
     /// Rules on a message of `bytes` bytes, signed by `signer` and handed over by `neighbour`.
@@ -94,12 +93,7 @@ impl Judge {
         if !known && !judge.by_neighbour.take(neighbour, now) {
             return Ruling::DropAndBlame;
         }
-        let is_within_rate = if self.closed {
-            judge.by_signer.has_token(&signer, now)
-        } else {
-            judge.by_signer.take(signer, now)
-        };
-        if is_within_rate {
+        if judge.by_signer.has_token(&signer, now) {
             return Ruling::Pass;
         }
         if signer == neighbour { Ruling::DropAndBlame } else { Ruling::Drop }
@@ -113,12 +107,12 @@ impl Judge {
     /// A message of this signer was accepted; returns whether it may travel on.
     pub(crate) fn accepted(&mut self, topic: Topic, signer: PeerId, now: Instant) -> bool {
         self.remember(signer);
-        !self.closed || self.topics[topic.index()].by_signer.take(signer, now)
+        self.topics[topic.index()].by_signer.take(signer, now)
     }
 
     /// A message from this neighbour was ignored; returns whether that is within its allowance.
     pub(crate) fn ignored(&mut self, neighbour: PeerId, now: Instant) -> bool {
-        !self.closed || self.ignored.take(neighbour, now)
+        self.ignored.take(neighbour, now)
     }
 
     fn remember(&mut self, signer: PeerId) {
@@ -141,8 +135,11 @@ mod tests {
     const TOPIC: Topic = Topic::Plans;
 
     fn passed(judge: &mut Judge, signers: &[PeerId], neighbour: PeerId, now: Instant) -> usize {
-        let ruled = signers.iter().map(|signer| judge.rule(TOPIC, 1, *signer, neighbour, now));
-        ruled.filter(|ruling| *ruling == Ruling::Pass).count()
+        let mut is_passed = |signer: &PeerId| {
+            judge.rule(TOPIC, 1, *signer, neighbour, now) == Ruling::Pass
+                && judge.accepted(TOPIC, *signer, now)
+        };
+        signers.iter().filter(|signer| is_passed(signer)).count()
     }
 
     #[test]
@@ -150,7 +147,7 @@ mod tests {
         let (now, limits) = (Instant::now(), NetLimits::default());
         let (flooder, relay) = (PeerId::random(), PeerId::random());
         let allowance = usize::try_from(limits.plans.burst * TOLERANCE).unwrap_or(0);
-        let mut judge = Judge::new(&limits, false, now);
+        let mut judge = Judge::new(&limits, now);
         assert_eq!(passed(&mut judge, &vec![flooder; 500], flooder, now), allowance);
         judge.remember(flooder);
         assert_eq!(judge.rule(TOPIC, 1, flooder, flooder, now), Ruling::DropAndBlame);
@@ -160,7 +157,7 @@ mod tests {
     #[test]
     fn invented_signers_share_the_inventors_allowance() {
         let (now, limits) = (Instant::now(), NetLimits::default());
-        let mut judge = Judge::new(&limits, false, now);
+        let mut judge = Judge::new(&limits, now);
         let invented: Vec<PeerId> = (0..1000).map(|_| PeerId::random()).collect();
         let inventor = PeerId::random();
         let allowance = limits.plans.burst * TOLERANCE * UNKNOWN_SIGNERS;
@@ -171,7 +168,7 @@ mod tests {
     #[test]
     fn a_flooder_cannot_silence_a_known_signer_by_relaying_it() {
         let now = Instant::now();
-        let mut judge = Judge::new(&NetLimits::default(), false, now);
+        let mut judge = Judge::new(&NetLimits::default(), now);
         let (flooder, honest) = (PeerId::random(), PeerId::random());
         judge.remember(honest);
         let invented: Vec<PeerId> = (0..1000).map(|_| PeerId::random()).collect();
@@ -181,10 +178,10 @@ mod tests {
     }
 
     #[test]
-    fn in_a_closed_network_replays_cost_the_neighbour_and_not_the_signer() {
+    fn replays_cost_the_neighbour_and_not_the_signer() {
         let now = Instant::now();
         let limits = NetLimits::default();
-        let mut judge = Judge::new(&limits, true, now);
+        let mut judge = Judge::new(&limits, now);
         let author = PeerId::random();
         let replayer = PeerId::random();
         judge.remember(author);
@@ -202,7 +199,7 @@ mod tests {
     #[test]
     fn a_byte_over_the_cap_is_too_large_on_every_topic() {
         let (now, limits) = (Instant::now(), NetLimits::default());
-        let mut judge = Judge::new(&limits, false, now);
+        let mut judge = Judge::new(&limits, now);
         let peer = PeerId::random();
         for topic in Topic::ALL {
             let cap = limits.topic(topic).max_bytes;
@@ -213,7 +210,7 @@ mod tests {
 
     #[test]
     fn the_known_signers_are_capped() {
-        let mut judge = Judge::new(&NetLimits::default(), false, Instant::now());
+        let mut judge = Judge::new(&NetLimits::default(), Instant::now());
         (0..2 * TRACKED_KEYS).for_each(|_| judge.remember(PeerId::random()));
         assert_eq!((judge.known.len(), judge.known_since.len()), (TRACKED_KEYS, TRACKED_KEYS));
     }

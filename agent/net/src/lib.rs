@@ -2,9 +2,11 @@
 //!
 //! [`start`] gives a [`NetHandle`] to speak through and a receiver of [`NetEvent`]s to listen to.
 //! Direct messages go over request-response, gossip over gossipsub with explicit verdicts; peers
-//! prove the network id by identify and are found through Kademlia from a bootstrap list. This
-//! crate must never parse a payload, know about money or the protocol, wait for its consumer, or
-//! reserve memory that a peer merely announced.
+//! prove the network id by identify. The consumer chooses whom to dial, and only peers that it
+//! gives a score of 0 or more by [`NetHandle::set_app_score`] take part in gossip.
+//!
+//! This crate must never parse a payload, know about money or the protocol, wait for its consumer,
+//! or reserve memory that a peer merely announced.
 
 mod behaviour;
 mod book;
@@ -54,7 +56,7 @@ use crate::{
     topic::Names,
 };
 pub use crate::{
-    config::{NetConfig, NetError, NetOptions},
+    config::{NetConfig, NetError},
     counters::NetCounters,
     event::{GossipToken, NetEvent, PublishFailure, SendFailure, SendRefused, Verdict, Warning},
     handle::NetHandle,
@@ -65,21 +67,18 @@ pub use crate::{
 };
 
 /// Starts the network in a task of the current tokio runtime. Listening sockets are open when
-/// this returns; bootstrap peers are dialled afterwards, and dead ones only cost warnings. The
-/// receiver holds at most [`limits::EVENT_QUEUE`] events and must be read: while it is full,
-/// direct messages are answered "busy" and gossip is ignored.
+/// this returns. The receiver holds at most [`limits::EVENT_QUEUE`] events and must be read: while
+/// it is full, direct messages are answered "busy" and gossip is ignored.
 ///
 /// # Errors
 /// [`NetError`] when the seed, the limits or a listening address cannot be used.
 pub async fn start(
-    config: NetConfig,
-    options: NetOptions,
+    mut config: NetConfig,
 ) -> Result<(NetHandle, mpsc::Receiver<NetEvent>), NetError> {
     let key = identity(&config)?;
     let counters = Arc::<Counters>::default();
-    let closed = options.closed;
-    let names = if closed { Names::short(&config.network) } else { Names::new(&config.network) };
-    let mut swarm = build_swarm(&key, &names, &config, &counters, options)?;
+    let names = Names::new(&config.network);
+    let mut swarm = build_swarm(&key, &names, &mut config, &counters)?;
     config.listen.iter().try_for_each(|address| listen(&mut swarm, address))?;
     let now = Instant::now();
     let (events_in, events) = mpsc::channel(limits::EVENT_QUEUE);
@@ -89,10 +88,9 @@ pub async fn start(
     let (stop, stop_out) = watch::channel(false);
     let (stopped_in, stopped) = watch::channel(false);
     let (listening, addresses) = watch::channel(Vec::new());
-    let (reachable, peer_addresses) = watch::channel(Default::default());
     let NetLimits { direct_per_second, direct_burst, .. } = config.limits;
     let (per_second, burst) = limits::RELAY_RATE;
-    let mut shell = Shell {
+    let shell = Shell {
         swarm,
         inbox: Inbox {
             outgoing: outgoing_out,
@@ -103,22 +101,18 @@ pub async fn start(
         sink: EventSink::new(events_in, Arc::clone(&counters)),
         counters: Arc::clone(&counters),
         names,
-        loopback: config.loopback,
-        closed,
         book: book::Book::default(),
         outbox: outbox::Outbox::default(),
-        judge: judge::Judge::new(&config.limits, closed, now),
+        judge: judge::Judge::new(&config.limits, now),
         direct_rates: RateTable::new(
             Rate { per_second: direct_per_second, burst: direct_burst },
             now,
         ),
         relay_rates: RateTable::new(Rate { per_second, burst }, now),
-        peers: Peers::new(closed),
+        peers: Peers::default(),
         listening,
-        reachable,
         ticks: 0,
     };
-    shell.configure(&config.bootstrap, &config.explicit_peers);
     tokio::spawn(async move {
         shell.run().await;
         stopped_in.send_replace(true);
@@ -135,7 +129,6 @@ pub async fn start(
         stop,
         stopped,
         addresses,
-        peer_addresses,
     });
     Ok((handle, events))
 }
@@ -169,28 +162,22 @@ fn publish_rates(limits: &NetLimits, now: Instant) -> [TokenBucket; 4] {
 fn build_swarm(
     key: &Keypair,
     names: &Names,
-    config: &NetConfig,
+    config: &mut NetConfig,
     counters: &Arc<Counters>,
-    options: NetOptions,
 ) -> Result<Swarm<NetBehaviour>, NetError> {
-    let (transport, closed) = (transport::build(key, counters)?, options.closed);
+    let transport = transport::build(key, counters)?;
     #[cfg(feature = "nat")]
     let (transport, relay) = transport::with_relay(transport, key)?;
-    let transport = transport::with_options(transport, key, counters, options)?;
+    let transport = transport::with_lightning(transport, key, counters, config)?;
     let behaviour = NetBehaviour::new(
         key,
         names,
         config,
-        closed,
         #[cfg(feature = "nat")]
         relay,
     )?;
     let settings = swarm::Config::with_tokio_executor()
-        .with_idle_connection_timeout(if closed {
-            limits::CLOSED_IDLE_DEADLINE
-        } else {
-            limits::IDLE_DEADLINE
-        })
+        .with_idle_connection_timeout(limits::IDLE_DEADLINE)
         .with_max_negotiating_inbound_streams(limits::STREAMS_PER_CONNECTION)
         // One protocol per stream is certain before it is confirmed: the first message leaves
         // with the proposal, which halves the latency of a direct message.

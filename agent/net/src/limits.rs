@@ -59,21 +59,16 @@ pub const READ_DEADLINE: Duration = Duration::from_secs(12);
 pub const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(20);
 /// From an authenticated connection to the identify answer that proves the network id.
 pub const IDENTIFY_DEADLINE: Duration = Duration::from_secs(20);
-/// How long a connection that nothing uses stays open; explicit peers are kept regardless.
-pub const IDLE_DEADLINE: Duration = Duration::from_secs(120);
 /// How long `shutdown` waits for direct messages that are already on the wire.
 pub const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
 
 /// How long `shutdown` lets the connections flush gossip, even when no direct message waits.
 pub const SHUTDOWN_FLUSH: Duration = Duration::from_millis(30);
 
-/// Pause between two pings of a peer. They find dead connections, and are most of an idle node's
-/// traffic.
-pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(120);
-/// The same in a closed network, whose regular gossip finds most dead connections.
-pub(crate) const CLOSED_PING_INTERVAL: Duration = Duration::from_secs(600);
-/// [`IDLE_DEADLINE`] in a closed network: a handshake costs more than hours of pings.
-pub(crate) const CLOSED_IDLE_DEADLINE: Duration = Duration::from_secs(6 * 3_600);
+/// Pause between two pings of a peer. Regular gossip finds most dead connections earlier.
+pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(600);
+/// An unused connection is closed after this time: a handshake costs more than hours of pings.
+pub(crate) const IDLE_DEADLINE: Duration = Duration::from_secs(6 * 3_600);
 /// Pause between two identify requests; a peer pushes a change of its addresses at once.
 pub(crate) const IDENTIFY_INTERVAL: Duration = Duration::from_secs(6 * 3_600);
 
@@ -90,43 +85,25 @@ pub(crate) const LIGHTNING_STREAMS: usize = 512;
 /// Streams that one peer may open, or resets that it may provoke: per second, and at once.
 pub(crate) const LIGHTNING_OPENS: (u32, u32) = (1, 8);
 
-/// Largest relayed message; a `Go` of eight parties has about 1.3 KiB.
-pub(crate) const RELAY_MAX_BYTES: usize = 2 << 10;
-/// The same in a closed network: 8 KiB and an envelope.
-pub(crate) const CLOSED_RELAY_MAX_BYTES: usize = 9 << 10;
+/// Largest relayed message: 8 KiB and an envelope.
+pub(crate) const RELAY_MAX_BYTES: usize = 9 << 10;
 /// Messages relayed for one signer: per second, and at once. A full plan has 288 `Go`s.
 pub(crate) const RELAY_RATE: (u32, u32) = (1, 320);
-/// Gossip from one neighbour that the consumer of a closed network ignores, per second. Honest
+/// Gossip from one neighbour that the consumer ignores, per second. Honest
 /// neighbours cause some: records that are known already, and messages of a newcomer.
 pub(crate) const IGNORED_PER_SECOND: u32 = 50;
 /// The same at once.
 pub(crate) const IGNORED_BURST: u32 = 2_000;
 
-/// First pause before an anchor (bootstrap or explicit peer) is dialled again.
-pub const REDIAL_BASE: Duration = Duration::from_millis(250);
-/// Longest pause between two dials of one anchor.
-pub const REDIAL_CAP: Duration = Duration::from_secs(30);
-/// A connection that ends sooner counts as a failed dial, so that a peer which accepts and hangs up
-/// (it has blocked us, say) is not dialled in a tight loop.
-pub const STABLE_AFTER: Duration = Duration::from_secs(10);
-/// Failures in a row after which a peer that is no anchor is forgotten.
-pub const STRANGER_PATIENCE: u32 = 10;
-/// The housekeeping beat: redials, deadlines, decay.
+/// The housekeeping beat: deadlines and decay.
 pub const TICK: Duration = Duration::from_millis(100);
-/// Verified connections below which known peers are dialled to fill up.
-pub const TARGET_PEERS: usize = 16;
-/// With up to this many connected members, every gossip message goes to all explicit peers. Beyond
-/// it the mesh has enough members to choose from, and those copies would be most of the load.
-pub(crate) const EXPLICIT_GOSSIP_MEMBERS: usize = 12;
 /// Peers whose addresses are remembered.
 pub const BOOK_PEERS: usize = 1024;
 /// Addresses remembered for one peer.
 pub const BOOK_ADDRESSES: usize = 8;
-/// Routing lookups for peers without an address that may run at once.
-pub const LOOKUPS: usize = 8;
 /// Distinct keys a rate table or a score table tracks before strangers share one entry.
 pub const TRACKED_KEYS: usize = 4096;
-/// How long a foreign peer is neither dialled nor reported again.
+/// How long a foreign peer is not reported again.
 pub const FOREIGN_MEMORY: Duration = Duration::from_secs(600);
 
 /// Size and rate caps of one topic.

@@ -22,20 +22,13 @@ const PENALTY_MIN: f64 = 0.5;
 pub(crate) struct Scores {
     given: HashMap<PeerId, f64>,
     penalties: HashMap<PeerId, f64>,
-    /// The score of a peer that was given none.
-    stranger: f64,
 }
 
 impl Scores {
-    /// Scores by which a peer is excluded from gossip until the consumer gives it one.
-    pub(crate) fn closed() -> Self {
-        Self { stranger: APP_SCORE_MIN, ..Self::default() }
-    }
-
     /// Stores the consumer's score and returns the peer's total.
     pub(crate) fn give(&mut self, peer: PeerId, score: f64) -> f64 {
         let score = if score.is_nan() { 0.0 } else { score.clamp(APP_SCORE_MIN, APP_SCORE_MAX) };
-        if score == self.stranger {
+        if score == APP_SCORE_MIN {
             self.given.remove(&peer);
         } else if self.given.len() < TRACKED_KEYS || self.given.contains_key(&peer) {
             self.given.insert(peer, score);
@@ -52,9 +45,9 @@ impl Scores {
         self.total(&peer)
     }
 
-    /// The peer's total.
+    /// The peer's total. One that the consumer has given no score is excluded from gossip.
     pub(crate) fn total(&self, peer: &PeerId) -> f64 {
-        self.given.get(peer).unwrap_or(&self.stranger) - self.penalties.get(peer).unwrap_or(&0.0)
+        self.given.get(peer).unwrap_or(&APP_SCORE_MIN) - self.penalties.get(peer).unwrap_or(&0.0)
     }
 
     /// Heals every penalty by one second; returns the peers whose total changed.

@@ -7,15 +7,11 @@ mod gossip;
 mod peers;
 mod relay;
 
-use std::{
-    collections::{BTreeMap, HashMap, HashSet},
-    sync::Arc,
-    time::Instant,
-};
+use std::{collections::HashMap, sync::Arc, time::Instant};
 
 use futures::StreamExt;
 use libp2p::{
-    Multiaddr, PeerId, Swarm, identify, kad, ping, request_response,
+    Multiaddr, PeerId, Swarm, identify, ping, request_response,
     swarm::{ListenError, SwarmEvent},
 };
 use tokio::{
@@ -31,7 +27,6 @@ use crate::{
     event::{GossipToken, NetEvent, Verdict, Warning},
     handle::{Control, Outgoing},
     judge::Judge,
-    key::PeerKey,
     limits::{SHUTDOWN_FLUSH, SHUTDOWN_GRACE, TICK},
     outbox::Outbox,
     rate::RateTable,
@@ -40,7 +35,7 @@ use crate::{
     topic::Names,
 };
 
-/// Ticks between two rounds of filling up connections and healing scores: one second.
+/// Ticks between two rounds of checking peers and healing scores: one second.
 const TICKS_PER_ROUND: u64 = 10;
 
 /// What is known about a connected peer.
@@ -68,9 +63,6 @@ pub(crate) struct Shell {
     pub(crate) sink: EventSink,
     pub(crate) counters: Arc<Counters>,
     pub(crate) names: Names,
-    pub(crate) loopback: bool,
-    /// See [`crate::NetOptions::closed`].
-    pub(crate) closed: bool,
     pub(crate) book: Book,
     pub(crate) outbox: Outbox,
     pub(crate) judge: Judge,
@@ -79,8 +71,6 @@ pub(crate) struct Shell {
     pub(crate) peers: Peers,
     /// Where others reach us, as the operating system tells it.
     pub(crate) listening: watch::Sender<Vec<Multiaddr>>,
-    /// The IP addresses of peers that proved the network id.
-    pub(crate) reachable: watch::Sender<BTreeMap<PeerKey, Vec<Multiaddr>>>,
     pub(crate) ticks: u64,
 }
 
@@ -91,23 +81,6 @@ pub(crate) struct Peers {
     /// Foreign peers and when they were found out.
     foreign: HashMap<PeerId, Instant>,
     scores: Scores,
-    lookups: HashMap<kad::QueryId, PeerId>,
-    /// Anchors dialled at least once, to count redials.
-    dialled: HashSet<PeerId>,
-    /// Whether a Kademlia bootstrap has ended with enough peers.
-    bootstrapped: bool,
-    explicit: HashSet<PeerId>,
-    /// Whether explicit peers get gossip only as part of the mesh.
-    mesh_only: bool,
-}
-
-impl Peers {
-    pub(crate) fn new(closed: bool) -> Self {
-        Self {
-            scores: if closed { Scores::closed() } else { Scores::default() },
-            ..Self::default()
-        }
-    }
 }
 
 impl Shell {
@@ -175,16 +148,10 @@ impl Shell {
     fn tick(&mut self) {
         self.ticks = self.ticks.wrapping_add(1);
         self.sink.flush();
-        self.redial_anchors();
-        if self.peers.bootstrapped {
-            self.skip_bootstrap_lookup();
-        }
         if self.ticks.is_multiple_of(TICKS_PER_ROUND) {
             self.heal_scores();
             self.cut_silent_peers();
             self.cut_unsubscribed_peers();
-            self.fill_up();
-            self.adapt_explicit_gossip();
         }
     }
 
@@ -234,11 +201,9 @@ impl Shell {
                 tracing::debug!(%error, "closing a connection after a ping timeout");
                 self.swarm.close_connection(connection);
             }
-            NetBehaviourEvent::Routing(event) => self.on_routing(event),
             #[cfg(feature = "mdns")]
             NetBehaviourEvent::Mdns(libp2p::mdns::Event::Discovered(found)) => {
-                let now = Instant::now();
-                found.into_iter().for_each(|(peer, address)| self.learn(peer, address, now));
+                found.into_iter().for_each(|(peer, address)| self.book.add(&peer, address));
             }
             _ => {}
         }

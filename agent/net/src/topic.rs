@@ -1,6 +1,6 @@
 //! The four gossip topics and the names of everything that is negotiated on the wire.
-//! Every name carries the network id, so two networks can never share a mesh, a request or a
-//! routing table; nothing here may depend on what the messages mean.
+//! Every name carries the network id, so two networks can never share a mesh or a request;
+//! nothing here may depend on what the messages mean.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ use libp2p::gossipsub::{IdentTopic, TopicHash};
 pub enum Topic {
     /// Balance summaries.
     Summaries,
-    /// Claims, endorsements, certificates and evidence.
+    /// Tickets, votes and the roster's records.
     Election,
     /// Plans of certified leaders.
     Plans,
@@ -23,7 +23,7 @@ impl Topic {
     /// Every topic, in declaration order.
     pub const ALL: [Self; 4] = [Self::Summaries, Self::Election, Self::Plans, Self::Receipts];
 
-    /// The topic's short name, as in its wire name.
+    /// The topic's short name, as in logs.
     pub fn name(self) -> &'static str {
         match self {
             Self::Summaries => "summaries",
@@ -67,19 +67,10 @@ impl Names {
             // Writing to a String cannot fail.
             let _ = write!(network_hex, "{byte:02x}");
         }
-        let topics = std::array::from_fn(|index| {
-            let name = Topic::ALL.get(index).map_or("relay", |topic| topic.name());
-            format!("/debal/{name}/1/{network_hex}")
-        });
+        // Every copy of a message carries its topic, so that is short. 128 bits of the id still bind
+        // a signed message to its network.
+        let topics = std::array::from_fn(|index| format!("{index}{network_hex:.32}"));
         Self { network_hex, topics }
-    }
-
-    /// The same with short topics, because every copy of a message carries its topic. 128 bits of
-    /// the id still bind a signed message to its network.
-    pub(crate) fn short(network: &[u8; 32]) -> Self {
-        let names = Self::new(network);
-        let topics = std::array::from_fn(|index| format!("{index}{:.32}", names.network_hex));
-        Self { topics, ..names }
     }
 
     /// The identify protocol version; a peer that states another is foreign.
@@ -90,11 +81,6 @@ impl Names {
     /// The request-response protocol of direct messages.
     pub(crate) fn direct(&self) -> String {
         format!("/debal/direct/1/{}", self.network_hex)
-    }
-
-    /// The Kademlia protocol.
-    pub(crate) fn routing(&self) -> String {
-        format!("/debal/kad/1/{}", self.network_hex)
     }
 
     /// The gossipsub topic.
@@ -119,20 +105,14 @@ mod tests {
 
     #[test]
     fn a_topic_is_found_by_its_own_name_and_by_no_other_networks() {
-        for named in [Names::new, Names::short] {
-            let (names, foreign) = (named(&[7; 32]), named(&[8; 32]));
-            for (index, topic) in Topic::ALL.into_iter().enumerate() {
-                assert_eq!(topic.index(), index);
-                assert_eq!(names.topic_of(&names.gossip(topic).hash()), Some(topic));
-                assert_eq!(names.topic_of(&foreign.gossip(topic).hash()), None);
-            }
-            assert_eq!(names.topic_of(&names.relay().hash()), None);
+        let names = Names::new(&[7; 32]);
+        let foreign = Names::new(&[8; 32]);
+        for (index, topic) in Topic::ALL.into_iter().enumerate() {
+            assert_eq!(topic.index(), index);
+            assert_eq!(names.topic_of(&names.gossip(topic).hash()), Some(topic));
+            assert_eq!(names.topic_of(&foreign.gossip(topic).hash()), None);
         }
-        let election = |names: Names| names.gossip(Topic::Election).to_string();
-        assert_eq!(
-            election(Names::new(&[7; 32])),
-            format!("/debal/election/1/{}", "07".repeat(32))
-        );
-        assert_eq!(election(Names::short(&[7; 32])).len(), 33);
+        assert_eq!(names.topic_of(&names.relay().hash()), None);
+        assert_eq!(names.gossip(Topic::Election).to_string(), format!("1{}", "07".repeat(16)));
     }
 }

@@ -20,7 +20,7 @@ use libp2p::{
 };
 
 use crate::{
-    config::{NetError, NetOptions},
+    config::{NetConfig, NetError},
     counters::{self, Counters},
     dialer::IpDialer,
     gate::ip_of,
@@ -149,14 +149,14 @@ fn upgrade(sockets: Boxed<Counted>, key: &Keypair) -> Result<NetTransport, NetEr
 }
 
 /// The IP transports with the Lightning transport beside them, if there is one.
-pub(crate) fn with_options(
+pub(crate) fn with_lightning(
     ip: NetTransport,
     key: &Keypair,
     counters: &Arc<Counters>,
-    options: NetOptions,
+    config: &mut NetConfig,
 ) -> Result<NetTransport, NetError> {
-    let (ip, counters) = (IpDialer::new(ip, options.dial_ip), Arc::clone(counters));
-    let Some(lightning) = options.lightning else { return Ok(ip.boxed()) };
+    let (ip, counters) = (IpDialer::new(ip, config.dial_ip), Arc::clone(counters));
+    let Some(lightning) = config.lightning.take() else { return Ok(ip.boxed()) };
     let count = move |socket, _| Counted { inner: Box::new(socket), counters };
     let lightning = upgrade(lightning::Adapter(lightning).map(count).boxed(), key)?;
     Ok(lightning.or_transport(ip).map(|either, _| either.into_inner()).boxed())

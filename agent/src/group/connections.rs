@@ -229,7 +229,7 @@ impl Dialer {
         let Some(node) =
             self.node.as_deref().filter(|_| tcp.is_empty() || attempt.is_multiple_of(2))
         else {
-            return self.net.dial_only(identity, tcp);
+            return self.net.dial(identity, tcp);
         };
         let key = LightningKey(peer.node.into());
         let result = match is_near {
@@ -237,7 +237,7 @@ impl Dialer {
             false => self.nodes.connect(node, key, peer.addresses, self.address_policy).await,
         };
         self.last_dial.send_replace(result.map_or_else(LastDial::Failed, |()| LastDial::Reached));
-        self.net.dial_only(identity, vec![LightningPeer::new(key.0).address()]);
+        self.net.dial(identity, vec![LightningPeer::new(key.0).address()]);
     }
 }
 

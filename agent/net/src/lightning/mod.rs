@@ -93,7 +93,7 @@ struct Inner {
 #[derive(Clone)]
 pub struct LightningLink(Arc<Inner>);
 
-/// The network's side of the transport, for [`crate::NetOptions`].
+/// The network's side of the transport, for [`crate::NetConfig`].
 pub struct LightningTransport {
     link: LightningLink,
     accepted: mpsc::Receiver<(LightningPeer, Stream)>,

@@ -8,13 +8,7 @@ use std::time::Instant;
 use libp2p::gossipsub::{Message, MessageAcceptance};
 
 use super::Shell;
-use crate::{
-    counters,
-    event::NetEvent,
-    key::PeerKey,
-    limits::{CLOSED_RELAY_MAX_BYTES, RELAY_MAX_BYTES},
-    outbox::Parcel,
-};
+use crate::{counters, event::NetEvent, key::PeerKey, limits::RELAY_MAX_BYTES, outbox::Parcel};
 
 impl Shell {
     /// Sends directly, and as gossip too while there is no connection: the dial may well fail.
@@ -37,7 +31,7 @@ impl Shell {
 
         // The verdict that makes this signer known may still be queued.
         self.apply_queued_verdicts();
-        if message.data.len() > if self.closed { CLOSED_RELAY_MAX_BYTES } else { RELAY_MAX_BYTES }
+        if message.data.len() > RELAY_MAX_BYTES
             || !self.judge.knows(&signer)
             || !self.relay_rates.take(signer, Instant::now())
         {

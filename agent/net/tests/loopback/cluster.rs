@@ -1,4 +1,4 @@
-//! Twelve nodes in one process deliver everything to everybody, joined through one bootstrap.
+//! Twelve nodes in one process deliver everything to everybody, each connected to five others or more.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -50,7 +50,7 @@ async fn twelve_nodes_deliver_everything_to_everybody() {
     let first = Node::start(config(100)).await;
     let mut nodes = vec![first];
     for seed in 101..112 {
-        let node = Node::join(seed, &[&nodes[0]]).await;
+        let node = Node::join(seed, &nodes.iter().rev().take(5).collect::<Vec<_>>()).await;
         nodes.push(node);
     }
     let (report, mut deliveries) = mpsc::unbounded_channel();

@@ -1,7 +1,7 @@
 //! What honest nodes do for each other: direct messages, gossip, verdicts that decide propagation.
 
 use debal_net::{
-    NetConfig, NetEvent, NetLimits, PeerKey, SendFailure, SendRefused, Topic, Verdict,
+    NetEvent, NetLimits, PeerKey, SendFailure, SendRefused, Topic, Verdict,
     limits::DIRECT_MAX_BYTES,
 };
 
@@ -55,7 +55,7 @@ async fn a_burst_to_one_peer_arrives_whole() {
 async fn a_message_to_a_known_but_unconnected_peer_dials_first() {
     let mut alice = Node::start(config(5)).await;
     let bob = Node::start(config(6)).await;
-    bob.handle.dial(alice.key, alice.address.clone());
+    bob.handle.dial(alice.key, vec![alice.address.clone()]);
     bob.handle.send(alice.key, b"at once".to_vec()).unwrap();
     assert_eq!(alice.direct(bob.key).await, b"at once");
 }
@@ -74,17 +74,13 @@ async fn a_message_to_nobody_fails_by_name() {
     assert_eq!(alice.handle.send(me, vec![1]), Err(SendRefused::ToSelf));
 }
 
-/// alice - bob - carol, a line: nodes that are not told they share a machine do not believe
-/// loopback addresses, so nobody learns any address but the configured ones.
+/// Alice, Bob and Carol, connected in a line.
 async fn line(seed: u8) -> [Node; 3] {
-    let apart = |seed: u8, known: &[&Node]| NetConfig {
-        loopback: false,
-        bootstrap: known.iter().map(|node| (node.key, node.address.clone())).collect(),
-        ..config(seed)
-    };
-    let mut alice = Node::start(apart(seed, &[])).await;
-    let mut bob = Node::start(apart(seed + 1, &[&alice])).await;
-    let mut carol = Node::start(apart(seed + 2, &[&bob])).await;
+    let mut alice = Node::start(config(seed)).await;
+    let mut bob = Node::join(seed + 1, &[&alice]).await;
+    let mut carol = Node::join(seed + 2, &[&bob]).await;
+    // Gossipsub also drops what a signer without a score has published.
+    carol.handle.set_app_score(alice.key, 0.0);
     alice.peer_up(bob.key).await;
     bob.peer_up(alice.key).await;
     bob.peer_up(carol.key).await;

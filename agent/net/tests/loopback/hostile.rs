@@ -29,6 +29,15 @@ async fn pair(seed: u8) -> [Node; 2] {
     [alice, bob]
 }
 
+/// A rogue that Bob has admitted to his gossip.
+async fn rogue_member(alice: &mut Node, bob: &mut Node) -> Rogue {
+    let rogue = Rogue::against(bob.key, &bob.address).await;
+    bob.handle.set_app_score(rogue.key, 0.0);
+    // Bob applies the score before he sends this.
+    assert_served(bob, alice).await;
+    rogue
+}
+
 /// Shows that two honest nodes still exchange direct messages and gossip.
 async fn assert_served(alice: &mut Node, bob: &mut Node) {
     alice.handle.send(bob.key, b"still there?".to_vec()).unwrap();
@@ -39,7 +48,7 @@ async fn assert_served(alice: &mut Node, bob: &mut Node) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn oversized_gossip_is_never_handed_up() {
     let [mut alice, mut bob] = pair(40).await;
-    let rogue = Rogue::against(bob.key, &bob.address).await;
+    let rogue = rogue_member(&mut alice, &mut bob).await;
     let cap = NetLimits::default().receipts.max_bytes;
     // One byte over is judged by us, far over by the transport's decoder.
     rogue.publish(Topic::Receipts, vec![b'x'; cap + 1]);
@@ -83,7 +92,6 @@ async fn garbage_on_every_protocol_harms_nobody() {
         "/ipfs/id/1.0.0".to_owned(),
         "/ipfs/id/push/1.0.0".to_owned(),
         "/ipfs/ping/1.0.0".to_owned(),
-        direct_name().replace("direct", "kad"),
     ];
     for protocol in protocols {
         let rogue = Rogue::speaking(&protocol, bob.key, &bob.address).await;
@@ -104,7 +112,7 @@ async fn garbage_on_every_protocol_harms_nobody() {
 async fn a_gossip_flood_is_ignored_while_others_are_served() {
     let [mut alice, mut bob] = pair(52).await;
     warm_up(&mut alice, &mut bob, Topic::Plans).await;
-    let rogue = Rogue::against(bob.key, &bob.address).await;
+    let rogue = rogue_member(&mut alice, &mut bob).await;
     let started = Instant::now();
     let flood = 2000_u32;
     for number in 0..flood {
@@ -120,8 +128,9 @@ async fn a_gossip_flood_is_ignored_while_others_are_served() {
     assert_served(&mut alice, &mut bob).await;
     let limits = NetLimits::default().plans;
     let seconds = usize::try_from(started.elapsed().as_secs()).unwrap() + 1;
-    let burst = usize::try_from(2 * limits.burst).unwrap();
-    let allowed = burst + seconds * usize::try_from(2 * limits.per_second).unwrap();
+    // Until a verdict makes the signer known, its neighbour may speak for eight at twice the rate.
+    let burst = usize::try_from(16 * limits.burst).unwrap();
+    let allowed = burst + seconds * usize::try_from(16 * limits.per_second).unwrap();
     let handed_up = bob.count_gossip(|bytes| bytes.starts_with(b"flood"));
     assert!(handed_up <= allowed, "{handed_up} of {flood} handed up, {allowed} allowed");
     println!("flood: {handed_up} of {flood} handed up in {seconds} s, {:?}", bob.handle.counters());

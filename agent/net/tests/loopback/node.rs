@@ -4,8 +4,7 @@
 use std::{collections::VecDeque, time::Duration};
 
 use debal_net::{
-    Multiaddr, NetConfig, NetEvent, NetHandle, NetLimits, NetOptions, PeerKey, Topic, Verdict,
-    start,
+    Multiaddr, NetConfig, NetEvent, NetHandle, NetLimits, PeerKey, Topic, Verdict, start,
 };
 use tokio::{sync::mpsc, time::timeout};
 use zeroize::Zeroizing;
@@ -31,21 +30,17 @@ pub fn config(seed: u8) -> NetConfig {
         secret: Zeroizing::new([seed; 32]),
         network: NETWORK,
         listen: vec!["/ip4/127.0.0.1/tcp/0".parse().unwrap()],
-        bootstrap: vec![],
+        lightning: None,
         limits: NetLimits::default(),
         loopback: true,
-        explicit_peers: vec![],
+        dial_ip: true,
     }
 }
 
 impl Node {
     pub async fn start(config: NetConfig) -> Self {
-        Self::start_with(config, NetOptions::default()).await
-    }
-
-    pub async fn start_with(config: NetConfig, options: NetOptions) -> Self {
         let listens = !config.listen.is_empty();
-        let (handle, events) = start(config, options).await.unwrap();
+        let (handle, events) = start(config).await.unwrap();
         let key = handle.local_key();
         let address = "/memory/0".parse().unwrap();
         let unseen = VecDeque::new();
@@ -62,10 +57,20 @@ impl Node {
         node
     }
 
-    /// A node that joins by `others`.
+    /// A node that has dialled `others`. They take part in each other's gossip.
     pub async fn join(seed: u8, others: &[&Self]) -> Self {
-        let bootstrap = others.iter().map(|node| (node.key, node.address.clone())).collect();
-        Self::start(NetConfig { bootstrap, ..config(seed) }).await
+        let node = Self::start(config(seed)).await;
+        for other in others {
+            node.connect(other, other.address.clone());
+        }
+        node
+    }
+
+    /// Admits both nodes to each other's gossip, and dials the other one.
+    pub fn connect(&self, other: &Self, address: Multiaddr) {
+        other.handle.set_app_score(self.key, 0.0);
+        self.handle.set_app_score(other.key, 0.0);
+        self.handle.dial(other.key, vec![address]);
     }
 
     /// The first event, past or future, that `pick` accepts. Gossip is judged as it arrives.

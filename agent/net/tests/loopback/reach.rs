@@ -8,11 +8,9 @@ use std::{
     },
 };
 
-use debal_net::{
-    LightningLink, LightningPeer, NetConfig, NetEvent, NetOptions, SendFailure, Topic, limits,
-};
+use debal_net::{LightningLink, LightningPeer, NetConfig, NetEvent, SendFailure, Topic, limits};
 
-use crate::node::{Node, config, warm_up};
+use crate::node::{Node, config, until, warm_up};
 
 /// The kind of a frame that ends a stream, as its listening and its dialling side send it.
 const RESET_KINDS: [u8; 2] = [0x03, 0x83];
@@ -51,9 +49,7 @@ impl Line {
             })
         });
         self.links.lock().unwrap()[own] = Some(link);
-        let mut options = NetOptions::default();
-        (options.lightning, options.dial_ip) = (Some(transport), false);
-        Node::start_with(config, options).await
+        Node::start(NetConfig { lightning: Some(transport), dial_ip: false, ..config }).await
     }
 }
 
@@ -63,8 +59,7 @@ async fn agents_without_a_port_talk_through_their_nodes_and_relay_for_each_other
     let (mut alice, mut bob, mut carol) =
         (line.agent(0).await, line.agent(1).await, line.agent(2).await);
     for (index, other) in [(0, &mut alice), (2, &mut carol)] {
-        bob.handle.set_explicit_peer(other.key);
-        bob.handle.dial(other.key, peer(index).address());
+        bob.connect(other, peer(index).address());
         other.peer_up(bob.key).await;
     }
     let largest = vec![7; limits::DIRECT_MAX_BYTES];
@@ -80,9 +75,11 @@ async fn agents_without_a_port_talk_through_their_nodes_and_relay_for_each_other
     alice.handle.send_public(carol.key, b"consent".to_vec()).unwrap();
     assert_eq!(carol.direct(alice.key).await, b"consent");
 
-    // Alice's node restarts; Bob redials by himself.
+    // Alice's node restarts; Bob's next message dials again.
     line.links.lock().unwrap()[0].as_ref().unwrap().reset();
     alice.peer_down(bob.key).await;
+    bob.peer_down(alice.key).await;
+    bob.handle.send(alice.key, vec![1]).unwrap();
     alice.peer_up(bob.key).await;
 }
 
@@ -90,13 +87,21 @@ async fn agents_without_a_port_talk_through_their_nodes_and_relay_for_each_other
 async fn an_agent_that_was_killed_on_lightning_and_returns_over_tcp_can_publish() {
     let line = Line::default();
     let (mut alice, mut bob) = (line.agent(0).await, line.agent_with(1, config(201)).await);
-    alice.handle.dial(bob.key, peer(1).address());
+    alice.connect(&bob, peer(1).address());
     warm_up(&mut alice, &mut bob, Topic::Summaries).await;
     bob.peer_up(alice.key).await;
 
     // Her node stays connected, so Bob is not notified.
     *line.killed.lock().unwrap() = Some(0);
     let mut alice = Node::join(200, &[&bob]).await;
+
+    // Bob ends both connections, so that their subscriptions start over.
+    bob.peer_down(alice.key).await;
+    until("the second connection", || {
+        alice.connect(&bob, bob.address.clone());
+        bob.handle.counters().connected_peers == 1
+    })
+    .await;
     warm_up(&mut alice, &mut bob, Topic::Receipts).await;
 }
 
@@ -105,7 +110,7 @@ pub(super) async fn an_agent_that_returns_before_its_old_connection_has_ended_ca
     let line = Line::default();
     let mut alice = line.agent(0).await;
     let mut bob = line.agent(1).await;
-    bob.handle.dial(alice.key, peer(0).address());
+    bob.connect(&alice, peer(0).address());
     warm_up(&mut alice, &mut bob, Topic::Summaries).await;
 
     line.loses_resets.store(true, SeqCst);
@@ -113,39 +118,30 @@ pub(super) async fn an_agent_that_returns_before_its_old_connection_has_ended_ca
     alice.handle.shutdown().await;
     let mut alice = line.agent(0).await;
     *line.killed.lock().unwrap() = None;
-    alice.handle.set_explicit_peer(bob.key);
-    alice.handle.dial(bob.key, peer(1).address());
+    alice.connect(&bob, peer(1).address());
     alice.peer_up(bob.key).await;
     line.loses_resets.store(false, SeqCst);
     // Bob's old connection ends when he uses it. Alice notices that she lacks his subscriptions.
     warm_up(&mut bob, &mut alice, Topic::Plans).await;
     alice.peer_down(bob.key).await;
+    alice.connect(&bob, peer(1).address());
     warm_up(&mut alice, &mut bob, Topic::Receipts).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_peer_is_dialled_by_host_name_and_its_address_serves_the_next_run() {
+async fn a_peer_is_dialled_by_host_name() {
     let alice = Node::start(config(210)).await;
     let by_name = alice.address.to_string().replace("/ip4/127.0.0.1", "/dns4/localhost");
-    let bootstrap = vec![(alice.key, by_name.parse().unwrap())];
-    let mut bob = Node::start(NetConfig { bootstrap, ..config(211) }).await;
-    bob.peer_up(alice.key).await;
-    let known = bob.handle.peer_addresses().borrow().clone();
-    assert_eq!(known[&alice.key], std::slice::from_ref(&alice.address));
-    bob.handle.shutdown().await;
-
     let mut bob = Node::start(config(211)).await;
-    bob.handle.remember(alice.key, known[&alice.key][0].clone());
+    bob.connect(&alice, by_name.parse().unwrap());
     bob.peer_up(alice.key).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_agent_that_may_not_dial_ip_does_not() {
     let alice = Node::start(config(220)).await;
-    let mut options = NetOptions::default();
-    options.dial_ip = false;
-    let mut bob = Node::start_with(config(221), options).await;
-    bob.handle.dial(alice.key, alice.address.clone());
+    let mut bob = Node::start(NetConfig { dial_ip: false, ..config(221) }).await;
+    bob.connect(&alice, alice.address.clone());
     bob.handle.send(alice.key, vec![1]).unwrap();
     let failed = |event: &NetEvent| match event {
         NetEvent::SendFailed { reason, .. } => Some(*reason),

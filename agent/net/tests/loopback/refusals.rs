@@ -1,4 +1,4 @@
-//! What is refused on the way in: foreign networks, blocked peers, oversized hand-ins, taken ports.
+//! What is refused on the way in: foreign networks, oversized hand-ins, taken ports.
 
 use debal_net::{
     NetConfig, NetError, NetEvent, NetLimits, PeerKey, SendRefused, Topic, Warning, limits, start,
@@ -19,8 +19,8 @@ fn stated_by(node: &mut Node, expelled: PeerKey) -> Option<String> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_foreign_network_is_expelled_by_name_and_never_meshes() {
     let mut alice = Node::start(config(70)).await;
-    let bootstrap = vec![(alice.key, alice.address.clone())];
-    let mut foreign = Node::start(NetConfig { network: [0xee; 32], bootstrap, ..config(71) }).await;
+    let mut foreign = Node::start(NetConfig { network: [0xee; 32], ..config(71) }).await;
+    foreign.connect(&alice, alice.address.clone());
     let (alice_key, foreign_key) = (alice.key, foreign.key);
     // Whoever hears the other's name first hangs up; the other may never hear it.
     until("one of the two expels the other", || {
@@ -50,27 +50,6 @@ async fn a_foreign_network_is_expelled_by_name_and_never_meshes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_blocked_peer_goes_and_stays_away_until_unblocked() {
-    let mut alice = Node::start(config(74)).await;
-    let mut bob = Node::join(75, &[&alice]).await;
-    alice.peer_up(bob.key).await;
-    bob.peer_up(alice.key).await;
-    alice.handle.block(bob.key);
-    alice.peer_down(bob.key).await;
-    bob.peer_down(alice.key).await;
-    let lost = |event: &NetEvent| match event {
-        NetEvent::SendFailed { .. } => Some(()),
-        _ => None,
-    };
-    bob.handle.send(alice.key, b"let me in".to_vec()).unwrap();
-    bob.wait("failure while blocked", lost).await;
-    alice.handle.unblock(bob.key);
-    bob.peer_up(alice.key).await;
-    bob.handle.send(alice.key, b"thanks".to_vec()).unwrap();
-    assert_eq!(alice.direct(bob.key).await, b"thanks");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_exceeds_a_cap_is_refused_at_the_handle() {
     let alice = Node::start(config(76)).await;
     let peer = PeerKey([9; 32]);
@@ -97,9 +76,7 @@ async fn a_taken_port_keeps_the_node_from_starting_by_name() {
     let sibling = Node::start(config(78)).await;
     let by_a_program = format!("/ip4/127.0.0.1/tcp/{port}").parse().unwrap();
     for address in [by_a_program, sibling.address.clone()] {
-        match start(NetConfig { listen: vec![address.clone()], ..config(77) }, Default::default())
-            .await
-        {
+        match start(NetConfig { listen: vec![address.clone()], ..config(77) }).await {
             Err(NetError::Listen { address: named, .. }) => assert_eq!(named, address),
             other => panic!("started on a taken port: {:?}", other.is_ok()),
         }

@@ -107,7 +107,8 @@ fn hex(bytes: &[u8]) -> String {
 
 /// The wire name of a topic, spelt out: the tests pin it.
 fn topic_name(topic: Topic) -> gossipsub::IdentTopic {
-    gossipsub::IdentTopic::new(format!("/debal/{topic}/1/{}", hex(&NETWORK)))
+    let index = Topic::ALL.iter().position(|known| *known == topic).unwrap();
+    gossipsub::IdentTopic::new(format!("{index}{}", hex(&NETWORK[..16])))
 }
 
 /// The wire name of the direct protocol, spelt out: the tests pin it.

@@ -14,7 +14,7 @@ use crate::group::settings::TransportSettings;
 use crate::store::StateFile;
 use crate::supervisor::{Supervisor, Task};
 use debal_group::{Group, Invitation};
-use debal_net::{NetConfig, NetError, NetLimits, NetOptions, TopicLimits};
+use debal_net::{NetConfig, NetError, NetLimits, TopicLimits};
 use debal_node::peers::PeerLink;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -57,13 +57,8 @@ impl Session {
             |peers| link.direct.groups.attach(group.group_id(), peers).ok_or(StartError::Duplicate);
         let (filter, lightning) = node.clone().map(attach).transpose()?.unzip();
 
-        let tcp = transport.dials_tcp;
-        let mut options = NetOptions::default();
-        options.lightning = lightning;
-        options.dial_ip = tcp;
-        options.closed = true;
-        let config = net_config(&group, &keys, &transport);
-        let (net, events) = debal_net::start(config, options).await?;
+        let config = NetConfig { lightning, ..net_config(&group, &keys, &transport) };
+        let (net, events) = debal_net::start(config).await?;
 
         let mut tasks = JoinSet::new();
         let (peers, peers_receiver) = watch::channel(Vec::new());
@@ -74,7 +69,7 @@ impl Session {
         let dialer = Dialer {
             net: net.clone(),
             node,
-            tcp,
+            tcp: transport.dials_tcp,
             address_policy,
             nodes: Arc::clone(&link.direct.node_dialer),
             last_dial: watch::Sender::default(),
@@ -123,10 +118,10 @@ fn net_config(group: &Group, keys: &Keys, transport: &TransportSettings) -> NetC
         secret: keys.suite.identity().transport_seed(),
         network: group.group_id().0,
         listen: transport.listen.clone(),
-        bootstrap: Vec::new(),
+        lightning: None,
         limits: net_limits(),
         loopback: transport.loopback,
-        explicit_peers: Vec::new(),
+        dial_ip: transport.dials_tcp,
     }
 }
 

@@ -33,7 +33,7 @@ pub(super) fn notes(config: &AgentConfig, liquidity: &LiquidityConfig) -> Vec<St
 
 /// The channels with non-members that the goal would refill now.
 fn outside_requests<'a>(status: &'a Status, policy: &Policy) -> Vec<&'a ChannelStatus> {
-    let members = || status.all_groups().iter().flat_map(|group| &group.members);
+    let members = || status.groups.iter().flat_map(|group| &group.members);
     let would_buy = |channel: &&ChannelStatus| {
         let Ok(LightningKey(peer)) = channel.peer.parse() else { return false };
         let settings = policy.settings.channel(channel.channel.0, &peer);

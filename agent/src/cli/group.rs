@@ -247,7 +247,7 @@ fn unsettled(cycles: &Value) -> Option<String> {
 fn leave(target: &Target, group: &mut Selection, yes: bool) -> Result<Shown, Failure> {
     let preview = match group.ask(target, &Op::PreviewDeparture {}) {
         Err(failure) if failure.kind == WHICH_GROUP => return Err(failure),
-        // An older agent has no preview, and the departure reports any other failure.
+        // The departure reports any other failure.
         answer => answer.unwrap_or_default(),
     };
     let effects: Vec<String> = super::typed(&preview["effects"]).unwrap_or_default();

@@ -105,8 +105,6 @@ fn parse_name(name: Option<&str>) -> Result<Option<RingName>, Failure> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum AgentState {
     Stopped,
-    /// An older release is still running. It would refuse a file with a named list.
-    WithoutRings,
     Running,
 }
 
@@ -134,11 +132,7 @@ impl Host {
 
         let target = Target { data_dir: Some(config.data_dir.clone()), ..Target::default() };
         let answer = client::ask(&target, &Op::Status).ok();
-        let state = match &answer {
-            None => AgentState::Stopped,
-            Some(status) if status.get("groups").is_none() => AgentState::WithoutRings,
-            Some(_) => AgentState::Running,
-        };
+        let state = if answer.is_some() { AgentState::Running } else { AgentState::Stopped };
         let status = answer.and_then(|answer| typed(&answer).ok());
 
         // The agent may have lists in variables or flags that this command cannot see.
@@ -147,7 +141,7 @@ impl Host {
             AgentState::Running => {
                 typed(&client::ask(&target, &debal_web::Request::Settings {})?["rings"])?
             }
-            AgentState::Stopped | AgentState::WithoutRings => file.rings()?,
+            AgentState::Stopped => file.rings()?,
         };
         Ok(Self { path, file, config, target, state, status, rings })
     }

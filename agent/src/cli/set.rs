@@ -1,7 +1,7 @@
 //! `debal set`: lists settings, or checks them and saves them in the configuration file.
 
 use super::args::Target;
-use super::{Failure, Shown, agent, older_agent};
+use super::{Failure, Shown, agent, reload};
 use crate::config::{
     AgentConfig, Changes, EditError, GOAL, LiquidityConfig, RingName, SettingsFile, read_members,
     table,
@@ -183,12 +183,9 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     let liquidity = LiquidityConfig::load(&sources)?;
     let needs_restart = |key: &&String| table::find(key).is_some() && table::needs_restart(key);
     let target = Target { data_dir: Some(config.data_dir.clone()), ..Target::default() };
-    let obstacle = older_agent::obstacle(&target);
-    let is_refused = obstacle == Some(older_agent::Obstacle::RefusesFile);
-    let restart: Vec<&String> =
-        changes.keys().filter(|key| is_refused || needs_restart(key)).collect();
+    let restart: Vec<&String> = changes.keys().filter(needs_restart).collect();
     let mut notes = ineffective(&file)?;
-    notes.extend(obstacle.map(|obstacle| obstacle.note().to_owned()));
+    notes.extend(reload::warning(&target).map(str::to_owned));
     for (key, pasted) in changes.iter().filter(|(key, _)| RingName::of_key(key).is_some()) {
         notes.extend(read_members(key, pasted.as_deref().unwrap_or_default())?.notes);
     }

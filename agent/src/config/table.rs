@@ -233,11 +233,6 @@ const RELOADED_KEYS: &[&str] = &[
     "fees.circuitbreaker",
 ];
 
-/// The keys of this release, those of a channel included.
-pub(crate) fn all_keys() -> impl Iterator<Item = &'static str> {
-    KNOBS.iter().chain(super::channels::KEYS).map(|knob| knob.key)
-}
-
 /// Whether a change of this key takes full effect only after a restart.
 pub(crate) fn needs_restart(key: &str) -> bool {
     !RELOADED_KEYS.contains(&key)

@@ -120,7 +120,7 @@ pub struct Status {
     pub new_telegram_chat: Option<i64>,
     /// The oldest group; `None` outside any.
     pub group: Option<GroupStatus>,
-    /// All groups, the oldest first. Read them with [`Status::all_groups`].
+    /// All groups, the oldest first.
     pub groups: Vec<GroupStatus>,
     /// `None` for an agent that was never a member.
     pub cycles: Option<CycleStatus>,
@@ -131,15 +131,9 @@ pub struct Status {
 }
 
 impl Status {
-    /// All groups, also of an older agent that reports only `group`.
-    #[must_use]
-    pub fn all_groups(&self) -> &[GroupStatus] {
-        if self.groups.is_empty() { self.group.as_slice() } else { &self.groups }
-    }
-
     /// The verdict of each ring.
     pub fn verdicts(&self) -> impl Iterator<Item = &RingVerdict> {
-        self.all_groups().iter().filter_map(|group| group.verdict.as_ref())
+        self.groups.iter().filter_map(|group| group.verdict.as_ref())
     }
 
     /// Whether automatic rebalancing is paused.

@@ -3,7 +3,7 @@
 use super::Admin;
 use crate::api::history::Result;
 use crate::config::{
-    BUDGET, Changes, GOAL, MEMBERS, MODE, RingName, SettingsFile, read_members, table, telling,
+    BUDGET, Changes, GOAL, MEMBERS, MODE, RingName, SettingsFile, read_members, telling,
 };
 use crate::error::ApiError;
 use debal_fees::learned::LearningStart;
@@ -80,7 +80,6 @@ impl Admin {
             "rings": self.file().rings()?,
             "held_fees": held,
             "has_file": has_file,
-            "known_keys": table::all_keys().collect::<Vec<_>>(),
             "learned_bounds": self.learned_bounds(),
             "learning_start": self.learning_start(),
         }))

@@ -77,16 +77,13 @@ impl Selection {
     ) -> Result<Value, Failure> {
         let Some(group) = &self.group else { return client::ask(target, request) };
 
-        client::ask(target, &InGroup { group, request }).map_err(|failure| {
-            let text = "the running agent is of an older release; restart it, or omit --group";
-            if failure.kind == "bad_request" { Failure::failed(text) } else { failure }
-        })
+        client::ask(target, &InGroup { group, request })
     }
 }
 
-/// All groups in an answer to [`Request::Status`]. An older agent lists none.
+/// All groups in an answer to [`Request::Status`].
 pub(in crate::cli) fn groups_of(answer: &Value) -> Result<Vec<GroupStatus>, Failure> {
-    Ok(typed::<Option<_>>(&answer["groups"])?.unwrap_or_default())
+    typed(&answer["groups"])
 }
 
 /// Asks for one of several names. Without a terminal it fails, and names `option`.

@@ -39,7 +39,7 @@ pub(super) fn run(
     let groups: Vec<GroupStatus> = if group.is_named() {
         vec![typed(&group.send(&target, &Request::Status {})?)?]
     } else {
-        typed::<Status>(&client::ask(&target, &Op::Status)?)?.all_groups().to_vec()
+        typed::<Status>(&client::ask(&target, &Op::Status)?)?.groups
     };
     let oldest = groups.first().map_or(&[][..], members_of);
 

@@ -4,7 +4,7 @@ use super::outlook::Outlook;
 use super::terms::{Limits, Terms};
 use super::{AgentState, Host, parse_name};
 use crate::cli::group::{confirm, print_stderr};
-use crate::cli::{Failure, Shown, older_agent, permissions};
+use crate::cli::{Failure, Shown, permissions, reload};
 use crate::config::{
     ANNOUNCE_LIMITS, AgentConfig, Changes, GOAL, LiquidityConfig, MODE, NewList, Placement,
     PlacementError, RingName, Sources,
@@ -88,7 +88,7 @@ pub(super) fn run(
 
     host.file.set(&changes)?;
     let mut shown = report(host, &placement, &changes, &effects)?;
-    let has_obstacle = add_obstacle(&mut shown, host, &changes);
+    let has_obstacle = add_obstacle(&mut shown, host);
     shown.text += &outlook.next_steps(host, &placement.ring, members);
     if !has_obstacle {
         host.wait_for_ring(&placement.ring);
@@ -96,15 +96,13 @@ pub(super) fn run(
     Ok(shown)
 }
 
-/// Reports the reason for which a running agent has not taken the changes, if it has one.
-fn add_obstacle(shown: &mut Shown, host: &Host, changes: &Changes) -> bool {
+/// Reports a running agent that may not have taken the changes, and returns whether there is one.
+fn add_obstacle(shown: &mut Shown, host: &Host) -> bool {
     let is_running = host.state == AgentState::Running;
-    let obstacle = if is_running { older_agent::obstacle(&host.target) } else { None };
-    let is_refused = obstacle == Some(older_agent::Obstacle::RefusesFile);
-
-    shown.json["needs_restart"] = json!(Vec::from_iter(changes.keys().filter(|_| is_refused)));
-    shown.text.extend(obstacle.map(|obstacle| wrapped(obstacle.note(), 0)));
-    obstacle.is_some()
+    let warning = is_running.then(|| reload::warning(&host.target)).flatten();
+    shown.json["needs_restart"] = json!([]);
+    shown.text.extend(warning.map(|warning| wrapped(warning, 0)));
+    warning.is_some()
 }
 
 fn setting(key: &str, value: impl ToString) -> (String, Option<String>) {
@@ -118,21 +116,13 @@ fn name_of_file(stem: &str) -> Option<RingName> {
 }
 
 fn place(host: &Host, list: &NewList<'_>) -> Result<Placement, Failure> {
-    let placement = list.place(&host.rings).map_err(|error| match error {
+    list.place(&host.rings).map_err(|error| match error {
         PlacementError::Ambiguous(_) => Failure::invalid(format!(
             "nothing was written: {error}. Pass --ring NAME: a present name replaces that ring's \
              list, and a new name adds a ring"
         )),
         _ => Failure::invalid(error.to_string()),
-    })?;
-
-    if host.state == AgentState::WithoutRings && !placement.ring.is_default() {
-        return Err(Failure::failed(
-            "nothing was written: the running agent is of an older release, and keeps only one \
-             ring; restart it first",
-        ));
-    }
-    Ok(placement)
+    })
 }
 
 /// The settings that all rings share. Only the first list replaces a written scope, band or
@@ -212,7 +202,6 @@ fn report(
     text.extend(bake_if_needed(host.file.sources(), &host.path)?);
     text += match host.state {
         AgentState::Stopped => "Start the agent with `debal agent`.\n",
-        AgentState::WithoutRings => "The running agent is of an older release; restart it.\n",
         AgentState::Running => "",
     };
 

@@ -114,7 +114,7 @@ impl Outlook {
             partner_message(&entries)
         );
 
-        let groups = host.status.iter().flat_map(|status| status.all_groups());
+        let groups = host.status.iter().flat_map(|status| &status.groups);
         let group = groups.filter(|group| group.ring.as_deref() == Some(ring.as_str()));
         let joined: Vec<&String> =
             group.flat_map(|group| &group.members).map(|member| &member.key).collect();

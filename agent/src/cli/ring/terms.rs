@@ -1,7 +1,7 @@
 //! The consequences of `debal ring keep --write`, which are shown before anything is written.
 
 use super::outlook::Outlook;
-use super::{AgentState, Host, bullets};
+use super::{Host, bullets};
 use crate::config::{GroupConfig, LiquidityConfig, Placement};
 use debal_liquidity::payback::Scope;
 use debal_liquidity::{Mode, Policy, Thresholds, thousands};
@@ -132,16 +132,13 @@ impl Terms<'_> {
         }
         if !dropped.is_empty() {
             text += &format!("It drops these keys:\n{}", lines(dropped));
-            if self.host.state == AgentState::WithoutRings {
-                text += "The running agent is older, and votes only by `debal group remove`.\n";
-            }
         }
         text
     }
 
     fn alias(&self, key: &str) -> Option<&str> {
         let status = self.host.status.as_ref()?;
-        let mut members = status.all_groups().iter().flat_map(|group| &group.members);
+        let mut members = status.groups.iter().flat_map(|group| &group.members);
         match members.find(|member| member.key == key) {
             Some(member) => Some(&member.alias),
             None => status.channels.iter().find(|channel| channel.peer == key)?.alias.as_deref(),

@@ -6,8 +6,7 @@ use crate::{
     Channels, Error, LightningChannel, LightningKey, LightningNode, MemberNode, Occupied, Result,
 };
 use async_trait::async_trait;
-use debal_crypto::LockHash;
-use debal_lnd::payments::{OpenChannel, PaymentHash, Payments};
+use debal_lnd::payments::{OpenChannel, Payments};
 use debal_lnd::{Config, Version};
 use debal_types::Height;
 use debal_types::{ChannelId, Msat};
@@ -53,10 +52,6 @@ pub(crate) fn port_error(error: debal_lnd::Error) -> Error {
         Lnd::Unavailable { reason } => Error::Unavailable(reason),
         other => Error::Unavailable(other.to_string()),
     }
-}
-
-const fn wire(hash: LockHash) -> PaymentHash {
-    PaymentHash(hash.0)
 }
 
 const fn msat(sat: u64) -> Msat {

@@ -12,9 +12,8 @@
 //!
 //! It must never touch an invoice that is no mark.
 
-use super::{port_error, wire};
+use super::port_error;
 use crate::{Error, Occupied, Result};
-use debal_crypto::Secret;
 use debal_lnd::payments::{
     HoldInvoice, Invoice, InvoiceState, PaymentAddress, PaymentHash, Payments,
 };
@@ -35,8 +34,7 @@ const AT_ONCE: u32 = 32;
 /// The search for marks ends after this many unused numbers in a row.
 /// `gc-canceled-invoices-on-the-fly` leaves at most two below an open mark.
 const GAP_MAX: u32 = 3;
-/// The first check of a new mark: after lnd has deleted the previous one, and well within
-/// [`ANSWER_WITHIN`], because newcomers of earlier releases stop at the first gap.
+/// The first check of a new mark: after lnd has deleted the previous one.
 const FIRST_CHECK: Duration = Duration::from_secs(1);
 /// Between further checks, for up to [`AT_ONCE`] marks. It grows with their number.
 const CHECK_EVERY: Duration = Duration::from_secs(10);
@@ -53,15 +51,6 @@ const REST: &str = " holds legs here; cancel this if it is gone for good";
 /// The mark that this process has set.
 #[derive(Debug, Default)]
 pub(super) struct Post(Arc<Mutex<Option<PaymentHash>>>);
-
-/// The derivation of marker invoices' hashes from their seeds.
-#[derive(Clone, Copy)]
-enum Series {
-    /// The seed is the hash, so nobody knows a preimage.
-    Current,
-    /// The seed is the preimage. Earlier releases set these; they are only looked for.
-    Legacy,
-}
 
 /// All marks there ever were.
 struct Marks {
@@ -122,7 +111,7 @@ impl Post {
         let node = calls.get_info().await.map_err(port_error)?.node.0;
         let (agent, mark) = (agent.to_owned(), Arc::clone(&self.0));
         let watchman = Watchman { calls, node, agent, mark };
-        let open = watchman.open_marks().await?;
+        let open = watchman.marks().await?.open;
         for (hash, _) in &open {
             watchman.cancel(*hash).await?;
         }
@@ -131,7 +120,7 @@ impl Post {
         while !open.is_empty() && Instant::now() < until {
             tokio::time::sleep_until(until.min(Instant::now() + pause)).await;
             pause *= 2;
-            if let Some((_, other)) = watchman.open_marks().await?.pop() {
+            if let Some((_, other)) = watchman.marks().await?.open.pop() {
                 return Ok(Occupied::Taken(other));
             }
         }
@@ -140,7 +129,7 @@ impl Post {
             Set::Taken(other) => return Ok(Occupied::Taken(other)),
         };
         // Of two agents that set different numbers at once, at least one sees the other here.
-        let other = watchman.marks(Series::Current).await.map(|marks| {
+        let other = watchman.marks().await.map(|marks| {
             marks.open.into_iter().find(|(hash, _)| *hash != own.hash).map(|(_, other)| other)
         });
         let Some(refusal) = other.transpose() else {
@@ -171,10 +160,10 @@ impl Post {
 async fn delete_ended_marks(calls: Arc<Payments>) -> Result<()> {
     let node = calls.get_info().await.map_err(port_error)?.node.0;
     let watchman = Watchman { calls, node, agent: String::new(), mark: Arc::default() };
-    let Marks { free, open } = watchman.marks(Series::Current).await?;
+    let Marks { free, open } = watchman.marks().await?;
     if open.is_empty() {
         for number in (0..free).rev() {
-            let hash = watchman.hash(Series::Current, number);
+            let hash = watchman.hash(number);
             watchman.calls.delete_cancelled_invoice(hash).await.map_err(port_error)?;
         }
     }
@@ -182,24 +171,15 @@ async fn delete_ended_marks(calls: Arc<Payments>) -> Result<()> {
 }
 
 impl Watchman {
-    fn hash(&self, series: Series, number: u32) -> PaymentHash {
+    /// Nobody knows the preimage of such a hash.
+    fn hash(&self, number: u32) -> PaymentHash {
         let mut seed = *SALT;
         let number = number.to_be_bytes();
         // The first byte of a key is its form only.
         let bytes = self.node.iter().skip(1);
         seed.iter_mut().zip(bytes).for_each(|(byte, key)| *byte ^= key);
         seed.iter_mut().zip(number).for_each(|(byte, part)| *byte ^= part);
-        match series {
-            Series::Current => PaymentHash(seed),
-            Series::Legacy => wire(Secret::new(seed).lock_hash()),
-        }
-    }
-
-    /// Marks that stand, also those of an agent of an earlier release.
-    async fn open_marks(&self) -> Result<Vec<(PaymentHash, String)>> {
-        let mut open = self.marks(Series::Legacy).await?.open;
-        open.extend(self.marks(Series::Current).await?.open);
-        Ok(open)
+        PaymentHash(seed)
     }
 
     /// Succeeds also if lnd has deleted the mark meanwhile.
@@ -211,28 +191,24 @@ impl Watchman {
         }
     }
 
-    async fn slot(&self, series: Series, number: u32) -> Result<Slot> {
-        match self.calls.lookup_invoice(self.hash(series, number)).await {
+    async fn slot(&self, number: u32) -> Result<Slot> {
+        match self.calls.lookup_invoice(self.hash(number)).await {
             Ok(None) => Ok(Slot::Unused),
             Ok(Some(invoice)) if is_open(&invoice) => {
                 Ok(Slot::Open(named(&invoice.memo).unwrap_or("of another release").to_owned()))
             }
-            // A stranger's keysends under a legacy hash must not keep the agent out.
+            // An invoice that is too large to read must not keep the agent out.
             Ok(Some(_)) | Err(debal_lnd::Error::TooLarge { .. }) => Ok(Slot::Closed),
             Err(error) => Err(port_error(error)),
         }
     }
 
-    async fn slots(&self, series: Series, numbers: Range<u32>) -> Result<Vec<Slot>> {
-        futures::future::try_join_all(numbers.map(|number| self.slot(series, number))).await
+    async fn slots(&self, numbers: Range<u32>) -> Result<Vec<Slot>> {
+        futures::future::try_join_all(numbers.map(|number| self.slot(number))).await
     }
 
     /// Looks at every mark. Where lnd removes old invoices numbers are free again.
-    async fn marks(&self, series: Series) -> Result<Marks> {
-        let gap_max = match series {
-            Series::Current => GAP_MAX,
-            Series::Legacy => 1,
-        };
+    async fn marks(&self) -> Result<Marks> {
         let mut open = Vec::new();
         let mut free = None;
         let mut gap = 0;
@@ -241,15 +217,15 @@ impl Watchman {
             // lnd logs an error for each lookup past the last mark, so batches start small.
             let numbers = next..next + (next / 8).clamp(1, AT_ONCE);
             next = numbers.end;
-            for (number, slot) in numbers.clone().zip(self.slots(series, numbers).await?) {
+            for (number, slot) in numbers.clone().zip(self.slots(numbers).await?) {
                 gap = if matches!(slot, Slot::Unused) { gap + 1 } else { 0 };
                 match slot {
-                    Slot::Unused if gap == gap_max => {
+                    Slot::Unused if gap == GAP_MAX => {
                         return Ok(Marks { free: free.unwrap_or(number), open });
                     }
                     Slot::Unused => free = free.or(Some(number)),
                     Slot::Closed => {}
-                    Slot::Open(agent) => open.push((self.hash(series, number), agent)),
+                    Slot::Open(agent) => open.push((self.hash(number), agent)),
                 }
             }
         }
@@ -259,11 +235,11 @@ impl Watchman {
     /// Sets the next mark, unless one stands: then that agent was faster.
     async fn set(&self) -> Result<Set> {
         loop {
-            let mut marks = self.marks(Series::Current).await?;
+            let mut marks = self.marks().await?;
             if let Some((_, other)) = marks.open.pop() {
                 return Ok(Set::Taken(other));
             }
-            let hash = self.hash(Series::Current, marks.free);
+            let hash = self.hash(marks.free);
             let mark = HoldInvoice {
                 hash,
                 value_msat: VALUE_MSAT,
@@ -325,7 +301,7 @@ impl Watchman {
             return Ok(false);
         }
         for first in (0..own.number).step_by(AT_ONCE as usize) {
-            let slots = self.slots(Series::Current, first..own.number.min(first + AT_ONCE)).await?;
+            let slots = self.slots(first..own.number.min(first + AT_ONCE)).await?;
             if !slots.iter().all(|slot| matches!(slot, Slot::Closed)) {
                 self.cancel(own.hash).await?;
                 return Ok(false);

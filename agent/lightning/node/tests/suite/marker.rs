@@ -72,7 +72,7 @@ async fn a_second_agent_is_noticed_and_a_crashed_one_forgotten() {
     a_node_takes_one_agent([&lab.node, &client(&lab.fake), &client(&lab.fake)]).await;
 }
 
-/// The first mark's hash; an earlier release used it as the preimage.
+/// The first mark's hash.
 async fn mark_seed(lab: &Scripted) -> [u8; 32] {
     let key = lab.node.info().await.unwrap().key.0;
     let mut seed = *b"one DEBAL agent beside each lnd:";
@@ -93,18 +93,6 @@ async fn the_agents_mark_has_no_known_preimage_and_is_cancelled_if_paid() {
     let is_cancelled = async || state().await == InvoiceState::Cancelled;
     wait_for_async("the cancellation", Duration::from_secs(60), is_cancelled).await;
     stands.abort();
-}
-
-#[tokio::test]
-async fn the_mark_of_an_earlier_release_is_cancelled_at_the_start() {
-    let lab = Scripted::start().await;
-    let hash = PaymentHash(Secret::new(mark_seed(&lab).await).lock_hash().0);
-    let memo = "DEBAL agent old holds legs here; cancel this if it is gone for good".to_owned();
-    let mark = HoldInvoice { hash, value_msat: 1_000, cltv_expiry: 24, expiry_s: 600, memo };
-    lab.calls().add_hold_invoice(&mark).await.unwrap();
-    assert!(matches!(lab.node.occupy("new").await, Ok(Occupied::Ours(_))));
-    let invoice = lab.calls().lookup_invoice(hash).await.unwrap().unwrap();
-    assert_eq!(invoice.state, InvoiceState::Cancelled);
 }
 
 /// Adds an open mark, as another agent would.

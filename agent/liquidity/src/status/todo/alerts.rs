@@ -66,7 +66,7 @@ impl Rules<'_> {
             alerts.extend(self.node_problems());
             // Without the node there are no messages, elections or cycles either.
             alerts.extend(self.group_problems());
-            alerts.extend(status.all_groups().iter().filter_map(blocked_ring));
+            alerts.extend(status.groups.iter().filter_map(blocked_ring));
         }
         // One new macaroon ends all of them.
         if let Some((first, others)) = status.missing_permissions.split_first() {
@@ -113,7 +113,7 @@ impl Rules<'_> {
     fn group_problems(&self) -> Vec<TodoItem> {
         // All groups share the cycles, so their failure is reported once.
         let failure = self.status.cycles.as_ref().and_then(|cycles| cycles.failure.as_ref());
-        let Some(oldest) = self.status.all_groups().first() else {
+        let Some(oldest) = self.status.groups.first() else {
             return group_problem(&GroupStatus::default(), failure).into_iter().collect();
         };
 

@@ -96,7 +96,7 @@ struct Rules<'a> {
 impl Rules<'_> {
     /// Names the item's group in its title and command, if the node has several.
     fn in_group(&self, group: Option<&GroupStatus>, item: TodoItem) -> TodoItem {
-        let Some(group) = group.filter(|_| self.status.all_groups().len() > 1) else { return item };
+        let Some(group) = group.filter(|_| self.status.groups.len() > 1) else { return item };
 
         let label = &group.label;
         TodoItem {
@@ -111,7 +111,7 @@ impl Rules<'_> {
         &self,
         item_of: impl Fn(&GroupStatus) -> Option<TodoItem>,
     ) -> impl Iterator<Item = TodoItem> {
-        self.status.all_groups().iter().enumerate().filter_map(move |(index, group)| {
+        self.status.groups.iter().enumerate().filter_map(move |(index, group)| {
             let item = self.in_group(Some(group), item_of(group)?);
             Some(if index == 0 { item } else { item.with_id_in(group) })
         })

@@ -20,7 +20,7 @@ fn item(MemberTrust { key, alias, .. }: &MemberTrust) -> TodoItem {
 impl Rules<'_> {
     /// One item for each node, however many groups it shares with this one.
     pub(super) fn untrusted_members(&self) -> Vec<TodoItem> {
-        let groups = self.status.all_groups();
+        let groups = &self.status.groups;
         let of_groups =
             groups.iter().filter_map(|group| Some((Some(group), group.cycles.as_ref()?)));
         let all = of_groups.chain(self.status.cycles.iter().map(|cycles| (None, cycles)));

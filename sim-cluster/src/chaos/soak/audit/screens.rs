@@ -19,7 +19,7 @@ pub(crate) struct Screen<'a> {
 impl Audit<'_> {
     /// Describes a stale balance or a false verdict.
     pub(crate) fn wrong_screen(&self, screen: &Screen<'_>) -> Option<String> {
-        let mut groups = screen.status.all_groups().iter();
+        let mut groups = screen.status.groups.iter();
         let fault = self.stale_balance(screen).or_else(|| {
             groups
                 .find_map(|group| false_verdict(screen, group))

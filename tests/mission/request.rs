@@ -78,8 +78,6 @@ pub fn planned_routes(forecaster: Option<Forecaster>) -> Vec<Vec<ChannelId>> {
     let graph = Graph { edges: (0..3 * NODES).map(edge).collect(), ..Graph::default() };
     let mut request = PlanRequest::default();
     request.members = (0..NODES).map(key).collect();
-    request.values_scarcity = true;
-    request.values_payments = true;
     for member in (0..NODES).map(key) {
         announce(member, channels(member, &graph), &mut request);
     }

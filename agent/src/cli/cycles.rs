@@ -149,7 +149,7 @@ fn forward_counts(privacy: &Value) -> String {
     }
 
     let by_peers = "Peers with group.share_demand count the payments towards you. On a private \
-                    channel they need your group.share_demand too, unless they run release 0.1.7.";
+                    channel they need your group.share_demand too.";
     format!("{out}\n{}", debal_text::wrapped(by_peers, 0))
 }
 
@@ -177,10 +177,6 @@ fn channel_disclosure(privacy: &Value) -> String {
     if privacy["partial_loans"] == true {
         out += "This includes the channels of your other groups. Members are notified that you\n\
                 have some, so that their own rebalances can pass them at your fees.\n";
-    }
-    if privacy["older_worth"] == true {
-        out += "Members are notified that another group of yours has an agent of an earlier\n\
-                release, so that both groups plan alike for the channels that they share.\n";
     }
     out
 }

@@ -91,7 +91,7 @@ fn upgrades(members: &[GroupMember]) -> String {
         }
         line("upgrade", &format!("{advice}: {}", aliases.join(", ")))
     };
-    let older = "These members run an older DEBAL and should upgrade";
+    let older = "These members take part in no cycle until they upgrade";
     let newer = "This agent should be upgraded; a newer DEBAL is announced by";
     advise(older, |member| member.should_upgrade) + &advise(newer, |member| member.newer)
 }
@@ -205,7 +205,7 @@ mod tests {
             { "alias": "dave", "newer": true },
         ] });
         let text = text(&status);
-        assert!(text.contains("older DEBAL and should upgrade: bob, carol\n"), "{text}");
+        assert!(text.contains("until they upgrade: bob, carol\n"), "{text}");
         assert!(text.contains("a newer DEBAL is announced by: dave\n"), "{text}");
     }
 }

@@ -27,9 +27,7 @@ const UNKNOWN_NODE_BYTES: usize = 64 << 10;
 pub(super) enum Presence {
     /// The node is offline, a former member, or may hold an invitation.
     Absent,
-    Online {
-        has_only_one_group: bool,
-    },
+    Online,
     /// The node is about to join, or to admit this node.
     Expected,
 }
@@ -72,6 +70,14 @@ struct Route {
     senders: Senders,
 }
 
+/// Names the group in a frame that opens a stream.
+fn labelled(group: Digest, frame: Vec<u8>) -> Vec<u8> {
+    match Opening::decode(&frame) {
+        Some(opening) => Opening { label: &group.0, ..opening }.encode(),
+        None => frame,
+    }
+}
+
 /// The transports of the running sessions, by the id of their group. Clones share their state.
 #[derive(Clone, Default)]
 pub(super) struct FrameRouter(Arc<Mutex<BTreeMap<Digest, Route>>>);
@@ -87,12 +93,10 @@ impl FrameRouter {
         group: Digest,
         peers: Arc<dyn PeerLink>,
     ) -> Option<(FrameFilter, LightningTransport)> {
-        let router = self.clone();
         let (link, transport) = LightningLink::new(move |to, frame| {
-            let router = router.clone();
             let peers = Arc::clone(&peers);
             Box::pin(async move {
-                let frame = router.outgoing(group, to.key().into(), frame)?;
+                let frame = labelled(group, frame);
                 peers.send_frame(LightningKey(to.key()), &frame).await.map_err(io::Error::other)
             })
         });
@@ -101,22 +105,6 @@ impl FrameRouter {
         let Entry::Vacant(entry) = routes.entry(group) else { return None };
         entry.insert(Route { link, senders: Senders::default() });
         Some((FrameFilter { router: self.clone(), group }, transport))
-    }
-
-    /// Names the group in a frame that opens a stream.
-    fn outgoing(&self, group: Digest, to: NodeKey, frame: Vec<u8>) -> io::Result<Vec<u8>> {
-        let Some(opening) = Opening::decode(&frame) else { return Ok(frame) };
-        let routes = self.routes();
-        let presence = |route: &Route| route.senders.presence(to);
-
-        // Its agent would end the stream of the group that it is really in.
-        let exclusive = Some(Presence::Online { has_only_one_group: true });
-        if routes.get(&group).and_then(presence) <= Some(Presence::Absent)
-            && routes.values().any(|route| presence(route) == exclusive)
-        {
-            return Err(io::Error::other("the node is in another group"));
-        }
-        Ok(Opening { label: &group.0, ..opening }.encode())
     }
 
     fn group_of(&self, from: NodeKey, frame: &[u8]) -> Option<Digest> {
@@ -216,10 +204,9 @@ mod tests {
         filters[1].set([].into(), true);
         assert_eq!(reached(), GROUPS.map(Some));
 
-        filters[1].set([(node(7), Presence::Online { has_only_one_group: true })].into(), false);
+        filters[1].set([(node(7), Presence::Online)].into(), false);
         assert_eq!(reached(), [Some(GROUPS[1]); 2]);
-        assert!(router.outgoing(GROUPS[0], node(7), plain(0)).is_err());
-        let sent = router.outgoing(GROUPS[1], node(7), plain(0)).unwrap();
+        let sent = labelled(GROUPS[1], plain(0));
         assert_eq!(sent, [plain(0), vec![2; 32]].concat());
     }
 }

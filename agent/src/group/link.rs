@@ -4,7 +4,7 @@ use super::direct::DirectLink;
 use crate::config::{ListedNode, RingName};
 use crate::events::{Feed, report};
 use debal_crypto::Digest;
-use debal_cycles::{Capabilities, NodeKey};
+use debal_cycles::NodeKey;
 use debal_liquidity::status::{CycleStatus, RingVerdict};
 pub(crate) use debal_net::Topic;
 use futures::future::BoxFuture;
@@ -46,8 +46,8 @@ pub(crate) struct MemberView {
     pub(crate) silent_since: Option<Instant>,
     /// Whether this agent has a connection to it.
     pub(crate) connected: bool,
-    /// The capabilities that the member claims; empty until it has announced them.
-    pub(crate) capabilities: Capabilities,
+    /// Whether its release is too old for cycles.
+    pub(crate) is_older: bool,
     /// The id of the member's profile, and of the one that it has replaced without leaving.
     pub(crate) profile: Digest,
     pub(crate) replaced_profile: Option<Digest>,

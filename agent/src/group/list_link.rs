@@ -12,10 +12,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// The first byte of the frames of one list for each node. Release 0.1.5 keeps one report of each
-/// node, so a second list's would replace it.
+/// The first byte of the frames of one list for each node (G36).
 const FIRST_LIST: u8 = 0x43;
-/// The first byte of the frames of all other lists. Release 0.1.5 drops such frames.
+/// The first byte of the frames of all other lists.
 const FURTHER_LIST: u8 = 0x44;
 /// The least time between two dials of a listed node. The hosts of a list are started within
 /// minutes of each other.

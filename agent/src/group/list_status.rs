@@ -5,8 +5,8 @@ use super::link::Role;
 use super::status::{list, name_of};
 use crate::error::ApiError;
 use debal_cycles::NodeKey;
+use debal_group::MemberStatus;
 use debal_group::list::{Absence, Position, Situation};
-use debal_group::{Capability, MemberStatus};
 use std::collections::BTreeMap;
 
 /// The digits by which the status names a listed node. Nobody can find another key that has them.
@@ -149,20 +149,13 @@ impl ListStatus<'_> {
             .roster
             .iter()
             .filter(|member| member.voter && !member.lapsed && !deleted.contains(&member.node));
-        if voters.clone().count() < self.majority {
+        if voters.count() < self.majority {
             return Some(format!("{line}, and too few voters remain. {}", self.start_afresh()));
         }
 
         let commands =
             list(deleted.iter().map(|node| format!("`debal group remove {}`", short_key(*node))));
         line += &format!(". Each other voter must delete the key, or run {commands}");
-        let is_earlier = |voter: &&MemberStatus| {
-            voter.capabilities.is_some_and(|theirs| !theirs.contains(Capability::Rings))
-        };
-        let mut earlier = voters.filter(is_earlier).map(|voter| voter.node).peekable();
-        if earlier.peek().is_some() {
-            line += &format!(". On release 0.1.5 only the command votes: {}", self.names(earlier));
-        }
         Some(line)
     }
 
@@ -229,7 +222,6 @@ pub(super) fn join_failure(role: &Role, error: JoinError) -> String {
 mod tests {
     use super::super::tests::{founders, listed, node};
     use super::*;
-    use debal_group::Capabilities;
 
     fn text(situation: &Situation, roster: &[MemberStatus], silent: &[u8]) -> String {
         let role = Role {
@@ -255,14 +247,11 @@ mod tests {
     }
 
     #[test]
-    fn a_pending_removal_names_the_earlier_voters_or_the_commands_for_a_new_start() {
+    fn a_pending_removal_names_its_command_or_those_for_a_new_start() {
         let situation = Situation { deleted: [node(3)].into(), ..Situation::default() };
         let mut roster = founders("ring", &[0, 1, 2, 3])[0].members();
-        roster[1].alias = "bob".to_owned();
-        roster[1].capabilities = Some(Capabilities::NONE);
         let pending = text(&situation, &roster, &[]);
         assert!(pending.contains("`debal group remove 03030303030303030303`"), "{pending}");
-        assert!(pending.ends_with("only the command votes: bob (01010101)"), "{pending}");
 
         roster[2].lapsed = true;
         let stuck = text(&situation, &roster, &[]);

@@ -110,10 +110,6 @@ fn no_leader(members: &[MemberStatus], epochs: u32) -> Option<String> {
     })
 }
 
-fn should_upgrade(member: &MemberStatus) -> bool {
-    member.capabilities.is_some_and(|theirs| !theirs.contains_all(Capabilities::supported()))
-}
-
 fn is_newer(member: &MemberStatus) -> bool {
     member.capabilities.is_some_and(|theirs| !Capabilities::supported().contains_all(theirs))
 }
@@ -164,7 +160,7 @@ impl Session {
                 promotion_votes: member.promotion_votes,
                 removal_votes: member.removal_votes,
                 capabilities: member.capabilities.map(names),
-                should_upgrade: should_upgrade(member),
+                should_upgrade: member.is_older(),
                 newer: is_newer(member),
             }
         };

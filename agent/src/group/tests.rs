@@ -4,7 +4,7 @@ mod rings;
 
 use super::alerts::Alerts;
 use super::joining::RosterCheck;
-use super::link::{GroupLink, GroupLinks, GroupView, Inbound, MemberView, Topic};
+use super::link::{GroupLink, GroupLinks, GroupView, Inbound, Topic};
 use super::node::Keys;
 use super::session::{Parts, Session, SessionHandle};
 use super::settings::TransportSettings;
@@ -295,8 +295,7 @@ async fn members_join_over_tcp_and_a_node_with_a_used_invitation_hears_no_gossip
     members[2].receives(expected, || link.publish(Topic::Plans, payload.clone())).await;
     let epoch = members[2].sees_online(3).await.epoch;
     members[2].view_when(|view| view.epoch > epoch && view.members[1].alias == "node 1").await;
-    let is_known = |member: &MemberView| member.capabilities == Capabilities::supported();
-    members[2].view_when(|view| view.members.iter().all(is_known)).await;
+    knows_all_capabilities(&members[2]).await;
     assert_eq!(outsider.session.call(|session| session.net.counters().gossip_in).await, Some(0));
     assert!(outsider.link.view().borrow().is_none());
 }
@@ -374,10 +373,9 @@ async fn all_see_within_the_epoch_that_a_member_is_gone_and_not_one_that_is_only
     let wires = Arc::new(Mutex::new(Wires { connected, ..Wires::default() }));
     let members = Member::founders(4, 86_400_000, &wires).await;
     // A member whose ticket is still under way does not respond either.
-    let is_known =
-        |member: &MemberView| member.online && member.capabilities == Capabilities::supported();
     for member in &members {
-        member.view_when(|view| view.members.iter().all(is_known)).await;
+        member.view_when(|view| view.members.iter().all(|member| member.online)).await;
+        knows_all_capabilities(member).await;
     }
     let silent = |view: &GroupView| -> Vec<NodeKey> {
         view.members.iter().filter(|member| !member.responds()).map(|member| member.key).collect()
@@ -461,4 +459,15 @@ async fn a_member_sends_at_most_20_mb_a_day_among_12_and_60_among_50() {
     );
     assert!(received * 100 >= expected * 95);
     assert!(per_day <= if count <= 12 { 20_000_000 } else { 60_000_000 });
+}
+
+async fn knows_all_capabilities(member: &Member) {
+    let is_known =
+        |member: &debal_group::MemberStatus| member.capabilities == Some(Capabilities::supported());
+    let are_known = async || {
+        member.session.call(move |session| session.group.members().iter().all(is_known)).await
+            == Some(true)
+    };
+    debal_test_support::wait_for_async("the capabilities", Duration::from_secs(60), are_known)
+        .await;
 }

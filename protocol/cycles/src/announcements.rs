@@ -4,7 +4,7 @@
 //! one may or may not show the cycles that are planned already. The status and the node's own
 //! payments use the *latest*.
 
-use crate::demand::{Demand, ForwardCounts, OlderWorth, PlanScores};
+use crate::demand::{Demand, ForwardCounts, PlanScores};
 use crate::epoch::{EpochView, PlanRequest};
 use crate::key::NodeKey;
 use crate::leader::Leader;
@@ -71,7 +71,6 @@ pub(crate) struct Announcements {
     first_loans: BTreeMap<u64, Lenders>,
     /// Each member's newest urgency. Both views use it, because it changes no amount.
     urgent: BTreeMap<NodeKey, Urgency>,
-    older_worths: BTreeMap<NodeKey, OlderWorth>,
     pub(crate) latest: Latest,
 }
 
@@ -82,7 +81,6 @@ impl Announcements {
             first_summaries: BTreeMap::new(),
             first_loans: BTreeMap::new(),
             urgent: BTreeMap::new(),
-            older_worths: BTreeMap::new(),
             latest: Latest {
                 summaries: BTreeMap::new(),
                 lending: BTreeMap::new(),
@@ -102,7 +100,6 @@ impl Announcements {
         self.first_loans.retain(|epoch, _| kept.contains(epoch));
         self.first_summaries.retain(|member, _| view.members.contains(member));
         self.urgent.retain(|member, _| view.members.contains(member));
-        self.older_worths.retain(|_, notice| notice.epoch.abs_diff(view.epoch) <= 1);
 
         let latest = &mut self.latest;
         latest.summaries.retain(|_, summary| summary.epoch.saturating_add(1) >= view.epoch);
@@ -164,7 +161,6 @@ impl Announcements {
         match demand {
             Demand::Counts(counts) => _ = self.latest.forward_counts.insert(member, counts),
             Demand::Scores(scores) => _ = self.latest.scores.insert(member, scores),
-            Demand::OlderWorth(notice) => _ = self.older_worths.insert(member, notice),
         }
     }
 
@@ -277,9 +273,6 @@ impl Announcements {
             participation,
             cycle_limits: view.cycle_limits.clone(),
             members: view.members.clone(),
-            values_scarcity: view.values_scarcity
-                && self.older_worths.values().all(|notice| notice.values_scarcity),
-            values_payments: view.values_payments && self.older_worths.is_empty(),
             forward_counts: self.latest.forward_counts.clone(),
             ..PlanRequest::default()
         }

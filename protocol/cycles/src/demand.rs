@@ -83,15 +83,6 @@ pub struct PlanScores {
     pub scores: Bounded<Option<CycleScore>, PLAN_CYCLES>,
 }
 
-/// A member's notice that one of its other groups keeps an older worth for shared cycles (L4).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OlderWorth {
-    /// The epoch of the summary that the notice accompanies.
-    pub epoch: u64,
-    /// Whether the older worth is at least the one of the capability `scarcity`.
-    pub values_scarcity: bool,
-}
-
 /// The messages of the capability `demand`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Demand {
@@ -99,8 +90,6 @@ pub enum Demand {
     Counts(ForwardCounts),
     /// The leader's scores, which precede its plan.
     Scores(PlanScores),
-    /// A member's notice of an older worth, which precedes its summary.
-    OlderWorth(OlderWorth),
 }
 
 impl Extension for Demand {

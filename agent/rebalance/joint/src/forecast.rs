@@ -66,7 +66,7 @@ impl Planner {
         let wanted = self.scoring.forecaster.unwrap_or(by_prior);
         let published = self.exact_counts().unwrap_or_else(|| self.trusted_counts(request));
         let has_payments = published.values().any(|payments| *payments > 0);
-        if !request.values_payments || wanted == Forecaster::Uniform || !has_payments {
+        if wanted == Forecaster::Uniform || !has_payments {
             return uniform;
         }
 

@@ -2,7 +2,6 @@
 
 use crate::circle::Circle;
 use crate::market::Market;
-use crate::worth::Worth;
 use debal_cycles::lending::Loan;
 use debal_cycles::participation::OpenRequest;
 use debal_cycles::{NodeKey, PlanRequest, Tier};
@@ -12,7 +11,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The loans, requests and bystanders of a market. Nodes are named by their numbers in the graph.
 #[derive(Default)]
 pub(crate) struct Lenders {
-    pub(crate) worth: Worth,
     /// The loans by member and peer, if this is the market of one circle.
     pub(crate) loans: BTreeMap<(u32, u32), Loan>,
     /// The open requests, by member and peer.
@@ -32,8 +30,6 @@ impl Market<'_> {
     pub(crate) fn follow_lenders(&mut self, request: &PlanRequest) {
         let network = self.network;
         let node_of = |member: &NodeKey| network.node(*member);
-
-        self.lenders.worth = Worth::of(request);
 
         let roster = request.members.iter().filter_map(node_of);
         self.lenders.bystanders = roster.filter(|node| !self.is_member[*node as usize]).collect();

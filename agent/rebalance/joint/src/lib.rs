@@ -77,7 +77,7 @@ pub use rebates::rebate_route;
 pub use scoring::Scoring;
 pub use shared::IndexedGraph;
 pub use source::HopSource;
-pub use worth::Worth;
+pub use worth::channel_worth;
 
 use debal_cycles::{Cycle, NodeKey, Observation, PlanRequest, Summary, Urgency};
 use debal_rebalance::engine::journal::{self, JournalError};

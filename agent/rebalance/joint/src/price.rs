@@ -7,7 +7,7 @@ use crate::Planner;
 use crate::circle::Circle;
 use crate::cut::CycleFlow;
 use crate::market::Market;
-use crate::worth::{Ends, Worth};
+use crate::worth::Ends;
 use debal_cycles::demand::{CycleScore, PlanScores};
 use debal_cycles::limits::{PLAN_CYCLES, ROUNDS};
 use debal_cycles::{Cycle, PlanRequest};
@@ -26,9 +26,9 @@ const LARGE_STEP_SHARE: f64 = 0.05;
 const PROMPT_CYCLES: u64 = 3;
 
 impl Market<'_> {
-    /// The price of an HTLC. The older worths have none, as in the releases that introduced them.
-    pub(crate) fn htlc_price(&self) -> Option<f64> {
-        (self.lenders.worth == Worth::Payments).then_some(self.scoring.htlc_price.into())
+    /// The price of an HTLC.
+    pub(crate) fn htlc_price(&self) -> f64 {
+        self.scoring.htlc_price.into()
     }
 }
 
@@ -39,9 +39,8 @@ pub(crate) fn score_per_htlc(hops: &[Ends], sat: u64) -> f64 {
 
 /// Whether a cycle of `sat` scores its price, or is exempt from it. It is a part of a flow of
 /// `flow_sat`, which further cycles can carry.
-pub(crate) fn is_met(htlc_price: Option<f64>, hops: &[Ends], sat: u64, flow_sat: u64) -> bool {
-    htlc_price
-        .is_none_or(|price| is_waived(hops, sat, flow_sat) || score_per_htlc(hops, sat) >= price)
+pub(crate) fn is_met(htlc_price: f64, hops: &[Ends], sat: u64, flow_sat: u64) -> bool {
+    is_waived(hops, sat, flow_sat) || score_per_htlc(hops, sat) >= htlc_price
 }
 
 /// For explanations: about the least part of `flow` that meets the price; `None` if the whole does
@@ -85,7 +84,7 @@ impl Planner {
         cycles: &[Cycle],
         now_s: u64,
     ) -> Option<PlanScores> {
-        if Worth::of(request) != Worth::Payments || !cycles.iter().any(Cycle::is_free) {
+        if !cycles.iter().any(Cycle::is_free) {
             return None;
         }
 

@@ -180,8 +180,6 @@ impl<'a> Relaxation<'a> {
     fn relaxed_request(&self, lifted: &[Limit]) -> PlanRequest {
         let has_credit = lifted.iter().any(|limit| matches!(limit.kind, LimitKind::Credit { .. }));
         let mut relaxed = PlanRequest::default();
-        relaxed.values_scarcity = self.request.values_scarcity;
-        relaxed.values_payments = self.request.values_payments;
         let mut loans = BTreeMap::<NodeKey, Vec<Loan>>::new();
         for arc in self.directions() {
             let member = self.network.sender(arc);

@@ -154,7 +154,7 @@ fn blame(market: &Market<'_>, arcs: &[u32], sat: u64) -> SkipReason {
         let limits = f64::from(policy.delta) / 1_000.0 + 10.0 * f64::from(least_sat > sat);
         let is_bystander = market.has_requests() && market.is_bystander(arc.from);
         let limits = limits + 2.0 * f64::from(is_bystander || market.needs_opener(*number));
-        let gain = worth::gain(market, *number, sat) / market.lenders.worth.highest();
+        let gain = worth::gain(market, *number, sat) / worth::HIGHEST;
         fee + limits + 1.0 - market.chance(*number, sat) - gain
     };
     let worst = arcs.iter().max_by(|a, b| weight(a).total_cmp(&weight(b)));

@@ -402,18 +402,6 @@ fn an_opener_accepts_the_plan_of_a_leader_that_sees_other_inbound_fees() {
 }
 
 #[test]
-fn an_opener_that_refuses_a_discount_gets_the_same_route_without_it() {
-    let world = discounted();
-    let offers = opened_by_two(&world);
-    let mut leader = world.planner(1, None);
-    let first = world.plan(&mut leader, &offers).remove(0);
-    leader.learn_outcome(&first, &refused(), NOW_S);
-    let second = world.plan(&mut leader, &offers).remove(0);
-    assert_eq!(channels(&second), channels(&first));
-    assert!(apart(90).planner(2, None).route(&second).is_ok());
-}
-
-#[test]
 fn a_refused_route_is_not_planned_again_for_an_hour() {
     let world = apart(90);
     let offers = opened_by_two(&world);

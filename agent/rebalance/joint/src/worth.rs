@@ -5,7 +5,6 @@
 
 use crate::forecast::HIGHEST_WEIGHT;
 use crate::market::Market;
-use debal_cycles::PlanRequest;
 use debal_cycles::lending::Loan;
 use debal_cycles::limits::HOPS;
 
@@ -13,37 +12,16 @@ use debal_cycles::limits::HOPS;
 pub(crate) const MIN_GAIN: f64 = 0.05;
 
 // Leaders that differ in these would undo each other's cycles, so a change needs a new capability.
-/// The spendable balance at which scarcity counts about as much as the share of the capacity.
-const SCARCE_SAT: f64 = 2_000_000.0;
-/// A typical payment. Scarcity levels off below it.
-const PAYMENT_SAT: f64 = 300_000.0;
 /// The usual channel reserve, which carries no payment.
 const RESERVE_SHARE: f64 = 0.01;
 /// An end with less of the capacity is at or near the default threshold for a request.
 const DEPLETED_SHARE: f64 = 0.22;
-/// The added worth of a sat at such an end of a tiny channel.
-const DEPLETED_WORTH: f64 = 2.0;
-/// The capacity at which that is halved, since ending a larger channel's request takes more sats.
-const TYPICAL_CAPACITY_SAT: f64 = 10_000_000.0;
 /// The worth of an end that can carry every payment of an average demand.
 const PAYMENTS_WORTH: f64 = 20_000_000.0;
 /// The spendable balance that earns half of that.
 const HALF_CARRIED_SAT: f64 = 500_000.0;
 /// The scale of the worth that is about the same for a channel of any size.
 const CHANNEL_WORTH: f64 = 10_000_000.0;
-
-/// The rule by which a leader values a sat at one end of a channel.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Worth {
-    /// One minus the share of the capacity that the end holds. Release 0.1.5 knows no other.
-    #[default]
-    Share,
-    /// [`Self::Share`], plus a premium where the end can pay little or is depleted.
-    Scarcity,
-    /// The share, and the payments that the end can carry. A cycle must also score its HTLCs.
-    Payments,
-}
 
 /// The worth of the payments that an end with an average demand can carry.
 fn payments_worth(held_sat: f64, capacity_sat: f64) -> f64 {
@@ -54,64 +32,29 @@ fn payments_worth(held_sat: f64, capacity_sat: f64) -> f64 {
     PAYMENTS_WORTH * (reserve_sat / HALF_CARRIED_SAT + carried_share)
 }
 
-impl Worth {
-    /// The newest rule that all members know.
-    pub(crate) const fn of(request: &PlanRequest) -> Self {
-        match (request.values_scarcity, request.values_payments) {
-            (true, true) => Self::Payments,
-            (true, false) => Self::Scarcity,
-            (false, _) => Self::Share,
-        }
-    }
+/// The worth of a sat at an empty end, and so the most that one hop can gain or lose.
+pub(crate) const HIGHEST: f64 = 1.0 + (PAYMENTS_WORTH + 2.0 * CHANNEL_WORTH) / HALF_CARRIED_SAT;
+/// The added worth below an operator's target. It outweighs all other hops of a cycle.
+const BELOW_TARGET: f64 = HOPS as f64 * HIGHEST * HIGHEST_WEIGHT;
 
-    /// The worth of both ends' balances, if one of them holds `held_sat`.
-    #[must_use]
-    pub fn of_channel(self, held_sat: f64, capacity_sat: f64) -> f64 {
-        self.of_end(held_sat, capacity_sat) + self.of_end(capacity_sat - held_sat, capacity_sat)
-    }
+/// The worth of both ends' balances, if one of them holds `held_sat`.
+#[must_use]
+pub fn channel_worth(held_sat: f64, capacity_sat: f64) -> f64 {
+    end_worth(held_sat, capacity_sat) + end_worth(capacity_sat - held_sat, capacity_sat)
+}
 
-    /// The integral of a sat's worth, from an empty end to `held_sat`.
-    fn of_end(self, held_sat: f64, capacity_sat: f64) -> f64 {
-        let by_share = held_sat - held_sat * held_sat / (2.0 * capacity_sat);
-        if self == Self::Share {
-            return by_share;
-        }
+/// The integral of a sat's worth, from an empty end to `held_sat`.
+fn end_worth(held_sat: f64, capacity_sat: f64) -> f64 {
+    let by_share = held_sat - held_sat * held_sat / (2.0 * capacity_sat);
+    let depleted_sat = held_sat.min(DEPLETED_SHARE * capacity_sat);
+    let per_channel = CHANNEL_WORTH * (by_share + depleted_sat) / (capacity_sat + HALF_CARRIED_SAT);
 
-        let depleted_sat = held_sat.min(DEPLETED_SHARE * capacity_sat);
-        if self == Self::Payments {
-            let per_channel =
-                CHANNEL_WORTH * (by_share + depleted_sat) / (capacity_sat + HALF_CARRIED_SAT);
-            return by_share + per_channel + payments_worth(held_sat, capacity_sat);
-        }
-
-        let reserve_sat = held_sat.min(RESERVE_SHARE * capacity_sat);
-        let spendable_sat = held_sat - reserve_sat;
-        let scarcity = reserve_sat / PAYMENT_SAT + (spendable_sat / PAYMENT_SAT).ln_1p();
-
-        let depleted_worth = DEPLETED_WORTH / (1.0 + capacity_sat / TYPICAL_CAPACITY_SAT);
-        by_share + SCARCE_SAT * scarcity + depleted_worth * depleted_sat
-    }
-
-    /// The worth of a sat at an empty end, and so the most that one hop can gain or lose.
-    pub(crate) fn highest(self) -> f64 {
-        match self {
-            Self::Share => 1.0,
-            Self::Scarcity => 1.0 + SCARCE_SAT / PAYMENT_SAT + DEPLETED_WORTH,
-            Self::Payments => 1.0 + (PAYMENTS_WORTH + 2.0 * CHANNEL_WORTH) / HALF_CARRIED_SAT,
-        }
-    }
-
-    /// The added worth below an operator's target. It outweighs all other hops of a cycle.
-    fn below_target(self) -> f64 {
-        let weight = if self == Self::Payments { HIGHEST_WEIGHT } else { 1.0 };
-        HOPS as f64 * self.highest() * weight
-    }
+    by_share + per_channel + payments_worth(held_sat, capacity_sat)
 }
 
 /// The two ends of an arc, with the rounding of their balances taken against the move.
 #[derive(Clone, Copy)]
 pub(crate) struct Ends {
-    worth: Worth,
     /// The most that the receiver holds, by either end's loan.
     pub(crate) held_sat: f64,
     /// The amount by which the receiver is below its operator's target.
@@ -141,7 +84,6 @@ impl Ends {
 
         let direction = market.network.arc(arc);
         Some(Self {
-            worth: market.lenders.worth,
             held_sat: held_share * capacity_sat,
             shortfall_sat,
             capacity_sat,
@@ -159,8 +101,8 @@ impl Ends {
     /// The mean gain of each sat that is moved after the first `start_sat`, up to `end_sat`.
     pub(crate) fn gain(&self, start_sat: u64, end_sat: u64) -> f64 {
         let after = |sat: u64| {
-            self.worth.of_channel(self.held_sat + sat as f64, self.capacity_sat)
-                + self.worth.below_target() * sat.min(self.shortfall_sat) as f64
+            channel_worth(self.held_sat + sat as f64, self.capacity_sat)
+                + BELOW_TARGET * sat.min(self.shortfall_sat) as f64
         };
         (after(end_sat) - after(start_sat)) / end_sat.saturating_sub(start_sat).max(1) as f64
     }
@@ -182,7 +124,7 @@ impl Ends {
     /// They lead to fixed balances, so that the next plan does not correct this one's rounding.
     pub(crate) fn breakpoints_sat(&self, steps: u64) -> impl Iterator<Item = u64> {
         let even = (1..steps).map(move |step| step as f64 / steps as f64);
-        // Scarcity bends most near an empty end.
+        // The worth bends most near an empty end.
         let bends = [0.02, 0.03, 0.05, 0.08, DEPLETED_SHARE, 1.0 - DEPLETED_SHARE];
 
         let amount_sat = |share: f64| (share * self.capacity_sat - self.held_sat).round() as u64;

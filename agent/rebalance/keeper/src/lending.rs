@@ -58,9 +58,6 @@ pub struct Partners {
     /// The members whose loans omit their other groups' channels, each with the channels that its
     /// summaries do name.
     pub partial_lenders: BTreeMap<NodeKey, BTreeSet<u64>>,
-    /// Whether an online member runs an older version that, as the leader, would ignore a node's
-    /// restriction to cycles that it opens itself.
-    pub has_old_member: bool,
     /// By peer: the progress of the group's cycles on the node's open request.
     pub corrections: Corrections,
     /// The length of the group's epochs.

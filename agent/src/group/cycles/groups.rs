@@ -4,13 +4,11 @@ use crate::clock;
 use crate::config::{GroupConfig, ListedNode, Ring};
 use crate::group::assignment::{Assignment, GroupNodes};
 use crate::group::link::{GroupLink, GroupLinks, GroupSlot, GroupView, MemberView};
-use debal_cycles::{Capability, NodeKey};
+use debal_cycles::NodeKey;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// Groups with this many members in common can plan the same cycle.
-const SHORTEST_CYCLE: usize = 3;
 /// For this long after a replacement, a creditor may bill rebates from before it (D10).
 const LOST_RECORDS_MS: u64 = 30 * 86_400_000;
 
@@ -61,23 +59,6 @@ impl JoinedGroup {
 
     pub(super) fn other_members(&self) -> impl Iterator<Item = &MemberView> {
         self.view.members.iter().filter(|member| member.key != self.view.me)
-    }
-
-    /// Whether a possible leader would plan a node that only opens cycles as a forwarder.
-    pub(super) fn has_old_member(&self) -> bool {
-        self.other_members()
-            .any(|member| member.online && !member.capabilities.contains(Capability::Participation))
-    }
-
-    /// Whether every leader that could undo our cycles has a worth (L4). Offline members count,
-    /// and so do those among `all` of the node's groups that can plan the same cycle.
-    pub(super) fn agrees_on(&self, worth: Capability, all: &[Self]) -> bool {
-        let roster = self.roster();
-        let overlapping =
-            all.iter().filter(|other| (&other.roster() & &roster).len() >= SHORTEST_CYCLE);
-
-        let mut members = overlapping.chain([self]).flat_map(Self::other_members);
-        members.all(|member| member.capabilities.contains(worth))
     }
 
     /// The members, and the listed nodes that run no agent.

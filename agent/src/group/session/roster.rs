@@ -6,7 +6,7 @@ use crate::group::frames::Presence;
 use crate::group::link::{GroupView, MemberView};
 use crate::group::node_dial::KnownAddresses;
 use crate::group::status::name_of;
-use debal_group::{Capability, MemberStatus};
+use debal_group::MemberStatus;
 use debal_net::PeerKey;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -52,9 +52,7 @@ impl Session {
     fn update_filter(&mut self, members: &[MemberStatus]) {
         let Some(filter) = &self.filter else { return };
         let presence = |member: &MemberStatus| {
-            let has_only_one_group =
-                member.capabilities.is_some_and(|theirs| !theirs.contains(Capability::Rings));
-            if member.online { Presence::Online { has_only_one_group } } else { Presence::Absent }
+            if member.online { Presence::Online } else { Presence::Absent }
         };
         let invitations = self.group.open_invitations(self.clock.now());
         let inviter = self.invitation.as_ref().map(|invitation| invitation.inviter_node);
@@ -91,7 +89,7 @@ impl Session {
             online: member.online,
             silent_since: self.silent_since(member),
             connected: self.connected.contains_key(&member.identity),
-            capabilities: member.capabilities.unwrap_or_default(),
+            is_older: member.is_older(),
             profile: member.profile,
             replaced_profile: member.replaced_profile,
         };

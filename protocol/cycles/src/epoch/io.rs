@@ -37,10 +37,6 @@ pub struct EpochView {
     pub cycle_limits: BTreeMap<NodeKey, usize>,
     /// The result of [`crate::Member::lender`], if the leader could plan with a refresh.
     pub lender: Option<Lender>,
-    /// Whether every member, online or not, has announced [`crate::Capability::Scarcity`] (L4).
-    pub values_scarcity: bool,
-    /// Whether every member, online or not, has announced [`crate::Capability::Demand`] (L4).
-    pub values_payments: bool,
 }
 
 /// An input of an [`Epoch`](crate::Epoch).
@@ -99,10 +95,6 @@ pub struct PlanRequest {
     pub refilled: BTreeSet<(NodeKey, ChannelId)>,
     /// The members that have failed their own hop as forwarders in earlier rounds.
     pub failed_forwarders: BTreeSet<NodeKey>,
-    /// Whether the plan values a sat by its scarcity; see [`EpochView::values_scarcity`].
-    pub values_scarcity: bool,
-    /// Whether the plan values a sat by its payments; see [`EpochView::values_payments`].
-    pub values_payments: bool,
     /// The counts of the members that share them (L13).
     pub forward_counts: BTreeMap<NodeKey, ForwardCounts>,
 }

@@ -2,9 +2,8 @@
 
 use super::{Action, Participant, PassReading, Payload, Terms};
 use crate::cycle_limit::CycleLimit;
-use crate::demand::{Demand, OlderWorth};
-use crate::epoch::{EpochInput, EpochView};
-use crate::extension::Capability;
+use crate::demand::Demand;
+use crate::epoch::EpochInput;
 use crate::key::NodeKey;
 use crate::lending::PartialLoans;
 use crate::member::Member;
@@ -43,7 +42,6 @@ impl Participant {
         let mut extensions = Vec::new();
         extensions.extend(CycleLimit::new(epoch, offers.max_cycles).map(Payload::CycleLimit));
         extensions.extend(urgency.map(Payload::Urgency));
-        extensions.extend(self.older_worth().map(Demand::OlderWorth).map(Payload::Demand));
 
         self.step(member, |this, member| {
             member.set_offers(offers);
@@ -120,7 +118,7 @@ impl Participant {
         let is_trusted = leader == self.me || limits.trusted.contains(&leader);
         let settle_ms = SETTLE_MS.min(spacing_ms(self.view.length_ms) / 3);
         let is_settled = now.tick_ms.saturating_sub(self.changed_ms) >= settle_ms;
-        if !is_trusted || !is_settled || !self.may_support(leader, Capability::Refresh) {
+        if !is_trusted || !is_settled {
             return None;
         }
 
@@ -130,20 +128,6 @@ impl Participant {
             lender.cause = Some(RefreshCause::News);
         }
         Some(lender)
-    }
-
-    /// Our notice, if only another group keeps us from the newest worth, which this one's other
-    /// leaders cannot see. Received notices are not passed on, or two groups could hold each other
-    /// back.
-    fn older_worth(&self) -> Option<OlderWorth> {
-        let EpochView { epoch, values_scarcity, values_payments, .. } = self.view;
-        let is_upgraded = |member: &NodeKey| {
-            let known = self.capabilities.get(member);
-            *member == self.me || known.is_some_and(|known| known.contains(Capability::Demand))
-        };
-
-        let is_held_back = !values_payments && self.view.members.iter().all(is_upgraded);
-        is_held_back.then_some(OlderWorth { epoch, values_scarcity })
     }
 
     /// The peers with a private channel that have not consented to counts, which a member does by
@@ -172,7 +156,7 @@ impl Participant {
             offer.channels.iter().all(is_shared) || planted(Mutant::StalePrivateOffers)
         });
 
-        // An earlier release's leader reads a peer's offer from its first channel.
+        // The leader reads a peer's offer from its first channel.
         for offer in offers.peers.values_mut() {
             offer.channels.sort_by_key(|id| private.contains(id));
         }

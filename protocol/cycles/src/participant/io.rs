@@ -1,7 +1,6 @@
 //! The readings that a [`Participant`](super::Participant) takes, and the actions that it returns.
 
 use crate::epoch::PlanRequest;
-use crate::extension::Capabilities;
 use crate::key::NodeKey;
 use crate::lending::{Lending, LendingLimits};
 use crate::member::{Input, OwnCycle};
@@ -29,12 +28,8 @@ pub struct GroupReading {
     pub members: BTreeSet<NodeKey>,
     /// The members that are online.
     pub online: BTreeSet<NodeKey>,
-    /// The members' capabilities, as far as they have arrived.
-    pub capabilities: BTreeMap<NodeKey, Capabilities>,
-    /// Whether every leader that could undo our cycles values a sat by its scarcity (L4).
-    pub values_scarcity: bool,
-    /// Whether every such leader values a sat by the payments that it enables (L4).
-    pub values_payments: bool,
+    /// The members whose release is too old for cycles (F15).
+    pub older: BTreeSet<NodeKey>,
     /// Whether listed nodes are still joining (G33).
     pub is_forming: bool,
 }

@@ -32,7 +32,6 @@ pub use sharing::SharedChannels;
 use crate::conduct::PartyRole;
 use crate::demand::{Demand, Forecaster, PlanScores};
 use crate::epoch::{Epoch, EpochEffect, EpochInput, EpochView, PlanRequest};
-use crate::extension::{Capabilities, Capability};
 use crate::key::NodeKey;
 use crate::member::{Event, GroupId, Input, Member};
 use crate::message::Message;
@@ -43,7 +42,7 @@ use crate::report::{Outcome, Refusal, RefusedChannels};
 use crate::urgency::Urgency;
 use debal_types::Now;
 use recovery::Recovery;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 /// One member's part in one group.
 #[derive(Clone, Debug)]
@@ -53,7 +52,7 @@ pub struct Participant {
     epoch: Epoch,
     /// The group and our offers as of the last tick.
     view: EpochView,
-    capabilities: BTreeMap<NodeKey, Capabilities>,
+    older: BTreeSet<NodeKey>,
     book: PrivateChannelBook,
     shared: SharedChannels,
     recovery: Recovery,
@@ -77,7 +76,7 @@ impl Participant {
             group,
             epoch: Epoch::new(me),
             view: EpochView::default(),
-            capabilities: BTreeMap::new(),
+            older: BTreeSet::new(),
             book: PrivateChannelBook::new(me),
             shared: SharedChannels::default(),
             recovery: Recovery::default(),
@@ -106,16 +105,14 @@ impl Participant {
                 this.epoch.announcements.latest.forward_counts.clear();
             }
 
-            this.capabilities = group.capabilities;
+            this.older = group.older;
             this.view = EpochView {
                 epoch: group.epoch,
                 length_ms: group.length_ms,
                 remaining_ms: group.remaining_ms,
-                leader: group.leader,
+                leader: group.leader.filter(|leader| !this.older.contains(leader)),
                 members: group.members,
-                online: group.online,
-                values_scarcity: group.values_scarcity,
-                values_payments: group.values_payments,
+                online: &group.online - &this.older,
                 suspended_openers: openers.map(|suspension| suspension.member).collect(),
                 cycle_limits: member.cycle_limits(group.epoch),
                 offers_age_ms: pass.map(|pass| now.wall_ms.saturating_sub(pass.made_ms)),
@@ -141,6 +138,7 @@ impl Participant {
         payload: Payload,
         now: Now,
     ) -> Vec<Action> {
+        let payload = if self.older.contains(&from) { settling_part(payload) } else { payload };
         self.step(member, |this, member| this.dispatch(member, from, payload, now))
     }
 
@@ -372,11 +370,18 @@ impl Participant {
     fn learn(&mut self, update: Update) {
         self.actions.push(Action::Learn(update));
     }
+}
 
-    /// Whether a member has a capability. A newcomer has yet to receive the others' capabilities,
-    /// so a member without any gets the benefit of the doubt.
-    fn may_support(&self, node: NodeKey, capability: Capability) -> bool {
-        let known = self.capabilities.get(&node).filter(|known| **known != Capabilities::NONE);
-        self.view.members.contains(&node) && known.is_none_or(|known| known.contains(capability))
-    }
+/// The part of an older member's payload that ends earlier cycles and settles their rebates (F15).
+fn settling_part(payload: Payload) -> Payload {
+    let Payload::Messages(mut messages) = payload else { return Payload::Messages(Vec::new()) };
+    messages.retain(|message| match message {
+        Message::Summary(_) | Message::Plan(_) | Message::Request(_) | Message::Consent(_) => false,
+        Message::Refuse(..)
+        | Message::Report(..)
+        | Message::Unpaid(..)
+        | Message::Statement(_)
+        | Message::RequestStatement => true,
+    });
+    Payload::Messages(messages)
 }

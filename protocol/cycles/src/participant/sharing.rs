@@ -1,7 +1,6 @@
 //! The private channels that count in the group, and the plans that may name them (U3, U4).
 
 use super::{Action, Participant, Payload, Update};
-use crate::extension::Capability;
 use crate::key::NodeKey;
 use crate::member::Member;
 use crate::plan::{Cycle, Hop, Party};
@@ -88,7 +87,7 @@ impl Participant {
             let lending = self.latest().lending.get(&node);
             let trusts =
                 |end: NodeKey| end == node || lending.is_some_and(|loans| loans.trusts(end));
-            self.may_support(node, Capability::PrivateChannels)
+            self.view.members.contains(&node)
                 && channels.iter().flat_map(|channel| channel.ends).all(trusts)
         };
 

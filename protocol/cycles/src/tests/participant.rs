@@ -1,8 +1,7 @@
 //! Member b leads a group with a, and trusts its peers x and y too.
 
 use super::*;
-use crate::demand::{Demand, Forecaster, ForwardCounts, OlderWorth, PlanScores};
-use crate::extension::Capabilities;
+use crate::demand::{Demand, Forecaster, ForwardCounts, PlanScores};
 use crate::lending::{Band, Lending, LendingLimits, RequestTarget};
 use crate::participant::{Action, GroupReading, Participant, PassReading, Payload, Terms};
 use debal_types::Now;
@@ -212,33 +211,28 @@ fn a_newcomer_sees_no_score_that_the_members_counts_have_weighted() {
 }
 
 #[test]
-fn a_member_whose_other_group_has_an_older_worth_makes_the_leader_keep_it() {
-    let upgraded = |values_payments| {
-        let mut driver = Driver::new(Pair::new().b);
-        driver.group.capabilities =
-            [A, B].map(|node| (key(node), Capabilities::supported())).into();
-        driver.group.values_scarcity = true;
-        driver.group.values_payments = values_payments;
-        driver
-    };
-    let notice =
-        Payload::Demand(Demand::OlderWorth(OlderWorth { epoch: 2, values_scarcity: true }));
-    let publishes_notice = |driver: &mut Driver| {
-        let is_notice = |action| matches!(action, Action::Publish(payload) if payload == notice);
-        driver.announce().into_iter().any(is_notice)
-    };
-    let mut member = upgraded(false);
-    assert!(publishes_notice(&mut member));
-    assert!(matches!(member.participant.own_demand(), [Demand::OlderWorth(_)]));
+fn an_older_member_is_left_out_of_plans_but_its_rebates_are_settled() {
+    let mut driver = Driver::new(Pair::new().b);
+    driver.group.online = [A, B].map(key).into();
+    driver.group.older = [key(A)].into();
+    driver.announce();
 
-    let mut leader = upgraded(true);
-    assert!(!publishes_notice(&mut leader));
-    assert_eq!(leader.participant.own_demand(), []);
-    assert!(leader.participant.known_request(2).values_payments);
+    let request = driver.first_request();
+    assert_eq!(request.offers.keys().collect::<Vec<_>>(), [&key(B)]);
 
-    leader.receive(notice.clone());
-    let request = leader.first_request();
-    assert!(request.values_scarcity && !request.values_payments);
+    let Driver { participant, member, now, .. } = &mut driver;
+    let actions = participant.receive(member, key(A), Message::RequestStatement.into(), *now);
+    assert!(matches!(actions[..], [Action::Apply(_)]), "{actions:?}");
+}
+
+#[test]
+fn an_older_leader_is_not_followed() {
+    let mut driver = Driver::new(Pair::new().b);
+    driver.group.leader = Some(key(A));
+    driver.group.older = [key(A)].into();
+
+    driver.tick_after(0);
+    assert_eq!(driver.participant.leader_of(2), None);
 }
 
 fn asks_circle(actions: &[Action]) -> bool {

@@ -120,6 +120,14 @@ pub struct MemberStatus {
     pub replaced_profile: Option<Digest>,
 }
 
+impl MemberStatus {
+    /// Whether the member is known to run a release before 0.1.9. Unknown is not older.
+    #[must_use]
+    pub fn is_older(&self) -> bool {
+        self.capabilities.is_some_and(|theirs| !theirs.contains(Capability::RollCall))
+    }
+}
+
 /// One node's part in one group.
 pub struct Group {
     crypto: Crypto,

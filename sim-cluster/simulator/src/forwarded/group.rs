@@ -179,8 +179,7 @@ impl World {
 fn read(group: &Group, now: Now) -> GroupReading {
     let members = group.members();
     let online = members.iter().filter(|status| status.online);
-    let capabilities =
-        members.iter().filter_map(|status| Some((status.node, status.capabilities?)));
+    let older = members.iter().filter(|status| status.is_older());
 
     GroupReading {
         epoch: group.epoch(),
@@ -189,9 +188,7 @@ fn read(group: &Group, now: Now) -> GroupReading {
         leader: group.leader(),
         members: members.iter().map(|status| status.node).collect(),
         online: online.map(|status| status.node).collect(),
-        capabilities: capabilities.collect(),
-        values_scarcity: true,
-        values_payments: true,
+        older: older.map(|status| status.node).collect(),
         is_forming: false,
     }
 }

@@ -4,7 +4,6 @@ use super::nodes_of;
 use super::world::{EPOCH_MS, World, node};
 use debal_group::list::{Formation, JoinFailure, ListEffect, MemberList, Position, Situation};
 use debal_group::{Group, NodeKey, Standing};
-use debal_types::Now;
 use rand::Rng;
 use std::collections::BTreeSet;
 
@@ -24,9 +23,6 @@ pub(super) struct Agent {
     join: Option<Join>,
     pub(super) has_failed_join: bool,
     pub(super) is_withdrawn: bool,
-    /// Models release 0.1.5, which neither founds late, nor moves, nor checks a roster, nor votes
-    /// for deleted keys, and promotes every listed guest. It chooses its inviter as new agents do.
-    pub(super) is_old: bool,
     side: u8,
 }
 
@@ -52,16 +48,6 @@ pub(super) struct Agents<'a> {
     pub(super) has_split: bool,
 }
 
-/// The promotions of release 0.1.5.
-fn promote_all_listed(group: &mut Group, list: &MemberList, now: Now) {
-    for member in group.members() {
-        if !member.voter && member.online && list.keys().contains(&member.node) {
-            // A guest has no vote.
-            let _ = group.promote(member.node, now);
-        }
-    }
-}
-
 impl<'a> Agents<'a> {
     pub(super) fn new(world: &'a mut World, size: usize) -> Self {
         world.delay_ms = world.rng.random_range(20..=1_500);
@@ -73,7 +59,6 @@ impl<'a> Agents<'a> {
             join: None,
             has_failed_join: false,
             is_withdrawn: false,
-            is_old: false,
             side: 0,
         };
         let agents = (0..size).map(agent).collect();
@@ -91,11 +76,6 @@ impl<'a> Agents<'a> {
         }
 
         let group = &self.world.hosts[host].group;
-        if agent.is_old {
-            let everybody = MemberList::new(nodes_of(group, false));
-            let situation = group.situation(&everybody, self.world.now(host));
-            return Situation { is_lone_founder: false, is_off_roster: false, ..situation };
-        }
         group.situation(formation.list(), self.world.now(host))
     }
 
@@ -194,14 +174,13 @@ impl<'a> Agents<'a> {
 
     /// Casts the list's votes, and concludes a join or a removal.
     fn follow_membership(&mut self, agent: usize) {
-        let Agent { formation: Some(formation), host: Some(host), join: None, is_old, .. } =
+        let Agent { formation: Some(formation), host: Some(host), join: None, .. } =
             &self.agents[agent]
         else {
             return self.follow_join(agent);
         };
 
-        let follow = if *is_old { promote_all_listed } else { Group::follow_list };
-        self.world.act(*host, |group, now| follow(group, formation.list(), now));
+        self.world.act(*host, |group, now| group.follow_list(formation.list(), now));
         if self.world.hosts[*host].group.standing() == Standing::Ended {
             self.forget_membership(agent);
             self.agents[agent].is_withdrawn = true;
@@ -210,9 +189,7 @@ impl<'a> Agents<'a> {
 
     fn follow_join(&mut self, number: usize) {
         let agent = &mut self.agents[number];
-        let Agent {
-            formation: Some(formation), host: Some(host), join: Some(join), is_old, ..
-        } = agent
+        let Agent { formation: Some(formation), host: Some(host), join: Some(join), .. } = agent
         else {
             return;
         };
@@ -221,7 +198,7 @@ impl<'a> Agents<'a> {
         if group.standing() == Standing::Member {
             let member_for_ms = self.now_ms - *join.admitted_ms.get_or_insert(self.now_ms);
             let suits = group.suits_newcomer(formation.list(), member_for_ms);
-            if *is_old || suits == Some(true) {
+            if suits == Some(true) {
                 agent.join = None;
                 agent.has_failed_join = false;
             } else if suits == Some(false) {
@@ -259,14 +236,7 @@ impl<'a> Agents<'a> {
                     self.frames.push(Frame { from: agent, to, payload, arrives_ms });
                 }
             }
-            ListEffect::Found => {
-                let Agent { formation, is_old, .. } = &self.agents[agent];
-                let is_late =
-                    |own: &Formation| own.outsiders(self.now_ms).len() < own.list().keys().len();
-                if !(*is_old && formation.as_ref().is_some_and(is_late)) {
-                    self.create(agent);
-                }
-            }
+            ListEffect::Found => self.create(agent),
             ListEffect::Abandon => self.leave(agent),
             ListEffect::Invite(newcomer) => {
                 let secret = self.world.rng.random();

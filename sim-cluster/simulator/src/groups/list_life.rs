@@ -1,10 +1,9 @@
-//! A ring through edits of its list, with silent nodes, agents of release 0.1.5, partitions and
+//! A ring through edits of its list, with silent nodes, partitions and
 //! reinstalls; and a listed node that seeks a majority of the seats (G30 to G32).
 
 use super::list_agents::Agents;
 use super::world::{EPOCH_MS, World, node};
 use super::{nodes_of, recover};
-use debal_group::Standing;
 use debal_group::list::{Absence, FORMING_MS, Position};
 use rand::Rng;
 use rand::seq::{IndexedRandom, SliceRandom};
@@ -58,22 +57,17 @@ impl Ring<'_> {
         self.agents.run(pause_ms);
     }
 
-    /// Does what the status advises to a node that is withdrawn or off its roster, and where the
+    /// Does what the status advises to a node that is withdrawn, and where the
     /// agents cannot found their group.
     fn follow_advice(&mut self) {
         let participants = self.participants();
         for &number in &participants {
             let agent = &mut self.agents.agents[number];
             agent.is_withdrawn = false;
-            let standing = agent.host.map(|host| self.agents.world.hosts[host].group.standing());
-            if agent.is_old && standing == Some(Standing::Unlisted) {
-                self.agents.leave(number);
-            }
         }
 
         let agents = || participants.iter().map(|agent| &self.agents.agents[*agent]);
-        let is_helpless =
-            participants.len() <= self.listed.len() / 2 || agents().all(|agent| agent.is_old);
+        let is_helpless = participants.len() <= self.listed.len() / 2;
         if is_helpless && agents().all(|agent| agent.host.is_none()) {
             self.agents.create(participants[0]);
         }
@@ -136,12 +130,8 @@ pub(super) fn edits_and_faults(world: &mut World) -> Result<u64, String> {
     let mut running: Vec<usize> = (0..size).collect();
     running.shuffle(&mut world.rng);
     running.truncate(world.rng.random_range(2..=size + 2));
-    let old_share = if world.rng.random() { 0.3 } else { 0.0 };
 
-    let mut agents = Agents::new(world, size);
-    for agent in &mut agents.agents {
-        agent.is_old = agents.world.rng.random_bool(old_share);
-    }
+    let agents = Agents::new(world, size);
     let mut ring = Ring { agents, running, listed: (0..size).collect() };
     ring.roll_out();
     (0..STEPS).for_each(|_| ring.step());

@@ -38,7 +38,7 @@ struct Remainder {
     flow: Circulation,
     /// The terms of each edge of `flow`.
     hops: Vec<Hop>,
-    htlc_price: Option<f64>,
+    htlc_price: f64,
 }
 
 impl Hop {

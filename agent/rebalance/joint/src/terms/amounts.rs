@@ -21,19 +21,17 @@ pub(crate) struct Amounts<'a> {
     map: &'a Map,
     arcs: &'a [u32],
     arriving_msat: u64,
-    /// Whether the opener accepts inbound discounts.
-    discounts: bool,
     /// The amount that each hop's sender gets on top of its fee.
     pub(crate) extras_msat: Vec<u64>,
 }
 
 impl<'a> Amounts<'a> {
-    pub(crate) fn new(map: &'a Map, arcs: &'a [u32], arriving_msat: u64, discounts: bool) -> Self {
-        Self { map, arcs, arriving_msat, discounts, extras_msat: vec![0; arcs.len()] }
+    pub(crate) fn new(map: &'a Map, arcs: &'a [u32], arriving_msat: u64) -> Self {
+        Self { map, arcs, arriving_msat, extras_msat: vec![0; arcs.len()] }
     }
 
     fn hops(&self) -> Option<Vec<Hop>> {
-        let inbound = |arc: &Arc| if self.discounts { arc.counted } else { arc.undiscounted() };
+        let inbound = |arc: &Arc| arc.counted;
         let price = |arcs: &[u32], extras_msat: &[u64]| {
             self.map.price_by(arcs, self.arriving_msat, FINAL_CLTV_DELTA, inbound, extras_msat)
         };

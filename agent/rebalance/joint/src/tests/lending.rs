@@ -39,8 +39,6 @@ impl World {
     /// All members lend and have a request. Nobody trusts the `guests`.
     fn request(&self, guests: &[u8]) -> PlanRequest {
         let mut request = PlanRequest::default();
-        request.values_scarcity = true;
-        request.values_payments = true;
         request.offers = self.offers(1);
         request.members = request.offers.keys().copied().collect();
 
@@ -71,8 +69,8 @@ impl World {
         cycles
     }
 
-    fn total_worth(&self, worth: Worth) -> f64 {
-        self.local_sat.iter().map(|sat| worth.of_channel(*sat as f64, CAPACITY_SAT as f64)).sum()
+    fn total_worth(&self) -> f64 {
+        self.local_sat.iter().map(|sat| channel_worth(*sat as f64, CAPACITY_SAT as f64)).sum()
     }
 
     fn percents(&self) -> Vec<u64> {
@@ -427,9 +425,9 @@ fn random_world(rng: &mut SmallRng) -> World {
     world
 }
 
-fn check_cycle(before: &World, after: &World, cycle: &Cycle, worth: Worth) {
+fn check_cycle(before: &World, after: &World, cycle: &Cycle) {
     assert!(is_free(cycle));
-    assert!(after.total_worth(worth) > before.total_worth(worth));
+    assert!(after.total_worth() > before.total_worth());
 
     for (old_sat, new_sat) in before.local_sat.iter().zip(&after.local_sat) {
         assert!((BAND.floor_sat.min(*old_sat)..=BAND.ceiling_sat.max(*old_sat)).contains(new_sat));
@@ -444,14 +442,12 @@ fn check_cycle(before: &World, after: &World, cycle: &Cycle, worth: Worth) {
 fn every_cycle_adds_worth_keeps_the_totals_and_stays_within_the_bands() {
     let mut rng = SmallRng::seed_from_u64(debal_test_support::seed());
     let mut checked = 0;
-    for worth in [Worth::Share, Worth::Scarcity, Worth::Payments].repeat(20) {
+    for _ in 0..60 {
         let mut world = random_world(&mut rng);
         let mut planner = world.planner(1, None);
         for round in 0.. {
             assert!(round < 20, "not at rest: {:?}", world.local_sat);
             let mut request = world.request(&[]);
-            request.values_scarcity = worth != Worth::Share;
-            request.values_payments = worth == Worth::Payments;
             // Each leader has another forecast, and the network must rest all the same.
             demand::publish_counts(&mut request, |_, _| rng.random_range(0..6_u32).pow(5));
             let cycles = planner.plan_request(&request, round, NOW_S);
@@ -462,7 +458,7 @@ fn every_cycle_adds_worth_keeps_the_totals_and_stays_within_the_bands() {
             for cycle in &cycles {
                 let before = world.clone();
                 assert_eq!(world.pay(&mut planner, cycle), Outcome::Committed);
-                check_cycle(&before, &world, cycle, worth);
+                check_cycle(&before, &world, cycle);
                 checked += 1;
             }
         }

@@ -378,7 +378,7 @@ fn topic(payload: &Payload) -> Topic {
         | Payload::Participation(_)
         | Payload::Refresh(_)
         | Payload::PrivateChannels(_)
-        | Payload::Demand(Demand::Counts(_) | Demand::OlderWorth(_))
+        | Payload::Demand(Demand::Counts(_))
         | Payload::PartialLoans(_) => Topic::Summaries,
     }
 }

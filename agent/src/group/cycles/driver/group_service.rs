@@ -8,7 +8,7 @@ use crate::clock::{self, Clock};
 use crate::group::cycles::groups::JoinedGroup;
 use crate::group::cycles::policy::{BidResult, CyclePolicy, Offering, SharedGroupState};
 use debal_cycles::participant::{Action, GroupReading, Participant, Update};
-use debal_cycles::{Capability, CycleId, GroupId, NodeKey, PlanRequest};
+use debal_cycles::{CycleId, GroupId, NodeKey, PlanRequest};
 use debal_keeper::graph::GraphCache;
 use debal_rebalance::engine::pay::Order;
 use debal_rebalance::search::estimator::FADE_S;
@@ -26,8 +26,6 @@ pub(super) struct GroupService<'a> {
     pub(super) planner: GroupPlanner,
     pub(super) sharing: Sharing,
     pub(super) clock: Clock,
-    values_scarcity: bool,
-    values_payments: bool,
     pub(super) offering: Offering<'a>,
     /// When each node was last seen to be foreign to this group.
     foreign_at: BTreeMap<NodeKey, Instant>,
@@ -63,8 +61,6 @@ impl<'a> GroupService<'a> {
             planner,
             sharing: Sharing::default(),
             clock: Clock::start(),
-            values_scarcity: false,
-            values_payments: false,
             offering: Offering::new(policy),
             foreign_at: BTreeMap::new(),
             actions: VecDeque::new(),
@@ -94,8 +90,8 @@ impl<'a> GroupService<'a> {
         self.group.view.epoch_ends.saturating_duration_since(Instant::now())
     }
 
-    /// Takes the group's newest roster, leader and list. `all` has the node's groups.
-    pub(super) fn follow(&mut self, group: JoinedGroup, all: &[JoinedGroup]) {
+    /// Takes the group's newest roster, leader and list.
+    pub(super) fn follow(&mut self, group: JoinedGroup) {
         let trust = &self.policy.trust;
         if trust.trusted_members(&group) != trust.trusted_members(&self.group) {
             // A listed node has joined, and the loans must name it.
@@ -106,8 +102,6 @@ impl<'a> GroupService<'a> {
             state.regrouped_at = Some(Instant::now());
         }
 
-        self.values_scarcity = group.agrees_on(Capability::Scarcity, all);
-        self.values_payments = group.agrees_on(Capability::Demand, all);
         self.group = group;
         self.update_private_channels();
     }
@@ -145,7 +139,7 @@ impl<'a> GroupService<'a> {
     pub(super) fn reading(&self) -> GroupReading {
         let view = &self.group.view;
         let online = view.members.iter().filter(|member| member.online);
-        let capabilities = view.members.iter().map(|member| (member.key, member.capabilities));
+        let older = view.members.iter().filter(|member| member.is_older);
 
         GroupReading {
             epoch: view.epoch,
@@ -154,9 +148,7 @@ impl<'a> GroupService<'a> {
             leader: view.leader,
             members: self.group.roster(),
             online: online.map(|member| member.key).collect(),
-            capabilities: capabilities.collect(),
-            values_scarcity: self.values_scarcity,
-            values_payments: self.values_payments,
+            older: older.map(|member| member.key).collect(),
             is_forming: self.group.link.is_forming(),
         }
     }

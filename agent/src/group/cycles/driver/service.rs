@@ -241,7 +241,7 @@ impl<'a> Service<'a> {
 
             has_new_group |= !ended.contains_key(&id);
             let mut service = ended.remove(&id).unwrap_or_else(|| self.start_group(group.clone()));
-            service.follow(group.clone(), &joined);
+            service.follow(group.clone());
             self.groups.insert(id, service);
         }
 

@@ -100,11 +100,6 @@ impl CyclePolicy {
 
     /// The peers of a pass that this group may know of.
     fn shared_peers(&self, group: &JoinedGroup, pass: &Pass) -> BTreeMap<NodeKey, Access> {
-        // The manager withholds such a node's offers only if no group could respect its limit (L8).
-        if pass.offers.opens_only && group.has_old_member() && self.groups.membership_count() > 1 {
-            return BTreeMap::new();
-        }
-
         let assignment = self.groups.assignment();
         let slot = group.link.slot();
         let peers = pass.offers.peers.keys().map(|peer| (*peer, assignment.access(slot, *peer)));

@@ -203,7 +203,6 @@ impl CyclePolicy {
         }
 
         partners.untrusted = &partners.untrusted - &partners.trusted;
-        partners.has_old_member = groups.iter().all(JoinedGroup::has_old_member);
         partners.corrections = self.corrections();
         partners.epoch_s = shortest_epoch_s(groups).unwrap_or(0);
         partners

@@ -13,10 +13,6 @@ use std::time::Instant;
 const SAMPLES: usize = 288;
 /// The changes within this time make one sample.
 const SAMPLE_MS: u64 = 10_000;
-/// The least time in which a member can answer our loans.
-const ROUND_TRIP_MS: u64 = 2_000;
-/// The members' loans for one plan arrive within this time of each other.
-const ANSWER_MS: u64 = 20_000;
 /// A node is named as a cause of the imbalance from this share of its capacity on, in percent.
 const CAUSE_PERCENT: u64 = 5;
 
@@ -70,10 +66,6 @@ struct Published {
     figures: BTreeMap<ChannelId, Figure>,
     /// The other end of each channel, by our graph.
     peers: BTreeMap<ChannelId, NodeKey>,
-    /// When the member's last loans arrived.
-    loans_ms: Option<u64>,
-    /// When the member's loans before the last ones arrived.
-    earlier_loans_ms: Option<u64>,
 }
 
 /// The channels between a member and one peer.
@@ -124,7 +116,6 @@ impl NetworkMap {
     /// then shows its age.
     pub(crate) fn note_loans(&mut self, member: NodeKey, lending: &Lending, now_ms: u64) {
         let published = self.members.entry(member).or_default();
-        published.earlier_loans_ms = published.loans_ms.replace(now_ms);
         // Loans precede their summary, and a member that sends only loans must not grow the map.
         published.figures.retain(|id, _| published.first_parallel.contains_key(id));
         let has_request = lending.has_request();
@@ -140,16 +131,6 @@ impl NetworkMap {
             self.has_changed |= published.peers != peers;
             published.peers = peers;
         }
-    }
-
-    /// Whether a lender has left the last loans of `me` without an answer.
-    pub(super) fn is_silent(&self, member: NodeKey, me: NodeKey, now_ms: u64) -> bool {
-        let their_ms = self.members.get(&member).and_then(|theirs| theirs.loans_ms);
-        let Some((their_ms, own)) = their_ms.zip(self.members.get(&me)) else { return false };
-
-        // While our newest loans still await their answer, the earlier ones decide.
-        let mut sent_ms = own.loans_ms.into_iter().chain(own.earlier_loans_ms);
-        sent_ms.any(|own_ms| their_ms + ANSWER_MS < own_ms && own_ms + ROUND_TRIP_MS < now_ms)
     }
 
     /// Takes the graph's channels, and forgets the figures of closed ones, which a silent member
@@ -457,21 +438,6 @@ mod tests {
 
         // Member 0 holds 89 % of both of its channels.
         assert_eq!(percent(&triangle([89, 49, 10])), [53, 52]);
-    }
-
-    #[test]
-    fn a_lender_that_does_not_answer_new_loans_is_silent() {
-        let mut map = triangle([50; 3]);
-        assert!(!map.is_silent(key(2), key(0), 500_000));
-
-        let lending = Lending::new(1, true, &BTreeSet::new(), []);
-        map.note_loans(key(1), &lending, 99_000);
-        map.note_loans(key(0), &lending, 100_000);
-        assert!(!map.is_silent(key(2), key(0), 101_000));
-        assert_eq!([1, 2].map(|member| map.is_silent(key(member), key(0), 130_000)), [false, true]);
-
-        map.note_loans(key(0), &lending, 160_000);
-        assert_eq!([1, 2].map(|member| map.is_silent(key(member), key(0), 160_001)), [false, true]);
     }
 
     #[test]

@@ -112,7 +112,6 @@ impl Status {
             "urgent": urgent.iter().map(ToString::to_string).collect::<Vec<_>>(),
             "loans": state.lock().own_lending(&view).map(loan_rows),
             "forward_counts": demand.iter().find_map(count_rows),
-            "older_worth": demand.iter().any(|own| matches!(own, Demand::OlderWorth(_))),
             "partial_loans": has_partial_loans,
             "participation": participation.map(participation_rows),
             "budget_sat": summary.budget_sat,

@@ -7,7 +7,7 @@ use super::log_entry::SHORT_ID;
 use super::sentences::{empty_plan, sat, slow_correction};
 use crate::group::cycles::groups::{JoinedGroup, List};
 use crate::group::cycles::policy::GroupState;
-use debal_cycles::{Capability, ChannelSummary, NodeKey, Tier, Tiers};
+use debal_cycles::{ChannelSummary, NodeKey, Tier, Tiers};
 use debal_joint::EmptyPlan;
 use debal_liquidity::payback::{Level, Scope};
 use debal_liquidity::status::{CycleStatus, NetworkChannel, NetworkStatus};
@@ -165,19 +165,9 @@ impl Status {
         })
     }
 
-    /// Whether a member's agent has stopped. A release without roll calls shows that within the
-    /// epoch only by leaving our loans without an answer.
+    /// Whether a member's agent has stopped.
     pub(super) fn is_silent(&self, group: &JoinedGroup, node: NodeKey) -> bool {
-        let Some(member) = group.other_members().find(|member| member.key == node) else {
-            return false;
-        };
-        if member.connected || member.capabilities.contains(Capability::RollCall) {
-            return !member.responds();
-        }
-
-        let record = self.group_record(group.view.id);
-        let now_ms = crate::clock::unix_ms();
-        !member.responds() || record.lock().network.is_silent(node, group.view.me, now_ms)
+        group.other_members().any(|member| member.key == node && !member.responds())
     }
 
     /// Describes our oldest cycle in a group that the node has shown as pending for `min_age`.

@@ -16,9 +16,7 @@ use debal_cycles::lending::{Lending, LendingLimits};
 use debal_cycles::participant::Payload;
 use debal_cycles::participation::Participation;
 use debal_cycles::private::{Description, PrivateChannelBook, PrivateView, private_name};
-use debal_cycles::{
-    Capabilities, CycleLimit, Extension, Member, Message, NodeKey, Offers, Summary,
-};
+use debal_cycles::{CycleLimit, Extension, Member, Message, NodeKey, Offers, Summary};
 use debal_liquidity::payback::RebateFee;
 use debal_types::ChannelId;
 use std::sync::Arc;
@@ -169,7 +167,7 @@ impl Group {
             online: true,
             silent_since: None,
             connected: true,
-            capabilities: Capabilities::NONE,
+            is_older: false,
             profile: Digest([1; 32]),
             replaced_profile: None,
         };
@@ -308,7 +306,7 @@ impl Agent {
                 }
             }
             Payload::Demand(Demand::Counts(own)) => self.pending.counts = own.counts.to_vec(),
-            Payload::Demand(Demand::Scores(_) | Demand::OlderWorth(_))
+            Payload::Demand(Demand::Scores(_))
             | Payload::Urgency(_)
             | Payload::RefusedChannels(_) => {}
         }

@@ -3,10 +3,8 @@
 use super::member::ID;
 use super::*;
 use crate::group::assignment::Access;
-use crate::group::cycles::groups::JoinedGroup;
-use crate::group::link::{GroupLinks, Inbound, LinkEnd};
+use crate::group::link::{Inbound, LinkEnd};
 use debal_crypto::Digest;
-use debal_cycles::Capabilities;
 use debal_cycles::lending::{Lending, PartialLoans};
 use debal_cycles::{Extension as _, Message, RefusedChannels, Summary};
 use debal_joint::EmptyPlan;
@@ -250,23 +248,6 @@ async fn a_younger_invited_group_gets_only_its_members_channels_and_no_trust() {
     assert_eq!(peers(cycles.groups.oldest_slot().unwrap(), Access::None), [Peer::Shop]);
     assert_eq!(cycles.policy.trust.trusted_members(&cycles.groups.running()[1]), BTreeSet::new());
     agent.stop().await;
-}
-
-#[test]
-fn an_old_member_keeps_the_earlier_worth_in_groups_that_can_plan_the_same_cycle() {
-    let (link, _end) = GroupLinks::new().add(None);
-    let mut new = JoinedGroup { link, view: Group::new().view(), list: Default::default() };
-    new.view.members.iter_mut().for_each(|member| member.capabilities = Capabilities::supported());
-
-    let mut mixed = new.clone();
-    mixed.view.members[0].key = Peer::Shop.key();
-    mixed.view.members[0].capabilities = Capabilities::NONE;
-    mixed.view.members[0].online = false;
-    assert!(!mixed.agrees_on(debal_cycles::Capability::Scarcity, &[]));
-    assert!(!new.agrees_on(debal_cycles::Capability::Scarcity, &[mixed.clone()]));
-
-    mixed.view.members.remove(1);
-    assert!(new.agrees_on(debal_cycles::Capability::Scarcity, &[mixed]));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

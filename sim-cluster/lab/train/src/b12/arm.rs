@@ -30,8 +30,6 @@ pub(super) enum Arm {
     Exposure,
     /// The default limits, and the wider band of `debal ring keep`
     Band,
-    /// The defaults, with the planner of a group that has a member on release 0.1.6
-    Scarcity,
     /// The defaults, without a forecast of the demand
     Uniform,
     /// The defaults, with the members' counts as the forecast
@@ -44,8 +42,6 @@ pub(super) enum Arm {
     Rule,
     /// The same with the fixed prior
     Fixed,
-    /// The same with the planner of the arm scarcity
-    FixedScarcity,
     /// The defaults, with announced limits
     Limits,
     /// Announced limits without cycles
@@ -66,8 +62,6 @@ impl Arm {
             Self::Gnn => "GNN",
             Self::Rule => "one-line rule",
             Self::Fixed => "fixed prior",
-            Self::FixedScarcity => "fixed prior, as 0.1.6",
-            Self::Scarcity => "DEBAL, as 0.1.6",
             Self::Uniform => "DEBAL, no forecast",
             Self::Counts => "DEBAL, counts alone",
             Self::TrueDemand => "DEBAL, true demand",
@@ -92,7 +86,7 @@ impl Arm {
     }
 
     const fn compares_priors(self) -> bool {
-        matches!(self, Self::Gnn | Self::Rule | Self::Fixed | Self::FixedScarcity)
+        matches!(self, Self::Gnn | Self::Rule | Self::Fixed)
     }
 
     fn settings(self) -> Settings {
@@ -109,7 +103,6 @@ impl Arm {
                 settings.exposure_sat *= RAISED;
             }
             Self::Band => settings.trusted_band_ppm = WIDE_BAND_PPM,
-            Self::Scarcity | Self::FixedScarcity => settings.values_payments = false,
             Self::Uniform => settings.scoring.forecaster = Some(Forecaster::Uniform),
             Self::Counts | Self::TrueDemand => {
                 settings.scoring.forecaster = Some(Forecaster::Counts)

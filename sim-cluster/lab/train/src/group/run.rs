@@ -119,10 +119,6 @@ pub(crate) struct Run<'a, M> {
     places: BTreeMap<NodeKey, usize>,
     /// The members whose agents do not run. Their nodes still forward.
     pub(crate) offline: BTreeSet<NodeKey>,
-    /// The members that lack the capability `scarcity`, as those of release 0.1.5 do.
-    pub(crate) outdated: BTreeSet<NodeKey>,
-    /// Whether the other members have the capability `demand`, which release 0.1.6 lacks.
-    pub(crate) values_payments: bool,
     /// The inputs of the last epoch's first plan.
     pub(crate) first_request: PlanRequest,
     planned: BTreeMap<CycleId, Cycle>,
@@ -164,8 +160,6 @@ impl<'a, M: Manager> Run<'a, M> {
             agents: world.members.iter().zip(managers).map(agent).collect(),
             places: world.members.iter().map(|node| key(*node)).zip(0..).collect(),
             offline: BTreeSet::new(),
-            outdated: BTreeSet::new(),
-            values_payments: true,
             first_request: PlanRequest::default(),
             planned: BTreeMap::new(),
             invoices: BTreeMap::new(),

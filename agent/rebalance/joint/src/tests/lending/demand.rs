@@ -30,15 +30,13 @@ fn requesting(world: &World, channel: u64, target_sat: Option<u64>) -> PlanReque
 }
 
 #[test]
-fn a_small_gain_is_planned_only_for_a_request_a_target_or_an_older_member() {
+fn a_small_gain_is_planned_only_for_a_request_or_a_target() {
     // No cycle passes channel 3.
     let channels = [(1, 2, 58), (2, 3, 58), (3, 1, 58), (4, 1, 100)];
     let world = world(&channels.map(|(one, other, percent)| (one, other, percent, 100, 100)), 4);
 
-    let mut request = requesting(&world, 3, None);
+    let request = requesting(&world, 3, None);
     assert_eq!(world.empty_reason(&request), EmptyPlan::BelowPrice);
-    request.values_payments = false;
-    assert_eq!(world.plan_loans(&request).len(), 1);
 
     assert_eq!(world.plan_loans(&requesting(&world, 2, None)).len(), 1);
 

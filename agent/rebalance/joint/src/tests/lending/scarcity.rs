@@ -42,22 +42,19 @@ pub(super) fn last_parties(cycles: &[Cycle]) -> Vec<NodeKey> {
 
 #[test]
 fn worth_is_concave_highest_at_half_and_bounded() {
-    for worth in [Worth::Share, Worth::Scarcity, Worth::Payments] {
-        for capacity_sat in [2e4, 1e6, 5e7, 5e9] {
-            let step_sat = capacity_sat / 400.0;
-            let at = |step: u32| worth.of_channel(f64::from(step) * step_sat, capacity_sat);
-            let gains: Vec<f64> =
-                (0..400).map(|step| (at(step + 1) - at(step)) / step_sat).collect();
+    for capacity_sat in [2e4, 1e6, 5e7, 5e9] {
+        let step_sat = capacity_sat / 400.0;
+        let at = |step: u32| channel_worth(f64::from(step) * step_sat, capacity_sat);
+        let gains: Vec<f64> = (0..400).map(|step| (at(step + 1) - at(step)) / step_sat).collect();
 
-            assert!(gains.is_sorted_by(|earlier, later| earlier > later), "{capacity_sat}");
-            assert!(gains[199] > 0.0 && gains[200] < 0.0);
-            assert!(gains[0] <= worth.highest());
-        }
+        assert!(gains.is_sorted_by(|earlier, later| earlier > later), "{capacity_sat}");
+        assert!(gains[199] > 0.0 && gains[200] < 0.0);
+        assert!(gains[0] <= worth::HIGHEST);
     }
 }
 
 #[test]
-fn a_small_channel_comes_first_only_if_all_members_value_scarcity() {
+fn a_small_channel_comes_first() {
     let large_sat = 100 * CAPACITY_SAT;
     let mut world = two_routes([97, 90], [100; 2]);
     let mut request = world.request(&[]);
@@ -66,12 +63,6 @@ fn a_small_channel_comes_first_only_if_all_members_value_scarcity() {
         change_loans(&mut request, &[1, 2, 3], channel as u64, |loan| scaled(loan, large_sat));
     }
     assert_eq!(last_parties(&world.plan_loans(&request)), [key(4)]);
-
-    request.values_payments = false;
-    assert_eq!(last_parties(&world.plan_loans(&request)), [key(4)]);
-
-    request.values_scarcity = false;
-    assert_eq!(last_parties(&world.plan_loans(&request)), [key(3)]);
 }
 
 #[test]
@@ -140,13 +131,7 @@ fn a_target_outweighs_eleven_hops_that_lose_scarce_sats() {
 #[test]
 fn of_two_routes_that_gain_as_much_the_cheaper_is_taken() {
     for (ppm, cheaper) in [([3_000, 100], 4), ([100, 3_000], 3)] {
-        let world = two_routes([70; 2], ppm);
-        let mut request = world.request(&[]);
-        request.values_payments = false;
-        assert_eq!(last_parties(&world.plan_loans(&request)), [key(cheaper)]);
-
-        // That cycle would not score the price of its HTLCs. Between emptier channels both routes
-        // do, and the cheaper comes first.
+        // Both routes score the price of their HTLCs, and the cheaper comes first.
         let world = two_routes([85; 2], ppm);
         assert_eq!(last_parties(&world.plan_loans(&world.request(&[])))[0], key(cheaper));
     }

@@ -178,7 +178,7 @@ mod tests {
             online: true,
             silent_since: None,
             connected: true,
-            capabilities: debal_cycles::Capabilities::NONE,
+            is_older: false,
             profile: Digest([profile; 32]),
             replaced_profile: replaced.map(|profile| Digest([profile; 32])),
         }

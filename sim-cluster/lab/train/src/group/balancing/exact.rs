@@ -2,7 +2,7 @@
 
 use crate::group::world::World;
 use crate::{Error, failure};
-use debal_joint::Worth;
+use debal_joint::channel_worth;
 use debal_planner::simplex::{Arc, Problem, solve};
 
 /// The linear pieces of a channel's capacity.
@@ -36,9 +36,8 @@ fn pieces_of_worth(world: &World<'_>, number: usize) -> Vec<Piece> {
     let room_sat = local_sat.saturating_sub(arc.capacity_sat * floor_percent / 100);
     let piece_sat = arc.capacity_sat.div_ceil(PIECES);
 
-    let worth = |sent_sat: u64| {
-        Worth::Payments.of_channel((local_sat - sent_sat) as f64, arc.capacity_sat as f64)
-    };
+    let worth =
+        |sent_sat: u64| channel_worth((local_sat - sent_sat) as f64, arc.capacity_sat as f64);
     let piece = |start_sat: u64| {
         let sat = piece_sat.min(room_sat - start_sat);
         let loss = (worth(start_sat) - worth(start_sat + sat)) / sat as f64;

@@ -36,8 +36,6 @@ pub(crate) struct Settings {
     pub(crate) policy: Policy,
     pub(crate) prior: Prior,
     pub(crate) scoring: Scoring,
-    /// Whether all members have the capability `demand`, which those of release 0.1.6 lack.
-    pub(crate) values_payments: bool,
     pub(crate) credit: CreditLimits,
     pub(crate) trusted_band_ppm: u32,
     pub(crate) exposure_sat: u64,
@@ -57,7 +55,6 @@ impl Default for Settings {
             policy,
             prior: Prior::Fixed,
             scoring: Scoring { forecaster: Some(Forecaster::Gnn), ..Scoring::default() },
-            values_payments: true,
             credit: CreditLimits::default(),
             trusted_band_ppm: 0,
             exposure_sat: GroupTerms::with_default_limits().exposure_sat,
@@ -102,7 +99,6 @@ impl<'a> Lenders<'a> {
 
         let mut run = Run::new(world, settings.prior, managers);
         run.offline = &roster - &online;
-        run.values_payments = settings.values_payments;
         run.now_s = START_S + EPOCH_S;
         for agent in &mut run.agents {
             agent.member = Member::new(key(agent.lone.node), settings.credit, []);

@@ -3,9 +3,9 @@
 use super::exact::{self, Objective};
 use super::{Lenders, Settings, networks, reasons};
 use crate::group::EPOCH_S;
-use crate::group::world::{World, key};
+use crate::group::world::World;
 use debal_cycles::lending::{REQUEST_EPOCHS, WAIT_EPOCHS};
-use debal_joint::Worth;
+use debal_joint::channel_worth;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -24,9 +24,9 @@ fn run_to_rest(lenders: &mut Lenders<'_>) -> bool {
 }
 
 /// The worth of all balances, in sat.
-fn total_worth(world: &World<'_>, worth: Worth) -> f64 {
+fn total_worth(world: &World<'_>) -> f64 {
     let of_channel = |arc: usize| {
-        worth.of_channel(world.local_sat(arc) as f64, world.network.arcs[arc].capacity_sat as f64)
+        channel_worth(world.local_sat(arc) as f64, world.network.arcs[arc].capacity_sat as f64)
     };
     (0..world.local_msat.len()).step_by(2).map(of_channel).sum()
 }
@@ -61,9 +61,7 @@ fn run_networks(seeds: Range<u64>) -> Endings {
         let mut lenders = Lenders::new(start.clone(), &settings).unwrap();
         assert!(run_to_rest(&mut lenders), "network {seed} does not come to rest");
 
-        let gain = |end: &World<'_>| {
-            total_worth(end, Worth::Payments) - total_worth(&start, Worth::Payments)
-        };
+        let gain = |end: &World<'_>| total_worth(end) - total_worth(&start);
         let best = exact::best(&start, Objective::Worth).unwrap();
         if gain(&lenders.run.world) >= 0.9 * gain(&best) {
             endings.reached += 1;
@@ -89,35 +87,6 @@ fn run_networks(seeds: Range<u64>) -> Endings {
 fn a_network_comes_to_rest_near_the_exact_solution_or_names_its_limits() {
     let endings = run_networks(0..12);
     assert!(endings.reached >= 11 && endings.unexplained == 0);
-}
-
-/// The worths rest at different balances, so leaders that differed would never stop.
-#[test]
-fn every_leader_uses_the_old_worth_once_a_member_lacks_the_new_one() {
-    check_older_worth(Worth::Share, |lenders| _ = lenders.run.outdated.insert(key(1)));
-    check_older_worth(Worth::Scarcity, |lenders| lenders.run.values_payments = false);
-}
-
-fn check_older_worth(worth: Worth, downgrade: fn(&mut Lenders<'_>)) {
-    let channels = networks::mainnet_channels();
-    let mut moved_again = 0;
-
-    for seed in 0..6 {
-        let start = networks::draw(&channels, seed);
-        let mut lenders = Lenders::new(start, &Settings::default()).unwrap();
-        assert!(run_to_rest(&mut lenders));
-
-        downgrade(&mut lenders);
-        for _ in 0..QUIET_EPOCHS {
-            let before = total_worth(&lenders.run.world, worth);
-            if lenders.step().unwrap() {
-                assert!(total_worth(&lenders.run.world, worth) > before, "network {seed}");
-                moved_again += 1;
-            }
-        }
-        assert!(run_to_rest(&mut lenders), "network {seed} does not come to rest");
-    }
-    assert!(moved_again > 0);
 }
 
 /// It takes two minutes. The bounds are for any seed; 2000 gives 440 and 4.

@@ -82,8 +82,6 @@ impl<M: Manager> Run<'_, M> {
             leader: Some(key(self.agents[self.present_leader()].node)),
             members: &online | &self.offline,
             online,
-            values_scarcity: self.outdated.is_empty(),
-            values_payments: self.values_payments && self.outdated.is_empty(),
             ..GroupReading::default()
         }
     }

@@ -35,7 +35,7 @@ pub fn unix_ms() -> u64 {
 
 /// Unix time in microseconds, to compare arrival times of agents on one machine.
 #[must_use]
-pub fn unix_us() -> u64 {
+pub(crate) fn unix_us() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_micros()).unwrap_or(u64::MAX)
 }

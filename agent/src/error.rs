@@ -120,7 +120,7 @@ impl ApiError {
 }
 
 /// The agent manages no Lightning node.
-pub fn no_node() -> ApiError {
+pub(crate) fn no_node() -> ApiError {
     let text = "this agent has no Lightning node; set lightning.lnddir or lightning.cln_rpc";
     ApiError::new("unsupported", text)
 }

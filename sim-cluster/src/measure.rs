@@ -2,14 +2,13 @@
 //!
 //! A measure must never be computed in two places: progress, report and tests use these.
 
-use crate::control::Status;
 use debal_topology::{Channel, Graph};
 
 /// Gini coefficient of a node's outbound ratios: `sum_ij |z_i - z_j| / (2 n sum_j z_j)`, as in
 /// arXiv 1912.09555. 0 for a node without channels or without outbound liquidity.
 #[must_use]
 #[allow(clippy::cast_precision_loss)]
-pub fn node_imbalance(ratios: &[f64]) -> f64 {
+pub(crate) fn node_imbalance(ratios: &[f64]) -> f64 {
     let sum: f64 = ratios.iter().sum();
     if sum <= 0.0 {
         return 0.0;
@@ -31,12 +30,6 @@ pub fn imbalance(nodes: &[Vec<f64>]) -> f64 {
         return 0.0;
     }
     nodes.iter().map(|ratios| node_imbalance(ratios)).sum::<f64>() / nodes.len() as f64
-}
-
-/// Outbound ratio (own balance / capacity) of every channel of a node.
-#[must_use]
-pub fn outbound_ratios(status: &Status) -> Vec<f64> {
-    status.channels.iter().map(|c| ratio(c.local_msat, c.capacity_msat)).collect()
 }
 
 /// `part / whole`, 0 if there is no whole.

@@ -174,7 +174,7 @@ impl<'a> Facts<'a> {
     }
 
     /// How many of our own channels a channel's funding transaction opened.
-    pub fn opened_together(&self, channel: &Channel) -> i64 {
+    pub(crate) fn opened_together(&self, channel: &Channel) -> i64 {
         let openings = self.openings.get_or_init(|| {
             let mut openings: HashMap<String, i64> = HashMap::new();
             for channel in self.state.channels.iter().filter(|channel| channel.initiator) {

@@ -107,7 +107,7 @@ impl IdMap {
 
     /// Whether `channel` had `id` before a splice or its confirmation.
     #[must_use]
-    pub fn was_named(&self, channel: u64, id: u64) -> bool {
+    pub(crate) fn was_named(&self, channel: u64, id: u64) -> bool {
         (self.replaced.contains(&id) || self.replaced.contains(&(id | ANY_TRANSACTION)))
             && self.current(id) == channel
     }

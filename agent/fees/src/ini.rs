@@ -39,7 +39,7 @@ pub(crate) struct Cut {
 
 impl Entry {
     /// The value with its comments.
-    pub fn uncut(&self) -> String {
+    pub(crate) fn uncut(&self) -> String {
         let mut whole = self.value.clone();
         for cut in self.cuts.iter().rev() {
             if whole.is_char_boundary(cut.at) {

@@ -123,7 +123,7 @@ impl<'a> Collected<'a> {
     }
 
     /// A property as a fraction.
-    pub fn float(&self, property: Property) -> Result<Option<f64>, Fault> {
+    pub(crate) fn float(&self, property: Property) -> Result<Option<f64>, Fault> {
         self.read(property, |setting| setting.float, "a number")
     }
 

@@ -166,7 +166,7 @@ impl Work<'_> {
     }
 
     /// The keys of automatic rollback, as far as they are set.
-    pub fn rollback_keys(&self) -> Result<RollbackKeys, Fault> {
+    pub(crate) fn rollback_keys(&self) -> Result<RollbackKeys, Fault> {
         let threshold = self.collected.float(Property::RollbackThreshold)?;
         if threshold.is_some_and(|threshold| !(0.0..=1.0).contains(&threshold)) {
             return Err(self.fault("rollback_threshold is not between 0 and 1"));

@@ -133,7 +133,6 @@ pub fn worth(rules: &Rules, state: &NodeState, asked: &Move) -> Result<Worth, Wo
 
 /// The forwards through one channel in some days, oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Activity {
     /// Forwards out of our end.
     pub sent_msat: Vec<u64>,

@@ -14,9 +14,9 @@ use crate::net::{Misfit, Net};
 /// Largest model file that is read, bytes.
 pub const FILE_MAX_BYTES: usize = 256 * 1_024;
 /// Most tensors in a file.
-pub const TENSORS_MAX: usize = 64;
+pub(crate) const TENSORS_MAX: usize = 64;
 /// Longest name, bytes.
-pub const NAME_MAX_BYTES: usize = 32;
+pub(crate) const NAME_MAX_BYTES: usize = 32;
 
 const MAGIC: &[u8; 8] = b"DEBALMDL";
 const FORMAT: u16 = 1;

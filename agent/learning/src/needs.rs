@@ -32,7 +32,6 @@ const SELF_REFILLING_RATIO: f64 = 1.5;
 
 /// The payments through a channel in some days. A payment's retries count once.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Flow {
     /// Outgoing payments, whether they were forwarded or failed for lack of balance.
     pub out_sat: f64,
@@ -80,7 +79,6 @@ impl Flow {
 
 /// A channel below its target balance.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Observation {
     /// Capacity.
     pub capacity_sat: u64,
@@ -168,7 +166,6 @@ impl Observation {
 
 /// A channel's request for liquidity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Request {
     /// The amount; at most the deficit.
     pub amount_sat: u64,

@@ -4,7 +4,7 @@
 //! comparisons, in a fixed order, so one file gives one answer everywhere.
 
 /// Widest layer.
-pub const WIDTH_MAX: usize = 256;
+pub(crate) const WIDTH_MAX: usize = 256;
 
 /// A matrix, row by row.
 #[derive(Debug, Clone, PartialEq)]
@@ -49,7 +49,7 @@ pub struct Net {
 }
 
 /// x / (1 + |x|): the shape of tanh without a transcendental function.
-pub fn softsign(x: f32) -> f32 {
+pub(crate) fn softsign(x: f32) -> f32 {
     x / (1.0 + x.abs())
 }
 

@@ -87,7 +87,6 @@ struct Pair {
 
 /// Budget reserved for one rebalance.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Reservation {
     /// Its number in the book.
     pub id: u64,
@@ -107,7 +106,6 @@ pub struct Reservation {
 
 /// The result of a rebalance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Outcome {
     /// Liquidity moved.
     Moved {
@@ -351,12 +349,6 @@ impl Book {
         }
         let msat = self.remaining(limits, Method::Manual, "", now_s).msat.min(max_cost_msat);
         Ok(self.push(Method::Manual, "", msat, now_s).reserve([0, 0]))
-    }
-
-    /// Sets the reference by which a method finds its reservation after a restart.
-    pub fn set_reference(&mut self, id: u64, reference: &str) {
-        let entries = self.entries.iter_mut().filter(|entry| entry.id == id);
-        entries.for_each(|entry| entry.reference = Some(reference.to_owned()));
     }
 
     /// Closes a reservation. Its cost counts from now: dated earlier, it would leave the hourly

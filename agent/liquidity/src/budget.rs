@@ -4,7 +4,6 @@ use crate::quote::Method;
 
 /// The budget. Windows are the last hour and the last 24 hours.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Limits {
     /// All methods together, per day.
     pub total_day_msat: u64,
@@ -40,7 +39,6 @@ impl Limits {
 
 /// One of the [`Limits`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Limit {
     /// [`Limits::total_day_msat`].
     Total,
@@ -77,7 +75,6 @@ impl Limit {
 
 /// The remaining budget under the tightest limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Remaining {
     /// The remaining amount.
     pub msat: u64,
@@ -89,7 +86,6 @@ pub struct Remaining {
 
 /// Costs within the budget's two windows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Spent {
     /// In the last hour.
     pub hour_msat: u64,

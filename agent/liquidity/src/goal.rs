@@ -5,7 +5,6 @@ use crate::policy::{Goal, Policy};
 
 /// The channels whose purchases follow the goal `balance`. Loans are made on all shared channels.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum GoalScope {
     /// All channels.
     #[default]
@@ -31,7 +30,6 @@ impl GoalScope {
 
 /// The properties that follow from the goal. Decisions read these, and never the goal itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct GoalEffects {
     /// Requests make needs in place of demand, at any price within the limits.
     pub serves_requests: bool,

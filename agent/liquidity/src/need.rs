@@ -9,7 +9,6 @@ use std::fmt;
 
 /// One of the node's channels.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ChannelState {
     /// Short channel id.
     pub id: u64,
@@ -75,7 +74,6 @@ impl ChannelState {
 /// The motive for rebalancing a channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Origin {
     /// Forwards would earn more. The rebalance must cost less than that.
     Demand,
@@ -86,7 +84,6 @@ pub enum Origin {
 /// The setting under which a channel is rebalanced even at a loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum TargetSetting {
     /// A `target` of the channel or its peer.
     Target,
@@ -111,7 +108,6 @@ impl fmt::Display for TargetSetting {
 
 /// The distance from a channel's balance up to its target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Deficit {
     /// The amount.
     pub amount_sat: u64,
@@ -121,7 +117,6 @@ pub struct Deficit {
 
 /// An amount that a channel should receive, with its value and price limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Need {
     /// The target channel.
     pub channel: u64,

@@ -78,7 +78,6 @@ impl Goal {
 /// Modes, targets and limits. Shares are in ppm of a channel's capacity. The default spends
 /// nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Policy {
     /// The mode of circular payments.
     pub mode: Mode,

@@ -8,7 +8,6 @@ use std::fmt;
 /// A method of moving liquidity. The order breaks ties between equally good quotes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Method {
     /// A cycle that the group's leader plans.
     Cycle,
@@ -34,7 +33,6 @@ impl fmt::Display for Method {
 
 /// The channel that a quote takes its liquidity from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Source {
     /// Short channel id.
     pub channel: u64,
@@ -54,7 +52,6 @@ impl Source {
 
 /// An offer to meet a need, or a part of it. Quotes of one method add up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Quote {
     /// The method.
     pub method: Method,
@@ -115,7 +112,6 @@ impl Quote {
 
 /// A chosen quote: shown in `observe`, approved in `suggest`, executed in `act`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Proposal {
     /// Its id in the approval queue; empty outside it.
     pub id: String,

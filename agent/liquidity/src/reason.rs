@@ -8,7 +8,6 @@ use crate::settings::Exclusion;
 
 /// The reason why a channel is not rebalanced, at all or by one method.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum Reason {
     /// The operator's settings.
     #[error(transparent)]

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 /// Settings of one channel. `None` inherits from the peer, then from the node-wide default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct ChannelSettings {
     /// `false`: neither a source nor a target.
     pub managed: Option<bool>,
@@ -34,7 +33,6 @@ pub struct ChannelSettings {
 
 /// A setting that excludes a channel from a rebalance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum Exclusion {
     /// `managed = false`.
     #[error("the channel is unmanaged (managed = false)")]
@@ -149,7 +147,6 @@ impl ChannelSettings {
 /// The settings of all channels of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Settings {
     /// Smallest circular payment, unless a smaller one completes the amount.
     pub min_payment_sat: Option<u64>,

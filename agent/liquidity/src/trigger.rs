@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 
 /// The reason for an early pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum PassCause {
     /// The last pass did not know this request.
     Request(Request),

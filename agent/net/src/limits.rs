@@ -7,12 +7,12 @@ use std::time::Duration;
 use crate::topic::Topic;
 
 /// Direct messages waiting between the handle and the network task, in messages.
-pub const COMMAND_QUEUE: usize = 4096;
+pub(crate) const COMMAND_QUEUE: usize = 4096;
 /// Dial, block, score and similar requests waiting for the network task, in requests.
-pub const CONTROL_QUEUE: usize = 1024;
+pub(crate) const CONTROL_QUEUE: usize = 1024;
 /// Validation verdicts waiting for the network task, in verdicts; more than the event queue can
 /// ever hand out at once, so a consumer that answers each event once never fills it.
-pub const VERDICT_QUEUE: usize = 8192;
+pub(crate) const VERDICT_QUEUE: usize = 8192;
 /// Events waiting for the consumer, in events; the receiver that [`crate::start`] returns holds
 /// at most this many.
 pub const EVENT_QUEUE: usize = 2048;
@@ -20,50 +20,50 @@ pub const EVENT_QUEUE: usize = 2048;
 /// still gets through when a peer floods, in events.
 pub const EVENT_RESERVE: usize = 256;
 /// Control events (never peer traffic) parked while even the reserve is full, in events.
-pub const EVENT_BACKLOG: usize = 4096;
+pub(crate) const EVENT_BACKLOG: usize = 4096;
 /// Bytes of direct and gossip messages handed in and not yet gone, over all peers.
-pub const OUTBOUND_BYTES: usize = 32 << 20;
+pub(crate) const OUTBOUND_BYTES: usize = 32 << 20;
 /// Direct messages to one peer that wait for its window, in messages.
-pub const PEER_QUEUE: usize = 512;
+pub(crate) const PEER_QUEUE: usize = 512;
 /// Direct messages to one peer that may be unacknowledged at once, in messages.
-pub const PEER_WINDOW: usize = 32;
+pub(crate) const PEER_WINDOW: usize = 32;
 /// Concurrent request streams on one connection, both directions together; twice the window,
 /// because both ends may fill theirs.
-pub const STREAMS_PER_CONNECTION: usize = 2 * PEER_WINDOW + 8;
+pub(crate) const STREAMS_PER_CONNECTION: usize = 2 * PEER_WINDOW + 8;
 /// Streams of any protocol that one connection may hold open at once.
-pub const YAMUX_STREAMS: usize = 256;
+pub(crate) const YAMUX_STREAMS: usize = 256;
 /// Largest direct message, in bytes; refused on both ends, on the receiving end before memory is
 /// reserved for it.
 pub const DIRECT_MAX_BYTES: usize = 64 << 10;
 
 /// Bytes a signed gossip frame adds to its payload (source, sequence number, signature, topic).
-pub const GOSSIP_OVERHEAD_BYTES: usize = 512;
+pub(crate) const GOSSIP_OVERHEAD_BYTES: usize = 512;
 /// Slack over the largest gossip frame: the upstream decoder compares its whole read buffer, which
 /// may hold up to 8 KiB of the following frame, with the cap, and would refuse legal traffic.
-pub const GOSSIP_READ_SLACK_BYTES: usize = 16 << 10;
+pub(crate) const GOSSIP_READ_SLACK_BYTES: usize = 16 << 10;
 /// Gossip messages in one remote procedure call frame; upstream allows 5000.
-pub const GOSSIP_MESSAGES_PER_RPC: usize = 64;
+pub(crate) const GOSSIP_MESSAGES_PER_RPC: usize = 64;
 /// Control entries (IHAVE, IWANT) exchanged per heartbeat. A receiver closes the stream if they
 /// take more than 16 KiB, from about 740.
-pub const GOSSIP_CONTROL_MESSAGES: usize = 700;
+pub(crate) const GOSSIP_CONTROL_MESSAGES: usize = 700;
 /// Gossip frames buffered for one slow peer, in frames; upstream allows 5000.
-pub const GOSSIP_PEER_QUEUE: usize = 512;
+pub(crate) const GOSSIP_PEER_QUEUE: usize = 512;
 
 /// From a stream's opening to its answer. A stream that dribbles is cut here, whatever it sends.
 pub const STREAM_DEADLINE: Duration = Duration::from_secs(15);
 /// From the first byte of a direct message to its last; shorter than [`STREAM_DEADLINE`], because
 /// upstream tells nobody about a stream it cuts before the message is whole.
-pub const READ_DEADLINE: Duration = Duration::from_secs(12);
+pub(crate) const READ_DEADLINE: Duration = Duration::from_secs(12);
 /// From an accepted or dialled socket to an authenticated, multiplexed connection. That takes
 /// four round trips, and one over Tor can take 3 s.
-pub const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(20);
+pub(crate) const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(20);
 /// From an authenticated connection to the identify answer that proves the network id.
-pub const IDENTIFY_DEADLINE: Duration = Duration::from_secs(20);
+pub(crate) const IDENTIFY_DEADLINE: Duration = Duration::from_secs(20);
 /// How long `shutdown` waits for direct messages that are already on the wire.
-pub const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
+pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
 
 /// How long `shutdown` lets the connections flush gossip, even when no direct message waits.
-pub const SHUTDOWN_FLUSH: Duration = Duration::from_millis(30);
+pub(crate) const SHUTDOWN_FLUSH: Duration = Duration::from_millis(30);
 
 /// Pause between two pings of a peer. Regular gossip finds most dead connections earlier.
 pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(600);
@@ -98,13 +98,13 @@ pub(crate) const IGNORED_BURST: u32 = 2_000;
 /// The housekeeping beat: deadlines and decay.
 pub const TICK: Duration = Duration::from_millis(100);
 /// Peers whose addresses are remembered.
-pub const BOOK_PEERS: usize = 1024;
+pub(crate) const BOOK_PEERS: usize = 1024;
 /// Addresses remembered for one peer.
-pub const BOOK_ADDRESSES: usize = 8;
+pub(crate) const BOOK_ADDRESSES: usize = 8;
 /// Distinct keys a rate table or a score table tracks before strangers share one entry.
-pub const TRACKED_KEYS: usize = 4096;
+pub(crate) const TRACKED_KEYS: usize = 4096;
 /// How long a foreign peer is not reported again.
-pub const FOREIGN_MEMORY: Duration = Duration::from_secs(600);
+pub(crate) const FOREIGN_MEMORY: Duration = Duration::from_secs(600);
 
 /// Size and rate caps of one topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

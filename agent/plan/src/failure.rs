@@ -33,7 +33,7 @@ impl Failure {
     }
 
     /// From the planner's answer.
-    pub fn from_plan(error: &PlanError, network: &Network) -> Failure {
+    pub(crate) fn from_plan(error: &PlanError, network: &Network) -> Failure {
         match error {
             PlanError::Input(input) => Failure::from(input.clone()),
             PlanError::Stopped => Failure::of(1, "stopped", error.to_string()),

@@ -72,7 +72,7 @@ fn is_toml(path: &Path, text: &str) -> bool {
 }
 
 /// Watches the clock, and tells now and then how far a search is.
-pub struct Watch<'a> {
+pub(crate) struct Watch<'a> {
     start: Instant,
     limit: Duration,
     told: u64,
@@ -86,7 +86,7 @@ impl<'a> Watch<'a> {
     }
 
     /// Whether the search goes on.
-    pub fn goes_on(&mut self, progress: &Progress) -> bool {
+    pub(crate) fn goes_on(&mut self, progress: &Progress) -> bool {
         let passed = self.start.elapsed();
         if let Some(err) = &mut self.err
             && passed.as_secs() >= self.told + 2

@@ -10,7 +10,7 @@ use debal_planner::network::Network;
 use debal_planner::plan::{Certificate, Mode, Plan, Problem, Step};
 
 /// A plan as `solve --json` prints it, but for its certificate.
-pub fn plan_json(plan: &Plan, network: &Network) -> Value {
+pub(crate) fn plan_json(plan: &Plan, network: &Network) -> Value {
     let after = plan.after.iter().map(|list| Value::List(list.iter().map(Value::number).collect()));
     let steps = plan.steps.iter().map(|step| step_json(step, network));
     let duration = plan.duration_sec.map_or(Value::Null, Value::number);
@@ -36,7 +36,7 @@ pub fn plan_json(plan: &Plan, network: &Network) -> Value {
 }
 
 /// Prices by place and the bound that they prove, or null.
-pub fn certificate_json(problem: &Problem) -> Value {
+pub(crate) fn certificate_json(problem: &Problem) -> Value {
     let Some(certificate) = Certificate::of(problem) else { return Value::Null };
     let Some(bound) = certificate.bound(problem) else { return Value::Null };
     let names = problem.network.places().iter().map(|place| place.id.clone());
@@ -60,7 +60,7 @@ fn step_json(step: &Step, network: &Network) -> Value {
 }
 
 /// A plan for people.
-pub fn plan_text(plan: &Plan, network: &Network, explain: bool) -> String {
+pub(crate) fn plan_text(plan: &Plan, network: &Network, explain: bool) -> String {
     if plan.steps.is_empty() {
         return "Nothing to do: every place is at its target.\n".to_owned();
     }

@@ -122,7 +122,7 @@ fn proven_bound(
 }
 
 /// The steps of a plan.
-pub fn read_steps(plan: &Value, problem: &Problem) -> Result<Vec<Step>, InputError> {
+pub(crate) fn read_steps(plan: &Value, problem: &Problem) -> Result<Vec<Step>, InputError> {
     let list = plan.get("steps").and_then(Value::as_list);
     let list = list.ok_or_else(|| InputError::network("steps", "expected a list"))?;
     let mut steps = Vec::with_capacity(list.len());
@@ -147,7 +147,7 @@ pub fn read_steps(plan: &Value, problem: &Problem) -> Result<Vec<Step>, InputErr
 }
 
 /// The dependency lists of a plan, if it has them.
-pub fn read_after(plan: &Value) -> Result<Option<Vec<Vec<u32>>>, InputError> {
+pub(crate) fn read_after(plan: &Value) -> Result<Option<Vec<Vec<u32>>>, InputError> {
     let Some(lists) = plan.get("after").and_then(Value::as_list) else { return Ok(None) };
     let number = |value: &Value| match value {
         Value::Number(digits) => digits.parse::<u32>().ok(),

@@ -22,7 +22,7 @@ impl Decimal {
     /// Nothing.
     pub const ZERO: Decimal = Decimal { digits: 0, places: 0 };
     /// One.
-    pub const ONE: Decimal = Decimal { digits: 1, places: 0 };
+    pub(crate) const ONE: Decimal = Decimal { digits: 1, places: 0 };
 
     /// `digits / 10^places`, with no more places than it needs.
     pub fn new(digits: i128, places: u32) -> Decimal {
@@ -80,7 +80,7 @@ impl Decimal {
     }
 
     /// Whether it is below zero.
-    pub fn is_negative(&self) -> bool {
+    pub(crate) fn is_negative(&self) -> bool {
         self.digits < 0
     }
 

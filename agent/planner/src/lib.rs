@@ -3,8 +3,8 @@
 //!
 //! It must never do IO, read a clock, start a thread, draw a random number or decide by floating
 //! point: the leader, every member that checks the leader, and the simulator must get the same
-//! answer to the last msat. Channels and nodes are dense `u32` indices here
-//! and the caller keeps the names; only [`leader`] and [`market`] speak the protocol's language.
+//! answer to the last msat. Channels and nodes are dense `u32` indices here, and the caller keeps
+//! the names.
 //!
 //! Every module checks lengths, indices and magnitudes where data enters and names what it refuses;
 //! behind that it works on dense arrays by plain slice indexing.
@@ -46,10 +46,6 @@
 //! assert_eq!(verify(&problem, &plan.steps, Some(&plan.after), None)?, plan.objective);
 //! let certificate = Certificate::of(&problem).ok_or("the figures fit")?;
 //! assert_eq!(certificate.bound(&problem), Some(plan.objective));
-//!
-//! // The same network as a petgraph graph, and back.
-//! let graph = debal_planner::convert::network_to_petgraph(&problem.network);
-//! assert_eq!(debal_planner::convert::network_from_petgraph(&graph)?, problem.network);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
@@ -66,13 +62,10 @@
 //! | [`cycles`] | which short cycles carry that circulation |
 //! | [`paths`] | the best payment paths between two nodes, or around one |
 //! | [`score`] | what unreliability costs |
-//! | [`convert`] | the same problem or network as a petgraph graph |
-//!
-//! [`leader`], [`action`], [`market`] and [`prices`] serve version 1: its plans and price rounds.
 
 pub mod charge;
 pub mod circulation;
-pub mod convert;
+mod convert;
 pub mod cycles;
 pub mod document;
 pub mod exact;

@@ -1,9 +1,7 @@
 //! What unreliability costs: the uniform-prior score of Pickhardt and Richter, and its fixed-point
 //! logarithm.
 //!
-//! It must never let a floating-point number into a decision. The one conversion from floating
-//! point is [`micronats_from_probability`], for models that answer in probabilities; it quantises
-//! first and computes after.
+//! It must never let a floating-point number into a decision.
 //!
 //! Unreliability is counted in *micronats*: `-ln P` in millionths, so that the figures of the hops
 //! of a path add up. With nothing known about a channel of capacity `c`, each balance `0..=c` is
@@ -20,9 +18,6 @@ const FRACTION_BITS: u32 = 30;
 
 /// `ln 2` with 64 fraction bits.
 const LN_2: u128 = 12_786_308_645_202_655_660;
-
-/// Bits of a quantised probability.
-const PROBABILITY_BITS: u32 = 32;
 
 /// What the unreliability of an arc costs, in parts per million of the amount moved. Never
 /// negative.
@@ -61,20 +56,6 @@ impl Score {
     pub fn ppm(self) -> u64 {
         self.0
     }
-
-    /// The score of an arc with this much unreliability, where one nat is worth `price_ppm` of the
-    /// amount moved.
-    pub fn from_micronats(micronats: u64, price_ppm: u64) -> Score {
-        let ppm = u128::from(micronats) * u128::from(price_ppm) / MILLION;
-        Score::from_ppm(u64::try_from(ppm).unwrap_or(u64::MAX))
-    }
-
-    /// The uniform-prior score of moving `amount_msat` over an arc of `capacity_msat`;
-    /// [`Score::MAX`] where it cannot carry that much.
-    pub fn uniform_prior(capacity_msat: u64, amount_msat: u64, price_ppm: u64) -> Score {
-        uniform_prior_micronats(capacity_msat, amount_msat)
-            .map_or(Score::MAX, |micronats| Score::from_micronats(micronats, price_ppm))
-    }
 }
 
 /// `-ln((c + 1 - a) / (c + 1))` in micronats, rounded to the nearest; `None` when the amount
@@ -83,19 +64,6 @@ pub fn uniform_prior_micronats(capacity_msat: u64, amount_msat: u64) -> Option<u
     let chances = u128::from(capacity_msat) + 1;
     let good = chances.checked_sub(u128::from(amount_msat)).filter(|&good| good > 0)?;
     Some(micronats(good, chances))
-}
-
-/// `-ln p` in micronats for a model's probability: the only place where a floating-point number
-/// enters the planner. It is first cut to 32 bits (an exact operation, the same on every machine),
-/// then treated as that fraction. `None` for anything outside `0..=1`, NaN included; a probability
-/// below 2^-32 counts as 2^-32.
-pub fn micronats_from_probability(probability: f64) -> Option<u64> {
-    if !(0.0..=1.0).contains(&probability) {
-        return None;
-    }
-    let whole = 1u64 << PROBABILITY_BITS;
-    let good = ((probability * whole as f64) as u64).max(1);
-    Some(micronats(u128::from(good), u128::from(whole)))
 }
 
 /// `ln(whole / good)` in micronats for `0 < good <= whole <= 2^64`.
@@ -146,28 +114,16 @@ mod tests {
     fn nothing_costs_nothing_and_too_much_is_impossible() {
         assert_eq!(uniform_prior_micronats(100, 0), Some(0));
         assert_eq!(uniform_prior_micronats(100, 101), None);
-        assert_eq!(Score::uniform_prior(100, 101, 1), Score::MAX);
     }
 
     #[test]
     fn half_a_channel_costs_the_logarithm_of_two() {
         assert_eq!(uniform_prior_micronats(1, 1), Some(693_147));
-        assert_eq!(micronats_from_probability(0.5), Some(693_147));
-        assert_eq!(Score::from_micronats(693_147, 1_000).ppm(), 693);
     }
 
     #[test]
     fn more_never_costs_less() {
         let scores: Vec<_> = (0..=1_000).map(|a| uniform_prior_micronats(1_000, a)).collect();
         assert!(scores.windows(2).all(|pair| pair[0] <= pair[1]));
-    }
-
-    #[test]
-    fn only_probabilities_are_probabilities() {
-        for wrong in [f64::NAN, -0.1, 1.1, f64::INFINITY] {
-            assert_eq!(micronats_from_probability(wrong), None);
-        }
-        assert_eq!(micronats_from_probability(1.0), Some(0));
-        assert_eq!(micronats_from_probability(0.0), Some(22_180_710));
     }
 }

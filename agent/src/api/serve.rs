@@ -19,11 +19,11 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{Semaphore, mpsc};
 
 /// Longest request.
-pub const LINE_MAX_BYTES: usize = 64 * 1024;
+pub(crate) const LINE_MAX_BYTES: usize = 64 * 1024;
 /// Requests in flight per connection; more wait in the client's socket.
-pub const IN_FLIGHT_MAX: usize = 512;
+pub(crate) const IN_FLIGHT_MAX: usize = 512;
 /// Connections at once; more wait until one closes.
-pub const CONNECTIONS_MAX: usize = 64;
+pub(crate) const CONNECTIONS_MAX: usize = 64;
 
 /// Opens the socket in `directory`, closed to other users. A socket that was left behind is
 /// replaced: the caller holds the directory's lock.

@@ -69,7 +69,7 @@ pub fn decide(target: &Target, id: String, yes: bool) -> Result<Shown, Failure> 
 }
 
 /// `debal test-message`.
-pub fn test_message(target: &Target) -> Result<Shown, Failure> {
+pub(crate) fn test_message(target: &Target) -> Result<Shown, Failure> {
     let answer = client::ask(target, &Op::TestMessage)?;
     let services = answer["sent"].as_array().into_iter().flatten().filter_map(Value::as_str);
     let text = format!("sent by {}\n", services.collect::<Vec<_>>().join(", "));

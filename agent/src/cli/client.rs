@@ -128,7 +128,7 @@ fn read_line(stream: &mut UnixStream, timeout: Duration) -> std::io::Result<Vec<
 ///
 /// # Errors
 /// [`Failure`] with the next step.
-pub fn directory_of(target: &Target) -> Result<PathBuf, Failure> {
+pub(crate) fn directory_of(target: &Target) -> Result<PathBuf, Failure> {
     if let Some(directory) = &target.data_dir {
         return Ok(data_dir_in(directory.clone()));
     }
@@ -143,7 +143,7 @@ pub fn directory_of(target: &Target) -> Result<PathBuf, Failure> {
 ///
 /// # Errors
 /// [`Failure`] with the next step.
-pub fn socket_of(target: &Target) -> Result<PathBuf, Failure> {
+pub(crate) fn socket_of(target: &Target) -> Result<PathBuf, Failure> {
     if let Some(socket) = &target.socket {
         return Ok(socket.clone());
     }

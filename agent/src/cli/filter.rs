@@ -144,7 +144,7 @@ impl Days {
     }
 
     /// The same for a command without the options of a list.
-    pub fn span_of(&self, days: u32) -> Range<u64> {
+    pub(crate) fn span_of(&self, days: u32) -> Range<u64> {
         let end_ms = self.last_day_ms.map_or(u64::MAX, |ms| ms.saturating_add(DAY_MS));
         let start_ms = end_ms.min(clock::unix_ms()).saturating_sub(u64::from(days) * DAY_MS);
         self.first_day_ms.unwrap_or(start_ms)..end_ms

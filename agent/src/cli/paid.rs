@@ -23,7 +23,7 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 /// The outcome of a payment that succeeded.
-pub const COMMITTED: &str = "committed";
+pub(crate) const COMMITTED: &str = "committed";
 
 /// Whether an agent stands beside a Lightning node.
 fn beside_node(directory: &Path) -> bool {
@@ -112,7 +112,7 @@ pub fn channels(
 }
 
 /// The newest rows of the agent's history that are `wanted`, the oldest first.
-pub fn history_rows<R: HistoryRow>(
+pub(crate) fn history_rows<R: HistoryRow>(
     records: &HistoryReader,
     asked: &Rows,
     wanted: impl Fn(&R) -> bool,

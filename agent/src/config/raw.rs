@@ -13,7 +13,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 /// A configuration file is small; a larger one is refused unread.
-pub const FILE_MAX_BYTES: u64 = 1024 * 1024;
+pub(crate) const FILE_MAX_BYTES: u64 = 1024 * 1024;
 
 /// Where a value came from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -115,13 +115,13 @@ fn suggestion(nearest: Option<&str>) -> String {
 }
 
 /// Values by knob name.
-pub type Values = BTreeMap<&'static str, (Value, Place)>;
+pub(crate) type Values = BTreeMap<&'static str, (Value, Place)>;
 
 /// Reads a file.
 ///
 /// # Errors
 /// [`ConfigError`] with file, line and column.
-pub fn from_file(path: &Path) -> Result<Values, ConfigError> {
+pub(crate) fn from_file(path: &Path) -> Result<Values, ConfigError> {
     from_text(path, &read(path)?)
 }
 
@@ -136,7 +136,7 @@ pub(super) fn read(path: &Path) -> Result<String, ConfigError> {
 ///
 /// # Errors
 /// As [`from_file`].
-pub fn from_text(path: &Path, text: &str) -> Result<Values, ConfigError> {
+pub(crate) fn from_text(path: &Path, text: &str) -> Result<Values, ConfigError> {
     let reader = Reader { path, text };
     let mut values = Values::new();
     reader.table(&reader.parse()?, "", &mut values)?;
@@ -283,7 +283,7 @@ fn rounded_share_ppm(text: &str) -> Option<u32> {
 
 /// A decimal with at most six places as millionths, without a float in between.
 #[must_use]
-pub fn share_ppm(text: &str) -> Option<u32> {
+pub(crate) fn share_ppm(text: &str) -> Option<u32> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let digits = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
     if fraction.len() > 6 || !digits(whole) || !digits(fraction) || text.len() > 12 {
@@ -298,7 +298,7 @@ pub fn share_ppm(text: &str) -> Option<u32> {
 ///
 /// # Errors
 /// [`ConfigError`] with the place.
-pub fn from_words(
+pub(crate) fn from_words(
     key: &str,
     text: &str,
     place: Place,
@@ -314,7 +314,7 @@ pub fn from_words(
 ///
 /// # Errors
 /// [`ConfigError`] of the first bad value.
-pub fn from_environment(
+pub(crate) fn from_environment(
     variables: impl IntoIterator<Item = (String, String)>,
 ) -> Result<Values, ConfigError> {
     let names: BTreeMap<String, &Knob> = KNOBS.iter().map(|knob| (knob.variable(), knob)).collect();

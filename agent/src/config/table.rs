@@ -104,14 +104,14 @@ fn closeness(key: &str, name: &str) -> f64 {
 
 /// Millionths as a decimal.
 #[must_use]
-pub fn share_text(ppm: u32) -> String {
+pub(crate) fn share_text(ppm: u32) -> String {
     let text = format!("{}.{:06}", ppm / 1_000_000, ppm % 1_000_000);
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
 /// The configuration file with every knob at its default, each explained.
 #[must_use]
-pub fn example_file() -> String {
+pub(crate) fn example_file() -> String {
     let mut text = String::from(
         "# DEBAL agent. Each key is shown with its default, or with an example if it has none.\n\
          # A flag overrides the environment (DEBAL_...), which overrides this file.\n",

@@ -86,7 +86,7 @@ impl Approvals {
     }
 
     /// Empties the queue, because there are no rules any more.
-    pub fn withdraw_all(&self) -> Result<(), String> {
+    pub(crate) fn withdraw_all(&self) -> Result<(), String> {
         let emptied = self.approvals.update(|book| book.retain_fee_changes(0, |_| false));
         emptied.map_err(|error| error.to_string())
     }

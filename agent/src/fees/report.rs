@@ -46,7 +46,7 @@ impl Report {
     }
 
     /// One line in the log, and an event.
-    pub fn news(&self, kind: &'static str, text: String) {
+    pub(crate) fn news(&self, kind: &'static str, text: String) {
         tracing::info!("{text}");
         self.feed.push(Entry::now(FeedEvent::Report { kind, text, cycle: None }));
     }
@@ -92,7 +92,7 @@ impl Report {
     }
 
     /// Counts and reports the rollbacks of a pass, and returns their errors.
-    pub fn rollbacks(&self, pass: &Pass) -> Vec<String> {
+    pub(crate) fn rollbacks(&self, pass: &Pass) -> Vec<String> {
         self.metrics.rolled_back(pass.reverted().count());
         for run in pass.reverted() {
             self.news("fee_changed", format!("Reverted {}; {}", change(run), run.notes.concat()));

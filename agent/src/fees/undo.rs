@@ -14,7 +14,7 @@ const CHANGES_MAX: u32 = 100_000;
 
 /// Why a change was not taken back.
 #[derive(Debug, thiserror::Error)]
-pub enum UndoError {
+pub(crate) enum UndoError {
     /// There is none of that number, or it is not to be taken back.
     #[error("{0}")]
     NotOpen(String),
@@ -47,7 +47,11 @@ fn find(history: &FeeHistory, id: i64) -> Result<Change, UndoError> {
 ///
 /// # Errors
 /// [`UndoError`].
-pub async fn take_back(node: &dyn FeeNode, history: &Path, id: i64) -> Result<Change, UndoError> {
+pub(crate) async fn take_back(
+    node: &dyn FeeNode,
+    history: &Path,
+    id: i64,
+) -> Result<Change, UndoError> {
     let now_s = i64::try_from(clock::unix_ms() / 1_000).unwrap_or(i64::MAX);
     let history = FeeHistory::open(history).map_err(ManagerError::from)?;
     let change = find(&history, id)?;

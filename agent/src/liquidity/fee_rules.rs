@@ -154,7 +154,7 @@ impl NodeReading {
 }
 
 /// The fee rules of one node.
-pub struct FeeRules<'a> {
+pub(crate) struct FeeRules<'a> {
     node: &'a dyn FeeNode,
     history: PathBuf,
     shared: &'a Shared,
@@ -214,7 +214,7 @@ impl<'a> FeeRules<'a> {
     }
 
     /// See [`debal_keeper::StateSource::sales_sat`].
-    pub fn sales_sat(&mut self) -> BTreeMap<u64, u64> {
+    pub(crate) fn sales_sat(&mut self) -> BTreeMap<u64, u64> {
         std::mem::take(&mut self.sales_sat)
     }
 

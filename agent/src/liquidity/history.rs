@@ -34,7 +34,7 @@ impl RebalanceHistory {
     }
 
     /// Once after the start, records the peers of channels that closed while no agent ran.
-    pub async fn closed_peers(&mut self, node: &NodeClient, directory: &Path) {
+    pub(crate) async fn closed_peers(&mut self, node: &NodeClient, directory: &Path) {
         if self.has_closed_peers {
             return;
         }

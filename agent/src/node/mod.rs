@@ -256,7 +256,7 @@ pub(crate) fn with_candidate_addresses(mut config: Config, place: &LndConfig) ->
 ///
 /// # Errors
 /// [`ConfigError`] names the key to change.
-pub fn lnd_config(place: &LndConfig) -> Result<Config, ConfigError> {
+pub(crate) fn lnd_config(place: &LndConfig) -> Result<Config, ConfigError> {
     let config = place.config(Prefer::Grpc).map_err(|error| invalid_place(&error))?;
     Ok(with_candidate_addresses(config, place))
 }
@@ -265,7 +265,7 @@ pub fn lnd_config(place: &LndConfig) -> Result<Config, ConfigError> {
 ///
 /// # Errors
 /// A human-readable message.
-pub async fn lnd_fees(place: &LndConfig) -> Result<LndNode, String> {
+pub(crate) async fn lnd_fees(place: &LndConfig) -> Result<LndNode, String> {
     let config = lnd_config(place).map_err(|error| error.to_string())?;
     let lnd = lnd_reader(config).map_err(|error| error.to_string())?;
     LndNode::connect(lnd, false).await.map_err(|error| error.to_string())
@@ -285,6 +285,6 @@ pub(crate) async fn cln_channels(socket: &Path) -> debal_cln::Result<Vec<debal_c
 }
 
 /// Lets the next agent in at once. If the node does not answer now, that one waits some seconds.
-pub async fn vacate(node: &dyn MemberNode) {
+pub(crate) async fn vacate(node: &dyn MemberNode) {
     let _ = tokio::time::timeout(VACATE_MAX, node.vacate()).await;
 }

@@ -32,7 +32,7 @@ pub const CONFIG_NAME: &str = "debal.toml";
 /// Name of the control socket in a data directory.
 pub const SOCKET_NAME: &str = "control.sock";
 /// Name of the fee history in a data directory.
-pub const FEE_HISTORY_NAME: &str = "fees.sqlite";
+pub(crate) const FEE_HISTORY_NAME: &str = "fees.sqlite";
 
 /// An agent's data directory, which need not exist.
 #[derive(Clone, Debug)]

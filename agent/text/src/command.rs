@@ -21,7 +21,9 @@ pub fn command<T: Parser>(
 /// A parsed command line. Its matches have the source of each value, and any further arguments.
 #[derive(Debug)]
 pub struct Parsed<T> {
+    /// The typed arguments.
     pub args: T,
+    /// The same before typing, which shows the options that were given.
     pub matches: clap::ArgMatches,
 }
 

@@ -2,7 +2,6 @@
 
 /// One value of a row.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Field {
     /// Written as it is, also with a minus sign.
     Number(String),

@@ -98,7 +98,7 @@ impl GraphBuilder {
 
     /// Number of the node with this public key.
     #[must_use]
-    pub fn number_of(&self, pubkey: &str) -> Option<usize> {
+    pub(crate) fn number_of(&self, pubkey: &str) -> Option<usize> {
         self.by_pubkey.get(pubkey).copied()
     }
 

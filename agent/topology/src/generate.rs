@@ -14,7 +14,7 @@ const LN_CAPACITY: f64 = 12.9;
 const CAPACITY_SAT: (f64, f64) = (1_000.0, 1e10);
 
 /// Fewest nodes of a generated graph.
-pub const LEAST_NODES: usize = 20;
+pub(crate) const LEAST_NODES: usize = 20;
 
 /// A family of generated graphs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -28,7 +28,7 @@ pub use error::InputError;
 pub use names::NodeNames;
 pub use source::load_topology;
 pub use source::{embedded, load, read_bounded, unpack};
-pub use table::{FREE, numbered_id, numbered_key};
+pub(crate) use table::{FREE, numbered_id, numbered_key};
 
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -120,6 +120,7 @@ pub struct Graph {
 /// A graph with the private facts that a table can add. They stay valid for any piece of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topology {
+    /// The nodes and their channels.
     pub graph: Graph,
     /// The balance of the first end, for the channels that have one.
     pub first_sat: BTreeMap<ChannelId, u64>,

@@ -55,7 +55,7 @@ struct ChannelLine {
 }
 
 /// Whether a first line is this format's header.
-pub fn recognises(line: &str) -> bool {
+pub(crate) fn recognises(line: &str) -> bool {
     line.len() <= MAX_LINE_BYTES
         && serde_json::from_str::<Kind>(line).is_ok_and(|kind| kind.format == "lngraph")
 }

@@ -176,7 +176,6 @@ pub enum AdminAction {
 /// An action, as the dashboard passes it to the agent.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "op", rename = "administer")]
-#[non_exhaustive]
 pub struct AdminRequest {
     /// The action.
     pub action: AdminAction,

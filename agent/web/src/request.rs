@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 /// A list in the books.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Activity {
     /// Payments of others.
     Forwards,

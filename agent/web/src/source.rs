@@ -61,7 +61,7 @@ impl Refusal {
     /// Whether the source has no such thing. A control socket calls a word it does not know a
     /// `bad_request`, and everything that is asked here is well formed.
     #[must_use]
-    pub fn is_absent(&self) -> bool {
+    pub(crate) fn is_absent(&self) -> bool {
         matches!(self.kind.as_str(), "unsupported" | "bad_request")
     }
 }

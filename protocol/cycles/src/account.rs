@@ -83,7 +83,6 @@ pub(crate) struct Account {
 
 /// An account as the operator sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Balance {
     /// The other member.
     pub member: NodeKey,

@@ -19,7 +19,6 @@ const OUTAGE_EPOCHS: u64 = 144;
 /// A member's part in a cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum PartyRole {
     /// The member sends the payment.
     Opener,
@@ -29,7 +28,6 @@ pub enum PartyRole {
 
 /// A member that we accept in no cycle in one role, for some epochs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Suspension {
     /// The member.
     pub member: NodeKey,

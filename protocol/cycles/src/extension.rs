@@ -15,7 +15,6 @@ pub(crate) const MARKER: u8 = 0xff;
 
 /// An addition to the released protocol. Numbers are below 64, and are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 #[repr(u8)]
 pub enum Capability {
     /// Announces its capabilities.

@@ -217,7 +217,7 @@ impl Leader {
 
     /// The channels of cycles that are stuck.
     #[must_use]
-    pub const fn stuck_channels(&self) -> &BTreeSet<ChannelId> {
+    pub(crate) const fn stuck_channels(&self) -> &BTreeSet<ChannelId> {
         &self.stuck
     }
 

@@ -171,7 +171,7 @@ impl Lending {
     }
 
     /// Notes a cycle that has moved the balances of `member`, which has published `summary`.
-    pub fn use_up(&mut self, cycle: &Cycle, member: NodeKey, summary: &Summary) {
+    pub(crate) fn use_up(&mut self, cycle: &Cycle, member: NodeKey, summary: &Summary) {
         let Some((into, out)) = cycle.party(member).and_then(|party| cycle.hops_of(party)) else {
             return;
         };
@@ -212,7 +212,7 @@ impl PartialLoans {
     /// Whether the notice describes these loans. The two are gossiped separately, so either can be
     /// ahead.
     #[must_use]
-    pub const fn applies_to(self, lending: &Lending) -> bool {
+    pub(crate) const fn applies_to(self, lending: &Lending) -> bool {
         self.epoch.abs_diff(lending.epoch) <= 1
     }
 }

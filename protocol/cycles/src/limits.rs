@@ -17,11 +17,11 @@ pub const PLAN_CYCLES: usize = 96;
 /// Plans of one leader in one epoch: the first, and those that replace failed cycles.
 pub const ROUNDS: u8 = 4;
 /// A last round with this many cycles shows that the group has more to do.
-pub const BUSY_CYCLES: usize = 8;
+pub(crate) const BUSY_CYCLES: usize = 8;
 /// Epochs in a row for which a member's own rebalancing waits for a busy group.
 pub const KEPT_TURNS: u32 = 5;
 /// Epochs of a member's first suspension. Each further one lasts twice as long.
-pub const SUSPENSION_EPOCHS: u64 = 4;
+pub(crate) const SUSPENSION_EPOCHS: u64 = 4;
 /// Epochs of the longest suspension.
 pub const SUSPENSION_EPOCHS_MAX: u64 = 64;
 /// Hops of a cycle.
@@ -41,7 +41,7 @@ pub const DEBT_MSAT: u64 = 2_000_000;
 /// The most by which the routing fees of a day's rebate payments to one member exceed 1 % of them.
 pub const BASE_FEES_PER_MEMBER_MSAT: u64 = 20_000;
 /// The most by which the routing fees of all of a day's rebate payments exceed 1 % of them.
-pub const BASE_FEES_MSAT: u64 = 200_000;
+pub(crate) const BASE_FEES_MSAT: u64 = 200_000;
 /// Bytes of a BOLT 11 invoice.
 pub const INVOICE_BYTES: usize = 2_048;
 
@@ -53,14 +53,14 @@ pub const START_WITHIN_MS: u64 = 45_000;
 pub const ARRIVE_WITHIN_MS: u64 = 60_000;
 /// Before a consent lapses, the node shows neither its HTLC nor its forward for this long. lnd
 /// writes forwards in batches, and can miss one that is being written.
-pub const QUIET_MS: u64 = 20_000;
+pub(crate) const QUIET_MS: u64 = 20_000;
 /// The clock of a node may differ from that of its agent by this much.
-pub const NODE_CLOCK_MS: u64 = 600_000;
+pub(crate) const NODE_CLOCK_MS: u64 = 600_000;
 /// Blocks that a consent adds to the planned expiry, for new blocks and for nodes that pad it.
-pub const EXPIRY_MARGIN: u32 = 144;
+pub(crate) const EXPIRY_MARGIN: u32 = 144;
 /// A rebate falls due at this age at the latest.
-pub const DUE_AFTER_MS: u64 = 86_400_000;
+pub(crate) const DUE_AFTER_MS: u64 = 86_400_000;
 /// A statement is overdue after this long.
-pub const OVERDUE_AFTER_MS: u64 = 3_600_000;
+pub(crate) const OVERDUE_AFTER_MS: u64 = 3_600_000;
 /// Lifetime of a statement's invoice. A debtor accepts twice as much.
 pub const INVOICE_EXPIRY_S: u32 = 1_800;

@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 
 /// A forwarding member's terms for one attempt (F5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Consent {
     /// The cycle.
     pub cycle: CycleId,
@@ -34,7 +33,6 @@ pub struct Consent {
 
 /// A creditor's bill for all undisputed rebates between two members (D3).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Statement {
     /// The receiver's debt for each cycle; negative if the sender owes.
     pub items: Bounded<(CycleId, i64), ACCOUNT_ITEMS>,
@@ -69,7 +67,6 @@ impl Statement {
 
 /// A message about cycles or rebates that every release knows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Message {
     /// A member's summary, to all.
     Summary(Summary),

@@ -3,7 +3,6 @@
 
 /// A planted bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Mutant {
     /// F4: a member consents to any share.
     AnyShare,
@@ -61,6 +60,7 @@ pub fn planted(mutant: Mutant) -> bool {
     PLANTED.get() == Some(mutant)
 }
 
+/// Without the feature `mutants`, no bug is planted.
 #[cfg(not(feature = "mutants"))]
 #[must_use]
 pub const fn planted(_: Mutant) -> bool {

@@ -5,7 +5,6 @@ use debal_types::ChannelId;
 
 /// One of the node's channels.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ChannelState {
     /// The channel's id.
     pub id: ChannelId,
@@ -31,7 +30,6 @@ impl ChannelState {
 
 /// A settled forward.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Forward {
     /// The incoming and the outgoing channel.
     pub channels: [ChannelId; 2],
@@ -52,7 +50,6 @@ impl Forward {
 /// One reading of the node. The channels must be read before the forwards: an HTLC that settles
 /// in between then appears in both, not in neither.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct NodeState {
     /// The block height.
     pub height: u32,

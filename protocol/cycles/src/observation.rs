@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 
 /// Bounds on the amount that the end with the smaller key can send over a public channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Observation {
     /// The channel.
     pub channel: ChannelId,

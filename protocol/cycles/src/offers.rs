@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A quote for meeting a need with the node's own circular payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LoneQuote {
     /// The amount.
     pub amount_sat: u64,
@@ -53,7 +52,6 @@ impl Tier {
 
 /// The offer for all public channels with one peer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Offer {
     /// The channels.
     pub channels: Vec<ChannelId>,
@@ -80,7 +78,6 @@ impl Offer {
 
 /// All offers of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Offers {
     /// The time at which the balances were read, in Unix milliseconds.
     pub made_ms: u64,

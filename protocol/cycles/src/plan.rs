@@ -14,7 +14,6 @@ use std::fmt;
 
 /// One HTLC of a cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Hop {
     /// The channel. A forwarding node may use a parallel one.
     pub channel: ChannelId,
@@ -34,7 +33,6 @@ impl Hop {
 
 /// A member on a cycle. Its net cost is its share less its price.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Party {
     /// The member's Lightning node.
     pub node: NodeKey,
@@ -58,7 +56,6 @@ impl Party {
 /// The estimator of a cycle's probability of success.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Scorer {
     /// Observed bounds, with a fallback prior between them: the fixed one, or the rule on fees.
     Bounds,
@@ -68,7 +65,6 @@ pub enum Scorer {
 
 /// A circular payment and the sharing of its cost.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Cycle {
     /// The route, from the opener back to the opener.
     pub hops: Bounded<Hop, HOPS>,
@@ -82,7 +78,6 @@ pub struct Cycle {
 
 /// A defect that makes a cycle invalid for every member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum CycleError {
     /// Too few or too many hops, or a channel twice.
     #[error("the route must have 2 to {HOPS} distinct channels")]
@@ -240,7 +235,6 @@ impl Cycle {
 
 /// The cycles of one round of an epoch. They do not depend on each other.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Plan {
     /// The epoch.
     pub epoch: u64,
@@ -261,7 +255,7 @@ impl Plan {
     /// alone (F8). They would otherwise all try the same channels at once, unaware of each other.
     /// `kept_turns` counts the epochs in a row for which they have waited.
     #[must_use]
-    pub fn keeps_turn(&self, kept_turns: u32) -> bool {
+    pub(crate) fn keeps_turn(&self, kept_turns: u32) -> bool {
         self.round == ROUNDS - 1 && self.cycles.len() >= BUSY_CYCLES && kept_turns < KEPT_TURNS
     }
 

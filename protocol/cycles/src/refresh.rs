@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The most refreshes of one member, and turns of the leader on them, in an epoch.
-pub const REFRESHES: u8 = 10;
+pub(crate) const REFRESHES: u8 = 10;
 /// The rounds of an epoch, including those that follow refreshes.
-pub const ALL_ROUNDS: u8 = ROUNDS * (REFRESHES + 1);
+pub(crate) const ALL_ROUNDS: u8 = ROUNDS * (REFRESHES + 1);
 
 /// The usual duration of a round on real nodes. Closer refreshes would gain little.
 const ROUND_MS: u64 = 3_000;

@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 
 /// The end of an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Outcome {
     /// The payment succeeded.
     Committed,
@@ -32,7 +31,6 @@ pub enum Outcome {
 
 /// The reason that a hop failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum HopFailure {
     /// The channel lacks the balance.
     Liquidity,
@@ -46,7 +44,6 @@ pub enum HopFailure {
 
 /// A channel policy from a failure message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct FeePolicy {
     /// The base fee.
     pub base_msat: u64,
@@ -65,7 +62,6 @@ pub struct FeePolicy {
 /// A member's reason for refusing consent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Refusal {
     /// The member did not respond in time.
     #[error("no response in time")]

@@ -23,7 +23,6 @@ pub(crate) enum Role {
 
 /// This member's part in one cycle.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Attempt {
     /// The cycle's id.
     pub id: CycleId,

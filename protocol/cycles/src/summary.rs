@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 
 /// An amount at one price.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Tier {
     /// The amount.
     pub amount_sat: u64,
@@ -109,7 +108,6 @@ impl Tiers {
 ///
 /// Parallel channels form one need: only the first of them has tiers, and those hold for the peer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ChannelSummary {
     /// The channel.
     pub channel: ChannelId,
@@ -141,7 +139,6 @@ impl ChannelSummary {
 
 /// The rebates that a member would still wait for as an opener.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Credit {
     /// The credit for all members together.
     pub total_sat: u64,
@@ -162,7 +159,6 @@ impl Credit {
 
 /// A member's published state. A newer summary replaces an older one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Summary {
     /// The epoch that the summary is for.
     pub epoch: u64,

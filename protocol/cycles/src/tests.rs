@@ -165,7 +165,6 @@ fn a_rebate_is_the_fee_less_the_price_plus_the_share() {
     assert_eq!(pair.a.balances(NOW)[0].net_msat, 450_000);
     assert_eq!(pair.b.balances(NOW)[0].net_msat, -450_000);
     assert_eq!((pair.a.spent_msat(0), pair.b.spent_msat(0)), (50_000, 50_000));
-    assert_eq!(pair.b.cycle_forwards(), [[500_450_000, 500_050_000]].into());
 }
 
 #[test]

@@ -23,7 +23,6 @@ type Content = (StoredRoster, Tally, NodeId);
 
 /// The content of a verified certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct VerifiedCertificate {
     /// The group's id: compare it with the one you trust.
     pub group: Digest,
@@ -49,7 +48,6 @@ pub struct VerifiedCertificate {
 
 /// An error from verifying a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum CertificateError {
     /// The file does not have a certificate's text form.
     #[error("this is not a certificate, or it has been changed")]

@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 
 /// An error from an operator's request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum GroupError {
     /// The group's name cannot be used.
     #[error("a group's name must have 1 to {NAME_BYTES} bytes and no control characters")]
@@ -38,7 +37,6 @@ pub enum GroupError {
 
 /// An inviter's reason for refusing a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[non_exhaustive]
 pub enum JoinRefusal {
     /// The invitation was never issued, or has expired.
     #[error("the invitation has expired")]

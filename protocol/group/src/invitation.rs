@@ -34,7 +34,6 @@ pub struct Invitation {
 
 /// An error from parsing an invitation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum InvitationError {
     /// The text does not begin with an invitation's prefix.
     #[error("this is not an invitation; invitations begin with \"{PREFIX}\"")]

@@ -7,13 +7,13 @@ pub const MEMBERS: usize = 256;
 /// Guests of one voter.
 pub const GUESTS_PER_VOTER: u8 = 16;
 /// Guests of the founder, who usually invites everybody.
-pub const GUESTS_OF_FOUNDER: u8 = u8::MAX;
+pub(crate) const GUESTS_OF_FOUNDER: u8 = u8::MAX;
 /// Connections that a member keeps. Each costs it a copy of every gossip message.
 pub const LINKS: usize = 3;
 /// Promotions and removals in the life of a group.
-pub const DECISIONS: usize = 1_024;
+pub(crate) const DECISIONS: usize = 1_024;
 /// Pending motions that are kept of one voter.
-pub const MOTIONS_PER_VOTER: usize = 32;
+pub(crate) const MOTIONS_PER_VOTER: usize = 32;
 /// Motions for promotions that all voters together sign on one head, unless they disagree.
 pub(crate) const PROMOTIONS_PER_HEAD: usize = 2 * MOTIONS_PER_VOTER;
 /// The wait for a decision, before a voter signs further promotions.
@@ -29,17 +29,17 @@ pub const ADDRESSES: usize = 4;
 /// Bytes of an address.
 pub const ADDRESS_BYTES: usize = 128;
 /// Bytes of a Lightning node's signature, which has 104 characters.
-pub const NODE_SIGNATURE_BYTES: usize = 104;
+pub(crate) const NODE_SIGNATURE_BYTES: usize = 104;
 /// Bytes of a message.
-pub const MESSAGE_BYTES: usize = 64 << 10;
+pub(crate) const MESSAGE_BYTES: usize = 64 << 10;
 /// Bytes of records in one answer to an inventory.
 pub const PAGE_BYTES: usize = 48 << 10;
 /// Records named in an inventory; those left out are merely sent again.
-pub const INVENTORY: usize = 6_000;
+pub(crate) const INVENTORY: usize = 6_000;
 /// Gossip that is accepted from one member in an epoch.
-pub const GOSSIP_BYTES_PER_EPOCH: usize = 512 << 10;
+pub(crate) const GOSSIP_BYTES_PER_EPOCH: usize = 512 << 10;
 /// Direct messages from one member in an epoch, and the answers to them.
-pub const DIRECT_BYTES_PER_EPOCH: usize = 4 << 20;
+pub(crate) const DIRECT_BYTES_PER_EPOCH: usize = 4 << 20;
 /// Least charge for a gossip message, which bounds the number of them that is remembered.
 pub(crate) const GOSSIP_MIN_BYTES: usize = 128;
 /// Least charge for a direct payload, which bounds the number of them that is remembered.
@@ -52,13 +52,13 @@ pub const EPOCH_MS: RangeInclusive<u64> = 1_000..=86_400_000;
 /// Voting rounds of an election.
 pub const ROUNDS: u8 = 4;
 /// Longest round. Gossip crosses a group in a few hops of up to 1.5 s each.
-pub const ROUND_MS: u64 = 30_000;
+pub(crate) const ROUND_MS: u64 = 30_000;
 /// A member that was last seen this many epochs ago is not counted in elections.
-pub const LAPSE_EPOCHS: u8 = 3;
+pub(crate) const LAPSE_EPOCHS: u8 = 3;
 /// Most epochs for which a leader yields to the other candidates.
-pub const REST_EPOCHS: usize = 3;
+pub(crate) const REST_EPOCHS: usize = 3;
 /// A clock is corrected when it is further off than this, which is more than gossip takes.
-pub const CLOCK_TOLERANCE_MS: u64 = 15_000;
+pub(crate) const CLOCK_TOLERANCE_MS: u64 = 15_000;
 /// A member that sent tickets without announcements in this many epochs has no capabilities.
 pub(crate) const UNANNOUNCED_EPOCHS: u8 = 2;
 /// Epochs from the proposal of a start to that start, so that it is announced once before.

@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Bids and own payments wait at most this long for the group to form (G33).
 pub const FORMING_MS: u64 = 20 * 60_000;
 /// The validity of an invitation that the list issues.
-pub const INVITATION_MS: u64 = 5 * 60_000;
+pub(crate) const INVITATION_MS: u64 = 5 * 60_000;
 
 /// A question is repeated after this time, until it is answered.
 const REPEAT_MS: u64 = 10_000;

@@ -14,7 +14,6 @@ use serde::{Deserialize, Serialize};
 
 /// A group's immutable parameters (G2).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Charter {
     /// The group's name, for display.
     pub name: String,
@@ -73,7 +72,6 @@ impl Charter {
 
 /// A node's request to be a member (G3). A node that joins again makes a new one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Profile {
     /// The Lightning node.
     pub node: NodeKey,

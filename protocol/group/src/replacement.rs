@@ -107,7 +107,6 @@ impl Replacement {
 
 /// An inviter's reason for not replacing a node's earlier identity.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[non_exhaustive]
 pub enum ReplacementRefusal {
     /// The named members lack the capability `replacement`. The names are untrusted text.
     #[error("these members must upgrade first: {}", .0.join(", "))]

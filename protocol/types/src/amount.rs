@@ -31,18 +31,6 @@ impl Msat {
         self.0.checked_sub(other.0).map(Self)
     }
 
-    /// What is left after `other`, never below zero. For limits and displays, not for balances.
-    #[must_use]
-    pub const fn minus_or_zero(self, other: Self) -> Self {
-        Self(self.0.saturating_sub(other.0))
-    }
-
-    /// Sum capped at [`Msat::MAX`]. For totals of promises and displays, not for balances.
-    #[must_use]
-    pub fn plus_capped(self, other: Self) -> Self {
-        Self(self.0.saturating_add(other.0)).min(Self::MAX)
-    }
-
     /// The share of `ppm` millionths of this amount, rounded down.
     #[must_use]
     pub fn ppm(self, ppm: u32) -> Self {

@@ -14,7 +14,7 @@ pub const ENVELOPE_MAX_BYTES: usize = 64 * 1024;
 
 /// Journal records may hold a whole durable state; this bounds what the codec reads at all. Never
 /// less than what a journal takes: a snapshot that is written must be read again.
-pub const RECORD_MAX_BYTES: usize = 64 * 1024 * 1024;
+pub(crate) const RECORD_MAX_BYTES: usize = 64 * 1024 * 1024;
 
 fn encode_any<T: Serialize>(value: &T) -> Result<Vec<u8>, Reject> {
     bincode::serde::encode_to_vec(value, bincode::config::standard())

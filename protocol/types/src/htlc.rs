@@ -16,12 +16,6 @@ impl Height {
         Self(self.0.saturating_add(blocks))
     }
 
-    /// The height `blocks` earlier, never below the first block.
-    #[must_use]
-    pub const fn minus(self, blocks: u32) -> Self {
-        Self(self.0.saturating_sub(blocks))
-    }
-
     /// Blocks from `self` until `later`; 0 if it is past.
     #[must_use]
     pub const fn until(self, later: Self) -> u32 {

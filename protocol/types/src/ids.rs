@@ -3,7 +3,6 @@
 //! A channel is printed one way (`800000x4x0`) and read in every spelling operators use. Nothing
 //! here may accept two spellings as two different channels.
 
-use debal_crypto::Digest;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
@@ -39,7 +38,7 @@ pub enum ChannelIdError {
 impl ChannelId {
     /// From block, transaction index and output index; `None` if a part is over its bits.
     #[must_use]
-    pub fn from_parts(block: u64, transaction: u64, output: u64) -> Option<Self> {
+    pub(crate) fn from_parts(block: u64, transaction: u64, output: u64) -> Option<Self> {
         let fits = block < 1 << 24 && transaction < 1 << 24 && output < 1 << 16;
         fits.then_some(Self(block.wrapping_shl(40) | transaction.wrapping_shl(16) | output))
     }
@@ -117,41 +116,11 @@ impl Epoch {
     pub const fn plus(self, count: u64) -> Self {
         Self(self.0.saturating_add(count))
     }
-
-    /// The epoch `count` earlier, never before epoch 0.
-    #[must_use]
-    pub const fn minus(self, count: u64) -> Self {
-        Self(self.0.saturating_sub(count))
-    }
 }
 
 impl fmt::Display for Epoch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
-    }
-}
-
-/// Name of one atomic transfer: a cycle of a plan, or a multi-hop payment.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct TransferId(pub Digest);
-
-impl TransferId {
-    /// First eight hex characters, for logs and tables.
-    #[must_use]
-    pub fn short(&self) -> String {
-        self.0.short()
-    }
-}
-
-impl fmt::Display for TransferId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl fmt::Debug for TransferId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "TransferId({})", self.short())
     }
 }
 

@@ -104,12 +104,6 @@ impl Reject {
         Self::Malformed { kind, what }
     }
 
-    /// A message of `kind` that does not fit here.
-    #[must_use]
-    pub const fn unfitting(kind: &'static str, what: &'static str) -> Self {
-        Self::Unfitting { kind, what }
-    }
-
     /// Who is to blame.
     #[must_use]
     pub const fn blame(&self) -> Blame {

@@ -7,7 +7,6 @@ use std::ops::ControlFlow;
 
 /// A rule that did not hold.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Violation {
     /// `funds`, `fee`, `stuck`, `progress`, `privacy` or `defect`.
     pub rule: &'static str,
@@ -17,7 +16,6 @@ pub struct Violation {
 
 /// The result of one seed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Outcome {
     /// Empty if everything held.
     pub violations: Vec<Violation>,

@@ -5,10 +5,9 @@
 
 mod keyed_hash;
 
-pub use keyed_hash::FastSuite;
+pub(crate) use keyed_hash::FastSuite;
 
-use debal_crypto::{Identity, NodeId, RealSuite, Suite, VrfError};
-use std::sync::Arc;
+use debal_crypto::NodeId;
 
 fn hasher(tag: u8, parts: &[&[u8]]) -> blake3::Hasher {
     let mut hasher = blake3::Hasher::new();
@@ -39,22 +38,10 @@ impl FastSuite {
     }
 }
 
-/// The suite of member `index`: the real curves, or the stand-in.
-///
-/// # Errors
-/// [`VrfError`] never happens for 32 bytes; it keeps the signature honest.
-pub fn suite_of(seed: u64, index: usize, real: bool) -> Result<Arc<dyn Suite>, VrfError> {
-    let fast = FastSuite::new(seed, index);
-    if real {
-        return Ok(Arc::new(RealSuite::new(Identity::from_seed(&fast.node.0)?)));
-    }
-    Ok(Arc::new(fast))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_crypto::{Domain, SignatureError};
+    use debal_crypto::{Domain, SignatureError, Suite};
 
     #[test]
     fn the_stand_in_refuses_what_another_member_signed() {

@@ -12,5 +12,7 @@ pub(crate) mod report;
 pub(crate) mod soak;
 
 pub(crate) use group::{GroupChaos, GroupPlan, run_group};
-pub use proxy::{Link, Proxies};
-pub use report::{ChaosPlan, ChaosReport, FaultCounts};
+pub use proxy::Link;
+pub(crate) use proxy::Proxies;
+pub(crate) use report::ChaosPlan;
+pub use report::{ChaosReport, FaultCounts};

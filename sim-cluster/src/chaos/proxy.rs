@@ -53,7 +53,7 @@ impl Gate {
 }
 
 /// All proxied links of a cluster. Dropping it closes every port.
-pub struct Proxies {
+pub(crate) struct Proxies {
     links: BTreeMap<(usize, usize), (SocketAddrV4, watch::Sender<Gate>)>,
     _acceptors: JoinSet<()>,
 }
@@ -106,7 +106,7 @@ impl Proxies {
 
     /// The address by which `from` reaches `to`.
     #[must_use]
-    pub fn address(&self, from: usize, to: usize) -> Option<SocketAddrV4> {
+    pub(crate) fn address(&self, from: usize, to: usize) -> Option<SocketAddrV4> {
         self.links.get(&(from, to)).map(|(address, _)| *address)
     }
 

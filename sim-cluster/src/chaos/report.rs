@@ -1,7 +1,6 @@
 //! The plan and the report of a chaos run.
 
 use crate::demand::Payment;
-use crate::launch::Backend;
 use crate::run::ClusterAudit;
 use debal_topology::Graph;
 use serde::Serialize;
@@ -9,11 +8,9 @@ use std::path::PathBuf;
 
 /// What to do.
 #[derive(Clone, Debug)]
-pub struct ChaosPlan {
+pub(crate) struct ChaosPlan {
     /// The network.
     pub graph: Graph,
-    /// What moves the money.
-    pub backend: Backend,
     /// Seed of identities, balances, demand and faults.
     pub seed: u64,
     /// Length of an epoch.
@@ -78,7 +75,7 @@ pub struct ChaosReport {
 impl ChaosReport {
     /// Whether everything healed and nothing is missing.
     #[must_use]
-    pub fn is_clean(&self) -> bool {
+    pub(crate) fn is_clean(&self) -> bool {
         self.lost_msat == 0
             && self.open_locks == 0
             && self.violations.is_empty()

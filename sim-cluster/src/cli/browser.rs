@@ -8,7 +8,7 @@ use std::process::Stdio;
 use std::sync::Arc;
 
 /// Serves until the runtime ends. A run continues without its page.
-pub async fn serve(page: &Page) -> Option<Door> {
+pub(crate) async fn serve(page: &Page) -> Option<Door> {
     let setup = Setup { listen: SocketAddr::from(([127, 0, 0, 1], 0)), ..Setup::default() };
     let web = Web::open(setup, Arc::new(page.clone())).await.map_err(warn).ok()?;
     let door = web.door();

@@ -11,7 +11,7 @@ use crate::chaos::{ChaosPlan, ChaosReport, GroupChaos, GroupPlan, run_group};
 use crate::demand::{Amounts, DemandOptions, Pattern, schedule};
 use crate::error::ClusterError;
 use crate::group::Goal;
-use crate::launch::{Backend, ProcessStarter, Starter};
+use crate::launch::{ProcessStarter, Starter};
 use crate::report::number;
 use crate::run::Progress;
 use debal_topology::Graph;
@@ -33,11 +33,7 @@ struct Written<'a> {
     group: &'a GroupChaos,
 }
 
-fn plan_on(
-    options: &ChaosOptions,
-    graph: Graph,
-    backend: Backend,
-) -> Result<ChaosPlan, ClusterError> {
+fn plan_on(options: &ChaosOptions, graph: Graph) -> Result<ChaosPlan, ClusterError> {
     let net = &options.network;
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     let duration_ms = (options.minutes * 60_000.0) as u64;
@@ -53,7 +49,7 @@ fn plan_on(
     let first_msat = net.balances.draw(&graph, net.seed);
     let directory = agents_directory(&options.out);
     let (seed, epoch_ms) = (net.seed, net.epoch_ms(graph.nodes.len()));
-    Ok(ChaosPlan { graph, backend, seed, epoch_ms, duration_ms, first_msat, payments, directory })
+    Ok(ChaosPlan { graph, seed, epoch_ms, duration_ms, first_msat, payments, directory })
 }
 
 /// The options of `chaos`.
@@ -74,12 +70,11 @@ fn group_plan(
     if group.days.is_none() {
         let GroupNetwork { graph, first_msat, members } =
             topology::for_group(net, group.overrides)?;
-        return Ok((ChaosPlan { first_msat, ..plan_on(options, graph, Backend::Ldk)? }, members));
+        return Ok((ChaosPlan { first_msat, ..plan_on(options, graph)? }, members));
     }
 
     let GroupNetwork { graph, first_msat, members } = soak_network(net, group.overrides)?;
     let plan = ChaosPlan {
-        backend: Backend::Ldk,
         seed: net.seed,
         epoch_ms: net.epoch_ms.unwrap_or(SOAK_EPOCH_PER_NODE_MS * graph.nodes.len() as u64),
         // A soak makes each day's payments and faults itself.

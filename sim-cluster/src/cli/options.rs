@@ -71,7 +71,7 @@ pub(super) enum Command {
 
 /// Which network, whatever is done with it.
 #[derive(Clone, Debug, Args)]
-pub struct NetworkOptions {
+pub(crate) struct NetworkOptions {
     /// Topology file: a CSV of channels, or JSON of lnd, Core Lightning, NetworkX or SimLN, gzip or
     /// plain [default: a shipped 12-node subgraph of the mainnet graph of 2026-02-03]
     #[arg(long, value_name = "FILE")]
@@ -108,7 +108,7 @@ impl NetworkOptions {
 
 /// Options of `run`.
 #[derive(Clone, Debug, Args)]
-pub struct RunOptions {
+pub(crate) struct RunOptions {
     /// Network and workload [default: economy, or mainnet if another option describes either]
     #[arg(long, value_enum)]
     pub(super) scenario: Option<Scenario>,
@@ -163,7 +163,7 @@ impl RunOptions {
 
 /// Options of `chaos`.
 #[derive(Clone, Debug, Args)]
-pub struct ChaosOptions {
+pub(crate) struct ChaosOptions {
     /// The network.
     #[command(flatten)]
     pub network: NetworkOptions,
@@ -199,7 +199,7 @@ pub struct ChaosOptions {
 
 /// The experiments.
 #[derive(Debug, Subcommand)]
-pub enum BenchCommand {
+pub(crate) enum BenchCommand {
     /// One node alone
     #[command(flatten)]
     Alone(super::AloneCommand),
@@ -213,7 +213,7 @@ pub enum BenchCommand {
 
 /// Options that only `debal-lab` knows.
 #[derive(Debug, Args)]
-pub struct LaboratoryOptions {
+pub(crate) struct LaboratoryOptions {
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     words: Vec<String>,
 }

@@ -16,7 +16,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 ///
 /// # Errors
 /// A refused trace, a demand that cannot be.
-pub fn plan_on(
+pub(crate) fn plan_on(
     options: &RunOptions,
     graph: Graph,
 ) -> Result<(RunPlan, SettingsReport), ClusterError> {
@@ -54,7 +54,7 @@ pub fn plan_on(
 }
 
 /// A directory for the agents of this run that no other run has.
-pub fn agents_directory(out: &std::path::Path) -> PathBuf {
+pub(crate) fn agents_directory(out: &std::path::Path) -> PathBuf {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     out.join(format!("agents-{}", now.as_millis()))
 }

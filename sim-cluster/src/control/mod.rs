@@ -8,7 +8,5 @@ mod client;
 mod types;
 
 pub use client::{Client, ControlError};
-pub use types::{
-    Audit, AuditChannel, ChannelStatus, EventPage, GossipTrace, Invoice, NodeEvent, Paid,
-    PolicyFields, Status,
-};
+pub use types::{ChannelStatus, Paid, Status};
+pub(crate) use types::{EventPage, NodeEvent};

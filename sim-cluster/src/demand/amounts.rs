@@ -71,7 +71,7 @@ pub struct Bounded {
 
 impl Bounded {
     /// The next amount.
-    pub fn next_msat(&mut self) -> u64 {
+    pub(crate) fn next_msat(&mut self) -> u64 {
         if self.fitted.is_some() {
             return self.draw().unwrap_or(SMALLEST_MSAT);
         }

@@ -35,7 +35,7 @@ pub enum Pattern {
 }
 
 /// A source of payer and recipient.
-pub struct Pairs {
+pub(crate) struct Pairs {
     nodes: usize,
     triples: Vec<[usize; 3]>,
     triple_weights: Weighted,

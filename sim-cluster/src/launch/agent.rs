@@ -89,7 +89,7 @@ impl Agent {
     ///
     /// # Errors
     /// [`ControlError`].
-    pub async fn set_rebalancing(&self, enabled: bool) -> Result<(), ControlError> {
+    pub(crate) async fn set_rebalancing(&self, enabled: bool) -> Result<(), ControlError> {
         let fields = json!({ "enabled": enabled });
         self.call::<Value>("set_rebalancing", fields, READ_LIMIT).await.map(drop)
     }
@@ -98,28 +98,15 @@ impl Agent {
     ///
     /// # Errors
     /// [`ControlError`].
-    pub async fn events(&self, cursor: u64) -> Result<EventPage, ControlError> {
+    pub(crate) async fn events(&self, cursor: u64) -> Result<EventPage, ControlError> {
         self.call("events", json!({ "after": cursor }), EVENTS_LIMIT).await
-    }
-
-    /// Cycles that have not ended for the agent.
-    ///
-    /// # Errors
-    /// [`ControlError`].
-    pub async fn open_cycles(&self) -> Result<usize, ControlError> {
-        #[derive(serde::Deserialize)]
-        struct Open {
-            open_transfers: Vec<String>,
-        }
-        let open: Open = self.call("audit", Value::Null, READ_LIMIT).await?;
-        Ok(open.open_transfers.len())
     }
 
     /// Asks the agent to leave.
     ///
     /// # Errors
     /// [`ControlError`]; an agent may be gone before it answers.
-    pub async fn stop(&self) -> Result<(), ControlError> {
+    pub(crate) async fn stop(&self) -> Result<(), ControlError> {
         self.call::<Value>("stop", Value::Null, READ_LIMIT).await.map(drop)
     }
 }

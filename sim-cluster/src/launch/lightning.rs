@@ -28,7 +28,7 @@ impl Backend {
     ///
     /// # Errors
     /// A name that cannot run a cluster.
-    pub fn named(name: &str) -> Result<Self, ClusterError> {
+    pub(crate) fn named(name: &str) -> Result<Self, ClusterError> {
         match name {
             "ldk" => Ok(Self::Ldk),
             "lnd" => Ok(Self::Lnd),
@@ -45,7 +45,7 @@ impl Backend {
 ///
 /// # Errors
 /// The first process that does not do its part, or the program to build.
-pub async fn start_lightning(
+pub(crate) async fn start_lightning(
     graph: &Graph,
     first_msat: &[u64],
     directory: &Path,

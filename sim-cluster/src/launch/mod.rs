@@ -12,9 +12,11 @@ mod process;
 pub use agent::Agent;
 pub(crate) use agent::READ_LIMIT;
 pub(crate) use files::{free_ports, identify};
-pub use lightning::{Backend, start_lightning};
+pub use lightning::Backend;
+pub(crate) use lightning::start_lightning;
+pub(crate) use process::ProcessStarter;
 pub(crate) use process::is_launcher_key;
-pub use process::{ProcessStarter, Running, Signal, Starter};
+pub use process::{Running, Signal, Starter};
 
 use crate::error::ClusterError;
 use serde::de::IgnoredAny;
@@ -102,7 +104,7 @@ impl Cluster {
 
     /// The agents in node order.
     #[must_use]
-    pub fn agents(&self) -> Vec<Arc<Agent>> {
+    pub(crate) fn agents(&self) -> Vec<Arc<Agent>> {
         self.members.iter().map(|member| Arc::clone(&member.agent)).collect()
     }
 
@@ -115,7 +117,7 @@ impl Cluster {
     ///
     /// # Errors
     /// The program could not be started.
-    pub fn start_member(&mut self, index: usize) -> Result<(), ClusterError> {
+    pub(crate) fn start_member(&mut self, index: usize) -> Result<(), ClusterError> {
         let starter = Arc::clone(&self.starter);
         let member = self.member(index)?;
         member.running = Some(starter.start(&member.spec)?);
@@ -141,7 +143,7 @@ impl Cluster {
     ///
     /// # Errors
     /// It exited, or did not answer in time; with the end of its log.
-    pub async fn wait_ready(&mut self, index: usize) -> Result<(), ClusterError> {
+    pub(crate) async fn wait_ready(&mut self, index: usize) -> Result<(), ClusterError> {
         let deadline = Instant::now() + READY_LIMIT;
         loop {
             let member = self.member(index)?;
@@ -165,7 +167,7 @@ impl Cluster {
     ///
     /// # Errors
     /// That agent, how it ended and the end of its log.
-    pub fn check_alive(&mut self) -> Result<(), ClusterError> {
+    pub(crate) fn check_alive(&mut self) -> Result<(), ClusterError> {
         for member in &mut self.members {
             if let Some(how) = member.running.as_mut().and_then(|running| running.exited()) {
                 let log = log_tail(&member.spec);
@@ -189,7 +191,7 @@ impl Cluster {
     ///
     /// # Errors
     /// Names the agents that had to be killed.
-    pub async fn stop(mut self) -> Result<(), ClusterError> {
+    pub(crate) async fn stop(mut self) -> Result<(), ClusterError> {
         for agent in self.agents() {
             // An agent that cannot be asked is found by the wait below.
             drop(agent.stop().await);

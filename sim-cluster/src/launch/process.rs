@@ -47,7 +47,7 @@ pub trait Starter: Send + Sync {
 
 /// Starts agents as child processes.
 #[derive(Clone, Debug)]
-pub struct ProcessStarter {
+pub(crate) struct ProcessStarter {
     program: PathBuf,
     arguments: Vec<String>,
 }
@@ -57,7 +57,7 @@ impl ProcessStarter {
     ///
     /// # Errors
     /// The system does not tell where this executable is.
-    pub fn this_executable() -> Result<Self, ClusterError> {
+    pub(crate) fn this_executable() -> Result<Self, ClusterError> {
         Self::this_executable_as("debal")
     }
 

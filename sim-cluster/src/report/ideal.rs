@@ -14,7 +14,7 @@ const MAX_OVERTAKEN: usize = 16;
 
 /// Makes the payments one after the other, each as a maximum flow, and counts those that arrive.
 /// Every end keeps `reserve_percent` of its channel's capacity.
-pub fn delivered(
+pub(crate) fn delivered(
     graph: &Graph,
     first_msat: &[u64],
     payments: &[Payment],

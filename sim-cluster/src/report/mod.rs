@@ -27,9 +27,9 @@ use debal_topology::read_bounded;
 use std::path::{Path, PathBuf};
 
 /// Name of the file for programs.
-pub const JSON_NAME: &str = "report.json";
+pub(crate) const JSON_NAME: &str = "report.json";
 /// Name of the file for people.
-pub const HTML_NAME: &str = "report.html";
+pub(crate) const HTML_NAME: &str = "report.html";
 /// Largest report read back, in bytes.
 const MAX_REPORT_BYTES: u64 = 64 << 20;
 

@@ -8,15 +8,15 @@ use plotters::style::RGBColor;
 /// Stands for the page's text colour while drawing; replaced in [`inline`].
 pub const INK: RGBColor = RGBColor(1, 2, 3);
 /// Rebalancing off.
-pub const OFF: RGBColor = RGBColor(0xd9, 0x7a, 0x2b);
+pub(crate) const OFF: RGBColor = RGBColor(0xd9, 0x7a, 0x2b);
 /// Rebalancing on.
-pub const ON: RGBColor = RGBColor(0x2a, 0x8f, 0xc4);
+pub(crate) const ON: RGBColor = RGBColor(0x2a, 0x8f, 0xc4);
 /// Each member rebalancing alone.
-pub const ALONE: RGBColor = RGBColor(0x9a, 0x6f, 0xd0);
+pub(crate) const ALONE: RGBColor = RGBColor(0x9a, 0x6f, 0xd0);
 /// A channel whose two ends own the same.
-pub const BALANCED: RGBColor = RGBColor(0x1f, 0xa0, 0x8a);
+pub(crate) const BALANCED: RGBColor = RGBColor(0x1f, 0xa0, 0x8a);
 /// A channel that one end owns alone.
-pub const ONE_SIDED: RGBColor = RGBColor(0xe0, 0x4f, 0x5f);
+pub(crate) const ONE_SIDED: RGBColor = RGBColor(0xe0, 0x4f, 0x5f);
 
 /// Makes a finished drawing inline: text and axes take the page's colour, the size follows the
 /// page's width, and `label` tells it to those who cannot see it.
@@ -51,7 +51,7 @@ pub fn escape(text: &str) -> String {
 
 /// A colour as CSS.
 #[must_use]
-pub fn css(colour: RGBColor) -> String {
+pub(crate) fn css(colour: RGBColor) -> String {
     format!("#{:02x}{:02x}{:02x}", colour.0, colour.1, colour.2)
 }
 

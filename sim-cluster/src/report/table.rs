@@ -45,19 +45,19 @@ pub fn percent(fraction: f64) -> String {
 
 /// An imbalance.
 #[must_use]
-pub fn gini(value: f64) -> String {
+pub(crate) fn gini(value: f64) -> String {
     format!("{value:.3}")
 }
 
 /// An integer that may not have been observed.
 #[must_use]
-pub fn dash(value: Option<u64>) -> String {
+pub(crate) fn dash(value: Option<u64>) -> String {
     value.map_or_else(|| "-".to_owned(), number)
 }
 
 /// A measurement that may not have been made.
 #[must_use]
-pub fn rounded(value: Option<f64>) -> String {
+pub(crate) fn rounded(value: Option<f64>) -> String {
     value.map_or_else(
         || "-".to_owned(),
         |value| if value < 100.0 { format!("{value:.1}") } else { number(format!("{value:.0}")) },

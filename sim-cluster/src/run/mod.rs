@@ -19,11 +19,11 @@ pub(crate) mod testbed;
 pub(crate) mod timeline;
 
 pub(crate) use crate::nodes::ldk::pay_over_ldk;
-pub use observe::{CycleOutcome, CycleSeen, EpochSeen, Observations};
-pub use outcome::{ArmOutcome, ClusterAudit, LightningFigures, Sample};
+pub(crate) use observe::{CycleOutcome, CycleSeen, Observations};
+pub(crate) use outcome::{ArmOutcome, ClusterAudit, LightningFigures, Sample};
 pub use page::Page;
 pub(crate) use payments::drive_by;
-pub use payments::{PaymentResult, Tally};
+pub(crate) use payments::{PaymentResult, Tally};
 pub use progress::{Live, Progress};
 
 use crate::demand::Payment;
@@ -54,7 +54,7 @@ pub struct RunPlan {
 
 /// What both arms gave.
 #[derive(Debug)]
-pub struct RunOutcome {
+pub(crate) struct RunOutcome {
     /// Rebalancing off.
     pub off: ArmOutcome,
     /// Each member rebalances by itself.

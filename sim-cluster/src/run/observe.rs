@@ -20,7 +20,7 @@ const MAX_ENTRIES: usize = 1_000_000;
 
 /// How a cycle ended; a later variant overrides an earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum CycleOutcome {
+pub(crate) enum CycleOutcome {
     /// A party refused, nothing was locked.
     Refused,
     /// Something was locked, all of it was given back.
@@ -31,7 +31,7 @@ pub enum CycleOutcome {
 
 /// One cycle.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CycleSeen {
+pub(crate) struct CycleSeen {
     /// How it ended.
     pub outcome: CycleOutcome,
     /// Amount moved around it.
@@ -46,7 +46,7 @@ pub struct CycleSeen {
 
 /// One epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct EpochSeen {
+pub(crate) struct EpochSeen {
     /// Leaders agents saw certified, with the number of agents.
     pub leaders: BTreeMap<String, u64>,
     /// Milliseconds from the epoch's start to the certificate, one per agent.
@@ -66,7 +66,7 @@ impl EpochSeen {
 
 /// Everything seen so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Observations {
+pub(crate) struct Observations {
     /// Epochs by number.
     pub epochs: BTreeMap<u64, EpochSeen>,
     /// Cycles by id.
@@ -80,7 +80,7 @@ pub struct Observations {
 
 impl Observations {
     /// Merges one event of agent `index`; kinds it does not know are left alone.
-    pub fn absorb(&mut self, index: usize, event: &NodeEvent) {
+    pub(crate) fn absorb(&mut self, index: usize, event: &NodeEvent) {
         if self.epochs.len() >= MAX_ENTRIES || self.cycles.len() >= MAX_ENTRIES {
             return;
         }
@@ -128,20 +128,20 @@ impl Observations {
     }
 
     /// Cycles that ended in `outcome`.
-    pub fn cycles_with(&self, outcome: CycleOutcome) -> impl Iterator<Item = &CycleSeen> {
+    pub(crate) fn cycles_with(&self, outcome: CycleOutcome) -> impl Iterator<Item = &CycleSeen> {
         self.cycles.values().filter(move |cycle| cycle.outcome == outcome)
     }
 
     /// Newest epoch that has a certified leader, with that leader.
     #[must_use]
-    pub fn newest_leader(&self) -> Option<(u64, &str)> {
+    pub(crate) fn newest_leader(&self) -> Option<(u64, &str)> {
         let mut newest = self.epochs.iter().rev();
         newest.find_map(|(number, epoch)| Some((*number, epoch.leader()?)))
     }
 }
 
 /// Collects the events of all agents in the background until it is told to finish.
-pub struct Observer {
+pub(crate) struct Observer {
     observations: Arc<Mutex<Observations>>,
     _finish: watch::Sender<bool>,
     _followers: JoinSet<()>,

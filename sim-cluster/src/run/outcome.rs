@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 /// The imbalance at one moment.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Sample {
+pub(crate) struct Sample {
     /// Milliseconds after payments started.
     pub at_ms: u64,
     /// Mean Gini coefficient.
@@ -14,7 +14,7 @@ pub struct Sample {
 
 /// What one arm gave.
 #[derive(Clone, Debug, Default)]
-pub struct ArmOutcome {
+pub(crate) struct ArmOutcome {
     /// Identities in node order.
     pub nodes: Vec<String>,
     /// One result per payment.
@@ -37,7 +37,7 @@ pub struct ArmOutcome {
 
 /// What the audit of a whole cluster found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ClusterAudit {
+pub(crate) struct ClusterAudit {
     /// Capacity of all channels minus all balances and locks; negative if money appeared.
     pub lost_msat: i64,
     /// Locks still open, over all agents.
@@ -53,14 +53,14 @@ pub struct ClusterAudit {
 impl ClusterAudit {
     /// Nothing lost, nothing open, nothing broken.
     #[must_use]
-    pub fn is_clean(&self) -> bool {
+    pub(crate) fn is_clean(&self) -> bool {
         self.lost_msat == 0 && self.open_locks == 0 && self.violations.is_empty()
     }
 }
 
 /// What only an arm over Lightning has.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct LightningFigures {
+pub(crate) struct LightningFigures {
     /// Seconds from the first process to the last channel that everybody knows.
     pub opened_s: f64,
     /// Fees that payers paid to the nodes between, as the nodes themselves count them.

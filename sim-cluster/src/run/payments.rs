@@ -21,7 +21,7 @@ const LATENCY_WINDOW: usize = 31;
 
 /// What became of one payment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PaymentResult {
+pub(crate) struct PaymentResult {
     /// The payment.
     pub payment: Payment,
     /// Whether the recipient got the amount.
@@ -42,7 +42,7 @@ pub struct PaymentResult {
 
 /// Counts that progress can read while payments run.
 #[derive(Debug, Default)]
-pub struct Tally {
+pub(crate) struct Tally {
     ended: AtomicU64,
     succeeded: AtomicU64,
     succeeded_at_once: AtomicU64,

@@ -62,7 +62,6 @@ impl Live {
 }
 
 enum Mode {
-    Silent,
     Lines(Mutex<Option<Instant>>),
     Terminal(ProgressBar),
 }
@@ -74,15 +73,9 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Nowhere.
-    #[must_use]
-    pub const fn silent() -> Self {
-        Self { mode: Mode::Silent, page: None }
-    }
-
     /// Standard error, live if it is a terminal.
     #[must_use]
-    pub fn standard() -> Self {
+    pub(crate) fn standard() -> Self {
         if !std::io::stderr().is_terminal() {
             return Self { mode: Mode::Lines(Mutex::new(None)), page: None };
         }
@@ -96,7 +89,7 @@ impl Progress {
 
     /// To a page as well.
     #[must_use]
-    pub fn with_page(self, page: Page) -> Self {
+    pub(crate) fn with_page(self, page: Page) -> Self {
         Self { page: Some(page), ..self }
     }
 
@@ -105,7 +98,7 @@ impl Progress {
     }
 
     /// Says that a new stage begins.
-    pub fn stage(&self, text: &str) {
+    pub(crate) fn stage(&self, text: &str) {
         if let Some(page) = &self.page {
             page.stage(text);
         }
@@ -130,7 +123,6 @@ impl Progress {
 
     fn print(&self, text: &str) {
         match &self.mode {
-            Mode::Silent => {}
             Mode::Lines(_) => eprintln!("{text}"),
             Mode::Terminal(bar) => bar.println(text),
         }
@@ -143,7 +135,6 @@ impl Progress {
 
     pub(super) fn show_line(&self, line: String) {
         match &self.mode {
-            Mode::Silent => {}
             Mode::Terminal(bar) => bar.set_message(line),
             Mode::Lines(last) => {
                 let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);

@@ -39,7 +39,7 @@ pub async fn connect(access: &NodeOptions) -> Result<(Box<dyn FeeNode>, String),
 }
 
 /// Connects; `asked_again` is for a single pass.
-pub async fn connect_for(
+pub(crate) async fn connect_for(
     access: &NodeOptions,
     asked_again: Option<Duration>,
 ) -> Result<(Box<dyn FeeNode>, String), Failure> {

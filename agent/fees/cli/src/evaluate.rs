@@ -258,7 +258,7 @@ pub fn explanation(explanation: &Explanation, indent: &str) -> String {
 }
 
 /// `test-channel`: one channel, with every reason.
-pub fn test_channel(
+pub(crate) fn test_channel(
     channel: &str,
     given: &Given,
     access: &NodeOptions,

@@ -62,7 +62,7 @@ pub fn run_on(
 }
 
 /// Runs one command; for a program that has its own command line around it.
-pub fn run_command(
+pub(crate) fn run_command(
     command: &Command,
     common: &Common,
     out: &mut dyn Write,

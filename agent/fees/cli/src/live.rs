@@ -24,7 +24,10 @@ pub struct RuleFile {
 }
 
 /// Reads and compiles the rule file of a command line.
-pub fn rule_file(common: &Common, dialect: Option<DialectName>) -> Result<RuleFile, Failure> {
+pub(crate) fn rule_file(
+    common: &Common,
+    dialect: Option<DialectName>,
+) -> Result<RuleFile, Failure> {
     let path = common.config.as_ref();
     let path = path.ok_or_else(|| Failure::of(2, "usage", "-c RULES is missing".to_owned()))?;
     rule_file_at(path, dialect)
@@ -63,7 +66,7 @@ pub fn compile(path: &Path, text: &str, dialect: Option<DialectName>) -> Result<
 }
 
 /// What was learned may rest on so much of the past, seconds.
-pub const LEARNED_S: i64 = 130 * 86_400;
+pub(crate) const LEARNED_S: i64 = 130 * 86_400;
 
 /// Runs a future to its end.
 pub fn block<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {

@@ -31,7 +31,7 @@ pub fn failed(error: &debal_fees_history::HistoryError) -> Failure {
 }
 
 /// The format that a file's name asks for.
-pub fn form_of(path: Option<&Path>) -> Option<Form> {
+pub(crate) fn form_of(path: Option<&Path>) -> Option<Form> {
     match path?.extension()?.to_str()? {
         "json" => Some(Form::Json),
         "csv" => Some(Form::Csv),

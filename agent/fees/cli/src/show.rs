@@ -122,7 +122,7 @@ pub fn wrapped(indent: &str, text: &str) -> String {
 }
 
 /// One line on a run.
-pub fn one_line(applied: &Applied) -> String {
+pub(crate) fn one_line(applied: &Applied) -> String {
     let count = |is: fn(&Outcome) -> bool| {
         applied.channels.iter().filter(|channel| is(&channel.outcome)).count()
     };

@@ -92,14 +92,6 @@ impl FeeHistory {
         self.limit_changes("WHERE state = 'sent' ORDER BY change_id LIMIT ?1", u32::MAX)
     }
 
-    /// The newest changes of limits.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
-    pub fn newest_limit_changes(&self, most: u32) -> Result<Vec<LimitChange>, HistoryError> {
-        self.limit_changes("ORDER BY change_id DESC LIMIT ?1", most)
-    }
-
     fn limit_changes(&self, clause: &str, most: u32) -> Result<Vec<LimitChange>, HistoryError> {
         let sql = format!(
             "SELECT change_id, peer, state, old_hourly_rate, old_pending, old_mode, \

@@ -11,7 +11,7 @@ use crate::supply::Inbound;
 use serde::Serialize;
 
 /// The fee every method begins with, ppm.
-pub const FIRST_PPM: u32 = 200;
+pub(crate) const FIRST_PPM: u32 = 200;
 /// Fees the rivals are tuned over.
 const GRID_PPM: [u32; 14] = [10, 20, 40, 60, 90, 130, 190, 280, 400, 600, 900, 1_300, 1_900, 2_800];
 /// Seeds of the markets that rivals are tuned on begin here, far from any measured one.
@@ -81,7 +81,7 @@ pub fn run(size: Size) -> Contest {
 
 /// Runs a contest in which `learn` plays the learned fees.
 #[must_use]
-pub fn run_with(size: Size, learn: &dyn Fn(&Market) -> Earned) -> Contest {
+pub(crate) fn run_with(size: Size, learn: &dyn Fn(&Market) -> Earned) -> Contest {
     let drawn = |seed: u64, count: u64| {
         Kind::ALL.map(|kind| {
             let seeds = (0..count).map(|market| seed + market);

@@ -107,7 +107,7 @@ pub struct Curve {
 impl Curve {
     /// Demand at a fee, msat per usable day.
     #[must_use]
-    pub fn demand_msat_per_day(&self, fee_ppm: f64) -> f64 {
+    pub(crate) fn demand_msat_per_day(&self, fee_ppm: f64) -> f64 {
         self.free_msat_per_day * share(fee_ppm, self.half_ppm, self.steepness)
     }
 }

@@ -13,7 +13,7 @@
 //! | [`demand`], [`supply`] | demand curves; the amount that a channel can send in the long run |
 //! | [`replay`], [`market`], [`contest`] | comparisons of fees, on recorded or simulated demand |
 //! | [`learner`] | `pricing` for a single channel, without rules |
-//! | [`choose`] | Thompson sampling, which DEBAL itself does not use |
+//! | [`choose`] | the limits and the result of a choice |
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 

@@ -33,7 +33,7 @@ pub enum NodeError {
 impl NodeError {
     /// Whether going on with other channels is pointless now.
     #[must_use]
-    pub const fn ends_run(&self) -> bool {
+    pub(crate) const fn ends_run(&self) -> bool {
         matches!(self, Self::Unavailable(_) | Self::Denied(_))
     }
 }

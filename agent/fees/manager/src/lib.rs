@@ -143,7 +143,7 @@ impl<'a> Manager<'a> {
     }
 
     /// The history, for what happened outside of a run.
-    pub const fn history_mut(&mut self) -> &mut FeeHistory {
+    pub(crate) const fn history_mut(&mut self) -> &mut FeeHistory {
         &mut self.history
     }
 

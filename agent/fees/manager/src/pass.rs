@@ -16,7 +16,6 @@ use std::sync::Arc;
 
 /// The node at the start of a pass.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Reading {
     /// The input of the rules. [`Manager::execute`] updates the policies that it changes.
     pub state: NodeState,
@@ -52,7 +51,6 @@ impl Reading {
 
 /// Whether a pass acts on `enable_auto_rollback`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum AutoRollback {
     /// The key is ignored.
     Off,
@@ -62,7 +60,6 @@ pub enum AutoRollback {
 
 /// The decisions of a pass, after rate limits and approvals.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Plan {
     /// Every channel, in the node's order. [`Outcome::WouldChange`] marks the changes to send.
     pub channels: Vec<ChannelRun>,
@@ -88,7 +85,6 @@ impl Plan {
 
 /// The results of a pass.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Pass {
     /// The changes that the rules call for.
     pub applied: Applied,
@@ -107,7 +103,6 @@ impl Pass {
 
 /// The results of a single run.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Run {
     /// The changes.
     pub applied: Applied,

@@ -12,7 +12,7 @@ mod updates;
 
 pub use record::LimitRecord;
 pub use steps::{Rounding, is_lowered, is_marked, is_unmarked_step, looks_lowered, marked_from};
-pub use updates::{UPDATES_PER_DAY, Updates};
+pub use updates::Updates;
 
 use steps::whole_sat;
 
@@ -34,11 +34,13 @@ pub struct Liquidity {
     /// The local balance less the reserve. Among parallel channels it is the largest, because a
     /// node forwards over any of them.
     pub spendable_msat: u64,
+    /// The channel's smallest HTLC, below which no limit can fall.
     pub min_htlc_msat: u64,
     /// The operator's own limit.
     pub ceiling_msat: u64,
     /// The limit in force.
     pub announced_msat: u64,
+    /// The direction in which a balance is rounded to a step.
     pub rounding: Rounding,
     /// Whether a forward has just failed here for lack of balance.
     pub has_failed_forward: bool,
@@ -49,18 +51,31 @@ pub struct Liquidity {
 /// Why a channel has its limit. The rule gives the first five.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reason {
+    /// The balance is above the threshold.
     Funded,
+    /// The limit follows a low balance.
     Depleted,
+    /// The spendable balance needs no lower limit.
     BelowNextStep,
+    /// The limit has fallen too recently.
     FallNotDue,
+    /// The day's channel updates are used up.
     UpdatesSpent,
+    /// No pass has judged the channel yet.
     AwaitsPass,
+    /// A lower limit would hide demand that is not established yet.
     AwaitsDemand,
+    /// A splice is pending.
     Splicing,
+    /// The settings do not allow lowering.
     Disabled,
+    /// The channel is private or unmanaged.
     Excluded,
+    /// The node would refuse the update.
     InvalidPolicy,
+    /// Another tool keeps rewriting the limit.
     Contested,
+    /// The limit is lowered, but this data directory has no record of that.
     Unrecorded,
 }
 
@@ -87,7 +102,9 @@ impl std::fmt::Display for Reason {
 /// The result of the rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limit {
+    /// The largest HTLC to announce.
     pub msat: u64,
+    /// The cause of that limit.
     pub reason: Reason,
 }
 

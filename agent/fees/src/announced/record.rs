@@ -23,6 +23,7 @@ pub struct LimitRecord {
     pub is_active: bool,
     /// Since when the node has not listed the channel.
     pub missing_since_s: Option<i64>,
+    /// The channel's recent updates, which are rationed.
     pub updates: Updates,
     unconfirmed: Option<SentUpdate>,
     rewrites_s: Vec<i64>,
@@ -41,6 +42,7 @@ impl LimitRecord {
         Self { channel, ceiling_msat, announced_msat: ceiling_msat, ..Self::default() }
     }
 
+    /// Whether the limit is below the operator's own.
     #[must_use]
     pub const fn is_lowered(&self) -> bool {
         is_lowered(self.announced_msat, self.ceiling_msat)

@@ -1,5 +1,6 @@
 //! The rule and the record, with given times.
 
+use super::updates::UPDATES_PER_DAY;
 use super::updates::count_within_a_day;
 use super::*;
 use debal_fees_learn::DAY_S;

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// The most updates of one direction in any 24 hours. lnd drops those of a busier one, and a
 /// dropped rise would leave the channel closed.
-pub const UPDATES_PER_DAY: usize = 48;
+pub(crate) const UPDATES_PER_DAY: usize = 48;
 /// Restoring the ceiling can take an interim update, and then the exact one.
 const UPDATES_RESERVED: usize = 2;
 /// A replaced limit is remembered for this long.

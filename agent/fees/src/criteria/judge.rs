@@ -107,7 +107,7 @@ impl<'a> Subject<'a> {
     }
 
     /// Blocks since the channel's; below zero for an alias.
-    pub fn age_blocks(&self) -> i128 {
+    pub(crate) fn age_blocks(&self) -> i128 {
         i128::from(self.facts.state.node.block_height)
             - i128::from(self.splices.opening_block(self.channel))
     }

@@ -27,7 +27,7 @@ impl<'a> Files<'a> {
     }
 
     /// Notes that an entry of a list file is passed over, and why.
-    pub fn pass_over(&mut self, file: &str, line: u32, why: &str) {
+    pub(crate) fn pass_over(&mut self, file: &str, line: u32, why: &str) {
         let place = Place { file: Arc::from(file), line, column: 1 };
         let fault = Fault::new(&place, format!("ignored: {why}"));
         self.passed_over.entry((Arc::from(file), line)).or_insert(fault);

@@ -18,7 +18,7 @@ impl Work<'_> {
     }
 
     /// Puts an adviser's rate into a proposal; whether it did.
-    pub fn take_advice(
+    pub(crate) fn take_advice(
         &self,
         strategy: Strategy,
         adviser: &dyn Adviser,

@@ -14,7 +14,7 @@ mod rows;
 
 pub use features::{ARC_FEATURES, Features, NODE_FEATURES};
 pub use graph::{Channel, Fee, Graph};
-pub use network::{LAYERS_MAX, Network, OUTPUTS, WIDTH, shapes};
+pub use network::{Network, OUTPUTS, WIDTH, shapes};
 
 #[cfg(test)]
 mod tests;

@@ -15,7 +15,7 @@ pub const WIDTH: usize = 32;
 /// The number of outputs for each arc.
 pub const OUTPUTS: usize = 16;
 /// Most layers a model may have.
-pub const LAYERS_MAX: usize = 4;
+pub(crate) const LAYERS_MAX: usize = 4;
 
 /// Tensors of one layer.
 const PER_LAYER: usize = 9;
@@ -133,7 +133,7 @@ impl Network {
     }
 
     /// [`Network::raw`] on so many threads: the same numbers on any.
-    pub fn raw_on(
+    pub(crate) fn raw_on(
         &self,
         graph: &Graph,
         features: &Features,

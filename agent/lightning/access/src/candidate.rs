@@ -19,16 +19,22 @@ pub(crate) enum PreferredNetwork {
 /// The origin of each part of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartSources {
+    /// The source of lnd's address.
     pub address: Source,
+    /// The source of the Bitcoin network.
     pub network: Source,
+    /// The source of the TLS certificate.
     pub certificate: Source,
+    /// The source of the macaroon.
     pub macaroon: Source,
 }
 
 /// One way to connect to lnd.
 #[derive(Clone, Debug)]
 pub struct Candidate {
+    /// The settings with which to connect.
     pub lnd: LndConfig,
+    /// Where each of those came from.
     pub sources: PartSources,
     /// The other networks that have a macaroon in lnd's directory.
     other_networks: Vec<&'static str>,

@@ -20,7 +20,6 @@ const DEFAULT_NETWORK: &str = "mainnet";
 /// The node's address and credentials. Its `Debug` form shows no macaroon.
 #[derive(Clone, Default, PartialEq, Eq, Args)]
 #[group(id = "connection")]
-#[non_exhaustive]
 pub struct Access {
     /// lnd's directory, with its certificate and macaroon.
     #[arg(long, alias = "lnd-dir", value_name = "DIR")]
@@ -79,12 +78,6 @@ fn definition() -> Command {
 /// An empty variable counts as unset.
 fn unless_empty(variable: &'static str) -> Option<&'static str> {
     std::env::var_os(variable).is_none_or(|value| !value.is_empty()).then_some(variable)
-}
-
-/// Whether one of the `LND_*` variables is set.
-#[must_use]
-pub fn environment_names_node() -> bool {
-    Access::from_variables().has_values()
 }
 
 impl Access {

@@ -40,6 +40,7 @@ pub struct LndConf {
 }
 
 impl LndConf {
+    /// Reads the file at `path`.
     pub fn read(path: &Path) -> Result<Self, TextError> {
         Self::parse(&debal_text::read(path, MAX_BYTES)?)
     }
@@ -50,6 +51,7 @@ impl LndConf {
         if matches!(path.try_exists(), Ok(false)) { Ok(Self::default()) } else { Self::read(&path) }
     }
 
+    /// Parses the file's text.
     pub fn parse(text: &str) -> Result<Self, TextError> {
         let mut entries = Vec::new();
         for (line, content) in (1..).zip(text.lines().map(str::trim)) {
@@ -106,6 +108,7 @@ impl LndConf {
         entries.map(|entry| entry.value.as_str())
     }
 
+    /// The value of a boolean option; false if it is absent.
     pub fn switch(&self, name: &str) -> Result<bool, TextError> {
         let Some(entry) = self.last(name) else { return Ok(false) };
         match entry.value.to_ascii_lowercase().as_str() {
@@ -115,6 +118,7 @@ impl LndConf {
         }
     }
 
+    /// The value of a numeric option, if the file has it.
     pub fn number(&self, name: &str) -> Result<Option<u32>, TextError> {
         let parse = |entry: &Entry| entry.value.parse().map_err(|_| entry.invalid("a number"));
         self.last(name).map(parse).transpose()

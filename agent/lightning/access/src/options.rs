@@ -43,7 +43,7 @@ pub fn of_agent(words: &[String]) -> Option<Access> {
 impl Access {
     /// The `LND_*` variables.
     #[must_use]
-    pub fn from_variables() -> Self {
+    pub(crate) fn from_variables() -> Self {
         // The command's own parser reports an invalid variable.
         let matches = definition().try_get_matches_from(["access"]);
         let access = matches.and_then(|matches| Self::from_arg_matches(&matches));
@@ -52,7 +52,7 @@ impl Access {
 
     /// Whether anything but the network is set.
     #[must_use]
-    pub fn has_values(&self) -> bool {
+    pub(crate) fn has_values(&self) -> bool {
         *self != Self { network: self.network.clone(), ..Self::default() }
     }
 

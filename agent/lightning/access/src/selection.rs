@@ -9,20 +9,26 @@ use std::path::PathBuf;
 /// The origin of a node, or of one part of its connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
+    /// The command line.
     Options,
+    /// The `LND_*` variables.
     Variables,
     /// An agent that an option names, or the caller itself.
     NamedAgent,
     /// The agent of `DEBAL_DATA_DIR` or of the working directory.
     NearbyAgent,
+    /// The agent of the package or of the tutorial's directory.
     InstalledAgent,
     /// `~/.lnd`, if it has a node.
     HomeDirectory,
+    /// lnd's own configuration file.
     LndConf,
+    /// lnd's defaults.
     Default,
 }
 
 impl Source {
+    /// Whether the source is an agent's configuration.
     #[must_use]
     pub const fn is_agent(self) -> bool {
         matches!(self, Self::NamedAgent | Self::NearbyAgent | Self::InstalledAgent)
@@ -57,6 +63,7 @@ pub struct Precedence {
 }
 
 impl Precedence {
+    /// `debal rebalance`.
     pub const REBALANCE: Self = Self {
         order: &[
             Source::Options,
@@ -110,7 +117,9 @@ impl Precedence {
 /// Everything that can name a node. An empty network is one that was not given.
 #[derive(Clone, Debug, Default)]
 pub struct Inputs {
+    /// The parts that the command line names.
     pub options: Access,
+    /// The parts that variables name.
     pub variables: Access,
     /// How the caller has found an agent, if there is one.
     pub agent: Option<Source>,
@@ -155,6 +164,7 @@ impl Inputs {
 /// The node of a command.
 #[derive(Clone, Debug)]
 pub struct Selection {
+    /// The source that has named the node.
     pub source: Source,
     /// The values of its sources, without those of `lnd.conf`.
     pub access: Access,

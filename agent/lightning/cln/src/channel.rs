@@ -74,10 +74,13 @@ pub struct Channel {
 /// The channels, with what identifies them across splices.
 #[derive(Debug)]
 pub struct ListedChannels {
+    /// The channels that are open.
     pub channels: Vec<Channel>,
+    /// The id of each channel that no splice changes, by its short id.
     pub permanent_ids: BTreeMap<u64, String>,
     /// The channels that have a pending splice.
     pub splicing: BTreeSet<u64>,
+    /// Whether a channel may have had another short id before.
     pub may_have_splices: bool,
 }
 

@@ -93,7 +93,7 @@ impl Caller {
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn ask_once<T: DeserializeOwned>(
+    pub(crate) async fn ask_once<T: DeserializeOwned>(
         &self,
         request: &impl Serialize,
         limit: Duration,

@@ -235,22 +235,6 @@ impl LdkNetwork {
         self.mine(1).await.map(drop)
     }
 
-    /// Gives every node these coins, in a block.
-    ///
-    /// # Errors
-    /// [`NetworkError`].
-    pub async fn give_coins(&self, coins_sat: &[u64]) -> Result<(), NetworkError> {
-        let mut outputs = Vec::new();
-        for (number, member) in self.members.iter().enumerate() {
-            let about = member.node.about().await;
-            let script = about.map_err(|error| NetworkError::Node(number, error))?.wallet_script;
-            let coin = |&sat| TreasuryOutput { script: script.clone(), sat };
-            outputs.extend(coins_sat.iter().map(coin));
-        }
-        self.chain.fund(outputs).await?;
-        self.mine(1).await.map(drop)
-    }
-
     async fn connect(&self, channels: &[NewChannel]) -> Result<(), NetworkError> {
         let pairs: BTreeSet<[usize; 2]> = channels.iter().map(|new| new.ends).collect();
         let dial = |[from, to]: [usize; 2]| async move {

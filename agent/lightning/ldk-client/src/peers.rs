@@ -9,6 +9,7 @@ use serde_json::json;
 use tokio::io::AsyncWriteExt as _;
 
 impl LdkNode {
+    /// The peers to which the node has a connection.
     pub async fn connected_peers(&self) -> Result<Vec<LightningKey>, CallError> {
         self.0.ask(&PeerRequest::ConnectedPeers {}, LIMIT).await
     }

@@ -127,7 +127,7 @@ impl Certificate {
     ///
     /// # Errors
     /// [`CertificateProblem::Unreadable`] if the system has no such list.
-    pub fn of_authorities() -> Result<Self, CertificateProblem> {
+    pub(crate) fn of_authorities() -> Result<Self, CertificateProblem> {
         let named = std::env::var_os("SSL_CERT_FILE").map(PathBuf::from);
         let usual = AUTHORITIES.iter().map(PathBuf::from);
         let found = named.into_iter().chain(usual).find(|path| path.is_file());
@@ -169,7 +169,7 @@ impl Certificate {
 
     /// When it ends, Unix seconds: a daemon can warn before that.
     #[must_use]
-    pub fn valid_until_s(&self) -> u64 {
+    pub(crate) fn valid_until_s(&self) -> u64 {
         self.pins.first().map_or(u64::MAX, |pin| pin.until_s)
     }
 }

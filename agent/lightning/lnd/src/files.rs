@@ -11,7 +11,7 @@ pub fn is_forbidden(path: &Path) -> bool {
 
 /// Names the file or directory whose permissions are in the way, and the remedies.
 #[must_use]
-pub fn permission_denied(path: &Path) -> String {
+pub(crate) fn permission_denied(path: &Path) -> String {
     let obstacle = path.ancestors().find(|ancestor| ancestor.exists()).unwrap_or(path);
     format!(
         "permission denied for {}; give this user read access, or use a copy of the file",

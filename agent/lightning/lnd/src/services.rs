@@ -10,12 +10,16 @@ use std::time::Duration;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// A part of lnd that a build or a proxy can leave out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Service {
+    /// Holds the HTLC that returns in a rebalance.
     HoldInvoices,
+    /// Sends and tracks payments.
     Payments,
     /// The same service as `Payments`, through a method that an observer may call.
     RoutingResults,
+    /// Estimates on-chain fees.
     FeeEstimates,
 }
 
@@ -40,8 +44,10 @@ impl Service {
     }
 }
 
+/// The result of a probe.
 #[derive(Debug)]
 pub enum Availability {
+    /// The service has responded.
     Available,
     /// The node responds, but this service does not.
     Missing(Error),
@@ -49,14 +55,17 @@ pub enum Availability {
     Unknown,
 }
 
+/// Tests for services with calls that change nothing.
 #[derive(Debug)]
 pub struct ServiceProbe(Lnd);
 
 impl ServiceProbe {
+    /// A probe of the node; nothing is dialled yet.
     pub fn new(config: Config) -> Result<Self> {
         Lnd::calling(config, PAYMENTS).map(Self)
     }
 
+    /// Calls one service.
     pub async fn check(&self, service: Service) -> Availability {
         if self.0.macaroon().grants().is_ok_and(|grants| !covers(&grants, service.method())) {
             return Availability::Unknown;

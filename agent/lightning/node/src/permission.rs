@@ -63,7 +63,7 @@ impl Task {
 
     /// Core Lightning's methods for it.
     #[must_use]
-    pub fn core_lightning_methods(self) -> Vec<&'static str> {
+    pub(crate) fn core_lightning_methods(self) -> Vec<&'static str> {
         let pays = debal_cln::payments::allow_list();
         let fees = debal_cln::allow_list();
         match self {

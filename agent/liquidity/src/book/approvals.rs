@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 /// The operator's decision on a [`FeeChange`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum FeeChangeState {
     /// There is none yet.
     #[default]
@@ -23,7 +22,6 @@ pub enum FeeChangeState {
 
 /// A policy update that the fee rules propose.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct FeeChange {
     /// Its id in the approval queue.
     pub id: String,

@@ -19,7 +19,6 @@ const LARGE_PAYMENT_PERCENT: u64 = 5;
 
 /// The directions in which the node has payments of its own. Any node may also route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Role {
     /// Neither.
     Router,
@@ -66,7 +65,6 @@ impl Role {
 /// Something that the node's records cannot tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Doubt {
     /// Receipts refill the channels that forwards drain. So do rebalances, which leave only their
     /// invoices once the node's payments have been deleted.
@@ -93,7 +91,6 @@ impl Doubt {
 
 /// The role that the records suggest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RoleProposal {
     /// That role.
     pub role: Role,

@@ -27,7 +27,6 @@ pub const INCOME_DAYS: u64 = 30;
 
 /// The rebalances that the limit holds back. Manual ones never are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Scope {
     /// None. Costs and sales are still recorded.
     #[default]
@@ -65,7 +64,6 @@ impl Scope {
 
 /// The operator's settings. Both limits grow from these amounts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct PaybackLimits {
     /// The rebalances that they apply to.
     pub scope: Scope,
@@ -123,7 +121,6 @@ pub struct Activity<'a> {
 
 /// The local balance that a rebalance has bought, and its price.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Bought {
     /// The amount.
     pub amount_sat: u64,
@@ -141,7 +138,6 @@ impl Bought {
 
 /// A group cycle into one of this node's channels, as the cycle journal lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct CyclePurchase {
     /// The cycle's id.
     pub id: String,
@@ -165,7 +161,6 @@ impl CyclePurchase {
 
 /// The owner of an [`Account`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Level {
     /// One peer.
     Peer,
@@ -175,7 +170,6 @@ pub enum Level {
 
 /// The unrecovered cost of a peer or of the node, and its limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Account {
     /// Its owner.
     pub level: Level,

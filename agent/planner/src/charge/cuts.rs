@@ -306,18 +306,18 @@ impl<'a> Ascent<'a> {
     }
 
     /// From now on the cuts that are raised are kept.
-    pub fn keep_cuts(&mut self) {
+    pub(crate) fn keep_cuts(&mut self) {
         self.cuts = Some(Vec::new());
     }
 
     /// The cuts raised since the last call, and what links must carry over their borders. They are
     /// no longer kept after [`Ascent::drop_cuts`].
-    pub fn take_cuts(&mut self) -> Vec<(Cut, i128)> {
+    pub(crate) fn take_cuts(&mut self) -> Vec<(Cut, i128)> {
         self.cuts.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     /// From now on cuts are raised and forgotten.
-    pub fn drop_cuts(&mut self) {
+    pub(crate) fn drop_cuts(&mut self) {
         self.cuts = None;
     }
 

@@ -100,7 +100,7 @@ impl Walk {
 impl<C: Cost> Search<'_, C> {
     /// Solves the relaxation of a node, as often as that pays and `watch` allows. `None` if the
     /// node is cut off.
-    pub fn refine(
+    pub(crate) fn refine(
         &mut self,
         node: u32,
         states: &mut [State],

@@ -140,7 +140,7 @@ impl<'a, C: Cost> Relaxation<'a, C> {
 
     /// The flow at scaled costs per unit of the caller's choice, cut off at the largest that the
     /// range check allows; `None` closes a link. Minimums are ignored.
-    pub fn solve_with(&mut self, cost: impl Fn(u32) -> Option<i128>) -> Option<Vec<i64>> {
+    pub(crate) fn solve_with(&mut self, cost: impl Fn(u32) -> Option<i128>) -> Option<Vec<i64>> {
         for link in 0..self.arcs.len() as u32 {
             let cost = cost(link).map_or(self.prohibitive, |c| C::narrow(c.min(self.dearest)));
             let (first, second) = self.arcs[link as usize];
@@ -192,7 +192,7 @@ impl<'a, C: Cost> Relaxation<'a, C> {
 
     /// How much deciding an undecided link with this flow promises either way, scaled: what is
     /// unpaid of its charge counts by how much of the link is used.
-    pub fn promise(&self, link: u32, flow: i64) -> i128 {
+    pub(crate) fn promise(&self, link: u32, flow: i64) -> i128 {
         let capacity = i128::from(self.tight.links[link as usize].capacity).max(1);
         let unpaid = self.gap(link, flow);
         let share = (i128::from(flow) << 20) / capacity;
@@ -214,7 +214,7 @@ impl<'a, C: Cost> Relaxation<'a, C> {
     /// By how much, at least, the bound rises if the undecided `link` is used although it carries
     /// nothing, or is not used although it is full; zero if it is neither. In units of the problem,
     /// rounded down.
-    pub fn penalty(&self, link: u32, flow: i64) -> i128 {
+    pub(crate) fn penalty(&self, link: u32, flow: i64) -> i128 {
         let (first, second) = self.arcs[link as usize];
         let limits = &self.tight.links[link as usize];
         let reduced = |arc: u32| self.engine.reduced(arc).widen();

@@ -159,7 +159,7 @@ pub fn check_claim(
 ///
 /// # Errors
 /// As [`check_claim`], for all but the claim's two figures.
-pub fn claimed_value(
+pub(crate) fn claimed_value(
     nodes: u32,
     arcs: &[ResidualArc],
     scores: &[Score],

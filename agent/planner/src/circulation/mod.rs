@@ -36,19 +36,19 @@ use crate::score::Score;
 use crate::simplex::{Arc, Problem, SolveError, Solver};
 
 pub use certificate::{CertificateError, certify, dual_bound};
-pub use claim::{Claim, ClaimError, ClaimedCycle, Move, check_claim, claimed_value};
+pub use claim::{Claim, ClaimError, ClaimedCycle, Move, check_claim};
 pub use direction::{Directions, net_gains};
 pub use fees::split_fees;
 pub use value::{
-    ChannelEnd, ChannelShape, ChannelValue, Helpers, MAX_RATE_PPM, MAX_TIERS, ValueRules,
-    channel_arcs, end_worth, value_arcs,
+    ChannelEnd, ChannelShape, ChannelValue, Helpers, MAX_RATE_PPM, ValueRules, channel_arcs,
+    end_worth, value_arcs,
 };
 
 /// The largest capacity of an arc, 2^61 msat.
-pub const MAX_CAPACITY_MSAT: u64 = 1 << 61;
+pub(crate) const MAX_CAPACITY_MSAT: u64 = 1 << 61;
 
 /// The largest value of an arc in either direction, 2^40 ppm.
-pub const MAX_VALUE_PPM: i64 = 1 << 40;
+pub(crate) const MAX_VALUE_PPM: i64 = 1 << 40;
 
 /// How many pivots are made before whoever watches is told.
 const WATCH_PIVOTS: u64 = 10_000;

@@ -25,7 +25,7 @@ use super::ResidualArc;
 pub const MAX_RATE_PPM: u64 = 1 << 38;
 
 /// The most tiers that count.
-pub const MAX_TIERS: u32 = 16;
+pub(crate) const MAX_TIERS: u32 = 16;
 
 /// One end of a channel, as its owner states it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,7 +48,7 @@ pub struct ChannelEnd {
 
 impl ChannelEnd {
     /// An end that does not care and asks for nothing.
-    pub const INDIFFERENT: ChannelEnd = ChannelEnd {
+    pub(crate) const INDIFFERENT: ChannelEnd = ChannelEnd {
         target_msat: 0,
         urgency_ppm: 0,
         drain_msat_per_hour: 0,

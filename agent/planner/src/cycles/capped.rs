@@ -45,7 +45,7 @@ pub struct Caps {
 
 /// What a plan may look like beside its [`Caps`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Shape {
+pub(crate) struct Shape {
     /// The fewest hops of one cycle: three leave out those that go out and back between two nodes.
     pub fewest_hops: usize,
     /// Per node, the most cycles through it; empty where nothing limits that.
@@ -162,7 +162,7 @@ pub fn plan_capped_from(
 ///
 /// # Errors
 /// As [`plan_capped`].
-pub fn plan_shaped(
+pub(crate) fn plan_shaped(
     shape: &Shape,
     nodes: u32,
     arcs: &[ResidualArc],

@@ -178,7 +178,7 @@ impl Support {
     }
 
     /// What no cycle took.
-    pub fn into_remaining(self) -> Vec<u64> {
+    pub(crate) fn into_remaining(self) -> Vec<u64> {
         self.flow.remaining
     }
 
@@ -188,7 +188,7 @@ impl Support {
     /// Two waves run from `node`, along the arcs and against them. As long as the sum of their
     /// radii is below the length of the shortest cycle, no node but the start is in both (it would
     /// close a shorter one); when the sum reaches that length, the cycle's node at the rim is.
-    pub fn shortest_through(&mut self, node: u32, longest: u32) -> Option<u32> {
+    pub(crate) fn shortest_through(&mut self, node: u32, longest: u32) -> Option<u32> {
         self.ahead.restart(node);
         self.back.restart(node);
         loop {
@@ -214,7 +214,13 @@ impl Support {
     /// Takes every cycle of exactly `hops` arcs through `start`, each with all it can carry, until
     /// `most` cycles are in `cycles`. Distances must be those of [`Support::shortest_through`],
     /// which found `hops`.
-    pub fn take_level(&mut self, start: u32, hops: u32, most: usize, cycles: &mut Vec<Cycle>) {
+    pub(crate) fn take_level(
+        &mut self,
+        start: u32,
+        hops: u32,
+        most: usize,
+        cycles: &mut Vec<Cycle>,
+    ) {
         for &node in self.ahead.seen.iter().chain(&self.back.seen) {
             self.cursor[node as usize] = self.leaving.start[node as usize];
         }

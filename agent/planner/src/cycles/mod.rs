@@ -21,9 +21,7 @@ use thiserror::Error;
 
 use crate::circulation::{ResidualArc, worth};
 use crate::score::Score;
-pub use capped::{
-    Capped, Caps, Disjoint, PlannedCycle, Shape, Turn, plan_capped, plan_capped_from, plan_shaped,
-};
+pub use capped::{Capped, Caps, Disjoint, PlannedCycle, Turn, plan_capped, plan_capped_from};
 use levels::Support;
 
 /// What a cycle may look like.
@@ -112,7 +110,7 @@ pub fn decompose(
 ///
 /// # Errors
 /// [`CycleError`] when there are not as many amounts as arcs or an arc names an unknown node.
-pub fn strip(
+pub(crate) fn strip(
     nodes: u32,
     arcs: &[ResidualArc],
     amounts_msat: &[u64],

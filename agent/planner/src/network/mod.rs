@@ -15,13 +15,13 @@ use thiserror::Error;
 use crate::exact::Decimal;
 
 pub(crate) use read::known_keys;
-pub use read::{amount, read_network, text_list};
+pub use read::{amount, read_network};
 
 /// The largest amount that a place may hold, send or take: 2^61. All surpluses together may be
 /// 2^62.
-pub const AMOUNT_MAX: u64 = 1 << 61;
+pub(crate) const AMOUNT_MAX: u64 = 1 << 61;
 /// The most places or links of a network.
-pub const NETWORK_MAX: usize = 4_000_000;
+pub(crate) const NETWORK_MAX: usize = 4_000_000;
 
 /// A place that holds funds.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -116,12 +116,6 @@ impl Network {
     /// The number of the hub of a place; a hub is its own.
     pub fn chain(&self, place: u32) -> u32 {
         self.chains[place as usize]
-    }
-
-    /// The same network with each edge marked as automatic or not.
-    pub(crate) fn with_automatic(mut self, marks: impl Iterator<Item = bool>) -> Network {
-        self.edges.iter_mut().zip(marks).for_each(|(edge, auto)| edge.auto = auto);
-        self
     }
 
     /// "; did you mean ...?" for the place whose name is nearest, or nothing.

@@ -172,7 +172,7 @@ pub(crate) fn present<'a>(value: &'a Value, key: &str) -> Option<&'a Value> {
 }
 
 /// A list of strings, or `None`.
-pub fn text_list(value: &Value) -> Option<Vec<String>> {
+pub(crate) fn text_list(value: &Value) -> Option<Vec<String>> {
     value.as_list()?.iter().map(|item| item.as_text().map(str::to_owned)).collect()
 }
 

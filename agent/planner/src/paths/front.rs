@@ -257,7 +257,7 @@ impl Fronts<'_> {
     }
 
     /// Whether a path found is no worse than whatever has these figures at least.
-    pub fn ends_no_worse(&self, end: u32, figures: Figures) -> bool {
+    pub(crate) fn ends_no_worse(&self, end: u32, figures: Figures) -> bool {
         let found = self.figures(end);
         found.0 <= figures.0 && found.1 <= figures.1 && found.2 <= figures.2
     }

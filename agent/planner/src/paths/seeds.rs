@@ -33,7 +33,7 @@ const UNIT: u128 = 1 << 40;
 impl Fronts<'_> {
     /// Finds the seeds: best by each figure alone, then by sums that weigh the figures by how much
     /// those paths differ in them.
-    pub fn sow(&mut self, start: Label, max_labels: usize) {
+    pub(crate) fn sow(&mut self, start: Label, max_labels: usize) {
         for alone in [[1, 0, 0], [0, 1, 0], [0, 0, 1]] {
             self.sow_one(start, alone, max_labels);
         }
@@ -86,14 +86,14 @@ impl Fronts<'_> {
     }
 
     /// Whether a seed beats whatever has these figures at least, and does not only equal it.
-    pub fn seed_beats(&self, seed: u32, figures: Figures) -> bool {
+    pub(crate) fn seed_beats(&self, seed: u32, figures: Figures) -> bool {
         let found = self.figures(seed);
         self.ends_no_worse(seed, figures)
             && (found.0, found.1, found.2) != (figures.0, figures.1, figures.2)
     }
 
     /// Puts the seeds that no path found beats among those, `most` in all.
-    pub fn add_seeds(&mut self, most: usize) {
+    pub(crate) fn add_seeds(&mut self, most: usize) {
         let mut all: Vec<u32> = self.ends.iter().chain(&self.seeds).copied().collect();
         all.sort_by_key(|&end| self.figures(end));
         self.ends.clear();

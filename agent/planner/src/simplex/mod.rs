@@ -29,7 +29,7 @@ pub use warm::Solver;
 pub const MAX_CAPACITY: i64 = 1 << 61;
 
 /// The largest sum of all positive supplies: 2^62, so that no artificial arc can overflow.
-pub const MAX_TOTAL_SUPPLY: i64 = 1 << 62;
+pub(crate) const MAX_TOTAL_SUPPLY: i64 = 1 << 62;
 
 /// The largest `(largest |cost| + 1) * (nodes + 1)`: 2^60. A path visits a node once, so a
 /// potential stays within twice this figure and a reduced cost within five times, which is what

@@ -323,7 +323,7 @@ impl<C: Cost> Engine<C> {
 
     /// Gives a real arc more room. One that is full takes up what fits, in a pivot: the basis was
     /// optimal, so that costs nothing, and no flow has to be repaired. Whether there was a pivot.
-    pub fn widen(&mut self, arc: u32, capacity: i64) -> bool {
+    pub(crate) fn widen(&mut self, arc: u32, capacity: i64) -> bool {
         let slot = self.slots[arc as usize];
         let standing = &mut self.standings[slot as usize];
         let full = *standing == ArcState::Full;
@@ -336,14 +336,14 @@ impl<C: Cost> Engine<C> {
     }
 
     /// Changes what artificial arcs cost.
-    pub fn set_artificial_cost(&mut self, cost: C) {
+    pub(crate) fn set_artificial_cost(&mut self, cost: C) {
         for priced in &mut self.priced[self.real_arcs..] {
             priced.cost = cost;
         }
     }
 
     /// Recomputes all potentials from the costs of the tree arcs.
-    pub fn reprice_all(&mut self) {
+    pub(crate) fn reprice_all(&mut self) {
         let root = (self.potentials.len() - 1) as u32;
         self.potentials.set(root, C::ZERO);
         let mut node = self.tree.next(root);

@@ -52,7 +52,7 @@ impl<C: Cost> Prices<C> {
     }
 
     /// Puts the price of node `olds[n]` at `n`.
-    pub fn renumber(&mut self, olds: &[u32]) {
+    pub(crate) fn renumber(&mut self, olds: &[u32]) {
         *self = Prices::new(olds.iter().map(|&old| self.at(old)).collect());
     }
 }

@@ -65,7 +65,7 @@ impl<C: Cost> Engine<C> {
     /// little, or could send nothing towards the root, leaves for the artificial arc of the node
     /// below it. Potentials are stale afterwards. False if an artificial flow would not fit 64
     /// bits; then only a fresh start helps.
-    pub fn repair(&mut self, supplies: &[i64]) -> bool {
+    pub(crate) fn repair(&mut self, supplies: &[i64]) -> bool {
         let nodes = supplies.len() as u32;
         let mut excess: Vec<i128> = vec![0; supplies.len() + 1];
         for (&spot, &supply) in self.spots.iter().zip(supplies) {

@@ -75,7 +75,7 @@ impl Tree {
     }
 
     /// A tree from what every node hangs by; the root is the number after the last.
-    pub fn hang_all(hung: &[Hung]) -> Tree {
+    pub(crate) fn hang_all(hung: &[Hung]) -> Tree {
         let root = hung.len() as u32;
         // The children of node `v` are `children[starts[v]..starts[v + 1]]`, ascending.
         let mut starts = vec![0u32; hung.len() + 2];
@@ -123,7 +123,7 @@ impl Tree {
 
     /// Gives every node the number of its place in preorder, but for the root, which stays the
     /// highest. Returns the old number of every new one.
-    pub fn renumber(&mut self) -> Vec<u32> {
+    pub(crate) fn renumber(&mut self) -> Vec<u32> {
         let root = (self.places.len() - 1) as u32;
         let mut olds = Vec::with_capacity(self.places.len());
         let mut news = vec![root; self.places.len()];

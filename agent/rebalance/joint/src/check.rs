@@ -14,7 +14,6 @@ const TOLERANCE_MSAT: u64 = 2_000;
 
 /// The reason that an opener rejects a route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum RouteError {
     /// The cycle breaks a rule that needs no graph.
     #[error(transparent)]

@@ -22,7 +22,6 @@ const BIDDERS_EXAMINED: usize = 6;
 
 /// The first condition for a cycle that the members' offers do not meet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum EmptyPlan {
     /// No summary has an offer.
     #[error(

@@ -94,7 +94,7 @@ impl Planner {
     /// For each of our channels that can receive: about the bid, in ppm, that its cheapest cycle
     /// needs, given the other members' `offers`. A channel without any cycle is left out.
     #[must_use]
-    pub fn needed_bids_ppm(
+    pub(crate) fn needed_bids_ppm(
         &self,
         offers: &BTreeMap<NodeKey, Summary>,
         now_s: u64,

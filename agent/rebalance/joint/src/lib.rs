@@ -223,7 +223,7 @@ impl Planner {
 
     /// Plans like [`Self::plan`], but of equally good plans takes the one that serves `urgent`
     /// bids.
-    pub fn plan_with_urgency(
+    pub(crate) fn plan_with_urgency(
         &mut self,
         offers: &BTreeMap<NodeKey, Summary>,
         urgent: &BTreeMap<NodeKey, Urgency>,

@@ -18,7 +18,6 @@ pub struct Limit {
 
 /// The setting or state behind a [`Limit`]. A channel stands for the member's direction of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 #[expect(missing_docs, reason = "the fields are the channel and the value")]
 pub enum LimitKind {
     /// The direction is disabled.

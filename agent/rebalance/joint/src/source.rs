@@ -8,7 +8,6 @@ use debal_cycles::{Cycle, Hop, Scorer};
 /// The knowledge behind the probability that a hop carries its amount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum HopSource {
     /// A member at one end has published the balance.
     Summary,

@@ -17,10 +17,12 @@ pub enum RoundingCause {
     OwnPayments,
     /// Payments to the peer have no other route, so a lower limit would fail some that fit.
     OnlyRoute,
+    /// The node makes no payments of its own.
     Router,
 }
 
 impl RoundingCause {
+    /// The direction that this cause calls for.
     #[must_use]
     pub const fn rounding(self) -> Rounding {
         if matches!(self, Self::Router) { Rounding::Down } else { Rounding::Up }
@@ -55,6 +57,7 @@ enum Evidence {
 /// A channel's facts, as of one pass.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LimitBasis {
+    /// Why the channel's limit is rounded up or down.
     pub rounding: RoundingCause,
     evidence: Evidence,
 }

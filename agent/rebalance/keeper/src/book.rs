@@ -15,7 +15,7 @@ mod refill;
 use refill::Refill;
 
 /// The name of the file of budgets and proposals in the state directory.
-pub const FILE_NAME: &str = "keeper.json";
+pub(crate) const FILE_NAME: &str = "keeper.json";
 /// The lifetime of a proposal, in seconds.
 pub const OPEN_S: u64 = debal_liquidity::PROPOSAL_TTL_S;
 /// The read limit for the file; a valid book is smaller.
@@ -213,7 +213,7 @@ impl Book {
     }
 
     /// Returns the stuck HTLCs not yet reported to the operator, and marks them as reported.
-    pub fn news_of_hanging(&mut self, longer_s: u64, now_s: u64) -> Vec<Pending> {
+    pub(crate) fn news_of_hanging(&mut self, longer_s: u64, now_s: u64) -> Vec<Pending> {
         let new: Vec<Pending> =
             self.hanging(longer_s, now_s).filter(|one| !one.told).copied().collect();
         for one in self.stored.pending.iter_mut().filter(|one| new.contains(one)) {

@@ -18,6 +18,7 @@ impl ChannelIds {
         self.map.current(id)
     }
 
+    /// The map from earlier to current ids.
     #[must_use]
     pub const fn map(&self) -> &IdMap {
         &self.map

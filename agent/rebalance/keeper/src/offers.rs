@@ -23,7 +23,6 @@ const BLOCKS_PER_DAY: u32 = 144;
 
 /// The group's state and limits, as input to a pass.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct GroupTerms {
     /// The only channels that may be offered: the announced ones, and private ones that the node
     /// shares with its group.
@@ -55,7 +54,6 @@ pub struct GroupTerms {
 
 /// The offers that a pass makes to the group.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct GroupOffers {
     /// The offer for the channels with each peer.
     pub peers: BTreeMap<NodeKey, Offer>,

@@ -13,7 +13,6 @@ use std::time::Duration;
 
 /// A request, and the last pass's decision on it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct AnsweredRequest {
     /// The threshold that was crossed.
     pub request: Request,

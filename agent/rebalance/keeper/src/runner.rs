@@ -140,6 +140,7 @@ pub struct Keeper<'a> {
 /// State carried from one pass to the next.
 #[derive(Debug, Default)]
 pub struct Last {
+    /// The public graph as it was last read.
     pub graph: GraphCache,
     pub(crate) memory: Memory,
     /// The version of the graph that was last sent to the group's planner.

@@ -54,4 +54,4 @@ impl NodeSnapshot {
 }
 
 /// The seconds after which a pending HTLC counts as stuck; shared with the route search.
-pub const STUCK_AFTER_S: u64 = HANGS_S;
+pub(crate) const STUCK_AFTER_S: u64 = HANGS_S;

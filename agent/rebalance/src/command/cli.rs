@@ -84,6 +84,7 @@ pub struct Args {
     Exit codes: 0 full amount moved, 1 failed, 2 wrong usage, 3 invalid input, 4 part of it \
     moved, 5 nothing moved.")]
 pub struct CommandLine {
+    /// The amount, the channels and the node.
     #[command(flatten)]
     pub args: Args,
     /// Minimum local balance of a source: a share such as 0.6, or an amount.

@@ -96,7 +96,6 @@ impl Channel {
 
 /// The alternative identifiers of a channel.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ChannelAliases {
     /// The short channel id, as in [`Channel::id`].
     pub id: u64,
@@ -119,7 +118,6 @@ pub struct Graph {
 
 /// The hop that a [`HopResult`] is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
 pub enum ResultOf {
     /// Any channel from one node to another, as lnd records it.
     Pair {
@@ -140,7 +138,6 @@ pub enum ResultOf {
 /// The result of a payment attempt at one hop, from the node's own records. Any program may have
 /// sent the payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct HopResult {
     /// The node pair or channel direction that the HTLC tried to cross.
     pub of: ResultOf,

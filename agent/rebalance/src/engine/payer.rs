@@ -127,6 +127,7 @@ impl Preimage {
         Sha256::digest(self.0).into()
     }
 
+    /// A preimage that was drawn earlier.
     #[must_use]
     pub const fn new(bytes: [u8; 32]) -> Self {
         Self(bytes)
@@ -191,7 +192,7 @@ impl PayerError {
     /// Whether the call may have taken effect. Only [`Payer::status`] can then tell, and the
     /// payment must not be counted as failed.
     #[must_use]
-    pub const fn may_have_changed(&self) -> bool {
+    pub(crate) const fn may_have_changed(&self) -> bool {
         match self {
             Self::NoResponse(_) | Self::OutcomeUnknown(_) => true,
             Self::Rejected(_)

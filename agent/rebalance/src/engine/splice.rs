@@ -12,7 +12,7 @@ const SPENT_BLOCKS: u64 = 72;
 impl Channel {
     /// Applies a pending splice to the reading of the current funding.
     #[must_use]
-    pub fn with_splice(mut self, splice: Option<SpliceEffect>) -> Self {
+    pub(crate) fn with_splice(mut self, splice: Option<SpliceEffect>) -> Self {
         let Some(splice) = splice else { return self };
         let msat = |sat: u64| sat.saturating_mul(1_000);
 

@@ -12,7 +12,7 @@ use crate::engine::node::Arrival;
 /// The minimum number of blocks until expiry for an HTLC to be settled, so that it can be claimed
 /// on chain if the peer does not cooperate. It is also the final CLTV delta of our invoices, for
 /// which lnd 0.21 accepts no less than 24.
-pub const LEFT_BLOCKS: u32 = 24;
+pub(crate) const LEFT_BLOCKS: u32 = 24;
 
 /// The values that the incoming HTLC must match.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -17,7 +17,7 @@ use async_trait::async_trait;
 use std::collections::BTreeSet;
 
 /// Longest invoice accepted, in bytes.
-pub const MAX_INVOICE_BYTES: usize = 4_096;
+pub(crate) const MAX_INVOICE_BYTES: usize = 4_096;
 /// Seconds for which a payment tries new routes.
 pub const RETRY_S: u32 = 30;
 /// Blocks for which a payment can lock funds, whatever the invoice requests: one week.
@@ -25,7 +25,6 @@ pub const MAX_CLTV_DELTA: u32 = 1_008;
 
 /// A settled forward. Channels have the ids of [`crate::engine::Payer::channels`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Forward {
     /// The incoming channel.
     pub channel_in: u64,
@@ -50,7 +49,6 @@ impl Forward {
 
 /// The terms of a BOLT 11 invoice whose signature is valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct DecodedInvoice {
     /// The node that signed the invoice.
     pub payee: Key,
@@ -72,7 +70,6 @@ impl DecodedInvoice {
 
 /// The state of one of our invoices.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum InvoiceState {
     /// The node has no such invoice: it was never created, or was deleted, paid or not.
     Unknown,
@@ -86,7 +83,6 @@ pub enum InvoiceState {
 
 /// The state of one of our payments.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum PaymentState {
     /// The node has no record of the payment. One that was just requested may still appear.
     Unknown,

@@ -35,7 +35,7 @@ use std::sync::Arc;
 /// The time after which a liquidity bound has fully decayed, in seconds.
 pub const FADE_S: u64 = 6 * 3_600;
 /// The maximum number of channels with stored bounds; the oldest are dropped first.
-pub const MAX_BOUNDS: usize = 20_000;
+pub(crate) const MAX_BOUNDS: usize = 20_000;
 /// The assumed reserve of each channel end is the capacity divided by this.
 const RESERVE: u64 = 100;
 /// A probability mass below this counts as zero.

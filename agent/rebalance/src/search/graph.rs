@@ -290,7 +290,7 @@ impl Map {
     /// Computes a route's hop amounts and expiries, paying the sender of hop `i` `extras_msat[i]`
     /// on top of its fee. The other arguments are those of [`Self::price`].
     #[must_use]
-    pub fn price_with_extras(
+    pub(crate) fn price_with_extras(
         &self,
         ways: &[u32],
         msat: u64,

@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 /// The optional settings of a rebalance run. Where a channel's own configuration sets the same
 /// limit, the stricter value applies.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Options {
     /// The operator's settings per channel and peer.
     pub settings: Settings,

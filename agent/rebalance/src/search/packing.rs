@@ -8,7 +8,7 @@ const EPSILON: f64 = 1e-7;
 
 /// A packing linear program: each column is a route, and each row a liquidity limit.
 #[derive(Clone, Debug, Default)]
-pub struct Packing {
+pub(crate) struct Packing {
     /// The objective coefficients: the value of one unit of each column.
     pub values: Vec<f64>,
     /// The sparse constraint matrix: the (row, coefficient) pairs of each column.

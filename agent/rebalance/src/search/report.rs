@@ -105,7 +105,6 @@ pub struct Report {
 
 /// A run's report, with its attempts and shortfalls in a form that callers can act on.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct RunResult {
     /// The run's totals, channels and payments, as shown to the operator.
     pub report: Report,
@@ -136,7 +135,6 @@ pub struct PeerFailures {
 
 /// A payment of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Attempt {
     /// The short channel id of the source channel.
     pub source: u64,
@@ -146,7 +144,6 @@ pub struct Attempt {
 
 /// The reason that a channel moved less than its requested amount.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Shortfall {
     /// The cause of the shortfall, as a code and a text for the operator.
     pub reason: Reason,

@@ -19,7 +19,7 @@ const MAX_ROUTES: usize = 60;
 const HOP_PENALTY: f64 = 0.02;
 
 /// The maximum total CLTV delta of a route, in blocks, so that a stuck HTLC expires in a week.
-pub const MAX_DELTA: u32 = 1_008;
+pub(crate) const MAX_DELTA: u32 = 1_008;
 
 /// The parameters of a route search.
 #[derive(Clone, Debug)]

@@ -42,7 +42,6 @@ pub struct Terms {
 
 /// An error that ended a run.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum RunError {
     /// The node could not be read, or is not ready to pay.
     #[error(transparent)]

@@ -118,7 +118,7 @@ pub struct Past {
 }
 
 /// The candidate routes and liquidity samples from which the next payment is chosen.
-pub struct Board<'a> {
+pub(crate) struct Board<'a> {
     weights: Weights,
     wish: &'a Wish,
     routes: Vec<&'a Route>,
@@ -142,7 +142,7 @@ pub struct Board<'a> {
 
 /// The node's view of the network when it chooses a payment.
 #[derive(Clone, Copy, Debug)]
-pub struct Sight<'a> {
+pub(crate) struct Sight<'a> {
     /// The channel graph.
     pub map: &'a Map,
     /// The liquidity estimates.

@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Most rows one query returns.
-pub const MAX_ROWS: usize = 100_000;
+pub(crate) const MAX_ROWS: usize = 100_000;
 /// How long a writer waits for a reader that is checkpointing.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
 

@@ -159,7 +159,6 @@ pub struct MoveRow {
 
 /// The peer of a channel, so that reports can name it without the node, and after it has closed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ChannelPeerRow {
     /// The channel, as printed everywhere else.
     pub channel: String,

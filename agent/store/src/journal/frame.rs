@@ -96,7 +96,7 @@ impl Header {
     }
 
     /// The digest the first record of this segment continues.
-    pub fn start_digest(&self) -> Digest {
+    pub(crate) fn start_digest(&self) -> Digest {
         let mut hasher = blake3::Hasher::new_derive_key(SEGMENT_LABEL);
         hasher.update(&self.id);
         hasher.update(&self.segment.to_le_bytes());
@@ -106,7 +106,7 @@ impl Header {
     }
 
     /// Largest payload the frame of `position` may have here.
-    pub fn payload_cap(&self, position: u64) -> usize {
+    pub(crate) fn payload_cap(&self, position: u64) -> usize {
         let snapshot = self.segment > 1 && position == self.first_position;
         if snapshot { MAX_SNAPSHOT_BYTES } else { MAX_RECORD_BYTES }
     }

@@ -137,7 +137,10 @@ impl SegmentReader {
     }
 
     /// Scans everything behind the first bad record; see the head of this file.
-    pub fn aftermath(&mut self, storage: &dyn ReadStorage) -> Result<Aftermath, JournalError> {
+    pub(crate) fn aftermath(
+        &mut self,
+        storage: &dyn ReadStorage,
+    ) -> Result<Aftermath, JournalError> {
         let mut found = Aftermath { durable_bytes: self.header.born_bytes, used_end: self.offset };
         let mut at = self.offset;
         while let Some(offset) = self.window.next_nonzero(storage, at)? {
@@ -160,7 +163,7 @@ impl SegmentReader {
     }
 
     /// Length of the file when it was opened.
-    pub fn file_bytes(&self) -> u64 {
+    pub(crate) fn file_bytes(&self) -> u64 {
         self.window.file_bytes
     }
 

@@ -20,7 +20,7 @@ use network::Network;
 use thousands::Thousands;
 
 /// A policy that asks nothing and forbids nothing.
-pub const FREE: RawPolicy =
+pub(crate) const FREE: RawPolicy =
     RawPolicy { base_msat: 0, ppm: 0, min_msat: 0, max_msat: None, cltv: 0, disabled: false };
 
 /// Parses a whole file; `None` if no header names the two ends of a channel.
@@ -92,13 +92,13 @@ pub(crate) fn too_many_channels(file: &str) -> InputError {
 
 /// A made-up public key for the node with this number.
 #[must_use]
-pub fn numbered_key(number: u64) -> String {
+pub(crate) fn numbered_key(number: u64) -> String {
     format!("02{number:064x}")
 }
 
 /// A made-up short channel id for the channel with this number.
 #[must_use]
-pub fn numbered_id(number: usize) -> String {
+pub(crate) fn numbered_id(number: usize) -> String {
     format!("{}x{}x0", number >> 16, number & 0xffff)
 }
 

@@ -14,9 +14,9 @@ use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
 /// How long a link may wait to be opened, seconds.
-pub const LINK_S: u64 = 15 * 60;
+pub(crate) const LINK_S: u64 = 15 * 60;
 /// How long a cookie is good for, seconds.
-pub const COOKIE_S: u64 = 30 * 86_400;
+pub(crate) const COOKIE_S: u64 = 30 * 86_400;
 /// Links that wait at once; the oldest goes.
 const LINKS_MAX: usize = 8;
 /// Wrong passwords in a minute, from anybody.
@@ -99,7 +99,7 @@ impl Gate {
     }
 
     /// Uses a link up.
-    pub fn by_link(&self, token: &str, now_s: u64) -> Result<(), Closed> {
+    pub(crate) fn by_link(&self, token: &str, now_s: u64) -> Result<(), Closed> {
         let digest = blake3::hash(token.as_bytes());
         let mut memory = self.memory();
         // `Hash` compares in constant time.
@@ -109,7 +109,7 @@ impl Gate {
     }
 
     /// Compares a password.
-    pub fn by_password(&self, tried: &str, now_s: u64) -> Result<(), Closed> {
+    pub(crate) fn by_password(&self, tried: &str, now_s: u64) -> Result<(), Closed> {
         let password = self.password.ok_or(Closed::Password)?;
         let mut memory = self.memory();
         memory.wrong.retain(|at_s| at_s.saturating_add(60) > now_s);
@@ -140,7 +140,7 @@ impl Gate {
     }
 
     /// Whether the request has a valid cookie.
-    pub fn is_logged_in(&self, headers: &HeaderMap, now_s: u64) -> bool {
+    pub(crate) fn is_logged_in(&self, headers: &HeaderMap, now_s: u64) -> bool {
         let sent = headers.get_all(COOKIE).iter().filter_map(|value| value.to_str().ok());
         let values = sent
             .flat_map(|all| all.split(';'))
@@ -159,7 +159,7 @@ impl Gate {
     ///
     /// With any name allowed, such a page reaches the login. It has no cookie, because browsers
     /// keep those by name.
-    pub fn is_meant(&self, headers: &HeaderMap) -> bool {
+    pub(crate) fn is_meant(&self, headers: &HeaderMap) -> bool {
         if self.has_password() && self.hosts.iter().any(|host| host == ANY_HOST) {
             return headers.contains_key(HOST);
         }
@@ -173,7 +173,7 @@ impl Gate {
     }
 
     /// Whether the browser says that our own page asks.
-    pub fn is_from_us(&self, headers: &HeaderMap) -> bool {
+    pub(crate) fn is_from_us(&self, headers: &HeaderMap) -> bool {
         let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
         let origin = text(ORIGIN).and_then(|origin| origin.split_once("://"));
         // A proxy may have put its own name for ours into `Host`. Ports count: another server on

@@ -38,7 +38,7 @@ impl Default for Telling {
 impl Telling {
     /// Whether there is anywhere to send messages.
     #[must_use]
-    pub const fn is_on(&self) -> bool {
+    pub(crate) const fn is_on(&self) -> bool {
         self.telegram.is_some()
             || self.ntfy.is_some()
             || self.webhook.is_some()
@@ -143,7 +143,7 @@ pub struct Quiet {
 impl Quiet {
     /// Whether it is quiet at that time, Unix seconds.
     #[must_use]
-    pub const fn is_at(&self, now_s: u64) -> bool {
+    pub(crate) const fn is_at(&self, now_s: u64) -> bool {
         let now_min = now_s / 60 % 1_440;
         if self.from_min <= self.to_min {
             self.from_min <= now_min && now_min < self.to_min

@@ -74,7 +74,7 @@ impl Outbox {
     }
 
     /// Takes in what happened.
-    pub fn hear(&mut self, said: Said, now_s: u64) {
+    pub(crate) fn hear(&mut self, said: Said, now_s: u64) {
         self.add(None, said, now_s);
     }
 
@@ -99,7 +99,7 @@ impl Outbox {
     }
 
     /// Stops retrying the conditions that have ended.
-    pub fn retain_conditions(&mut self, lasting: &BTreeSet<String>) {
+    pub(crate) fn retain_conditions(&mut self, lasting: &BTreeSet<String>) {
         self.waiting.retain(|line| {
             !line.is_delayed || line.key.as_ref().is_none_or(|key| lasting.contains(key))
         });
@@ -138,7 +138,7 @@ impl Outbox {
         if new.len() < self.waiting.len() { compose(new, 0, now_s) } else { None }
     }
 
-    pub fn delivered_new_lines(&mut self, now_s: u64) {
+    pub(crate) fn delivered_new_lines(&mut self, now_s: u64) {
         self.waiting.retain(|line| line.is_delayed);
         self.sent_s = now_s;
     }

@@ -135,7 +135,7 @@ fn basic(login: &str) -> String {
 }
 
 /// Encrypts a connection; the certificate must be one that this machine trusts.
-pub async fn encrypt(host: &str, stream: TcpStream) -> Result<TlsStream<TcpStream>, Fault> {
+pub(crate) async fn encrypt(host: &str, stream: TcpStream) -> Result<TlsStream<TcpStream>, Fault> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     if roots.is_empty() {

@@ -73,7 +73,7 @@ pub enum View {
 }
 
 /// What the menu offers.
-pub const MENU: [(View, &str); 5] = [
+pub(crate) const MENU: [(View, &str); 5] = [
     (View::Channels, "Channels"),
     (View::Todo, "To do"),
     (View::Fees, "Fee changes"),
@@ -137,7 +137,7 @@ pub struct Model {
 
 impl Model {
     /// Takes in what the agent told.
-    pub fn hear(&mut self, mut news: News) -> Then {
+    pub(crate) fn hear(&mut self, mut news: News) -> Then {
         match &news.status {
             Ok(answer) => {
                 self.names = Names::of(answer);
@@ -176,7 +176,7 @@ impl Model {
     }
 
     /// Whether the agent has answered yet.
-    pub fn has_status(&self) -> bool {
+    pub(crate) fn has_status(&self) -> bool {
         self.news.status.as_ref().is_ok_and(|status| !status.is_null())
     }
 
@@ -224,7 +224,7 @@ impl Model {
     }
 
     /// The channel whose details are on the screen, if any.
-    pub fn on_screen(&self) -> Vec<String> {
+    pub(crate) fn on_screen(&self) -> Vec<String> {
         if self.view == View::Channel { vec![self.open.clone()] } else { Vec::new() }
     }
 

@@ -15,7 +15,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The group and this member's offers at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct EpochView {
     /// The current epoch, by the group's clock.
     pub epoch: u64,
@@ -41,7 +40,6 @@ pub struct EpochView {
 
 /// An input of an [`Epoch`](crate::Epoch).
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum EpochInput {
     /// Time has passed, or another input was handled. Most effects follow only from this one.
     Tick(EpochView),
@@ -71,7 +69,6 @@ pub enum EpochInput {
 
 /// The inputs of the planner for one round.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct PlanRequest {
     /// The epoch.
     pub epoch: u64,
@@ -101,7 +98,6 @@ pub struct PlanRequest {
 
 /// An action for the caller of an [`Epoch`](crate::Epoch).
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum EpochEffect {
     /// Make fresh offers, because the next epoch is near.
     PrepareOffers,

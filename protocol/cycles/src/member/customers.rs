@@ -53,14 +53,4 @@ impl Member {
         let mut indices = 0..;
         history.retain(|_| indices.next().is_some_and(|index| !cycles.contains(&index)));
     }
-
-    /// The incoming and outgoing amounts of our node's forwards that are cycles, or may be.
-    /// Customers can send the same amounts; see [`Self::retain_customer_forwards`].
-    #[must_use]
-    pub fn cycle_forwards(&self) -> BTreeSet<[u64; 2]> {
-        let untimed = self.state.forwards.iter().map(|(_, amounts_msat)| *amounts_msat);
-        let timed = self.state.additions.forwards.iter().map(|(_, forward)| forward.amounts_msat);
-        let open = self.state.open.values().filter(|attempt| !attempt.is_opener());
-        untimed.chain(timed).chain(open.map(|attempt| attempt.amounts_msat)).collect()
-    }
 }

@@ -12,7 +12,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The most that other members may owe this one, cycles in flight included (D2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct CreditLimits {
     /// Any one member.
     pub per_member_msat: u64,
@@ -29,7 +28,6 @@ impl Default for CreditLimits {
 /// The inputs that change between two passes of the liquidity manager. The default allows only free
 /// cycles.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Conditions {
     /// The remaining fee budget, after [`crate::Member::spent_msat`]. The member lowers it as
     /// it reserves.
@@ -57,7 +55,6 @@ pub struct Conditions {
 
 /// The most that further cycles may cost before forwards have recovered earlier ones (F4).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct PaybackRoom {
     /// The room for cycles into each peer's channels. Other peers have no limit.
     pub by_peer_msat: BTreeMap<NodeKey, u64>,
@@ -92,7 +89,6 @@ pub struct RebatePayment {
 
 /// A cycle that this member opens, checked against its own graph.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct OwnCycle {
     /// The node that receives each hop.
     pub nodes: Vec<NodeKey>,
@@ -112,7 +108,6 @@ impl OwnCycle {
 
 /// A statement's invoice, as decoded by our node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct InvoiceTerms {
     /// The node that is paid.
     pub payee: NodeKey,
@@ -136,7 +131,6 @@ impl InvoiceTerms {
 
 /// An input of a member.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum Input {
     /// Time has passed. Expected about once a second.
     Tick,
@@ -169,7 +163,6 @@ pub enum Input {
 
 /// An action for the caller, once the records of the same [`Step`] are on disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Effect {
     /// Send a message to one member.
     Send(NodeKey, Message),
@@ -185,7 +178,6 @@ pub enum Effect {
 /// Work for the node that follows from the state. It is listed until its result is given, also
 /// after a restart, so there is no separate recovery.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Task {
     /// Unless the payment is still being sent: cancel its invoice, and find out how it ended.
     ResolveCycle(CycleId, PaymentHash),
@@ -210,7 +202,6 @@ pub enum Task {
 
 /// A result that the member reports to its caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Event {
     /// An opener has reported on a planned cycle; we need not be part of it.
     Reported(CycleId, Cycle, Outcome),
@@ -258,7 +249,6 @@ impl Effect {
 
 /// The result of one input.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 #[must_use]
 pub struct Step {
     /// The records to append to the journal, and to flush first.

@@ -106,7 +106,7 @@ impl Member {
 
     /// Takes the place of [`Self::lend`] in an epoch without loans. A need that is offered again
     /// later has not waited.
-    pub fn stop_lending(&mut self) {
+    pub(crate) fn stop_lending(&mut self) {
         self.group.corrections.clear();
     }
 

@@ -70,7 +70,7 @@ struct Reserved {
 #[derive(Clone, Debug)]
 pub struct Member {
     me: NodeKey,
-    limits: CreditLimits,
+    pub(crate) limits: CreditLimits,
     state: State,
     /// The latest time of any input or record.
     latest_ms: u64,
@@ -137,11 +137,6 @@ impl Member {
         Record(self.state.snapshot())
     }
 
-    /// Clears volatile state, as a restart does, and continues as the node `me`. Debts are kept.
-    pub fn restart_as(&mut self, me: NodeKey) {
-        *self = Self::new(me, self.limits, [self.snapshot()]);
-    }
-
     /// Names this node, for a member that was restored before its key was known.
     pub const fn set_key(&mut self, me: NodeKey) {
         self.me = me;
@@ -160,7 +155,7 @@ impl Member {
     }
 
     /// Takes the limit that a member has published, which may be our own.
-    pub fn set_cycle_limit(&mut self, member: NodeKey, limit: CycleLimit) {
+    pub(crate) fn set_cycle_limit(&mut self, member: NodeKey, limit: CycleLimit) {
         self.group.cycle_limits.insert(member, limit);
     }
 

@@ -43,7 +43,8 @@ impl Run {
                 Vec::new()
             }
             7 if self.below(8) == 0 => {
-                self.b.member.restart_as(key(B));
+                self.b.member =
+                    Member::new(key(B), self.b.member.limits, [self.b.member.snapshot()]);
                 self.b.next_epoch();
                 Vec::new()
             }

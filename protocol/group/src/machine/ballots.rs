@@ -7,7 +7,6 @@ use debal_cycles::NodeKey;
 
 /// The ticket and the vote that one member of the electorate has sent in the current epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Ballot {
     /// The member.
     pub node: NodeKey,

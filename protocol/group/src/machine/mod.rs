@@ -43,7 +43,6 @@ const SETTLE_MS: u64 = 2_000;
 
 /// An action for the caller of a [`Group`], to run after storing the snapshot if requested.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Effect {
     /// Gossip these bytes.
     Publish(Vec<u8>),
@@ -66,7 +65,6 @@ pub enum Verdict {
 
 /// This node's membership state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Standing {
     /// This node waits for its inviter.
     Joining,
@@ -82,7 +80,6 @@ pub enum Standing {
 
 /// One member as this one sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct MemberStatus {
     /// The member's Lightning node.
     pub node: NodeKey,

@@ -33,7 +33,7 @@ pub struct Cost {
 }
 
 /// A way to rebalance.
-pub trait Method: Send + Sync {
+pub(crate) trait Method: Send + Sync {
     /// The name of its row.
     fn name(&self) -> String;
 
@@ -53,7 +53,11 @@ pub trait Method: Send + Sync {
 ///
 /// # Errors
 /// [`BenchError::Broken`] names the rule.
-pub fn check(method: &dyn Method, state: &State, outcome: &Outcome) -> Result<(), BenchError> {
+pub(crate) fn check(
+    method: &dyn Method,
+    state: &State,
+    outcome: &Outcome,
+) -> Result<(), BenchError> {
     let broken = |rule: String| BenchError::Broken { method: method.name(), rule };
     if outcome.held_msat.len() != state.channels.len() {
         return Err(broken(format!("returned {} balances", outcome.held_msat.len())));

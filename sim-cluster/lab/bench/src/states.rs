@@ -6,17 +6,13 @@
 pub use debal_train::world::{Channel, State};
 
 use debal_planner::circulation::ResidualArc;
-use debal_topology::balances::StartingBalances;
-
-/// The first of the seeds that parameters are tuned on; measured seeds count up from 1.
-pub const TUNING_SEEDS: std::ops::Range<u64> = 900_001..900_004;
 
 /// Numerator of a channel's value: one msat in a channel of `C` msat is worth `10^15 / C` ppm, so
 /// values count relative skew and stay below 2^40 from one satoshi on.
 const VALUE: u64 = 1_000_000_000_000_000;
 
 /// What a channel aims at.
-pub trait Aims {
+pub(crate) trait Aims {
     /// What end 0 aims at: half.
     fn target_msat(&self) -> u64;
     /// How far from its target the channel is, in msat.
@@ -47,13 +43,10 @@ impl Aims for Channel {
 }
 
 /// The problem that a state poses.
-pub trait Demands {
+pub(crate) trait Demands {
     /// One arc per channel, in their order: from the end above its target to the other, as much as
     /// brings both to it.
     fn demands(&self) -> Vec<ResidualArc>;
-    /// Three arcs per channel, in their order: to the target, past it, and backwards. The last two
-    /// cost what the first gains: a channel that helps others pays with its own balance.
-    fn with_helpers(&self) -> Vec<ResidualArc>;
 }
 
 impl Demands for State {
@@ -69,35 +62,5 @@ impl Demands for State {
             }
         };
         (0u64..).zip(&self.channels).map(arc).collect()
-    }
-
-    fn with_helpers(&self) -> Vec<ResidualArc> {
-        let mut arcs = Vec::with_capacity(self.channels.len() * 3);
-        for (demand, channel) in self.demands().into_iter().zip(&self.channels) {
-            let [from, to] = channel.direction();
-            let past_msat = channel.holds(from) - demand.capacity_msat;
-            let cost = -demand.value_ppm;
-            arcs.push(demand);
-            arcs.push(ResidualArc { capacity_msat: past_msat, value_ppm: cost, ..demand });
-            arcs.push(ResidualArc {
-                tail: demand.head,
-                head: demand.tail,
-                capacity_msat: channel.holds(to),
-                value_ppm: cost,
-                label: demand.label,
-            });
-        }
-        arcs
-    }
-}
-
-/// The name of a way to draw balances.
-#[must_use]
-pub const fn balances_name(balances: StartingBalances) -> &'static str {
-    match balances {
-        StartingBalances::Uniform => "uniform",
-        StartingBalances::Half => "half",
-        StartingBalances::Bimodal => "bimodal",
-        StartingBalances::OneSided => "one-sided",
     }
 }

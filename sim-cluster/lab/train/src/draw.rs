@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 
 /// A stream of draws.
 #[derive(Debug, Clone)]
-pub struct Draw {
+pub(crate) struct Draw {
     generator: ChaCha8Rng,
     /// The second normal of a pair, not yet handed out.
     spare: Option<f64>,
@@ -28,7 +28,7 @@ impl Draw {
     }
 
     /// Uniform in [low, high).
-    pub fn between(&mut self, low: f64, high: f64) -> f64 {
+    pub(crate) fn between(&mut self, low: f64, high: f64) -> f64 {
         low + (high - low) * self.uniform()
     }
 

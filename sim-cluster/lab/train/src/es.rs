@@ -68,7 +68,7 @@ impl State {
 
 impl State {
     /// Whether all parts are of one size, as they must be after a file was read.
-    pub fn is_whole(&self) -> bool {
+    pub(crate) fn is_whole(&self) -> bool {
         let width = self.mean.len();
         [&self.first, &self.second, &self.best].iter().all(|part| part.len() == width)
     }

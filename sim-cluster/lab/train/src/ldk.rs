@@ -37,15 +37,23 @@ type Graph = NetworkGraph<&'static Quiet>;
 
 /// A channel as it is announced.
 pub struct PublicChannel {
+    /// The numbers of its nodes.
     pub ends: [usize; 2],
+    /// The channel's size.
     pub capacity_sat: u64,
+    /// The policy of each end, in the order of `ends`.
     pub policies: [Policy; 2],
 }
 
+/// A customer's payment.
 pub struct Payment {
+    /// The number of the node that pays.
     pub sender: usize,
+    /// The number of the node that is paid.
     pub recipient: usize,
+    /// The amount that must arrive.
     pub amount_msat: u64,
+    /// The most that the sender pays for routing.
     pub max_fee_msat: u64,
     /// The most route searches. Each may split what is still missing.
     pub searches: u32,
@@ -57,6 +65,7 @@ pub struct Payment {
 pub struct PaymentAttempt {
     /// The arcs, with their amounts.
     pub hops: Vec<(usize, u64)>,
+    /// The index of the hop that has refused the HTLC, if one has.
     pub failed_hop: Option<usize>,
 }
 
@@ -64,11 +73,14 @@ pub struct PaymentAttempt {
 /// them. Those of an undelivered payment are left out.
 #[derive(Default)]
 pub struct Outcome {
+    /// The routes that were tried, in order.
     pub attempts: Vec<PaymentAttempt>,
+    /// Whether the whole amount has arrived.
     pub is_delivered: bool,
 }
 
 impl Outcome {
+    /// The arcs and amounts of each route that has not failed.
     pub fn parts(&self) -> impl Iterator<Item = &[(usize, u64)]> {
         let parts = self.attempts.iter().filter(|attempt| attempt.failed_hop.is_none());
         parts.map(|part| part.hops.as_slice())
@@ -86,7 +98,7 @@ impl Outcome {
 }
 
 /// The true state of the arcs.
-pub trait Arcs {
+pub(crate) trait Arcs {
     fn spendable_msat(&self, arc: usize) -> u64;
 
     /// The largest HTLC that the arc's sender accepts.
@@ -100,6 +112,7 @@ pub trait Arcs {
 pub enum Learning {
     /// Once the whole payment has, as in a node. Until then, the part counts as in flight.
     AfterDelivery,
+    /// As soon as the part has arrived.
     AtOnce,
 }
 
@@ -193,7 +206,7 @@ impl Senders {
     ///
     /// # Errors
     /// LDK rejects the update.
-    pub fn announce_limit(&mut self, arc: usize, max_msat: u64) -> Result<(), Error> {
+    pub(crate) fn announce_limit(&mut self, arc: usize, max_msat: u64) -> Result<(), Error> {
         let channel = &self.channels[arc / 2];
         let policy = channel.policies[arc % 2];
         let [from, to] =
@@ -222,7 +235,7 @@ impl Senders {
 
     /// Each search routes what is still missing, without the channels at which this payment has
     /// failed. No balance changes.
-    pub fn pay(&mut self, payment: &Payment, arcs: &impl Arcs) -> Outcome {
+    pub(crate) fn pay(&mut self, payment: &Payment, arcs: &impl Arcs) -> Outcome {
         let mut outcome = Outcome::default();
         let Some(mut request) = self.request(payment) else { return outcome };
         let mut in_flight = Vec::new();

@@ -10,7 +10,7 @@ const FIRST_WEIGHTS: u64 = 1 << 40;
 
 /// Values of a network of these sizes: normal weights that keep the scale of what goes through, a
 /// quiet last layer with the biases given.
-pub fn fresh(sizes: &[usize], last_biases: &[f32], seed: u64) -> Vec<f32> {
+pub(crate) fn fresh(sizes: &[usize], last_biases: &[f32], seed: u64) -> Vec<f32> {
     let mut draw = Draw::new(seed, FIRST_WEIGHTS);
     let mut values = Vec::with_capacity(Net::count(sizes));
     let layers = sizes.len() - 1;

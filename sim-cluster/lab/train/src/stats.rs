@@ -42,7 +42,7 @@ pub fn interval(samples: &[f64]) -> (f64, f64) {
 }
 
 /// [`interval`] of the differences of paired samples.
-pub fn paired(a: &[f64], b: &[f64]) -> (f64, f64) {
+pub(crate) fn paired(a: &[f64], b: &[f64]) -> (f64, f64) {
     let differences: Vec<f64> = a.iter().zip(b).map(|(x, y)| x - y).collect();
     interval(&differences)
 }

@@ -3,7 +3,7 @@
 //! Unknown words must never be ignored.
 
 /// What `--help` prints.
-pub const HELP: &str = "simulate: check the protocols in virtual time with injected faults
+pub(crate) const HELP: &str = "simulate: check the protocols in virtual time with injected faults
 
   --groups                elections and rosters: outages, partitions, cheating
   --settlement forwarded  cycles and rebates, with dishonest members (the default)

@@ -107,7 +107,6 @@ impl World {
                     Some(payload) => self.deliver(from, seat, payload),
                     None => self.violate(seat.member, "defect", "cannot decode a payload"),
                 },
-                _ => {}
             }
         }
         Some(result)

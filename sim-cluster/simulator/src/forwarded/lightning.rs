@@ -309,7 +309,6 @@ impl World {
                     Input::RebateFailed(hash)
                 })
             }
-            _ => None,
         }
     }
 }

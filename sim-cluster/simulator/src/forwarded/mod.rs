@@ -46,12 +46,6 @@ pub const ALL_MUTANTS: &[(&str, Mutant)] = &[
     ("exposure-per-group", Mutant::ExposurePerGroup),
 ];
 
-/// The first ten of [`ALL_MUTANTS`].
-pub const MUTANTS: [(&str, Mutant); 10] = match ALL_MUTANTS.first_chunk() {
-    Some(first) => *first,
-    None => unreachable!(),
-};
-
 /// Runs one seed. A planted bug has an effect only with the feature `mutants`.
 #[must_use]
 pub fn run(seed: u64, planted: Option<Mutant>) -> Outcome {

@@ -345,7 +345,6 @@ impl World {
                         participant.on_event(member, &event, now)
                     });
                 }
-                _ => {}
             }
         }
     }

@@ -8,7 +8,7 @@ use debal_crypto::{
 
 /// Signs by hashing public data.
 #[derive(Clone, Copy, Debug)]
-pub struct FastSuite {
+pub(crate) struct FastSuite {
     pub(super) node: NodeId,
 }
 

@@ -26,7 +26,6 @@ pub(super) struct Markdown {
 
 /// A peer's rate at each balance, and its parts. It is not yet within the rules' limits.
 #[derive(Clone, Copy, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct RateCurve {
     /// The rate at which the curve began.
     pub anchor_ppm: f64,

@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 /// The agent always uses the defaults. `debal-lab bench --tune` tries other values.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Tuning {
     /// The logarithm of the rate rises by this much from a full to an empty channel.
     pub slope: f64,

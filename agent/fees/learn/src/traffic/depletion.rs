@@ -56,7 +56,6 @@ impl Passage {
 
 /// The next week of a channel that is not rebalanced, at its present demand.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Outlook {
     /// The local balance runs out.
     pub depletion: Passage,

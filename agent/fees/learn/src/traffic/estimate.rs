@@ -30,7 +30,6 @@ const POOLED_BURSTS: usize = 512;
 
 /// The expected payments in one direction of a channel that always has the balance for them.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Expectation {
     /// The mean number of bursts a day.
     pub bursts_per_day: f64,
@@ -67,7 +66,6 @@ impl Expectation {
 
 /// The demand of one channel, and the evidence for it.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct ChannelDemand {
     /// The channel, when the estimate was made.
     pub state: ChannelState,

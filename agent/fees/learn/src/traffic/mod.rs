@@ -32,7 +32,6 @@ const SETTLED_AFTER_S: i64 = 3_600;
 
 /// An open channel, as it is now.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ChannelState {
     /// The id under which a [`History`] knows it.
     pub id: u64,
@@ -68,7 +67,6 @@ pub struct Transfer {
 
 /// A channel's records of some period, each oldest first.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Records {
     /// Settled forwards that left through it.
     pub outgoing: Vec<Forward>,

@@ -48,6 +48,7 @@ pub enum Treatment {
 pub struct Following {
     /// The limit is lowered below this balance.
     pub theta_sat: u64,
+    /// The direction in which a balance is rounded to a step.
     pub rounding: Rounding,
     /// The reason for which a limit that is not lowered must stay so.
     pub withheld: Option<Reason>,
@@ -58,10 +59,13 @@ pub struct Following {
 pub struct ChannelLimit {
     /// The channel before the update.
     pub channel: Channel,
+    /// The limit that is now in force.
     pub announced_msat: u64,
+    /// The operator's own limit.
     pub ceiling_msat: u64,
     /// Whether the ceiling is an assumption, because the limit was found lowered without a record.
     pub is_ceiling_assumed: bool,
+    /// The cause of that limit.
     pub reason: Reason,
     /// The cause for which it is not the limit that was wanted.
     pub error: Option<String>,
@@ -74,6 +78,7 @@ impl ChannelLimit {
         self.channel.switches.confirmed_id.unwrap_or(self.channel.chan_id)
     }
 
+    /// The limit before the update.
     #[must_use]
     pub const fn previous_msat(&self) -> u64 {
         self.channel.local_policy.max_htlc_msat.unsigned_abs()
@@ -85,11 +90,13 @@ impl ChannelLimit {
         largest_msat(&self.channel)
     }
 
+    /// Whether the update has changed the limit.
     #[must_use]
     pub const fn has_changed(&self) -> bool {
         self.announced_msat != self.previous_msat()
     }
 
+    /// Whether the limit is below the operator's own.
     #[must_use]
     pub const fn is_lowered(&self) -> bool {
         is_lowered(self.announced_msat, self.ceiling_msat)
@@ -116,6 +123,7 @@ pub struct Announcer {
 }
 
 impl Announcer {
+    /// An announcer that records its changes in `history`.
     #[must_use]
     pub const fn new(node: Box<dyn FeeNode>, history: FeeHistory) -> Self {
         Self { node, history, refusals: BTreeMap::new(), fees: BTreeMap::new() }

@@ -19,7 +19,7 @@ pub struct Distribution([u16; BINS + 1]);
 
 impl Distribution {
     /// From the relative weights of the bins. Weights that are not finite count as equal.
-    pub fn from_weights(weights: [f32; BINS]) -> Self {
+    pub(crate) fn from_weights(weights: [f32; BINS]) -> Self {
         let total: f32 = weights.iter().sum();
         let (weights, total) =
             if total.is_normal() { (weights, total) } else { ([1.0; BINS], BINS as f32) };

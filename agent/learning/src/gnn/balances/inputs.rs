@@ -17,7 +17,6 @@ const TRENDS: [usize; 3] = [CHEAPER, LIMITED, SMALLER];
 
 /// Bounds on the share of a channel that its first end holds.
 #[derive(Clone, Copy, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct Known {
     /// The channel's position in the graph.
     pub channel: usize,

@@ -234,7 +234,9 @@ impl Around {
     ///
     /// # Errors
     /// Those of any read.
-    pub async fn channels_with_last_hops(&self) -> Result<Vec<(Channel, OpenChannel, LastHop)>> {
+    pub(crate) async fn channels_with_last_hops(
+        &self,
+    ) -> Result<Vec<(Channel, OpenChannel, LastHop)>> {
         let parts = |reading: ChannelReading| (reading.channel, reading.open, reading.last_hop);
         Ok(self.read_channels().await?.into_iter().map(parts).collect())
     }

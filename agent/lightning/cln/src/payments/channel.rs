@@ -54,7 +54,6 @@ pub struct OpenChannel {
 
 /// The constraints on a route that ends in one of our channels.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LastHop {
     /// The id by which the peer forwards to us: its own alias if the channel is private or
     /// unconfirmed.
@@ -83,9 +82,13 @@ pub struct Liquidity {
 /// Everything that one listing reports of an open channel.
 #[derive(Clone, Debug)]
 pub struct ChannelReading {
+    /// The channel as fee rules see it.
     pub channel: Channel,
+    /// The channel as payments see it.
     pub open: OpenChannel,
+    /// The hop by which a payment arrives over the channel.
     pub last_hop: LastHop,
+    /// The amounts that the channel can send and receive.
     pub liquidity: Liquidity,
 }
 

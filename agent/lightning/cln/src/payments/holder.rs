@@ -203,20 +203,6 @@ impl Payments {
         })
     }
 
-    /// Tells both plugins that the leg's HTLC was accepted, so that either recognises it after a
-    /// splice has changed its channel's id. Repeatable.
-    ///
-    /// # Errors
-    /// Those of any read.
-    pub async fn mark_taken(&self, payment_hash: &str) -> Result<()> {
-        for holder in Holder::BOTH {
-            let [_, _, _, leg, _] = holder.methods();
-            let params = json!({"payment_hash": payment_hash, "taken": true});
-            self.cln.call::<Value>(leg, params).await?;
-        }
-        Ok(())
-    }
-
     /// Has one of the programs claim a leg that either holds. Repeatable. `false`: it went back.
     ///
     /// # Errors

@@ -5,7 +5,6 @@ use serde::Deserialize;
 
 /// What a payment found about the balance of one direction of a channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Constraint {
     /// The channel.
     pub channel_id: u64,

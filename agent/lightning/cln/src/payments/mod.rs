@@ -116,7 +116,7 @@ impl Payments {
     ///
     /// # Errors
     /// Those of any read.
-    pub async fn important_plugins(&self) -> Result<Vec<String>> {
+    pub(crate) async fn important_plugins(&self) -> Result<Vec<String>> {
         let name = "important-plugin";
         let answer: Value = match self.cln.call(LIST_CONFIGS, json!({"config": name})).await {
             Ok(answer) => answer,

@@ -100,15 +100,6 @@ struct Htlc {
 }
 
 impl Payments {
-    /// Sends a payment, unless the node has one under this hash already; `false` says so.
-    ///
-    /// # Errors
-    /// [`Error::Ambiguous`] when it is not certain that nothing was sent. Every other error is
-    /// certain: nothing was sent.
-    pub async fn send_pay(&self, pay: &SendPay) -> Result<bool> {
-        self.send_labelled(pay, None).await
-    }
-
     /// As [`Payments::send_pay`], with a label that the node keeps with the payment.
     ///
     /// # Errors

@@ -55,7 +55,6 @@ pub fn allow_list() -> impl Iterator<Item = &'static str> {
 
 /// One of our invoices.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[non_exhaustive]
 pub struct Invoice {
     /// Its unique label.
     pub label: String,
@@ -68,7 +67,6 @@ pub struct Invoice {
 /// The state of an invoice. Only an unpaid one can change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum InvoiceStatus {
     /// It can be paid.
     Unpaid,
@@ -80,7 +78,6 @@ pub enum InvoiceStatus {
 
 /// The terms of a BOLT 11 invoice.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct PaymentRequest {
     /// The node that signed it.
     pub payee: String,
@@ -94,7 +91,6 @@ pub struct PaymentRequest {
 
 /// The state of all attempts to pay a hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum PayStatus {
     /// No HTLC was ever sent.
     Unknown,

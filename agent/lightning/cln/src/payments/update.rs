@@ -11,7 +11,6 @@ const DISABLED: u8 = 0b10;
 
 /// The policy that a node sent with its failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ChannelUpdate {
     /// The fees and limits.
     pub policy: Policy,

@@ -21,7 +21,7 @@ use std::net::SocketAddr;
 /// Longest request a process reads.
 pub const MAX_REQUEST_BYTES: usize = 1 << 20;
 /// Longest answer a client reads: a block with many transactions.
-pub const MAX_ANSWER_BYTES: usize = 16 << 20;
+pub(crate) const MAX_ANSWER_BYTES: usize = 16 << 20;
 /// What a node's transaction that funds a channel pays the miner: one input, two outputs, more than
 /// a satoshi a byte.
 pub const FUNDING_FEE_SAT: u64 = 400;

@@ -7,19 +7,24 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 /// The type of the frames between agents. The node ignores all other custom messages.
 pub const FRAME_TYPE: u16 = 0xdebd;
 
+/// A request about the node's peers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
 pub enum PeerRequest {
+    /// Lists the peers that are connected.
     ConnectedPeers {},
+    /// Sends a custom message to a peer.
     SendFrame(Frame),
     /// The node responds with a line for each [`Frame`] that arrives.
     SubscribeFrames {},
 }
 
+/// A custom message between two nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Frame {
     /// The recipient of an outgoing frame, or the sender of an incoming one.
     pub peer: LightningKey,
+    /// The bytes of the message.
     #[serde(serialize_with = "to_hex", deserialize_with = "from_hex")]
     pub payload: Vec<u8>,
 }

@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 /// A request; [`crate::LdkNode`] has a method for each, which names its answer.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
-#[non_exhaustive]
 #[allow(missing_docs)]
 pub enum RoutingRequest {
     ChannelDetails {},
@@ -184,10 +183,13 @@ pub struct SettledForward {
 /// A forward that has failed for lack of local balance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailedForward {
+    /// The channel on which the HTLC arrived.
     pub channel_in: ChannelId,
+    /// The channel on which it left.
     pub channel_out: ChannelId,
     /// The HTLC's number in the incoming channel.
     pub htlc_in: u64,
+    /// The amount that left.
     pub amount_out_msat: u64,
     /// The fee that the forward would have earned.
     pub fee_msat: u64,
@@ -220,7 +222,6 @@ pub struct RouteFailure {
 /// LDK does not report BOLT 4's failure code, so the cause is inferred from the node's graph.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum FailureCause {
     /// A temporary failure of a channel whose policy the HTLC met.
     Liquidity,

@@ -27,7 +27,6 @@ pub struct ChannelHtlc {
 
 /// The alias ids of a channel (`option_scid_alias`).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Aliases {
     /// Those that our node assigned.
     pub local: Vec<u64>,

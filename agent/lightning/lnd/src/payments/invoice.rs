@@ -72,8 +72,7 @@ pub struct Invoice {
 
 /// An invoice with what [`Invoice`] leaves out.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct InvoiceDetails {
+pub(crate) struct InvoiceDetails {
     /// The invoice.
     pub invoice: Invoice,
     /// Whether each of its HTLCs carries an MPP record; a keysend does not.
@@ -151,7 +150,7 @@ impl Payments {
     ///
     /// # Errors
     /// Those of any read.
-    pub async fn lookup_invoice_details(
+    pub(crate) async fn lookup_invoice_details(
         &self,
         hash: PaymentHash,
     ) -> Result<Option<InvoiceDetails>> {

@@ -8,7 +8,6 @@ use crate::types::NodeKey;
 
 /// The last success or the last failure of an HTLC from one node to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct PairResult {
     /// The node that forwards.
     pub from: NodeKey,

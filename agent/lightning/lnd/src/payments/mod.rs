@@ -37,7 +37,7 @@ mod track;
 
 pub use channel::{Aliases, ChannelHtlc, OpenChannel};
 pub use id::{PaymentAddress, PaymentHash, Preimage};
-pub use invoice::{HeldHtlc, HoldInvoice, Invoice, InvoiceDetails, InvoiceState};
+pub use invoice::{HeldHtlc, HoldInvoice, Invoice, InvoiceState};
 pub use method::allow_list;
 pub use mission_control::PairResult;
 pub use route::{Hop, Outcome, PolicyTold, Route, RouteFailure};

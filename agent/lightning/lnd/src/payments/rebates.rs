@@ -56,7 +56,6 @@ pub fn allow_list() -> impl Iterator<Item = (&'static str, &'static str)> {
 
 /// The terms of a BOLT 11 invoice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct PaymentRequest {
     /// The node that signed it.
     pub payee: NodeKey,

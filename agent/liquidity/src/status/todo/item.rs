@@ -137,7 +137,6 @@ pub struct TodoPeer {
 #[non_exhaustive]
 pub enum Remedy {
     /// Approve or decline a rebalance.
-    #[non_exhaustive]
     ApproveRebalance {
         /// The amount.
         amount_sat: u64,
@@ -145,7 +144,6 @@ pub enum Remedy {
         max_cost_msat: u64,
     },
     /// Approve or decline a fee change.
-    #[non_exhaustive]
     ApproveFee {
         /// The rate in force.
         old_ppm: u64,
@@ -153,13 +151,11 @@ pub enum Remedy {
         new_ppm: u64,
     },
     /// Approve or decline the payment of rebates that the agent cannot verify.
-    #[non_exhaustive]
     ApproveRebates {
         /// The amount.
         amount_msat: u64,
     },
     /// Swap out, or get an inbound channel.
-    #[non_exhaustive]
     AddInbound {
         /// The amount that restores the target.
         amount_sat: u64,
@@ -168,7 +164,6 @@ pub enum Remedy {
         channels: Vec<ChannelId>,
     },
     /// Open a channel, or swap in.
-    #[non_exhaustive]
     AddOutbound {
         /// The amount that restores the target.
         amount_sat: u64,
@@ -179,7 +174,6 @@ pub enum Remedy {
     /// Resume rebalancing.
     Resume,
     /// Change a setting.
-    #[non_exhaustive]
     ChangeSetting {
         /// Its configuration key.
         key: String,
@@ -187,7 +181,6 @@ pub enum Remedy {
         value: Option<String>,
     },
     /// Raise the channel's fee rate.
-    #[non_exhaustive]
     SetFee {
         /// The rate that would cover a rebalance.
         fee_ppm: u64,
@@ -199,13 +192,11 @@ pub enum Remedy {
     /// Vote to make a guest of the group a voter.
     PromoteGuest,
     /// Let a member of the group borrow free of charge.
-    #[non_exhaustive]
     TrustMember {
         /// Its node's key, in hex.
         key: String,
     },
     /// Approve or decline a new id for a warning whose swaps have failed.
-    #[non_exhaustive]
     ApproveSwapRetry {
         /// The warning's present id.
         warning: String,

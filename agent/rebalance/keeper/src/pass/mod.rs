@@ -44,7 +44,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Everything that is read for a pass.
-#[non_exhaustive]
 pub struct Inputs<'a> {
     /// The balances, the public graph and the time. Without a graph, no route is searched for.
     pub node: &'a NodeSnapshot,
@@ -151,7 +150,6 @@ pub struct Memory {
 }
 
 /// The result of a pass. Nothing of it has been executed.
-#[non_exhaustive]
 pub struct Decision {
     /// The policies to set, under the channel ids of [`Inputs::state`].
     pub fees: FeePolicies,

@@ -76,14 +76,6 @@ pub fn price(read: &Read, circle: &Circle, sat: u64) -> Result<Price, Failure> {
     Ok(Price { hops, fee_msat, ppm: u64::try_from(ppm).unwrap_or(u64::MAX) })
 }
 
-/// Checks the fee for `sat` against `max_ppm`.
-///
-/// # Errors
-/// The price is over the limit.
-pub fn afford(price: &Price, sat: u64, max_ppm: u64) -> Result<(), Failure> {
-    Limits::of_ppm(max_ppm).check_fee(price, sat)
-}
-
 /// Classifies an HTLC failure. Returns `None` if it updated a policy in the graph, so that the
 /// caller retries.
 fn classify_failure(

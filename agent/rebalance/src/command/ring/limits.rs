@@ -30,10 +30,6 @@ pub(crate) struct Limits {
 }
 
 impl Limits {
-    pub(crate) fn of_ppm(max_ppm: u64) -> Self {
-        Self { max_ppm: Some(max_ppm), ..Self::default() }
-    }
-
     /// Applies the file's `MAX_FEE`, unless the command line has a fee limit.
     pub(super) fn or_file(self, file: &RingFile) -> Self {
         if self.has_fee_limit() { self } else { Self { max_fee: file.max_fee_sat, ..self } }

@@ -13,7 +13,6 @@ use std::fmt;
 
 /// A ring member's node key, and its network address if the member list gives one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ListedMember {
     /// The node's public key, in lower-case hex.
     pub key: String,
@@ -30,7 +29,6 @@ impl fmt::Display for ListedMember {
 
 /// A pasted list in which every member has its key.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct MemberList {
     /// The members, in the order in which they are listed.
     pub members: Vec<ListedMember>,

@@ -9,7 +9,7 @@ use crate::search::targets::Read;
 use serde::Serialize;
 
 /// The fee rate with which members deter forwards until their ring is balanced.
-pub const DEFENSIVE_PPM: u64 = 1_000_000;
+pub(crate) const DEFENSIVE_PPM: u64 = 1_000_000;
 
 /// A ring member, with its channel to the next member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

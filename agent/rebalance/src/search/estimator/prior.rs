@@ -15,7 +15,6 @@ static SHIPPED_MODEL: LazyLock<Option<Arc<BalanceModel>>> =
 
 /// The assumed distribution of a channel's balance between its known liquidity bounds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Prior {
     /// The GNN, unless [`Self::DearerSideEmpty`] or [`Self::Fixed`] scores clearly better on the
     /// node's own attempts.

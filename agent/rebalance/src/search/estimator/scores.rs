@@ -70,7 +70,6 @@ impl Losses {
 
 /// How accurately each liquidity prior (GNN, fee rate rule, fixed) predicts our HTLC results.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Calibration {
     /// The number of scored HTLC results. Those that known liquidity bounds implied are not scored.
     pub results: u64,

@@ -18,7 +18,6 @@ impl Witness {
 
 /// The liquidity of a channel's end with the smaller key, as measured by our own HTLCs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct OwnFinding {
     /// The short channel id.
     pub id: u64,

@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 
 /// The estimated balance of a channel's end with the smaller key, its reserve included.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct BalanceEstimate {
     /// The 10th, 50th and 90th percentiles of the estimated balance.
     pub quantiles_sat: [u64; 3],

@@ -405,7 +405,7 @@ impl<'a> Session<'a> {
     }
 
     /// Records a payment as successful without sending it, for dry runs.
-    pub fn suppose(&mut self, ready: &Ready) {
+    pub(crate) fn suppose(&mut self, ready: &Ready) {
         let Ready { choice, fee_msat, .. } = ready;
         let last = choice.ways.last().and_then(|way| self.now.map.arc(*way));
         let outcome = Outcome::Paid(last.map_or(0, |arc| arc.id));

@@ -51,7 +51,6 @@ impl Service<'_> {
                 Effect::Publish(message) => outbox.push(group, None, message),
                 Effect::Pay(id, deadline_ms) => self.pay(id, deadline_ms),
                 Effect::Event(event) => self.on_event(&event, group),
-                _ => {}
             }
         }
         self.send(outbox);

@@ -164,7 +164,6 @@ impl Lightning<'_> {
                     _ => None,
                 })
             }
-            _ => Ok(None),
         }
     }
 

@@ -20,7 +20,7 @@ const QUESTION_BYTES: u64 = 20;
 
 /// Their greedy cycles until no node finds another.
 #[derive(Debug, Clone, Copy)]
-pub struct Local;
+pub(crate) struct Local;
 
 impl Method for Local {
     fn name(&self) -> String {

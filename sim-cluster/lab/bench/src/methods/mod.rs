@@ -15,13 +15,13 @@ use debal_planner::circulation::ResidualArc;
 use debal_planner::cycles::Cycle;
 
 /// A channel end in a report: channel 8, amount 8.
-pub const REPORT_BYTES: u64 = 16;
+pub(crate) const REPORT_BYTES: u64 = 16;
 /// A hop in an answer: channel 8, amount 8, cycle 4.
-pub const HOP_BYTES: u64 = 20;
+pub(crate) const HOP_BYTES: u64 = 20;
 
 /// Balances after `moved_msat` went over `arcs`, whose labels are the channels.
 #[must_use]
-pub fn applied(state: &State, arcs: &[ResidualArc], moved_msat: &[u64]) -> Vec<u64> {
+pub(crate) fn applied(state: &State, arcs: &[ResidualArc], moved_msat: &[u64]) -> Vec<u64> {
     let mut held: Vec<u64> = state.channels.iter().map(|channel| channel.held_msat).collect();
     for (arc, &moved) in arcs.iter().zip(moved_msat) {
         let index = arc.label as usize;
@@ -33,13 +33,13 @@ pub fn applied(state: &State, arcs: &[ResidualArc], moved_msat: &[u64]) -> Vec<u
 
 /// Hops and amount of every cycle.
 #[must_use]
-pub fn lengths(cycles: &[Cycle]) -> Vec<(u32, u64)> {
+pub(crate) fn lengths(cycles: &[Cycle]) -> Vec<(u32, u64)> {
     cycles.iter().map(|cycle| (cycle.arcs.len() as u32, cycle.amount_msat)).collect()
 }
 
 /// What a leader costs that `reports` channel ends of `report_bytes` each are told to.
 #[must_use]
-pub fn leader_cost(nodes: u32, report_bytes: u64, cycles: &[(u32, u64)]) -> Cost {
+pub(crate) fn leader_cost(nodes: u32, report_bytes: u64, cycles: &[(u32, u64)]) -> Cost {
     let hops: u64 = cycles.iter().map(|(hops, _)| u64::from(*hops)).sum();
     // Every hop is told to both of its ends.
     let bytes = report_bytes + hops * 2 * HOP_BYTES;

@@ -10,7 +10,7 @@ mod table;
 mod text;
 
 pub use page::page;
-pub use plot::{Plot, bars, plots};
+pub use plot::{Plot, plots};
 pub use table::{Column, table};
 pub use text::{csv, json, jsons};
 

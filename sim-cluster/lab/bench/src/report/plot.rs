@@ -33,7 +33,7 @@ pub fn plots(report: &Report, metrics: &[(&str, &str)]) -> Result<Vec<Plot>, Ben
 ///
 /// # Errors
 /// What plotters refuses.
-pub fn bars(report: &Report, metric: &str, title: &str) -> Result<Plot, BenchError> {
+pub(crate) fn bars(report: &Report, metric: &str, title: &str) -> Result<Plot, BenchError> {
     let figures: Vec<_> = report.rows.iter().map(|row| row.figure(metric)).collect();
     let most = figures.iter().flatten().map(|figure| figure.mean + figure.ci95);
     let most = most.fold(f64::MIN_POSITIVE, f64::max) * 1.05;

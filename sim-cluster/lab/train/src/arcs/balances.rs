@@ -16,9 +16,9 @@ use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
 /// Layers of the model.
-pub const LAYERS: usize = 2;
+pub(crate) const LAYERS: usize = 2;
 /// Steps of the shipped model.
-pub const STEPS: usize = 8_000;
+pub(crate) const STEPS: usize = 8_000;
 /// Batches over which a loss is measured.
 const CHECKS: u64 = 100;
 /// The share of laws near mainnet's figures: the dearer side is the emptier one in about four of
@@ -334,7 +334,7 @@ fn mean_loss(module: &Module, seed: u64, checks: u64) -> Result<f64, Error> {
 }
 
 /// Trains for `effort.steps` steps at `effort.rate`, each on new networks.
-pub fn train(seed: u64, effort: &Effort, watch: &mut Watch<'_>) -> Result<State, Error> {
+pub(crate) fn train(seed: u64, effort: &Effort, watch: &mut Watch<'_>) -> Result<State, Error> {
     let mut values = fresh(LAYERS, seed);
     values.iter_mut().rev().take(BINS).for_each(|bias| *bias = 0.0);
     let mut state = State::with_values(seed, values);
@@ -355,7 +355,7 @@ pub fn train(seed: u64, effort: &Effort, watch: &mut Watch<'_>) -> Result<State,
 
 /// The cross-entropy on the unknown channels of networks that no training sees: of the model, and
 /// of the best histogram that is the same for all channels of all those networks.
-pub fn evaluate(model: &BalanceModel, seed: u64) -> Result<[f64; 2], Error> {
+pub(crate) fn evaluate(model: &BalanceModel, seed: u64) -> Result<[f64; 2], Error> {
     let (mut learned, mut counts) = (0.0, [0.0_f64; BINS]);
     for index in 0..20 {
         let rng = &mut stream(seed, "balances evaluation", index);

@@ -20,7 +20,7 @@ use rand_chacha::ChaCha8Rng;
 use std::collections::BTreeSet;
 
 /// Steps of the shipped model.
-pub const STEPS: usize = 6_000;
+pub(crate) const STEPS: usize = 6_000;
 /// Routing a network's payments takes longer than a step, so each case serves several.
 const STEPS_PER_CASE: usize = 6;
 /// The cases over which a loss is measured.
@@ -219,7 +219,7 @@ fn mean_loss(module: &Module, seed: u64) -> Result<f64, Error> {
 }
 
 /// Trains for `effort.steps` steps at `effort.rate`.
-pub fn train(seed: u64, effort: &Effort, watch: &mut Watch<'_>) -> Result<State, Error> {
+pub(crate) fn train(seed: u64, effort: &Effort, watch: &mut Watch<'_>) -> Result<State, Error> {
     let rng = &mut stream(seed, "demand", 0);
     let cases = (0..=effort.steps / STEPS_PER_CASE).map(|_| Case::draw(rng));
     let cases = cases.collect::<Result<Vec<Case>, Error>>()?;
@@ -242,14 +242,14 @@ pub fn train(seed: u64, effort: &Effort, watch: &mut Watch<'_>) -> Result<State,
 
 /// The mean divergences of three forecasts from the true demand.
 #[derive(Debug, Default)]
-pub struct Divergences {
+pub(crate) struct Divergences {
     pub gnn: f64,
     pub counts: f64,
     pub uniform: f64,
 }
 
 /// Scores the forecasts on networks that no training sees, after `history` forwards for each arc.
-pub fn evaluate(model: &DemandGnn, history: f64, seed: u64) -> Result<Divergences, Error> {
+pub(crate) fn evaluate(model: &DemandGnn, history: f64, seed: u64) -> Result<Divergences, Error> {
     let mut means = Divergences::default();
     for index in 0..CHECKS {
         let rng = &mut stream(seed, "demand evaluation", index);

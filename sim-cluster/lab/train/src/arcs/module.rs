@@ -21,7 +21,7 @@ const KNOTS: [f32; OUTPUTS] =
 
 /// One graph at one moment, as tensors.
 #[derive(Debug)]
-pub struct Inputs {
+pub(crate) struct Inputs {
     arcs: Tensor,
     nodes: Tensor,
     tail: Tensor,
@@ -54,14 +54,14 @@ impl Inputs {
 
 /// The network as variables.
 #[derive(Debug)]
-pub struct Module {
+pub(crate) struct Module {
     variables: Vec<Var>,
     layers: usize,
 }
 
 /// First weights, in the order of `debal_learn::gnn::shapes`: normal, so that what goes through
 /// keeps its scale.
-pub fn fresh(layers: usize, seed: u64) -> Vec<f32> {
+pub(crate) fn fresh(layers: usize, seed: u64) -> Vec<f32> {
     let mut draw = Draw::new(seed, FIRST_WEIGHTS);
     let mut values = Vec::new();
     let all = shapes(layers);
@@ -110,7 +110,7 @@ impl Module {
     }
 
     /// Other values.
-    pub fn set(&self, values: &[f32]) -> Result<(), Error> {
+    pub(crate) fn set(&self, values: &[f32]) -> Result<(), Error> {
         let mut at = 0;
         for variable in &self.variables {
             let count = variable.elem_count();
@@ -122,7 +122,7 @@ impl Module {
     }
 
     /// What comes out per arc.
-    pub fn raw(&self, inputs: &Inputs) -> Result<Tensor, Error> {
+    pub(crate) fn raw(&self, inputs: &Inputs) -> Result<Tensor, Error> {
         let weights = |index: usize| self.variables[index].as_tensor();
         let affine = |x: &Tensor, index: usize| -> Result<Tensor, Error> {
             Ok(x.matmul(weights(index))?.broadcast_add(weights(index + 1))?)
@@ -163,7 +163,7 @@ impl Module {
 }
 
 /// The values as a model's tensors.
-pub fn tensors(layers: usize, values: &[f32]) -> Vec<model::Tensor> {
+pub(crate) fn tensors(layers: usize, values: &[f32]) -> Vec<model::Tensor> {
     let mut at = 0;
     let tensor = |(rows, columns): (usize, usize)| {
         let values = values.get(at..at + rows * columns).unwrap_or_default().to_vec();

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// How much is drawn and how long is learned.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Effort {
+pub(crate) struct Effort {
     /// Networks drawn to learn on.
     pub cases: usize,
     /// Networks drawn to choose by.
@@ -24,7 +24,7 @@ pub struct Effort {
 }
 
 /// As the shipped model is made.
-pub const FULL: Effort = Effort {
+pub(crate) const FULL: Effort = Effort {
     cases: 32,
     checks: 6,
     nodes: (200, 4_000),
@@ -36,7 +36,7 @@ pub const FULL: Effort = Effort {
 };
 
 /// Shows within a minute that the loop learns.
-pub const CI: Effort = Effort {
+pub(crate) const CI: Effort = Effort {
     cases: 3,
     checks: 1,
     nodes: (300, 400),

@@ -18,7 +18,6 @@ const RESERVE_MSAT_PER_SAT: u64 = 10;
 pub type FeeRates = BTreeMap<u64, u64>;
 
 /// A node that runs another tool instead of DEBAL.
-#[non_exhaustive]
 pub struct RivalNode {
     rival: Rival,
     /// Otherwise it only sets fees.

@@ -17,7 +17,7 @@ use std::io::Write;
 use std::time::Instant;
 
 /// The training of a GNN that draws its own networks.
-pub struct Recipe {
+pub(crate) struct Recipe {
     pub name: &'static str,
     pub steps: usize,
     pub fit: fn(u64, &Effort, &mut Watch<'_>) -> Result<State, Error>,
@@ -26,7 +26,7 @@ pub struct Recipe {
     pub label: &'static str,
 }
 
-pub const BALANCES: Recipe = Recipe {
+pub(crate) const BALANCES: Recipe = Recipe {
     name: NAME,
     steps: STEPS,
     fit: balances::train,
@@ -35,7 +35,12 @@ pub const BALANCES: Recipe = Recipe {
 };
 
 impl Recipe {
-    pub fn train(&self, given: &Train, command: &str, err: &mut dyn Write) -> Result<Shown, Error> {
+    pub(crate) fn train(
+        &self,
+        given: &Train,
+        command: &str,
+        err: &mut dyn Write,
+    ) -> Result<Shown, Error> {
         let Self { name, data, label, .. } = *self;
         if given.checkpoint.is_some() {
             return Err(Error::Usage(format!("--what {name} takes no --checkpoint")));
@@ -78,7 +83,7 @@ fn model(given: &Evaluate) -> Result<BalanceModel, Error> {
         .map_err(|refused| files::content(path, &refused))
 }
 
-pub fn evaluate_announced(given: &Evaluate) -> Result<Shown, Error> {
+pub(crate) fn evaluate_announced(given: &Evaluate) -> Result<Shown, Error> {
     let path = given.graph.as_ref().filter(|_| given.what == What::Balances);
     let path = path.ok_or_else(|| Error::Usage("--announced needs --what balances".to_owned()))?;
     let graph = debal_topology::load(path).map_err(|error| Error::Usage(error.to_string()))?;
@@ -99,7 +104,7 @@ pub fn evaluate_announced(given: &Evaluate) -> Result<Shown, Error> {
     Ok(Shown { json: json!(scores), text })
 }
 
-pub fn evaluate(given: &Evaluate) -> Result<Shown, Error> {
+pub(crate) fn evaluate(given: &Evaluate) -> Result<Shown, Error> {
     let model = model(given)?;
     let mut rows = vec![Row::new("learned"), Row::new("best fixed histogram")];
     for seed in 0..given.seeds as u64 {

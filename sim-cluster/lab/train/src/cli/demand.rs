@@ -11,7 +11,7 @@ use debal_learn::gnn::demand::{DemandGnn, MODEL, NAME};
 /// The columns of an evaluation, each with its mean number of counted forwards for each arc.
 const HISTORIES: [(&str, f64); 2] = [("short_history", 0.3), ("long_history", 10.0)];
 
-pub const DEMAND: Recipe = Recipe {
+pub(crate) const DEMAND: Recipe = Recipe {
     name: NAME,
     steps: STEPS,
     fit: demand::train,
@@ -19,7 +19,7 @@ pub const DEMAND: Recipe = Recipe {
     label: "a forward's arc",
 };
 
-pub fn evaluate(given: &Evaluate) -> Result<Shown, Error> {
+pub(crate) fn evaluate(given: &Evaluate) -> Result<Shown, Error> {
     let path = given.model.as_deref();
     let model = DemandGnn::new(&files::read_model(path, MODEL)?)
         .map_err(|refused| files::content(path, &refused))?;

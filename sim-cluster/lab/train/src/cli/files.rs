@@ -14,7 +14,7 @@ use std::path::Path;
 const CHECKPOINT_MAX_BYTES: u64 = 16 << 20;
 
 /// How a model was made.
-pub struct Made<'a> {
+pub(crate) struct Made<'a> {
     /// The command that made it.
     pub command: &'a str,
     /// Its seed.
@@ -52,19 +52,19 @@ fn write(path: &Path, bytes: &[u8]) -> Result<(), Error> {
 }
 
 /// An error about a model file.
-pub fn content(path: Option<&Path>, refused: &Refused) -> Error {
+pub(crate) fn content(path: Option<&Path>, refused: &Refused) -> Error {
     let path = path.map_or_else(|| "the built-in model".to_owned(), |p| p.display().to_string());
     Error::Content { path, why: refused.to_string() }
 }
 
 /// A model from a file, or the bytes built in.
-pub fn read_model(path: Option<&Path>, embedded: &[u8]) -> Result<ModelFile, Error> {
+pub(crate) fn read_model(path: Option<&Path>, embedded: &[u8]) -> Result<ModelFile, Error> {
     let bytes = path.map_or(Ok(embedded.to_vec()), |path| read(path, FILE_MAX_BYTES as u64))?;
     ModelFile::read(&bytes).map_err(|refused| content(path, &refused))
 }
 
 /// Keeps a search.
-pub fn write_checkpoint(path: &Path, kind: Kind, state: &State) -> Result<(), Error> {
+pub(crate) fn write_checkpoint(path: &Path, kind: Kind, state: &State) -> Result<(), Error> {
     let checkpoint = Checkpoint { kind: kind.name().to_owned(), state: state.clone() };
     let text =
         serde_json::to_string(&checkpoint).map_err(|error| Error::Usage(error.to_string()))?;
@@ -72,7 +72,7 @@ pub fn write_checkpoint(path: &Path, kind: Kind, state: &State) -> Result<(), Er
 }
 
 /// A search of any kind.
-pub fn read_any_checkpoint(path: &Path) -> Result<(Kind, State), Error> {
+pub(crate) fn read_any_checkpoint(path: &Path) -> Result<(Kind, State), Error> {
     let bytes = read(path, CHECKPOINT_MAX_BYTES)?;
     let wrong = |why: String| Error::Content { path: path.display().to_string(), why };
     let read: Checkpoint =
@@ -86,7 +86,7 @@ pub fn read_any_checkpoint(path: &Path) -> Result<(Kind, State), Error> {
 }
 
 /// A search of this kind and size.
-pub fn read_checkpoint(path: &Path, kind: Kind, width: usize) -> Result<State, Error> {
+pub(crate) fn read_checkpoint(path: &Path, kind: Kind, width: usize) -> Result<State, Error> {
     let (found, state) = read_any_checkpoint(path)?;
     if found != kind || state.mean.len() != width {
         let why =
@@ -105,7 +105,7 @@ pub fn model(kind: Kind, state: &State) -> Result<ModelFile, Error> {
 }
 
 /// Writes a model, and beside it a .toml that says how it was made.
-pub fn write_model(
+pub(crate) fn write_model(
     path: &Path,
     file: &ModelFile,
     state: &State,
@@ -121,7 +121,7 @@ pub fn write_model(
 }
 
 /// Writes a model, and beside it a .toml that says how it was made; `searched` are its last lines.
-pub fn write_made(
+pub(crate) fn write_made(
     path: &Path,
     file: &ModelFile,
     made: &Made<'_>,

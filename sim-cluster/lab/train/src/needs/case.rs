@@ -196,7 +196,7 @@ impl Case {
     }
 
     /// The indices of the routes into a channel.
-    pub const fn routes_into(channel: usize) -> std::ops::Range<usize> {
+    pub(crate) const fn routes_into(channel: usize) -> std::ops::Range<usize> {
         channel * ROUTES..(channel + 1) * ROUTES
     }
 }

@@ -8,7 +8,7 @@ mod service;
 #[cfg(test)]
 mod tests;
 
-pub use service::ChainService;
+pub(crate) use service::ChainService;
 
 use bitcoin::absolute::LockTime;
 use bitcoin::{Block, Network, OutPoint, Script, Sequence, Transaction, TxOut, Txid};
@@ -87,20 +87,20 @@ impl Chain {
 
     /// Satoshi made by blocks, in unspent outputs, and paid to miners by transactions.
     #[must_use]
-    pub fn sums_sat(&self) -> [u64; 3] {
+    pub(crate) fn sums_sat(&self) -> [u64; 3] {
         let unspent = self.coins.values().map(|coin| coin.output.value.to_sat());
         [self.minted_sat, unspent.fold(0, u64::saturating_add), self.fees_sat]
     }
 
     /// Satoshi in a confirmed output that nobody has spent.
     #[must_use]
-    pub fn unspent_sat(&self, output: &OutPoint) -> Option<u64> {
+    pub(crate) fn unspent_sat(&self, output: &OutPoint) -> Option<u64> {
         self.coins.get(output).map(|coin| coin.output.value.to_sat())
     }
 
     /// What a script can spend in the next block: in the same order every time.
     #[must_use]
-    pub fn coins_of(&self, script: &Script) -> BTreeMap<OutPoint, u64> {
+    pub(crate) fn coins_of(&self, script: &Script) -> BTreeMap<OutPoint, u64> {
         let next = self.height().saturating_add(1);
         let taken: HashSet<OutPoint> = self.waiting.iter().flat_map(|(_, tx)| spent(tx)).collect();
         let ripe = |coin: &Coin| !coin.coinbase || next.saturating_sub(coin.height) >= MATURITY;
@@ -117,7 +117,7 @@ impl Chain {
     ///
     /// # Errors
     /// [`Refused`] names the rule.
-    pub fn submit(&mut self, transaction: Transaction) -> Result<Txid, Refused> {
+    pub(crate) fn submit(&mut self, transaction: Transaction) -> Result<Txid, Refused> {
         let id = transaction.compute_txid();
         if self.confirmed.contains(&id) || self.waiting().any(|known| known == id) {
             return Ok(id);

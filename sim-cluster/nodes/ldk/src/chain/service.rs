@@ -28,7 +28,7 @@ const REFUSED_KEPT: usize = 100;
 
 /// A chain that many may ask.
 #[derive(Debug)]
-pub struct ChainService {
+pub(crate) struct ChainService {
     state: Mutex<State>,
     tip: watch::Sender<u32>,
     stop: watch::Sender<bool>,

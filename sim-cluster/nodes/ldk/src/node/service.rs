@@ -131,7 +131,6 @@ impl NodeService {
             }
             RoutingRequest::ClockScale {} => answer(&node.routes.clock_scale()),
             RoutingRequest::ResetScorer {} => answer(&node.routes.reset_scorer()),
-            _ => Err(refusal("this node is older than its client")),
         }
     }
 

@@ -259,7 +259,6 @@ impl<M: Manager> Run<'_, M> {
                         work.push(Work { place, action: Action::Apply(ended) });
                     }
                 },
-                _ => {}
             }
         }
         work

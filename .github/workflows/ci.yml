@@ -43,24 +43,6 @@ jobs:
       - run: cargo clippy --locked --workspace --all-targets --features debal/quic,debal/mdns,debal/nat -- -D warnings
       - run: .ci/deny
 
-  api:
-    if: github.event_name != 'schedule'
-    runs-on: ubuntu-24.04
-    container: rust:1.95.0-bookworm
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@v7
-        with:
-          fetch-depth: 0 # the check compares with the last release
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/cache@v6
-        with:
-          path: |
-            /usr/local/cargo/registry
-            ~/.cache/debal-compat
-          key: api-${{ hashFiles('Cargo.lock', '.ci/*', '.github/workflows/ci.yml') }}
-      - run: .ci/compat
-
   test:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04

@@ -20,12 +20,6 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: an HTLC has been open for {{ $value | humanizeDuration }}"
           description: "It should have been resolved within minutes. Keep the agent and the node running, and see `debal status`."
-      - alert: DebalSwapNotSwept
-        expr: debal_swaps_at_risk_sat > 0
-        for: 24h
-        labels: { severity: critical }
-        annotations:
-          summary: "{{ $labels.instance }}: swap funds have not been swept for a day; see `debal status`"
       - alert: DebalNodeAway
         expr: debal_backend_up == 0
         for: 5m

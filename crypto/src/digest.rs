@@ -66,13 +66,13 @@ mod tests {
 
     #[test]
     fn moving_a_byte_between_parts_changes_the_digest() {
-        let a = Digest::of(Domain::PlanDigest, &[b"ab", b"c"]);
-        let b = Digest::of(Domain::PlanDigest, &[b"a", b"bc"]);
+        let a = Digest::of(Domain::RosterDigest, &[b"ab", b"c"]);
+        let b = Digest::of(Domain::RosterDigest, &[b"a", b"bc"]);
         assert_ne!(a, b);
     }
 
     #[test]
     fn the_domain_changes_the_digest() {
-        assert_ne!(Digest::of(Domain::CycleId, &[b"x"]), Digest::of(Domain::PlanDigest, &[b"x"]));
+        assert_ne!(Digest::of(Domain::CycleId, &[b"x"]), Digest::of(Domain::RosterDigest, &[b"x"]));
     }
 }

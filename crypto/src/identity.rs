@@ -129,8 +129,8 @@ mod tests {
     #[test]
     fn a_binding_verifies_for_its_network_only() {
         let identity = Identity::from_seed(&[5; 32]).unwrap();
-        let network = Digest::of(Domain::NetworkId, &[b"a"]);
-        let other = Digest::of(Domain::NetworkId, &[b"b"]);
+        let network = Digest::of(Domain::RosterDigest, &[b"a"]);
+        let other = Digest::of(Domain::RosterDigest, &[b"b"]);
         let binding = identity.binding(&network);
         assert_eq!(binding.verify(&network), Ok(()));
         assert_eq!(binding.verify(&other), Err(SignatureError::Mismatch));
@@ -142,7 +142,7 @@ mod tests {
         let signature = identity.sign(Domain::Envelope, b"x");
         let node = identity.node();
         assert_eq!(signature::verify(&node, Domain::Envelope, b"x", &signature), Ok(()));
-        let refused = signature::verify(&node, Domain::ChannelState, b"x", &signature);
+        let refused = signature::verify(&node, Domain::LightningKey, b"x", &signature);
         assert_eq!(refused, Err(SignatureError::Mismatch));
     }
 

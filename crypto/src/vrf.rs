@@ -202,7 +202,7 @@ mod tests {
     use super::*;
 
     fn inputs() -> (Digest, Digest) {
-        (Digest::of(Domain::VrfInput, &[b"in"]), Digest::of(Domain::TipDigest, &[b"ctx"]))
+        (Digest::of(Domain::VrfInput, &[b"in"]), Digest::of(Domain::RosterDigest, &[b"ctx"]))
     }
 
     #[test]

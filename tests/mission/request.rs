@@ -50,8 +50,7 @@ fn announce(me: NodeKey, channels: Vec<ChannelState>, request: &mut PlanRequest)
     let trusted = request.members.clone();
     let mut limits = LendingLimits { trusted, has_request: true, ..LendingLimits::default() };
     for channel in &channels {
-        let mut offer = Offer::default();
-        offer.channels = vec![channel.id];
+        let offer = Offer { channels: vec![channel.id], ..Offer::default() };
         offers.peers.insert(channel.peer, offer);
 
         let tenth_sat = channel.capacity_sat / 10;
@@ -76,8 +75,8 @@ fn announce(me: NodeKey, channels: Vec<ChannelState>, request: &mut PlanRequest)
 /// The channels of each planned cycle. `None` leaves the forecast to the planner's default.
 pub fn planned_routes(forecaster: Option<Forecaster>) -> Vec<Vec<ChannelId>> {
     let graph = Graph { edges: (0..3 * NODES).map(edge).collect(), ..Graph::default() };
-    let mut request = PlanRequest::default();
-    request.members = (0..NODES).map(key).collect();
+    let mut request =
+        PlanRequest { members: (0..NODES).map(key).collect(), ..PlanRequest::default() };
     for member in (0..NODES).map(key) {
         announce(member, channels(member, &graph), &mut request);
     }

@@ -153,20 +153,6 @@ pub fn seed() -> u64 {
     seed
 }
 
-/// Whether `DEBAL_ALL_CASES` is set, as by `.ci/release`.
-#[must_use]
-pub fn runs_all_cases() -> bool {
-    std::env::var_os("DEBAL_ALL_CASES").is_some()
-}
-
-/// Every seventh case of an exhaustive test of version 1, from a start that [`seed`] chooses.
-/// Before a release, it is all of them.
-pub fn sample_cases<T>(cases: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
-    let step: u8 = if runs_all_cases() { 1 } else { 7 };
-    let start = usize::try_from(seed() % u64::from(step)).unwrap_or_default();
-    cases.skip(start).step_by(step.into())
-}
-
 /// Reports a check that this machine turns out not to support. Prefer [`needs`].
 pub fn report_skipped(what: &str) {
     // The test harness captures `eprintln!`, but not this. `.ci/run` collects these lines.

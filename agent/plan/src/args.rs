@@ -74,9 +74,8 @@ pub struct Circulate {
     /// Maximum number of cycles.
     #[arg(long, value_name = "N", default_value_t = usize::MAX, hide_default_value = true)]
     pub max_cycles: usize,
-    /// Allow two-hop cycles over parallel channels with one peer. They work on the embedded ledger;
-    /// on Lightning the peer may forward over the incoming channel, so that the fee is paid and
-    /// nothing moves.
+    /// Allow two-hop cycles over parallel channels with one peer. On Lightning the peer may forward
+    /// over the incoming channel, so that the fee is paid and nothing moves.
     #[arg(long)]
     pub back_and_forth: bool,
     /// Search limit for additional short cycles, in millions of arcs.

@@ -194,18 +194,18 @@ fn settings(values: &Values) -> ChannelSettings {
         _ => None,
     };
     let small = |key| number(key).and_then(|number| u32::try_from(number).ok());
-    let mut settings = ChannelSettings::default();
-    settings.managed = switch("managed");
-    settings.never_source = switch("never_source");
-    settings.never_target = switch("never_target");
-    settings.share = switch("share");
-    settings.target_ppm = small("target");
-    settings.target_sat = number("target_sat");
-    settings.floor_ppm = small("floor");
-    settings.fee_max_ppm = small("fee_max_ppm");
-    settings.fee_ratio_ppm = small("fee_ratio");
-    settings.min_age_blocks = small("min_age_blocks");
-    settings
+    ChannelSettings {
+        managed: switch("managed"),
+        never_source: switch("never_source"),
+        never_target: switch("never_target"),
+        share: switch("share"),
+        target_ppm: small("target"),
+        target_sat: number("target_sat"),
+        floor_ppm: small("floor"),
+        fee_max_ppm: small("fee_max_ppm"),
+        fee_ratio_ppm: small("fee_ratio"),
+        min_age_blocks: small("min_age_blocks"),
+    }
 }
 
 #[cfg(test)]

@@ -120,9 +120,10 @@ impl GroupConfig {
         goal: Goal,
         rings: Arc<[Ring]>,
     ) -> Self {
-        let mut credit = CreditLimits::default();
-        credit.per_member_msat = read.sat("group.credit_member_sat").0;
-        credit.total_msat = read.sat("group.credit_total_sat").0;
+        let credit = CreditLimits {
+            per_member_msat: read.sat("group.credit_member_sat").0,
+            total_msat: read.sat("group.credit_total_sat").0,
+        };
         let (liquidity, caps) = (&config.liquidity, &config.caps);
         let total = "rebalancing.budget_day_sat";
         let total_msat = if read.is_set(total) { read.sat(total).0 } else { u64::MAX };

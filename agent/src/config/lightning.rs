@@ -58,8 +58,7 @@ fn named_node(read: &Reader) -> Result<Option<NodeAccess>, ConfigError> {
         inline.or_else(|| path(key))
     };
 
-    let mut access = Access::default();
-    access.lnddir = path("lightning.lnddir");
+    let mut access = Access { lnddir: path("lightning.lnddir"), ..Access::default() };
     if read.is_set("lightning.network") {
         access.network = read.text("lightning.network");
     }

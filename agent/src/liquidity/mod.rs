@@ -252,7 +252,6 @@ impl Shared {
             has_lowered_limits: self.limits.needs_restoring(),
             has_rules: self.rules().is_some(),
             in_group,
-            ..self.config.requirements
         }
     }
 

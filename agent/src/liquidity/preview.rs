@@ -15,12 +15,13 @@ const FIRST_PASS_POLL: Duration = Duration::from_millis(100);
 
 /// Terms with the operator's limits, and without any channel.
 pub(crate) fn group_terms(config: &GroupConfig) -> GroupTerms {
-    let mut terms = GroupTerms::default();
-    terms.lend_band_ppm = config.lend_band_ppm;
-    terms.trusted_band_ppm = config.trusted_band_ppm;
-    terms.price_ppm = config.price_ppm;
-    terms.exposure_sat = config.exposure_sat;
-    terms
+    GroupTerms {
+        lend_band_ppm: config.lend_band_ppm,
+        trusted_band_ppm: config.trusted_band_ppm,
+        price_ppm: config.price_ppm,
+        exposure_sat: config.exposure_sat,
+        ..GroupTerms::default()
+    }
 }
 
 /// An observer offers nothing, so it is shown the offers of the next mode.

@@ -163,7 +163,7 @@ async fn killed_in_the_middle_of_an_update_the_next_run_finishes_and_nothing_sta
         let kill_at = async |nth: u32| {
             let operator = Operator::new();
             if takes_effect {
-                operator.fake.hang_after("setchannel", nth);
+                operator.fake.fail("setchannel", nth, Fault::HangAfter);
             } else {
                 operator.fake.fail("setchannel", nth, Fault::Hang);
             }

@@ -46,7 +46,7 @@ const NODE_COMMANDS: &[&str] = &[REBALANCE, "profit", "advise", "fees snapshot"]
 const STANDALONE_COMMANDS: &[&str] = &["charge-lnd --dry-run -c rules.conf", "ring check ring.txt"];
 /// Commands that only read and write what their arguments name; and `top`, which needs a terminal.
 const OTHER_COMMANDS: &[&str] =
-    &["init", "verify", "import", "completions", "manual", "plan", "learn", "v1", "top"];
+    &["init", "verify", "import", "completions", "manual", "plan", "learn", "top"];
 const REBALANCE: &str = "rebalance --dry-run --to-half --max-ppm=5000";
 
 /// A user's home directory, which is also the working directory, and exported variables.

@@ -34,7 +34,7 @@ pub(crate) enum Purpose {
     Replacement,
 }
 
-/// G1: a version 1 statement begins with its version byte, so none has these bytes.
+/// G1: the beginning of every statement that a member signs.
 fn statement(purpose: Purpose, value: &impl Serialize) -> Vec<u8> {
     // Encoding fails only for types that serde cannot size, and none is used here.
     codec::encode(&("debal/2/group;", purpose, value)).unwrap_or_default()

@@ -1,7 +1,7 @@
 //! Membership, invitations and leader election of a group. `SPEC.md` is normative.
 //!
 //! [`Group`] is one member's state machine. The caller passes in the time and incoming messages,
-//! stores [`Group::snapshot`] on request, and carries out the [`Effect`]s. Like `debal-protocol`,
+//! stores [`Group::snapshot`] on request, and carries out the [`Effect`]s. Like `debal-cycles`,
 //! it reads no clock, draws no randomness and does no IO.
 //!
 //! A node in several groups runs one machine for each. Its driver gives each the streams (G35) and

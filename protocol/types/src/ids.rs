@@ -104,7 +104,7 @@ impl FromStr for ChannelId {
     }
 }
 
-/// Number of an election epoch since the network's genesis.
+/// Number of an election epoch since the group's founding.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]

@@ -82,15 +82,8 @@ impl ProcessStarter {
 /// Whether only the launcher may set a configuration key: it names an agent's node, directory or
 /// ports, or starts it early.
 pub(crate) fn is_launcher_key(key: &str) -> bool {
-    let own = [
-        "data_dir",
-        "genesis",
-        "listen",
-        "announce",
-        "metrics_listen",
-        "web.listen",
-        "rebalancing.enabled",
-    ];
+    let own =
+        ["data_dir", "listen", "announce", "metrics_listen", "web.listen", "rebalancing.enabled"];
     own.contains(&key) || key.starts_with("lightning.")
 }
 

@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 const PAUSE: Duration = Duration::from_millis(200);
 /// Pages read from an agent that still talks when the run is over.
 const LAST_PAGES: u32 = 4;
-/// Most cycles and epochs remembered; a run has thousands at most.
+/// Most epochs remembered; a run has thousands at most.
 const MAX_ENTRIES: usize = 1_000_000;
 
 /// How a cycle ended; a later variant overrides an earlier one.
@@ -81,7 +81,7 @@ pub(crate) struct Observations {
 impl Observations {
     /// Merges one event of agent `index`; kinds it does not know are left alone.
     pub(crate) fn absorb(&mut self, index: usize, event: &NodeEvent) {
-        if self.epochs.len() >= MAX_ENTRIES || self.cycles.len() >= MAX_ENTRIES {
+        if self.epochs.len() >= MAX_ENTRIES {
             return;
         }
         let epoch = event.number("epoch");
@@ -95,35 +95,7 @@ impl Observations {
             ("epoch_skipped", Some(epoch)) if self.seen.insert((index, epoch, "skipped")) => {
                 self.epochs.entry(epoch).or_default().skipped_by += 1;
             }
-            ("plan_made", Some(epoch)) => {
-                self.planned.insert((epoch, index), event.number("cycles").unwrap_or(0));
-            }
-            ("cycle_ended", _) => match event.text("outcome") {
-                Some("committed") => self.cycle(event, CycleOutcome::Committed),
-                Some("rolled_back") => self.cycle(event, CycleOutcome::RolledBack),
-                _ => {}
-            },
-            ("cycle_refused", _) => self.cycle(event, CycleOutcome::Refused),
             _ => {}
-        }
-    }
-
-    fn cycle(&mut self, event: &NodeEvent, outcome: CycleOutcome) {
-        let Some(id) = event.text("cycle") else { return };
-        let seen = CycleSeen {
-            outcome,
-            amount_msat: event.number("amount_msat").unwrap_or(0),
-            hops: event.number("hops").unwrap_or(0),
-            duration_ms: event.number("duration_ms"),
-            reason: event.text("reason").map(str::to_owned),
-        };
-        if self.cycles.get(id).is_some_and(|known| known.outcome >= outcome) {
-            return;
-        }
-        self.cycles.insert(id.to_owned(), seen);
-        if outcome == CycleOutcome::Committed {
-            let path = event.fields.get("path").cloned().unwrap_or_default();
-            self.paths.push((id.to_owned(), serde_json::from_value(path).unwrap_or_default()));
         }
     }
 
@@ -220,27 +192,11 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_overrides_what_was_said_before_and_nothing_overrides_it() {
-        let mut seen = Observations::default();
-        for (kind, outcome) in
-            [("cycle_refused", ""), ("cycle_ended", "committed"), ("cycle_ended", "rolled_back")]
-        {
-            let event = json!({ "at_unix_ms": 1, "kind": kind, "cycle": "c", "hops": 3,
-                "outcome": outcome, "amount_msat": 9, "duration_ms": 12 });
-            absorb(&mut seen, 0, event);
-        }
-        let committed: Vec<_> = seen.cycles_with(CycleOutcome::Committed).collect();
-        assert_eq!(committed.len(), 1);
-        assert_eq!((committed[0].amount_msat, committed[0].duration_ms), (9, Some(12)));
-    }
-
-    #[test]
     fn unknown_kinds_and_missing_fields_do_no_harm() {
         let mut seen = Observations::default();
         for event in [
             json!({ "at_unix_ms": 1, "kind": "weather" }),
             json!({ "at_unix_ms": 1, "kind": "epoch_certified" }),
-            json!({ "at_unix_ms": 1, "kind": "cycle_ended", "cycle": "c", "outcome": 5 }),
         ] {
             absorb(&mut seen, 0, event);
         }

@@ -16,15 +16,14 @@ const BAKE: &str = "/lnrpc.Lightning/BakeMacaroon";
 /// macaroons have key 0. The manual names this number.
 pub const ROOT_KEY_ID: u64 = 33_225;
 
-// It needs `macaroon:generate`, which the released `Permission` cannot name. lnd stores only the
+// It needs `macaroon:generate`, which `Permission` does not name. lnd stores only the
 // root key, and keeps one that exists, so the call can be repeated.
 static METHODS: [Method; 1] = [Method {
     kind: Kind::Repeatable,
     ..read(BAKE, Post("/v1/macaroon"), Permission::MacaroonRead, "bake a macaroon")
 }];
 
-// These are not in `lightning.proto`, whose types are released through the scripted node. Without
-// descriptors they cannot be sent over REST.
+// These are not in `lightning.proto`, so they have no descriptors and cannot be sent over REST.
 #[derive(prost::Message)]
 struct BakeRequest {
     #[prost(message, repeated, tag = "1")]

@@ -30,7 +30,7 @@ static METHODS: [Method; 5] = [
     Method { kind: Kind::Repeatable, ..write(SEND, "/v1/custommessage", "send custom messages") },
     read(SUBSCRIBE, Get("/v1/custommessage/subscribe"), OffchainRead, "receive custom messages"),
     read(GET_NODE_INFO, Get("/v1/graph/node/{pub_key}"), InfoRead, "a member's addresses"),
-    // It needs `peers:write`, which the released `Permission` cannot name.
+    // It needs `peers:write`, which `Permission` does not name.
     Method {
         kind: Kind::Repeatable,
         patience: 4,

@@ -1,6 +1,4 @@
 //! Why a Lightning node did not do what it was asked.
-//!
-//! Every variant tells the caller what is certain: after [`Error::Ambiguous`] nothing is.
 
 use debal_crypto::LockHash;
 use debal_types::ChannelId;
@@ -23,23 +21,20 @@ pub enum Error {
     /// There is no such channel, or not with that peer.
     #[error("the node has no channel {0} with that peer")]
     UnknownChannel(ChannelId),
-    /// The hash belongs to another leg, or to one that ended: it serves once, for ever.
+    /// The hash belongs to another HTLC, or to one that ended: it serves once, for ever.
     #[error("payment hash {0} was already used")]
     HashUsed(LockHash),
     /// The payment certainly did not leave.
     #[error("nothing was sent: {0}")]
     NotSent(String),
-    /// Whether the payment left is not known: ask for the leg's state, never send again.
-    #[error("no response; payment status unknown, not retrying")]
-    Ambiguous,
     /// Nothing is held under the secret's hash.
     #[error("no HTLC is held with hash {0}")]
     NotHeld(LockHash),
-    /// The leg went back: it cannot be claimed any more.
-    #[error("the leg with hash {0} was failed back")]
+    /// The HTLC went back: it cannot be claimed any more.
+    #[error("the HTLC with hash {0} was failed back")]
     GivenBack(LockHash),
-    /// The leg is claimed: it cannot be given back any more.
-    #[error("the leg with hash {0} is already settled")]
+    /// The HTLC is claimed: it cannot be given back any more.
+    #[error("the HTLC with hash {0} is already settled")]
     Claimed(LockHash),
     /// The node refused for a reason of its own.
     #[error("the Lightning node returned an error: {0}")]

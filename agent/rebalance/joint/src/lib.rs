@@ -231,10 +231,12 @@ impl Planner {
         entropy: u64,
         now_s: u64,
     ) -> Vec<Cycle> {
-        let mut request = PlanRequest::default();
-        request.offers = offers.clone();
-        request.urgent = urgent.clone();
-        request.avoid = avoid.clone();
+        let request = PlanRequest {
+            offers: offers.clone(),
+            urgent: urgent.clone(),
+            avoid: avoid.clone(),
+            ..PlanRequest::default()
+        };
         self.plan_request(&request, entropy, now_s)
     }
 }

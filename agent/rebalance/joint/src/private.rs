@@ -73,10 +73,12 @@ mod tests {
 
     /// The nodes 1 to 7, as node 1 knows them. Each forwards to the next by the same alias, 70.
     fn ring() -> PrivateGraph {
-        let mut policy = FeePolicy::default();
-        policy.base_msat = 1_000;
-        policy.cltv_delta = 80;
-        policy.max_msat = u64::MAX;
+        let policy = FeePolicy {
+            base_msat: 1_000,
+            cltv_delta: 80,
+            max_msat: u64::MAX,
+            ..FeePolicy::default()
+        };
         let channel = |node: u8| AgreedChannel {
             name: name(node),
             capacity_sat: 1_000_000,

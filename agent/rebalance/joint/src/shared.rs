@@ -107,9 +107,10 @@ mod tests {
             planner
         };
 
-        let mut summary = Summary::default();
-        summary.channels =
-            Bounded::first_of([ChannelSummary::new(ChannelId(7), 400_000, 1_000_000)]);
+        let summary = Summary {
+            channels: Bounded::first_of([ChannelSummary::new(ChannelId(7), 400_000, 1_000_000)]),
+            ..Summary::default()
+        };
         let mut informed = planner();
         informed.learn_summary([2; 33].into(), &summary, NOW_S);
         informed.sync(NOW_S).unwrap();

@@ -317,8 +317,7 @@ fn another_members_report_steers_plans_for_one_epoch_and_no_route_check() {
     let offers = world.offers(0);
     let mut planner = world.planner(1, None);
     let cycle = world.plan(&mut planner, &offers).remove(0);
-    let mut policy = FeePolicy::default();
-    policy.disabled = true;
+    let policy = FeePolicy { disabled: true, ..FeePolicy::default() };
     for failure in [HopFailure::Offline, HopFailure::Policy(Some(policy))] {
         let mut planner = planner.clone();
         (0..20).for_each(|_| {
@@ -640,8 +639,7 @@ fn a_plan_has_no_more_cycles_of_a_member_than_it_accepts() {
     let mut offers = world.offers(1);
     offers.values_mut().for_each(|summary| summary.max_amount_sat = 100_000);
     let planned = |max_cycles| {
-        let mut request = PlanRequest::default();
-        request.offers = offers.clone();
+        let mut request = PlanRequest { offers: offers.clone(), ..PlanRequest::default() };
         request.cycle_limits.insert(key(2), max_cycles);
         let cycles = world.planner(1, None).plan_request(&request, 7, NOW_S);
         cycles.iter().filter(|cycle| cycle.party(key(2)).is_some()).count()

@@ -225,7 +225,7 @@ impl Keeper<'_> {
         let request = Request::new([quote.source_id()].into(), to, quote.amount_sat, held.max_ppm);
 
         let payer = self.node;
-        let node = RunNode::new(&*payer).with_graph(&self.last.graph);
+        let node = RunNode::new(payer).with_graph(&self.last.graph);
         let budget = Budget { run_msat: Some(held.max_cost_msat), day_msat: None };
         let terms = run::Terms { budget, state: self.state.clone(), ..run::Terms::default() };
 

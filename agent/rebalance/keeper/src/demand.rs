@@ -167,9 +167,11 @@ impl Survey<'_> {
 
     /// The learned policy's inputs that do not depend on the balance.
     pub(crate) fn traffic(&self, channel: &ChannelState) -> Observation {
-        let mut seen = Observation::default();
-        seen.capacity_sat = channel.capacity_sat;
-        seen.min_payment_sat = self.policy.min_payment_sat();
+        let mut seen = Observation {
+            capacity_sat: channel.capacity_sat,
+            min_payment_sat: self.policy.min_payment_sat(),
+            ..Observation::default()
+        };
         let Some(demand) = self.channel_demand(channel.id) else { return seen };
         let ChannelDemand { outgoing, incoming, sold_sat, failed_sat, .. } = demand;
         let mut flow = Flow::default();

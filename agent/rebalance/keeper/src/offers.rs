@@ -290,10 +290,12 @@ impl Bidding {
             if shared.is_empty() {
                 continue;
             }
-            let mut offer = Offer::default();
-            offer.channels = shared.iter().map(|it| ChannelId(it.channel.id)).collect();
-            offer.local_sat = shared.iter().map(|it| it.channel.local_sat).sum();
-            offer.capacity_sat = Some(shared.iter().map(|own| own.channel.capacity_sat).sum());
+            let mut offer = Offer {
+                channels: shared.iter().map(|it| ChannelId(it.channel.id)).collect(),
+                local_sat: shared.iter().map(|it| it.channel.local_sat).sum(),
+                capacity_sat: Some(shared.iter().map(|own| own.channel.capacity_sat).sum()),
+                ..Offer::default()
+            };
             // Forwarding is non-strict, so excluding one channel from sending or receiving excludes
             // all channels with its peer.
             let [mut receives, mut sends] =

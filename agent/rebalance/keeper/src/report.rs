@@ -200,7 +200,6 @@ fn fee_value(verdict: &Verdict, policy: &Policy) -> FeeValue {
         demand_out_msat_per_day: verdict.demand.out_msat_per_day,
         demand_in_msat_per_day: verdict.demand.in_msat_per_day,
         fee_max_ppm: policy.fee_max_ppm,
-        ..FeeValue::default()
     }
 }
 

@@ -194,13 +194,13 @@ impl Run {
         let place = terms.state.as_ref().map(|state| place_of(state, &info));
         let (journal, ended_before) = if terms.dry_run {
             let mut snapshot = place.as_deref().map(Journal::snapshot).unwrap_or_default();
-            forget_failed(&*node.payer, &mut snapshot).await?;
+            forget_failed(node.payer, &mut snapshot).await?;
             (snapshot, 0)
         } else {
             node.payer.ready().await?;
             let journal = place.as_deref().map(|place| Journal::open(place, now_s)).transpose()?;
             let mut journal = journal.unwrap_or_default();
-            let ended = recover(&*node.payer, &mut journal, options.keep_failed).await?;
+            let ended = recover(node.payer, &mut journal, options.keep_failed).await?;
             (journal, ended)
         };
         let known = place.as_deref().map(learned).unwrap_or_default();

@@ -91,10 +91,12 @@ mod tests {
     #[test]
     fn only_a_stricter_value_goes_without_the_password() {
         let policy = debal_keeper::Terms::default_policy();
-        let mut old = ChannelSettings::default();
-        old.target_ppm = Some(700_000);
-        old.fee_ratio_ppm = Some(500_000);
-        old.min_age_blocks = Some(10);
+        let old = ChannelSettings {
+            target_ppm: Some(700_000),
+            fee_ratio_ppm: Some(500_000),
+            min_age_blocks: Some(10),
+            ..ChannelSettings::default()
+        };
         for (key, stricter, looser) in [
             ("managed", "false", "true"),
             ("share", "false", "true"),

@@ -260,8 +260,7 @@ mod tests {
             "direction": "send", "from_s": 0, "least_sat": 100_000, "amount_sat": 2_000_000,
         }});
         let answers = serde_json::from_value(answers).unwrap();
-        let mut policy = Policy::default();
-        policy.role = Some(Role::Receiver);
+        let policy = Policy { role: Some(Role::Receiver), ..Policy::default() };
 
         let mut reader = TrafficReader::default();
         let answered_sat = [3_600, 3_601].map(|age_s| {
@@ -278,8 +277,7 @@ mod tests {
         role: Option<Role>,
         now_s: u64,
     ) -> OwnDemand {
-        let mut policy = Policy::default();
-        policy.role = role;
+        let policy = Policy { role, ..Policy::default() };
         let traffic =
             reader.read(tables, &ChannelIds::default(), &BTreeMap::new(), &policy, 90, now_s);
         traffic.unwrap().tally.of_node(now_s.cast_signed())

@@ -112,7 +112,7 @@ impl Participant {
                 remaining_ms: group.remaining_ms,
                 leader: group.leader.filter(|leader| !this.older.contains(leader)),
                 members: group.members,
-                online: &group.online - &this.older,
+                online: group.online.difference(&this.older).copied().collect(),
                 suspended_openers: openers.map(|suspension| suspension.member).collect(),
                 cycle_limits: member.cycle_limits(group.epoch),
                 offers_age_ms: pass.map(|pass| now.wall_ms.saturating_sub(pass.made_ms)),

@@ -28,6 +28,8 @@ pub enum Fault {
     Slow(Duration),
     /// Nothing is ever answered; nothing is done.
     Hang,
+    /// The call takes effect and is never answered.
+    HangAfter,
     /// The call takes effect and its answer is garbage.
     Garbage,
     /// The call takes effect and its answer never ends.
@@ -38,25 +40,18 @@ pub enum Fault {
     Refuse(i64, &'static str),
 }
 
-/// A [`Fault`], or one that the released enum cannot gain as a variant.
-pub(crate) enum Injected {
-    Fault(Fault),
-    /// The call takes effect and is never answered.
-    HangAfter,
-}
-
 /// The faults that wait for their call.
 #[derive(Default)]
-pub(crate) struct Faults(Vec<(&'static str, u32, Injected)>);
+pub(crate) struct Faults(Vec<(&'static str, u32, Fault)>);
 
 impl Faults {
-    pub(crate) fn add(&mut self, method: &'static str, nth: u32, fault: Injected) {
+    pub(crate) fn add(&mut self, method: &'static str, nth: u32, fault: Fault) {
         assert!(nth > 0, "calls are counted from 1");
         self.0.push((method, nth, fault));
     }
 
     /// Counts a call; the fault set for it, if any.
-    pub(crate) fn take(&mut self, method: &str) -> Option<Injected> {
+    pub(crate) fn take(&mut self, method: &str) -> Option<Fault> {
         let mut due = None;
         for (index, (name, left, _)) in self.0.iter_mut().enumerate() {
             if name.is_empty() || *name == method {

@@ -25,7 +25,7 @@ pub use model::{Node, OWN_KEY, OpenChannel, PEERS, chan_id, sample};
 pub use moves::Accounts;
 pub use pay::{Network, Plugin, pair};
 
-use fault::{Faults, Injected};
+use fault::Faults;
 use serde_json::Value;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
@@ -126,12 +126,7 @@ impl Fake {
 
     /// Breaks the `nth` call (1 is the next one) of `method`, or of any method if it is empty.
     pub fn fail(&self, method: &'static str, nth: u32, fault: Fault) {
-        self.inner.faults.lock().unwrap().add(method, nth, Injected::Fault(fault));
-    }
-
-    /// Applies the `nth` call of `method`, counted as in [`Self::fail`], and never answers it.
-    pub fn hang_after(&self, method: &'static str, nth: u32) {
-        self.inner.faults.lock().unwrap().add(method, nth, Injected::HangAfter);
+        self.inner.faults.lock().unwrap().add(method, nth, fault);
     }
 
     /// Shows each call to `interceptor`, which may block. The node answers if that returns `None`.

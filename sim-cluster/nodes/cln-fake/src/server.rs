@@ -2,7 +2,7 @@
 //!
 //! It must never answer a request that it did not record.
 
-use crate::fault::{Fault, Injected};
+use crate::fault::Fault;
 use crate::{Inner, answer, pay};
 use serde_json::{Value, json};
 use std::path::Path;
@@ -71,18 +71,14 @@ async fn dispatch(inner: &Inner, method: &str, params: &Value) -> answer::Answer
 /// Answers one request; whether the connection lives on.
 async fn reply(inner: &Inner, stream: &mut UnixStream, request: &Value) -> bool {
     let method = request["method"].as_str().unwrap_or_default().to_owned();
-    let injected = inner.faults.lock().unwrap().take(&method);
+    let fault = inner.faults.lock().unwrap().take(&method);
     inner.calls.lock().unwrap().push(method.clone());
-    let fault = match injected {
-        Some(Injected::HangAfter) => {
-            let _ = dispatch(inner, &method, &request["params"]).await;
-            return std::future::pending().await;
-        }
-        Some(Injected::Fault(fault)) => Some(fault),
-        None => None,
-    };
     match &fault {
         Some(Fault::CutBefore) => return false,
+        Some(Fault::HangAfter) => {
+            let _ = dispatch(inner, &method, &request["params"]).await;
+            std::future::pending().await
+        }
         Some(Fault::Hang) => std::future::pending().await,
         Some(Fault::Slow(pause)) => tokio::time::sleep(*pause).await,
         _ => {}

@@ -107,7 +107,7 @@ pub(crate) fn unhex(text: &[u8]) -> Option<Vec<u8>> {
     digits.map(|at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok()).collect()
 }
 
-/// The released message types lack `custom_channel_data`, so it is encoded by its field number.
+/// The generated types lack `custom_channel_data`, so it is encoded by its field number.
 fn closed_asset_channel(chan_id: u64) -> Vec<u8> {
     let mut channel = lnrpc::ChannelCloseSummary { chan_id, ..Default::default() }.encode_to_vec();
     prost::encoding::bytes::encode(16, &b"{}".to_vec(), &mut channel);

@@ -50,13 +50,14 @@ impl World {
             return None;
         }
 
-        let mut offers = Offers::default();
-        offers.made_ms = self.clock_ms(member);
+        let mut offers = Offers { made_ms: self.clock_ms(member), ..Offers::default() };
         let bid_ppm = if self.outbids(member) { 10 * BID_PPM } else { BID_PPM };
         for (side, ppm) in [(Side::In, bid_ppm), (Side::Out, ASK_PPM)] {
-            let mut offer = Offer::default();
-            offer.channels = vec![channel(member, side)];
-            offer.local_sat = self.local_sat(member, side);
+            let mut offer = Offer {
+                channels: vec![channel(member, side)],
+                local_sat: self.local_sat(member, side),
+                ..Offer::default()
+            };
             let tiers = if matches!(side, Side::In) { &mut offer.receive } else { &mut offer.send };
             *tiers = [Tier::new(OFFER_SAT, ppm, true)].into_iter().collect();
             offers.peers.insert(peer(channel(member, side)), offer);

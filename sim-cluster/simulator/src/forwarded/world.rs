@@ -41,10 +41,11 @@ pub(super) fn index(node: NodeKey) -> Option<usize> {
 }
 
 pub(super) fn limits() -> CreditLimits {
-    let mut limits = CreditLimits::default();
-    // With three others, the total binds as it does in a larger group.
-    limits.total_msat = 4_000_000;
-    limits
+    CreditLimits {
+        // With three others, the total binds as it does in a larger group.
+        total_msat: 4_000_000,
+        ..CreditLimits::default()
+    }
 }
 
 pub(super) struct Agent {
@@ -297,10 +298,12 @@ impl World {
     pub(super) fn set_conditions(&mut self, member: usize) {
         let seats = self.seats_of(member);
         let readings = seats.iter().flat_map(|seat| &self.memberships[seat].reading);
-        let mut conditions = Conditions::default();
-        conditions.online = readings.flat_map(|reading| &reading.online).copied().collect();
-        conditions.has_several_groups = seats.len() > 1;
-        conditions.disconnected = self.disconnected_members();
+        let mut conditions = Conditions {
+            online: readings.flat_map(|reading| &reading.online).copied().collect(),
+            has_several_groups: seats.len() > 1,
+            disconnected: self.disconnected_members(),
+            ..Conditions::default()
+        };
 
         let since_ms = self.clock_ms(member) - DAY_MS;
         let machine = &mut self.agents[member].member;

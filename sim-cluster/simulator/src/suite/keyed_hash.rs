@@ -1,4 +1,4 @@
-//! The stand-in itself. The tests of version 1's election include this file, with their own hashes.
+//! The stand-in itself.
 
 use super::{hash32, hash64};
 use debal_crypto::{

@@ -42,17 +42,16 @@ fn summary(member: u8) -> Summary {
     let mut full = ChannelSummary::new(ChannelId(member.into()), 3_600_000, 4_000_000);
     full.send = [Tier::new(AMOUNT_SAT, 0, true)].into_iter().collect();
 
-    let mut credit = Credit::default();
-    credit.total_sat = 10_000;
-    credit.per_member_sat = 2_000;
+    let credit = Credit { total_sat: 10_000, per_member_sat: 2_000, ..Credit::default() };
 
-    let mut summary = Summary::default();
-    summary.channels = Bounded::first_of([depleted, full]);
-    summary.min_amount_sat = 50_000;
-    summary.max_amount_sat = 10_000_000;
-    summary.budget_sat = 1_000;
-    summary.credit = Some(credit);
-    summary
+    Summary {
+        channels: Bounded::first_of([depleted, full]),
+        min_amount_sat: 50_000,
+        max_amount_sat: 10_000_000,
+        budget_sat: 1_000,
+        credit: Some(credit),
+        ..Summary::default()
+    }
 }
 
 fn members() -> BTreeSet<NodeKey> {

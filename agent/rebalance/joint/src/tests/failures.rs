@@ -63,7 +63,6 @@ fn a_journaled_stuck_payment_keeps_cycles_off_the_nodes_between_its_peers() {
         assert_eq!(world.plan(&mut planner, &world.offers(0)), []);
     }
 
-    let mut request = PlanRequest::default();
-    request.offers = world.offers(0);
+    let request = PlanRequest { offers: world.offers(0), ..PlanRequest::default() };
     assert_eq!(planner.explain_request(&request, key(2), NOW_S), EmptyPlan::Stuck);
 }

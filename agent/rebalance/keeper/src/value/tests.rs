@@ -303,8 +303,7 @@ fn an_expensive_surplus_is_free_only_for_cycles_that_serve_the_operators_target(
     let mut node = TestNode::new(&[closed, empty, empty]);
     assert_eq!(tiers(&node.first_offer().send)[0], (2_400_000, 7_500));
 
-    let mut settings = ChannelSettings::default();
-    settings.target_ppm = Some(300_000);
+    let settings = ChannelSettings { target_ppm: Some(300_000), ..ChannelSettings::default() };
     node.policy.settings.insert_channel(node.id(1), settings);
     let [source, target, other] = node.pass().offers.try_into().unwrap();
     assert_eq!(tiers(&source.send), [(2_400_000, 0)]);

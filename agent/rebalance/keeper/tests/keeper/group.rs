@@ -51,8 +51,10 @@ impl StateSource for Member<'_> {
 
 impl<'a> Member<'a> {
     async fn new(world: &'a World) -> Self {
-        let mut terms = GroupTerms::default();
-        terms.public = world.locals().await.into_keys().collect();
+        let mut terms = GroupTerms {
+            public: world.locals().await.into_keys().collect(),
+            ..GroupTerms::default()
+        };
         (terms.has_partners, terms.lend_band_ppm, terms.exposure_sat) = (true, 200_000, u64::MAX);
         let past = Past { world };
         Self {
@@ -176,8 +178,7 @@ async fn a_need_beside_an_excluded_parallel_channel_goes_to_the_lone_path() {
     settings.never_target = Some(true);
     policy.settings.insert_channel(parallel[1].id, settings);
     // Otherwise the full channel would cover its need.
-    let mut own_target = ChannelSettings::default();
-    own_target.target_ppm = Some(500_000);
+    let own_target = ChannelSettings { target_ppm: Some(500_000), ..ChannelSettings::default() };
     policy.settings.insert_channel(parallel[0].id, own_target);
     policy.enforce_target = true;
     keeper.approvals.set_policy(policy);
@@ -242,8 +243,7 @@ async fn a_channel_that_is_not_shared_is_not_reported_as_offered() {
     let mut policy = Policy::clone(&keeper.approvals.policy());
     policy.group_mode = Mode::Act;
     for share in [true, false] {
-        let mut settings = ChannelSettings::default();
-        settings.share = Some(share);
+        let settings = ChannelSettings { share: Some(share), ..ChannelSettings::default() };
         policy.settings.insert_channel(world.with("cyd").await.id, settings);
         keeper.approvals.set_policy(policy.clone());
         member.pass(&mut keeper, false).await;

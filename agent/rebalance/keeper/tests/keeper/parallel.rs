@@ -54,8 +54,7 @@ async fn a_peer_has_one_need_and_is_not_its_source() {
 async fn a_target_on_the_channel_is_restored_from_the_other_one() {
     let world = world(2_950_000, 0);
     let channels = world.channels().await.unwrap();
-    let mut settings = ChannelSettings::default();
-    settings.target_ppm = Some(200_000);
+    let settings = ChannelSettings { target_ppm: Some(200_000), ..ChannelSettings::default() };
     let found = proposals(&world, |policy| {
         policy.settings.insert_channel(channels[0].id, settings);
     });
@@ -97,8 +96,8 @@ async fn a_payment_may_arrive_on_a_pooled_channel_that_may_be_a_target() {
 
         let directory = tempfile::tempdir().unwrap();
         let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
-        let mut settings = ChannelSettings::default();
-        settings.never_target = Some(never_target);
+        let settings =
+            ChannelSettings { never_target: Some(never_target), ..ChannelSettings::default() };
         keeper.approvals.update_policy(|policy| {
             policy.enforce_target = true;
             policy.settings.insert_channel(before[1].id, settings);

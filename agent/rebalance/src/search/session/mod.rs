@@ -456,7 +456,7 @@ impl<'a> Session<'a> {
             if pause {
                 tokio::time::sleep(SETTLING).await;
             }
-            let resolution = pay(&*node.payer, &order, &options).await;
+            let resolution = pay(node.payer, &order, &options).await;
             if let Some(source) = node.graph_source {
                 source.note_result(&order.hops, &resolution);
             }
@@ -527,7 +527,7 @@ impl<'a> Session<'a> {
             && !self.rules.keep_failed
             && let Some(node) = self.node
         {
-            let deletion = async move { delete_failed(&*node.payer, PaymentHash(hash)).await };
+            let deletion = async move { delete_failed(node.payer, PaymentHash(hash)).await };
             self.deleting.push(Box::pin(deletion));
         }
         if mark == Mark::Over || !may_be_paid {

@@ -40,7 +40,7 @@ impl Session<'_> {
     pub(super) async fn resize(&mut self) {
         let Some(node) = self.node else { return };
         // Without a reading the amounts stay. The next payment's own check still guards the limits.
-        let channels = read_channels(&*node.payer, &self.stop).await.ok();
+        let channels = read_channels(node.payer, &self.stop).await.ok();
 
         let mut wish = self.now.wish.clone();
         for source in &mut wish.from {

@@ -50,8 +50,10 @@ async fn a_small_htlc_limit_leads_to_small_payments_or_is_named() {
     let refused = plan(&lines, &ask).await;
     let text = &reason(&refused).text;
     assert!(text.starts_with("bob allows HTLCs of at most 5,000 sat"), "{text}");
-    let mut options = Options::default();
-    options.min_payment_sat = text.rsplit_once("--min-payment ").unwrap().1.parse().ok();
+    let options = Options {
+        min_payment_sat: text.rsplit_once("--min-payment ").unwrap().1.parse().ok(),
+        ..Options::default()
+    };
     assert_eq!(run_with(&Network::new(&lines), &ask, &options).await.moved_sat, 60_000);
 }
 

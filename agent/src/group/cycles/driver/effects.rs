@@ -187,15 +187,13 @@ fn failure(why: &FailureReason) -> HopFailure {
     match why {
         FailureReason::Balance => HopFailure::Liquidity,
         FailureReason::Away => HopFailure::Offline,
-        FailureReason::Policy(policy) => HopFailure::Policy(policy.map(|reported| {
-            let mut policy = FeePolicy::default();
-            policy.base_msat = reported.base_msat;
-            policy.ppm = reported.ppm;
-            policy.cltv_delta = reported.delta;
-            policy.min_msat = reported.min_msat;
-            policy.max_msat = reported.max_msat;
-            policy.disabled = reported.disabled;
-            policy
+        FailureReason::Policy(policy) => HopFailure::Policy(policy.map(|reported| FeePolicy {
+            base_msat: reported.base_msat,
+            ppm: reported.ppm,
+            cltv_delta: reported.delta,
+            min_msat: reported.min_msat,
+            max_msat: reported.max_msat,
+            disabled: reported.disabled,
         })),
         FailureReason::Ours | FailureReason::Other(_) => HopFailure::Other,
     }

@@ -31,14 +31,16 @@ impl CyclePolicy {
     pub(crate) fn with_budget<T>(&self, act: impl FnOnce(&mut State) -> T) -> T {
         let policy = self.approvals.policy();
         let now_ms = clock::unix_ms();
-        let mut conditions = Conditions::default();
-        conditions.paused = self.approvals.is_paused() || *self.stop.borrow();
-        conditions.read_only = self.is_read_only();
-        conditions.online = self.groups.online();
-        conditions.disconnected = &self.groups.members_where(|_| true)
-            - &self.groups.members_where(|member| member.connected);
-        conditions.has_several_groups = self.groups.membership_count() > 1;
-        conditions.has_lost_records = self.groups.has_lost_records();
+        let mut conditions = Conditions {
+            paused: self.approvals.is_paused() || *self.stop.borrow(),
+            read_only: self.is_read_only(),
+            online: self.groups.online(),
+            disconnected: &self.groups.members_where(|_| true)
+                - &self.groups.members_where(|member| member.connected),
+            has_several_groups: self.groups.membership_count() > 1,
+            has_lost_records: self.groups.has_lost_records(),
+            ..Conditions::default()
+        };
         self.approvals.book(|book| {
             let mut state = self.state();
             let mirror = |book: &mut debal_keeper::Book, state: &State| {

@@ -46,13 +46,14 @@ fn forwarding(channel: &PrivateChannel, own: Policy) -> Forwarding {
     let max_msat = own.max_msat.min(channel.max_forward_msat);
     let unit_msat = 10_u64.pow(max_msat.checked_ilog10().unwrap_or(0).saturating_sub(1));
 
-    let mut policy = FeePolicy::default();
-    policy.base_msat = own.base_msat;
-    policy.ppm = own.ppm;
-    policy.cltv_delta = own.delta;
-    policy.min_msat = own.min_msat;
-    policy.max_msat = max_msat / unit_msat * unit_msat;
-    policy.disabled = own.disabled;
+    let policy = FeePolicy {
+        base_msat: own.base_msat,
+        ppm: own.ppm,
+        cltv_delta: own.delta,
+        min_msat: own.min_msat,
+        max_msat: max_msat / unit_msat * unit_msat,
+        disabled: own.disabled,
+    };
     Forwarding {
         id: channel.forward_id,
         policy,

@@ -411,9 +411,12 @@ mod tests {
             };
             map.note_loans(key(member), &Lending::new(1, true, &BTreeSet::new(), own.map(loan)), 0);
 
-            let mut summary = Summary::default();
-            summary.channels =
-                Bounded::first_of(own.map(|(id, _)| ChannelSummary::new(ChannelId(id), 0, 1)));
+            let summary = Summary {
+                channels: Bounded::first_of(
+                    own.map(|(id, _)| ChannelSummary::new(ChannelId(id), 0, 1)),
+                ),
+                ..Summary::default()
+            };
             map.note_summary(key(member), &summary);
         }
         map

@@ -192,8 +192,7 @@ mod tests {
             assert_eq!(sides(|settings| settings.never_target = Some(true)), [false, true]);
         }
 
-        let mut settings = ChannelSettings::default();
-        settings.target_sat = Some(90);
+        let settings = ChannelSettings { target_sat: Some(90), ..ChannelSettings::default() };
         let mut policy = Terms::default_policy();
         policy.settings.insert_channel(1, settings);
         assert_eq!(own_shortage(ends(), &policy, &[&ChannelState::new(1, [3; 33], 100, 90)]), None);

@@ -135,9 +135,10 @@ impl Ring {
         let peer = |own: &Channel| key(own.ends[0] + own.ends[1] - node);
         let peers: Vec<_> =
             listed.map(|(index, own)| (ChannelId(index as u64), peer(own))).collect();
-        let mut summary = Summary::default();
-        summary.channels =
-            Bounded::first_of(peers.iter().map(|(id, _)| ChannelSummary::new(*id, 0, 1)));
+        let summary = Summary {
+            channels: Bounded::first_of(peers.iter().map(|(id, _)| ChannelSummary::new(*id, 0, 1))),
+            ..Summary::default()
+        };
 
         for agent in self.agents.iter_mut().flatten() {
             agent.map.note_loans(key(node), &lending, self.minute * 60_000);

@@ -349,14 +349,15 @@ impl LiquidityManager {
     }
 
     fn summary(&self, offers: &LoneOffers, now_s: u64) -> Summary {
-        let mut summary = Summary::default();
-        summary.epoch = now_s / EPOCH_S;
-        summary.channels = Bounded::first_of(offers.0.values().cloned());
-        summary.budget_sat = self.remaining(now_s).msat / 1_000;
-        summary.min_amount_sat = self.offers.policy.min_payment_sat();
-        summary.max_amount_sat = u64::MAX;
-        summary.credit = Some(Credit::default());
-        summary
+        Summary {
+            epoch: now_s / EPOCH_S,
+            channels: Bounded::first_of(offers.0.values().cloned()),
+            budget_sat: self.remaining(now_s).msat / 1_000,
+            min_amount_sat: self.offers.policy.min_payment_sat(),
+            max_amount_sat: u64::MAX,
+            credit: Some(Credit::default()),
+            ..Summary::default()
+        }
     }
 
     /// Gives its own planner the balances of the last pass.

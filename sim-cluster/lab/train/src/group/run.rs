@@ -255,11 +255,13 @@ impl<'a, M: Manager> Run<'a, M> {
     pub(crate) fn read_node(&mut self, place: usize) {
         let agent = &mut self.agents[place];
         let world = agent.cheating.view(&self.world);
-        let mut conditions = Conditions::default();
-        conditions.budget_msat = agent.budget_msat(self.now_s);
-        conditions.payback = agent.lone.payback_room(&agent.member, self.now_s);
-        conditions.opens_only = agent.lone.exceeds_rebate_fees(self.now_s);
-        conditions.online = self.places.keys().copied().collect();
+        let conditions = Conditions {
+            budget_msat: agent.budget_msat(self.now_s),
+            payback: agent.lone.payback_room(&agent.member, self.now_s),
+            opens_only: agent.lone.exceeds_rebate_fees(self.now_s),
+            online: self.places.keys().copied().collect(),
+            ..Conditions::default()
+        };
         agent.member.set_conditions(conditions);
         let channels = world.network.leaving[agent.node].iter().map(|number| {
             let arc = world.network.arcs[*number];

@@ -87,9 +87,11 @@ impl Rings {
                 continue;
             }
 
-            let mut offer = Offer::default();
-            offer.channels = vec![channel.id];
-            offer.local_sat = channel.local_sat;
+            let offer = Offer {
+                channels: vec![channel.id],
+                local_sat: channel.local_sat,
+                ..Offer::default()
+            };
             terms.offers.peers.insert(channel.peer, offer);
 
             limits.bands.extend(channel.online.then_some((channel.peer, BAND)));

@@ -12,10 +12,12 @@ use rand::Rng;
 
 /// The terms of either end.
 pub(super) fn forwarding(channel: &Channel) -> Forwarding {
-    let mut policy = FeePolicy::default();
-    policy.ppm = channel.fee_ppm;
-    policy.cltv_delta = 80;
-    policy.max_msat = CAPACITY_SAT * 1_000;
+    let policy = FeePolicy {
+        ppm: channel.fee_ppm,
+        cltv_delta: 80,
+        max_msat: CAPACITY_SAT * 1_000,
+        ..FeePolicy::default()
+    };
     Forwarding { id: channel.id.0, policy, ..Forwarding::default() }
 }
 

@@ -22,9 +22,11 @@ fn random_node(rng: &mut ChaCha8Rng) -> TestNode {
     node.policy.enforce_target = rng.random_ratio(1, 6);
     node.policy.floor_ppm = [200_000, 500_000][rng.random_range(0..2)];
     if rng.random_ratio(1, 3) {
-        let mut settings = ChannelSettings::default();
-        settings.target_ppm = Some(rng.random_range(3..=7) * 100_000);
-        settings.floor_ppm = rng.random::<bool>().then_some(200_000);
+        let settings = ChannelSettings {
+            target_ppm: Some(rng.random_range(3..=7) * 100_000),
+            floor_ppm: rng.random::<bool>().then_some(200_000),
+            ..ChannelSettings::default()
+        };
         node.policy.settings.insert_channel(node.id(0), settings);
     }
     node.policy.thresholds = Thresholds::new(0, 400_000, Duration::ZERO);

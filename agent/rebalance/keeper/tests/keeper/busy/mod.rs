@@ -111,9 +111,11 @@ impl BusyNode {
         let ask =
             Ask { from: vec![], to: vec![], avoid: vec![], aim: Aim::Share(50), max_ppm: 500 };
         let terms = run::Terms { state: Some(self.state.path().into()), ..run::Terms::default() };
-        let mut options = Options::default();
-        options.floor_percent = Some(floor_percent);
-        options.ceiling_percent = Some(55);
+        let options = Options {
+            floor_percent: Some(floor_percent),
+            ceiling_percent: Some(55),
+            ..Options::default()
+        };
 
         let node = RunNode::new(&self.world);
         let request = (&ask, &terms, &options);

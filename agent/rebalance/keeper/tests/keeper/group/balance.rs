@@ -61,9 +61,11 @@ async fn a_band_ends_at_theta_and_at_the_operators_settings() {
         assert_eq!(member.band(&full), Some(band));
     }
 
-    let mut settings = ChannelSettings::default();
-    settings.floor_ppm = Some(450_000);
-    settings.never_target = Some(true);
+    let settings = ChannelSettings {
+        floor_ppm: Some(450_000),
+        never_target: Some(true),
+        ..ChannelSettings::default()
+    };
     keeper.approvals.update_policy(|policy| _ = policy.settings.insert_peer(&full.peer, settings));
     member.pass(&mut keeper, false).await;
     assert_eq!(member.band(&full), Some(Band { floor_sat: percent(45), ceiling_sat: 0 }));
@@ -94,8 +96,7 @@ async fn only_a_shared_and_managed_channel_opens_a_request() {
     assert!(!member.has_request(&full));
 
     member.terms.public.insert(full.id);
-    let mut settings = ChannelSettings::default();
-    settings.managed = Some(false);
+    let settings = ChannelSettings { managed: Some(false), ..ChannelSettings::default() };
     keeper.approvals.update_policy(|policy| _ = policy.settings.insert_peer(&full.peer, settings));
     member.pass(&mut keeper, false).await;
     assert!(!member.has_request(&full));

@@ -100,8 +100,7 @@ fn loss_by_policy_msat(policy: Policy) -> u64 {
     start.set_policy(2 * liar, policy);
     let mut lenders = Lenders::new(start.clone(), &settings()).unwrap();
 
-    let mut no_credit = CreditLimits::default();
-    no_credit.total_msat = 0;
+    let no_credit = CreditLimits { total_msat: 0, ..CreditLimits::default() };
     lenders.run.agents[liar].member = Member::new(key(liar), no_credit, []);
     lenders.run.agents[liar].cheating.keeps_rebates = true;
 

@@ -65,9 +65,11 @@ impl Inputs<'_> {
                 "smallest cycle"
             }
             LimitKind::Credit { .. } => {
-                let mut credit = Credit::default();
-                credit.total_sat = PLENTY_SAT;
-                credit.per_member_sat = PLENTY_SAT;
+                let credit = Credit {
+                    total_sat: PLENTY_SAT,
+                    per_member_sat: PLENTY_SAT,
+                    ..Credit::default()
+                };
                 self.request.offers.values_mut().for_each(|own| own.credit = Some(credit.clone()));
                 "credit"
             }

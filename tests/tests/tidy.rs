@@ -397,8 +397,9 @@ fn every_rule_of_the_protocol_is_cited_and_every_citation_is_a_rule() {
     assert!(rules.len() > 60, "the specification has only {} rules", rules.len());
     let letters: BTreeSet<char> = rules.iter().filter_map(|rule| rule.chars().next()).collect();
 
-    let core = ["protocol/types/", "protocol/cycles/src/", "protocol/group/src/"];
-    let core: Vec<&str> = core.into_iter().chain(["crypto/src/", "agent/planner/src/"]).collect();
+    let core = ["protocol/types/", "protocol/cycles/src/", "protocol/group/src/", "crypto/src/"];
+    let drivers = ["agent/rebalance/joint/src/", "agent/src/group/"];
+    let core: Vec<&str> = core.into_iter().chain(drivers).collect();
     let others = ["protocol/", "sim-cluster/simulator/"];
     let pages = ["README.md", "ARCHITECTURE.md", "docs/dev/decisions/"];
     let others = others.into_iter().chain(pages);

@@ -1,6 +1,7 @@
 //! Lets rules recognise a channel after a splice.
 //!
-//! A [`Channel`] is read from the node, which does not list its earlier ids, so the rules keep them.
+//! A [`Channel`] is read from the node, which does not list its earlier ids, so the rules keep
+//! them.
 
 use crate::ids::IdMap;
 use crate::rules::Rules;

@@ -87,7 +87,7 @@ pub(crate) const LIGHTNING_OPENS: (u32, u32) = (1, 8);
 
 /// Largest relayed message: 8 KiB and an envelope.
 pub(crate) const RELAY_MAX_BYTES: usize = 9 << 10;
-/// Messages relayed for one signer: per second, and at once. A full plan has 288 `Go`s.
+/// Messages relayed for one signer: per second, and at once.
 pub(crate) const RELAY_RATE: (u32, u32) = (1, 320);
 /// Gossip from one neighbour that the consumer ignores, per second. Honest
 /// neighbours cause some: records that are known already, and messages of a newcomer.

@@ -67,8 +67,8 @@ impl Names {
             // Writing to a String cannot fail.
             let _ = write!(network_hex, "{byte:02x}");
         }
-        // Every copy of a message carries its topic, so that is short. 128 bits of the id still bind
-        // a signed message to its network.
+        // Every copy of a message carries its topic, so that is short. 128 bits of the id still
+        // bind a signed message to its network.
         let topics = std::array::from_fn(|index| format!("{index}{network_hex:.32}"));
         Self { network_hex, topics }
     }

@@ -64,7 +64,7 @@ mod tests {
         for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
             let script = completions(shell).text;
             // Of the agent, the fee program, the planner, and both sides of `rebalance`.
-            for word in ["web-link", "test-channel", "circulate", "to-half", "min-success"] {
+            for word in ["web-link", "test-channel", "circulate", "to-half", "max-ppm"] {
                 assert!(script.contains(word), "{shell}: {word}");
             }
         }

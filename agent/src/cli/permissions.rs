@@ -12,8 +12,8 @@ use std::path::PathBuf;
 #[derive(Debug, Default, clap::Args)]
 pub struct Args {
     /// Tasks to allow, combined into one credential: observe, fees, settle or rebalance (moves
-    /// funds), group (all that a member needs; can pay invoices), join (membership without payments)
-    /// [default: what the configuration needs].
+    /// funds), group (all that a member needs; can pay invoices), join (membership without
+    /// payments) [default: what the configuration needs].
     #[arg(value_name = "TASK", value_parser = parse_task)]
     tasks: Vec<Tasks>,
     /// Also allow what a group's member needs, before creating or joining a group.

@@ -53,7 +53,7 @@ pub(crate) const KEYS: &[Knob] = &[
         Kind::Whole { min: 0, max: 1_000_000 },
         "ppm",
         "Maximum fee rate for rebalancing into the channel. Replaces `caps.fee_max_ppm` for \
-         circular payments; for cycles, swaps and `--max-ppm` the lower one applies.",
+         circular payments; for cycles and `--max-ppm` the lower one applies.",
     ),
     key(
         "fee_ratio",

@@ -238,8 +238,8 @@ const AGENT: &[Knob] = &[
         SAT,
         "sat",
         "",
-        "Total 24-hour budget for cycles, circular payments, manual rebalances and swaps. Not set: \
-         caps.fees_day_sat, plus swaps.fees_day_sat if swaps are enabled.",
+        "Total 24-hour budget for cycles, circular payments and manual rebalances. Not set: \
+         caps.fees_day_sat.",
     ),
     knob(
         "rebalancing.goal",

@@ -16,8 +16,8 @@ fn an_unknown_key_is_refused_with_file_line_column_and_nearest_name() {
     assert_eq!(error, "debal.toml:4:3: unknown key policy.kapa; did you mean policy.kappa?");
     let error = error_of("lissten = []\n");
     assert_eq!(error, "debal.toml:1:1: unknown key lissten; did you mean listen?");
-    let error = error_of("gap_ms = 5\n");
-    assert_eq!(error, "debal.toml:1:1: unknown key gap_ms; did you mean deadlines.gap_ms?");
+    let error = error_of("tau_s = 5\n");
+    assert_eq!(error, "debal.toml:1:1: unknown key tau_s; did you mean policy.tau_s?");
     let error = error_of("[[bootstrap]]\nnod = \"x\"\n");
     assert_eq!(error, "debal.toml:2:1: unknown key bootstrap.nod; did you mean node?");
     assert!(error_of("zzzz = 1\n").ends_with("see docs/configuration.md for all keys"));
@@ -30,8 +30,8 @@ fn values_of_another_kind_or_range_are_refused_with_the_range() {
         "debal.toml:2:9: policy.kappa must be 0 to 1 share, found 1.5"
     );
     assert_eq!(
-        error_of("[policy]\nsummary_bits = 9\n"),
-        "debal.toml:2:16: policy.summary_bits must be 1 to 8 bit, found 9"
+        error_of("[history]\nkeep_days = 9\n"),
+        "debal.toml:2:13: history.keep_days must be 90 to 36500 d, found 9"
     );
     assert_eq!(
         error_of("loopback = 0.5\n"),

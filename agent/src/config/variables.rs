@@ -116,7 +116,8 @@ pub(super) fn loses_macaroon(key: &str, in_file: &Value, merged: &Values) -> boo
     uses_lnd && !has_macaroon && matches!(in_file, Value::Text(text) if selects_macaroon(key, text))
 }
 
-/// A variable or key that is not applied as written. Its value is not kept, because it may be a secret.
+/// A variable or key that is not applied as written. Its value is not kept, because it may be a
+/// secret.
 #[derive(Debug)]
 pub(crate) enum IgnoredSetting {
     Empty { name: String, key: String },

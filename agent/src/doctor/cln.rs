@@ -7,7 +7,8 @@ use debal_liquidity::thousands;
 use debal_types::ChannelId;
 use std::path::Path;
 
-/// A rebate's payment is the proof that it was paid, so it must outlast a long absence of its payee.
+/// A rebate's payment is the proof that it was paid, so it must outlast a long absence of its
+/// payee.
 const MIN_RETENTION_S: u64 = 14 * 86_400;
 
 pub(super) async fn examine(doctor: &Doctor, socket: &Path) -> Vec<Finding> {

@@ -8,7 +8,7 @@ use crate::reject::Reject;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Largest message of any kind, bytes (W3). It bounds what a stranger can make us decode before a
+/// Largest message of any kind, bytes (W2). It bounds what a stranger can make us decode before a
 /// signature is checked.
 pub const ENVELOPE_MAX_BYTES: usize = 64 * 1024;
 
@@ -29,7 +29,7 @@ pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, Reject> {
     encode_any(value)
 }
 
-/// Decodes exactly `bytes`, at most `max_bytes` of them, and only their canonical form (W2): one
+/// Decodes exactly `bytes`, at most `max_bytes` of them, and only their canonical form (W1): one
 /// value has one encoding, so a digest names a value.
 ///
 /// # Errors

@@ -145,7 +145,7 @@ impl Peers {
     /// Waits for frames of the agents' transport, and returns them in order with their senders.
     ///
     /// # Errors
-    /// The plugin is not running, or the node does not respond. Also when nothing has come for a long time: ask again.
+    /// The plugin is not running, the node does not respond, or nothing has come for long.
     pub async fn frames(&self) -> Result<Vec<(String, String)>> {
         Ok(self.cln.call::<Frames>(FRAMES, json!({})).await?.frames)
     }

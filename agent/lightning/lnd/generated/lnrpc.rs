@@ -390,8 +390,7 @@ pub struct ChannelCloseSummary {
     #[prost(uint64, tag = "15")]
     pub zero_conf_confirmed_scid: u64,
 }
-/// The same responses with the fields that show who paid which fee. The generated types above are
-/// released through the scripted node, and cannot grow.
+/// The same responses with the fields that show who paid which fee.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TransactionRecords {
     #[prost(message, repeated, tag = "1")]
@@ -675,8 +674,7 @@ pub struct InvoiceHtlc {
     #[prost(enumeration = "InvoiceHtlcState", tag = "8")]
     pub state: i32,
 }
-/// `Invoice` and `InvoiceHTLC` with more of lnd's fields. The generated types of those two are
-/// released through the scripted node, and cannot grow.
+/// `Invoice` and `InvoiceHTLC` with more of lnd's fields.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct InvoiceRecord {
     #[prost(string, tag = "1")]

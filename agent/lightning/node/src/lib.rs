@@ -1,8 +1,9 @@
 //! The calls to lnd and Core Lightning that a member needs besides payments and fees.
 //!
-//! Start with [`MemberNode`], which identifies a node, signs with its key, and marks it as in use by
-//! one agent. [`KeyBinding`] ties that key to the agent's identity, [`peers`] carries the agents'
-//! messages over the nodes' own connections, and [`permission`] lists the methods of each task.
+//! Start with [`MemberNode`], which identifies a node, signs with its key, and marks it as in use
+//! by one agent. [`KeyBinding`] ties that key to the agent's identity, [`peers`] carries the
+//! agents' messages over the nodes' own connections, and [`permission`] lists the methods of each
+//! task.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 

@@ -27,15 +27,15 @@ pub trait MemberNode: Send + Sync {
     /// [`crate::Error::Unavailable`] when it does not answer.
     async fn channels(&self) -> Result<Channels>;
 
-    /// Signs a text with the node's key, as `signmessage` does. A [`crate::KeyBinding`] holds such a
-    /// signature.
+    /// Signs a text with the node's key, as `signmessage` does. A [`crate::KeyBinding`] holds such
+    /// a signature.
     ///
     /// # Errors
     /// The node does not respond, or the credentials do not allow signing.
     async fn sign(&self, text: &str) -> Result<String>;
 
-    /// Makes the agent of this name the only one that spends for this node, if no other one lives. It
-    /// stays so until [`MemberNode::vacate`], and no longer than its process.
+    /// Makes the agent of this name the only one that spends for this node, if no other one lives.
+    /// It stays so until [`MemberNode::vacate`], and no longer than its process.
     ///
     /// # Errors
     /// [`crate::Error::Unavailable`] when the node does not answer.

@@ -1,4 +1,5 @@
-//! Twelve nodes in one process deliver everything to everybody, each connected to five others or more.
+//! Twelve nodes in one process deliver everything to everybody, each connected to five others or
+//! more.
 
 use std::{
     collections::{HashMap, HashSet},

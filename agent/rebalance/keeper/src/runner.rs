@@ -36,7 +36,8 @@ pub enum KeeperError {
     Book(#[from] BookError),
 }
 
-/// The inputs of a pass other than balances and the graph: fee rules, forwards, and the group's terms.
+/// The inputs of a pass other than balances and the graph: fee rules, forwards, and the group's
+/// terms.
 #[async_trait(?Send)]
 pub trait StateSource {
     /// The fee rules and the node's state, with recent settled and failed forwards.

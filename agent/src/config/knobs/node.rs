@@ -1,4 +1,4 @@
-//! The keys of `[lightning]`, `[group]` and `[swaps]`: the node, and limits on its funds at risk.
+//! The keys of `[lightning]` and `[group]`: the node, and limits on its funds at risk.
 
 use super::{Kind, Knob, SAT, SHARE, knob};
 

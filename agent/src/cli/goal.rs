@@ -86,7 +86,8 @@ mod tests {
                 "local_msat": local_sat * 1_000, "target_msat": 2_500_000_000_u64 })
         };
         let channels = [channel(1, 0), channel(2, 500_000), channel(3, 1_000_000), channel(4, 0)];
-        let status = json!({ "channels": channels, "group": { "members": [{ "key": key(4) }] } });
+        let status =
+            json!({ "channels": channels, "groups": [{ "members": [{ "key": key(4) }] }] });
 
         let note = purchase_note(&typed(&status).ok().unwrap(), &Terms::default_policy());
         assert!(note.contains("buy 4,500,000 sat with non-members: peer1, peer2."), "{note}");

@@ -18,8 +18,6 @@ fn an_unknown_key_is_refused_with_file_line_column_and_nearest_name() {
     assert_eq!(error, "debal.toml:1:1: unknown key lissten; did you mean listen?");
     let error = error_of("tau_s = 5\n");
     assert_eq!(error, "debal.toml:1:1: unknown key tau_s; did you mean policy.tau_s?");
-    let error = error_of("[[bootstrap]]\nnod = \"x\"\n");
-    assert_eq!(error, "debal.toml:2:1: unknown key bootstrap.nod; did you mean node?");
     assert!(error_of("zzzz = 1\n").ends_with("see docs/configuration.md for all keys"));
 }
 

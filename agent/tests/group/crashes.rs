@@ -67,5 +67,9 @@ fn a_ring_loses_nothing_when_its_agents_are_killed_at_a_call_to_lnd() {
                 && total(&harness, member, "open") == 0
         })
     });
-    assert_eq!(MEMBERS.map(|member| owned_msat(&harness, member)), before_msat);
+
+    // Only the few msat by which a cycle is recognised can have changed hands.
+    let changes_msat = MEMBERS.map(|member| owned_msat(&harness, member) - before_msat[member]);
+    assert_eq!(changes_msat.iter().sum::<i64>(), 0);
+    assert!(changes_msat.iter().all(|change| change.abs() < 10_000), "{changes_msat:?}");
 }

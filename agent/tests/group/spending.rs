@@ -36,7 +36,9 @@ fn every_view_counts_approved_and_manual_rebalances() {
     assert_eq!(agent.request(json!({ "op": "money", "days": 30 }))["spent_msat"], spent_msat);
 
     let sat = thousands(spent_msat / 1_000);
-    assert!(agent.text("profit").contains(&format!("spent {sat}, ")));
+    let profit = agent.text("profit");
+    let row = profit.lines().find(|line| line.starts_with("rebalances by DEBAL")).unwrap();
+    assert!(row.ends_with(&format!(" -{sat}")), "{sat}: {profit}");
     top_shows(agent.directory(), &format!(" -{sat} sat"));
 }
 

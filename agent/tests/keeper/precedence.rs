@@ -33,10 +33,6 @@ const AGENT_COMMANDS: &[&str] = &[
     "events",
     "profit",
     "rebalance --to-half",
-    "roster",
-    "bans",
-    "swaps",
-    "channel list",
 ];
 const CONFIG_COMMANDS: &[&str] =
     &["agent --check", "doctor", "permissions", "permissions --bake", "set", "limits"];

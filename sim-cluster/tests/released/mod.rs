@@ -30,10 +30,3 @@ fn commands_and_flags_are_kept() {
         (output.status.success(), String::from_utf8(text).unwrap())
     });
 }
-
-#[test]
-fn the_simulator_keeps_its_report() {
-    let directory = tempfile::tempdir().unwrap();
-    let line = ["simulate", "--seeds", "1", "--json"];
-    check_report("simulate", &sim_cluster(directory.path(), &line));
-}

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::Request;
+use debal_liquidity::status::{Status, todo::Findings};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -352,7 +353,7 @@ async fn a_service_that_refuses_for_good_is_listed_and_keeps_its_queue_for_new_s
 
         assert_eq!(notifier.refusing_services().remove("webhook"), listed);
         let kept = after_restart(&path, "webhook", "200 OK", &DeletedWebhook).await;
-        assert!(kept.unwrap().starts_with("Channel 2x2x2 is frozen"));
+        assert!(kept.unwrap().starts_with("An HTLC in 2x2x2"));
     }
 }
 
@@ -362,7 +363,10 @@ struct DeletedWebhook;
 #[async_trait::async_trait]
 impl Source for DeletedWebhook {
     async fn ask(&self, _: Request) -> crate::Answer {
-        Ok(json!({ "channels": [], "refusing_services": { "webhook": 404 } }))
+        let mut status = Status::default();
+        status.refusing_services.insert("webhook".to_owned(), 404);
+        status.build_todo(&Findings::default());
+        Ok(json!(status))
     }
 }
 

@@ -235,7 +235,7 @@ mod tests {
                 json!({ "channel": "1x2x3", "depletion_ms": ms, "kept_by_ring": is_kept });
             let group =
                 json!({ "verdict": { "state": if is_kept { "working" } else { "blocked" } } });
-            texts(watch.look(&Ok(json!({ "channels": [channel], "group": group })))).concat()
+            texts(watch.look(&Ok(json!({ "channels": [channel], "groups": [group] })))).concat()
         });
         let text = "Channel 1x2x3 is depleted: 0 sat left. The ring has stopped rebalancing it. \
                     See `debal why 1x2x3`";

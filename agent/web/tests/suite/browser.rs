@@ -475,7 +475,9 @@ struct Cluster;
 impl Source for Cluster {
     async fn ask(&self, ask: Request) -> Answer {
         let arm = json!({ "name": "on", "elapsed_ms": 1, "total_ms": 2, "payments": 8,
-            "succeeded": 7, "imbalance": 0.25, "drained": 1, "cycles": 1, "moved_msat": 5_000 });
+            "succeeded": 7, "succeeded_at_once": 6,
+            "imbalance_over_time": [{ "at_ms": 0, "msat": 25, "irreducible_msat": 0, "max_msat": 100 }],
+            "drained": 1, "cycles": 1, "moved_msat": 5_000 });
         let cluster = json!({
             "stage": "payments run", "side": 560, "leader": 0, "epoch": 3, "arms": [arm],
             "nodes": [{ "alias": "ada", "at": [70, 70] }, { "alias": HOSTILE, "at": [400, 400] }],

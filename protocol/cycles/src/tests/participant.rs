@@ -215,10 +215,12 @@ fn an_older_member_is_left_out_of_plans_but_its_rebates_are_settled() {
     let mut driver = Driver::new(Pair::new().b);
     driver.group.online = [A, B].map(key).into();
     driver.group.older = [key(A)].into();
-    driver.announce();
+    let mut actions = driver.announce();
 
-    let request = driver.first_request();
-    assert_eq!(request.offers.keys().collect::<Vec<_>>(), [&key(B)]);
+    driver.receive(Message::Summary(Summary { epoch: 2, ..Summary::default() }).into());
+    actions.extend(driver.tick_after(EPOCH_MS / 2));
+    let plans_with_older = |action: &Action| matches!(action, Action::Plan(request) if request.offers.contains_key(&key(A)));
+    assert!(!actions.iter().any(plans_with_older), "{actions:?}");
 
     let Driver { participant, member, now, .. } = &mut driver;
     let actions = participant.receive(member, key(A), Message::RequestStatement.into(), *now);

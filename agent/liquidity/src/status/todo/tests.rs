@@ -211,7 +211,8 @@ fn one_of_two_voters_is_asked_for_a_third_if_there_is_a_guest() {
     let group = |roles: &[&str], me: usize| {
         let member =
             |(index, role)| json!({ "key": format!("0{index}"), "role": role, "me": index == me });
-        json!({ "group": { "members": roles.iter().enumerate().map(member).collect::<Value>() } })
+        let members: Value = roles.iter().enumerate().map(member).collect();
+        json!({ "groups": [{ "members": members }] })
     };
     let item = only(group(&["voter", "voter", "guest"], 0), &Findings::default());
     assert_eq!((item.kind, item.remedy), (TodoKind::ThirdVoter, Remedy::PromoteGuest));

@@ -299,7 +299,7 @@ fn a_stale_balance_and_a_false_verdict_are_findings() {
         );
         let members = MEMBERS.map(|member| json!({ "key": keys[member] }));
         let group = json!({ "state": "member", "members": members, "verdict": { "state": state } });
-        let status = &serde_json::from_value(json!({ "channels": channels, "group": group }))
+        let status = &serde_json::from_value(json!({ "channels": channels, "groups": [group] }))
             .unwrap_or_default();
         let liquidity = &day(1, &TRIANGLE, percent).evening;
         let screen =

@@ -13,6 +13,8 @@ use toml::de::{DeTable, DeValue};
 
 /// Settings are small; an export of LNDg has all channels in it.
 const MAX_BYTES: u64 = 32 << 20;
+/// The TOML parser needs many times the size of its text.
+const TOML_MAX_BYTES: usize = 1 << 20;
 
 /// Reads a file.
 ///
@@ -57,7 +59,8 @@ fn json(text: &str) -> Result<Option<Value>, TextError> {
     if !text.trim_start().starts_with(['{', '[']) {
         return Ok(None);
     }
-    let parsed = debal_text::json(text, |text| serde_json::from_str::<Value>(text));
+    debal_text::check_json_size(text)?;
+    let parsed = debal_text::json(text, |text| serde_json::from_str::<Value>(text), |_| true);
     parsed.map(Some).or_else(|failed| {
         if text.trim_start().starts_with('[') {
             // A table of TOML begins so, too.
@@ -91,9 +94,17 @@ fn of_object(text: &str, object: &serde_json::Map<String, Value>) -> Vec<Raw> {
 }
 
 fn toml_settings(text: &str) -> Result<Vec<Raw>, TextError> {
+    if text.len() > TOML_MAX_BYTES {
+        return Err(TextError::whole(
+            "it is too large for a file of settings",
+            "pass another file",
+        ));
+    }
+
+    let lines = debal_text::LineIndex::new(text);
     let parsed = DeTable::parse(text).map_err(|error| {
         let start = error.span().map_or(0, |span| span.start);
-        let line = text.get(..start).unwrap_or(text).matches('\n').count() + 1;
+        let line = lines.line(start);
         let odd = text.lines().nth(line - 1).and_then(debal_text::odd_letter);
         let problem = odd.unwrap_or_else(|| error.message().to_owned());
         TextError::at(line, problem, "correct the line")
@@ -110,8 +121,7 @@ fn toml_settings(text: &str) -> Result<Vec<Raw>, TextError> {
         &toml::Spanned<std::borrow::Cow<'_, str>>,
         &toml::Spanned<DeValue<'_>>,
     )| {
-        let start = name.span().start;
-        let line = text.get(..start).unwrap_or(text).matches('\n').count() + 1;
+        let line = lines.line(name.span().start);
         let values = match value.get_ref() {
             DeValue::Array(items) => items.iter().map(|item| plain(item.get_ref())).collect(),
             other => vec![plain(other)],

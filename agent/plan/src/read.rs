@@ -53,7 +53,9 @@ pub fn whole(path: &Path) -> Result<Value, Failure> {
             refused("invalid_document", reason)
         });
     }
-    debal_text::json(&text, parse_json).map_err(|found| {
+    debal_text::check_json_size(&text)
+        .map_err(|error| refused("invalid_document", error.to_string()))?;
+    debal_text::json(&text, parse_json, |_| true).map_err(|found| {
         let reason = match found.cause(found.error.line) {
             Some((line, cause)) => format!("line {line}: {cause}"),
             None => found.error.to_string(),

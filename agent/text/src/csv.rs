@@ -12,12 +12,17 @@ pub enum Field {
 impl Field {
     fn escaped(self) -> String {
         match self {
-            Self::Text(text) if text.starts_with(['=', '+', '-', '@', '\t', '\r']) => {
-                format!("'{text}")
-            }
-            Self::Text(text) | Self::Number(text) => text,
+            // A spreadsheet may split at semicolons or tabs instead, and trim each cell.
+            Self::Text(text) => text.split_inclusive([';', '\t']).map(escaped_cell).collect(),
+            Self::Number(text) => text,
         }
     }
+}
+
+fn escaped_cell(cell: &str) -> String {
+    let is_formula =
+        cell.trim_start_matches([' ', '"']).starts_with(['=', '+', '-', '@', '\t', '\r']);
+    if is_formula { format!("'{cell}") } else { cell.to_owned() }
 }
 
 /// A header and its rows.
@@ -47,6 +52,12 @@ fn append(out: &mut Vec<u8>, most: usize, write: impl FnOnce(&mut [u8]) -> usize
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_formula_follows_a_semicolon_or_a_space() {
+        let escaped = ["a;=1+1;b", " =2+2"].map(|text| Field::Text(text.into()).escaped());
+        assert_eq!(escaped, ["a;'=1+1;b", "' =2+2"]);
+    }
 
     #[test]
     fn text_stays_text_in_a_spreadsheet() {

@@ -94,19 +94,24 @@ pub fn decode(bytes: Vec<u8>, max_bytes: u64) -> Result<String, TextError> {
 }
 
 fn unpack(bytes: &[u8], max_bytes: u64) -> Result<Vec<u8>, TextError> {
-    let mut content = Vec::new();
-    let mut unpacked = MultiGzDecoder::new(bytes).take(max_bytes.saturating_add(1));
-    unpacked.read_to_end(&mut content).map_err(|error| {
+    let damaged = |error: io::Error| {
         let problem = match error.kind() {
             io::ErrorKind::UnexpectedEof => "the gzip data is truncated".to_owned(),
             _ => format!("the gzip data is damaged ({error})"),
         };
         TextError::whole(problem, "copy the file again")
-    })?;
-    if exceeds(&content, max_bytes) {
+    };
+
+    // The size is measured first, so that an oversized file takes no memory.
+    let mut unpacked = MultiGzDecoder::new(bytes).take(max_bytes.saturating_add(1));
+    let length = io::copy(&mut unpacked, &mut io::sink()).map_err(damaged)?;
+    if length > max_bytes {
         let problem = format!("it decompresses to more than {}", size(max_bytes));
         return Err(TextError::whole(problem, "use a smaller file"));
     }
+
+    let mut content = Vec::with_capacity(usize::try_from(length).unwrap_or(0));
+    MultiGzDecoder::new(bytes).read_to_end(&mut content).map_err(damaged)?;
     Ok(content)
 }
 

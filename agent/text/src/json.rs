@@ -3,7 +3,21 @@
 //! It must never change what stands in a string, and never move a character: places in messages
 //! hold for the file as it is.
 
-use crate::is_space;
+use crate::{TextError, is_space};
+
+/// A parsed value takes 32 bytes or more, however short its text is.
+const VALUES_MAX: usize = 4_000_000;
+
+/// Refuses a text with too many values to be parsed into a tree.
+///
+/// # Errors
+/// It has over four million separators and brackets.
+pub fn check_json_size(text: &str) -> Result<(), TextError> {
+    if text.bytes().filter(|byte| matches!(byte, b',' | b'[' | b'{')).count() > VALUES_MAX {
+        return Err(TextError::whole("it has more than 4 million values", "use a smaller file"));
+    }
+    Ok(())
+}
 
 /// Why a text is no JSON of the wanted shape.
 #[derive(Debug)]
@@ -22,15 +36,20 @@ impl<E> NotJson<E> {
     }
 }
 
-/// Parses a text with `parse`; where that refuses it, again without comments, commas behind the
+/// Parses a text with `parse`; after a syntax error, again without comments, commas behind the
 /// last entry and no-break spaces between the words.
 ///
 /// # Errors
 /// What the parser says, and what is not JSON in the text.
-pub fn json<T, E>(text: &str, parse: impl Fn(&str) -> Result<T, E>) -> Result<T, NotJson<E>> {
+pub fn json<T, E>(
+    text: &str,
+    parse: impl Fn(&str) -> Result<T, E>,
+    is_syntax: impl Fn(&E) -> bool,
+) -> Result<T, NotJson<E>> {
     let first = match parse(text) {
         Ok(value) => return Ok(value),
-        Err(error) => error,
+        Err(error) if is_syntax(&error) => error,
+        Err(error) => return Err(NotJson { error, odd: None }),
     };
     let (tidy, odd) = tidied(text);
     let error = match tidy.map(|tidy| parse(&tidy)) {
@@ -136,7 +155,7 @@ mod tests {
     /// Stands for a strict parser: it takes the text that is wanted.
     fn parsed(text: &str, wanted: &str) -> Result<(), String> {
         let strict = |text: &str| if text == wanted { Ok(()) } else { Err("strict") };
-        json(text, strict).map_err(|refused| match refused.cause(usize::MAX) {
+        json(text, strict, |_| true).map_err(|refused| match refused.cause(usize::MAX) {
             Some((line, cause)) => format!("line {line}: {cause}"),
             None => refused.error.to_owned(),
         })

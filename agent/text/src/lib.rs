@@ -24,11 +24,11 @@ pub use command::Parsed;
 #[cfg(feature = "commands")]
 pub use command::command;
 pub use decode::{bytes, decode, read};
-pub use json::{NotJson, json};
-pub use lines::{stderr, wrapped};
+pub use json::{NotJson, check_json_size, json};
+pub use lines::{LineIndex, stderr, wrapped};
 pub use number::{ascii_digits, is_space, whole};
 pub use replace::replace;
-pub use shown::{odd_letter, shell_word, visible};
+pub use shown::{is_hidden, odd_letter, printable, shell_word, visible};
 pub use table::{
     CheckedRow, DigitGrouping, Header, RowNotes, Table, ambiguous_mark, column_key, stream_rows,
 };

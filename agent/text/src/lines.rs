@@ -73,6 +73,33 @@ impl<W: Write> Drop for Wrapping<W> {
     }
 }
 
+/// Finds the line of any offset in a text, without counting from its start each time.
+#[derive(Debug)]
+pub struct LineIndex {
+    starts: Vec<usize>,
+}
+
+impl LineIndex {
+    /// Indexes a text.
+    #[must_use]
+    pub fn new(text: &str) -> Self {
+        let after_breaks = text.match_indices('\n').map(|(offset, _)| offset + 1);
+        Self { starts: std::iter::once(0).chain(after_breaks).collect() }
+    }
+
+    /// The line of a byte, counted from 1.
+    #[must_use]
+    pub fn line(&self, offset: usize) -> usize {
+        self.starts.partition_point(|start| *start <= offset)
+    }
+
+    /// The offset at which the line of a byte begins.
+    #[must_use]
+    pub fn line_start(&self, offset: usize) -> usize {
+        self.starts.get(self.line(offset) - 1).copied().unwrap_or(0)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,6 +3,29 @@
 //! It must never let a character act on a terminal, break a line or stay unseen.
 
 use std::borrow::Cow;
+use unicode_properties::{GeneralCategory, UnicodeGeneralCategory};
+
+/// The first `most` characters of a foreign text, such as an alias, without the hidden ones.
+///
+/// ```
+/// assert_eq!(debal_text::printable("\u{202e}a\u{61c}b\u{2028}\u{1b}cd", 3), "abc");
+/// ```
+#[must_use]
+pub fn printable(text: &str, most: usize) -> String {
+    text.chars().filter(|character| !is_hidden(*character)).take(most).collect()
+}
+
+/// Whether a character can act on a terminal, break a line or reorder text. The joiner within an
+/// emoji does none of that.
+#[must_use]
+pub fn is_hidden(character: char) -> bool {
+    use GeneralCategory::{Control, Format, LineSeparator, ParagraphSeparator};
+    character != '\u{200d}'
+        && matches!(
+            character.general_category(),
+            Control | Format | LineSeparator | ParagraphSeparator
+        )
+}
 
 /// The text on one line: line ends as spaces, what nobody sees by its number.
 ///
@@ -40,16 +63,9 @@ pub fn shell_word(word: &str) -> Cow<'_, str> {
     Cow::Owned(format!("'{}'", word.replace('\'', r"'\''")))
 }
 
-/// Control, direction and zero-width characters, and spaces that only look like one. The joiner
-/// that holds an emoji together (U+200D) is seen by what it does.
+/// The hidden characters, and the spaces that only look like a plain one.
 fn is_unseen(character: char) -> bool {
-    character.is_control()
-        || matches!(
-            character,
-            '\u{a0}' | '\u{ad}' | '\u{2000}'..='\u{200c}' | '\u{200e}' | '\u{200f}'
-        )
-        || matches!(character, '\u{2028}'..='\u{202f}' | '\u{205f}'..='\u{206f}')
-        || matches!(character, '\u{3000}' | '\u{feff}' | '\u{fff9}'..='\u{fffb}')
+    is_hidden(character) || (character.is_whitespace() && character != ' ')
 }
 
 /// The first letter of a line that only looks like the one that is wanted, in words: what text

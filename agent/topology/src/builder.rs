@@ -230,11 +230,8 @@ pub(crate) fn printable(alias: &str) -> String {
     clip(clean.trim(), ALIAS_CHARACTERS)
 }
 
-pub(crate) fn is_hidden(c: char) -> bool {
-    c.is_control()
-        || matches!(c, '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}')
-        || matches!(c, '\u{2060}'..='\u{206f}')
-        || matches!(c, '\u{feff}' | '\u{fffd}' | '\u{fff9}'..='\u{fffb}')
+pub(crate) fn is_hidden(character: char) -> bool {
+    debal_text::is_hidden(character) || character == char::REPLACEMENT_CHARACTER
 }
 
 fn clip(text: &str, characters: usize) -> String {

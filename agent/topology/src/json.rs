@@ -136,7 +136,7 @@ pub(crate) fn deserialize<T: DeserializeOwned>(
         json.end().map_err(|error| (".".to_owned(), error))?;
         Ok(document)
     };
-    debal_text::json(text, strict).map_err(|refused| {
+    debal_text::json(text, strict, |(_, error)| !error.is_data()).map_err(|refused| {
         let (path, error) = &refused.error;
         let field = if path == "." { String::new() } else { format!(", field {path}") };
         let (line, problem) = match refused.cause(error.line()) {

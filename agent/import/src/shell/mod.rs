@@ -18,6 +18,8 @@ const MOST_IN_ALL: usize = 20_000;
 const DEEP: usize = 8;
 /// Variables are expanded only in words shorter than this, in bytes.
 const LONG: usize = 16 << 10;
+/// The same for a list, because each of its values gets a copy of the word.
+const LONG_FOR_LISTS: usize = 512;
 
 /// A program with its words.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -122,6 +124,10 @@ fn filled(text: &str, known: &Variables, depth: usize) -> Vec<String> {
         Some(Value::All(values) | Value::Each(values)) => values.as_slice(),
         None => &[],
     };
+
+    if values.len() > 1 && text.len() > LONG_FOR_LISTS {
+        return vec![text.replace(PLAIN, "$")];
+    }
 
     // A shell does not expand the variables inside a value.
     let filled_in = values

@@ -41,7 +41,7 @@ pub(crate) fn channel_text(number: u64) -> String {
 
 /// A text from outside: at most so many characters, no control characters.
 pub(crate) fn text(raw: &str, longest: usize) -> String {
-    raw.chars().filter(|c| !c.is_control()).take(longest).collect()
+    debal_text::printable(raw, longest)
 }
 
 /// Whether a text is a node's key.

@@ -3,16 +3,7 @@
 //! A text from the node must never reach a terminal or a log unbounded or with control characters.
 
 use crate::error::{Error, Result};
-
-/// At most `most` characters of `text`, without control characters.
-pub(crate) fn text(text: &str, most: usize) -> String {
-    // Also drops the characters that reorder what a terminal shows.
-    let visible = |c: &char| {
-        let marks = ['\u{200e}'..='\u{200f}', '\u{202a}'..='\u{202e}', '\u{2066}'..='\u{2069}'];
-        !c.is_control() && !marks.iter().any(|range| range.contains(c))
-    };
-    text.chars().filter(visible).take(most).collect()
-}
+pub(crate) use debal_text::printable as text;
 
 /// Longest name of a node shown.
 pub(crate) const ALIAS: usize = 64;

@@ -4,15 +4,18 @@
 
 use ::toml::de::{DeTable, DeValue};
 
-use super::{DEPTH_MAX, DOCUMENT_MAX_BYTES, SyntaxError, Value};
+use super::{DEPTH_MAX, SyntaxError, Value};
+
+/// The parser needs many times the size of its text.
+const TOML_MAX_BYTES: usize = 4 << 20;
 
 /// Reads a TOML document.
 ///
 /// # Errors
 /// A [`SyntaxError`] with line and column; also for dates and for nesting too deep.
 pub fn parse_toml(text: &str) -> Result<Value, SyntaxError> {
-    if text.len() > DOCUMENT_MAX_BYTES {
-        return Err(SyntaxError::at(text, 0, "the document is too large"));
+    if text.len() > TOML_MAX_BYTES {
+        return Err(SyntaxError::at(text, 0, "TOML may have at most 4 MiB; use JSON"));
     }
     let table = DeTable::parse(text).map_err(|error| {
         let start = error.span().map_or(0, |span| span.start);

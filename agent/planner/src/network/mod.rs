@@ -180,7 +180,7 @@ pub enum InputError {
     /// Surplus and deficit differ.
     #[error(
         "target: the targets add up to {wanted}, but the places with a target hold {held}: {} too \
-         {}",
+         {}. A place without a target keeps its balance, so give each source a target, such as 0",
         .wanted.abs_diff(*.held),
         if .wanted > .held { "little" } else { "much" }
     )]

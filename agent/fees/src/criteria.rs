@@ -312,7 +312,13 @@ impl Test {
         };
         match definition {
             Some((number, window)) if dialect == Dialect::Debal || theirs(number) => {
-                let text = value(entry);
+                let text = if files.value_bytes > crate::limits::ALL_VALUES_MAX_BYTES {
+                    let message = "the criteria expand to over 32 MiB; put long lists in files";
+                    Err(Fault::new(&entry.place, message))
+                } else {
+                    value(entry)
+                };
+                files.value_bytes += text.as_ref().map_or(0, String::len);
                 let kind = DEFINITIONS.get(number).map(|found| found.kind);
                 let operand = match (&text, kind) {
                     (Ok(text), Some(kind)) => Operand::read(kind, text, entry, files),

@@ -26,3 +26,5 @@ pub(crate) const CHANNELS_MAX: usize = 200_000;
 pub(crate) const FORWARDS_MAX: usize = 5_000_000;
 /// The most peers, and the most transactions, of one state.
 pub(crate) const PEERS_MAX: usize = 500_000;
+/// The values of all criteria together, with their references expanded.
+pub(crate) const ALL_VALUES_MAX_BYTES: usize = 32 << 20;

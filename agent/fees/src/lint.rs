@@ -118,6 +118,7 @@ impl Rules {
     pub fn ignored_keys(&self) -> Vec<Fault> {
         let mut found = Findings(Vec::new());
         keys::lint_unread(self, &mut found);
+        reach::lint_ignored_default(self, &mut found);
         found.in_order().into_iter().map(|finding| finding.fault).collect()
     }
 }

@@ -174,6 +174,11 @@ impl Strategy {
 /// The valid name most like `name`, if one is like it at all. Letter case, full-width letters and
 /// signs around a name make no difference.
 pub(crate) fn nearest<'a>(name: &str, valid: impl IntoIterator<Item = &'a str>) -> Option<String> {
+    // So long a name is no typing error, and comparing it would take seconds.
+    if name.len() > 200 {
+        return None;
+    }
+
     let narrow = |letter: char| match u32::from(letter) {
         wide @ 0xff01..=0xff5e => char::from_u32(wide - 0xfee0).unwrap_or(letter),
         _ => letter,

@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use debal_access::selection::Selection;
 use debal_breaker::Breaker;
 use debal_cln::Cln;
-use debal_fees_history::{FeeHistory, HistoryError};
+use debal_fees_history::{FeeHistory, HistoryError, ManagerLock};
 use debal_fees_manager::{ClnNode, FeeNode, LndNode, NodeError};
 use debal_lnd::choice::choose;
 use debal_lnd::{Lnd, Prefer};
@@ -114,6 +114,28 @@ pub fn history(memory: &Memory) -> Result<(Writer, FeeHistory), Failure> {
     let opened = FeeHistory::open(&memory.history);
     let history = opened.map_err(|error| Failure::of(1, "history", error.to_string()))?;
     Ok((Writer(file), history))
+}
+
+/// Makes this process the one manager of a history's fees.
+pub(crate) fn manage(memory: &Memory) -> Result<ManagerLock, Failure> {
+    let lock = ManagerLock::try_take(&memory.history);
+    lock.map_err(|error| Failure::of(1, "history", error.to_string()))?.ok_or_else(|| {
+        let text = "this node's agent already sets its fees; change the agent's rule file, or run \
+                    `debal set --unset fees.rules` first";
+        Failure::of(1, "busy", text.to_owned())
+    })
+}
+
+/// Opens a history to revert changes. A running manager finds those in it, and need not stop.
+pub(crate) fn history_for_rollback(
+    memory: &Memory,
+) -> Result<(Option<Writer>, FeeHistory), Failure> {
+    if !matches!(ManagerLock::try_take(&memory.history), Ok(None)) {
+        return history(memory).map(|(writer, history)| (Some(writer), history));
+    }
+
+    let opened = FeeHistory::open(&memory.history);
+    Ok((None, opened.map_err(|error| Failure::of(1, "history", error.to_string()))?))
 }
 
 /// A copy of the history for a question, with what went through since a second: nothing is written

@@ -5,7 +5,7 @@
 //! never end because the node is away for a while, and never end in the middle of an update.
 
 use crate::Shown;
-use crate::access::{breaker, connect, connect_for, history, now_s};
+use crate::access::{breaker, connect, connect_for, history, manage, now_s};
 use crate::args::{Common, DialectName, NodeOptions};
 use crate::evaluate::passed_over;
 use crate::failure::Failure;
@@ -83,6 +83,7 @@ pub fn run(
 ) -> Result<Shown, Failure> {
     let file = rule_file(common, how.dialect)?;
     let (_writer, history) = history(&access.memory)?;
+    let _manager = manage(&access.memory)?;
     block(async {
         let signals = Signals::new()?;
         let (node, mut warning) = match how.every {

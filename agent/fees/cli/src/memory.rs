@@ -63,6 +63,8 @@ pub fn status(memory: &Memory, as_json: bool) -> Result<Shown, Failure> {
     let open = history.open_changes().map_err(|error| failed(&error))?;
     let recent = history.confirmed_since(now_s - 7 * DAY_S, CHANGES);
     let recent = recent.map_err(|error| failed(&error))?;
+    let refused = history.refused_since(now_s - 7 * DAY_S, CHANGES);
+    let refused = refused.map_err(|error| failed(&error))?;
     let earned = |days: i64| -> Result<i64, Failure> {
         let rows = history.earnings(today - days, today).map_err(|error| failed(&error))?;
         Ok(rows.iter().map(|row| row.fee_msat).sum())
@@ -73,13 +75,24 @@ pub fn status(memory: &Memory, as_json: bool) -> Result<Shown, Failure> {
         let [day, week, month] = sums;
         let earned = json!({"day_msat": day, "week_msat": week, "month_msat": month});
         let lost = json!({"forwards_7d": lost, "heard_percent": heard});
-        let value =
-            json!({"open_changes": open, "changes_7d": recent, "earned": earned, "failed": lost});
+        let value = json!({
+            "open_changes": open,
+            "changes_7d": recent,
+            "refused_7d": refused,
+            "earned": earned,
+            "failed": lost,
+            "read_unix_s": history.state_kept_s().map_err(|error| failed(&error))?,
+        });
         return Ok(Shown { text: format!("{value}\n"), notes: String::new(), code: 0 });
     }
     let [day, week, month] = sums.map(|msat| msat / 1_000);
     let mut text =
         format!("earned        {day} sat today, {week} sat in 7 days, {month} sat in 30 days\n");
+    text += &age(&history, now_s)?;
+    for change in &refused {
+        let channel = scid::show(change.channel);
+        text += &format!("refused       {} ppm for {channel}\n", change.new.fee_ppm);
+    }
     text += &format!("open changes  {}", open.len());
     text +=
         if open.is_empty() { "\n" } else { ": the next run checks whether they were applied\n" };
@@ -106,6 +119,18 @@ pub fn status(memory: &Memory, as_json: bool) -> Result<Shown, Failure> {
     }
     text += &format!("\nLatest changes in the last 7 days:\n{rows}\n");
     Ok(Shown { text, notes: String::new(), code: 0 })
+}
+
+/// A line on the age of the figures, because they come from the last run's copy of the forwards.
+fn age(history: &FeeHistory, now_s: i64) -> Result<String, Failure> {
+    let read_s = history.state_kept_s().map_err(|error| failed(&error))?;
+    let line = |read_s: i64| {
+        let minutes = now_s.saturating_sub(read_s) / 60;
+        format!(
+            "as of         the last run, {minutes} min ago; `debal profit` reads the node now\n"
+        )
+    };
+    Ok(read_s.map(line).unwrap_or_default())
 }
 
 /// Forwards that failed in the last seven days, and how much of them somebody listened, percent.

@@ -22,7 +22,9 @@ pub fn state(path: &Path) -> Result<NodeState, Failure> {
     if text.trim().is_empty() {
         return Err(Failure::invalid("invalid_state", format!("{shown}: the file is empty")));
     }
-    debal_text::json(&text, NodeState::from_json).map_err(|refused| {
+    let is_syntax =
+        |error: &StateError| matches!(error, StateError::Json(error) if !error.is_data());
+    debal_text::json(&text, NodeState::from_json, is_syntax).map_err(|refused| {
         let stopped = match &refused.error {
             StateError::Json(error) => error.line(),
             _ => 0,

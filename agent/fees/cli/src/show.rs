@@ -48,7 +48,9 @@ pub fn applied(applied: &Applied, verbose: u8, reader: Reader) -> String {
         for what in &channel.unsupported {
             text += &format!("  {:<25}{}\n", "not applied:", paint("33", what));
         }
-        for note in channel.notes.iter().filter(|_| verbose > 0 || channel.learned) {
+        // A note may explain why a stated inbound fee is not the one that is set.
+        let is_shown = |note: &&String| verbose > 0 || channel.learned || note.contains("inbound");
+        for note in channel.notes.iter().filter(is_shown) {
             text += &wrapped("    ", note);
         }
     }

@@ -4,7 +4,7 @@
 //! somebody else changed since.
 
 use crate::Shown;
-use crate::access::{Writer, connect, history, now_s, question};
+use crate::access::{Writer, connect, history_for_rollback, now_s, question};
 use crate::args::{Common, NodeOptions};
 use crate::failure::Failure;
 use crate::live::{LEARNED_S, block, rule_file, stopped};
@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 /// The history: the file itself where something is to be changed.
 fn memory(access: &NodeOptions, execute: bool) -> Result<(Option<Writer>, FeeHistory), Failure> {
     if execute {
-        return history(&access.memory).map(|(writer, history)| (Some(writer), history));
+        return history_for_rollback(&access.memory);
     }
     Ok((None, question(&access.memory, now_s().saturating_sub(LEARNED_S))?))
 }

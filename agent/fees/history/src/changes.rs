@@ -284,6 +284,16 @@ impl FeeHistory {
         self.select(clause, params![since_s, most])
     }
 
+    /// The changes that the node has refused since a time, the newest first.
+    ///
+    /// # Errors
+    /// [`HistoryError`] names file and reason.
+    pub fn refused_since(&self, since_s: i64, most: u32) -> Result<Vec<Change>, HistoryError> {
+        let clause = "WHERE state = 'refused' AND ended_s >= ?1 \
+                      ORDER BY ended_s DESC, change_id DESC LIMIT ?2";
+        self.select(clause, params![since_s, most])
+    }
+
     /// How many changes of a channel were sent since a time, refused ones included: peers count
     /// gossip, whoever wanted it.
     ///

@@ -216,6 +216,11 @@ impl Manager<'_> {
         if channel_run.outcome != Outcome::WouldChange {
             return channel_run;
         }
+        if reading.dry_run && charges_inbound_fee(node, &channel_run) {
+            let why = "lnd refuses a positive inbound fee, unless it runs with \
+                       accept-positive-inbound-fees; if it does, pass --accept-positive-inbound";
+            return ChannelRun { outcome: Outcome::Refused(why.to_owned()), ..channel_run };
+        }
         let Some(why) = self.held_back(&channel_run, past, digest, *now_s) else {
             return channel_run;
         };
@@ -393,6 +398,13 @@ impl Manager<'_> {
         }
         Ok(self.history.keep_decisions(run, &kept)?)
     }
+}
+
+/// Whether a change has an inbound fee above zero, which the node is not known to accept.
+fn charges_inbound_fee(node: &Node, run: &ChannelRun) -> bool {
+    let is_positive =
+        |policy: &Policy| policy.inbound_fee_ppm > 0 || policy.inbound_base_fee_msat > 0;
+    !node.accept_positive_inbound_fees && is_positive(&run.new) && !is_positive(&run.old)
 }
 
 fn begun(decision: &Decision, channel: &Channel) -> ChannelRun {

@@ -147,6 +147,8 @@ pub(crate) fn learner_memory(
     for channel in state.channels.iter().map(|channel| channel.chan_id) {
         let start = lineage.ids(channel).rev().find_map(|id| starts.get(&id));
         memory.starts.extend(start.map(|start| (channel, *start)));
+        let newest = history.confirmed(channel, 1)?.pop();
+        memory.changed_s.extend(newest.map(|change| (channel, change.decided_s)));
         for id in lineage.ids(channel) {
             let Some(rate) = history.operator_rate(id)? else { continue };
             // The rate that a channel has after a splice may be a learned one.

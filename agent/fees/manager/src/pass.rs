@@ -28,7 +28,7 @@ pub struct Reading {
     losses: Vec<Loss>,
     /// Identifies the rule file's content.
     pub(crate) digest: String,
-    dry_run: bool,
+    pub(crate) dry_run: bool,
     pub(crate) now_s: i64,
     /// The number of changes of an earlier pass whose outcome is now known.
     resolved: usize,

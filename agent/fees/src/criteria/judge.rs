@@ -280,7 +280,7 @@ impl<'a> Subject<'a> {
                 *warned |= ignored;
                 ids.contains(&self.channel.chan_id)
                     || self.channel.switches.confirmed_id.is_some_and(|id| ids.contains(&id))
-                    || self.splices.had_any(self.channel, ids)
+                    || self.splices.had_any(self.channel, ids.as_ref())
             }
             (Bound::Is, Operand::Texts(texts, ignored), _) => {
                 *warned |= ignored;

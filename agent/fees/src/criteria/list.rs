@@ -3,11 +3,16 @@
 //! Each is read once per compilation, through the caller's closure; it must never be read past its
 //! bound.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::operand::{Kind, Operand};
 use crate::fault::{Fault, Place};
 use crate::number::is_space;
+
+/// The most invalid entries that are reported, because a wrong file may have millions.
+const PASSED_OVER_MAX: usize = 100;
 
 /// Reads a file by the name a rule file gives it; relative to whatever the caller decides.
 pub type ReadFile<'a> = dyn FnMut(&str) -> Result<String, String> + 'a;
@@ -18,16 +23,31 @@ pub(crate) struct Files<'a> {
     known: BTreeMap<String, Result<Arc<str>, String>>,
     /// Entries that are none, by file and line.
     passed_over: BTreeMap<(Arc<str>, u32), Fault>,
+    /// The lists of channels and nodes that have been read, by their text.
+    pub(super) lists: BTreeMap<(Kind, String), Operand>,
+    /// The size of all criteria's values so far, with their references expanded.
+    pub(super) value_bytes: usize,
 }
 
 impl<'a> Files<'a> {
     /// Reads through a closure.
     pub fn new(read: &'a mut ReadFile<'a>) -> Files<'a> {
-        Files { read, known: BTreeMap::new(), passed_over: BTreeMap::new() }
+        Files {
+            read,
+            known: BTreeMap::new(),
+            passed_over: BTreeMap::new(),
+            lists: BTreeMap::new(),
+            value_bytes: 0,
+        }
     }
 
     /// Notes that an entry of a list file is passed over, and why.
     pub(crate) fn pass_over(&mut self, file: &str, line: u32, why: &str) {
+        let why = match self.passed_over.len().cmp(&PASSED_OVER_MAX) {
+            Ordering::Less => why,
+            Ordering::Equal => "this entry is invalid too, and further ones are not listed",
+            Ordering::Greater => return,
+        };
         let place = Place { file: Arc::from(file), line, column: 1 };
         let fault = Fault::new(&place, format!("ignored: {why}"));
         self.passed_over.entry((Arc::from(file), line)).or_insert(fault);

@@ -3,6 +3,8 @@
 //! A value that cannot be read must never be guessed at: it is a fault at its place.
 
 use std::collections::HashSet;
+use std::sync::Arc;
+use unicode_normalization::UnicodeNormalization;
 
 use super::list::{Files, entries, file_name, names};
 use crate::fault::{Fault, Place};
@@ -13,7 +15,7 @@ use crate::number::{self, strip};
 use crate::scid;
 
 /// What a criterion's value must be.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
     /// An integer.
     Integer,
@@ -89,7 +91,7 @@ impl Level {
 }
 
 /// A criterion's value, read.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) enum Operand {
     /// An integer, also seconds and amounts.
     Integer(i128),
@@ -98,9 +100,9 @@ pub(crate) enum Operand {
     /// A flag.
     Flag(bool),
     /// Channel ids; and whether a list file had entries that are none.
-    ChannelIds(HashSet<u64>, bool),
+    ChannelIds(Arc<HashSet<u64>>, bool),
     /// Texts; and whether a list file had entries that are none.
-    Texts(HashSet<String>, bool),
+    Texts(Arc<HashSet<String>>, bool),
     /// Levels.
     Levels(Vec<Level>),
     /// Minutes of the day, from and to; the end is not included and may lie before the start.
@@ -124,8 +126,7 @@ impl Operand {
             Kind::Flag => number::flag(text).map(Operand::Flag),
             Kind::Seconds => number::seconds(text).map(Operand::Integer),
             Kind::Msat => number::msat(text).map(Operand::Integer),
-            Kind::ChannelIds => return channel_ids(text, place, files),
-            Kind::NodeIds => return node_ids(text, place, files),
+            Kind::ChannelIds | Kind::NodeIds => return shared_list(kind, text, place, files),
             Kind::Texts => return texts(text, entry, files),
             Kind::Levels => all(items(text).map(Level::of)).map(Operand::Levels),
             Kind::Clock => clock(text),
@@ -159,6 +160,24 @@ fn list_file(name: &str, place: &Place, files: &mut Files<'_>) -> Result<String,
     Ok(text.as_ref().to_owned())
 }
 
+/// Reads a list once, however many sections name it.
+fn shared_list(
+    kind: Kind,
+    text: &str,
+    place: &Place,
+    files: &mut Files<'_>,
+) -> Result<Operand, Fault> {
+    let key = (kind, text.to_owned());
+    if let Some(list) = files.lists.get(&key) {
+        return Ok(list.clone());
+    }
+
+    let read = if kind == Kind::ChannelIds { channel_ids } else { node_ids };
+    let list = read(text, place, files)?;
+    files.lists.insert(key, list.clone());
+    Ok(list)
+}
+
 fn channel_ids(text: &str, place: &Place, files: &mut Files<'_>) -> Result<Operand, Fault> {
     let mut ids = HashSet::new();
     let mut ignored = false;
@@ -188,7 +207,7 @@ fn channel_ids(text: &str, place: &Place, files: &mut Files<'_>) -> Result<Opera
             return Err(Fault::new(place, format!("{}: {wanted}", no_channel_id(item))));
         }
     }
-    Ok(Operand::ChannelIds(ids, ignored))
+    Ok(Operand::ChannelIds(ids.into(), ignored))
 }
 
 /// Whether an entry of a list file is a key: 66 characters, lower case.
@@ -213,7 +232,7 @@ fn node_ids(text: &str, place: &Place, files: &mut Files<'_>) -> Result<Operand,
             keys.insert(item.to_owned());
         }
     }
-    Ok(Operand::Texts(keys, ignored))
+    Ok(Operand::Texts(keys.into(), ignored))
 }
 
 /// Names: entries of the list, in quotes where a name holds a comma or a comment's sign, or files
@@ -232,7 +251,12 @@ fn texts(text: &str, entry: &Entry, files: &mut Files<'_>) -> Result<Operand, Fa
             }
         }
     }
-    Ok(Operand::Texts(found, false))
+
+    // An editor may save an accent as one character or as two, and so may a node.
+    let forms = found.iter().flat_map(|name| [name.nfc().collect(), name.nfd().collect()]);
+    let forms: Vec<String> = forms.collect();
+    found.extend(forms);
+    Ok(Operand::Texts(found.into(), false))
 }
 
 /// The entries of an inline list, commas in quotes left alone and quotes around an entry taken off.

@@ -162,7 +162,12 @@ impl PeerChannels<'_> {
         if !replaces_default && self.waits_after_reinstall(memory, node.now) {
             return Advice::Fee { fee_ppm: present_ppm, why: explain::waiting(present_ppm) };
         }
-        let fee_ppm = if replaces_default {
+        // The operator's `fee_ppm` needs no gradual approach.
+        let is_newly_stated = self.0.iter().all(|Learning { enrolled, start, .. }| {
+            let changed_s = memory.changed_s.get(&enrolled.channel.chan_id);
+            start.configured_ppm.is_some() && changed_s.is_none_or(|at_s| *at_s < start.at_s)
+        });
+        let fee_ppm = if replaces_default || is_newly_stated {
             curve.first_ppm(&self.limits())
         } else {
             curve.next_ppm(present_ppm, &self.limits())

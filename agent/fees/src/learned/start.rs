@@ -89,6 +89,8 @@ pub struct Memory {
     pub starts: BTreeMap<u64, Start>,
     /// Without an entry, the present rate is the initial one.
     pub operator_rates: BTreeMap<u64, OperatorRate>,
+    /// When each channel's policy last changed, in Unix seconds.
+    pub changed_s: BTreeMap<u64, i64>,
     /// Whether reading other nodes' rates has failed. No market start is then estimated.
     pub lacks_competitors: bool,
     /// When the history first recorded a channel, in Unix seconds.

@@ -11,6 +11,20 @@ use crate::rules::{Rules, Section};
 /// behind them: comparing every pair would take too long.
 const PAIRS_SECTIONS_MAX: usize = 500;
 
+/// Finds a `[default]` section whose settings can never apply.
+pub(super) fn lint_ignored_default(rules: &Rules, found: &mut Findings) {
+    let Some(default) = rules.default.and_then(|index| rules.section(index)) else { return };
+    if default.strategy.is_none() {
+        found.warn(&default.place, "[default] has no strategy, so it has no effect");
+    }
+
+    let mut tried = rules.order.iter().filter_map(|index| rules.section(*index));
+    if let Some(all) = tried.find(|section| section.is_final && covers_all(section)) {
+        let message = format!("never reached: [{}] applies to every channel", all.name);
+        found.warn(&default.place, message);
+    }
+}
+
 /// Lints the order and the conditions of the sections.
 pub(super) fn lint(rules: &Rules, found: &mut Findings) {
     let tried: Vec<&Section> = rules.order.iter().filter_map(|it| rules.section(*it)).collect();
@@ -40,13 +54,7 @@ pub(super) fn lint(rules: &Rules, found: &mut Findings) {
             let message = "[default] applies without evaluating its criteria";
             found.warn(&test.first.place, message);
         }
-        if default.strategy.is_none() {
-            found.warn(&default.place, "[default] has no strategy, so it has no effect");
-        }
-        if let Some(all) = tried.iter().find(|section| section.is_final && covers_all(section)) {
-            let message = format!("never reached: [{}] applies to every channel", all.name);
-            found.warn(&default.place, message);
-        }
+        lint_ignored_default(rules, found);
     } else if tried.iter().all(|section| section.strategy.is_none())
         && let Some(first) = tried.first()
     {

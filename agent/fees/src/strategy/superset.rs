@@ -208,6 +208,15 @@ impl Work<'_> {
         let fee = asked.map(|asked| self.limited(asked, limits, &mut notes)).transpose()?;
         let inbound = self.inbound_within(inbound, fee, &mut notes)?;
         let mut proposal = self.like_static(fee, inbound)?;
+        let base_msat = &mut proposal.target.inbound_base_fee_msat;
+        if let Some(msat @ 1..) = *base_msat
+            && !self.subject.facts.state.node.accept_positive_inbound_fees
+        {
+            notes.push(format!(
+                "the node does not accept positive inbound fees: using 0 instead of {msat} msat"
+            ));
+            *base_msat = Some(0);
+        }
         proposal.fee_delta = self.delta()?;
         if let Some(asked) = asked {
             self.head_for(asked, limits, &mut proposal);

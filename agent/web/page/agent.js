@@ -3,13 +3,20 @@
 /** In a whole network: the number of the node that this window shows. */
 export const member = location.search.match(/^\?node=\d+$/)?.[0] ?? "";
 
+/** The request may have arrived, and its response was lost. */
+export class Unanswered extends Error {}
+
 async function post(name, body) {
-  const reply = await fetch(`api/${name}${member}`, {
-    method: "POST",
-    headers: { "content-type": "application/json" },
-    body: JSON.stringify(body),
-  });
-  return reply.json();
+  try {
+    const reply = await fetch(`api/${name}${member}`, {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify(body),
+    });
+    return await reply.json();
+  } catch {
+    throw new Unanswered("No response, so the result is unknown. Check it before you try again.");
+  }
 }
 
 /** What an answer holds; null for what this agent does not offer. */

@@ -44,6 +44,13 @@ function names(id) {
   return aliases.get(id) || (/^\d+x/.test(id) ? id : short(id));
 }
 
+/** The same, with the channel's id if its peer has several. */
+function exactNames(id) {
+  const peer = all.get(id)?.peer;
+  const hasParallel = [...all.values()].some(other => other.peer === peer && other.channel !== id);
+  return hasParallel ? `${names(id)} (${id})` : names(id);
+}
+
 function learn(list) {
   for (const { channel, peer, alias } of list) {
     if (alias) aliases.set(peer, alias);
@@ -57,9 +64,6 @@ const MODES = {
   act: ["Act mode", "The agent rebalances unattended, within your limits"],
 };
 
-/** A member that has set no mode pays for the group's cycles, and for nothing else. */
-const NO_MODE = ["Mode not set: cycles run", "The group's cycles run within your budget; payments and fee changes are only shown"];
-
 const isPaused = () => status.rebalancing === false;
 
 /** Only an agent with a Lightning node takes manual rebalances and settings. */
@@ -69,20 +73,20 @@ const openRebalance = ends => forms.openRebalance([...all.values()], names, stat
 const heldFees = () => known.settings?.held_fees ?? [];
 
 /** The buttons of a channel's view. */
-function actions({ channel, peer }) {
+function actions({ channel, peer, capacity_msat }) {
   return [
     takesOrders() && ["Rebalance in…", () => openRebalance({ to: channel })],
     takesOrders() && ["Rebalance out…", () => openRebalance({ from: channel })],
     isAdmin() && ["Set fee…", () => fees.openFee(channel)],
     isAdmin() && heldFees().includes(channel) && ["Release fee", () => fees.release(channel)],
-    takesOrders() && ["Settings…", () => forms.openSettings(channel, names(peer))],
+    takesOrders() && ["Settings…", () => forms.openSettings(channel, names(peer), capacity_msat / 1000)],
     known.money && ["History", () => activity.only(channel)],
   ].filter(Boolean);
 }
 
 function head() {
   put(byId("node"), status.alias || (status.node ? short(status.node) : ""));
-  const mode = status.mode === null && status.group ? NO_MODE : MODES[status.mode];
+  const mode = MODES[status.mode];
   byId("mode").hidden = !mode;
   if (mode) [byId("mode").textContent, byId("mode").title] = [`${mode[0]}${isPaused() ? ", paused" : ""}`, mode[1]];
   byId("rebalance-open").hidden = !takesOrders() || all.size < 2;
@@ -105,7 +109,7 @@ function render() {
   panels.requests(status);
   panels.htlcs(status, names);
   group.show(selected, known);
-  fees.show(known.settings, all, names);
+  fees.show(known.settings, all, names, exactNames);
   settings.show(known.settings, status, known.month);
   const shownTitle = verdict.show(selected, views.current().view);
   tasks.showAlerts(status, shownTitle);
@@ -166,7 +170,7 @@ async function aside() {
 function receive(name) {
   if (!status) return;
   if (["money", "returns", "settings"].includes(name)) channels.earn(known.money, known.returns, heldFees());
-  if (["feeChanges", "settings"].includes(name)) panels.fees(known.feeChanges, names, heldFees());
+  if (["feeChanges", "settings"].includes(name)) panels.fees(known.feeChanges, exactNames, heldFees());
   if (name === "settings" && offersSetup) {
     offersSetup = false;
     if (settings.isFirstVisit(known.settings, status) && !location.hash) location.hash = "#/setup";
@@ -292,11 +296,12 @@ byId("password").addEventListener("submit", async event => {
 });
 byId("leave").addEventListener("click", async () => {
   const answer = await leave().catch(() => null);
+  if (!answer) return panels.say("No response, so you may still be logged in. Try again.");
   why = answer?.error?.kind === "failed" ? answer.error.message : "";
   start();
 });
 byId("pause").addEventListener("click", event =>
-  panels.decide(event.target, { op: "set_rebalancing", enabled: false }, "Rebalancing paused. Fees still change, and forwarding is not affected."));
+  panels.decide(event.target, { op: "set_rebalancing", enabled: false }, "Rebalancing and fee changes are paused. Forwarding is not affected."));
 document.addEventListener("changed", async () => {
   returnsAt = 0;
   aside();

@@ -133,12 +133,19 @@ function arrange() {
   sift();
 }
 
+/** The id as lnd prints it. */
+function numericId(id) {
+  if (!/^\d+x\d+x\d+$/.test(id)) return "";
+  const [block, transaction, output] = id.split("x").map(BigInt);
+  return (block << 40n) | (transaction << 16n) | output;
+}
+
 function sift() {
   const wanted = byId("find").value.trim().toLowerCase();
   let matches = 0;
   for (const row of list.children) {
     const { channel } = rows.get(row.dataset.channel);
-    const found = `${names(channel.peer)} ${channel.channel} ${channel.peer}`.toLowerCase().includes(wanted);
+    const found = `${names(channel.peer)} ${channel.channel} ${numericId(channel.channel)} ${channel.peer}`.toLowerCase().includes(wanted);
     row.hidden = !found || ++matches > limit;
   }
   byId("rows-all").hidden = matches <= FIRST_ROWS;

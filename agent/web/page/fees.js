@@ -18,6 +18,7 @@ const rules = byId("rules").querySelector("form");
 const feeForm = byId("fee").querySelector("form");
 let channels = new Map();
 let names = String;
+let exactNames = String;
 /** The setting `fees.rules`, and the one that the form was built for. */
 let setting = null;
 let built = null;
@@ -32,14 +33,15 @@ export const fixedNote = ({ fixed_by }) => (fixed_by ? el("p", { class: "soft fi
 function startsTable(previews) {
   const oldRates = new Map(previews.flatMap(({ changes }) => changes.map(change => [change.channel, change.old.fee_ppm])));
   const cell = (tag, text) => el(tag, { class: "number" }, text);
-  const row = ([channel, oldPpm]) => el("tr", {}, el("td", {}, names(channel)), cell("td", number(oldPpm)),
+  const row = ([channel, oldPpm]) => el("tr", {}, el("td", {}, exactNames(channel)), cell("td", number(oldPpm)),
     ...previews.map(({ changes }) => cell("td", number(changes.find(change => change.channel === channel)?.new.fee_ppm ?? oldPpm))));
   const head = el("tr", {}, el("th", {}, "Rate (ppm)"), cell("th", "now"), ...previews.map(({ start }) => cell("th", STARTS[start].title)));
   return oldRates.size && el("div", { class: "scroll", tabindex: 0, role: "group", "aria-label": "Changes" }, el("table", {}, el("thead", {}, head), el("tbody", {}, ...[...oldRates].map(row))));
 }
 
 function changeList(changes) {
-  const items = changes.map(change => el("li", {}, el("b", {}, names(change.channel)), difference(change.old, change.new)));
+  const items = changes.map(change => el("li", {}, el("b", {}, exactNames(change.channel)), difference(change.old, change.new),
+    change.deferred && el("span", { class: "soft" }, `Later: ${change.deferred}`)));
   return items.length && el("ul", { class: "items scroll", tabindex: 0, "aria-label": "Changes" }, ...items);
 }
 
@@ -53,8 +55,10 @@ async function preview(place, source, starts) {
   if (place.dataset.source !== source) return;
   const { changes, channels: count, start } = previews.find(({ id }) => id === source);
   const errors = [...new Set(previews.flatMap(answer => answer.errors))];
+  const later = changes?.filter(change => change.deferred) ?? [];
   place.replaceChildren(...[
-    changes && el("p", {}, `Preview: ${number(changes.length)} of ${counted(count, "channel")} would change now. Nothing was sent.`),
+    changes && el("p", {}, `Preview: ${number(changes.length - later.length)} of ${counted(count, "channel")} would change now${later.length ? `, and ${number(later.length)} later` : ""}. Nothing was sent.`),
+    later.length && start && el("p", { class: "soft" }, `${exactNames(later[0].channel)} waits: ${later[0].deferred}.`),
     ...errors.slice(0, 3).map(error => el("p", { class: "alarm" }, error)),
     changes && (start ? startsTable(previews.filter(answer => answer.changes)) : changeList(changes)),
     changes && start && el("p", { class: "soft" }, "A rate that you have chosen moves by at most a factor of two at a time, so further steps may follow."),
@@ -112,7 +116,7 @@ export function openFee(id, suggestedPpm) {
 }
 
 export async function release(channel) {
-  const what = `Let automatic fees change the channel with ${names(channel)} again.`;
+  const what = `Let automatic fees change the channel with ${exactNames(channel)} again.`;
   if (await administer({ op: "release_fee", channel }, what).catch(error => say(error.message))) say("Released.");
 }
 
@@ -127,7 +131,7 @@ onSubmit(feeForm, async ({ channel, rate, base }) => {
   const fee = `${ppm(action.fee_ppm)} + ${number(action.base_fee_msat)} msat`;
   const known = value => (value == null ? "unknown" : number(value));
   const lines = [
-    `Charge ${fee} for forwards to ${names(action.channel)}.`,
+    `Charge ${fee} for forwards to ${exactNames(action.channel)}.`,
     changeLine("Fee rate", known(oldRate), ppm(newRate.value), newRate.is_large_cut),
     newBase.value !== oldBase && changeLine("Base fee", known(oldBase), `${number(newBase.value)} msat`, newBase.is_large_cut),
   ];
@@ -155,8 +159,8 @@ function showHeld(held) {
   keep(byId("held").querySelector(".items"), items.length ? items : [none], JSON.stringify(held.map(id => [id, rate(id)])));
 }
 
-export function show(settings, open, nameOf) {
-  [channels, names, setting] = [open, nameOf, settings?.values["fees.rules"]];
+export function show(settings, open, nameOf, exactNameOf) {
+  [channels, names, exactNames, setting] = [open, nameOf, exactNameOf, settings?.values["fees.rules"]];
   const held = (settings?.held_fees ?? []).filter(id => channels.has(id));
   byId("rules").hidden = !settings;
   byId("held").hidden = !settings || (!isAdmin() && held.length === 0);

@@ -1,7 +1,7 @@
 // The two forms: a manual rebalance, and the settings of a channel.
 
 import { order } from "./admin.js";
-import { ask } from "./agent.js";
+import { ask, Unanswered } from "./agent.js";
 import { changed, say, sure } from "./panels.js";
 import { changeLine, readNumber } from "./typed.js";
 import { byId, decimal, el, number, percent, price, put } from "./words.js";
@@ -103,7 +103,7 @@ rebalance.addEventListener("submit", async event => {
     lines = await whileDisabled(rebalance, run);
   } catch (error) {
     // A proxy's timeout or a lost connection says nothing about the payment.
-    const lost = !dry_run && (error instanceof TypeError || error instanceof SyntaxError);
+    const lost = !dry_run && error instanceof Unanswered;
     lines = [lost ? "No response. The rebalance may still be running; check History before you try again." : error.message];
   }
   result(...lines.map((line, index) => el("p", { class: index ? "soft" : "" }, line)));
@@ -117,7 +117,7 @@ const fields = [...settings.querySelectorAll("input, select")];
 const inUnit = (field, text) => (text != null && field.dataset.unit === "%" ? String(Number((text * 100).toFixed(6))) : text);
 const SWITCH_DEFAULTS = { managed: "true", share: "true" };
 
-export async function openSettings(channel, name) {
+export async function openSettings(channel, name, capacitySat) {
   const answer = await ask({ op: "channel_settings", channel }).catch(error => say(error.message));
   if (!answer) return;
   const { file, own, inherited } = answer;
@@ -131,7 +131,7 @@ export async function openSettings(channel, name) {
     }
     field.value = field.dataset.saved = shown(own[field.name]) ?? "";
   }
-  settings.dataset.channel = channel;
+  Object.assign(settings.dataset, { channel, capacitySat });
   settings.querySelector("[value=save]").disabled = !file;
   put(byId("settings-head"), `${name} (${channel})`);
   put(settings.querySelector(".file"), file ? `Saved in ${file}. An empty field inherits the peer's or the node's value.` : "The agent was started without a configuration file.");
@@ -148,6 +148,7 @@ settings.addEventListener("input", ({ target }) => {
 /** A field's new value for the configuration, and its line in the confirmation. */
 async function readField(field) {
   const typed = field.dataset.unit && field.value.trim() ? await readNumber(field, field.dataset.saved || field.placeholder) : null;
+  if (field.name === "target_sat" && typed?.value > Number(settings.dataset.capacitySat)) throw new Error(`the target exceeds the capacity of ${number(settings.dataset.capacitySat)} sat`);
   const value = typed ? String(typed.value) : field.value.trim() || null;
   const words = text => ({ true: "yes", false: "no" })[text] ?? (text || "default");
   const line = changeLine(field.labels[0].firstChild.data.trim(), words(field.dataset.saved), words(inUnit(field, value)), typed?.is_large_cut);
@@ -166,5 +167,5 @@ async function saveSettings() {
 
 settings.addEventListener("submit", event => {
   event.preventDefault();
-  whileDisabled(settings, saveSettings).catch(error => put(settings.querySelector(".result"), `Not saved: ${error.message}`));
+  whileDisabled(settings, saveSettings).catch(error => put(settings.querySelector(".result"), error instanceof Unanswered ? error.message : `Not saved: ${error.message}`));
 });

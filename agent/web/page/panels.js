@@ -70,12 +70,13 @@ export function requests(status) {
   keep(byId("requests").querySelector(".items"), texts.map(text => el("li", {}, el("div", {}, text))), JSON.stringify(texts));
 }
 
-const FEES = [["fee_ppm", "ppm"], ["base_fee_msat", "msat base"], ["inbound_fee_ppm", "ppm inbound"], ["inbound_base_fee_msat", "msat base inbound"]];
+const FEES = [["fee_ppm", "ppm"], ["base_fee_msat", "msat base"], ["inbound_fee_ppm", "ppm inbound"], ["inbound_base_fee_msat", "msat base inbound"],
+  ["min_htlc_msat", "msat min_htlc"], ["max_htlc_msat", "msat max_htlc"], ["time_lock_delta", "blocks CLTV delta"]];
 
 export function difference(old, now) {
   const parts = FEES.filter(([field]) => old?.[field] !== now?.[field]).map(([field, unit]) => `${number(old?.[field] ?? 0)} → ${number(now?.[field] ?? 0)} ${unit}`);
   if (old?.disabled !== now?.disabled) parts.push(now?.disabled ? "disabled" : "enabled");
-  return parts.join(", ") || "limits only";
+  return parts.join(", ") || "no change";
 }
 
 /** Changes of fees, each with a way back while it is the channel's newest. */
@@ -101,7 +102,7 @@ export function fees(told, names, held) {
       latest && change.origin !== "rollback" && !undone.has(change.id) && !held.includes(change.channel)
         ? el("button", { type: "button", "aria-label": `Revert the fee for ${peer}`, onclick: undo }, "Revert") : null);
   });
-  keep(byId("fees").querySelector(".items"), cards.length ? cards : [el("li", { class: "soft" }, "None yet.")], JSON.stringify([held, all.map(({ id, state }) => [id, state])]));
+  keep(byId("fees").querySelector(".items"), cards.length ? cards : [el("li", { class: "soft" }, "None yet.")], JSON.stringify([held, all.map(({ id, state, decided_s }) => [id, state, ago(decided_s * 1000)])]));
 }
 
 /** What happened, the newest first. */

@@ -1,6 +1,6 @@
 // Presents the agent's to-do list. The agent chooses, words and ranks the items; a remedy selects the buttons.
 
-import { isAdmin } from "./admin.js";
+import { isAdmin, order } from "./admin.js";
 import { ask } from "./agent.js";
 import { standing } from "./channels.js";
 import { openFee } from "./fees.js";
@@ -19,6 +19,24 @@ let showsAll = false;
 
 const isAlert = item => item.priority === "alert";
 const sending = (request, done) => event => decide(event.target, request, done);
+
+/** For this long after a list has changed, a click may have been meant for the item that was there. */
+const SETTLE_MS = 1_000;
+let movedAt = -Infinity;
+
+/** Runs `send` only for a deliberate click, so that a double click cannot spend twice. */
+const deliberately = send => event => {
+  if (event.detail > 1) return;
+  if (event.isTrusted && performance.now() - movedAt < SETTLE_MS) return say("The list has just changed. Check the item, and press again.");
+  send(event);
+};
+
+const approving = id => deliberately(sending({ op: "approve", id }, "Approved. The result appears among the events."));
+
+const approvingDebt = (id, title) => deliberately(async () => {
+  if (await order({ op: "approve", id }, `${title}. This payment is outside the budget.`).catch(error => say(error.message))) say("Approved.");
+  changed();
+});
 
 /** The clipboard needs HTTPS, which a node on the local network often lacks. */
 async function copyCommand({ target }) {
@@ -40,14 +58,15 @@ function showGroup(command) {
 }
 
 /** The buttons that carry an item's remedy out in this page, as pairs of a label and its handler. */
-function remedies({ id, kind, peer, remedy, command }) {
+function remedies({ id, title, kind, peer, remedy, command }) {
   switch (remedy.action) {
     case "approve_rebalance":
     case "approve_fee":
+      return [["Approve", approving(id)], ["Decline", sending({ op: "decline", id }, "Declined.")]];
     case "approve_rebates":
-      return [["Approve", sending({ op: "approve", id }, "Approved.")], ["Decline", sending({ op: "decline", id }, "Declined.")]];
+      return [["Approve", approvingDebt(id, title)], ["Decline", sending({ op: "decline", id }, "Declined.")]];
     case "approve_swap_retry":
-      return [["Approve", sending({ op: "approve", id }, "Approved.")]];
+      return [["Approve", approving(id)]];
     case "resume":
       return [["Resume", sending({ op: "set_rebalancing", enabled: true }, "Rebalancing resumed.")]];
     case "change_setting":
@@ -90,6 +109,8 @@ function row(item, index, list) {
 /** A changed stake alone must not rebuild a list under a finger. */
 function fill(place, items) {
   const mark = items.map(item => [item.id, item.title, item.detail, item.command, remedies(item).length]);
+  const ids = [...place.children].map(one => one.dataset.id);
+  if (ids.some((id, index) => items[index] && items[index].id !== id)) movedAt = performance.now();
   keep(place, items.map(row), JSON.stringify(mark));
 }
 
@@ -132,7 +153,7 @@ export function show(status, channels) {
   fold();
   byId("approve-all").hidden = proposals.length < 2;
   byId("would").hidden = observed.length === 0;
-  put(byId("would-why"), status.mode ? "In observe mode none is executed." : "Only the group's cycles run; these proposals are not executed.");
+  put(byId("would-why"), "In observe mode none is executed.");
   fill(byId("would").querySelector(".items"), observed);
 }
 

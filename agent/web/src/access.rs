@@ -68,11 +68,20 @@ const TABLE: &[(&str, Access)] = &[
     ("set_fee", Access::Password),
 ];
 
+fn is_rebate(id: &str) -> bool {
+    id.starts_with("rebate-")
+}
+
 impl Access {
     /// The row of a parsed request. One without a row needs the password.
     pub fn of(request: &impl Serialize) -> Self {
         // The parser accepts other spellings than the one that it writes, such as a list.
         let written = serde_json::to_value(request).unwrap_or_default();
+        // No budget limits the payment of a debt that the agent cannot verify.
+        if written["op"] == "approve" && written["id"].as_str().is_some_and(is_rebate) {
+            return Self::Password;
+        }
+
         let row = TABLE.iter().find(|(op, _)| written["op"] == *op);
         row.map_or(Self::Password, |(_, access)| *access)
     }
@@ -88,6 +97,12 @@ mod tests {
     fn ops<T: serde::de::DeserializeOwned>() -> BTreeSet<String> {
         let error = serde_json::from_str::<T>(r#"{"op":"?"}"#).err().unwrap().to_string();
         error.split('`').skip(3).step_by(2).map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn only_the_approval_of_a_debt_needs_the_password() {
+        let access = |id: &str| Access::of(&Request::Approve { id: id.to_owned() });
+        assert_eq!(["r1", "rebate-02ab"].map(access), [Access::Session, Access::Password]);
     }
 
     #[test]

@@ -13,6 +13,11 @@ pub const NEEDS_PASSWORD: &str = "needs_password";
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
 pub enum AdminAction {
+    /// Approves an item whose payment lies outside the budget.
+    Approve {
+        /// The item's id.
+        id: String,
+    },
     /// Saves settings, all or none.
     SaveSettings {
         /// New values by configuration key; `None` restores the default.

@@ -17,6 +17,12 @@ pub(crate) fn read(text: &str, unit: &str, old: Option<&str>) -> Answer {
         }
     };
     let new = parse(text).map_err(|error| Refusal::new("invalid", error.to_string()))?;
+    if unit == "%" && new > 1_000_000 {
+        return Err(Refusal::new(
+            "invalid",
+            format!("it must be 0 to 100 %, found {}", text.trim()),
+        ));
+    }
     if new > EXACT_MAX {
         return Err(Refusal::new("invalid", format!("{new} is too large")));
     }

@@ -19,8 +19,6 @@ use std::collections::BTreeMap;
 const NAME_MAX: usize = 40;
 /// Longest sentence shown.
 const LINE_MAX: usize = 400;
-const TURNS: [std::ops::RangeInclusive<char>; 3] =
-    ['\u{200e}'..='\u{200f}', '\u{202a}'..='\u{202e}', '\u{2066}'..='\u{2069}'];
 
 /// `1 cycle`, `2 cycles`.
 fn counted(number: u64, what: &str) -> String {
@@ -116,10 +114,7 @@ pub fn line(text: &str) -> String {
 }
 
 fn clean(text: &str, most: usize) -> String {
-    // Marks that change the direction of writing.
-    let turns = |c: &char| TURNS.iter().any(|marks| marks.contains(c));
-    let kept = text.chars().filter(|c| !c.is_control() && !turns(c));
-    kept.take(most).collect::<String>().trim().to_owned()
+    debal_text::printable(text, most).trim().to_owned()
 }
 
 /// An identity, shortened.

@@ -17,6 +17,7 @@ use gate::Gate;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -25,9 +26,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
+use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
-/// Connections at once; more wait until one closes.
+/// Connections at once. A further one replaces the oldest without a login, or else waits.
 const CONNECTIONS_MAX: usize = 64;
 /// Largest head of a request.
 const HEAD_MAX_BYTES: usize = 16 * 1024;
@@ -181,22 +183,46 @@ impl Web {
     /// Serves until the task is dropped.
     pub async fn run(self) {
         let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-        while let Ok(slot) = Arc::clone(&slots).acquire_owned().await {
+        let mut strangers = VecDeque::<Stranger>::new();
+        loop {
             let Ok((stream, _)) = self.listener.accept().await else {
                 tokio::time::sleep(Duration::from_millis(100)).await;
                 continue;
             };
+
+            strangers.retain(Stranger::is_waiting);
+            if slots.available_permits() == 0
+                && let Some(oldest) = strangers.pop_front()
+            {
+                oldest.task.abort();
+            }
+            let Ok(slot) = Arc::clone(&slots).acquire_owned().await else { return };
+
             let shop = Arc::clone(&self.door.shop);
-            tokio::spawn(async move {
-                connection(stream, shop).await;
+            let trusted = Arc::new(AtomicBool::new(false));
+            let served = connection(stream, shop, Arc::clone(&trusted));
+            let task = tokio::spawn(async move {
+                served.await;
                 drop(slot);
             });
+            strangers.push_back(Stranger { task: task.abort_handle(), trusted });
         }
     }
 }
 
-async fn connection(stream: TcpStream, shop: Arc<Shop>) {
-    let trusted = Arc::new(AtomicBool::new(false));
+/// A connection that had shown no login when it was last checked.
+struct Stranger {
+    task: AbortHandle,
+    trusted: Arc<AtomicBool>,
+}
+
+impl Stranger {
+    fn is_waiting(&self) -> bool {
+        !self.task.is_finished() && !self.trusted.load(Ordering::Relaxed)
+    }
+}
+
+async fn connection(stream: TcpStream, shop: Arc<Shop>, trusted: Arc<AtomicBool>) {
     let service = service_fn(|request| {
         let (shop, trusted) = (Arc::clone(&shop), Arc::clone(&trusted));
         let trust = move || trusted.store(true, Ordering::Relaxed);

@@ -70,7 +70,7 @@ fn header(model: &Model) -> Vec<Line<'static>> {
         None if status.group.is_some() => "  mode not set: cycles run".to_owned(),
         None => String::new(),
     };
-    let moves = if status.is_paused() { "  rebalancing paused, fees still change" } else { "" };
+    let moves = if status.is_paused() { "  rebalancing paused" } else { "" };
     let second = match status.todo.first().filter(|item| item.priority == Priority::Alert) {
         Some(alert) => Line::styled(line(&format!("{}: {}", alert.title, alert.detail)), BAD),
         None => group_line(status),

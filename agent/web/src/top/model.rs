@@ -343,11 +343,8 @@ impl Model {
                 Some((question, Request::RollBackFee { id }))
             }
             (_, 'p') => self.status.rebalancing.map(|on| {
-                let question = if on {
-                    "Pause rebalancing? Fees still change."
-                } else {
-                    "Resume rebalancing?"
-                };
+                let question =
+                    if on { "Pause rebalancing and fee changes?" } else { "Resume rebalancing?" };
                 (question.to_owned(), Request::SetRebalancing { enabled: !on })
             }),
             _ => None,

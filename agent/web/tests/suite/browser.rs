@@ -161,7 +161,7 @@ fn paused(browser: &mut Browser, runtime: &Runtime) {
     let mut text = |id| browser.eval(&page, &format!("document.getElementById('{id}').innerText"));
     assert_eq!(text("mode"), "Act mode, paused");
     assert!(text("verdict").as_str().unwrap().starts_with("Rebalancing is paused. "));
-    assert!(text("todo").as_str().unwrap().contains("fees still change"));
+    assert!(text("todo").as_str().unwrap().contains("also holds the fee rules"));
     browser.shoot(&page, "paused");
     browser.click(&page, "#todo [aria-label^=Resume]");
     browser.until(&page, "document.getElementById('mode').innerText === 'Act mode'");

@@ -28,8 +28,8 @@ services:
       DEBAL_GROUP_MEMBERS: "${DEBAL_GROUP_MEMBERS:?the node keys of all members}"
       DEBAL_GROUP_TRUSTED_BAND: "0.5"
       DEBAL_GROUP_PRIVATE_CHANNELS: "true"
+      DEBAL_GROUP_SHARE_DEMAND: "true"
       DEBAL_REBALANCING_GOAL: balance
-      DEBAL_REBALANCING_GOAL_SCOPE: members
       DEBAL_REBALANCING_MODE: act
 
 volumes:

@@ -2,7 +2,6 @@
 //!
 //! Nothing that exists is ever overwritten.
 
-use crate::config::PROVISIONAL_MODE;
 use crate::store::DataDir;
 use debal_crypto::{Identity, SeedFile, SeedFileError};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -16,18 +15,9 @@ pub const STARTER_CONFIG: &str = include_str!("config/starter.toml");
 /// The rule file that [`STARTER_CONFIG`] names.
 pub(crate) const LEARNED_FEES_NAME: &str = "learned-fees.conf";
 
-/// The configuration that `debal init` writes. The learned policy and a payback limit on targets
-/// would change what an existing agent does, so they are set in new files, and are not defaults.
+/// The configuration that `debal init` writes. It sets no key, so it behaves like any other file.
 pub(crate) fn new_config(full: bool) -> String {
-    if full {
-        crate::config::table::example_file()
-            .replace("# policy = \"rule\"", "policy = \"learned\"")
-            .replace("# payback = \"demand\"", "payback = \"all\"")
-    } else {
-        STARTER_CONFIG
-            .replace("# policy = \"learned\"", "policy = \"learned\"  ")
-            .replace("# payback = \"all\"", "payback = \"all\"  ")
-    }
+    if full { crate::config::table::example_file() } else { STARTER_CONFIG.to_owned() }
 }
 
 /// Why a data directory was not made.
@@ -78,9 +68,7 @@ pub(crate) fn create_if_new(directory: &Path, config: &Path) -> Result<(), InitE
     if data.history().exists() {
         return Ok(());
     }
-    let text = new_config(false)
-        .replace("[lightning]\n", "[lightning]\nbake = true\n")
-        .replace("[rebalancing]\n", &format!("[rebalancing]\n{PROVISIONAL_MODE}"));
+    let text = new_config(false).replace("[lightning]\n", "[lightning]\nbake = true\n");
     if !data.has_identity() {
         create(directory, None, &text)?;
     }
@@ -105,9 +93,10 @@ fn write_if_missing(path: &Path, text: &str) -> Result<(), InitError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::raw::{Value, from_text};
+    use crate::config::raw::from_text;
     use crate::config::{AgentConfig, LiquidityConfig, Sources};
     use debal_keeper::{GroupTerms, Mode, Terms};
+    use debal_liquidity::{GoalScope, Policy, payback::Scope};
 
     #[test]
     fn the_starter_file_fits_one_screen_and_names_only_real_keys() {
@@ -131,20 +120,15 @@ mod tests {
     }
 
     #[test]
-    fn a_first_start_observes_in_a_group_too_until_any_mode_is_saved() {
+    fn a_first_start_observes_in_a_group_too() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join(CONFIG_NAME);
         create_if_new(directory.path(), &path).unwrap();
+
         let sources = Sources { file: Some(path), ..Sources::default() };
         let config = AgentConfig::load(sources.clone()).unwrap();
         let group = LiquidityConfig::load(&sources).unwrap().group(&config);
-        assert_eq!(group.cycle_mode(), Mode::Observe);
-        let file = crate::config::SettingsFile::new(sources);
-        for (key, value, is_provisional) in [("budget", "9", true), ("mode", "observe", false)] {
-            let changes = [(key.to_owned(), Some(value.to_owned()))].into();
-            file.set(&file.expand(changes).unwrap()).unwrap();
-            assert_eq!(file.has_provisional_mode(), is_provisional);
-        }
+        assert_eq!((group.mode, group.cycle_mode()), (None, Mode::Observe));
     }
 
     #[test]
@@ -158,7 +142,9 @@ mod tests {
         let config = AgentConfig::load(sources).unwrap();
         let keeping = config.keeping.unwrap();
         assert_eq!(keeping.terms, Terms::DEFAULT);
-        assert_eq!(liquidity.policy(&keeping, Mode::Act), Terms::default_policy());
+        // A simulated lone agent has no members, so its goal covers all channels.
+        let policy = Policy { goal_scope: GoalScope::All, ..liquidity.policy(&keeping) };
+        assert_eq!(policy, Terms::default_policy());
         let group = liquidity.group(&config);
         let simulated = GroupTerms::with_default_limits();
         assert_eq!(group.lend_band_ppm, simulated.lend_band_ppm);
@@ -167,13 +153,17 @@ mod tests {
     }
 
     #[test]
-    fn a_new_configuration_sets_only_the_learned_policy_and_the_payback_limit() {
+    fn a_new_configuration_sets_nothing_and_the_defaults_are_safe() {
         for full in [false, true] {
-            let values = from_text(Path::new("debal.toml"), &new_config(full)).unwrap();
-            assert_eq!(values.len(), 2);
-            assert_eq!(values["rebalancing.payback"].0, Value::Text("all".to_owned()));
-            assert_eq!(values["rebalancing.policy"].0, Value::Text("learned".to_owned()));
+            assert!(from_text(Path::new("debal.toml"), &new_config(full)).unwrap().is_empty());
         }
-        assert!(!LiquidityConfig::load(&Sources::default()).unwrap().learned);
+
+        for flags in [vec![], vec!["rebalancing.payback=demand".to_owned()]] {
+            let sources = Sources { flags, ..Sources::default() };
+            let liquidity = LiquidityConfig::load(&sources).unwrap();
+            let policy = liquidity.policy(&liquidity.keeping(&AgentConfig::load(sources).unwrap()));
+            assert_eq!((policy.payback.scope, policy.goal_scope), (Scope::All, GoalScope::Members));
+            assert!(liquidity.learned && liquidity.fee_options.auto_rollback);
+        }
     }
 }

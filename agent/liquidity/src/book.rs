@@ -303,7 +303,7 @@ impl Book {
     ) -> Result<Reservation, Reason> {
         let Proposal { need, quote, .. } = proposal;
         let approved = self.approved().any(|it| it.id == proposal.id && it.expires_s() > now_s);
-        match policy.mode_of(quote.method) {
+        match policy.mode {
             Mode::Act => {}
             Mode::Suggest if approved => {}
             _ => return Err(Reason::NotApproved(quote.method)),

@@ -1,6 +1,5 @@
 //! What the operator's goal changes for the channels with one peer.
 
-use crate::payback::Scope;
 use crate::policy::{Goal, Policy};
 
 /// The channels whose purchases follow the goal `balance`. Loans are made on all shared channels.
@@ -54,15 +53,6 @@ impl GoalEffects {
 }
 
 impl Policy {
-    /// Sets the goal, and the settings that follow from it for the whole node.
-    pub fn set_goal(&mut self, goal: Goal) {
-        self.goal = goal;
-        // Any customer can cause a request, so its purchases must not be exempt.
-        if self.lends() && self.payback.scope == Scope::Demand {
-            self.payback.scope = Scope::All;
-        }
-    }
-
     /// Whether the node lends to the members that its operator trusts.
     #[must_use]
     pub fn lends(&self) -> bool {

@@ -81,9 +81,6 @@ impl Goal {
 pub struct Policy {
     /// The mode of circular payments.
     pub mode: Mode,
-    /// The mode of group cycles and swaps. It differs from `mode` only for a member that enabled
-    /// those without setting a mode.
-    pub group_mode: Mode,
     /// Local balance that a channel is rebalanced to.
     pub target_ppm: u32,
     /// Whether channels are rebalanced to that target even if no demand pays for it.
@@ -125,22 +122,11 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// The mode that governs a method.
-    #[must_use]
-    pub const fn mode_of(&self, method: Method) -> Mode {
-        match method {
-            Method::Circular => self.mode,
-            Method::Cycle | Method::Swap => self.group_mode,
-            // The operator's command is its own approval.
-            Method::Manual => Mode::Act,
-        }
-    }
-
     /// Whether a quote must be approved before it is executed.
     #[must_use]
     pub fn needs_approval(&self, quote: &Quote) -> bool {
         let free_cycle = quote.method == Method::Cycle && quote.max_cost_msat == 0;
-        self.mode_of(quote.method) == Mode::Suggest && !free_cycle
+        self.mode == Mode::Suggest && !free_cycle
     }
 
     /// The smallest amount that is worth a payment.

@@ -17,7 +17,6 @@ fn policy(mode: Mode) -> Policy {
     };
     Policy {
         mode,
-        group_mode: mode,
         target_ppm: 500_000,
         band_ppm: 50_000,
         floor_ppm: 500_000,

@@ -18,7 +18,7 @@ use tokio::net::UnixListener;
 use tokio::sync::watch;
 
 /// The explanation of a pause, wherever it is shown.
-pub(crate) const PAUSED: &str = "rebalancing is paused, but fees still change by your rules";
+pub(crate) const PAUSED: &str = "rebalancing is paused";
 
 /// The parts of the daemon that a request can reach.
 pub(crate) struct DaemonApi {
@@ -61,7 +61,11 @@ impl DaemonApi {
         })?;
         approvals.pause(paused);
         if paused && !was_paused {
-            events::report(&self.feed, "paused", format!("Until it is resumed, {PAUSED}"));
+            events::report(
+                &self.feed,
+                "paused",
+                "Rebalancing and fee changes are paused".to_owned(),
+            );
         } else if was_paused && !paused {
             events::report(&self.feed, "resumed", "Rebalancing was resumed".to_owned());
         }
@@ -153,7 +157,13 @@ impl DaemonApi {
             Some(item) if self.cycles.policy.decide_rebate(id, approve) => {
                 json!({ "id": id, "kind": "rebates", "what": item.title, "approved": approve })
             }
-            _ => common::decide(&self.manager, id, approve)?,
+            _ => {
+                let answer = common::decide(&self.manager, id, approve)?;
+                let verb = if approve { "Approved" } else { "Declined" };
+                let what = answer["what"].as_str().unwrap_or(id);
+                events::report(&self.feed, "decided", format!("{verb}: {what}"));
+                answer
+            }
         };
         answer["title"] = json!(item.map(|item| item.title));
         Ok(answer)

@@ -32,7 +32,7 @@ pub(crate) struct Totals {
     pub(crate) wallet: i64,
     /// The routing fees of payments to other nodes. They are no part of the net.
     pub(crate) payment_fees: i64,
-    /// The whole cost of swaps, as far as it is known. It is no part of the net.
+    /// The whole cost of swaps, as far as it is known.
     pub(crate) swaps: i64,
     /// The part of that which `wallet` has too.
     pub(crate) swap_funding: i64,
@@ -55,8 +55,14 @@ impl Totals {
         sum([self.spent, self.other_rebalances])
     }
 
+    /// The cost of swaps, without the funding fees that `wallet` has.
+    pub(crate) fn swaps_beyond_funding(&self) -> i64 {
+        self.swaps.saturating_sub(self.swap_funding)
+    }
+
+    /// The costs of transactions and swaps.
     pub(crate) fn onchain(&self) -> i64 {
-        sum([self.opening, self.closing, self.wallet])
+        sum([self.opening, self.closing, self.wallet, self.swaps_beyond_funding()])
     }
 
     pub(crate) fn costs(&self) -> i64 {
@@ -66,10 +72,6 @@ impl Totals {
     /// The one net that every view shows.
     pub(crate) fn net(&self) -> i64 {
         self.income().saturating_sub(self.costs())
-    }
-
-    pub(crate) fn net_after_swaps(&self) -> i64 {
-        sum([self.net(), self.swap_funding]).saturating_sub(self.swaps)
     }
 
     pub(crate) fn add(&mut self, other: &Self) {
@@ -187,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_swap_leaves_the_released_net_alone_and_its_funding_fee_counts_once() {
+    fn the_net_includes_a_swap_and_its_funding_fee_counts_once() {
         let swap = Swap {
             id: String::new(),
             direction: Direction::Receive,
@@ -203,7 +205,7 @@ mod tests {
         let mut totals = Totals { wallet: 300, ..Totals::default() };
         totals.add(&Totals::of_swap(&swap));
         totals.add(&Totals::of_swap(&Swap { cost_msat: None, ..swap }));
-        assert_eq!([totals.net(), totals.net_after_swaps()], [-300, -2_300]);
+        assert_eq!(totals.net(), -2_300);
         assert_eq!(totals.unknown_swaps, 1);
     }
 }

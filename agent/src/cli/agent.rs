@@ -29,6 +29,10 @@ pub struct Args {
     #[arg(long, value_name = "FILE")]
     #[arg(value_parser = super::args::home_path())]
     config: Option<PathBuf>,
+    /// The agent's data directory, which has its configuration file.
+    #[arg(long, value_name = "DIR", conflicts_with = "config")]
+    #[arg(value_parser = super::args::home_path())]
+    data_dir: Option<PathBuf>,
     /// Override one key of the configuration; may be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     set: Vec<String>,
@@ -51,6 +55,11 @@ pub(super) fn sources(config: Option<PathBuf>, flags: Vec<String>) -> Sources {
     // With `--set`, a command can describe an agent that has no file.
     let file = config.or_else(if flags.is_empty() { locate::config } else { locate::agent_config });
     Sources { file, environment: std::env::vars().collect(), flags }
+}
+
+/// The configuration file of a data directory. It need not exist.
+pub(super) fn config_of(directory: PathBuf) -> PathBuf {
+    locate::config_in(directory.clone()).unwrap_or_else(|| directory.join(CONFIG_NAME))
 }
 
 /// Adds the unknown variables to a failure, because a misspelt one may be its cause.
@@ -129,7 +138,15 @@ impl From<StartError> for Failure {
 }
 
 impl Launch {
-    pub(super) fn load(args: Args) -> Result<Self, Failure> {
+    pub(super) fn load(mut args: Args) -> Result<Self, Failure> {
+        if let Some(directory) = args.data_dir.take() {
+            // The variable would override the file's directory, and the option outranks it.
+            if super::args::data_dir_from_environment().is_some() {
+                args.set.push(format!("data_dir={}", directory.display()));
+            }
+            args.config = Some(config_of(directory));
+        }
+
         match Self::read(args.clone()) {
             Err(failure) if args.wait_for_config => {
                 super::config_wait::until_valid(failure, || Self::read(args.clone()))
@@ -162,6 +179,7 @@ impl Launch {
 
     pub(super) fn check(&self) -> Result<Shown, Failure> {
         let config = &self.config;
+        super::log::log_filter(&config.log)?;
         let changes = self.liquidity.sources.changes()?;
         let node = configured_node(config)?;
         match self.liquidity.baking().filter(|baking| baking.is_pending()) {
@@ -180,18 +198,13 @@ impl Launch {
         let mode = self.liquidity.mode();
         let name = mode.unwrap_or_default().name();
         let json = json!({ "network": null, "mode": name, "data_dir": config.data_dir, "rebalancing": !is_paused, "warnings": warnings });
-        let role = match (DataDir::new(&config.data_dir).has_group(), mode) {
-            (true, None) => "group member; no mode is set, so only cycles run".to_owned(),
-            (true, Some(_)) => format!("group member, {name} mode"),
-            (false, None) if !self.liquidity.rings.is_empty() => {
-                "no mode is set, so cycles run once the listed group has formed".to_owned()
-            }
-            (false, _) => format!("standalone Lightning node, {name} mode"),
-        };
+        let is_member = DataDir::new(&config.data_dir).has_group();
+        let role = if is_member { "group member" } else { "standalone Lightning node" };
         let warning = |text: &String| debal_text::wrapped(&format!("warning: {text}"), 2);
         let warnings: String = warnings.iter().map(warning).collect();
         let paused = if is_paused { format!("{PAUSED}\n") } else { String::new() };
-        let text = format!("{changes}{warnings}configuration is valid: {role}\n{paused}");
+        let text =
+            format!("{changes}{warnings}configuration is valid: {role}, {name} mode\n{paused}");
         Ok(Shown::new(json, text))
     }
 

@@ -28,9 +28,6 @@ pub fn list(target: &Target) -> Result<Shown, Failure> {
         proposals.approvals.is_empty() && !status.todo.iter().any(TodoItem::needs_approval);
     let next = match (is_empty, proposals.would.is_empty()) {
         (false, _) => "Decide with `debal approve ID` or `debal decline ID`.\n",
-        (_, false) if proposals.cycles_run => {
-            "Only the group's cycles run. `debal set mode suggest` lets you approve these\nactions too, and `debal set mode act` runs them unattended.\n"
-        }
         (_, false) => {
             "Observe mode: nothing is executed. `debal set mode suggest` lets you approve\neach action, and `debal set mode act` runs unattended.\n"
         }

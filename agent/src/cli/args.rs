@@ -185,7 +185,7 @@ pub enum Command {
     },
     #[command(flatten)]
     History(Books),
-    /// Pause automatic rebalancing; fees still change.
+    /// Pause automatic rebalancing and fee changes.
     Pause {
         /// Resume rebalancing.
         #[arg(long)]
@@ -229,6 +229,22 @@ pub enum Command {
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
     },
+}
+
+impl Command {
+    /// Whether the command stores a node's records. The others write files that root may create for
+    /// another user.
+    pub(super) fn stores_records(&self) -> bool {
+        match self {
+            Self::Fees { words } => !words.iter().any(|word| word == "generate-config"),
+            Self::Agent(_)
+            | Self::Advise(_)
+            | Self::ChargeLnd { .. }
+            | Self::History(_)
+            | Self::Ring { .. } => true,
+            _ => false,
+        }
+    }
 }
 
 #[cfg(test)]

@@ -15,6 +15,10 @@ pub struct Args {
     #[arg(long, value_name = "FILE")]
     #[arg(value_parser = super::args::home_path())]
     config: Option<PathBuf>,
+    /// The agent's data directory, which has its configuration file.
+    #[arg(long, value_name = "DIR", conflicts_with = "config")]
+    #[arg(value_parser = super::args::home_path())]
+    data_dir: Option<PathBuf>,
     /// Override one key of the configuration; may be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     set: Vec<String>,
@@ -25,7 +29,7 @@ pub struct Args {
 }
 
 pub(super) fn run(args: Args) -> Result<Shown, Failure> {
-    let sources = agent::sources(args.config, args.set);
+    let sources = agent::sources(args.config.or(args.data_dir.map(agent::config_of)), args.set);
     let config = AgentConfig::load(sources.clone()).map_err(|e| Failure::invalid(e.to_string()))?;
     let mut doctor = Doctor::new(&config, &LiquidityConfig::load(&sources)?).ok_or_else(|| {
         Failure::invalid(format!(

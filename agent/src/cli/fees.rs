@@ -2,10 +2,12 @@
 
 use super::agent_node::{FoundAgent, data_dir_option, named_data_dir};
 use super::group::print_stderr;
+use super::named_node::is_node_of_agent;
+use super::node_books::block_on;
 use crate::store::{CONFIG_NAME, DataDir};
 use clap::{ArgMatches, CommandFactory};
 use debal_access::options;
-use debal_access::selection::{Inputs, Precedence, select};
+use debal_access::selection::{Inputs, Precedence, Selection, Source, select};
 use debal_fees_cli::{Args, Command};
 use debal_text::Parsed;
 use std::io::Write;
@@ -22,41 +24,48 @@ pub(super) fn run(words: &[String], out: &mut dyn Write, err: &mut dyn Write) ->
     };
 
     let mut inputs = Inputs::new(options::given(&parsed.matches), None);
-    let agent = applicable_agent(&parsed, &inputs);
+    let mut agent = applicable_agent(&parsed);
     let agent_of_node = agent.as_ref().filter(|_| !reads_only_history(&parsed.args.command));
     inputs.agent = agent_of_node.map(|agent| agent.source);
 
     let selection = select(&inputs, Precedence::FEES, || agent_of_node?.node());
-    // Not an error, because a script may name a directory only for its history.
+    // Any other node would get fees that were not meant for it.
     if let Some(message) = agent_of_node.and_then(|agent| agent.replacement_by(selection.source)) {
-        warn(&format!("{message}. Using the default node."));
+        let _ = writeln!(err, "debal fees: {message}");
+        return 1;
     }
 
+    agent.take_if(|agent| !shares_history(agent, &selection));
     if let Some(agent) = &agent {
-        use_history_of(agent, &mut parsed);
+        use_files_of(agent, &mut parsed);
     }
     debal_fees_cli::run_on(parsed, &selection, out, err)
 }
 
-fn applicable_agent(parsed: &Parsed<Args>, inputs: &Inputs) -> Option<FoundAgent> {
+/// A command with a history of its own has always run without an agent.
+fn applicable_agent(parsed: &Parsed<Args>) -> Option<FoundAgent> {
     let named = named_data_dir(&parsed.matches);
-    let is_standalone = !inputs.ranking(Precedence::FEES).is_empty()
-        || names_history(&parsed.matches)
-        || Path::new(OWN_HISTORY).exists();
-    if named.is_none() && is_standalone {
+    if named.is_none() && (names_history(&parsed.matches) || Path::new(OWN_HISTORY).exists()) {
         return None;
     }
 
     let applies = match &parsed.args.command {
-        // These may be a cron job that has always run beside an agent, with its own settings.
-        Command::Apply { dry_run: false, .. } | Command::Daemon { .. } => named.is_some(),
         Command::Apply { .. }
+        | Command::Daemon { .. }
         | Command::Rollback { .. }
         | Command::Snapshot { .. }
         | Command::TestChannel { .. } => true,
         other => reads_only_history(other),
     };
     if applies { FoundAgent::find(named) } else { None }
+}
+
+/// Whether the selected node is the agent's, or the operator has named that agent.
+fn shares_history(agent: &FoundAgent, selection: &Selection) -> bool {
+    let is_same = async { Ok(is_node_of_agent(selection, &agent.directory).await) };
+    agent.source == Source::NamedAgent
+        || !matches!(selection.source, Source::Options | Source::Variables)
+        || block_on(is_same).unwrap_or(false)
 }
 
 const fn reads_only_history(command: &Command) -> bool {
@@ -71,9 +80,14 @@ fn names_history(matches: &ArgMatches) -> bool {
     has_option(matches, "history") || std::env::var_os("DEBAL_FEES_HISTORY").is_some()
 }
 
-/// A rollback of the agent's changes also follows the agent's rules.
-fn use_history_of(agent: &FoundAgent, parsed: &mut Parsed<Args>) {
+/// Uses the agent's history. A rollback and a test also follow its rules.
+fn use_files_of(agent: &FoundAgent, parsed: &mut Parsed<Args>) {
     let Parsed { args, matches } = parsed;
+    let agents_rules = || Some(agent.configuration()?.fees?.rules);
+    if matches!(args.command, Command::TestChannel { .. }) {
+        args.common.config = args.common.config.take().or_else(agents_rules);
+    }
+
     let history = DataDir::new(&agent.directory).fee_history();
     match args.command.memory_mut() {
         Some(memory) if !names_history(matches) && history.exists() => memory.history = history,
@@ -82,7 +96,7 @@ fn use_history_of(agent: &FoundAgent, parsed: &mut Parsed<Args>) {
 
     let Command::Rollback { last_run, .. } = args.command else { return };
     let rules = &mut args.common.config;
-    *rules = rules.take().or_else(|| Some(agent.configuration()?.fees?.rules));
+    *rules = rules.take().or_else(agents_rules);
     if rules.is_none() && !last_run && !has_option(matches, "threshold") {
         warn(&format!(
             "cannot read fees.rules from {}, so the default threshold applies to every channel. \

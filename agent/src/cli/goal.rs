@@ -5,7 +5,7 @@ use super::{client, typed};
 use crate::api::Op;
 use crate::config::{AgentConfig, LiquidityConfig};
 use debal_liquidity::status::{ChannelStatus, Status};
-use debal_liquidity::{GoalScope, Mode, Policy, thousands};
+use debal_liquidity::{GoalScope, Policy, thousands};
 use debal_node::LightningKey;
 use debal_web::words::plain;
 
@@ -21,7 +21,7 @@ const LIST_NOTE: &str = "The goal balance lets the listed nodes of all rings bor
 pub(super) fn notes(config: &AgentConfig, liquidity: &LiquidityConfig) -> Vec<String> {
     let trust_note = if liquidity.rings.is_empty() { TRUST_NOTE } else { LIST_NOTE };
     let mut notes = vec![trust_note.to_owned()];
-    let policy = liquidity.policy(&liquidity.keeping(config), Mode::Act);
+    let policy = liquidity.policy(&liquidity.keeping(config));
     if policy.goal_scope == GoalScope::All {
         let target = Target { data_dir: Some(config.data_dir.clone()), ..Target::default() };
         // Without a running agent, the note has no figures.

@@ -8,7 +8,7 @@ use super::args::Target;
 use super::show::{number, sat, text};
 use super::{Failure, Shown, client, group_statement, group_status};
 use crate::api::{Op, Term, find_invitation};
-use crate::group::{DEFAULT_EPOCH_MS, DEFAULT_INVITATION_S, Request, WHICH_GROUP};
+use crate::group::{DEFAULT_INVITATION_S, Request, WHICH_GROUP};
 use debal_text::wrapped;
 use selection::Selection;
 use serde_json::Value;
@@ -30,10 +30,10 @@ enum Action {
     Create {
         /// The group's name.
         name: String,
-        /// Epoch duration: the time between two plans.
-        #[arg(long, value_name = "MS", default_value_t = DEFAULT_EPOCH_MS)]
+        /// Epoch duration: the time between two plans [default: group.epoch_s].
+        #[arg(long, value_name = "MS")]
         #[arg(value_parser = clap::value_parser!(u64).range(debal_group::limits::EPOCH_MS))]
-        epoch_ms: u64,
+        epoch_ms: Option<u64>,
         #[command(flatten)]
         target: Target,
     },
@@ -53,7 +53,7 @@ enum Action {
         /// The invitation printed by `debal group invite`.
         #[arg(required = true)]
         invitation: Vec<String>,
-        /// Skip the confirmation prompt, which is shown only on a terminal.
+        /// Accept without being asked. Without a terminal, nothing else accepts.
         #[arg(long, short)]
         yes: bool,
         #[command(flatten)]
@@ -83,7 +83,7 @@ enum Action {
     Trust(trust::Args),
     /// Settle outstanding rebates and leave the group.
     Leave {
-        /// Skip the confirmation prompts, which are shown only on a terminal.
+        /// Accept without being asked. Without a terminal, nothing else accepts.
         #[arg(long, short)]
         yes: bool,
         #[command(flatten)]
@@ -109,7 +109,7 @@ pub(super) fn run(Args { action, mut selection }: Args) -> Result<Shown, Failure
     match action {
         Action::Create { name, epoch_ms, target } => {
             let terms = group.ask(&target, &Request::Check { invitation: None })?;
-            let request = Request::Create { name, epoch_ms: Some(epoch_ms) };
+            let request = Request::Create { name, epoch_ms };
             let status = group.ask(&target, &request)?;
             let notice = notice(&terms);
             let text = match status["ring"].as_str() {
@@ -222,15 +222,18 @@ pub(super) fn print_stderr(text: &str) {
     let _ = std::io::stderr().write_all(text.as_bytes());
 }
 
-/// Asks on a terminal; a script is not asked.
-pub(super) fn confirm(question: &str) -> bool {
+/// Asks on a terminal. A script has to accept with `--yes`, so that it cannot do so by accident.
+pub(super) fn confirm(question: &str) -> Result<bool, Failure> {
     if !std::io::stdin().is_terminal() {
-        return true;
+        return Err(Failure::usage(format!(
+            "there is no terminal to ask \"{question}\", so nothing was changed. To accept, add --yes"
+        )));
     }
+
     print_stderr(&format!("{question} [y/N] "));
     let mut answer = String::new();
     let _ = std::io::stdin().read_line(&mut answer);
-    matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
+    Ok(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
 }
 
 /// The rebates in the status of cycles, if any are worth a payment.
@@ -252,15 +255,15 @@ fn leave(target: &Target, group: &mut Selection, yes: bool) -> Result<Shown, Fai
     };
     let effects: Vec<String> = super::typed(&preview["effects"]).unwrap_or_default();
     print_stderr(&super::ring::bullets(&effects));
-    if preview["widens_sharing"] == true && !yes && !confirm("Leave this group?") {
+    if preview["widens_sharing"] == true && !yes && !confirm("Leave this group?")? {
         return Err(Failure::failed("still a member"));
     }
 
-    if !yes && std::io::stdin().is_terminal() {
+    if !yes {
         client::ask(target, &Op::Rebates { settle: true, clear: None })?;
         if let Some(debts) = unsettled(&client::ask(target, &Op::Status)?["cycles"]) {
             print_stderr(&debts);
-            if !confirm("Leave anyway?") {
+            if !confirm("Leave anyway?")? {
                 return Err(Failure::failed("still a member; see `debal rebates --settle`"));
             }
         }
@@ -293,7 +296,7 @@ fn join(pasted: &str, yes: bool, target: &Target, group: &mut Selection) -> Resu
     let terms = group.ask(target, &Request::Check { invitation: Some(invitation.clone()) })?;
     let name = debal_text::visible(&parsed.charter.name);
     print_stderr(&format!("Invitation to group {name}\n\n{}\n", notice(&terms)));
-    if !yes && !confirm("Join?") {
+    if !yes && !confirm("Join?")? {
         return Err(Failure::failed("not joined; the invitation is still valid"));
     }
     let status = super::join_progress::join(target, group, invitation)?;
@@ -304,8 +307,6 @@ fn join(pasted: &str, yes: bool, target: &Target, group: &mut Selection) -> Resu
 
 /// The consequences of membership for this node, as its agent words them.
 fn notice(terms: &Value) -> String {
-    let Ok(notice) = super::typed::<Vec<Term>>(&terms["notice"]) else {
-        return "The running agent is too old to state the terms; see SECURITY.md.\n".to_owned();
-    };
+    let notice = super::typed::<Vec<Term>>(&terms["notice"]).unwrap_or_default();
     notice.iter().map(|term| group_status::line(&term.label.to_lowercase(), &term.text)).collect()
 }

@@ -139,6 +139,7 @@ pub fn run(args: impl Iterator<Item = OsString>) -> ExitCode {
     let args: Vec<OsString> = args.collect();
     if let Some(words) = rebalance_words(&args) {
         let json = words.iter().any(|word| word == "--json");
+        keep_new_files_private();
         return rebalance::run(&words).unwrap_or_else(|failure| failure.report(json));
     }
     let matches = help::command().try_get_matches_from(args);
@@ -150,6 +151,10 @@ pub fn run(args: impl Iterator<Item = OsString>) -> ExitCode {
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2));
         }
     };
+    if cli.command.stores_records() {
+        keep_new_files_private();
+    }
+
     let json = cli.json;
     let result = match handed_on(&cli.command, json) {
         Some(code) => return code,
@@ -164,6 +169,11 @@ pub fn run(args: impl Iterator<Item = OsString>) -> ExitCode {
         }
         Err(failure) => failure.report(json),
     }
+}
+
+/// Balances, payments and fees are nobody else's business on this machine.
+fn keep_new_files_private() {
+    rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
 }
 
 /// A command line of its own: words, what it prints, the exit code.

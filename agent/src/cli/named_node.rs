@@ -1,4 +1,4 @@
-//! Finds out whether the `LND_*` variables name the installed agent's node.
+//! Finds out whether options or `LND_*` variables name an agent's own node.
 
 use super::args::Target;
 use super::locate;
@@ -6,10 +6,10 @@ use crate::config::NodeAccess;
 use crate::node::NodeClient;
 use crate::store::DataDir;
 use debal_access::Access;
-use debal_access::selection::{Inputs, Precedence, select};
+use debal_access::selection::{Inputs, Precedence, Selection, select};
 use debal_lnd::choice::choose;
 use debal_lnd::{Address, LndConfig, Prefer, Transport};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The node of the `LND_*` variables, compared with that of the installed agent.
 ///
@@ -55,12 +55,14 @@ impl VariableNode {
 
         let agents_key = match (DataDir::new(&directory).fee_history_owner(), &configured) {
             (Some(key), _) => Ok(key),
-            (None, Some(place)) => node_key(place.clone()).await,
+            (None, Some(place)) => node_key(NodeAccess::Lnd(place.clone())).await,
             // The agent has never had a Lightning node.
             (None, None) => return Self::Other,
         };
         let named_key = match choose(&selection.candidates).await {
-            Ok(named) => node_key(with_credentials(&named.lnd, configured.as_ref())).await,
+            Ok(named) => {
+                node_key(NodeAccess::Lnd(with_credentials(&named.lnd, configured.as_ref()))).await
+            }
             Err(error) => Err(error.to_string()),
         };
 
@@ -75,6 +77,32 @@ impl VariableNode {
                 Self::Unidentified(UnidentifiedNode { directory, cause, is_likely_same })
             }
         }
+    }
+}
+
+/// Whether the node that the options select has the key of the agent in `directory`.
+///
+/// A node that does not respond is no agent's. The command then fails on that same connection.
+pub(super) async fn is_node_of_agent(selection: &Selection, directory: &Path) -> bool {
+    let configured =
+        locate::config_in(directory.to_owned()).and_then(|file| locate::node_in(&file));
+    let owner = DataDir::new(directory).fee_history_owner();
+    if owner.is_none() && configured.is_none() {
+        return false;
+    }
+
+    let named = match selection.access.cln_socket() {
+        Some(socket) => NodeAccess::Cln { socket },
+        None => match choose(&selection.candidates).await {
+            Ok(chosen) => NodeAccess::Lnd(chosen.lnd.clone()),
+            Err(_) => return false,
+        },
+    };
+    let Ok(named_key) = node_key(named).await else { return false };
+    match (owner, configured) {
+        (Some(key), _) => key == named_key,
+        (None, Some(access)) => node_key(access).await.is_ok_and(|key| key == named_key),
+        (None, None) => false,
     }
 }
 
@@ -116,8 +144,8 @@ fn with_credentials(named: &LndConfig, configured: Option<&LndConfig>) -> LndCon
     }
 }
 
-async fn node_key(place: LndConfig) -> Result<String, String> {
-    let records = NodeClient::new(NodeAccess::Lnd(place)).records();
+async fn node_key(access: NodeAccess) -> Result<String, String> {
+    let records = NodeClient::new(access).records();
     let identity = records.map_err(|error| error.to_string())?.identity().await;
     identity.map(|identity| identity.key).map_err(|error| error.to_string())
 }

@@ -208,6 +208,12 @@ impl<'a> Location<'a> {
                 }
             }
             Some(_) => NewForwards::Store,
+            None if records.has_rebates().await => {
+                return Err(Failure::failed(
+                    "this node has been in a group, and only its agent's books know the refunded \
+                     fees. Run this command as the agent's user, with --data-dir",
+                ));
+            }
             None => {
                 std::fs::create_dir_all(own.path()).map_err(|error| {
                     let path = own.path().display();

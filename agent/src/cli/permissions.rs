@@ -33,6 +33,10 @@ pub struct Args {
     #[arg(long, value_name = "FILE", conflicts_with = "tasks")]
     #[arg(value_parser = super::args::home_path())]
     config: Option<PathBuf>,
+    /// The agent's data directory, which has its configuration file.
+    #[arg(long, value_name = "DIR", conflicts_with = "config")]
+    #[arg(value_parser = super::args::home_path())]
+    data_dir: Option<PathBuf>,
 }
 
 /// The tasks that one argument stands for.
@@ -47,7 +51,8 @@ fn parse_task(word: &str) -> Result<Tasks, NoTask> {
     }))
 }
 
-pub(super) fn run(args: Args) -> Result<Shown, Failure> {
+pub(super) fn run(mut args: Args) -> Result<Shown, Failure> {
+    args.config = args.config.or(args.data_dir.take().map(agent::config_of));
     if args.bake {
         return bake(args);
     }

@@ -3,11 +3,11 @@
 //! Both cases run `debal_rebalance::cli`.
 
 use super::args::Target;
-use super::named_node::VariableNode;
+use super::named_node::{VariableNode, is_node_of_agent};
 use super::node_books::block_on;
-use super::{Failure, agent_node, client};
+use super::{Failure, agent_node, client, locate};
 use crate::api::Op;
-use crate::config::{LiquidityConfig, Sources};
+use crate::config::{AgentConfig, LiquidityConfig, Sources};
 use crate::init::CONFIG_NAME;
 use crate::liquidity::manual::Grant;
 use crate::store::DataDir;
@@ -79,11 +79,31 @@ fn run_on_node(
             through_agent(&target, &inputs, words)
         }
         [Source::Options | Source::Variables, ..] => {
-            let file = named.config.or(named.data_dir.map(|directory| directory.join(CONFIG_NAME)));
-            let settings = settings(file)?;
             let selection = select(&inputs, Precedence::REBALANCE, || None);
-            Ok(match parse(lightning_command(), words) {
-                Ok(parsed) => pay(&parsed.args, &selection, &settings),
+            let mut file = named.config.or(named.data_dir.map(|path| path.join(CONFIG_NAME)));
+            let mut budget_sat = None;
+            if let Ok(directory) = client::directory_of(&target)
+                && block_on(async { Ok(is_node_of_agent(&selection, &directory).await) })?
+            {
+                if client::runs(&target)? {
+                    return with_grant(
+                        &target,
+                        request_grant(&target, u64::MAX, true)?,
+                        &selection,
+                        words,
+                    );
+                }
+                file = file.or_else(|| locate::config_in(directory));
+                budget_sat = Some(daily_budget_sat(file.clone())?);
+            }
+
+            let settings = settings(file)?;
+            Ok(match parse::<CommandLine>(lightning_command(), words) {
+                Ok(Parsed { args: mut line, .. }) => {
+                    line.args.max_fee_day =
+                        line.args.max_fee_day.into_iter().chain(budget_sat).min();
+                    pay(&line, &selection, &settings)
+                }
                 Err(code) => code,
             })
         }
@@ -109,6 +129,13 @@ fn settings(file: Option<PathBuf>) -> Result<Settings, Failure> {
     config.map(|config| config.settings).map_err(|error| Failure::invalid(error.to_string()))
 }
 
+/// The budget of an agent that is not running, so that only this command's payments count.
+fn daily_budget_sat(file: Option<PathBuf>) -> Result<u64, Failure> {
+    let sources = Sources { file, ..Sources::default() };
+    let group = LiquidityConfig::load(&sources)?.group(&AgentConfig::load(sources)?);
+    Ok(group.budget_day_msat / 1_000)
+}
+
 fn pay(line: &CommandLine, selection: &Selection, settings: &Settings) -> u8 {
     let mut err = debal_text::stderr();
     debal_rebalance::cli::run_on(line, selection, settings, &mut std::io::stdout(), &mut err)
@@ -120,7 +147,7 @@ fn request_grant(target: &Target, max_fee_msat: u64, dry_run: bool) -> Result<Gr
 }
 
 fn through_agent(target: &Target, inputs: &Inputs, words: &[String]) -> Result<u8, Failure> {
-    let mut grant = request_grant(target, u64::MAX, true).map_err(|mut failure| {
+    let grant = request_grant(target, u64::MAX, true).map_err(|mut failure| {
         if !client::runs(target).unwrap_or(false) {
             failure.message += ". Without an agent, specify the node with --lnddir or --cln-rpc";
         }
@@ -131,13 +158,23 @@ fn through_agent(target: &Target, inputs: &Inputs, words: &[String]) -> Result<u
         return Err(Failure::failed("cannot read the agent's connection options; restart it"));
     }
 
+    with_grant(target, grant, &selection, words)
+}
+
+/// Pays on the selected node, with the settings, the journal and the budget of its agent.
+fn with_grant(
+    target: &Target,
+    mut grant: Grant,
+    selection: &Selection,
+    words: &[String],
+) -> Result<u8, Failure> {
     let definition =
         lightning_command().mut_arg("max_ppm", |arg| arg.required(false).default_value("0"));
     let Parsed::<CommandLine> { args: mut line, matches } = match parse(definition, words) {
         Ok(parsed) => parsed,
         Err(code) => return Ok(code),
     };
-    if line.args.state_dir.is_some() {
+    if line.args.state_dir.is_some() && selection.source.is_agent() {
         return Err(Failure::usage(
             "--state-dir requires a connection option; the agent uses its own state",
         ));
@@ -157,7 +194,7 @@ fn through_agent(target: &Target, inputs: &Inputs, words: &[String]) -> Result<u
     line.args.max_fee = Some(grant.max_fee_msat.min(max_fee_msat) / 1_000);
     line.args.state_dir = Some(grant.state_dir);
 
-    let code = pay(&line, &selection, &grant.settings);
+    let code = pay(&line, selection, &grant.settings);
     if matches!(code, 4 | 5) && grant.max_fee_msat < max_fee_msat {
         let (sat, key) = (thousands(grant.max_fee_msat / 1_000), grant.limited_by);
         let _ = writeln!(debal_text::stderr(), "The agent's budget allowed {sat} sat ({key}).");

@@ -116,7 +116,7 @@ pub(super) fn find(
 }
 
 pub(super) fn from_text(path: &Path, text: &str) -> Result<BTreeMap<Subject, Values>, ConfigError> {
-    let reader = raw::Reader { path, text };
+    let reader = raw::Reader::new(path, text);
     let document: DeTable<'_> = reader.parse()?;
     let mut all = BTreeMap::new();
     for (table, entries) in document.iter().filter(|it| TABLES.contains(&it.0.get_ref().as_ref())) {

@@ -31,11 +31,6 @@ const INHERITED: [(&str, &str); 3] = [
 /// These take a certificate or a macaroon as text too.
 const MULTI_LINE_KEYS: [&str; 2] = ["lightning.cert_path", "lightning.macaroon_path"];
 
-/// The line with which `debal agent --init` keeps a member from paying for cycles. Saving any mode
-/// replaces it, so the file itself shows whether the operator has chosen one.
-pub(crate) const PROVISIONAL_MODE: &str =
-    "mode = \"observe\"                     # until you choose a mode\n";
-
 /// New values by key, written as for `--set`; `None` removes the key.
 pub(crate) type Changes = BTreeMap<String, Option<String>>;
 
@@ -77,6 +72,18 @@ pub(crate) struct Setting {
     pub(crate) fixed_by: Option<String>,
     /// Why it has no effect, as the rest of a sentence.
     note: Option<String>,
+}
+
+/// The changes of one channel's table, by their full keys.
+pub(crate) fn channel_changes(id: ChannelId, changes: &Changes) -> Result<Changes, EditError> {
+    let subject = Subject::Channel(id);
+    let mut full = Changes::new();
+    for (key, value) in changes {
+        channels::find(subject, key, &Place::Flag)
+            .map_err(|_| EditError::UnknownKey(key.clone()))?;
+        full.insert(format!("{subject}.{key}"), value.clone());
+    }
+    Ok(full)
 }
 
 /// The configuration file of an agent.
@@ -156,19 +163,11 @@ impl SettingsFile {
         Ok(keys)
     }
 
-    /// Whether the mode in force is [`PROVISIONAL_MODE`].
-    pub(crate) fn has_provisional_mode(&self) -> bool {
-        let text = self.sources.file.as_deref().and_then(|path| raw::read(path).ok());
-        text.is_some_and(|text| text.contains(&format!("\n{PROVISIONAL_MODE}")))
-            && !self.without_file().written().is_ok_and(|values| values.contains_key(MODE))
-    }
-
-    /// Replaces the short names `mode`, `goal`, `role` and `budget`. A budget also raises the
-    /// daily limit of routing fees, which would otherwise override it.
+    /// Replaces the short names `mode`, `goal`, `role`, `delta_t` and `budget`. A budget also
+    /// raises the daily limit of routing fees, which would otherwise override it.
     pub(crate) fn expand(&self, mut changes: Changes) -> Result<Changes, EditError> {
         if let Some(mode) = changes.remove("mode") {
             let mode = mode.map(|mode| mode.trim().to_lowercase());
-            // An empty mode is valid in a file, and lets a member pay for cycles.
             if let Some(found) = mode.as_ref().filter(|mode| Mode::named(mode).is_none()) {
                 let expected = "observe, suggest or act".to_owned();
                 return Err(EditError::Value {
@@ -184,6 +183,9 @@ impl SettingsFile {
         }
         if let Some(role) = changes.remove("role") {
             changes.insert(Role::KEY.to_owned(), role.map(|role| role.trim().to_lowercase()));
+        }
+        if let Some(epoch) = changes.remove("delta_t") {
+            changes.insert(super::EPOCH.to_owned(), epoch);
         }
         if let Some(budget) = changes.remove("budget") {
             let sat = |text: Option<&str>| debal_text::amount::sat(text?).ok();
@@ -209,14 +211,12 @@ impl SettingsFile {
 
     /// [`Self::set`] for keys of one channel, and for no others.
     pub(crate) fn write(&self, id: ChannelId, changes: &Changes) -> Result<(), EditError> {
-        let subject = Subject::Channel(id);
-        let mut full = Changes::new();
-        for (key, value) in changes {
-            channels::find(subject, key, &Place::Flag)
-                .map_err(|_| EditError::UnknownKey(key.clone()))?;
-            full.insert(format!("{subject}.{key}"), value.clone());
-        }
-        self.set(&full)
+        self.set(&channel_changes(id, changes)?)
+    }
+
+    /// Checks the keys and values of an edit, without making it.
+    pub(crate) fn check(&self, changes: &Changes) -> Result<(), EditError> {
+        self.edited(self.sources.file.as_deref().ok_or(EditError::NoFile)?, changes).map(drop)
     }
 
     /// Applies all changes or none. The running agent reloads the file by itself.
@@ -224,16 +224,13 @@ impl SettingsFile {
         let path = self.sources.file.as_deref().ok_or(EditError::NoFile)?;
         // Two edits at once would lose one. The file itself is replaced, so it cannot hold a lock.
         let _editing = File::open(path.with_file_name(".")).inspect(|lock| drop(lock.lock()));
+        self.replace(path, &self.edited(path, changes)?)
+    }
+
+    /// The file's text with the changes.
+    fn edited(&self, path: &Path, changes: &Changes) -> Result<String, EditError> {
         let mut text = raw::read(path)?;
-        raw::Reader { path, text: &text }.parse()?;
-        if let Some(mode) = changes.get(MODE) {
-            if let Some(by) =
-                self.sources.variable_restricting(mode.as_deref()).as_ref().and_then(fixed_by)
-            {
-                return Err(EditError::Overridden { key: MODE.to_owned(), by });
-            }
-            text = text.replace(&format!("\n{PROVISIONAL_MODE}"), "\n");
-        }
+        raw::Reader::new(path, &text).parse()?;
         let mut services = Vec::new();
         for (key, value) in changes {
             let (address, knob) = match value {
@@ -253,7 +250,7 @@ impl SettingsFile {
         if std::fs::read(path).is_ok_and(|bytes| bytes.contains(&b'\r')) {
             text = text.replace('\n', "\r\n");
         }
-        self.replace(path, &text)
+        Ok(text)
     }
 
     /// The place of a key in the file, and its knob unless it belongs to `[tell]`.
@@ -284,7 +281,7 @@ impl SettingsFile {
                 let knob = channels::find(subject, key, &Place::Flag).map_err(unknown)?;
                 let mut address = Address::of(&format!("{subject}.{key}"));
                 // The file may spell the channel in another way.
-                let document = raw::Reader { path, text }.parse()?;
+                let document = raw::Reader::new(path, text).parse()?;
                 let named = document.get(table).and_then(|all| all.get_ref().as_table());
                 let mut names = named.into_iter().flatten().map(|(name, _)| name.get_ref());
                 if let Some(name) = names

@@ -8,9 +8,17 @@ use debal_joint::Prior;
 use debal_liquidity::{Goal, Mode};
 use debal_node::LightningKey;
 use debal_rebalance::ring::{ListedMember, MemberList};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(crate) const MEMBERS: &str = "group.members";
+pub(crate) const OWN_NODES: &str = "group.own_nodes";
+pub(crate) const EPOCH: &str = "group.epoch_s";
+
+/// The least limits between one owner's nodes, which are 25 times the defaults.
+const OWNER_CREDIT: CreditLimits =
+    CreditLimits { per_member_msat: 50_000_000, total_msat: 250_000_000 };
+const OWNER_EXPOSURE_SAT: u64 = 500_000_000;
 
 /// Whether it is `host:port`.
 pub(crate) fn is_node_address(text: &str) -> bool {
@@ -74,6 +82,12 @@ impl ListedNode {
 pub(crate) struct GroupConfig {
     /// Every list of the node.
     pub(crate) rings: Arc<[Ring]>,
+    /// The nodes that the operator owns.
+    pub(crate) own_nodes: Arc<BTreeSet<NodeKey>>,
+    /// The epoch of a group that this node founds.
+    pub(crate) epoch_ms: u64,
+    /// Whether the operator has set that epoch.
+    pub(crate) has_epoch: bool,
     pub(crate) shares_private_channels: bool,
     /// Whether counts of forwards are published (L13).
     pub(crate) shares_demand: bool,
@@ -109,9 +123,28 @@ impl super::Sources {
 }
 
 impl GroupConfig {
-    /// Joining without a mode allows cycles, and nothing else.
+    /// The mode in force.
     pub(crate) fn cycle_mode(&self) -> Mode {
-        self.mode.unwrap_or(Mode::Act)
+        self.mode.unwrap_or(Mode::Observe)
+    }
+
+    /// The mode after the operator has created or joined a group.
+    pub(crate) fn mode_as_member(&self) -> Mode {
+        self.mode.unwrap_or(Mode::Suggest)
+    }
+
+    /// The limits that apply while the node's groups have only `own_nodes`.
+    pub(crate) fn for_one_owner(self) -> Self {
+        let credit = CreditLimits {
+            per_member_msat: self.credit.per_member_msat.max(OWNER_CREDIT.per_member_msat),
+            total_msat: self.credit.total_msat.max(OWNER_CREDIT.total_msat),
+        };
+        Self { credit, exposure_sat: self.exposure_sat.max(OWNER_EXPOSURE_SAT), ..self }
+    }
+
+    /// Whether the limits of one owner are written as node-wide values, as 0.1.9 saved them.
+    pub(crate) fn grants_owner_limits_to_all(&self) -> bool {
+        self.credit == OWNER_CREDIT && self.exposure_sat == OWNER_EXPOSURE_SAT
     }
 
     pub(super) fn read(
@@ -119,6 +152,7 @@ impl GroupConfig {
         config: &AgentConfig,
         goal: Goal,
         rings: Arc<[Ring]>,
+        own_nodes: Arc<BTreeSet<NodeKey>>,
     ) -> Self {
         let credit = CreditLimits {
             per_member_msat: read.sat("group.credit_member_sat").0,
@@ -130,6 +164,9 @@ impl GroupConfig {
         Self {
             mode: Mode::named(&read.text("rebalancing.mode")),
             rings,
+            own_nodes,
+            epoch_ms: read.whole(EPOCH).saturating_mul(1_000),
+            has_epoch: read.is_set(EPOCH),
             shares_private_channels: read.switch("group.private_channels"),
             shares_demand: read.switch("group.share_demand"),
             trusted_band_ppm: read.share("group.trusted_band"),

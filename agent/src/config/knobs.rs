@@ -231,7 +231,7 @@ const AGENT: &[Knob] = &[
         "",
         "observe (shows what it would do; nothing moves), suggest (free group cycles run, and paid \
          rebalances and fee changes await approval) or act (unattended, within the budget). Not \
-         set: observe, except that a member of a group runs its cycles.",
+         set: observe, except that existing rebates still settle.",
     ),
     knob(
         "rebalancing.budget_day_sat",
@@ -253,10 +253,10 @@ const AGENT: &[Knob] = &[
         "rebalancing.goal_scope",
         Kind::Text,
         "",
-        "\"all\"",
-        "The channels that the goal `balance` buys for: `all`, or `members` to leave those with \
-         nodes that are neither members nor listed to rebalancing.policy. \
-         Loans use all shared channels.",
+        "\"members\"",
+        "The channels that the goal `balance` buys for: `members` leaves those with nodes that are \
+         neither members nor listed to rebalancing.policy, and `all` does not. Loans use all \
+         shared channels.",
     ),
     knob(
         "rebalancing.enforce_target",
@@ -291,10 +291,10 @@ const AGENT: &[Knob] = &[
         "rebalancing.policy",
         Kind::Text,
         "",
-        "\"rule\"",
+        "\"learned\"",
         "Policy that decides when and by how much a channel is rebalanced: `rule` or `learned`, \
          which pay for expected demand, or `thresholds`, which pays for every request. All limits \
-         apply to each. `debal init` writes `learned`.",
+         apply to each.",
     ),
     knob(
         "rebalancing.model",
@@ -322,10 +322,9 @@ const AGENT: &[Knob] = &[
         "rebalancing.payback",
         Kind::Text,
         "",
-        "\"demand\"",
-        "The automatic rebalances that stop when forwards do not recover their cost: `all`, \
-         `demand` (all except those for a target or a threshold, whose losses are only reported) \
-         or `off`. `debal init` writes `all`.",
+        "\"all\"",
+        "`all` stops automatic rebalances when forwards do not recover their cost. With `off`, \
+         their losses are only reported.",
     ),
     knob(
         "rebalancing.payback_peer_sat",

@@ -6,11 +6,13 @@
 use super::keeping::{self, KeepingConfig};
 use super::raw::{ConfigError, Value};
 use super::reader::Reader;
-use super::{AgentConfig, FeeOptions, GOAL, Ring, Sources, rings};
+use super::{AgentConfig, FeeOptions, GOAL, OWN_NODES, Ring, Sources, rings};
+use debal_cycles::NodeKey;
 use debal_liquidity::capacity::Role;
 use debal_liquidity::payback::{PaybackLimits, Scope};
 use debal_liquidity::{Goal, GoalScope, Mode, Policy, Settings, Thresholds};
 use debal_node::LightningKey;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,6 +29,7 @@ pub(crate) struct LiquidityConfig {
     pub(crate) goal: Goal,
     goal_scope: GoalScope,
     pub(crate) rings: Arc<[Ring]>,
+    own_nodes: Arc<BTreeSet<NodeKey>>,
     role: Option<Role>,
     pub(crate) swap_providers: Vec<[u8; 33]>,
     payback: Scope,
@@ -43,13 +46,12 @@ fn role(read: &Reader) -> Result<Option<Role>, ConfigError> {
     }
 }
 
-fn swap_providers(read: &Reader) -> Result<Vec<[u8; 33]>, ConfigError> {
-    const KEY: &str = "policy.swap_providers";
-    let Some(Value::List(texts)) = read.value(KEY) else { return Ok(Vec::new()) };
+fn node_keys(read: &Reader, key: &str) -> Result<Vec<[u8; 33]>, ConfigError> {
+    let Some(Value::List(texts)) = read.value(key) else { return Ok(Vec::new()) };
     let parse = |text: &String| match text.trim().parse() {
         Ok(LightningKey(key)) => Ok(key),
         Err(_) => Err(ConfigError::Invalid(format!(
-            "{KEY} must list node keys of 66 hex digits, found {:?}",
+            "{key} must list node keys of 66 hex digits, found {:?}",
             debal_lnd::redacted(text)
         ))),
     };
@@ -71,7 +73,7 @@ impl LiquidityConfig {
             _ => return Err(read.wrong("rebalancing.policy", "rule, learned or thresholds")),
         };
         let Some(payback) = Scope::named(&read.text("rebalancing.payback")) else {
-            return Err(read.wrong("rebalancing.payback", "all, demand or off"));
+            return Err(read.wrong("rebalancing.payback", "all or off"));
         };
         let Some(goal) = Goal::named(&read.text(GOAL)) else {
             return Err(read.wrong(GOAL, "earnings or balance"));
@@ -87,7 +89,10 @@ impl LiquidityConfig {
             goal_scope,
             rings: Ring::read_all(sources)?,
             role: role(&read)?,
-            swap_providers: swap_providers(&read)?,
+            swap_providers: node_keys(&read, "policy.swap_providers")?,
+            own_nodes: Arc::new(
+                node_keys(&read, OWN_NODES)?.into_iter().map(NodeKey::from).collect(),
+            ),
             fee_options,
             payback,
             sources: sources.clone(),
@@ -140,13 +145,18 @@ impl LiquidityConfig {
 
     /// The limits of forwarded cycles.
     pub(crate) fn group(&self, config: &AgentConfig) -> super::GroupConfig {
-        super::GroupConfig::read(&self.read, config, self.goal, Arc::clone(&self.rings))
+        super::GroupConfig::read(
+            &self.read,
+            config,
+            self.goal,
+            Arc::clone(&self.rings),
+            Arc::clone(&self.own_nodes),
+        )
     }
 
-    /// The policy in force. Cycles follow `group_mode`.
-    pub(crate) fn policy(&self, keeping: &KeepingConfig, group_mode: Mode) -> Policy {
+    /// The policy in force.
+    pub(crate) fn policy(&self, keeping: &KeepingConfig) -> Policy {
         let mut policy = Policy::from(&keeping.terms);
-        policy.group_mode = group_mode;
         policy.enforce_target = self.read.switch("rebalancing.enforce_target");
         policy.thresholds = Thresholds::new(
             self.read.share("policy.kappa"),
@@ -161,7 +171,7 @@ impl LiquidityConfig {
             self.read.sat("rebalancing.payback_peer_sat").0,
             self.read.sat("rebalancing.payback_node_sat").0,
         );
-        policy.set_goal(self.goal);
+        policy.goal = self.goal;
         policy.goal_scope = self.goal_scope;
         policy.rebate_fees_msat = self.read.sat("group.rebate_fees_sat").0;
         policy.role = self.role;

@@ -7,7 +7,6 @@ mod baking;
 pub(crate) mod channels;
 mod edit;
 mod effects;
-mod empty_mode;
 mod group;
 pub mod keeping;
 mod knobs;
@@ -31,9 +30,11 @@ pub(crate) mod volume;
 
 pub use agent::AgentConfig;
 pub(crate) use baking::{BAKED_NAME, Baking};
-pub(crate) use edit::{Changes, EditError, PROVISIONAL_MODE, SettingsFile};
+pub(crate) use edit::{Changes, EditError, SettingsFile, channel_changes};
 pub(crate) use effects::{ANNOUNCE_LIMITS, BUDGET, GOAL, Ineffective, MODE};
-pub(crate) use group::{GroupConfig, ListedNode, MEMBERS, is_node_address, read_members};
+pub(crate) use group::{
+    EPOCH, GroupConfig, ListedNode, MEMBERS, OWN_NODES, is_node_address, read_members,
+};
 pub use keeping::KeepingConfig;
 pub use lightning::NodeAccess;
 pub(crate) use liquidity::LiquidityConfig;

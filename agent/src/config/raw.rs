@@ -137,7 +137,7 @@ pub(super) fn read(path: &Path) -> Result<String, ConfigError> {
 /// # Errors
 /// As [`from_file`].
 pub(crate) fn from_text(path: &Path, text: &str) -> Result<Values, ConfigError> {
-    let reader = Reader { path, text };
+    let reader = Reader::new(path, text);
     let mut values = Values::new();
     reader.table(&reader.parse()?, "", &mut values)?;
     Ok(values)
@@ -146,9 +146,14 @@ pub(crate) fn from_text(path: &Path, text: &str) -> Result<Values, ConfigError> 
 pub(super) struct Reader<'a> {
     pub(super) path: &'a Path,
     pub(super) text: &'a str,
+    lines: debal_text::LineIndex,
 }
 
 impl<'a> Reader<'a> {
+    pub(super) fn new(path: &'a Path, text: &'a str) -> Self {
+        Self { path, text, lines: debal_text::LineIndex::new(text) }
+    }
+
     pub(super) fn parse(&self) -> Result<DeTable<'a>, ConfigError> {
         let text = self.text;
         DeTable::parse(text).map(Spanned::into_inner).map_err(|error| {
@@ -162,10 +167,9 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn place(&self, offset: usize) -> Place {
-        let before = self.text.get(..offset).unwrap_or(self.text);
-        let line = before.matches('\n').count() + 1;
-        let column = before.rsplit('\n').next().map_or(0, |last| last.chars().count()) + 1;
-        Place::File { path: self.path.to_owned(), line, column }
+        let before = self.text.get(self.lines.line_start(offset)..offset).unwrap_or_default();
+        let column = before.chars().count() + 1;
+        Place::File { path: self.path.to_owned(), line: self.lines.line(offset), column }
     }
 
     fn table(
@@ -192,6 +196,7 @@ impl<'a> Reader<'a> {
                 (None, _) if super::retired::is_retired(&key) => {}
                 (None, _) => {
                     let nearest = table::nearest(&key);
+                    let key = debal_text::printable(&key, table::KEY_MAX_CHARS);
                     return Err(ConfigError::Unknown { place, key, nearest });
                 }
             }

@@ -178,7 +178,7 @@ pub(super) fn from_text(path: &Path, text: &str) -> Result<Lists, ConfigError> {
     let members = raw::from_text(path, text)?.remove(MEMBERS);
     let mut lists: Lists = members.map(|list| (RingName::default(), list)).into_iter().collect();
 
-    let reader = raw::Reader { path, text };
+    let reader = raw::Reader::new(path, text);
     let document = reader.parse()?;
     let rings = document.get("group").and_then(|group| group.get_ref().as_table()?.get("rings"));
     let Some(rings) = rings else { return Ok(lists) };

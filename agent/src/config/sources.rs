@@ -4,8 +4,7 @@ use super::raw::{self, ConfigError, Place, Value, Values};
 use super::reader::defaults;
 use super::table::{KNOBS, Knob};
 use super::variables::{self, IgnoredSetting};
-use super::{MEMBERS, MODE, RingName, empty_mode, retired, rings};
-use debal_liquidity::Mode;
+use super::{MEMBERS, RingName, retired, rings};
 use std::path::PathBuf;
 
 /// Where the values come from, strongest last in [`super::AgentConfig::load`].
@@ -33,9 +32,6 @@ impl Sources {
         let mut file = self.file.as_deref().map(raw::from_file).transpose()?.unwrap_or_default();
         let mut values = file.clone();
         values.extend(raw::from_environment(self.environment.clone())?);
-        if self.has_empty_mode_variable() {
-            empty_mode::apply(&mut values, Place::Environment(empty_mode::VARIABLE.to_owned()));
-        }
 
         for flag in &self.flags {
             let (key, text) = flag.split_once('=').ok_or_else(|| {
@@ -44,10 +40,6 @@ impl Sources {
             })?;
             let is_named_ring = key != MEMBERS && RingName::of_key(key).is_some();
             if is_named_ring || retired::is_retired(key) || super::channels::split(key).is_some() {
-                continue;
-            }
-            if key == MODE && text.is_empty() {
-                empty_mode::apply(&mut values, Place::Flag);
                 continue;
             }
             let (key, value) = raw::from_words(key, text, Place::Flag)?;
@@ -84,12 +76,6 @@ impl Sources {
                 return IgnoredSetting::unknown(name, text);
             };
 
-            if knob.key == MODE
-                && self.has_empty_mode_variable()
-                && let Some((Value::Text(mode), Place::Environment(_))) = values.get(MODE)
-            {
-                return Some(IgnoredSetting::EmptyMode { in_force: Mode::named(mode) });
-            }
             keeps_value(knob)
                 .then(|| IgnoredSetting::Empty { name: name.clone(), key: knob.key.to_owned() })
         };

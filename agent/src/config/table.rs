@@ -6,6 +6,9 @@ pub use super::knobs::KNOBS;
 use super::{MEMBERS, rings};
 use std::fmt::Write as _;
 
+/// A longer name is no typing error, and comparing it would take seconds.
+pub(super) const KEY_MAX_CHARS: usize = 100;
+
 /// What a knob holds, with its range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -88,6 +91,10 @@ fn with_rings() -> impl Iterator<Item = &'static Knob> {
 /// The name closest to `key`, if any is close enough to be a slip.
 #[must_use]
 pub fn nearest(key: &str) -> Option<&'static str> {
+    if key.len() > KEY_MAX_CHARS {
+        return None;
+    }
+
     let scored = with_rings().map(|knob| (closeness(key, knob.key), knob.key));
     let best = scored.max_by(|a, b| a.0.total_cmp(&b.0))?;
     (best.0 > 0.6).then_some(best.1)
@@ -208,6 +215,8 @@ const RELOADED_KEYS: &[&str] = &[
     "group.rebate_fees_sat",
     "group.credit_member_sat",
     "group.credit_total_sat",
+    "group.own_nodes",
+    "group.epoch_s",
     "caps.cycle_min_sat",
     "caps.cycle_max_sat",
     "caps.exposure_sat",
@@ -245,7 +254,7 @@ fn documented_range(knob: &Knob) -> String {
         "rebalancing.goal" => "earnings or balance",
         "rebalancing.goal_scope" => "all or members",
         "rebalancing.policy" => "rule, learned or thresholds",
-        "rebalancing.payback" => "all, demand or off",
+        "rebalancing.payback" => "all or off",
         "policy.role" => "router, receiver, payer or both",
         _ => return knob.kind.range(),
     };

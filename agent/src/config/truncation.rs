@@ -36,17 +36,13 @@ impl ConfigText {
     }
 
     /// Fails if this looks like a damaged successor of `previous`.
-    pub(crate) fn check_complete(
-        &self,
-        previous: &str,
-        is_member: bool,
-    ) -> Result<(), ConfigError> {
-        let Some(damage) = self.damage(previous, is_member) else { return Ok(()) };
+    pub(crate) fn check_complete(&self, previous: &str) -> Result<(), ConfigError> {
+        let Some(damage) = self.damage(previous) else { return Ok(()) };
         let path = self.path.display();
         Err(ConfigError::Invalid(format!("{path} {damage}, as after a failed save")))
     }
 
-    fn damage(&self, previous: &str, is_member: bool) -> Option<&'static str> {
+    fn damage(&self, previous: &str) -> Option<&'static str> {
         let before = settings(previous)?;
         let now = settings(&self.text)?;
         if before.iter().all(|(key, value)| now.get(key) == Some(value)) {
@@ -62,9 +58,7 @@ impl ConfigText {
             Some(lost) => {
                 let within_line = !ends_line && !lost.starts_with('\n') && lost.contains('\n');
                 let tables: BTreeSet<&str> = removed.iter().map(|key| table_of(key)).collect();
-                // A member without a mode pays for cycles.
-                let lost_mode = is_member && removed.iter().any(|key| key == "rebalancing.mode");
-                ends_block || within_line || tables.len() > 1 || lost_mode
+                ends_block || within_line || tables.len() > 1
             }
             // The save that failed may have included an edit.
             None => ends_block && !ends_line && self.text.len() < previous.len(),
@@ -108,17 +102,9 @@ mod tests {
         for end in 0..FILE.len() {
             let (text, lost) = FILE.split_at(end);
             let is_edit = end >= last_table && (text.ends_with('\n') || lost.starts_with('\n'));
-            let is_accepted = settings(text).is_some() && file(text).damage(FILE, false).is_none();
+            let is_accepted = settings(text).is_some() && file(text).damage(FILE).is_none();
             assert_eq!(is_accepted, is_edit, "{text:?}");
         }
-    }
-
-    #[test]
-    fn a_member_does_not_lose_its_mode_with_the_last_line() {
-        let previous = "[lightning]\nlnddir = \"lnd\"\n[rebalancing]\nmode = \"observe\"\n";
-        let cut = file(previous.split("mode").next().unwrap());
-        assert_eq!(cut.damage(previous, true), Some("ends early"));
-        assert_eq!(cut.damage(previous, false), None);
     }
 
     #[test]
@@ -126,9 +112,9 @@ mod tests {
         let edited = FILE.replace("Mine", "Ours");
         for text in [FILE.split("never").next().unwrap(), edited.split("5\nnever").next().unwrap()]
         {
-            assert_eq!(file(text).damage(FILE, false), None);
+            assert_eq!(file(text).damage(FILE), None);
             let at_block = ConfigText { bytes: 4_096, ..file(text) };
-            assert_eq!(at_block.damage(FILE, false), Some("ends early"));
+            assert_eq!(at_block.damage(FILE), Some("ends early"));
         }
     }
 
@@ -139,9 +125,9 @@ mod tests {
             FILE.replace("100", "10").trim_end().to_owned(),
             format!("{}# end\n", FILE.split("budget").next().unwrap()),
         ] {
-            assert_eq!(file(&edited).damage(FILE, true), None, "{edited}");
+            assert_eq!(file(&edited).damage(FILE), None, "{edited}");
         }
-        assert_eq!(file("").damage("# Only comments.\n", true), None);
-        assert!(file("[channels.9x9x9]\nfloor = 0\n").damage(FILE, false).is_some());
+        assert_eq!(file("").damage("# Only comments.\n"), None);
+        assert!(file("[channels.9x9x9]\nfloor = 0\n").damage(FILE).is_some());
     }
 }

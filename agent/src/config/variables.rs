@@ -5,8 +5,7 @@
 
 use super::raw::{Value, Values};
 use super::table::{KNOBS, Kind, Knob, STARTER_KEYS};
-use super::{MEMBERS, MODE, RingName, empty_mode, rings, value};
-use debal_liquidity::Mode;
+use super::{MEMBERS, RingName, rings, value};
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -37,8 +36,7 @@ const CERTIFICATE: &str = "lightning.cert_path";
 pub(super) enum WhenEmpty {
     /// It overrides the file like any other value, or is refused as invalid.
     Applies,
-    /// It could let the agent do more, so the file's value or the default stands. The mode
-    /// is then restricted further; see `empty_mode`.
+    /// It could let the agent do more, so the file's value or the default stands.
     Ignored,
 }
 
@@ -58,6 +56,7 @@ impl WhenEmpty {
             // It disables a feature.
             "listen"
             | "log"
+            | "rebalancing.mode"
             | "metrics_listen"
             | "rebalancing.model"
             | "group.balances_model"
@@ -121,7 +120,6 @@ pub(super) fn loses_macaroon(key: &str, in_file: &Value, merged: &Values) -> boo
 #[derive(Debug)]
 pub(crate) enum IgnoredSetting {
     Empty { name: String, key: String },
-    EmptyMode { in_force: Option<Mode> },
     Unknown { name: String, nearest: Option<&'static Knob> },
     FileOnly { name: String },
     Retired { names: BTreeSet<String> },
@@ -153,11 +151,6 @@ impl IgnoredSetting {
             Self::Empty { name, key } => {
                 format!("{name} is empty and is ignored, so {key} is unchanged")
             }
-            Self::EmptyMode { in_force } => format!(
-                "{} is empty, so {MODE} is {}, although the file allows more",
-                empty_mode::VARIABLE,
-                in_force.map_or("not set", |mode| mode.name())
-            ),
             Self::Unknown { name, .. } | Self::FileOnly { name } => {
                 format!("{name} is an unknown variable and is ignored")
             }
@@ -170,9 +163,7 @@ impl IgnoredSetting {
 
     pub(crate) fn remedy(&self) -> String {
         match self {
-            Self::Empty { .. } | Self::EmptyMode { .. } => {
-                "Give the variable a value, or remove it".to_owned()
-            }
+            Self::Empty { .. } => "Give the variable a value, or remove it".to_owned(),
             Self::Unknown { nearest: Some(knob), .. } => {
                 format!("Did you mean {} ({})?", knob.variable(), knob.key)
             }
@@ -223,7 +214,7 @@ fn nearest(name: &str) -> Option<&'static Knob> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{Reader, Ring, SettingsFile, Sources, table};
+    use crate::config::{MODE, Reader, Ring, SettingsFile, Sources, table};
     use tempfile::TempDir;
 
     /// The protected keys, each with a value for the file.

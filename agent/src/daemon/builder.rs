@@ -103,9 +103,7 @@ impl Builder {
         let epoch_length = self.epoch_length;
         let (config, liquidity) = self.load().map_err(StartError::from)?;
         let mut daemon = Daemon::start(config, liquidity).await?;
-        if let Some(length) = epoch_length {
-            daemon.epoch_length = length;
-        }
+        daemon.epoch_length = epoch_length;
         Ok(daemon)
     }
 

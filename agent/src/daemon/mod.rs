@@ -74,7 +74,7 @@ pub struct Daemon {
     api: Arc<DaemonApi>,
     group: Arc<Memberships>,
     /// The epoch length of a group that this daemon creates.
-    epoch_length: Duration,
+    epoch_length: Option<Duration>,
     services: Services,
     failure_handled: watch::Receiver<()>,
     // Held until the very end: nobody else may use the directory while anything here still runs.
@@ -125,7 +125,7 @@ impl Daemon {
         let (cycle_config, limits) = watch::channel(liquidity.group(&config));
         let settings = group::Settings::of(&config, &liquidity, &context, limits)?;
         let group = Memberships::new(settings, links.clone(), context.feed.clone());
-        let mode = mode_for_log(&liquidity, &context.store.directory);
+        let mode = liquidity.mode().map_or("not set: observing", |mode| mode.name());
         let paused = starts_paused(&config, &context);
         let Rebalancing { manager, cycles } =
             Rebalancing::start(&context, &config, liquidity, links, cycle_config)?;
@@ -153,8 +153,7 @@ impl Daemon {
             services.spawn(Task::Metrics, serving);
         }
         tracing::info!(mode, paused, "agent started with a Lightning node");
-        let epoch_length = Duration::from_millis(group::DEFAULT_EPOCH_MS);
-        Ok(Self { api, group, epoch_length, services, failure_handled, _lock: lock })
+        Ok(Self { api, group, epoch_length: None, services, failure_handled, _lock: lock })
     }
 
     /// Waits until a task has ended without which the daemon cannot work. It is cancel safe.
@@ -204,13 +203,5 @@ impl Drop for Daemon {
             let group = Arc::clone(&self.group);
             runtime.spawn(async move { group.stop().await });
         }
-    }
-}
-
-fn mode_for_log(liquidity: &LiquidityConfig, directory: &DataDir) -> &'static str {
-    match liquidity.mode() {
-        Some(mode) => mode.name(),
-        None if directory.has_group() => "not set: cycles run",
-        None => "not set: observing",
     }
 }

@@ -38,7 +38,8 @@ impl Daemon {
     /// # Errors
     /// [`Error::Refused`] if the node is in a group already, or its macaroon lacks a permission.
     pub async fn create_group(&self, name: &str) -> Result<(), Error> {
-        let epoch_ms = u64::try_from(self.epoch_length.as_millis()).unwrap_or(u64::MAX);
+        let epoch_ms =
+            self.epoch_length.map(|length| u64::try_from(length.as_millis()).unwrap_or(u64::MAX));
         self.group.create(None, name, epoch_ms).await?;
         Ok(())
     }
@@ -53,8 +54,9 @@ impl Daemon {
         Group::only(self).invite(valid_for).await
     }
 
-    /// Joins a group, and returns when this node is on its roster. Unless a mode is set, cycles
-    /// then run without approval, within the budget.
+    /// Joins a group, and returns when this node is on its roster. Like
+    /// [`Daemon::create_group`], it saves the mode `suggest` in the configuration file if no mode
+    /// is set. Without a file, the node only observes unless [`super::Builder::mode`] was called.
     ///
     /// # Errors
     /// [`Error::Unavailable`] if the inviter does not respond; [`Error::Refused`] if it declines.
@@ -111,7 +113,7 @@ impl Daemon {
     }
 
     /// Starts no automatic rebalance and no cycle until [`Daemon::resume`], also after a restart.
-    /// The fee rules still change fees, and [`Daemon::rebalance`] still works.
+    /// The fee rules pause too, but [`Daemon::rebalance`] still works.
     ///
     /// # Errors
     /// The pause cannot be stored. It then lasts until the daemon stops.

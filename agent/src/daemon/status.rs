@@ -15,7 +15,7 @@ use std::time::Duration;
 pub struct Status {
     /// `None` until the node has responded.
     pub node: Option<NodeKey>,
-    /// Whether automatic rebalancing is paused. The fee rules still change fees.
+    /// Whether automatic rebalancing is paused.
     pub paused: bool,
     /// The amount that the node can pay over its usable channels; `None` before the first pass.
     pub can_send_sat: Option<u64>,

@@ -83,7 +83,7 @@ fn weight(kind: &str) -> Option<&'static str> {
         FUNDS_AT_RISK | AGENT_FAILED => "alarm",
         TASK_FAILED | PASS_OVERDUE | PASSES_RESUMED => "warning",
         "group_member_replaced" | "trust_changed" => "warning",
-        "node_refused" | "payback_limit" | "rebalancing_loss" => "warning",
+        "approval_failed" | "node_refused" | "payback_limit" | "rebalancing_loss" => "warning",
         "htlc_hangs" | "node_away" | "permission_missing" | "settings_problem" => "warning",
         "peers_offline" | "peers_online" | "provider_swap_failed" | "node_setup" => "warning",
         // The all-clear must reach everyone who received the warning.

@@ -37,7 +37,7 @@ pub(crate) fn keys_not_in_force(
     if rules.place_of(Property::EnableAutoRollback).is_none() {
         warn(ROLLBACK, "no section sets enable_auto_rollback");
     } else if !options.auto_rollback {
-        warn(ROLLBACK, "set fees.auto_rollback = true in the agent's configuration");
+        warn(ROLLBACK, "unset fees.auto_rollback in the agent's configuration");
     }
     if options.breaker.is_none() {
         warn(BREAKER, "set fees.circuitbreaker in the agent's configuration");
@@ -78,7 +78,7 @@ mod tests {
             "Fee rules: r:7:19: not in force: inbound_fee_ppm; Core Lightning has no inbound fees";
         let all = warnings(text, &options, Mode::Act);
         assert!(
-            all[0].contains("enable_auto_rollback, rollback_threshold; set fees.auto"),
+            all[0].contains("enable_auto_rollback, rollback_threshold; unset fees.auto"),
             "{all:?}"
         );
         assert!(all[1].contains("cb_max_pending; set fees.circuitbreaker"), "{all:?}");

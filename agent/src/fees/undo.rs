@@ -5,7 +5,7 @@
 
 use crate::clock;
 use debal_fees::Needs;
-use debal_fees_history::{Change, ChangeId, FeeHistory};
+use debal_fees_history::{Change, ChangeId, FeeHistory, Policy};
 use debal_fees_manager::{FeeNode, Manager, ManagerError, Outcome, Pace};
 use std::path::Path;
 
@@ -60,6 +60,14 @@ pub(crate) async fn take_back(
     let channel = state.channels.iter().find(|channel| channel.chan_id == change.channel);
     let channel = channel
         .ok_or_else(|| UndoError::NotOpen("the channel of that fee change is closed".to_owned()))?;
+    // The history learns of another tool's change only at the next pass.
+    if (Policy { disabled: change.new.disabled, ..channel.local_policy }) != change.new {
+        let ppm = channel.local_policy.fee_ppm;
+        let text =
+            format!("the policy has since been changed elsewhere, and its rate is {ppm} ppm");
+        return Err(UndoError::NotOpen(text));
+    }
+
     let undone = manager.undo(&change, &channel.channel_point, "reverted by the operator", now_s);
     match undone.await?.outcome {
         Outcome::Changed | Outcome::Unchanged => Ok(change),

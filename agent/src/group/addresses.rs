@@ -17,6 +17,8 @@ pub(super) enum SkippedAddress {
     Local,
     #[error("host names are not resolved for a node that announces no IP address")]
     HostName,
+    #[error("this node announces only onion addresses, and dialling would reveal its IP address")]
+    NotOnion,
     #[error("the host name does not resolve")]
     Unresolved,
 }
@@ -26,6 +28,8 @@ pub(super) struct AddressPolicy {
     allows_local: bool,
     /// A DNS query from the agent would show a member where a node behind Tor is.
     resolves_names: bool,
+    /// Whether the node announces only onion addresses, and may still dial directly.
+    is_hidden: bool,
     /// Whether the operator supplied the addresses.
     is_from_operator: bool,
 }
@@ -37,9 +41,11 @@ impl AddressPolicy {
         let mut hosts = own.iter().filter(|address| !address.starts_with('/'));
         let is_local_host =
             |address: &String| address.parse().is_ok_and(|own: SocketAddr| is_local(own.ip()));
+        let has_open_address = is_local_group || hosts.clone().any(|address| !is_onion(address));
         Self {
             allows_local: is_local_group || hosts.clone().any(is_local_host),
-            resolves_names: is_local_group || hosts.any(|address| !is_onion(address)),
+            resolves_names: has_open_address,
+            is_hidden: !has_open_address && hosts.next().is_some(),
             is_from_operator: false,
         }
     }
@@ -53,6 +59,7 @@ impl AddressPolicy {
     /// The `host:port` texts to give to the node for `address`.
     pub(super) async fn targets(self, address: &str) -> Result<Vec<String>, SkippedAddress> {
         match address.parse::<SocketAddr>() {
+            Ok(_) if self.is_hidden && !self.is_from_operator => Err(SkippedAddress::NotOnion),
             Ok(literal) => self.permitted([literal]),
             Err(_) if is_onion(address) => Ok(vec![address.to_owned()]),
             Err(_) if self.resolves_names => {
@@ -131,6 +138,14 @@ mod tests {
         for address in [PUBLIC.to_owned(), "[2001:db8::1]:9735".to_owned(), onion()] {
             assert_eq!(public.targets(&address).await, Ok(vec![address]));
         }
+    }
+
+    #[tokio::test]
+    async fn a_node_behind_tor_dials_an_ip_address_only_for_its_operator() {
+        let hidden = announcing(&onion());
+        assert_eq!(hidden.targets(PUBLIC).await, Err(SkippedAddress::NotOnion));
+        assert_eq!(hidden.targets(&onion()).await, Ok(vec![onion()]));
+        assert_eq!(hidden.for_invitation().targets(PUBLIC).await, Ok(vec![PUBLIC.to_owned()]));
     }
 
     /// `127.1` is no IP address to Rust, and resolves without a name server.

@@ -158,6 +158,7 @@ impl GroupLinks {
         let (outbound, outbound_receiver) = mpsc::channel(QUEUE);
         let (inbound, inbound_receiver) = mpsc::channel(QUEUE);
         let shared = Shared {
+            shares_private_channels: AtomicBool::new(false),
             role: watch::Sender::new(Role { ring, ..Role::default() }),
             has_state: AtomicBool::new(false),
             inbound: Mutex::new(Some(inbound_receiver)),
@@ -258,6 +259,7 @@ pub(super) struct ListProgress {
 }
 
 struct Shared {
+    shares_private_channels: AtomicBool,
     role: watch::Sender<Role>,
     has_state: AtomicBool,
     inbound: Mutex<Option<mpsc::Receiver<Inbound>>>,
@@ -298,6 +300,15 @@ impl GroupLink {
     /// The keys of the link's ring. They outlast a missing list, until the node leaves the group.
     pub(crate) fn last_listed_keys(&self) -> BTreeSet<NodeKey> {
         self.shared.role.borrow().last_keys.clone()
+    }
+
+    /// Whether the group's messages describe a private channel.
+    pub(super) fn shares_private_channels(&self) -> bool {
+        self.shared.shares_private_channels.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_shares_private_channels(&self, is_sharing: bool) {
+        self.shared.shares_private_channels.store(is_sharing, Ordering::Relaxed);
     }
 
     pub(super) fn role(&self) -> watch::Receiver<Role> {

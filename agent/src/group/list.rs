@@ -7,7 +7,6 @@ use super::list_link::{ListLink, member_list};
 use super::list_status::{ListStatus, join_failure, short_key};
 use super::membership::Membership;
 use super::node::{self, Node};
-use super::requests::DEFAULT_EPOCH_MS;
 use crate::clock::Clock;
 use crate::error::ApiError;
 use crate::supervisor::Task;
@@ -289,7 +288,8 @@ impl Follower {
                 // The operator's name for the ring stays on this host.
                 let name = format!("list-{:.8}", formation.list().digest().to_string());
                 let reserved = self.membership.reserve();
-                self.work.spawn(async move { Ok(reserved.create(&name, DEFAULT_EPOCH_MS).await?) });
+                let epoch_ms = reserved.settings.limits.borrow().epoch_ms;
+                self.work.spawn(async move { Ok(reserved.create(&name, epoch_ms).await?) });
             }
             ListEffect::Join(invitation) => {
                 let check = RosterCheck::against(formation.list().clone());

@@ -232,12 +232,25 @@ impl Membership {
             },
         };
         status.problems.extend(list_problems);
+        status.problems.extend(self.other_epoch(status.epoch_ms));
         status.problems.extend(missing_list(&self.link.role().borrow()));
         status.ring = self.ring().map(|ring| ring.to_string());
         status.label = self.label();
         status.cycles = self.link.cycles_status();
         status.verdict = self.link.verdict();
         Some(status)
+    }
+
+    /// A note if the group's epoch is not the one that the operator has set.
+    fn other_epoch(&self, epoch_ms: u64) -> Option<String> {
+        let config = self.settings.limits.borrow();
+        (config.has_epoch && ![0, config.epoch_ms].contains(&epoch_ms)).then(|| {
+            format!(
+                "This group has an epoch of {} s, which its founder chose. group.epoch_s applies \
+                 only to a group that this node founds",
+                epoch_ms / 1_000
+            )
+        })
     }
 
     /// Keeps a session running whenever the state of a member is stored.

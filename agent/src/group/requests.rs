@@ -59,9 +59,7 @@ impl Memberships {
         request: Request,
     ) -> Result<Value, ApiError> {
         let membership = match request {
-            Request::Create { name, epoch_ms } => {
-                self.create(group, &name, epoch_ms.unwrap_or(DEFAULT_EPOCH_MS)).await?
-            }
+            Request::Create { name, epoch_ms } => self.create(group, &name, epoch_ms).await?,
             Request::Join { invitation } => self.join(group, parse(&invitation)?).await?,
             Request::Status {} if group.is_none() => self.oldest(),
             Request::Status {} => self.select(group)?,
@@ -107,6 +105,14 @@ impl Membership {
             ));
         }
         check_addresses(&addresses).map_err(|error| ApiError::invalid(error.to_string()))?;
+        if self.link().shares_private_channels() {
+            return Err(ApiError::new(
+                "refused",
+                "a guest could learn the private channels that this group shares. Add its node to \
+                 the ring's list instead, or have their ends run `debal set \
+                 group.private_channels false` first",
+            ));
+        }
         self.issue(addresses, move |group, secret, addresses, now| {
             group.invite(secret, valid_s * 1_000, addresses, now)
         })

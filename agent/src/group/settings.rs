@@ -1,12 +1,14 @@
 //! The configuration of group membership.
 
 use crate::config::{
-    AgentConfig, ConfigError, GroupConfig, LiquidityConfig, NodeAccess, is_node_address,
+    AgentConfig, ConfigError, GroupConfig, LiquidityConfig, MODE, NodeAccess, SettingsFile,
+    Sources, is_node_address,
 };
 use crate::liquidity::Context;
 use crate::node::{NodeClient, Requirements};
 use crate::supervisor::Supervisor;
 use debal_group::limits::{ADDRESS_BYTES, ADDRESSES};
+use debal_liquidity::Mode;
 use debal_net::Multiaddr;
 use std::path::PathBuf;
 use tokio::sync::watch;
@@ -23,6 +25,7 @@ pub(crate) struct Settings {
     /// The mode and the limits in force.
     pub(super) limits: watch::Receiver<GroupConfig>,
     requirements: Requirements,
+    sources: Sources,
 }
 
 #[derive(Clone, Default)]
@@ -88,7 +91,21 @@ impl Settings {
             },
             limits,
             requirements: Requirements::of(config, liquidity),
+            sources: sources.clone(),
         })
+    }
+
+    /// Lets a new member take part in free cycles, unless the operator has chosen a mode.
+    pub(super) fn save_first_mode(&self) {
+        // The file can be seconds ahead of the settings in force.
+        if !LiquidityConfig::load(&self.sources).is_ok_and(|saved| saved.mode().is_none()) {
+            return;
+        }
+
+        let changes = [(MODE.to_owned(), Some(Mode::Suggest.name().to_owned()))].into();
+        if let Err(error) = SettingsFile::new(self.sources.clone()).set(&changes) {
+            tracing::warn!(%error, "cannot save a mode, so this member only observes");
+        }
     }
 
     /// The permissions that the configuration in force needs as a member.

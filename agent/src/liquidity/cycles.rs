@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use debal_fees_manager::FeeNode;
 use debal_keeper::graph::PlanningGroup;
 use debal_keeper::{GroupOffers, GroupTerms};
-use debal_liquidity::{Mode, Proposal, Reason, Spent};
+use debal_liquidity::{Proposal, Reason, Spent};
 use debal_rebalance::engine::node::Graph;
 use std::collections::BTreeSet;
 
@@ -15,9 +15,8 @@ use std::collections::BTreeSet;
 /// may be searching for a route. The two share the budget through [`Self::spent`].
 #[async_trait]
 pub(crate) trait Cycles: Send + Sync {
-    /// Takes a changed configuration, and returns the mode of cycles if the node is a member. It is
-    /// called under the approval queue's lock.
-    fn reconfigure(&self, config: &AgentConfig, liquidity: &LiquidityConfig) -> Option<Mode>;
+    /// Takes a changed configuration. It is called under the approval queue's lock.
+    fn reconfigure(&self, config: &AgentConfig, liquidity: &LiquidityConfig);
 
     /// Reads the service's own state at the start of a pass.
     fn prepare_pass(&self);

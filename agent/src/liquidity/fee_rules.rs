@@ -14,7 +14,7 @@ use debal_fees::learned::RefillCosts;
 use debal_fees::state::Node;
 use debal_fees::{Needs, NodeState, Options, Rules};
 use debal_fees_cli::read_rule_file;
-use debal_fees_history::{FeeHistory, ForwardRow, HistoryError};
+use debal_fees_history::{FeeHistory, ForwardRow, HistoryError, ManagerLock};
 use debal_fees_learn::traffic::NodeDemand;
 use debal_fees_manager::{
     AutoRollback, ChannelRun, FeeNode, Listener, Manager, ManagerError, Outcome, Pace, Plan,
@@ -177,6 +177,12 @@ pub(crate) struct FeeRules<'a> {
     /// See [`debal_keeper::StateSource::income_msat`].
     pub(super) income_msat: Option<u64>,
     recent: RecentForwards,
+    /// Held while the agent may change fees.
+    manager_lock: Option<ManagerLock>,
+    /// Whether `debal fees daemon` has that lock.
+    has_other_manager: bool,
+    /// Why the saved rule file is not in force.
+    rule_error: Option<String>,
 }
 
 impl<'a> FeeRules<'a> {
@@ -199,6 +205,9 @@ impl<'a> FeeRules<'a> {
             sales_sat: BTreeMap::new(),
             income_msat: None,
             recent: RecentForwards::default(),
+            manager_lock: None,
+            has_other_manager: false,
+            rule_error: None,
         }
     }
 
@@ -233,6 +242,8 @@ impl<'a> FeeRules<'a> {
             Some(path) => read_rule_file(path).map(|file| (file.rules, file.digest)),
             None => no_rules().map(|rules| (rules, String::new())),
         };
+        self.rule_error = fresh.as_ref().err().cloned();
+        self.warn_of_errors(&[]);
         match fresh.inspect_err(|_| self.report.metrics.bad_rules()) {
             Ok((rules, digest)) => {
                 self.known = Some(LoadedRules { rules: Arc::new(rules), digest })
@@ -250,6 +261,39 @@ impl<'a> FeeRules<'a> {
         Ok((Arc::clone(&known.rules), known.digest.clone()))
     }
 
+    /// Becomes the node's one fee manager, or gives that up while the agent changes no fee.
+    fn claim_fees(&mut self, mode: Mode) -> std::io::Result<()> {
+        let is_manager = self.rules.is_some() && mode != Mode::Observe;
+        if !is_manager {
+            self.manager_lock = None;
+        } else if self.manager_lock.is_none() {
+            self.manager_lock = ManagerLock::try_take(&self.history)?;
+        }
+
+        self.has_other_manager = is_manager && self.manager_lock.is_none();
+        let warning = "`debal fees daemon` manages this node's fees, so the agent changes none. \
+                       Stop the daemon, or run `debal set --unset fees.rules`";
+        self.shared
+            .warnings
+            .set(Topic::FeeManager, self.has_other_manager.then(|| warning.to_owned()));
+        Ok(())
+    }
+
+    /// Keeps a broken rule file, or else the first rule that fails, in the status.
+    fn warn_of_errors(&self, runs: &[ChannelRun]) {
+        let of_run = |run: &ChannelRun| match &run.outcome {
+            Outcome::Error(why) if run.section.is_some() => Some(why.clone()),
+            _ => None,
+        };
+        let error = self.rule_error.clone().or_else(|| runs.iter().find_map(of_run));
+        // Without runs, only an unreadable file is known. An earlier error of a rule stands.
+        if error.is_some() || !runs.is_empty() || self.rules.is_none() {
+            self.shared
+                .warnings
+                .set(Topic::FeeErrors, error.map(|why| format!("Fee rules: {why}")));
+        }
+    }
+
     /// Reads the rule file and the node. It changes nothing on the node.
     pub(super) async fn read(&mut self, now_s: u64) -> Result<FeeReading<'a>, ReadError> {
         let now_s = i64::try_from(now_s).unwrap_or(i64::MAX);
@@ -257,6 +301,7 @@ impl<'a> FeeRules<'a> {
         // Before the rules, so that a later mode never applies to earlier rules.
         let mode = self.shared.approvals.policy().mode;
         let (rules, digest) = self.read_rules()?;
+        self.claim_fees(mode).map_err(|error| error.to_string())?;
         let options = self.shared.reloaded.borrow().fee_options.clone();
         self.warn_of_keys(&rules, &options);
         let mut manager = Manager::new(self.node, FeeHistory::open(&self.history)?, Pace::DAEMON);
@@ -328,6 +373,11 @@ impl<'a> FeeRules<'a> {
         // The pass's channels are shown before its fees are sent.
         self.fee_rates.update(state, runs);
         self.shared.limits.note_policies(state);
+        self.warn_of_errors(runs);
+        if self.is_held() {
+            return Fees::default();
+        }
+
         let changes = runs.iter().filter(|run| run.outcome == Outcome::WouldChange);
         // A learned rate that needs approval may never come, so liquidity is not sold at it.
         let plan = plan.filter(|_| reading.mode == Mode::Act);
@@ -335,6 +385,12 @@ impl<'a> FeeRules<'a> {
             policies: changes.map(|run| (run.chan_id, run.new)).collect(),
             curves: plan.map(|plan| plan.curves().clone()).unwrap_or_default(),
         }
+    }
+
+    /// `rebalancing.enabled = false` holds only rebalancing, but the operator's pause holds fees
+    /// too.
+    fn is_held(&self) -> bool {
+        self.has_other_manager || self.shared.context.store.directory.is_paused()
     }
 
     /// Sends the changes, queues those that need approval, and reports errors.
@@ -352,6 +408,7 @@ impl<'a> FeeRules<'a> {
         let runs = match reading.plan.take() {
             // The operator changed the mode or the rule file meanwhile, which starts another pass.
             Some(_) if is_outdated => return,
+            Some(_) if self.is_held() => return,
             Some(plan) => self.execute(&mut reading, plan).await,
             None => Ok(Vec::new()),
         };

@@ -55,7 +55,7 @@ impl Inputs<'_> {
         let policy = self.shared.approvals.policy();
         let now_s = crate::clock::unix_ms() / 1_000;
 
-        let can_open = policy.lends() && policy.group_mode != Mode::Observe;
+        let can_open = policy.lends() && policy.mode != Mode::Observe;
         let warning = if self.rejects_forwards() && can_open {
             terms.opens_only = true;
             Some(

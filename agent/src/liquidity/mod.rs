@@ -117,7 +117,7 @@ impl ManagerBuilder {
         let directory = &context.store.directory;
         let budget = directory.open_budget().map_err(invalid)?;
         let approvals = Arc::new(ApprovalQueue::new(config.keeping.terms, budget));
-        approvals.set_policy(config.liquidity.policy(&config.keeping, config.keeping.terms.mode));
+        approvals.set_policy(config.liquidity.policy(&config.keeping));
         // A manual rebalance can come before the first pass, which also reports a damaged history.
         if approvals.book(|book| *book.channel_ids() == ChannelIds::default())
             && let Ok(Some(ids)) = directory.stored_channel_ids()

@@ -4,7 +4,6 @@ use super::warnings::Topic;
 use super::{Reloaded, Shared, policy};
 use crate::config::{AgentConfig, ConfigError, ConfigText, Ineffective, LiquidityConfig, table};
 use crate::events::report;
-use debal_keeper::Mode;
 use std::path::Path;
 use std::time::Duration;
 
@@ -15,6 +14,7 @@ pub(super) async fn watch(shared: &Shared) {
     let started = &shared.config.liquidity;
     warn_of_ineffective(started);
     warn_of_variables(shared);
+    warn_of_group_settings(shared);
     let Some(path) = &started.sources.file else { return std::future::pending().await };
     let stamp = || std::fs::metadata(path).ok().map(|file| (file.modified().ok(), file.len()));
     let mut reloader = Reloader {
@@ -49,9 +49,27 @@ fn warn_of_variables(shared: &Shared) {
     shared.warnings.set(Topic::IgnoredSettings, ignored.iter().map(ToString::to_string));
 }
 
+fn warn_of_group_settings(shared: &Shared) {
+    let config = shared.cycles.group_config();
+    let is_member = shared.context.store.directory.has_group() || !config.rings.is_empty();
+    let mut warnings = Vec::new();
+    if is_member && config.mode.is_none() {
+        warnings.push(
+            "No mode is set, so this node takes part in no cycle. Run `debal set mode suggest`",
+        );
+    }
+    if config.own_nodes.is_empty() && config.grants_owner_limits_to_all() {
+        warnings.push(
+            "The limits of --one-owner apply to every group. Unset group.credit_member_sat, \
+             group.credit_total_sat and caps.exposure_sat, and list your nodes in group.own_nodes",
+        );
+    }
+    shared.warnings.set(Topic::GroupSettings, warnings.into_iter().map(str::to_owned));
+}
+
 fn warn_of_ineffective(config: &LiquidityConfig) {
     let settings = config.sources.ineffective().unwrap_or_default();
-    // `debal init` writes the policy, and choosing the goal has already said what that changes.
+    // Choosing the goal has already said what that means for the policy.
     let is_chosen = |setting: &&Ineffective| setting.is_set && setting.key != "rebalancing.policy";
     for setting in settings.iter().filter(is_chosen) {
         tracing::warn!("{setting}");
@@ -87,6 +105,7 @@ impl Reloader<'_> {
         if !changed.is_empty() || fresh.settings != self.in_force.settings {
             warn_of_ineffective(&fresh);
             warn_of_variables(self.shared);
+            warn_of_group_settings(self.shared);
         }
         let mut waiting = fresh.differences(started);
         waiting.retain(|key| table::needs_restart(key));
@@ -96,30 +115,21 @@ impl Reloader<'_> {
             .then(|| format!("Not in force until the agent is restarted: {}", waiting.join(", "))))
     }
 
-    fn is_member(&self) -> bool {
-        self.shared.context.store.directory.has_group()
-    }
-
     fn read_complete(&self) -> Result<ConfigText, ConfigError> {
         let file = ConfigText::read(self.path)?;
-        file.check_complete(&self.last_text, self.is_member()).map_err(|error| {
+        file.check_complete(&self.last_text).map_err(|error| {
             ConfigError::Invalid(format!("{error}; `debal agent --check` shows how to continue"))
         })?;
         Ok(file)
     }
 
-    /// Some keys are too important to be dropped from a running agent by omission.
+    /// The node is too important to be dropped from a running agent by omission.
     fn check_omissions(&self, fresh: &LiquidityConfig) -> Result<(), ConfigError> {
-        let was_restricted = matches!(self.in_force.mode(), Some(Mode::Observe | Mode::Suggest));
-        let omission = if self.in_force.names_node() && !fresh.names_node() {
-            "no longer names a Lightning node"
-        } else if was_restricted && fresh.mode().is_none() && self.is_member() {
-            "no longer sets rebalancing.mode, so paid cycles would run; restart the agent if that \
-             is intended"
-        } else {
-            return Ok(());
-        };
-        Err(ConfigError::Invalid(format!("{} {omission}", self.path.display())))
+        if self.in_force.names_node() && !fresh.names_node() {
+            let path = self.path.display();
+            return Err(ConfigError::Invalid(format!("{path} no longer names a Lightning node")));
+        }
+        Ok(())
     }
 
     fn remember(&mut self, file: ConfigText) {
@@ -142,8 +152,8 @@ impl Reloader<'_> {
         approvals.update_policy(|policy| {
             // Under the policy's lock, so that a pass sees the mode and the rules change together.
             self.shared.reloaded.send_replace(reloaded);
-            let cycle_mode = cycles.reconfigure(config, fresh).unwrap_or(keeping.terms.mode);
-            *policy = fresh.policy(&keeping, cycle_mode);
+            cycles.reconfigure(config, fresh);
+            *policy = fresh.policy(&keeping);
         });
         let advisor_keys = [
             "rebalancing.policy",

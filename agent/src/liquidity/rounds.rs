@@ -21,6 +21,8 @@ use tokio::sync::watch;
 
 /// The budget is reported again once it has held nothing up for this long.
 const SHORTAGE_GAP_S: u64 = 3_600;
+/// A failed approval stays in the status for this long, unless another succeeds.
+const FAILURE_SHOWN_S: u64 = 3_600;
 /// lnd reports a payment as settled a moment before it credits the incoming channel.
 const CREDITED_WITHIN: Duration = Duration::from_secs(2);
 /// The first pause after a round that failed or left a payment open. It doubles.
@@ -55,6 +57,8 @@ pub(super) struct Rounds<'a> {
     logged: Vec<Proposal>,
     /// When a budget last held a rebalance up, in Unix seconds.
     budget_exhausted_s: Option<u64>,
+    /// When the last approved payment ended, in Unix seconds.
+    approval_ended_s: u64,
     spender: Spender,
     /// Whether a payment may have ended during this pass, or just before it.
     may_have_paid: bool,
@@ -77,6 +81,7 @@ impl<'a> Rounds<'a> {
             stopping,
             logged: Vec::new(),
             budget_exhausted_s: None,
+            approval_ended_s: 0,
             spender: Spender::default(),
             may_have_paid: false,
             is_staggered: false,
@@ -203,6 +208,9 @@ impl<'a> Rounds<'a> {
         self.warn_of_budget();
         self.warn_of_unknown_channels();
         self.warn_of_estimates();
+        if now_s().saturating_sub(self.approval_ended_s) > FAILURE_SHOWN_S {
+            self.shared.warnings.set(Topic::FailedApproval, None);
+        }
         Ok(chosen)
     }
 
@@ -241,6 +249,12 @@ impl<'a> Rounds<'a> {
         let kind = proposal.quote.method;
         if kind == Method::Circular {
             let done = self.keeper.pay_circular(proposal, now_s()).await?;
+            if self.keeper.approvals.policy().mode == Mode::Suggest {
+                let text =
+                    |why| format!("{}, which you approved, has failed: {why}", proposal.what());
+                self.shared.warnings.set(Topic::FailedApproval, done.why.as_ref().map(text));
+                self.approval_ended_s = now_s();
+            }
             self.may_have_paid = true;
             self.is_staggered = done.moved_msat > 0;
             self.history.circular(proposal, &done);
@@ -269,7 +283,7 @@ impl<'a> Rounds<'a> {
     /// Logs each proposal that is not executed at once, when it first appears.
     fn log_proposals(&mut self, chosen: &[Proposal]) {
         let policy = self.keeper.approvals.policy();
-        for new in chosen.iter().filter(|it| policy.mode_of(it.quote.method) != Mode::Act) {
+        for new in chosen.iter().filter(|_| policy.mode != Mode::Act) {
             if !self.logged.iter().any(|old| old.is_like(new)) {
                 tracing::info!("proposed: {}. {}", new.summary(), new.why);
             }
@@ -340,7 +354,7 @@ impl Round for Rounds<'_> {
         let channel = proposal.need.channel;
         let served = approvals.book(|book| book.read().serving(channel, now_s()).is_some());
         // The mode may have been lowered since the proposal was approved.
-        let observes = approvals.policy().mode_of(proposal.quote.method) == Mode::Observe;
+        let observes = approvals.policy().mode == Mode::Observe;
         if served || observes || approvals.is_paused() || self.is_stopping() {
             return Ok(false);
         }

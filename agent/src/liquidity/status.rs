@@ -20,10 +20,6 @@ impl LiquidityManager {
         }
         let proposals = self.proposals();
         status.waiting = proposals.approvals.len();
-        // A member that chose no mode runs its cycles, so `observe` would be false.
-        if proposals.cycles_run {
-            status.mode = None;
-        }
         let fault = self.shared.outage.fault();
         // An unsynced node still reports its channels.
         status.stale = fault.as_ref().is_some_and(|fault| fault.cause != Cause::Unsynced);
@@ -66,8 +62,7 @@ impl LiquidityManager {
             held_back: self.approvals().held_back(),
             unequal_fees: self.approvals().unequal_fees(),
             idle: self.idle_channels(),
-            needs_setup: reloaded.mode.is_none()
-                || self.manual().settings_file().has_provisional_mode(),
+            needs_setup: reloaded.mode.is_none(),
             proposed_role: self.approvals().capacity().and_then(|report| report.proposed_role),
             has_fee_rules: reloaded.rules.is_some(),
             start_question: self.shared.fee_rates.start_question(),

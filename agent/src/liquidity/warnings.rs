@@ -12,8 +12,16 @@ pub(super) enum Topic {
     ConfigFile,
     IgnoredSettings,
     UnknownChannels,
+    /// A member has no mode, or gives every group the limits of one owner.
+    GroupSettings,
     /// Keys of the fee rules that have no effect.
     FeeKeys,
+    /// The rule file cannot be read, or a rule fails.
+    FeeErrors,
+    /// The fee daemon manages the fees.
+    FeeManager,
+    /// A rebalance that the operator has approved has failed.
+    FailedApproval,
     /// The fee rules learn the rates of private channels.
     PrivateRates,
     /// An announced limit could not be sent.
@@ -34,8 +42,13 @@ impl Topic {
     const fn event_kind(self) -> &'static str {
         match self {
             Self::OtherAgent => "other_agent",
-            Self::ConfigFile | Self::IgnoredSettings | Self::UnknownChannels => "settings_problem",
+            Self::ConfigFile
+            | Self::IgnoredSettings
+            | Self::UnknownChannels
+            | Self::GroupSettings => "settings_problem",
             Self::FeeKeys | Self::PrivateRates | Self::Limits | Self::NotFinite => "fee_fault",
+            Self::FeeErrors | Self::FeeManager => "settings_problem",
+            Self::FailedApproval => "approval_failed",
             Self::OwnPayments => "payments_unknown",
             Self::CannotForward => "cannot_forward",
             Self::Permissions => "permission_missing",

@@ -14,7 +14,7 @@ pub(crate) use bakery::bake;
 pub(crate) use marker::{Marker, MarkerError};
 pub(crate) use permissions::{MissingPermissions, Requirements};
 pub(crate) use probe::{Cause, Fault, Probe};
-pub(crate) use records::{Identity, RecordError, Records};
+pub(crate) use records::{Identity, REBATE_MEMO, RecordError, Records};
 
 pub(crate) use debal_node::permission::{self, Task};
 

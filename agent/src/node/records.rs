@@ -161,3 +161,22 @@ impl NodeClient {
         Some((sat_per_kw.saturating_add(125) / 250).max(1))
     }
 }
+
+/// The memo of a rebate's invoice.
+pub(crate) const REBATE_MEMO: &str = "DEBAL rebates";
+/// That memo as the description field of a BOLT 11 invoice.
+const REBATE_DESCRIPTION: &str = "dq4g3z5ys2vypex2cnpw3jhx";
+
+impl Records {
+    /// Whether lnd's newest invoices or payments include a group's rebates.
+    pub(crate) async fn has_rebates(&self) -> bool {
+        let Self::Lnd(lnd) = self else { return false };
+        let newest = debal_lnd::records::ListQuery { is_reversed: true, ..Default::default() };
+
+        // A list that cannot be read is reported by the update of the books.
+        let invoices = lnd.invoices(newest).await.map(|page| page.items).unwrap_or_default();
+        let payments = lnd.payments(newest).await.map(|page| page.items).unwrap_or_default();
+        invoices.iter().any(|invoice| invoice.memo == REBATE_MEMO)
+            || payments.iter().any(|payment| payment.invoice.contains(REBATE_DESCRIPTION))
+    }
+}

@@ -26,7 +26,7 @@ impl DataDir {
     pub(crate) fn check_config(&self, sources: &Sources) -> Result<(), ConfigError> {
         let Some(path) = &sources.file else { return Ok(()) };
         let file = ConfigText::read(path)?;
-        file.check_complete(&self.last_config(), self.has_group()).map_err(|error| {
+        file.check_complete(&self.last_config()).map_err(|error| {
             let copy = self.last_config_file();
             ConfigError::Invalid(format!(
                 "{error}. Restore it from {}, or delete that copy if the change is intended",

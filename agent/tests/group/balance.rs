@@ -46,7 +46,7 @@ fn a_balanced_channel_is_lent_only_once_the_latecomer_is_trusted() {
     harness.form_group(&[0, 1], 3_000);
     choose_goal(0);
     choose_goal(1);
-    harness.text(LATECOMER, &["group", "join", &harness.invite(0)]);
+    harness.text(LATECOMER, &["group", "join", "--yes", &harness.invite(0)]);
     choose_goal(LATECOMER);
 
     // A restart must not count as choosing the goal again.

@@ -314,12 +314,12 @@ fn create_a_group_and_invite(operator: &mut Operator) -> String {
 
 fn two_voters_remove_a_guest(operator: &mut Operator, harness: &Harness, invitation: &str) {
     for member in [2, 1] {
-        harness.text(member, &["group", "leave"]);
+        harness.text(member, &["group", "leave", "--yes"]);
     }
-    let joined = harness.run(1, &["group", "join", invitation]);
+    let joined = harness.run(1, &["group", "join", "--yes", invitation]);
     println!("{}", String::from_utf8_lossy(&joined.stderr));
     assert!(joined.status.success());
-    harness.text(2, &["group", "join", &harness.invite(1)]);
+    harness.text(2, &["group", "join", "--yes", &harness.invite(1)]);
     operator.visit("");
     operator.click("[data-id=third-voter] .main");
     operator.sees("#group .advice", "The group needs a third voter");

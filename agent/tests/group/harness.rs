@@ -216,9 +216,19 @@ impl Harness {
 
     /// The first of these running agents creates a group, and the others join it.
     pub fn form_group(&self, members: &[usize], epoch_ms: u64) {
+        let has_no_mode =
+            |node: &&usize| !self.agents[**node].read("debal.toml").contains("mode =");
+        let without_mode: Vec<usize> = members.iter().filter(has_no_mode).copied().collect();
+
         self.text(members[0], &["group", "create", "ring", "--epoch-ms", &epoch_ms.to_string()]);
         for member in &members[1..] {
-            self.text(*member, &["group", "join", &self.invite(members[0])]);
+            self.text(*member, &["group", "join", "--yes", &self.invite(members[0])]);
+        }
+
+        // Before the group exists, a node in this mode would pay for its targets alone.
+        for member in without_mode {
+            assert!(self.agents[member].read("debal.toml").contains("mode = \"suggest\""));
+            self.text(member, &["set", "mode", "act"]);
         }
     }
 

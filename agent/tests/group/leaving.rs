@@ -49,7 +49,7 @@ fn a_member_that_left_while_its_creditor_was_offline_pays_after_a_restart() {
     });
 
     harness.agents[CREDITOR].stop();
-    assert!(harness.text(DEBTOR, &["group", "leave"]).contains("Unsettled rebates"));
+    assert!(harness.text(DEBTOR, &["group", "leave", "--yes"]).contains("Unsettled rebates"));
     assert!(obstacle(&harness).contains("its agent does not respond"));
     harness.agents[DEBTOR].stop();
     harness.agents[DEBTOR].start_with(&["rebalancing.mode=observe"]);

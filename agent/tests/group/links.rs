@@ -47,7 +47,7 @@ fn through_proxy(harness: &Harness, opener: usize, peer: usize) -> Proxy {
 
 fn join(harness: &Harness, inviter: usize, node: usize) {
     let invitation = harness.text(inviter, &["group", "invite"]);
-    harness.text(node, &["group", "join", invitation.trim()]);
+    harness.text(node, &["group", "join", "--yes", invitation.trim()]);
 }
 
 fn count_members(harness: &Harness, node: usize, flag: &str) -> usize {

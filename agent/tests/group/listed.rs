@@ -63,7 +63,7 @@ fn wait_for_problem(harness: &Harness, node: usize, words: &str) -> String {
 fn one_command_on_each_agent_balances_a_ring_and_only_the_operator_ends_a_membership() {
     let mut harness = Harness::new(3, &ring(3, 100));
     let file = ring_file(&harness, &[0, 1, 2]);
-    let write = ["ring", "keep", &file, "--write"];
+    let write = ["ring", "keep", &file, "--write", "--yes"];
     for node in 0..3 {
         harness.configure(node, "group", "");
         harness.start(node);
@@ -97,7 +97,7 @@ fn one_command_on_each_agent_balances_a_ring_and_only_the_operator_ends_a_member
     harness.start(2);
     assert_eq!(wait_for_voters(&harness, 2, 3)["id"], group["id"]);
 
-    assert!(harness.text(2, &["group", "leave"]).contains("debal group rejoin"));
+    assert!(harness.text(2, &["group", "leave", "--yes"]).contains("debal group rejoin"));
     harness.kill(2);
     harness.start(2);
     wait_for_problem(&harness, 2, "debal group rejoin");
@@ -124,16 +124,17 @@ fn an_alias_or_another_list_forms_nothing_and_a_later_drain_is_answered_within_t
     let alias = harness.lncli(1, &["getinfo"])["alias"].as_str().unwrap().to_owned();
     harness.agents[0].write("ring.txt", &format!("{}\n{alias}\n", harness.key(0)));
     let file = harness.agents[0].path("ring.txt").display().to_string();
-    let refusal = harness.agents[0].refusal(&["ring", "keep", &file, "--write"]);
+    let refusal = harness.agents[0].refusal(&["ring", "keep", &file, "--write", "--yes"]);
     assert!(refusal.contains(harness.key(1)), "{refusal}");
     assert!(!harness.agents[0].read("debal.toml").contains("members"));
 
     for node in [2, 3] {
-        harness.text(node, &["ring", "keep", &ring_file(&harness, &[0, 1, 2, 3]), "--write"]);
+        harness
+            .text(node, &["ring", "keep", &ring_file(&harness, &[0, 1, 2, 3]), "--write", "--yes"]);
     }
     let file = ring_file(&harness, &[0, 1, 2]);
     for node in [0, 1] {
-        harness.text(node, &["ring", "keep", &file, "--write"]);
+        harness.text(node, &["ring", "keep", &file, "--write", "--yes"]);
     }
     wait_for_problem(&harness, 0, "has other keys");
 
@@ -141,7 +142,7 @@ fn an_alias_or_another_list_forms_nothing_and_a_later_drain_is_answered_within_t
     harness.text(1, &["group", "create", "ring", "--epoch-ms", "120000"]);
     wait_for_voters(&harness, 0, 2);
     assert_eq!(harness.group_status(2)["state"], "waiting");
-    harness.text(2, &["ring", "keep", &file, "--write"]);
+    harness.text(2, &["ring", "keep", &file, "--write", "--yes"]);
     wait_for_balance(&harness, 3);
 
     for node in 0..3 {
@@ -177,7 +178,7 @@ fn two_agents_without_a_group_end_a_shortage_with_one_payment_at_zero_fees() {
             ("NO_FAKE_STAT", "1".to_owned()),
         ];
         harness.configure(node, "group", "");
-        harness.text(node, &["ring", "keep", &file, "--write"]);
+        harness.text(node, &["ring", "keep", &file, "--write", "--yes"]);
         harness.start(node);
     }
     for node in AGENTS {

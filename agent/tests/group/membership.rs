@@ -46,7 +46,7 @@ fn four_nodes_form_a_group_with_one_command_each_and_outlive_its_founder() {
     );
 
     let invitation = harness.invite(0);
-    let join = ["group", "join", &invitation];
+    let join = ["group", "join", "--yes", &invitation];
     assert!(harness.agents[3].refusal(&join).contains("SendCustomMessage"));
     harness.kill(3);
     harness.configure(3, "group", "");
@@ -89,9 +89,13 @@ fn four_nodes_form_a_group_with_one_command_each_and_outlive_its_founder() {
     harness.until("the founder to learn of it", || harness.group_status(0)["state"] == "none");
 
     let invitation = harness.invite(1);
-    harness.text(0, &["group", "join", &invitation]);
-    harness.text(2, &["group", "leave"]);
-    assert!(harness.agents[2].refusal(&["group", "join", &invitation]).contains("has been used"));
+    harness.text(0, &["group", "join", "--yes", &invitation]);
+    harness.text(2, &["group", "leave", "--yes"]);
+    assert!(
+        harness.agents[2]
+            .refusal(&["group", "join", "--yes", &invitation])
+            .contains("has been used")
+    );
     assert_eq!(count(&agreed(&harness, &[0, 1, 3], 2), "role", "guest"), 1);
 }
 

@@ -200,7 +200,7 @@ fn commit_a_cycle(opener: usize) -> Value {
             // The founder leads the first epoch, which outlasts the test.
             harness.text(leader, &["group", "create", "mixed"]);
             let invitation = harness.text(leader, &["group", "invite"]);
-            harness.text(opener, &["group", "join", invitation.trim()]);
+            harness.text(opener, &["group", "join", "--yes", invitation.trim()]);
             harness.until("both members to book a cycle", || {
                 copy_forwards(harness, &fake);
                 let planned = json!(cycles(harness, opener));

@@ -56,7 +56,7 @@ fn a_ring_without_a_public_channel_is_balanced_and_settled_and_a_guest_learns_no
 
     harness.text(0, &["group", "create", "company", "--epoch-ms", "15000"]);
     for node in MEMBERS {
-        harness.text(node, &["ring", "keep", &file, "--write"]);
+        harness.text(node, &["ring", "keep", &file, "--write", "--yes"]);
     }
     wait_for_balance(&harness, MEMBERS.len());
     let [customers_id, customers_name] = &ids_in_hex(&harness, GUEST)[..] else { panic!() };
@@ -65,7 +65,7 @@ fn a_ring_without_a_public_channel_is_balanced_and_settled_and_a_guest_learns_no
     let [_, name, ..] = &ids_in_hex(&harness, 2)[..] else { panic!() };
     assert!(heard.contains(name));
 
-    harness.text(GUEST, &["group", "join", &harness.invite(0)]);
+    harness.text(GUEST, &["group", "join", "--yes", &harness.invite(0)]);
     for node in MEMBERS {
         wait_for_line(&harness, node, "Private channels are not shared while you do not trust");
     }
@@ -86,7 +86,7 @@ fn a_ring_without_a_public_channel_is_balanced_and_settled_and_a_guest_learns_no
     let opposite = (opener.unwrap() + 2) % MEMBERS.len();
     let owed_msat = total(&harness, opposite, "owed_by_us_msat");
     assert!(owed_msat > 100_000, "{owed_msat}");
-    harness.text(opposite, &["group", "leave"]);
+    harness.text(opposite, &["group", "leave", "--yes"]);
     harness.until("all rebates", || {
         harness.run(opener.unwrap(), &["rebates", "--settle"]);
         let lost_sat = MEMBERS.map(|node| before_sat[node] - owned_sat(&harness, node));

@@ -23,7 +23,7 @@ fn a_voter_returns_with_a_new_identity_and_pays_its_debt_once_that_is_approved()
     harness.agents[DEBTOR] = Agent::new();
     harness.configure(DEBTOR, "group", "");
     harness.start(DEBTOR);
-    harness.text(DEBTOR, &["group", "join", &harness.invite(CREDITOR)]);
+    harness.text(DEBTOR, &["group", "join", "--yes", &harness.invite(CREDITOR)]);
     let returned = debtor_on_roster(&harness);
     assert_eq!([&returned["key"], &returned["role"]], [&lost["key"], &json!("voter")]);
     assert_ne!(returned["identity"], lost["identity"]);
@@ -47,5 +47,5 @@ fn a_voter_returns_with_a_new_identity_and_pays_its_debt_once_that_is_approved()
     harness.until("the creditor's balance", || {
         owned_msat(&harness, CREDITOR) - owned_before_msat == debt_msat
     });
-    assert_eq!(harness.json(DEBTOR, &["group", "leave"])["members_told"], 1);
+    assert_eq!(harness.json(DEBTOR, &["group", "leave", "--yes"])["members_told"], 1);
 }

@@ -145,7 +145,7 @@ fn check_joining(harness: &Harness, snapshot: &mut Snapshot) {
     for member in &harness.agents[1..] {
         // The ring makes all nodes peers, so the invitation needs no address.
         let invited = founder.check(snapshot, "group invite");
-        let join = format!("group join {}", invited["invitation"].as_str().unwrap());
+        let join = format!("group join --yes {}", invited["invitation"].as_str().unwrap());
         member.check_as(snapshot, "group join", &join);
     }
 }

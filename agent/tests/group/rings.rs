@@ -57,7 +57,8 @@ fn two_rings_of_one_node_are_balanced_and_learn_nothing_of_each_other() {
     for ring in RINGS {
         harness.text(ring[1], &["group", "create", "ring", "--epoch-ms", "15000"]);
         let file = ring_file(&harness, &ring);
-        ring.iter().for_each(|node| _ = harness.text(*node, &["ring", "keep", &file, "--write"]));
+        ring.iter()
+            .for_each(|node| _ = harness.text(*node, &["ring", "keep", &file, "--write", "--yes"]));
     }
     // Before it has the second list, its first ring would get all its public channels.
     harness.start(SHARED);

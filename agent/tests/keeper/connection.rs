@@ -74,7 +74,7 @@ async fn a_payment_names_its_node_only_if_there_is_another() {
 async fn the_setup_of_a_ring_refuses_limits_that_it_would_ignore() {
     let Situation { shell, .. } = Situation::new(AGENT).await;
     for limit in ["--max-ppm 5", "--max-fee 5"] {
-        shell.assert_all_print(&["ring keep ring.txt --write"], limit, "caps.fee_max_ppm");
+        shell.assert_all_print(&["ring keep ring.txt --write --yes"], limit, "caps.fee_max_ppm");
     }
 
     let config = std::fs::read_to_string(shell.home.path("debal/debal.toml")).unwrap();

@@ -21,7 +21,7 @@ fn list(own: &str, partners: &[u8]) -> String {
 fn keep(agent: &Agent, name: &str, list: &str) -> String {
     let file = format!("{name}.txt");
     agent.write(&file, list);
-    format!("ring keep {} --write", agent.path(&file).display())
+    format!("ring keep {} --yes --write", agent.path(&file).display())
 }
 
 fn notice(agent: &Agent, command: &str) -> String {
@@ -62,7 +62,7 @@ fn a_file_adds_a_ring_replaces_one_or_writes_nothing() {
     assert_eq!(agent.read("debal.toml"), before);
 
     assert_eq!(agent.json(&*format!("{doubtful} --ring east"))["replaced"], false);
-    agent.text("ring end east");
+    agent.text("ring end east --yes");
     assert_eq!(agent.read("debal.toml"), before);
 }
 
@@ -203,7 +203,7 @@ async fn a_running_agent_shows_all_rings_and_ends_the_named_one() {
     let preview = json!({ "op": "preview_departure", "group": "default", "ends_ring": true });
     let effects = agent.request(administer(preview, false))["effects"].take();
     assert!(effects.to_string().contains("The group ring-2 will now see"), "{effects}");
-    assert_eq!(agent.json("ring end default")["effects"], effects);
+    assert_eq!(agent.json("ring end default --yes")["effects"], effects);
     agent.until("group status", |status| labels(status) == ["ring-2"]);
     assert!(!agent.read("debal.toml").contains(&key(1)));
 }

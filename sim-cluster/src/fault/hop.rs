@@ -36,7 +36,11 @@ pub(super) async fn fail_next_cycle(testbed: &Testbed<'_>) -> Result<String, Clu
     let effect = loop {
         trap.sweep().await?;
         if let Some((htlc, caught)) = trap.caught.first_key_value() {
-            break trap.fail(*htlc, caught.clone()).await?;
+            let htlc = *htlc;
+            if let Some(effect) = trap.fail(htlc, caught.clone()).await? {
+                break effect;
+            }
+            trap.caught.remove(&htlc);
         }
         if testbed.has_ended() {
             break "No hop failed, because no further cycle was sent.".to_owned();
@@ -86,7 +90,8 @@ impl Trap<'_> {
         Some(Caught { cycle: cycle.clone(), hop_to_fail })
     }
 
-    async fn fail(&mut self, htlc: Htlc, caught: Caught) -> Result<String, ClusterError> {
+    /// Returns `None` if the cycle has failed by itself, before it reached the chosen hop.
+    async fn fail(&mut self, htlc: Htlc, caught: Caught) -> Result<Option<String>, ClusterError> {
         let Caught { cycle, hop_to_fail } = caught;
         let testbed = self.testbed;
         let _paused = testbed.customers.pause();
@@ -97,15 +102,21 @@ impl Trap<'_> {
         let [from, to] = [hop_to_fail.from, hop_to_fail.to].map(|node| testbed.alias(node));
         let failed = format!("Failed the hop from {from} to {to} on purpose");
         let Some(ended) = ended.filter(|ended| ended.outcome == Outcome::RolledBack) else {
-            return Ok(format!("{failed}, but no rollback was reported."));
+            return Ok(Some(format!("{failed}, but no rollback was reported.")));
         };
+        let route = cycle.hops_among(&testbed.keys).unwrap_or_default();
+        let chosen = route.iter().position(|hop| *hop == hop_to_fail);
+        if ended.failed_hop.zip(chosen).is_some_and(|(failed, chosen)| failed < chosen) {
+            return Ok(None);
+        }
+
         let mut timeline = testbed.session.timeline.borrow_mut();
         let record = timeline.record_injected(&ended, &testbed.keys, &before, &after);
         let balances = match record.is_some_and(|record| record.is_unchanged()) {
             true => "every balance on its route is unchanged",
             false => "balances on its route changed meanwhile",
         };
-        Ok(format!("{failed}. The cycle rolled back, and {balances}."))
+        Ok(Some(format!("{failed}. The cycle rolled back, and {balances}.")))
     }
 
     async fn balances_at_rest(&mut self) -> Result<Balances, ClusterError> {

@@ -100,8 +100,8 @@ impl Tuning {
 /// The keys that one of `debal`'s commands would have written for an operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Preset {
-    /// The policy of `debal init`.
-    LearnedPolicy,
+    /// The defaults, but with a goal that covers all channels, because a lone agent has no members.
+    AllChannels,
     /// Those of `debal ring keep --write`. Its list needs connections between all nodes, so the
     /// launcher invites the members instead.
     Ring,
@@ -110,14 +110,14 @@ pub(crate) enum Preset {
 impl Preset {
     fn rebalancing(self) -> toml::Table {
         match self {
-            Self::LearnedPolicy => toml::toml! { policy = "learned" },
-            Self::Ring => toml::toml! { goal_scope = "members" },
+            Self::AllChannels => toml::toml! { goal_scope = "all" },
+            Self::Ring => toml::Table::new(),
         }
     }
 
     fn group(self) -> toml::Table {
         match self {
-            Self::LearnedPolicy => toml::Table::new(),
+            Self::AllChannels => toml::Table::new(),
             Self::Ring => toml::toml! {
                 trusted_band = 0.5
                 private_channels = true

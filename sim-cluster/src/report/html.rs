@@ -344,7 +344,7 @@ fn settings(page: &mut String, report: &Report) -> Result<(), DrawingError> {
         rows.extend(experiment_rows(experiment, report.group.timeline.has_hidden_hop()));
     }
     for (key, value) in rows {
-        write!(page, "<tr><th>{key}</th><td class=\"wide\">{}</td></tr>", escape(&value))?;
+        write!(page, "<tr><th>{key}</th><td class=\"value\">{}</td></tr>", escape(&value))?;
     }
     page.push_str("</tbody></table>");
     for (arm, title) in [(&report.arms.off, "off"), (&report.arms.on, "on")] {

@@ -41,7 +41,7 @@ impl Scenario {
     /// A lone agent has no members, so a ring's scope would keep it from balancing any channel.
     pub(crate) const fn preset(self, goal: Goal, arm: Arm) -> Option<Preset> {
         match (self, goal, arm) {
-            (Self::Economy, Goal::Earnings, _) => Some(Preset::LearnedPolicy),
+            (Self::Economy, Goal::Earnings, _) => Some(Preset::AllChannels),
             (Self::Network | Self::Routers, Goal::Balance, Arm::Together) => Some(Preset::Ring),
             _ => None,
         }

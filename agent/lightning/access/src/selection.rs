@@ -1,10 +1,8 @@
 //! Decides which node a command uses; `docs/spec/precedence.md` has the rules.
 
+use crate::Access;
 use crate::candidate::{Candidate, PartSources, PreferredNetwork, candidates};
-use crate::{Access, expand_home, lnd_conf};
-use debal_lnd::Prefer;
 use std::fmt;
-use std::path::PathBuf;
 
 /// The origin of a node, or of one part of its connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,10 +46,18 @@ impl fmt::Display for Source {
     }
 }
 
-/// The differences between commands, on which scripts depend.
+/// The sources that can name a node, the deciding one first. All commands use this order.
+const ORDER: [Source; 5] = [
+    Source::Options,
+    Source::NamedAgent,
+    Source::NearbyAgent,
+    Source::Variables,
+    Source::InstalledAgent,
+];
+
+/// How a command completes the connection to its node.
 #[derive(Clone, Copy, Debug)]
 pub struct Precedence {
-    order: &'static [Source],
     /// Variables supply the parts that the selected source lacks. Never where funds move, because
     /// they may be set for another node.
     fills_from_variables: bool,
@@ -65,13 +71,6 @@ pub struct Precedence {
 impl Precedence {
     /// `debal rebalance`.
     pub const REBALANCE: Self = Self {
-        order: &[
-            Source::Options,
-            Source::NamedAgent,
-            Source::NearbyAgent,
-            Source::Variables,
-            Source::InstalledAgent,
-        ],
         fills_from_variables: false,
         needs_location: false,
         prefers_readonly_macaroon: false,
@@ -86,32 +85,11 @@ impl Precedence {
         ..Self::REBALANCE
     };
 
-    /// Cron jobs used `~/.lnd` before this command knew of agents.
-    pub const RING: Self = Self {
-        order: &[
-            Source::Options,
-            Source::NamedAgent,
-            Source::Variables,
-            Source::HomeDirectory,
-            Source::NearbyAgent,
-            Source::InstalledAgent,
-        ],
-        network_of_lnddir: PreferredNetwork::LndConf,
-        ..Self::REBALANCE
-    };
+    /// `debal ring`.
+    pub const RING: Self = Self { network_of_lnddir: PreferredNetwork::LndConf, ..Self::REBALANCE };
 
     /// `fees` and `charge-lnd`.
-    pub const FEES: Self = Self {
-        order: &[
-            Source::Options,
-            Source::NamedAgent,
-            Source::Variables,
-            Source::NearbyAgent,
-            Source::InstalledAgent,
-        ],
-        fills_from_variables: true,
-        ..Self::REBALANCE
-    };
+    pub const FEES: Self = Self { fills_from_variables: true, ..Self::REBALANCE };
 }
 
 /// Everything that can name a node. An empty network is one that was not given.
@@ -139,10 +117,9 @@ impl Inputs {
             Source::Options if precedence.needs_location => self.options_add_location(),
             Source::Options => self.options.has_values(),
             Source::Variables => self.variables.has_values(),
-            Source::HomeDirectory => self.has_node_at_home(),
             agent => self.agent == Some(*agent),
         };
-        precedence.order.iter().copied().filter(names_node).collect()
+        ORDER.into_iter().filter(names_node).collect()
     }
 
     fn options_add_location(&self) -> bool {
@@ -151,13 +128,6 @@ impl Inputs {
             || (options.lnddir.is_some() && options.lnddir != variables.lnddir)
             || (options.grpc.is_some() && options.grpc != variables.grpc)
             || (options.rest.is_some() && options.rest != variables.rest)
-    }
-
-    fn has_node_at_home(&self) -> bool {
-        let access = Access { network: self.options.network.clone(), ..Access::default() };
-        let is_usable = |candidate: &Candidate| candidate.lnd.config(Prefer::Grpc).is_ok();
-        home_directory().join("tls.cert").exists()
-            || Selection::of(&access).candidates.iter().any(is_usable)
     }
 }
 
@@ -226,14 +196,7 @@ pub fn select(
         candidates.iter_mut().for_each(Candidate::prefer_readonly_macaroon);
     }
 
-    let is_at_home = candidates.first().and_then(|first| lnd_conf::directory_of(&first.lnd))
-        == Some(home_directory());
-    let passed_over = ranking.filter(|other| !(is_at_home && *other == Source::HomeDirectory));
-    Selection { source, access, candidates, passed_over: passed_over.collect() }
-}
-
-fn home_directory() -> PathBuf {
-    expand_home("~/.lnd".as_ref())
+    Selection { source, access, candidates, passed_over: ranking.collect() }
 }
 
 /// The values of one source.

@@ -1,6 +1,6 @@
 //! The book's part in the payback limit: its reservations count beside the ledger's costs.
 
-use super::{Book, Entry};
+use super::{Book, DAY_S, Entry};
 use crate::amount::hex;
 use crate::need::{Need, Origin};
 use crate::payback::{
@@ -28,6 +28,13 @@ impl Book {
     pub fn reconcile_payback(&mut self, activity: &Activity<'_>, now_s: u64) -> Vec<MarkedPayment> {
         let missing = self.missing_purchases(activity.marked, now_s);
         self.payback.replay(activity, &missing, now_s);
+
+        // Otherwise a restore would renew the budget.
+        let recent = missing.iter().filter(|paid| paid.mark.at_s.saturating_add(DAY_S) > now_s);
+        for MarkedPayment { mark, bought } in recent {
+            self.record(Method::Circular, &mark.peer, bought.cost_msat, mark.at_s.min(now_s));
+        }
+
         let open = self.entries.iter().filter(|entry| entry.open.is_some() && entry.is_purchase());
         let cycles = self.payback.cycles_in_flight.iter().map(|cycle| hex(&cycle.peer));
         let buying = open.map(|entry| entry.peer.clone()).chain(cycles).collect();
@@ -96,36 +103,35 @@ impl Book {
         self.entries.iter().find(|entry| entry.id == id).map_or(0, |entry| entry.amount_sat)
     }
 
-    /// The maximum price of the rebalances in flight for which `counts(peer, origin)` holds.
-    fn in_flight_msat(&self, counts: impl Fn(&str, Origin) -> bool) -> u64 {
+    /// The maximum price of the rebalances in flight for which `counts(peer)` holds.
+    fn in_flight_msat(&self, counts: impl Fn(&str) -> bool) -> u64 {
         let open = self.entries.iter().filter(|entry| entry.open.is_some() && entry.is_purchase());
         // An entry without a peer is a swap that the peer asked for.
         let open = open.filter(|entry| !entry.peer.is_empty());
-        let own = open.filter(|entry| counts(&entry.peer, entry.origin())).map(|entry| entry.msat);
+        let own = open.filter(|entry| counts(&entry.peer)).map(|entry| entry.msat);
         let cycles = self.payback.cycles_in_flight.iter();
-        let cycles = cycles.filter(|cycle| counts(&hex(&cycle.peer), cycle.origin));
+        let cycles = cycles.filter(|cycle| counts(&hex(&cycle.peer)));
         own.chain(cycles.map(|cycle| cycle.bought.cost_msat)).fold(0, u64::saturating_add)
     }
 
     /// The payback account of a peer, whose public key is in hex.
     #[must_use]
     pub fn peer_payback(&self, peer: &str, limits: &PaybackLimits, now_s: u64) -> Account {
-        let reserved_msat = self.in_flight_msat(|other, _| other == peer);
+        let reserved_msat = self.in_flight_msat(|other| other == peer);
         Account { reserved_msat, ..self.payback.peer_account(peer, limits, now_s) }
     }
 
     /// The payback account of the node.
     #[must_use]
     pub fn node_payback(&self, limits: &PaybackLimits, now_s: u64) -> Account {
-        let reserved_msat =
-            self.in_flight_msat(|_, origin| limits.scope == Scope::All || origin == Origin::Demand);
+        let reserved_msat = self.in_flight_msat(|_| true);
         Account { reserved_msat, ..self.payback.node_account(limits, now_s) }
     }
 
-    /// The tighter of the two accounts that limit a need; `None` if the limit does not apply to it.
+    /// The tighter of the two accounts that limit a need; `None` if the limit is off.
     #[must_use]
     pub fn payback(&self, need: &Need, limits: &PaybackLimits, now_s: u64) -> Option<Account> {
-        if !limits.scope.covers(need.origin) {
+        if limits.scope == Scope::Off {
             return None;
         }
         let both = [self.peer_payback(&need.peer, limits, now_s), self.node_payback(limits, now_s)];

@@ -358,7 +358,6 @@ impl Ledger {
             unsold_sat: sum(indebted.clone().map(|trial| trial.unsold_sat)),
             withdrawn_sat: sum(indebted.clone().map(|trial| trial.withdrawn_sat)),
             rebate_fees_msat: 0,
-            is_for_target: indebted.clone().any(|trial| trial.for_target),
             new_trial_in_s: indebted
                 .map(|trial| trial.last_purchase.remaining_s(TRIAL_S, now_s))
                 .min(),
@@ -374,7 +373,7 @@ impl Ledger {
 
     /// The node's account, without reservations.
     pub(crate) fn node_account(&self, limits: &PaybackLimits, now_s: u64) -> Account {
-        let counted = self.open_trials(now_s).filter(|trial| trial.counts_for_node(limits.scope));
+        let counted = self.open_trials(now_s);
         let mut account = self.account(Level::Node, counted, limits, now_s);
         account.rebate_fees_msat = self.rebates.unrecovered_msat(now_s);
         account.unrecovered_msat =

@@ -31,8 +31,6 @@ pub enum Scope {
     /// None. Costs and sales are still recorded.
     #[default]
     Off,
-    /// Those for expected demand, but not those for a target or a threshold.
-    Demand,
     /// All automatic ones.
     All,
 }
@@ -41,8 +39,12 @@ impl Scope {
     /// The scope that a value of `rebalancing.payback` names.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
-        let all = [Self::Off, Self::Demand, Self::All];
-        all.into_iter().find(|scope| scope.name().eq_ignore_ascii_case(name))
+        match name.to_ascii_lowercase().as_str() {
+            "off" => Some(Self::Off),
+            // Stored files can still say `demand`, which used to exempt targets.
+            "all" | "demand" => Some(Self::All),
+            _ => None,
+        }
     }
 
     /// Its value in `rebalancing.payback`.
@@ -50,15 +52,8 @@ impl Scope {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Off => "off",
-            Self::Demand => "demand",
             Self::All => "all",
         }
-    }
-
-    /// Whether the limit holds back a rebalance with this motive.
-    #[must_use]
-    pub const fn covers(self, origin: Origin) -> bool {
-        matches!((self, origin), (Self::All, _) | (Self::Demand, Origin::Demand))
     }
 }
 
@@ -185,8 +180,6 @@ pub struct Account {
     pub withdrawn_sat: u64,
     /// The part of the unrecovered cost that is routing fees of rebates.
     pub rebate_fees_msat: u64,
-    /// Whether a part of that cost was for a target or a threshold.
-    pub is_for_target: bool,
     /// Seconds until an unrecovered cost is written off, if nothing more is bought.
     pub new_trial_in_s: Option<u64>,
 }
@@ -227,14 +220,9 @@ impl Account {
                 "a higher rebalancing.payback_node_sat, for the routing fees of rebates".to_owned()
             }
             (_, sat) if self.withdrawn_sat > sat => {
-                let exemption = if self.is_for_target {
-                    "; rebalancing.payback = \"demand\" exempts targets from the limit"
-                } else {
-                    ""
-                };
                 format!(
                     "{} sat of the bought balance left by payments, rebalances or closes, which \
-                     earn no fee{exemption}",
+                     earn no fee",
                     thousands(self.withdrawn_sat)
                 )
             }

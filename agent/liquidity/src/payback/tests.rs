@@ -35,7 +35,6 @@ impl Node {
         };
         let policy = Policy {
             mode: Mode::Act,
-            group_mode: Mode::Act,
             fee_max_ppm: 5_000,
             limits,
             payback: PaybackLimits::new(scope, 500_000, 1_500_000),
@@ -104,7 +103,7 @@ impl Node {
 
 #[test]
 fn without_sales_a_peer_costs_500_sat_and_the_node_1500() {
-    let mut node = Node::new(Scope::Demand);
+    let mut node = Node::new(Scope::All);
     assert_eq!([1, 1].map(|peer| node.buy(peer, 500)), [Ok(500_000), Err("payback_peer")]);
     node.restart();
     let others = [1, 2, 3, 4].map(|peer| node.buy(peer, 500));
@@ -116,7 +115,7 @@ fn without_sales_a_peer_costs_500_sat_and_the_node_1500() {
 
 #[test]
 fn sales_recover_the_cost_once_and_half_of_their_profit_raises_the_limit() {
-    let mut node = Node::new(Scope::Demand);
+    let mut node = Node::new(Scope::All);
     node.sell(1, 1_000_000, 900);
     node.buy(1, 500).unwrap();
     node.sell(2, 1_000_000, 900);
@@ -134,7 +133,7 @@ fn sales_recover_the_cost_once_and_half_of_their_profit_raises_the_limit() {
 
 #[test]
 fn the_income_of_other_balance_does_not_pay_for_a_loss() {
-    let mut node = Node::new(Scope::Demand);
+    let mut node = Node::new(Scope::All);
     let mut spent_msat = 0;
     for _ in 0..30 {
         spent_msat += node.buy(1, 500).unwrap_or(0);
@@ -149,7 +148,7 @@ fn the_income_of_other_balance_does_not_pay_for_a_loss() {
 
 #[test]
 fn a_peer_gets_a_new_trial_45_days_after_its_last_purchase() {
-    let mut node = Node::new(Scope::Demand);
+    let mut node = Node::new(Scope::All);
     node.buy(1, 500).unwrap();
     node.now_s += 45 * DAY_S - 1;
     assert_eq!(node.buy(1, 500), Err("payback_peer"));
@@ -160,7 +159,7 @@ fn a_peer_gets_a_new_trial_45_days_after_its_last_purchase() {
 
 #[test]
 fn a_large_node_risks_a_tenth_of_its_fees_and_a_third_of_that_on_one_peer() {
-    let mut node = Node::new(Scope::Demand);
+    let mut node = Node::new(Scope::All);
     node.other_income_msat = 90_000_000;
     let costs = [1, 2, 3, 4].map(|peer| node.buy(peer, 500));
     assert_eq!(costs, [Ok(3_000_000), Ok(3_000_000), Ok(3_000_000), Err("payback_node")]);
@@ -168,7 +167,7 @@ fn a_large_node_risks_a_tenth_of_its_fees_and_a_third_of_that_on_one_peer() {
 
 #[test]
 fn a_neighbour_cannot_raise_the_limit_with_the_nodes_own_money() {
-    let mut node = Node::new(Scope::Demand);
+    let mut node = Node::new(Scope::All);
     for _ in 0..200 {
         assert_eq!(node.buy(1, 500), Ok(500_000));
         node.sell(1, 1_000_000, 500);
@@ -177,7 +176,7 @@ fn a_neighbour_cannot_raise_the_limit_with_the_nodes_own_money() {
 
 #[test]
 fn an_exempt_target_keeps_buying_and_leaves_the_other_peers_their_limit() {
-    let mut node = Node::new(Scope::Demand);
+    let mut node = Node::new(Scope::All);
     assert_eq!(
         [(); 2].map(|()| node.buy_for(1, Origin::Target, 500)),
         [const { Ok(5_000_000) }; 2]
@@ -193,7 +192,7 @@ fn an_exempt_target_keeps_buying_and_leaves_the_other_peers_their_limit() {
 
 #[test]
 fn open_reservations_and_cycles_count_and_a_cycle_is_booked_once() {
-    let mut node = Node::new(Scope::Demand);
+    let mut node = Node::new(Scope::All);
     let quote = Quote::new(Method::Circular, 1_000_000, 100_000, 150_000);
     let need = node.need(1, Origin::Demand);
     let proposal = choose(&need, vec![quote], &node.policy, &node.book, NOW_S).unwrap().remove(0);
@@ -234,7 +233,7 @@ fn a_cycle_that_its_journal_has_dated_back_still_counts_against_the_budget() {
 #[test]
 fn a_wrong_clock_neither_forgives_a_cost_nor_credits_a_sale_twice() {
     for error_s in [-2, -90, 90].map(|days: i64| days * 86_400) {
-        let mut node = Node::new(Scope::Demand);
+        let mut node = Node::new(Scope::All);
         node.buy(1, 500).unwrap();
         node.sell(1, 100_000, 1_000);
         node.pass();
@@ -250,7 +249,7 @@ fn a_wrong_clock_neither_forgives_a_cost_nor_credits_a_sale_twice() {
 
 #[test]
 fn sales_count_again_after_a_clock_that_was_far_ahead() {
-    let mut node = Node::new(Scope::Demand);
+    let mut node = Node::new(Scope::All);
     node.now_s += 400 * DAY_S;
     node.buy(1, 500).unwrap();
     node.sell(1, 100_000, 1_000);
@@ -263,7 +262,7 @@ fn sales_count_again_after_a_clock_that_was_far_ahead() {
 
 #[test]
 fn a_notice_is_due_once_until_the_cost_is_recovered() {
-    let mut node = Node::new(Scope::Demand);
+    let mut node = Node::new(Scope::All);
     let peer = crate::amount::hex(&key(1));
     let is_due = |node: &mut Node| {
         node.restart();
@@ -280,7 +279,7 @@ fn a_notice_is_due_once_until_the_cost_is_recovered() {
 #[test]
 fn the_routing_fees_of_rebates_to_trusted_members_have_their_own_limit_for_30_days() {
     let mut node = Node::new(Scope::All);
-    node.policy.set_goal(crate::Goal::Balance);
+    node.policy.goal = crate::Goal::Balance;
     node.policy.rebate_fees_msat = 1_500_000;
     let fees = [1_500_000, 1].map(|msat| RebateFee { at_ms: NOW_S * 1_000, msat });
     let is_exceeded =

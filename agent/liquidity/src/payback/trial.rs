@@ -2,7 +2,7 @@
 //!
 //! The stock lies on top of the peer's other balance, and leaves first, however it leaves.
 
-use super::{Bought, Outflow, PeerBalance, Scope, TRIAL_S};
+use super::{Bought, Outflow, PeerBalance, TRIAL_S};
 use crate::amount::scale;
 use crate::need::Origin;
 use crate::record_time::RecordTime;
@@ -42,11 +42,6 @@ pub(super) struct Trial {
 impl Trial {
     pub(super) fn is_open(&self, now_s: u64) -> bool {
         self.last_purchase.is_within(TRIAL_S, now_s)
-    }
-
-    /// A loss that the operator has accepted must not stop the other peers' rebalancing.
-    pub(super) fn counts_for_node(&self, scope: Scope) -> bool {
-        scope == Scope::All || !self.for_target
     }
 
     /// The time from which outflows concern this trial; `None` if none does.

@@ -11,8 +11,6 @@ use serde_json::{Map, Value};
 pub struct Proposals {
     /// The mode of circular payments and fee changes.
     pub mode: Mode,
-    /// Whether cycles run regardless, because no mode is set.
-    pub cycles_run: bool,
     /// Those that await approval.
     pub approvals: Vec<Proposed>,
     /// Those that only the mode holds back.

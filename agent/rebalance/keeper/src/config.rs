@@ -68,8 +68,7 @@ impl Terms {
 impl From<&Terms> for Policy {
     /// The policy of a node that has no swaps and no settings per channel.
     fn from(terms: &Terms) -> Self {
-        let mut policy = Self::default();
-        (policy.mode, policy.group_mode) = (terms.mode, terms.mode);
+        let mut policy = Self { mode: terms.mode, ..Self::default() };
         (policy.target_ppm, policy.band_ppm) = (terms.target_ppm, terms.band_ppm);
         (policy.floor_ppm, policy.fee_max_ppm) = (terms.floor_ppm, terms.fee_max_ppm);
         (policy.margin_ppm, policy.cooldown_s) = (terms.margin_ppm, terms.cooldown_s);

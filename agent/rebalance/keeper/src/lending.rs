@@ -110,7 +110,7 @@ impl Survey<'_> {
         offers: &GroupOffers,
         needs: &BTreeMap<u64, Need>,
     ) -> Option<LendingLimits> {
-        if !self.policy.lends() || self.policy.group_mode == Mode::Observe {
+        if !self.policy.lends() || self.policy.mode == Mode::Observe {
             return None;
         }
 

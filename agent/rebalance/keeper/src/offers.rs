@@ -151,7 +151,7 @@ impl GroupTerms {
             && self.support.of(channel.peer) == GroupSupport::Loans
             && !self.partners.trusted.is_empty()
             && !self.partners.revoked.contains(&channel.peer.into())
-            && survey.policy.group_mode != Mode::Observe
+            && survey.policy.mode != Mode::Observe
             && survey.policy.effects(&channel.peer).finishes_requests
             && self.offers(survey, channel)
     }
@@ -219,7 +219,7 @@ impl Bidding {
         let has_partners =
             terms.has_partners && terms.support.of(channel.peer) != GroupSupport::None;
         let bids = self.bids(survey, need).filter(|_| has_partners);
-        let Some(bids) = bids.filter(|_| policy.group_mode != Mode::Observe) else {
+        let Some(bids) = bids.filter(|_| policy.mode != Mode::Observe) else {
             return Some(lone);
         };
         if is_too_small(&bids, need, policy)
@@ -229,7 +229,7 @@ impl Bidding {
             return Some(lone);
         }
         let routed = policy.mode != Mode::Observe && self.has_route(id);
-        let turn = match (policy.group_mode, self.unserved.contains(&id)) {
+        let turn = match (policy.mode, self.unserved.contains(&id)) {
             (_, false) => true,
             (Mode::Suggest, true) => !routed,
             // Offer the need to the group again, except right after its plans left it unserved.
@@ -254,7 +254,7 @@ impl Bidding {
         if is_too_small(&bids, need, &survey.policy) {
             return nothing;
         }
-        match (survey.policy.group_mode, terms.approved(survey, it.channel)) {
+        match (survey.policy.mode, terms.approved(survey, it.channel)) {
             (Mode::Act, _) => bids,
             (Mode::Suggest, Some((max_ppm, mut left_msat))) => bids.map(|tier| {
                 let tier = Tier::new(tier.amount_sat, tier.price_ppm.min(max_ppm), true);
@@ -299,7 +299,7 @@ impl Bidding {
             // Forwarding is non-strict, so excluding one channel from sending or receiving excludes
             // all channels with its peer.
             let [mut receives, mut sends] =
-                [survey.policy.group_mode != Mode::Observe && !terms.lends_only; 2];
+                [survey.policy.mode != Mode::Observe && !terms.lends_only; 2];
             for Offered { state, .. } in &all {
                 let settings = survey.policy.settings.channel(state.id, &state.peer);
                 receives &= settings.check_target(state.id, state.height).is_ok();

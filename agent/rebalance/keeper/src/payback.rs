@@ -99,7 +99,7 @@ pub(crate) fn reconcile(book: &mut Book, inputs: &Inputs<'_>, ids: &ChannelIds) 
     let costs = restored.iter().map(|payment| payment.bought.cost_msat);
     let text = format!(
         "The node has paid {} for automatic rebalances that this data directory had no record of. \
-         They count towards the payback limit",
+         They count towards the budget and the payback limit",
         fee_text(costs.reduce(u64::saturating_add)?)
     );
     Some(Event { kind: "payback_restored", text })
@@ -170,13 +170,13 @@ pub fn cycle_room<'a>(
     now_s: u64,
 ) -> PaybackRoom {
     let mut room = PaybackRoom::default();
-    for (peer, offer) in offers.filter(|(_, offer)| offer.has_bid()) {
-        let key = Key::from(*peer);
-        let mut origins = offer.channels.iter().map(|channel| policy.origin(channel.0, &key));
-        if origins.all(|origin| policy.payback.scope.covers(origin)) {
-            let account = book.peer_payback(&hex(&key), &policy.payback, now_s);
-            room.by_peer_msat.insert(*peer, account.remaining_msat());
-        }
+    if policy.payback.scope == Scope::Off {
+        return room;
+    }
+
+    for (peer, _) in offers.filter(|(_, offer)| offer.has_bid()) {
+        let account = book.peer_payback(&hex(&Key::from(*peer)), &policy.payback, now_s);
+        room.by_peer_msat.insert(*peer, account.remaining_msat());
     }
     if !room.by_peer_msat.is_empty() {
         room.total_msat = book.node_payback(&policy.payback, now_s).remaining_msat();
@@ -277,11 +277,10 @@ fn on_hold(target: &str, account: &Account) -> Event {
     Event { kind: "payback_limit", text }
 }
 
-/// The warning for a channel that is exempt from the payback limit and has lost more than the
-/// limit.
+/// The warning for a channel that has lost more than the payback limit while that is off.
 fn unlimited_loss(book: &Book, policy: &Policy, channel: &Channel, now_s: u64) -> Option<Event> {
     let setting = policy.target_setting(channel.id, &channel.peer);
-    if policy.payback.scope.covers(policy.origin(channel.id, &channel.peer)) {
+    if policy.payback.scope == Scope::All {
         return None;
     }
     let account = book.peer_payback(&hex(&channel.peer), &policy.payback, now_s);

@@ -54,7 +54,7 @@ impl ProspectiveGroup {
         needs: &BTreeMap<u64, Need>,
     ) -> OfferPreview {
         let mut policy = Policy::clone(&survey.policy);
-        policy.group_mode = self.mode;
+        policy.mode = self.mode;
         survey.policy = Arc::new(policy);
         bidding.begin(&self.terms, &needs.keys().copied().collect(), survey.node.now_s);
         OfferPreview::of(&bidding.offers(&survey, &self.terms, needs))

@@ -7,12 +7,13 @@ use crate::config::{Mode, part};
 use crate::requests::AnsweredRequest;
 use crate::survey::{Verdict, percent};
 use debal_liquidity::payback::Account;
+use debal_liquidity::payback::Scope;
 use debal_liquidity::status::todo::HeldBack;
 use debal_liquidity::status::{
     ChannelStatus, Explanation, FeeValue, Htlc, PaybackStatus, Proposals, Proposed, RequestStatus,
     Scid, Side, Status, StuckHtlc,
 };
-use debal_liquidity::{Origin, Policy, Proposal, Reason};
+use debal_liquidity::{Policy, Proposal, Reason};
 use debal_rebalance::engine::node::Channel;
 use debal_rebalance::search::names::hex;
 use debal_types::ChannelId;
@@ -43,7 +44,7 @@ impl ApprovalQueue {
             budget_day_msat: ceiling.day_msat,
             fee_max_ppm: policy.fee_max_ppm,
             trouble: state.last_error.clone(),
-            payback: payback_status(&account, policy, Origin::Demand),
+            payback: payback_status(&account, policy),
             channels: state.channel_statuses(),
             requests,
             ..Status::default()
@@ -64,12 +65,15 @@ impl ApprovalQueue {
     pub fn proposals(&self) -> Proposals {
         let state = self.state();
         let policy = &state.policy;
-        let is_observed = |chosen: &&Proposal| policy.mode_of(chosen.quote.method) == Mode::Observe;
         Proposals {
             mode: policy.mode,
-            cycles_run: policy.mode != policy.group_mode,
             approvals: state.book.read().waiting().map(Proposed::from).collect(),
-            would: state.chosen.iter().filter(is_observed).map(Proposed::from).collect(),
+            would: state
+                .chosen
+                .iter()
+                .filter(|_| policy.mode == Mode::Observe)
+                .map(Proposed::from)
+                .collect(),
         }
     }
 
@@ -166,7 +170,7 @@ impl ApprovalQueue {
             advice: details.advice.map(|advice| advice.report(&state.advisor)),
             value_ppm: details.prices.map(|prices| prices.value_ppm),
             ask_ppm: details.prices.map(|prices| prices.ask_ppm),
-            payback: payback_status(&account, policy, policy.origin(channel.id, &channel.peer)),
+            payback: payback_status(&account, policy),
             fees: Some(fee_value(verdict, policy)),
             ..Explanation::default()
         };
@@ -203,10 +207,10 @@ fn fee_value(verdict: &Verdict, policy: &Policy) -> FeeValue {
     }
 }
 
-fn payback_status(account: &Account, policy: &Policy, origin: Origin) -> PaybackStatus {
+fn payback_status(account: &Account, policy: &Policy) -> PaybackStatus {
     PaybackStatus {
         scope: policy.payback.scope.name().to_owned(),
-        in_force: policy.payback.scope.covers(origin),
+        in_force: policy.payback.scope == Scope::All,
         unrecovered_msat: account.unrecovered_msat,
         reserved_msat: account.reserved_msat,
         limit_msat: account.limit_msat,

@@ -143,8 +143,8 @@ impl Assessment {
         self.set("members", "it waits for the group's cycles".to_owned(), None);
     }
 
-    fn accept(&mut self, proposal: &Proposal, policy: &Policy, is_shared: bool) {
-        let mode = policy.mode_of(proposal.quote.method);
+    fn accept(&mut self, proposal: &Proposal, policy: &Policy) {
+        let mode = policy.mode;
         let automatic = mode != Mode::Observe && !policy.needs_approval(&proposal.quote);
         if proposal.quote.method == Method::Cycle && automatic {
             return self.left_to_cycles();
@@ -154,15 +154,6 @@ impl Assessment {
             text += &format!("; it earns {}", gain_text(proposal.gain_msat));
         }
         match mode {
-            Mode::Observe if policy.group_mode == Mode::Act && is_shared => {
-                let text =
-                    format!("still offered to the group's cycles; outside the group, {text}");
-                self.set(
-                    "members",
-                    text,
-                    Some("set rebalancing.mode = \"act\" to allow circular payments too"),
-                );
-            }
             Mode::Observe => {
                 let next = "rebalancing.mode = \"suggest\" asks for approval, \"act\" pays";
                 self.set("observe", text, Some(next));
@@ -406,15 +397,6 @@ impl<'a> Survey<'a> {
         (assessment, need)
     }
 
-    /// Whether a group may use the channel: all channels with its peer are public and shared.
-    fn is_shared(&self, channel: &Channel) -> bool {
-        let mut parallel = self.node.channels.iter().filter(|other| other.peer == channel.peer);
-        parallel.all(|other| {
-            !self.is_private(other.id)
-                && self.policy.settings.channel(other.id, &other.peer).share != Some(false)
-        })
-    }
-
     /// Chooses among the quotes of all methods, and writes the result into the verdict.
     pub(crate) fn decide(
         &self,
@@ -431,7 +413,7 @@ impl<'a> Survey<'a> {
                     proposal.why = self.justify(channel, &assessment.verdict, proposal);
                 }
                 if let Some(first) = proposals.first() {
-                    assessment.accept(first, &self.policy, self.is_shared(channel));
+                    assessment.accept(first, &self.policy);
                 }
                 proposals
             }

@@ -44,7 +44,7 @@ impl Admin {
         let config = crate::config::AgentConfig::load(sources.clone()).map_err(ApiError::failed)?;
         let file = LiquidityConfig::load(sources).map_err(ApiError::failed)?;
         let in_force = self.manager.approvals().policy();
-        let saved = file.policy(&file.keeping(&config), in_force.mode);
+        let saved = file.policy(&file.keeping(&config));
         Ok([&saved, &*in_force].into_iter().all(|policy| {
             let old = policy.settings.channel(id.0, &peer);
             changes

@@ -38,6 +38,14 @@ pub(super) fn file_name(path: &str) -> Option<String> {
     Some(Path::new(path).file_name()?.to_string_lossy().into_owned())
 }
 
+pub(super) fn check_fee(ppm: u32, base_msat: u32) -> Result<()> {
+    if ppm > FEE_MAX_PPM || base_msat > BASE_FEE_MAX_MSAT {
+        let text = "the rate may be at most 1,000,000 ppm, and the base fee 1,000,000 sat";
+        return Err(ApiError::invalid(text));
+    }
+    Ok(())
+}
+
 impl Admin {
     /// The rule files beside the configuration, and the one in force.
     fn fee_sources(&self) -> Result<Vec<FeeSource>> {
@@ -98,7 +106,7 @@ impl Admin {
         Ok(json!({ "sources": self.fee_sources()?.iter().map(shown).collect::<Value>() }))
     }
 
-    /// A dry run on a private copy of the history.
+    /// The agent's pass as a dry run, on a private copy of the history.
     pub(super) async fn preview_fees(&self, id: &str) -> Result {
         let source = self.fee_source(id)?.ok_or_else(|| ApiError::invalid("choose a rule file"))?;
         let file = match source.new_start {
@@ -112,32 +120,36 @@ impl Admin {
         let node = self.manager.node().fees().await.map_err(ApiError::failed)?;
         let history = FeeHistory::borrow(&self.store.directory.fee_history(), since_s);
         let mut manager =
-            Manager::new(node.as_ref(), history.map_err(ApiError::failed)?, Pace::MANUAL);
+            Manager::new(node.as_ref(), history.map_err(ApiError::failed)?, Pace::DAEMON);
         let applied = manager.apply(&file.rules, &file.digest, true, now_s).await;
         let applied = applied.map_err(ApiError::failed)?;
         let change = |run: &ChannelRun| {
             let channel = ChannelId(run.chan_id).to_string();
-            (run.outcome == Outcome::WouldChange).then(|| {
-                json!({ "channel": channel, "old": run.old, "new": run.new, "section": run.section })
-            })
+            let deferred = match &run.outcome {
+                Outcome::WouldChange => None,
+                Outcome::HeldBack(why) => Some(why),
+                _ => return None,
+            };
+            let (old, new, section) = (run.old, run.new, &run.section);
+            Some(
+                json!({ "channel": channel, "old": old, "new": new, "section": section, "deferred": deferred }),
+            )
         };
+        let ignored: Vec<String> =
+            file.rules.ignored_keys().iter().map(ToString::to_string).collect();
         let errors = applied.channels.iter().filter_map(|run| match &run.outcome {
-            Outcome::Error(why) => Some(why),
+            Outcome::Error(why) | Outcome::Refused(why) => Some(why),
             _ => None,
         });
         Ok(json!({
             "channels": applied.channels.len(),
             "changes": applied.channels.iter().filter_map(change).collect::<Value>(),
-            "errors": applied.faults.iter().chain(errors).collect::<Vec<_>>(),
+            "errors": applied.faults.iter().chain(errors).chain(&ignored).collect::<Vec<_>>(),
         }))
     }
 
     /// The change is a run of one static rule, so it is journaled and read back like any other.
     pub(super) async fn set_fee(&self, channel: ChannelId, ppm: u32, base_msat: u32) -> Result {
-        if ppm > FEE_MAX_PPM || base_msat > BASE_FEE_MAX_MSAT {
-            let text = "the rate may be at most 1,000,000 ppm, and the base fee 1,000,000 sat";
-            return Err(ApiError::invalid(text));
-        }
         let now_s = now_s().cast_signed();
         let node = self.manager.node().fees().await.map_err(ApiError::failed)?;
         let history = FeeHistory::open(&self.store.directory.fee_history());

@@ -66,7 +66,7 @@ fn inviter(key: &str, alias: Option<&str>) -> String {
 }
 
 fn terms(config: &GroupConfig, preview: Option<OfferPreview>) -> [Term; 6] {
-    let mode = config.cycle_mode();
+    let mode = config.mode_as_member();
     let budget = fee_text(config.budget_day_msat);
     let fees = match mode {
         Mode::Observe => format!("None in observe mode; otherwise at most {budget} a day."),

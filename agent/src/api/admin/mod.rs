@@ -15,7 +15,7 @@ pub(crate) use group_terms::Term;
 use super::groups::Groups;
 use super::history::{Result, blocking};
 use super::{channel_id, find_invitation};
-use crate::config::Changes;
+use crate::config::{Changes, channel_changes};
 use crate::error::ApiError;
 use crate::events::{Feed, report};
 use crate::group::{self, Memberships, cycles};
@@ -85,10 +85,25 @@ impl Admin {
         if let AdminAction::SaveSettings { changes, .. } = &mut action {
             *changes = self.file().expand(std::mem::take(changes))?;
         }
+        self.check_values(&action)?;
         if !has_password && self.needs_password(&action)? {
             return Err(ApiError::new(NEEDS_PASSWORD, "this change needs the password"));
         }
         self.execute(action).await
+    }
+
+    /// Refuses a wrong value before the operator is asked for the password.
+    fn check_values(&self, action: &AdminAction) -> Result<()> {
+        match action {
+            AdminAction::SaveSettings { changes, .. } => self.check_settings(changes),
+            AdminAction::SetChannelSettings { channel, changes } => {
+                Ok(self.file().check(&channel_changes(channel_id(channel)?, changes)?)?)
+            }
+            AdminAction::SetFee { fee_ppm, base_fee_msat, .. } => {
+                fees::check_fee(*fee_ppm, *base_fee_msat)
+            }
+            _ => Ok(()),
+        }
     }
 
     async fn execute(self: Arc<Self>, action: AdminAction) -> Result {
@@ -98,6 +113,13 @@ impl Admin {
             }
             AdminAction::SaveNotifications { service, fields } => {
                 blocking(move || self.save_notifications(&service, fields)).await
+            }
+            AdminAction::Approve { id } => {
+                if !self.cycles.policy.decide_rebate(&id, true) {
+                    return Err(ApiError::new("not_found", "no such debt awaits approval"));
+                }
+                self.log("an unverified debt was approved");
+                Ok(serde_json::json!({ "id": id, "kind": "rebates", "approved": true }))
             }
             AdminAction::ReadMembers { text } => settings::preview_members(&text),
             AdminAction::PlaceRing { text, ring } => self.place_ring(&text, ring.as_deref()),

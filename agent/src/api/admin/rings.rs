@@ -37,7 +37,7 @@ impl Admin {
         Ok(json!(self.manager.manual().balance_ring(quote, accepted).await?))
     }
 
-    fn own_key(&self) -> Option<NodeKey> {
+    pub(super) fn own_key(&self) -> Option<NodeKey> {
         self.manager.approvals().picture(|picture| picture.info.key.into())
     }
 

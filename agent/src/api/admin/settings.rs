@@ -99,17 +99,29 @@ impl Admin {
         Ok(self.file().set(changes)?)
     }
 
-    pub(super) fn save_settings(&self, mut changes: Changes, fees: Option<&str>) -> Result {
+    pub(super) fn check_settings(&self, changes: &Changes) -> Result<()> {
         let is_allowed = |key: &str| {
             LIMITS.contains(&key) || OTHER_KEYS.contains(&key) || RingName::of_key(key).is_some()
         };
         if let Some(key) = changes.keys().find(|key| !is_allowed(key)) {
             return Err(ApiError::invalid(format!("the dashboard cannot set {key:?}")));
         }
-        // A member without a mode pays for cycles.
         if changes.get(MODE).is_some_and(|mode| mode.as_deref().and_then(rank).is_none()) {
             return Err(ApiError::invalid("the mode must be observe, suggest or act"));
         }
+        self.file().check(changes)?;
+
+        let Some(own_key) = self.own_key().map(|key| key.to_string()) else { return Ok(()) };
+        let lists = changes.iter().filter(|(key, _)| RingName::of_key(key).is_some());
+        let mut lists = lists.filter_map(|(_, list)| list.as_deref());
+        if lists.any(|list| !list.trim().is_empty() && !list.to_lowercase().contains(&own_key)) {
+            let text = format!("a ring's list must include this node's own key, {own_key}");
+            return Err(ApiError::invalid(text));
+        }
+        Ok(())
+    }
+
+    pub(super) fn save_settings(&self, mut changes: Changes, fees: Option<&str>) -> Result {
         let mut new_start = None;
         if let Some(id) = fees {
             let source = self.fee_source(id)?;

@@ -60,7 +60,7 @@ impl Report {
             ("payment fees msat", self.known(Part::Payments, totals.payment_fees)),
             ("swap cost msat", of_swaps(totals.swaps)),
             ("swaps of unknown cost", of_swaps(totals.unknown_swaps)),
-            ("net after swaps msat", of_swaps(totals.net_after_swaps())),
+            ("net after swaps msat", of_swaps(totals.net())),
         ]
     }
 

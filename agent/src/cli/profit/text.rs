@@ -71,7 +71,8 @@ impl Report {
             ("leases bought", -node.leases_paid, node.leases_paid != 0),
             ("channel openings", -node.opening, has_chain),
             ("closes and sweeps", -node.closing, has_chain),
-            ("other on-chain fees", -node.wallet, has_chain),
+            ("other on-chain fees", node.swap_funding - node.wallet, has_chain),
+            ("swaps, with all their fees", -node.swaps, node.swaps != 0),
         ];
         let shown = parts.into_iter().filter(|(.., is_shown)| *is_shown);
         let rows: Vec<Vec<Entry>> =
@@ -82,12 +83,6 @@ impl Report {
             text += &format!(
                 "Beside the net: {fees} sat in routing fees for payments to other nodes.\n"
             );
-        }
-        if node.swaps != 0 {
-            let [cost, net] = [node.swaps, node.net_after_swaps()].map(whole_sat);
-            text += &paragraph(&format!(
-                "Swaps cost {cost} sat with all their fees; the net after them is {net} sat."
-            ));
         }
         text + "Never counted: payments to and from other nodes, and pending transactions.\n"
     }

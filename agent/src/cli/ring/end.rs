@@ -18,7 +18,7 @@ pub(super) fn run(host: &Host, options: &EndOptions) -> Result<Shown, Failure> {
     let effects = host.ring_state()?.plan(RingChange { settings, leaves })?.lines();
     let remainder = host.file.remainder_after(&ring)?;
     print_stderr(&format!("This deletes the list of the ring {ring}.\n{}", bullets(&effects)));
-    if !options.yes && !confirm("End this ring?") {
+    if !options.yes && !confirm("End this ring?")? {
         return Err(Failure::failed("nothing was written"));
     }
 

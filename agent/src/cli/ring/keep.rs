@@ -1,24 +1,23 @@
 //! `debal ring keep --write`: adds or replaces a list, with the settings that keep it balanced.
 
 use super::outlook::Outlook;
-use super::terms::{Limits, Terms};
+use super::terms::Terms;
 use super::{AgentState, Host, parse_name};
 use crate::cli::group::{confirm, print_stderr};
 use crate::cli::{Failure, Shown, permissions, reload};
 use crate::config::{
-    ANNOUNCE_LIMITS, AgentConfig, Changes, GOAL, LiquidityConfig, MODE, NewList, Placement,
-    PlacementError, RingName, Sources,
+    ANNOUNCE_LIMITS, AgentConfig, Changes, GOAL, LiquidityConfig, MODE, NewList, OWN_NODES,
+    Placement, PlacementError, RingName, Sources,
 };
 use crate::group::RingChange;
 use crate::node::{MissingPermissions, NodeClient, Requirements};
-use debal_liquidity::{Goal, GoalScope, Mode};
+use debal_liquidity::{Goal, Mode};
 use debal_rebalance::ring::{ListedMember, SetupOptions};
 use debal_text::wrapped;
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::path::Path;
 
-/// The factor by which `--one-owner` raises the default limits.
-const ONE_OWNER_FACTOR: u64 = 25;
 const PRIVATE_CHANNELS: &str = "group.private_channels";
 const SHARE_DEMAND: &str = "group.share_demand";
 
@@ -38,16 +37,24 @@ pub(super) fn run(
     };
     let placement = place(host, &list)?;
 
-    // Loans need no approval, so an operator who approves purchases can go on doing so.
-    let mode = liquidity.mode().filter(|mode| *mode == Mode::Suggest).unwrap_or(Mode::Act);
+    // Loans need no approval, so an operator who approves purchases can go on doing so. Fee rules
+    // that were only previewed must not start to apply.
+    let mode = match liquidity.mode() {
+        Some(mode @ (Mode::Suggest | Mode::Act)) => mode,
+        _ if host.config.fees.is_some() => Mode::Suggest,
+        _ => Mode::Act,
+    };
     let mut changes = node_settings(host, &liquidity, &placement, mode)?;
     changes.extend(options.announce_limits.then(|| setting(ANNOUNCE_LIMITS, true)));
     let settings = changed_settings(host, &changes);
     changes.insert(placement.ring.key(), Some(entries.join(",")));
 
-    let old_limits = Limits::of(&liquidity.group(&host.config));
-    let limits = if options.one_owner { raised(old_limits)? } else { old_limits };
-    changes.extend(limits.changes_from(old_limits).map(|limit| setting(limit.key, limit.new_sat)));
+    let group = liquidity.group(&host.config);
+    if options.one_owner {
+        let mut keys: BTreeSet<String> = group.own_nodes.iter().map(ToString::to_string).collect();
+        keys.extend(members.iter().map(|member| member.key.to_lowercase()));
+        changes.extend([setting(OWN_NODES, Vec::from_iter(keys).join(","))]);
+    }
 
     let outcome = host.ring_state()?.plan(RingChange { settings: &changes, leaves: None })?;
     let outlook = Outlook::read(host, members);
@@ -57,17 +64,15 @@ pub(super) fn run(
         effects: &effects,
         settings: &settings,
         shares_private_channels: changes.contains_key(PRIVATE_CHANNELS)
-            || liquidity.group(&host.config).shares_private_channels,
-        shares_demand: changes.contains_key(SHARE_DEMAND)
-            || liquidity.group(&host.config).shares_demand,
+            || group.shares_private_channels,
+        shares_demand: changes.contains_key(SHARE_DEMAND) || group.shares_demand,
         announces_limits: options.announce_limits || liquidity.announces_limits(),
         host,
         liquidity: &liquidity,
         members,
         placement: &placement,
         mode,
-        old_limits,
-        limits,
+        has_one_owner: options.one_owner,
     };
     if options.dry_run {
         let json = json!({
@@ -82,7 +87,7 @@ pub(super) fn run(
     }
 
     print_stderr(&terms.text());
-    if !options.yes && !confirm("Write this set-up?") {
+    if !options.yes && !confirm("Write this set-up?")? {
         return Err(Failure::failed("nothing was written"));
     }
 
@@ -125,7 +130,7 @@ fn place(host: &Host, list: &NewList<'_>) -> Result<Placement, Failure> {
     })
 }
 
-/// The settings that all rings share. Only the first list replaces a written scope, band or
+/// The settings that all rings share. Only the first list replaces a written band or
 /// private sharing.
 fn node_settings(
     host: &Host,
@@ -136,7 +141,6 @@ fn node_settings(
     let values = [
         (GOAL, "balance"),
         (MODE, mode.name()),
-        (GoalScope::KEY, "members"),
         ("group.trusted_band", "0.5"),
         (PRIVATE_CHANNELS, "true"),
     ];
@@ -177,18 +181,6 @@ fn changed_settings(host: &Host, changes: &Changes) -> Vec<String> {
         (old != new).then(|| format!("{key}: {old} -> {new}"))
     };
     changes.iter().filter_map(line).collect()
-}
-
-fn raised(limits: Limits) -> Result<Limits, Failure> {
-    let unset = Sources::default();
-    let defaults = Limits::of(&LiquidityConfig::load(&unset)?.group(&AgentConfig::load(unset)?));
-    let raise = |sat: u64, default_sat: u64| sat.max(default_sat.saturating_mul(ONE_OWNER_FACTOR));
-
-    Ok(Limits {
-        member_credit_sat: raise(limits.member_credit_sat, defaults.member_credit_sat),
-        total_credit_sat: raise(limits.total_credit_sat, defaults.total_credit_sat),
-        exposure_sat: raise(limits.exposure_sat, defaults.exposure_sat),
-    })
 }
 
 fn report(

@@ -10,40 +10,6 @@ use debal_rebalance::ring::ListedMember;
 use debal_text::wrapped;
 use debal_web::words::plain;
 
-/// The limits that `--one-owner` raises.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct Limits {
-    pub(super) member_credit_sat: u64,
-    pub(super) total_credit_sat: u64,
-    pub(super) exposure_sat: u64,
-}
-
-pub(super) struct LimitChange {
-    pub(super) key: &'static str,
-    old_sat: u64,
-    pub(super) new_sat: u64,
-}
-
-impl Limits {
-    pub(super) const fn of(config: &GroupConfig) -> Self {
-        Self {
-            member_credit_sat: config.credit.per_member_msat / 1_000,
-            total_credit_sat: config.credit.total_msat / 1_000,
-            exposure_sat: config.exposure_sat,
-        }
-    }
-
-    pub(super) fn changes_from(self, old: Self) -> impl Iterator<Item = LimitChange> {
-        let change = |key, old_sat, new_sat| LimitChange { key, old_sat, new_sat };
-        let all = [
-            change("group.credit_member_sat", old.member_credit_sat, self.member_credit_sat),
-            change("group.credit_total_sat", old.total_credit_sat, self.total_credit_sat),
-            change("caps.exposure_sat", old.exposure_sat, self.exposure_sat),
-        ];
-        all.into_iter().filter(|change| change.old_sat != change.new_sat)
-    }
-}
-
 pub(super) struct Terms<'a> {
     pub(super) host: &'a Host,
     pub(super) outlook: &'a Outlook,
@@ -58,15 +24,14 @@ pub(super) struct Terms<'a> {
     pub(super) shares_demand: bool,
     pub(super) announces_limits: bool,
     pub(super) mode: Mode,
-    pub(super) old_limits: Limits,
-    pub(super) limits: Limits,
+    pub(super) has_one_owner: bool,
 }
 
 impl Terms<'_> {
     pub(super) fn text(&self) -> String {
         let config = &self.host.config;
         let keeping = self.liquidity.keeping(config);
-        let policy = self.liquidity.policy(&keeping, self.mode);
+        let policy = self.liquidity.policy(&keeping);
         let group = self.liquidity.group(config);
 
         let sections = [
@@ -77,7 +42,7 @@ impl Terms<'_> {
                 + &self.public_balances()
                 + &self.spending(&policy, &group),
             self.changed_settings(),
-            self.raised_limits(),
+            self.raised_limits(&group),
             self.outlook.first_correction(&policy.thresholds),
         ];
         sections.into_iter().filter(|text| !text.is_empty()).map(|text| text + "\n").collect()
@@ -164,8 +129,8 @@ impl Terms<'_> {
             format!(
                 "One that does not repay your routing fees costs you at most {} sat, and all \
                  together {} sat.",
-                thousands(self.limits.member_credit_sat),
-                thousands(self.limits.total_credit_sat)
+                thousands(group.credit.per_member_msat / 1_000),
+                thousands(group.credit.total_msat / 1_000)
             ),
         ])
     }
@@ -190,24 +155,21 @@ impl Terms<'_> {
         bullets(&items)
     }
 
-    fn raised_limits(&self) -> String {
-        if self.limits == self.old_limits {
+    fn raised_limits(&self, group: &GroupConfig) -> String {
+        if !self.has_one_owner {
             return String::new();
         }
 
-        let mut text = "--one-owner raises these limits:\n".to_owned();
-        for LimitChange { key, old_sat, new_sat } in self.limits.changes_from(self.old_limits) {
-            text += &format!("  {key}: {} -> {} sat\n", thousands(old_sat), thousands(new_sat));
-        }
-
-        let risk = format!(
-            "They are node-wide: they also apply to the members of every other ring or group, now \
-             or later. Members that do not repay can then cost you {} sat, and stuck cycles can \
-             lock {} sat with each peer, in each direction, until their HTLCs expire.",
-            thousands(self.limits.total_credit_sat),
-            thousands(self.limits.exposure_sat)
+        let raised = group.clone().for_one_owner();
+        let text = format!(
+            "--one-owner saves these nodes as your own. While your groups have no other nodes, the \
+             credit is {} sat for one member and {} sat in all, and stuck cycles can lock {} sat \
+             with each peer.",
+            thousands(raised.credit.per_member_msat / 1_000),
+            thousands(raised.credit.total_msat / 1_000),
+            thousands(raised.exposure_sat)
         );
-        text + &wrapped(&risk, 0)
+        wrapped(&text, 0)
     }
 }
 

@@ -1,6 +1,6 @@
 //! The keys of `[lightning]` and `[group]`: the node, and limits on its funds at risk.
 
-use super::{Kind, Knob, SAT, SHARE, knob};
+use super::{Kind, Knob, SAT, SHARE, knob, whole};
 
 pub(super) const KNOBS: &[Knob] = &[
     knob(
@@ -120,6 +120,22 @@ pub(super) const KNOBS: &[Knob] = &[
          This is the maximum loss to a member that never pays.",
     ),
     knob("group.credit_total_sat", SAT, "sat", "10000", "Credit limit for all members together."),
+    knob(
+        "group.own_nodes",
+        Kind::List,
+        "",
+        "[]",
+        "Keys of the nodes that you own. While your groups have no other nodes, the limits on \
+         credit and exposure are at least 25 times their defaults.",
+    ),
+    knob(
+        "group.epoch_s",
+        whole(1, 86_400),
+        "s",
+        "600",
+        "Time between two elections, in a group or ring that this node founds. `debal set` also \
+         knows it as `delta_t`.",
+    ),
     knob(
         "group.rebate_fees_sat",
         SAT,

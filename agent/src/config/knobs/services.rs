@@ -15,9 +15,9 @@ pub(super) const KNOBS: &[Knob] = &[
         "fees.auto_rollback",
         Kind::Switch,
         "",
-        "false",
-        "Revert a fee change that has reduced revenue, where the rule file sets \
-         `enable_auto_rollback`. In suggest mode, each rollback awaits approval.",
+        "true",
+        "If false, the agent ignores the rule file's `enable_auto_rollback`. In suggest mode, each \
+         rollback awaits approval.",
     ),
     knob(
         "fees.circuitbreaker",

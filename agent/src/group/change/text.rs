@@ -90,7 +90,9 @@ fn course(group: &GroupOutcome) -> String {
              pay to balance that ring."
         ),
         Course::Ends => {
-            format!("This node leaves the group {earlier}, without a vote. Open rebates stay owed.")
+            format!(
+                "This node leaves the group \"{earlier}\", without a vote. Open rebates stay owed."
+            )
         }
     }
 }

@@ -92,8 +92,20 @@ impl NodeGroups {
         Self { links, config }
     }
 
+    /// The settings in force. One owner's limits apply only while no group has another node.
     pub(super) fn config(&self) -> GroupConfig {
-        self.config.borrow().clone()
+        let config = self.config.borrow().clone();
+        if config.own_nodes.is_empty() {
+            return config;
+        }
+
+        let groups = self.running();
+        let is_own = |group: &JoinedGroup| group.nodes().is_subset(&config.own_nodes);
+        if !groups.is_empty() && groups.iter().all(is_own) {
+            config.for_one_owner()
+        } else {
+            config
+        }
     }
 
     pub(super) fn rings(&self) -> Arc<[Ring]> {

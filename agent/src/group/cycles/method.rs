@@ -8,14 +8,14 @@ use async_trait::async_trait;
 use debal_fees_manager::FeeNode;
 use debal_keeper::graph::PlanningGroup;
 use debal_keeper::{GroupOffers, GroupTerms};
-use debal_liquidity::{Mode, Proposal, Reason, Spent};
+use debal_liquidity::{Proposal, Reason, Spent};
 use debal_rebalance::engine::node::Graph;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 #[async_trait]
 impl Cycles for Handle {
-    fn reconfigure(&self, config: &AgentConfig, liquidity: &LiquidityConfig) -> Option<Mode> {
+    fn reconfigure(&self, config: &AgentConfig, liquidity: &LiquidityConfig) {
         self.policy.reconfigure(liquidity.group(config))
     }
 

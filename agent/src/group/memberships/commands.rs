@@ -194,13 +194,15 @@ impl Memberships {
         &self,
         group: Option<&str>,
         name: &str,
-        epoch_ms: u64,
+        epoch_ms: Option<u64>,
     ) -> Result<Arc<Membership>, ApiError> {
         let reserved = self.table().place_of_new_group(group)?.reserve();
         let entering = Entering::new(self, reserved);
         self.table().review();
 
+        let epoch_ms = epoch_ms.unwrap_or_else(|| self.settings.limits.borrow().epoch_ms);
         entering.reserved.create(name, epoch_ms).await?;
+        self.settings.save_first_mode();
         Ok(Arc::clone(&entering.reserved))
     }
 
@@ -231,6 +233,7 @@ impl Memberships {
         self.table().review();
 
         entering.reserved.join(invitation, check).await?;
+        self.settings.save_first_mode();
         Ok(Arc::clone(&entering.reserved))
     }
 

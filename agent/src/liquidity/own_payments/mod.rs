@@ -273,7 +273,7 @@ async fn read_openings(shared: &Shared, demand: &NodeDemand) -> Vec<Opening> {
 
 fn may_pay(shared: &Shared) -> bool {
     let policy = shared.approvals.policy();
-    policy.mode != Mode::Observe || policy.group_mode != Mode::Observe
+    policy.mode != Mode::Observe
 }
 
 /// The fees of the circular payments that have neither a mark nor a record in the data directory.

@@ -74,7 +74,7 @@ impl Trial {
                 harness.agents[member].program = program.into();
             }
             harness.configure(member, "group fees", &settings);
-            harness.text(member, &["ring", "keep", &file, "--write", "--announce-limits"]);
+            harness.text(member, &["ring", "keep", &file, "--write", "--yes", "--announce-limits"]);
             harness.start(member);
             println!("member {member}: {}", harness.data_dir(member).display());
         }

@@ -149,20 +149,16 @@ impl Rules<'_> {
             items.push(TodoItem {
                 priority: Priority::Urgent,
                 remedy: Remedy::Resume,
-                detail: "Rebalancing is paused, but fees still change by your rules".to_owned(),
+                detail: "Rebalancing is paused. A pause also holds the fee rules".to_owned(),
                 command: Some("debal resume".to_owned()),
                 ..TodoItem::new(TodoKind::Paused, "paused", "Resume rebalancing")
             });
         }
         if self.findings.needs_setup {
-            let state = match self.status.mode {
-                Some(_) => "the agent only observes",
-                None => "only the group's cycles run",
-            };
             items.push(TodoItem {
                 priority: Priority::Urgent,
                 remedy: Remedy::ChangeSetting { key: MODE_KEY.to_owned(), value: None },
-                detail: format!("Until then, {state}"),
+                detail: "Until then, the agent only observes".to_owned(),
                 command: Some("debal set mode suggest".to_owned()),
                 ..TodoItem::new(
                     TodoKind::Setup,

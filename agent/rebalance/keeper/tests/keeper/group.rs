@@ -216,7 +216,7 @@ async fn bids_stay_within_the_payback_limit_and_end_at_it() {
     member.pass(&mut keeper, false).await;
     assert!(whole_msat(&member.offer_for(&cyd).unwrap().receive) > LIMIT_MSAT);
 
-    limit(&keeper, Scope::Demand);
+    limit(&keeper, Scope::All);
     assert_eq!(methods(&member.pass(&mut keeper, false).await), [Method::Cycle].into());
     assert!((1..=LIMIT_MSAT).contains(&whole_msat(&member.offer_for(&cyd).unwrap().receive)));
 
@@ -241,7 +241,7 @@ async fn a_channel_that_is_not_shared_is_not_reported_as_offered() {
     let mut member = Member::new(&world).await;
     member.terms.has_partners = false;
     let mut policy = Policy::clone(&keeper.approvals.policy());
-    policy.group_mode = Mode::Act;
+    policy.mode = Mode::Act;
     for share in [true, false] {
         let settings = ChannelSettings { share: Some(share), ..ChannelSettings::default() };
         policy.settings.insert_channel(world.with("cyd").await.id, settings);

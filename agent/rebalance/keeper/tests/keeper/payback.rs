@@ -43,7 +43,7 @@ async fn rebalancing_that_earns_nothing_stops_at_the_limit_and_is_reported_once(
     let mut spent_msat = 0;
     let mut notices = Vec::new();
     for day in 0..10 {
-        let (mut keeper, events) = limited(&world, Scope::Demand, directory.path());
+        let (mut keeper, events) = limited(&world, Scope::All, directory.path());
         spent_msat += rebalance(&mut keeper, &world, NOW + day * DAY_S).await;
         notices.extend(texts(&events, "payback_limit"));
     }
@@ -51,7 +51,7 @@ async fn rebalancing_that_earns_nothing_stops_at_the_limit_and_is_reported_once(
     assert_eq!(notices.len(), 1, "{notices:?}");
     assert!(notices[0].starts_with("Rebalancing to cyd is on hold: this peer's payback limit"));
 
-    let (mut keeper, _) = limited(&world, Scope::Demand, directory.path());
+    let (mut keeper, _) = limited(&world, Scope::All, directory.path());
     assert_eq!(rebalance(&mut keeper, &world, NOW + 10 * DAY_S).await, 0);
     let why = why(&keeper, &world, "cyd").await;
     assert_eq!(why["blocked_by"], "payback_peer");
@@ -62,7 +62,7 @@ async fn rebalancing_that_earns_nothing_stops_at_the_limit_and_is_reported_once(
 
 #[tokio::test(start_paused = true)]
 async fn a_target_passes_the_limit_only_if_it_is_exempt_and_then_its_loss_is_reported() {
-    for (scope, kind) in [(Scope::Demand, "rebalancing_loss"), (Scope::All, "payback_limit")] {
+    for (scope, kind) in [(Scope::All, "rebalancing_loss"), (Scope::All, "payback_limit")] {
         let world = World::new(&[]);
         let directory = tempfile::tempdir().unwrap();
         let (mut keeper, events) = limited(&world, scope, directory.path());
@@ -71,7 +71,7 @@ async fn a_target_passes_the_limit_only_if_it_is_exempt_and_then_its_loss_is_rep
         for hour in 0..8 {
             spent_msat += rebalance(&mut keeper, &world, NOW + hour * 3_600).await;
         }
-        assert_eq!(spent_msat > LIMIT_MSAT, scope == Scope::Demand, "{spent_msat}");
+        assert_eq!(spent_msat > LIMIT_MSAT, scope == Scope::All, "{spent_msat}");
         let notices = texts(&events, kind);
         assert!(notices[0].starts_with("Rebalancing to cyd "), "{notices:?}");
         let paid = texts(&events, "refill");
@@ -84,12 +84,12 @@ async fn a_crash_costs_the_limit_only_what_was_paid() {
     let mut world = World { dies: true, ..World::new(&[("cyd", 100_000)]) };
     let directory = tempfile::tempdir().unwrap();
     {
-        let (mut keeper, _) = limited(&world, Scope::Demand, directory.path());
+        let (mut keeper, _) = limited(&world, Scope::All, directory.path());
         let payment = rebalance(&mut keeper, &world, NOW);
         assert!(tokio::time::timeout(Duration::from_secs(3), payment).await.is_err());
     }
     world.dies = false;
-    let (mut keeper, _) = limited(&world, Scope::Demand, directory.path());
+    let (mut keeper, _) = limited(&world, Scope::All, directory.path());
     let status = json!(keeper.approvals.status(NOW + 60));
     assert_eq!(status["payback"]["reserved_msat"], LIMIT_MSAT);
     keeper.end_open().await.unwrap();

@@ -98,7 +98,7 @@ pub struct SetupOptions {
     #[arg(long = "ring", value_name = "NAME", requires = "set_up")]
     pub ring_name: Option<String>,
     /// All listed nodes are yours: raise this node's limits on credit and exposure, so that large
-    /// channels are balanced at once. The limits also apply to your other rings.
+    /// channels are balanced at once. That lasts while your groups have no other nodes.
     #[arg(long, requires = "set_up")]
     pub one_owner: bool,
     /// Also lower the max_htlc of each depleted public channel, so that senders avoid it. Everyone

@@ -66,7 +66,7 @@ pub(super) fn group_text(plan: &Plan, own: &str, file: &Path, cron: &str) -> Str
          3. Each runs `debal group join INVITATION`; `debal group status` shows who has \
          joined.\n\n\
          4. Once all have joined, each lets the others borrow free of charge:\n\n     debal set \
-         goal balance mode act rebalancing.goal_scope members\n\n\
+         goal balance mode act\n\n\
          Until then, cron can balance the ring from your node:\n\n  0 4 * * 1  {cron}\n",
         debal_text::shell_word(&plan.network)
     )

@@ -269,8 +269,10 @@ impl Lightning<'_> {
     async fn invoice(self, member: NodeKey, msat: u64) -> Result<Input> {
         let mut preimage = [0; 32];
         getrandom::fill(&mut preimage).map_err(|error| Error::Refused(error.to_string()))?;
-        let invoice =
-            self.rebates.create_invoice(preimage, msat, "DEBAL rebates", INVOICE_EXPIRY_S).await?;
+        let invoice = self
+            .rebates
+            .create_invoice(preimage, msat, crate::node::REBATE_MEMO, INVOICE_EXPIRY_S)
+            .await?;
         if invoice.len() > INVOICE_BYTES {
             return Err(Error::Refused(format!("its invoice has over {INVOICE_BYTES} characters")));
         }

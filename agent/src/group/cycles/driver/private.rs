@@ -60,6 +60,7 @@ impl GroupService<'_> {
         self.drive(|participant, member, now| {
             participant.share_private_channels(member, &view, &ids, now)
         });
+        group.link.set_shares_private_channels(!self.state.lock().private().agreed.is_empty());
     }
 
     /// The private channels that count now.

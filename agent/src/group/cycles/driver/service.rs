@@ -229,6 +229,7 @@ impl<'a> Service<'a> {
     fn follow_groups(&mut self) {
         let joined = self.policy.groups.running();
         self.policy.follow_rosters(&joined);
+        self.policy.update_credit();
 
         let mut ended = std::mem::take(&mut self.groups);
         let mut has_new_group = false;
@@ -248,10 +249,6 @@ impl<'a> Service<'a> {
         if has_new_group || !ended.is_empty() {
             ended.into_values().for_each(GroupService::stop);
             self.store_private_channels();
-            self.policy.approvals.update_policy(|policy| {
-                let of_member = self.policy.groups.config().cycle_mode();
-                policy.group_mode = if self.groups.is_empty() { policy.mode } else { of_member };
-            });
             self.policy.approvals.wake();
         }
         self.policy.update_contacts();

@@ -224,7 +224,7 @@ impl<'a> Offering<'a> {
         offers.min_amount_sat = config.min_cycle_sat.max(pass.offers.policy.min_payment_sat());
         offers.max_amount_sat = config.max_cycle_sat;
         offers.max_cycles = config.cycles_per_plan;
-        offers.opens = pass.offers.policy.group_mode != Mode::Observe;
+        offers.opens = pass.offers.policy.mode != Mode::Observe;
         offers.opens_only = pass.offers.opens_only;
 
         let access = self.policy.shared_peers(group, pass);

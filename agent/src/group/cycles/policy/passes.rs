@@ -23,8 +23,8 @@ use std::time::Instant;
 const LOANS_KEPT_EPOCHS: u64 = 12;
 
 impl CyclePolicy {
-    /// Applies reloaded settings. Returns the mode of cycles, if the node is in a running group.
-    pub(crate) fn reconfigure(&self, fresh: GroupConfig) -> Option<Mode> {
+    /// Applies reloaded settings.
+    pub(crate) fn reconfigure(&self, fresh: GroupConfig) {
         self.trust.configure(&fresh, Occasion::Reload);
         let shared_before = self.shares_private_channels();
         let before = self.groups.config.send_replace(fresh.clone());
@@ -35,8 +35,8 @@ impl CyclePolicy {
         let mut changed = fresh.rings.to_vec();
         changed.retain(|ring| !before.rings.contains(ring));
 
+        self.update_credit();
         let mut state = self.state();
-        state.member.set_credit_limits(fresh.credit);
         state.reloads += u64::from(fresh.rings == before.rings);
         if !changed.is_empty() {
             state.list_change =
@@ -45,7 +45,12 @@ impl CyclePolicy {
         for group in state.groups.values().filter(|_| has_new_sharing) {
             group.lock().regrouped_at = Some(Instant::now());
         }
-        (!groups.is_empty()).then(|| fresh.cycle_mode())
+    }
+
+    /// Gives the member its credit limits, which depend on the settings and on the rosters.
+    pub(crate) fn update_credit(&self) {
+        let credit = self.groups.config().credit;
+        self.state().member.set_credit_limits(credit);
     }
 
     /// Tells the budget which balance cycles have paid for, so that it is not sold for less, and

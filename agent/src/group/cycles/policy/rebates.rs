@@ -47,7 +47,7 @@ impl CyclePolicy {
     /// Whether the node neither bills nor pays. Only a mode that the operator has set stops
     /// rebates, because debts outlive the membership.
     pub(super) fn is_read_only(&self) -> bool {
-        self.groups.config().cycle_mode() == Mode::Observe
+        self.groups.config().mode == Some(Mode::Observe)
     }
 
     /// The open rebates, by member.

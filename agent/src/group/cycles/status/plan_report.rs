@@ -76,7 +76,7 @@ impl Status {
         let view = group.view;
         let open_channels = self.policy.approvals.picture(|pass| pass.channels.len()).unwrap_or(0);
         let lends = self.groups.config().goal == Goal::Balance
-            && self.policy.approvals.policy().group_mode != Mode::Observe;
+            && self.policy.approvals.policy().mode != Mode::Observe;
 
         let id = view.id.to_string();
         let is_current = |entry: &&Entry| entry.epoch == view.epoch && entry.is_in(&id);

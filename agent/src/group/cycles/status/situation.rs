@@ -69,7 +69,7 @@ impl Status {
         }
 
         let view = &group.view;
-        let mode = self.policy.approvals.policy().group_mode;
+        let mode = self.policy.approvals.policy().mode;
         let lends = self.groups.config().goal == Goal::Balance;
         let reason = self.empty_reason(group, status.network.as_ref());
         let state = self.policy.group_state(view.id);
@@ -102,7 +102,7 @@ impl Status {
 
         if self.policy.approvals.is_paused() {
             Some("rebalancing is paused")
-        } else if self.policy.approvals.policy().group_mode == Mode::Observe {
+        } else if self.policy.approvals.policy().mode == Mode::Observe {
             Some("nothing is offered in observe mode")
         } else if is_alone && is_ring {
             Some("no other listed node has joined, so this node rebalances by its own payments")

@@ -211,6 +211,8 @@ pub(super) const WITHOUT_LIMIT: &[&str] = &[
     "policy.announce_limits",
     "fees.rules",
     "fees.auto_rollback",
+    "group.own_nodes",
+    "group.epoch_s",
     "fees.circuitbreaker",
     // The process and its connections.
     "data_dir",

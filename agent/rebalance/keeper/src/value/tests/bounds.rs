@@ -14,7 +14,7 @@ fn lender(local_sat: &[u64]) -> TestNode {
     let channel = |&local_sat: &u64| TestChannel { local_sat, ..QUIET };
     let mut node = TestNode::new(&local_sat.iter().map(channel).collect::<Vec<_>>());
     node.policy.thresholds = Thresholds::new(0, 200_000, Duration::from_secs(7_200));
-    node.policy.set_goal(Goal::Balance);
+    node.policy.goal = Goal::Balance;
     node
 }
 

@@ -51,7 +51,7 @@ fn inbound_capacity_that_sales_need_is_not_offered_unless_a_target_says_so() {
 fn under_the_goal_balance_only_a_declared_role_keeps_liquidity() {
     let node = TestNode::new(&[TestChannel { local_sat: 600_000, ..QUIET }]);
     let mut shop = node.with_own(Direction::Receive, 250_000);
-    shop.policy.set_goal(debal_liquidity::Goal::Balance);
+    shop.policy.goal = debal_liquidity::Goal::Balance;
     assert!(shop.first_offer().receive.total_sat() > 0);
     shop.policy.role = Some(Role::Receiver);
     assert_eq!(shop.first_offer().receive.total_sat(), 0);

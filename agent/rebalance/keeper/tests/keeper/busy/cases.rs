@@ -210,7 +210,7 @@ async fn the_goal_balance_spends_expected_sales_only_within_its_scope() {
             policy.enforce_target = false;
             policy.thresholds = Thresholds::new(0, 200_000, Duration::ZERO);
             policy.goal_scope = GoalScope::Members;
-            policy.set_goal(Goal::Balance);
+            policy.goal = Goal::Balance;
         });
 
         node.round(&mut agent, 0).await;

@@ -12,7 +12,7 @@ use std::time::Duration;
 fn choose_goal(keeper: &Keeper<'_>, theta_ppm: u32) {
     keeper.approvals.update_policy(|policy| {
         policy.thresholds = Thresholds::new(0, theta_ppm, Duration::ZERO);
-        policy.set_goal(Goal::Balance);
+        policy.goal = Goal::Balance;
     });
 }
 
@@ -177,7 +177,7 @@ async fn nothing_is_free_in_the_summary_and_bids_stay_within_the_payback_limit()
     let directory = tempfile::tempdir().unwrap();
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
     let mut member = Member::with_partner(&world).await;
-    limit(&keeper, Scope::Demand);
+    limit(&keeper, Scope::All);
     choose_goal(&keeper, 200_000);
     member.pass(&mut keeper, false).await;
 

@@ -50,7 +50,7 @@ impl Default for Settings {
     /// no balance to estimate.
     fn default() -> Self {
         let mut policy = Terms::default_policy();
-        policy.set_goal(Goal::Balance);
+        policy.goal = Goal::Balance;
         Self {
             policy,
             prior: Prior::Fixed,

@@ -267,7 +267,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/web", "text liquidity"),
     ("agent/liquidity", "types"),
     ("agent/rebalance", "access cycles fees learn liquidity types lnd cln text"),
-    ("agent/rebalance/joint", "cycles learn planner types rebalance"),
+    ("agent/rebalance/joint", "cycles fees learn planner types rebalance"),
     ("agent/rebalance/keeper", "cycles fees fees-learn learn liquidity types rebalance text"),
     ("sim-cluster/nodes/ldk", "crypto ldk-client ldk-parts node types"),
     ("sim-cluster/nodes/ldk/parts", ""),

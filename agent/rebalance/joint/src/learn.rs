@@ -191,6 +191,7 @@ impl Planner {
         let (Some(arc), Some(htlc)) = (arcs.get(hop).copied(), cycle.hops.get(hop)) else { return };
         let side = self.network.side(arc);
         let sat = htlc.amount_msat / 1_000;
+        self.refute_lift(side);
         match finding {
             Finding::AmountRefused { .. } => self.failures.limit(side, source(by), sat / 2, now_s),
             Finding::Liquidity { .. } => {

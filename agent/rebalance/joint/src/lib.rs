@@ -48,6 +48,7 @@ mod failures;
 mod forecast;
 mod learn;
 mod lenders;
+mod lifts;
 mod limit;
 mod market;
 mod network;
@@ -112,6 +113,7 @@ pub struct Planner {
     published: BTreeMap<u64, (u64, i64)>,
     synced: bool,
     failures: FailureHistory,
+    lifts: lifts::Lifts,
     refusals: refusals::Refusals,
     stuck: stuck::StuckPayments,
     sees_inbound_fees: bool,
@@ -135,6 +137,7 @@ impl Planner {
             published: BTreeMap::new(),
             synced: false,
             failures: FailureHistory::default(),
+            lifts: lifts::Lifts::default(),
             refusals: refusals::Refusals::default(),
             stuck: stuck::StuckPayments::default(),
             sees_inbound_fees: true,

@@ -41,17 +41,20 @@ impl Planner {
     /// Hands the graph over to another group's planner, with the policies that our own failed
     /// payments have corrected. The estimates stay.
     pub fn detach_graph(&mut self) -> IndexedGraph {
+        self.undo_lifts();
         let empty = Arc::new(Network::new(&Graph::default()));
         IndexedGraph(std::mem::replace(&mut self.network, empty))
     }
 
     /// Undoes [`Self::detach_graph`], given a graph with the same channels.
     pub fn attach_graph(&mut self, IndexedGraph(network): IndexedGraph) {
+        self.undo_lifts();
         self.network = network;
         // Gossip reaches us later than a failure message does.
         for (side, policy) in self.failures.corrections(Source::Own) {
             Arc::make_mut(&mut self.network).correct(side, policy);
         }
+        self.apply_lifts();
     }
 
     /// [`Self::sync`], without learning anything about the channels of `foreign` nodes.

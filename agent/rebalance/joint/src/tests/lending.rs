@@ -92,6 +92,35 @@ fn a_ring_is_balanced_by_one_free_cycle_and_then_rests() {
 }
 
 #[test]
+fn a_loan_overrides_a_marked_limit_until_a_cycle_fails_there() {
+    let planned_sat = |limit_msat: u64, has_failed: bool| {
+        let mut world = ring(&[90; 3]);
+        world.policy(1, 0).max_msat = limit_msat;
+        let request = world.request(&[]);
+        let mut planner = world.planner(1, None);
+        request.lending.iter().for_each(|(member, loans)| planner.learn_loans(*member, loans));
+
+        let mut cycles = planner.plan_request(&request, 7, NOW_S);
+        if has_failed {
+            let hop = cycles[0].hops.iter().position(|hop| hop.channel == ChannelId(1)).unwrap();
+            let failure = HopFailure::Liquidity;
+            planner.learn_outcome(
+                &cycles[0],
+                &Outcome::RolledBack { hop: hop as u8, failure },
+                NOW_S,
+            );
+            planner.learn_loans(key(2), &request.lending[&key(2)]);
+            cycles = planner.plan_request(&request, 7, NOW_S);
+        }
+        cycles.iter().map(|cycle| cycle.hops[0].amount_msat / 1_000).sum::<u64>()
+    };
+
+    assert!(planned_sat(10_000_003, false) > CAPACITY_SAT / 3);
+    assert!(planned_sat(10_000_003, true) <= 10_010);
+    assert!(planned_sat(10_000_000, false) <= 10_010, "an unmarked limit is the operator's own");
+}
+
+#[test]
 fn a_payment_that_is_stuck_beyond_a_ring_does_not_stop_its_cycles() {
     let mut channels = [(1, 2), (2, 3), (3, 1), (3, 9), (9, 1), (9, 2)]
         .map(|(one, other)| (one, other, 50, 100, 100));

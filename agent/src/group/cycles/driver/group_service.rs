@@ -164,7 +164,7 @@ impl<'a> GroupService<'a> {
                 self.planner.learn_balances(member, summary);
             }
             Update::Outcome { cycle, outcome } => self.planner.learn_outcome(cycle, outcome),
-            Update::Loans { .. } => {}
+            Update::Loans { member, lending } => self.planner.learn_loans(member, lending),
             Update::RefusedChannels { opener, refused } => {
                 // Either graph may be the outdated one.
                 refused.channels().iter().for_each(|channel| graph.suspect(channel.0));

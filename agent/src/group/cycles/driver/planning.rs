@@ -6,6 +6,7 @@
 use super::reports::Route;
 use crate::clock;
 use crate::supervisor::{Supervisor, Task};
+use debal_cycles::lending::Lending;
 use debal_cycles::{Attempt, Cycle, NodeKey, Outcome, PlanRequest, RefusedChannels, Summary};
 use debal_joint::{Calibration, EmptyPlan, IndexedGraph, Limit, Planner, PrivateGraph};
 use debal_rebalance::engine::node::Graph;
@@ -167,6 +168,10 @@ impl GroupPlanner {
 
     pub(super) fn learn_balances(&self, member: NodeKey, summary: Summary) {
         self.submit(move |worker, now_s| worker.planner.learn_balances(member, &summary, now_s));
+    }
+
+    pub(super) fn learn_loans(&self, member: NodeKey, lending: Lending) {
+        self.submit(move |worker, _| worker.planner.learn_loans(member, &lending));
     }
 
     pub(super) fn learn_summary(&self, member: NodeKey, summary: Summary) {

@@ -49,6 +49,12 @@ pub enum Capability {
 }
 
 impl Capability {
+    /// Whether a payload carries a message of this capability.
+    #[must_use]
+    pub fn owns(self, payload: &[u8]) -> bool {
+        payload.starts_with(&[MARKER, self.number()])
+    }
+
     /// Every capability of this build.
     pub const ALL: &[Self] = &[
         Self::Announcements,

@@ -109,7 +109,7 @@ impl Replacement {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum ReplacementRefusal {
     /// The named members lack the capability `replacement`. The names are untrusted text.
-    #[error("these members must upgrade first: {}", .0.join(", "))]
+    #[error("these members have not been heard from, or must upgrade first: {}", .0.join(", "))]
     MustUpgrade(Bounded<String, NAMES_LISTED>),
     /// The seat has had all its replacements.
     #[error(

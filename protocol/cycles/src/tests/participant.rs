@@ -219,7 +219,10 @@ fn an_older_member_is_left_out_of_plans_but_its_rebates_are_settled() {
 
     driver.receive(Message::Summary(Summary { epoch: 2, ..Summary::default() }).into());
     actions.extend(driver.tick_after(EPOCH_MS / 2));
-    let plans_with_older = |action: &Action| matches!(action, Action::Plan(request) if request.offers.contains_key(&key(A)));
+    let plans_with_older = |action: &Action| match action {
+        Action::Plan(request) => request.offers.contains_key(&key(A)),
+        _ => false,
+    };
     assert!(!actions.iter().any(plans_with_older), "{actions:?}");
 
     let Driver { participant, member, now, .. } = &mut driver;

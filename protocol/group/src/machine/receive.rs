@@ -9,6 +9,7 @@ use crate::message::Message;
 use crate::records::Record;
 use crate::roster::{Member, Merged};
 use debal_crypto::NodeId;
+use debal_cycles::Capability;
 use debal_types::Now;
 
 impl From<Merged> for Verdict {
@@ -133,6 +134,8 @@ impl Group {
         if let Some(Message::Payload { epoch, bytes: payload, .. }) = message {
             if let Some(sender) = sender
                 && self.admit_signed(from, epoch, Delivery::Direct, bytes)
+                // A roll call must be gossiped, or the member that it accuses never receives it.
+                && !Capability::RollCall.owns(&payload)
             {
                 self.effects.push(Effect::Deliver(sender, payload));
             }

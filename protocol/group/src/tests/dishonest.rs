@@ -177,6 +177,23 @@ fn replayed_gossip_does_not_silence_its_author() {
 }
 
 #[test]
+fn a_roll_call_that_is_sent_to_one_member_is_dropped() {
+    #[derive(serde::Serialize, serde::Deserialize)]
+    struct Call;
+
+    impl debal_cycles::Extension for Call {
+        const CAPABILITY: debal_cycles::Capability = debal_cycles::Capability::RollCall;
+    }
+
+    let mut world = World::of(2);
+    let author = world.id(0);
+    let bytes =
+        world.at(0, |group, now| group.wrap(debal_cycles::Extension::to_payload(&Call), now));
+    world.at(1, |group, now| group.receive_direct(author, &bytes, now));
+    assert_eq!(world.effects(), []);
+}
+
+#[test]
 fn a_replayed_direct_payload_is_delivered_and_charged_once() {
     let mut world = World::of(2);
     let author = world.id(0);

@@ -253,7 +253,7 @@ fn an_earlier_agent_is_named_while_it_is_present_and_catches_up_once_it_upgrades
     world.pass_epochs(2);
     world.reinstall(1, 10, 0);
     let refusal = world.groups[&10].replacement_refusal().unwrap().to_string();
-    assert_eq!(refusal, "these members must upgrade first: carol");
+    assert_eq!(refusal, "these members have not been heard from, or must upgrade first: carol");
 
     world.offline.insert(2);
     world.pass_epochs(3);

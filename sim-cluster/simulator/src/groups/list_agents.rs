@@ -21,6 +21,8 @@ pub(super) struct Agent {
     /// The host of its membership, or of the join that is under way.
     pub(super) host: Option<usize>,
     join: Option<Join>,
+    /// The identity of its joins. An agent keeps that until it loses its data.
+    keys: Option<usize>,
     pub(super) has_failed_join: bool,
     pub(super) is_withdrawn: bool,
     side: u8,
@@ -57,6 +59,7 @@ impl<'a> Agents<'a> {
             formation: None,
             host: None,
             join: None,
+            keys: None,
             has_failed_join: false,
             is_withdrawn: false,
             side: 0,
@@ -135,6 +138,7 @@ impl<'a> Agents<'a> {
 
         if is_settled || self.agents[agent].host.is_none() {
             self.forget_membership(agent);
+            self.agents[agent].keys = None;
             self.start(agent, list.keys().clone());
         }
     }
@@ -249,7 +253,8 @@ impl<'a> Agents<'a> {
                 }
             }
             ListEffect::Join(invitation) => {
-                self.agents[agent].host = self.world.begin_join(&invitation, node, side);
+                let keys = *self.agents[agent].keys.get_or_insert(self.world.hosts.len());
+                self.agents[agent].host = self.world.begin_join(&invitation, keys, node, side);
                 self.agents[agent].join = Some(Join { began_ms: self.now_ms, admitted_ms: None });
             }
         }

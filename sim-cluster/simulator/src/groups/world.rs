@@ -399,14 +399,14 @@ impl World {
         Some(self.add(keys, group, side))
     }
 
-    /// A new host begins to join.
+    /// A new host begins to join, with the identity of `keys`.
     pub(super) fn begin_join(
         &mut self,
         invitation: &Invitation,
+        keys: usize,
         node: NodeKey,
         side: u8,
     ) -> Option<usize> {
-        let keys = self.hosts.len();
         let profile = sign(&crypto(self.seed, keys), &invitation.charter.id(), node, self.now_ms);
         let group = Group::join(crypto(self.seed, keys), invitation, profile).ok()?;
         let host = self.add(keys, group, side);

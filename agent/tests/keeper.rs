@@ -11,9 +11,13 @@ mod accidents;
 mod announced_limits;
 #[path = "keeper/books.rs"]
 mod books;
+#[path = "keeper/changes.rs"]
+mod changes;
 mod common;
 #[path = "keeper/connection.rs"]
 mod connection;
+#[path = "keeper/defaults.rs"]
+mod defaults;
 #[path = "keeper/fee_pass.rs"]
 mod fee_pass;
 #[path = "keeper/health.rs"]

@@ -13,6 +13,10 @@ pub enum PassCause {
     FailedForward(ChannelId),
     /// The node's total balance has moved far enough to change a warning.
     TotalMoved,
+    /// A channel has opened or closed, or a request has ended.
+    Changed,
+    /// The peer of this channel has gone offline.
+    PeerOffline(ChannelId),
 }
 
 /// Allows `burst` events at once, and then one per interval.
@@ -83,6 +87,17 @@ impl PassTrigger {
         self.total_limit.admit(now_ms).then_some(PassCause::TotalMoved)
     }
 
+    /// The same for an opening, a close or the end of a request. Each needs a transaction, or a
+    /// request that a pass has seen, so they share that limit.
+    pub fn changed(&mut self, now_ms: u64) -> Option<PassCause> {
+        self.total_limit.admit(now_ms).then_some(PassCause::Changed)
+    }
+
+    /// The same for an outage. A peer can disconnect for free, so it counts like a failed forward.
+    pub fn peer_offline(&mut self, channel: ChannelId, now_ms: u64) -> Option<PassCause> {
+        self.failure_limit.admit(now_ms).then_some(PassCause::PeerOffline(channel))
+    }
+
     /// The cause, if the node's current `requests` or a failed forward start a pass at `now_ms` of
     /// a monotonic clock. [`Self::pass_ended`] must follow that pass.
     pub fn poll(&mut self, requests: &[Request], now_ms: u64) -> Option<PassCause> {
@@ -126,6 +141,14 @@ mod tests {
         }
         assert_eq!(trigger.poll(&[EMPTY], 59_999), None);
         assert_eq!(trigger.poll(&[EMPTY], 60_000), Some(PassCause::Request(EMPTY)));
+    }
+
+    #[test]
+    fn a_flapping_peer_starts_one_pass_in_five_minutes() {
+        let mut trigger = PassTrigger::default();
+        let flaps = (0..HOUR_MS).step_by(3_000);
+        assert_eq!(flaps.filter_map(|now_ms| trigger.peer_offline(CHANNEL, now_ms)).count(), 13);
+        assert_eq!(trigger.changed(HOUR_MS), Some(PassCause::Changed));
     }
 
     #[test]

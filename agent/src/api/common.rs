@@ -61,10 +61,10 @@ pub(crate) async fn channel_named(
     word: &str,
 ) -> Result<ChannelId, ApiError> {
     let id = channel_id(word);
-    let channels: Option<Vec<_>> = manager
-        .approvals()
-        .picture(|picture| picture.channels.iter().map(|(it, _)| it.clone()).collect());
-    let Some(channels) = channels else { return id };
+    let channels = manager.approvals().current_channels(|_| true);
+    if channels.is_empty() {
+        return id;
+    }
     if id.as_ref().is_ok_and(|id| channels.iter().any(|channel| channel.id == id.0)) {
         return id;
     }

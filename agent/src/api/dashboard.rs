@@ -46,12 +46,9 @@ pub(super) async fn timeline(
 ) -> Result {
     let id = channel_id(channel)?;
 
-    // The books end at the last pass, so a newer balance would shift the whole chart.
-    let local_msat = manager.approvals().picture(|pass| {
-        let (own, _) = pass.channels.iter().find(|(own, _)| own.id == id.0)?;
-        Some(own.local_sat.saturating_mul(1_000))
-    });
-    let local_msat = local_msat.flatten().ok_or_else(|| ApiError::unknown_channel(id))?;
+    let open = manager.approvals().current_channels(|own| own.id == id.0);
+    let local_msat = open.first().map(|own| own.local_sat.saturating_mul(1_000));
+    let local_msat = local_msat.ok_or_else(|| ApiError::unknown_channel(id))?;
 
     history::timeline(directory, id, local_msat, days).await
 }

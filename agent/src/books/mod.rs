@@ -30,7 +30,7 @@ use std::ops::Range;
 use std::path::Path;
 
 pub(crate) const DAY_MS: u64 = 86_400_000;
-const DAY_S: u64 = 86_400;
+pub(crate) const DAY_S: u64 = 86_400;
 /// The longest time for which an HTLC can be stuck, between a record and its payment.
 const STUCK_MAX_MS: u64 = 14 * DAY_MS;
 

@@ -45,7 +45,9 @@ impl Books {
         let time_ms = first_day * DAY_MS..u64::MAX;
         let selection = Selection { time_ms, limit: usize::MAX, ..Selection::default() };
         for row in self.reader.rebalances(&selection, |row| row.channel_out != ON_CHAIN)? {
-            let is_correction = channels.contains_key(&row.channel_in);
+            let is_inflow = channels.contains_key(&row.channel_in);
+            let is_correction =
+                is_inflow || (row.channel_in != REBATES && channels.contains_key(&row.channel_out));
             let is_rebate = row.channel_in == REBATES
                 && nodes.iter().any(|node| row.transfer_id == rebate_id(row.done_ms, *node));
 
@@ -53,9 +55,9 @@ impl Books {
                 week.cost_msat = week.cost_msat.saturating_sub(net_msat(&row));
             }
             if is_correction {
-                week.moved_msat = week.moved_msat.saturating_add(row.in_msat);
-                week.last_correction =
-                    Some(RingCorrection { unix_ms: row.done_ms, amount_msat: row.in_msat });
+                let amount_msat = if is_inflow { row.in_msat } else { row.out_msat };
+                week.moved_msat = week.moved_msat.saturating_add(amount_msat);
+                week.last_correction = Some(RingCorrection { unix_ms: row.done_ms, amount_msat });
             }
         }
         Ok(week)

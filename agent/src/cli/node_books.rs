@@ -200,13 +200,7 @@ impl<'a> Location<'a> {
         });
         let own = DataDir::of_node(&self.state_dir(), &identity.key);
         let new_forwards = match &agents {
-            Some(directory) if may_forward_cycles(directory)? => {
-                if client::runs(self.target)? {
-                    NewForwards::Skip
-                } else {
-                    NewForwards::Return
-                }
-            }
+            Some(directory) if may_forward_cycles(directory)? => NewForwards::Return,
             Some(_) => NewForwards::Store,
             None if records.has_rebates().await => {
                 return Err(Failure::failed(

@@ -5,6 +5,7 @@ use super::{Failure, client, paid, show};
 use crate::api::Op;
 use crate::clock;
 use crate::store::reader::{HistoryReader, Selection};
+use debal_cycles::limits::{ARRIVE_WITHIN_MS, START_WITHIN_MS};
 use debal_store::history::{EventRow, MoveKind, MoveRow};
 use debal_web::words::{line, plain, short, span};
 use serde_json::Value;
@@ -157,6 +158,11 @@ pub(super) fn outcome(cycle: &Value) -> String {
         ("rolled_back", _) => "failed".to_owned(),
         (stage @ ("pending" | "stuck"), _) => {
             let age_s = clock::unix_ms().saturating_sub(show::number(cycle, "unix_ms")) / 1_000;
+            // An opener reports a cycle that it has sent, also one that is stuck.
+            if stage == "pending" && age_s > (START_WITHIN_MS + ARRIVE_WITHIN_MS) / 1_000 {
+                return format!("no report for {}", span(age_s));
+            }
+
             let expiry = cycle["expiry_height"].as_u64();
             let expiry = expiry.map(|height| format!(", expires at about block {height}"));
             format!("{stage} for {}{}", span(age_s), expiry.unwrap_or_default())

@@ -71,6 +71,8 @@ pub(crate) fn forecast_lines(why: &Explanation, verbose: bool) -> String {
         _ if why.channel.kept_by_ring => "The ring rebalances it as it drains or fills".to_owned(),
         (Some((0, text)), _) => text,
         (Some((_, text)), _) => format!("{text} {AT_USUAL_TRAFFIC}"),
+        // In the forecast, payments that no longer fit deplete nothing.
+        (None, Some(_)) if !covers_a_week(why) => return String::new(),
         (None, Some(_)) if why.request.is_some() => {
             format!("The remaining balance lasts over a week {AT_USUAL_TRAFFIC}")
         }
@@ -82,6 +84,15 @@ pub(crate) fn forecast_lines(why: &Explanation, verbose: bool) -> String {
         out += &row("", &range);
     }
     out
+}
+
+/// Whether the local balance exceeds a week's net demand.
+fn covers_a_week(why: &Explanation) -> bool {
+    let daily_msat = why
+        .fees
+        .as_ref()
+        .map_or(0, |fees| fees.demand_out_msat_per_day.saturating_sub(fees.demand_in_msat_per_day));
+    why.channel.local_msat >= daily_msat.saturating_mul(7)
 }
 
 /// The requests of the rule and the learned policy, and which one is in use.

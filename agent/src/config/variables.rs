@@ -57,6 +57,7 @@ impl WhenEmpty {
             "listen"
             | "log"
             | "rebalancing.mode"
+            | "group.own_nodes"
             | "metrics_listen"
             | "rebalancing.model"
             | "group.balances_model"
@@ -214,18 +215,17 @@ fn nearest(name: &str) -> Option<&'static Knob> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{MODE, Reader, Ring, SettingsFile, Sources, table};
+    use crate::config::{Reader, Ring, SettingsFile, Sources, table};
     use tempfile::TempDir;
 
     /// The protected keys, each with a value for the file.
-    const PROTECTED: [(&str, &str); 12] = [
+    const PROTECTED: [(&str, &str); 11] = [
         ("announce", "abc.onion:9735"),
         ("policy.theta", "0.3"),
         ("policy.role", "payer"),
         ("policy.swap_providers", "key"),
         ("policy.target", "0.7"),
         ("policy.dead_band", "0.1"),
-        (MODE, "observe"),
         ("rebalancing.fee_ratio", "0.5"),
         ("rebalancing.floor", "0.8"),
         ("fees.margin", "0.5"),
@@ -303,9 +303,10 @@ mod tests {
     #[test]
     fn an_ignored_variable_does_not_keep_its_key_from_being_saved() {
         let directory = tempfile::tempdir().unwrap();
-        let file = SettingsFile::new(sources(&directory, "[lightning]\ncln_rpc = 'a'\n", MODE, ""));
-        file.set(&[(MODE.into(), Some("observe".into()))].into()).unwrap();
-        assert_eq!(file.shown(MODE).as_deref(), Some("observe"));
+        let key = "policy.role";
+        let file = SettingsFile::new(sources(&directory, "[lightning]\ncln_rpc = 'a'\n", key, ""));
+        file.set(&[(key.into(), Some("payer".into()))].into()).unwrap();
+        assert_eq!(file.shown(key).as_deref(), Some("payer"));
     }
 
     #[test]

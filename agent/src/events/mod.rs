@@ -85,6 +85,7 @@ fn weight(kind: &str) -> Option<&'static str> {
         "group_member_replaced" | "trust_changed" => "warning",
         "approval_failed" | "node_refused" | "payback_limit" | "rebalancing_loss" => "warning",
         "htlc_hangs" | "node_away" | "permission_missing" | "settings_problem" => "warning",
+        "channel_unannounced" => "warning",
         "peers_offline" | "peers_online" | "provider_swap_failed" | "node_setup" => "warning",
         // The all-clear must reach everyone who received the warning.
         RING_WORKING | "node_back" | "other_agent" | "fee_changed_elsewhere" => "warning",

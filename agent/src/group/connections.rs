@@ -181,9 +181,17 @@ impl Dialer {
         let mut policy = Policy::new(epoch, Instant::now());
         let mut dials = JoinSet::new();
         let mut wanted = BTreeSet::new();
+        let mut current: Vec<Peer> = Vec::new();
         loop {
             wanted.extend(std::iter::from_fn(|| recipients.try_recv().ok()));
-            let current = peers.borrow_and_update().clone();
+            let earlier = std::mem::replace(&mut current, peers.borrow_and_update().clone());
+            // An address that the operator has just corrected is tried at once.
+            for (old, new) in earlier.iter().zip(&current) {
+                if old.identity == new.identity && old.addresses.invited != new.addresses.invited {
+                    policy.attempts.remove(&new.identity);
+                }
+            }
+
             let mut due = policy.due(&current, &wanted, Instant::now());
             due.retain(|peer| self.can_dial(peer));
             if !due.is_empty() && dials.len() < MAX {

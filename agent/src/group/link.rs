@@ -168,6 +168,7 @@ impl GroupLinks {
         };
 
         let end = LinkEnd {
+            role: shared.role.subscribe(),
             view: view_sender,
             outbound: outbound_receiver,
             inbound,
@@ -281,6 +282,7 @@ pub(crate) struct GroupLink {
 
 /// The group runtime's side of a [`GroupLink`].
 pub(crate) struct LinkEnd {
+    pub(super) role: watch::Receiver<Role>,
     pub(super) view: watch::Sender<Option<GroupView>>,
     pub(super) outbound: mpsc::Receiver<Outbound>,
     pub(super) inbound: mpsc::Sender<Inbound>,
@@ -309,6 +311,11 @@ impl GroupLink {
 
     pub(super) fn set_shares_private_channels(&self, is_sharing: bool) {
         self.shared.shares_private_channels.store(is_sharing, Ordering::Relaxed);
+    }
+
+    /// The reason for which the node's custom messages cannot be received.
+    pub(super) fn receive_error(&self) -> Option<String> {
+        self.direct.receive_error()
     }
 
     pub(super) fn role(&self) -> watch::Receiver<Role> {

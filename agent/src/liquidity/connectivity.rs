@@ -16,14 +16,15 @@ enum Extent {
     All,
 }
 
+fn capacity_sat(channels: &[Channel], is_usable: bool) -> u64 {
+    let selected = channels.iter().filter(|channel| channel.usable == is_usable);
+    selected.map(|channel| channel.capacity_sat).fold(0, u64::saturating_add)
+}
+
 impl Extent {
     fn of(channels: &[Channel]) -> Option<Self> {
-        let capacity_sat = |is_usable: bool| {
-            let selected = channels.iter().filter(|channel| channel.usable == is_usable);
-            selected.map(|channel| channel.capacity_sat).fold(0, u64::saturating_add)
-        };
-        let online_sat = capacity_sat(true);
-        (capacity_sat(false) > online_sat).then_some(if online_sat == 0 {
+        let online_sat = capacity_sat(channels, true);
+        (capacity_sat(channels, false) > online_sat).then_some(if online_sat == 0 {
             Self::All
         } else {
             Self::Most
@@ -57,6 +58,8 @@ pub(super) struct Connectivity {
     /// The largest extent that has lasted, and still applies.
     lasting: Option<Extent>,
     reported: Option<Extent>,
+    /// The capacity that was online at the last reading of the outage.
+    online_sat: u64,
 }
 
 impl Connectivity {
@@ -71,11 +74,18 @@ impl Connectivity {
 
     /// Returns a warning when an outage has lasted or has grown, and an all-clear at its end.
     pub(super) fn observe(&mut self, channels: &[Channel], now_s: u64) -> Option<Event> {
+        let online_sat = capacity_sat(channels, true);
         let Some(present) = Extent::of(channels) else {
-            let text = "Most of the node's capacity is online again".to_owned();
+            // The share of the capacity that is online also rises when offline channels close.
+            let text = if online_sat > self.online_sat {
+                "Most of the node's capacity is online again".to_owned()
+            } else {
+                "The channels that were offline have closed".to_owned()
+            };
             return std::mem::take(self).reported.map(|_| Event { kind: "peers_online", text });
         };
 
+        self.online_sat = online_sat;
         self.since_s.retain(|extent, since_s| *extent <= present && *since_s <= now_s);
         self.lasting = None;
         for extent in [Extent::Most, present] {
@@ -119,6 +129,7 @@ mod tests {
                 name: String::new(),
                 capacity_sat: 1_000,
                 local_sat: 0,
+                commitment_sat: 0,
                 can_send_sat: 0,
                 can_receive_sat: 0,
                 usable: id >= offline,
@@ -129,5 +140,11 @@ mod tests {
             assert_eq!(event.map(|event| event.kind), expected, "minute {minute}");
             assert_eq!(connectivity.outage().is_some(), (560..=900).contains(&minute));
         }
+
+        let mut closed = Connectivity { reported: Some(Extent::All), ..Connectivity::default() };
+        assert_eq!(
+            closed.observe(&[], 0).unwrap().text,
+            "The channels that were offline have closed"
+        );
     }
 }

@@ -60,6 +60,12 @@ impl FeeRates {
         channel.peer_base_fee_msat = fees.theirs.map(|policy| policy.base_fee_msat);
     }
 
+    /// Whether the last pass found no policy of ours for a channel that the node lists.
+    pub(super) fn is_outside_graph(&self, channel: u64) -> bool {
+        let all = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        all.get(&channel).is_some_and(|fees| fees.ours.is_none())
+    }
+
     pub(super) fn learner_note(&self, channel: ChannelId) -> Option<String> {
         let all = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
         all.get(&channel.0)?.learner_note.clone()

@@ -201,6 +201,7 @@ mod tests {
             name: String::new(),
             capacity_sat: 6_000_000,
             local_sat,
+            commitment_sat: 0,
             can_send_sat: local_sat - 60_000,
             can_receive_sat: 5_940_000 - local_sat,
             usable: true,

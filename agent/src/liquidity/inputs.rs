@@ -108,10 +108,7 @@ impl StateSource for Inputs<'_> {
 
     fn times_to_depletion(&mut self, channels: &[Channel]) -> BTreeMap<u64, Duration> {
         let forwards = self.fees.forwards();
-        self.shared.approvals.note_balances(channels, self.started_ms, crate::clock::unix_ms());
-        self.shared.htlcs.update(channels);
-        self.shared.limits.note_balances(channels);
-        self.shared.outage.observe_channels(channels);
+        self.shared.note_channels(channels, self.started_ms);
         // The views need not wait for the simulation.
         let mut forecasts = self.shared.forecasts().clone();
         forecasts.update(&self.demand().unwrap_or_default(), channels, super::now_s());

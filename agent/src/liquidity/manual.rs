@@ -137,9 +137,7 @@ impl Manual {
 
     /// The peer of an open channel.
     pub(crate) fn peer_of(&self, id: ChannelId) -> Option<Key> {
-        self.approvals.picture(|picture| {
-            picture.channels.iter().find(|(it, _)| it.id == id.0).map(|(it, _)| it.peer)
-        })?
+        self.approvals.current_channels(|own| own.id == id.0).first().map(|own| own.peer)
     }
 
     /// Learns the node's key. Its state directory tells `debal profit` whose payments are ours.

@@ -5,6 +5,7 @@
 //! what a rebalance is worth.
 
 mod announced_limits;
+mod changes;
 mod connectivity;
 mod cycles;
 mod drains;
@@ -12,6 +13,7 @@ mod failed_forwards;
 mod fee_rates;
 mod fee_rules;
 mod forecasts;
+mod forwards;
 mod heartbeat;
 mod history;
 mod htlcs;
@@ -40,19 +42,24 @@ pub(crate) use preview::group_terms;
 
 use crate::books::failed_forwards::FailureCounts;
 use crate::clock;
-use crate::config::{AgentConfig, ConfigError, FeeOptions, KeepingConfig, LiquidityConfig};
+use crate::config::{
+    AgentConfig, ConfigError, FeeOptions, KeepingConfig, LiquidityConfig, NodeAccess,
+};
 use crate::doctor::Doctor;
 use crate::error::ApiError;
-use crate::events::Feed;
+use crate::events::{Feed, report};
 use crate::fees::Approvals;
 use crate::metrics::Metrics;
 use crate::node::{MissingPermissions, NodeClient, Requirements};
 use crate::store::Store;
 use crate::supervisor::{Supervisor, Task};
+use changes::ChannelChanges;
 use debal_fees_manager::FeeMetrics;
+use debal_keeper::announced_limits::LimitBasis;
 use debal_keeper::{ApprovalQueue, ChannelIds, Mode};
 use debal_liquidity::status::todo::PaymentFindings;
 use debal_rebalance::engine::Payer;
+use debal_rebalance::engine::node::Channel;
 use debal_types::ChannelId;
 use manual::Manual;
 use outage::Outage;
@@ -261,6 +268,33 @@ impl Shared {
 
     fn warn_of_permissions(&self) {
         self.warnings.set(Topic::Permissions, self.missing_permissions().warnings());
+    }
+
+    /// Gives a reading that began at `read_ms` to the views, and reports what has changed.
+    fn note_channels(&self, channels: &[Channel], read_ms: u64) {
+        let earlier = self.approvals.current_channels(|_| true);
+        let has_pass = self.approvals.picture(|_| ()).is_some();
+        self.approvals.note_balances(channels, read_ms, clock::unix_ms());
+        self.htlcs.update(channels);
+        self.limits.note_balances(channels);
+        self.outage.observe_channels(channels);
+
+        if has_pass {
+            let present = self.approvals.current_channels(|_| true);
+            for event in ChannelChanges::between(&earlier, &present).events() {
+                report(&self.context.feed, event.kind, event.text);
+            }
+        }
+    }
+
+    /// The last pass's facts for a channel's announced limit, on this kind of node.
+    fn limit_basis(&self, channel: u64) -> LimitBasis {
+        let basis = self.approvals.limit_basis(channel);
+        if matches!(self.context.node.access, NodeAccess::Cln { .. }) {
+            basis.on_core_lightning(self.approvals.policy().role)
+        } else {
+            basis
+        }
     }
 
     fn forecasts(&self) -> MutexGuard<'_, Forecasts> {

@@ -1,12 +1,14 @@
-//! Watches the node between passes, for new requests and failed forwards.
+//! Watches the node between passes, for changed channels and requests, and for forwards.
 //!
 //! It only reads balances and events, so no customer's HTLC ever waits for it.
 
+use super::changes::ChannelChanges;
 use super::failed_forwards::{FailureJudge, HTLC_EXCEEDS_MAX};
+use super::forwards::ForwardCopier;
 use super::{LiquidityManager, Shared};
 use crate::clock;
 use debal_fees_history::{FailedForward, INSUFFICIENT_BALANCE};
-use debal_fees_manager::Heard;
+use debal_fees_manager::{FeeNode, Heard};
 use debal_keeper::survey::channel_state;
 use debal_liquidity::{ChannelState, PassCause, PassTrigger, Request};
 use debal_rebalance::engine::Payer;
@@ -30,13 +32,35 @@ const FAILURES_PER_READ: usize = 10_000;
 pub(super) struct RequestWatcher<'a> {
     shared: &'a Shared,
     node: &'a dyn Payer,
+    forwards: ForwardCopier<'a>,
     trigger: RefCell<PassTrigger>,
     started: Instant,
 }
 
+/// The differences between the newest reading and the last pass.
+#[derive(Default)]
+struct News {
+    requests: Vec<Request>,
+    has_total_moved: bool,
+    /// Whether a channel has opened or closed, or a request has ended.
+    has_changed: bool,
+    offline: Option<ChannelId>,
+}
+
+impl News {
+    fn cause(&self, trigger: &mut PassTrigger, now_ms: u64) -> Option<PassCause> {
+        let cause = trigger.poll(&self.requests, now_ms);
+        cause
+            .or_else(|| self.has_total_moved.then(|| trigger.total_moved(now_ms))?)
+            .or_else(|| self.has_changed.then(|| trigger.changed(now_ms))?)
+            .or_else(|| trigger.peer_offline(self.offline?, now_ms))
+    }
+}
+
 impl<'a> RequestWatcher<'a> {
-    pub(super) fn new(shared: &'a Shared, node: &'a dyn Payer) -> Self {
-        Self { shared, node, trigger: RefCell::default(), started: Instant::now() }
+    pub(super) fn new(shared: &'a Shared, node: &'a dyn Payer, fees: &'a dyn FeeNode) -> Self {
+        let forwards = ForwardCopier::new(shared, fees);
+        Self { shared, node, forwards, trigger: RefCell::default(), started: Instant::now() }
     }
 
     /// Passes the node's failed forwards on to the history, and notes those that start a pass.
@@ -136,9 +160,8 @@ impl<'a> RequestWatcher<'a> {
         let read = self.node.channels().await;
         let channels = read.inspect_err(|_| approvals.note_failed_reading()).ok()?;
 
-        approvals.note_balances(&channels, read_ms, clock::unix_ms());
-        self.shared.htlcs.update(&channels);
-        self.shared.limits.note_balances(&channels);
+        self.shared.note_channels(&channels, read_ms);
+        self.forwards.follow(&channels).await;
         Some(channels)
     }
 
@@ -162,17 +185,16 @@ impl<'a> RequestWatcher<'a> {
 
     /// Call this after a pass. It returns when the next one should start.
     pub(super) async fn next_cause(&self) -> PassCause {
-        let answered = self.shared.approvals.requests();
-        let mut requests: Vec<Request> = answered.iter().map(|answered| answered.request).collect();
-        self.trigger.borrow_mut().pass_ended(&requests);
-        let channels = self.shared.approvals.picture(|picture| picture.channels.len());
-        let mut pause = read_pause(channels.unwrap_or(0), Duration::ZERO);
+        let approvals = &self.shared.approvals;
+        let answered: Vec<Request> = approvals.requests().iter().map(|it| it.request).collect();
+        self.trigger.borrow_mut().pass_ended(&answered);
+
+        let judged: Option<Vec<Channel>> = approvals
+            .picture(|pass| pass.channels.iter().map(|(channel, _)| channel.clone()).collect());
+        let mut news = News { requests: answered.clone(), ..News::default() };
+        let mut pause = read_pause(judged.as_ref().map_or(0, Vec::len), Duration::ZERO);
         let mut next_read = Instant::now() + pause;
-        let capacity = self.shared.approvals.capacity();
-        let swap_htlcs = self.shared.approvals.picture(|last| {
-            self.shared.htlcs.count_swaps(last.channels.iter().map(|(channel, _)| channel))
-        });
-        let mut has_total_moved = false;
+
         loop {
             // Failed forwards need no reading, so they are answered as quickly on any node.
             tokio::time::sleep_until(next_read.min(Instant::now() + READ_EVERY)).await;
@@ -185,21 +207,40 @@ impl<'a> RequestWatcher<'a> {
                 next_read = Instant::now() + pause;
                 // The next pass reports a node that does not respond.
                 let Some(channels) = read else { continue };
-                self.shared.outage.observe_channels(&channels);
-                requests = self.requests(&channels);
-                has_total_moved =
-                    capacity.as_ref().is_some_and(|last| last.is_outdated_by(&channels));
-                // A swap has ended, and a failure is to be reported at once.
-                has_total_moved |=
-                    Some(self.shared.htlcs.count_swaps(channels.iter())) < swap_htlcs;
+                news = self.news(judged.as_deref(), &answered, &channels);
             }
+
             let now_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
-            if let Some(cause) = self.trigger.borrow_mut().poll(&requests, now_ms) {
+            if let Some(cause) = news.cause(&mut self.trigger.borrow_mut(), now_ms) {
                 return cause;
             }
-            if has_total_moved && let Some(cause) = self.trigger.borrow_mut().total_moved(now_ms) {
-                return cause;
-            }
+        }
+    }
+
+    /// Compares a reading with the channels that the last pass has `judged`, and its requests.
+    fn news(&self, judged: Option<&[Channel]>, answered: &[Request], channels: &[Channel]) -> News {
+        let Shared { approvals, htlcs, .. } = self.shared;
+        let requests = self.requests(channels);
+        let Some(judged) = judged else { return News { requests, ..News::default() } };
+
+        // A pass knows more than a reading, so it can have a request that no reading shows.
+        let has_ended =
+            |request: &Request| answered.contains(request) && !requests.contains(request);
+        let changes = ChannelChanges::between(judged, channels);
+        let has_changed =
+            changes.has_opened_or_closed() || self.requests(judged).iter().any(has_ended);
+
+        // The end of a swap counts, because its failure is to be reported at once.
+        let has_total_moved =
+            approvals.capacity().is_some_and(|last| last.is_outdated_by(channels))
+                || htlcs.count_swaps(channels.iter()) < htlcs.count_swaps(judged.iter());
+
+        News {
+            // A pass that fails is retried by its own schedule.
+            has_changed: has_changed && !approvals.is_node_failing(),
+            offline: changes.offline,
+            has_total_moved,
+            requests,
         }
     }
 

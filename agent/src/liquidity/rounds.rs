@@ -13,6 +13,7 @@ use debal_keeper::pass::{Round, run_round};
 use debal_keeper::runner::Event;
 use debal_keeper::{Keeper, KeeperError};
 use debal_liquidity::{Method, Mode, Origin, Proposal, Reason};
+use debal_rebalance::engine::node::Channel;
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,6 +24,8 @@ use tokio::sync::watch;
 const SHORTAGE_GAP_S: u64 = 3_600;
 /// A failed approval stays in the status for this long, unless another succeeds.
 const FAILURE_SHOWN_S: u64 = 3_600;
+/// A public channel is announced once it has this many confirmations (BOLT 7).
+const ANNOUNCED_AFTER_BLOCKS: u64 = 6;
 /// lnd reports a payment as settled a moment before it credits the incoming channel.
 const CREDITED_WITHIN: Duration = Duration::from_secs(2);
 /// The first pause after a round that failed or left a payment open. It doubles.
@@ -207,6 +210,7 @@ impl<'a> Rounds<'a> {
         self.log_proposals(&chosen);
         self.warn_of_budget();
         self.warn_of_unknown_channels();
+        self.warn_of_lost_channels();
         self.warn_of_estimates();
         if now_s().saturating_sub(self.approval_ended_s) > FAILURE_SHOWN_S {
             self.shared.warnings.set(Topic::FailedApproval, None);
@@ -314,6 +318,31 @@ impl<'a> Rounds<'a> {
         });
         let warning = |id| format!("{id} is not rebalanced: {reason}. Please report this bug");
         self.shared.warnings.set(Topic::NotFinite, channel.flatten().map(warning));
+    }
+
+    /// A reorganisation of the chain can leave a channel open, but outside the graph.
+    fn warn_of_lost_channels(&self) {
+        let approvals = &self.keeper.approvals;
+        let height = approvals.picture(|pass| u64::from(pass.info.height)).unwrap_or(0);
+        let is_syncing = self.keeper.node.is_graph_syncing();
+        let due = approvals.current_channels(|channel| {
+            let confirmations = height.saturating_sub(channel.id >> 40);
+            channel.usable
+                && channel.splice.is_none()
+                && confirmations > ANNOUNCED_AFTER_BLOCKS
+                && !is_syncing
+        });
+
+        let lost = due.iter().filter(|channel| self.shared.fee_rates.is_outside_graph(channel.id));
+        let warning = |channel: &Channel| {
+            format!(
+                "Channel {} is open, but missing from the node's graph, so senders cannot find it. \
+                 Fee rules with a base fee and a rate restore its fees. Only reopening it makes it \
+                 public again",
+                ChannelId(channel.id)
+            )
+        };
+        self.shared.warnings.set(Topic::LostChannels, lost.map(warning));
     }
 
     /// A mistyped channel id would leave the real channel without its restrictions.

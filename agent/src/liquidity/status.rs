@@ -108,7 +108,7 @@ impl LiquidityManager {
             channel.saturation_ms = median_ms(forecast.saturation_s);
         }
         self.shared.fee_rates.add_to(channel);
-        let rounding = self.approvals().limit_basis(channel.channel.0).rounding;
+        let rounding = self.shared.limit_basis(channel.channel.0).rounding;
         self.shared.limits.add_to(channel, rounding);
         let counts = self.shared.failure_counts.borrow();
         channel.failed_forwards =

@@ -24,6 +24,8 @@ pub(super) enum Topic {
     FailedApproval,
     /// The fee rules learn the rates of private channels.
     PrivateRates,
+    /// The graph has lost a channel of the node.
+    LostChannels,
     /// An announced limit could not be sent.
     Limits,
     /// The node's own payments cannot be read.
@@ -51,6 +53,7 @@ impl Topic {
             Self::FailedApproval => "approval_failed",
             Self::OwnPayments => "payments_unknown",
             Self::CannotForward => "cannot_forward",
+            Self::LostChannels => "channel_unannounced",
             Self::Permissions => "permission_missing",
             Self::NodeSetup => "node_setup",
         }

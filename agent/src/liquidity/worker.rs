@@ -71,7 +71,7 @@ async fn manage(
         last,
     };
     let mut rounds = Rounds::new(keeper, inputs, shared, stopping);
-    let watcher = RequestWatcher::new(shared, node);
+    let watcher = RequestWatcher::new(shared, node, &*fees);
     let follow_node = async {
         let poll = async {
             loop {

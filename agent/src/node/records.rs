@@ -179,4 +179,20 @@ impl Records {
         invoices.iter().any(|invoice| invoice.memo == REBATE_MEMO)
             || payments.iter().any(|payment| payment.invoice.contains(REBATE_DESCRIPTION))
     }
+
+    /// The peers of the channels that await confirmations; none if the node does not list them.
+    pub(crate) async fn opening_peers(&self) -> Vec<[u8; 33]> {
+        match self {
+            Self::Lnd(lnd) => {
+                let opening = lnd.opening_channels().await.unwrap_or_default();
+                opening.iter().filter_map(|channel| Some(channel.peer?.0)).collect()
+            }
+            Self::Cln(cln) => {
+                let all = cln.channels().await.unwrap_or_default();
+                let opening = all.iter().filter(|channel| channel.is_opening);
+                let keys = opening.filter_map(|channel| channel.peer.parse().ok());
+                keys.map(|debal_node::LightningKey(key)| key).collect()
+            }
+        }
+    }
 }

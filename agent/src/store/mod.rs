@@ -81,6 +81,11 @@ impl DataDir {
         Ok(path)
     }
 
+    /// The channels with which a ring last had a loop.
+    pub(crate) fn ring_loop(&self, ring: &str) -> PathBuf {
+        self.0.join(format!("loop-{ring}.json"))
+    }
+
     pub(crate) fn history(&self) -> PathBuf {
         self.0.join("history.sqlite")
     }

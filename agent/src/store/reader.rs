@@ -138,7 +138,16 @@ impl HistoryReader {
     /// Adds forwards that are newer than the stored ones to the totals, except those of cycles.
     pub(crate) fn with_unstored(mut self, forwards: &[ForwardRow]) -> Result<Self> {
         let cycles = if forwards.is_empty() { BTreeSet::new() } else { self.cycles_msat()? };
-        let rows = forwards.iter().map(row).filter(|row| !cycles.contains(&row.in_msat));
+
+        // A running agent may have stored some of them meanwhile.
+        let now_s = signed(crate::clock::unix_ms() / 1_000);
+        let newest = self.fee_history().map(|history| history.newest_forward_until_ns(now_s));
+        let stored_ns = newest.transpose()?.flatten();
+        let rows = forwards
+            .iter()
+            .filter(|new| Some(new.timestamp_ns) > stored_ns)
+            .map(row)
+            .filter(|row| !cycles.contains(&row.in_msat));
         let rows: Vec<MoveRow> = rows.map(|row| self.with_current_ids(row)).collect();
         self.manual.extend(rows);
         Ok(self)

@@ -32,12 +32,16 @@ fn a_balanced_channel_is_lent_only_once_the_latecomer_is_trusted() {
     let mut harness = Harness::new(MEMBERS.len(), &channels);
     for node in MEMBERS {
         // A member without a summary is a hop like any other, and a request would pay its fee.
-        harness.configure(node, "group", "[caps]\nfee_max_ppm = 0\n");
+        harness.configure(
+            node,
+            "group",
+            "[caps]\nfee_max_ppm = 0\n[rebalancing]\nmode = \"act\"\n",
+        );
         harness.start(node);
     }
     let before = percents(&harness, MEMBERS.len());
     let choose_goal = |node: usize| {
-        harness.text(node, &["set", "goal", "balance"]);
+        harness.text(node, &["set", "goal", "balance", "rebalancing.goal_scope", "all"]);
         harness.until("the present members to be trusted", || {
             harness.json(node, &["group", "trust"])["members"][0]["trusted"] == true
         });

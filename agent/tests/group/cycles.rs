@@ -63,7 +63,10 @@ fn set_targets(harness: &Harness, target: f64) {
     for (member, peer, source) in [(0, 4, 1), (3, 2, 4)] {
         let path = harness.data_dir(member).join("debal.toml");
         let text = std::fs::read_to_string(&path).unwrap();
-        let text = text.split("[peers.").next().unwrap();
+        // `debal set` has appended the mode after the peers' tables.
+        let mode = text.rfind("[rebalancing]").filter(|at| Some(*at) > text.find("[peers."));
+        let mode = mode.filter(|_| text.contains("[peers.")).map_or("", |at| &text[at..]);
+        let text = text.split("[peers.").next().unwrap().to_owned() + mode;
         let table =
             |peer, target| format!("[peers.\"{}\"]\ntarget = {target}\n", harness.key(peer));
         std::fs::write(path, format!("{text}{}{}", table(peer, target), table(source, 0.2)))

@@ -84,7 +84,7 @@ impl Operator {
     /// A pass may replace a proposal just before the click, which is then repeated.
     fn approve(&mut self, title: &str) {
         let button = format!("document.querySelector('[aria-label^=\"Approve: {title}\"]')");
-        let is_approved = "document.querySelector('#said').innerText === 'Approved.'";
+        let is_approved = "document.querySelector('#said').innerText.startsWith('Approved.')";
         self.browser.until(&self.page, &format!("{is_approved} || {button}.click()"));
     }
 
@@ -120,17 +120,14 @@ fn first_visit(operator: &mut Operator, harness: &Harness) {
     operator.sees("#setup .preview", "of 2 channels would change now");
     operator.sees("#setup .preview table", "market rates");
     operator.click("#setup [value=next]");
-    operator.confirm("Mode: observe → suggest.", "not the password");
+    operator.confirm("Mode: not set → suggest.", "not the password");
     operator.sees("#confirm", "Wrong password.");
     assert_eq!(config(), untouched);
-    operator.confirm("Mode: observe → suggest.", PASSWORD);
+    operator.confirm("Mode: not set → suggest.", PASSWORD);
     operator.sees("#mode", "Suggest mode");
     let saved = config();
     assert!(saved.contains("role = \"router\""), "{saved}");
-    assert!(
-        untouched.lines().all(|line| saved.contains(line) != line.starts_with("mode = ")),
-        "{saved}"
-    );
+    assert!(untouched.lines().all(|line| saved.contains(line)), "{saved}");
     assert!(saved.contains("\nbudget_day_sat = 1000\n"), "{saved}");
 }
 
@@ -139,7 +136,6 @@ fn only_a_restriction_goes_without_the_password(operator: &mut Operator) {
     for action in [
         save("rebalancing.budget_day_sat", "1001"),
         save("rebalancing.mode", "act"),
-        save("fees.rules", "other.conf"),
         json!({ "op": "save_settings", "fees": "none" }),
         json!({ "op": "save_notifications", "service": "ntfy", "fields": {} }),
         json!({ "op": "set_fee", "channel": "1x1x1", "fee_ppm": 0, "base_fee_msat": 0 }),
@@ -270,6 +266,10 @@ fn rules_skip_the_fee_until_it_is_released(operator: &mut Operator, harness: &Ha
     operator.click("#limits [value=act]");
     operator.click("#limits .main");
     operator.confirm("Mode: suggest → act.", PASSWORD);
+    // The operator's pause holds fees too.
+    operator.sees("#mode", "Act mode, paused");
+    operator.visit("");
+    operator.click("#todo [aria-label^=Resume]");
     harness.until("the rule's fee", || fee_ppm(harness, 2) == "77");
     operator.visit("fees");
     operator.sees("#fees", "10 → 77 ppm");
@@ -285,7 +285,7 @@ fn rules_skip_the_fee_until_it_is_released(operator: &mut Operator, harness: &Ha
     let rules = || harness.agents[0].read("data/learned-fees.conf");
     harness.until("the limit", || rules().contains("max_fee_ppm = 3000\n"));
     operator.click("#rules [value=market_rates]");
-    operator.sees("#rules .preview", "2 of 2 channels would change now");
+    operator.sees("#rules .preview", "0 of 2 channels would change now, and 2 later");
     assert!(rules().contains("learning_start = my_rates\n"));
     operator.click("#rules .main");
     operator.confirm("from market rates", PASSWORD);

@@ -30,6 +30,7 @@ pub fn ring(nodes: usize, ppm: u32) -> Vec<NewChannel> {
 
 /// Dropping it ends every process that it started.
 pub struct Harness {
+    journal_locks: std::sync::Mutex<Vec<std::fs::File>>,
     pub agents: Vec<Agent>,
     pub network: LndNetwork,
     /// Holds the connections of `network`.
@@ -49,7 +50,13 @@ impl Harness {
             runtime.block_on(network.open(channels)).unwrap();
         }
         let agents = (0..nodes).map(|_| Agent::with_limit(LIMIT)).collect();
-        Self { agents, network, runtime, _directory: directory }
+        Self {
+            journal_locks: std::sync::Mutex::default(),
+            agents,
+            network,
+            runtime,
+            _directory: directory,
+        }
     }
 
     /// The same with channels that are not announced. Each node charges the rate of its first one.
@@ -131,7 +138,14 @@ impl Harness {
             ports[0],
             lnd.display()
         );
-        std::fs::write(directory.join("debal.toml"), text).unwrap();
+        let file = directory.join("debal.toml");
+        let was_acting =
+            std::fs::read_to_string(&file).is_ok_and(|old| old.contains("mode = \"act\""));
+        std::fs::write(file, text).unwrap();
+
+        if was_acting && !more.contains("mode =") {
+            self.text(node, &["set", "mode", "act"]);
+        }
     }
 
     /// Settings with which a node wants `to` filled to 30 %, and lets `from` fall to 20 %.
@@ -216,20 +230,32 @@ impl Harness {
 
     /// The first of these running agents creates a group, and the others join it.
     pub fn form_group(&self, members: &[usize], epoch_ms: u64) {
-        let has_no_mode =
-            |node: &&usize| !self.agents[**node].read("debal.toml").contains("mode =");
-        let without_mode: Vec<usize> = members.iter().filter(has_no_mode).copied().collect();
-
+        self.allow_cycles(members);
         self.text(members[0], &["group", "create", "ring", "--epoch-ms", &epoch_ms.to_string()]);
         for member in &members[1..] {
             self.text(*member, &["group", "join", "--yes", &self.invite(members[0])]);
         }
+    }
 
-        // Before the group exists, a node in this mode would pay for its targets alone.
-        for member in without_mode {
-            assert!(self.agents[member].read("debal.toml").contains("mode = \"suggest\""));
-            self.text(member, &["set", "mode", "act"]);
-        }
+    /// Gives `act` mode to the agents that have none, for cycles only. It holds their payment
+    /// journals, because they would otherwise pay for their targets alone.
+    pub fn allow_cycles(&self, members: &[usize]) {
+        let has_no_mode =
+            |node: &&usize| !self.agents[**node].read("debal.toml").contains("mode =");
+        let hold = |node: &usize| {
+            let agent = &self.agents[*node];
+            let key = agent.until("status", |status| status["node"].is_string())["node"].take();
+            let directory = agent.path("rebalance").join(&key.as_str().unwrap()[..16]);
+            std::fs::create_dir_all(&directory).unwrap();
+            let lock = std::fs::File::create(directory.join("lock")).unwrap();
+            lock.lock().unwrap();
+
+            agent.text("set mode act");
+            agent.until("status", |status| status["mode"] == "act");
+            lock
+        };
+
+        self.journal_locks.lock().unwrap().extend(members.iter().filter(has_no_mode).map(hold));
     }
 
     #[track_caller]

@@ -113,7 +113,6 @@ fn a_program_learns_the_leader_and_its_part_in_a_cycle_as_typed_values() {
     harness.configure(0, "group", &harness.targets(1, 2));
     harness.configure(2, "group", &harness.targets(0, 1));
     let start = async |node| {
-        // Without a mode, only cycles run.
         let builder = Daemon::builder().config_file(harness.data_dir(node).join("debal.toml"));
         builder.epoch_length(Duration::from_secs(6)).start().await.unwrap()
     };
@@ -130,6 +129,11 @@ fn a_program_learns_the_leader_and_its_part_in_a_cycle_as_typed_values() {
         assert_eq!(leader.unwrap().to_string(), harness.key(0));
 
         guest.join(founder.invite(LIMIT).await.unwrap()).await.unwrap();
+        for node in [0, 2] {
+            assert!(harness.agents[node].read("debal.toml").contains("mode = \"suggest\""));
+            harness.text(node, &["set", "mode", "act"]);
+        }
+
         let cycle =
             next_of(&mut events, |kind| kind == EventKind::CycleCommitted).await.cycle.unwrap();
         let listed = crate::cycles::cycles(&harness, 0);

@@ -198,6 +198,7 @@ fn commit_a_cycle(opener: usize) -> Value {
     std::thread::scope(|scope| {
         let scenario = scope.spawn(|| {
             // The founder leads the first epoch, which outlasts the test.
+            harness.allow_cycles(&[leader, opener]);
             harness.text(leader, &["group", "create", "mixed"]);
             let invitation = harness.text(leader, &["group", "invite"]);
             harness.text(opener, &["group", "join", "--yes", invitation.trim()]);

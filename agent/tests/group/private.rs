@@ -55,6 +55,7 @@ fn a_ring_without_a_public_channel_is_balanced_and_settled_and_a_guest_learns_no
     }
 
     harness.text(0, &["group", "create", "company", "--epoch-ms", "15000"]);
+    let invitation = harness.invite(0);
     for node in MEMBERS {
         harness.text(node, &["ring", "keep", &file, "--write", "--yes"]);
     }
@@ -65,7 +66,8 @@ fn a_ring_without_a_public_channel_is_balanced_and_settled_and_a_guest_learns_no
     let [_, name, ..] = &ids_in_hex(&harness, 2)[..] else { panic!() };
     assert!(heard.contains(name));
 
-    harness.text(GUEST, &["group", "join", "--yes", &harness.invite(0)]);
+    assert!(harness.agents[0].refusal("group invite").contains("private channels"));
+    harness.text(GUEST, &["group", "join", "--yes", &invitation]);
     for node in MEMBERS {
         wait_for_line(&harness, node, "Private channels are not shared while you do not trust");
     }

@@ -39,7 +39,12 @@ fn every_view_counts_approved_and_manual_rebalances() {
     let profit = agent.text("profit");
     let row = profit.lines().find(|line| line.starts_with("rebalances by DEBAL")).unwrap();
     assert!(row.ends_with(&format!(" -{sat}")), "{sat}: {profit}");
-    top_shows(agent.directory(), &format!(" -{sat} sat"));
+
+    // `top` shows all costs, and `debal profit` has just read those on chain.
+    let costs_msat =
+        agent.request(json!({ "op": "money", "days": 30 }))["costs_msat"].as_u64().unwrap();
+    assert!(costs_msat >= spent_msat);
+    top_shows(agent.directory(), &format!(" -{} sat", thousands(costs_msat / 1_000)));
 }
 
 /// Waits until `debal top` has `text` on its screen. util-linux's `script` gives it a terminal.

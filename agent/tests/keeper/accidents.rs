@@ -61,7 +61,7 @@ async fn a_damaged_file_lifts_no_limit_at_a_reload_or_at_the_start() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_pause_outlasts_a_crash_and_a_drain_and_says_that_fees_still_change() {
+async fn a_pause_outlasts_a_crash_and_a_drain_and_holds_fees_too() {
     let mut agent = Agent::new();
     let (fake, lightning) = lnd(&agent).await;
     agent.write("rules.conf", "[default]\nstrategy = static\nfee_ppm = 2345\n");
@@ -72,7 +72,8 @@ async fn a_pause_outlasts_a_crash_and_a_drain_and_says_that_fees_still_change() 
     assert!(agent.text("pause").contains("also after a restart"));
     agent.kill();
     agent.start_with(&["rebalancing.mode=act"]);
-    agent.until("events --kind fee_changed", |rows| !rows[0].is_null());
+    wait_for_polls(&agent, 2);
+    assert_eq!(agent.json("events --kind fee_changed"), json!([]));
     agent.text("drain");
     assert!(agent.text("drain --off").contains("still paused"));
     wait_for_polls(&agent, 2);
@@ -83,6 +84,7 @@ async fn a_pause_outlasts_a_crash_and_a_drain_and_says_that_fees_still_change() 
     }
 
     agent.text("pause --off");
+    agent.until("events --kind fee_changed", |rows| !rows[0].is_null());
     agent.until("events --kind refill", |rows| !rows[0].is_null());
     agent.text("drain");
     agent.stop();
@@ -155,7 +157,7 @@ async fn a_login_outlasts_a_restart_but_not_a_logout_or_a_new_password() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn empty_and_misspelt_variables_are_named_and_allow_no_payment() {
+async fn a_misspelt_variable_is_named_and_an_empty_mode_allows_no_payment() {
     let mut agent = Agent::new();
     let (_fake, lightning) = lnd(&agent).await;
     agent.write("debal.toml", &format!("{lightning}[rebalancing]\nmode = \"act\"\n"));
@@ -164,24 +166,21 @@ async fn empty_and_misspelt_variables_are_named_and_allow_no_payment() {
         command.args(line.split(' ')).env("DEBAL_REBALANCING_MODE", "").env("DEBAL_BUDGET", "50");
         command
     });
-    let names_both = |text: &str| {
-        text.contains("DEBAL_REBALANCING_MODE is empty")
-            && text.contains("(rebalancing.budget_day_sat)")
-    };
+    let names_it = |text: &str| text.contains("(rebalancing.budget_day_sat)");
 
     for command in [&mut check, &mut doctor] {
         let output = command.output().unwrap();
         assert!(
-            output.status.success() && names_both(&String::from_utf8_lossy(&output.stdout)),
+            output.status.success() && names_it(&String::from_utf8_lossy(&output.stdout)),
             "{output:?}"
         );
     }
 
     agent.spawn(start);
-    agent.until("status", |status| names_both(&status["todo"].to_string()));
+    agent.until("status", |status| names_it(&status["todo"].to_string()));
     assert_eq!(agent.json("status")["mode"], "observe");
     agent.stop();
-    assert!(names_both(&agent.log()), "{}", agent.log());
+    assert!(names_it(&agent.log()), "{}", agent.log());
 }
 
 #[test]

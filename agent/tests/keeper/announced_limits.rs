@@ -166,12 +166,42 @@ async fn a_payer_rounds_up_and_a_single_sale_keeps_its_channel_open_to_attempts(
     let why = format!("why {}", chan_id(2));
     operator.agent.until(&why, |why| {
         let reason = why["channel"]["limit"]["reason"].as_str().unwrap_or_default();
-        reason.contains("established the channel's demand") && reason.contains("policy.role")
+        reason.contains("the demand for a rebalance") && reason.contains("policy.role")
     });
     assert_eq!(operator.limit_sat(), CEILING_SAT);
 
     operator.lnd.with(|node| node.forwards.extend(forwards));
     operator.wait_for_limit(80_000);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tiny_sales_lower_no_limit_and_a_lowered_one_bounds_the_amount_to_send() {
+    let mut operator = Operator::new().await;
+    let sales = operator.lnd.with(|node| {
+        let sales = node.forwards.clone();
+        node.forwards.truncate(2);
+        for sale in &mut node.forwards {
+            (sale.amt_in_msat, sale.amt_out_msat) = (1_002_000, 1_000_000);
+        }
+        sales
+    });
+    operator.agent.start();
+    operator.agent.until(&format!("why {}", chan_id(2)), |why| {
+        why["channel"]["limit"]["reason"].to_string().contains("the demand for a rebalance")
+    });
+    assert_eq!(operator.limit_sat(), CEILING_SAT);
+    let can_send_msat = operator.agent.json("status")["can_send_msat"].as_u64().unwrap();
+
+    operator.lnd.with(|node| node.forwards.extend(&sales[2..]));
+    operator.agent.until(&format!("why {}", chan_id(2)), |why| {
+        why["channel"]["limit"]["max_htlc_msat"] == 40_000_003
+    });
+    let status = operator.agent.until("status", |status| status["can_send_msat"] != can_send_msat);
+    assert!(status["can_send_msat"].as_u64().unwrap() < can_send_msat);
+    assert!(
+        status["unusable"].to_string().contains("your announced limit is 40,000 sat"),
+        "{status}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -247,7 +277,8 @@ fn on_a_real_node_only_the_limit_changes() {
     let agent = Agent::new();
     let lightning = real::real(&lab, agent.directory(), &[Task::Observe, Task::Fees]);
     let mut agent = configured(&lightning, agent);
-    agent.start();
+    // Without sales, only a channel that is rebalanced anyway has its limit lowered.
+    agent.start_with(&["rebalancing.policy=thresholds"]);
     agent.until("limits", |limits| !limits["lowered"][0].is_null());
     let mut lowered = policies();
     assert_ne!(lowered, before);

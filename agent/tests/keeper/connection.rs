@@ -65,8 +65,12 @@ async fn a_payment_names_its_node_only_if_there_is_another() {
     assert!(!situation.shell.run("ring balance ring.txt").contains("Using the node"));
 
     situation.apply("agent debal grpc=@b");
+    situation.apply("export LND_DIR .lnd");
     let output = situation.shell.run("ring balance ring.txt");
-    assert!(output.starts_with("Using the node of ~/.lnd, node-a (02aaaa"), "{output}");
+    assert!(
+        output.starts_with("Using the node of ") && output.contains("node-a (02aaaa"),
+        "{output}"
+    );
     assert!(output.contains("Not used: the agent."), "{output}");
 }
 

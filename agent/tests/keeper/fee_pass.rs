@@ -165,9 +165,9 @@ async fn a_loss_is_reverted_only_if_it_reaches_the_threshold() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rollback_needs_the_setting_and_in_suggest_mode_an_approval() {
+async fn a_rollback_can_be_disabled_and_in_suggest_mode_needs_an_approval() {
     let mut operator = Operator::new().await;
-    operator.configure("act", "");
+    operator.configure("act", "auto_rollback = false");
     operator.agent.start();
     let agent = &operator.agent;
     wait_for_polls(agent, 2);
@@ -179,7 +179,7 @@ async fn a_rollback_needs_the_setting_and_in_suggest_mode_an_approval() {
     }
     assert_eq!(operator.fee_ppm(), 2_000);
 
-    operator.configure("suggest", "auto_rollback = true");
+    operator.configure("suggest", "");
     let proposal = fee_changes(agent, "approvals").remove(0);
     assert!(proposal["what"].as_str().unwrap().starts_with("Revert "), "{proposal}");
     assert_eq!(proposal["new"]["fee_ppm"], 500);

@@ -1,4 +1,4 @@
-//! The node that each command uses, compared with the recording in `node_matrix.txt`.
+//! The node that each command uses, compared with the table in `node_matrix.txt`.
 
 use crate::now_s;
 use crate::precedence::Shell;
@@ -104,21 +104,13 @@ impl Situation {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_command_keeps_the_node_of_the_earliest_release_that_connected() {
+async fn every_command_selects_the_node_that_the_specification_gives() {
     let mut wrong = Vec::new();
     for row in MATRIX.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
-        let [older, newer, expected, steps] = row.splitn(4, ' ').collect::<Vec<_>>()[..] else {
-            panic!("invalid row: {row}");
-        };
-        for ((older, newer), expected) in older.chars().zip(newer.chars()).zip(expected.chars()) {
-            let released = [older, newer].into_iter().find(|node| *node != NO_NODE);
-            let is_kept = released.is_none_or(|node| node == expected);
-            assert!(is_kept || expected.is_ascii_uppercase(), "a break: {row}");
-        }
-
+        let (expected, steps) = row.split_once(' ').unwrap();
         let situation = Situation::new(steps).await;
         let actual: String = COMMANDS.iter().map(|command| situation.node_of(command)).collect();
-        if !actual.eq_ignore_ascii_case(expected) {
+        if actual != expected {
             wrong.push(format!("{actual} in {row}"));
         }
     }

@@ -217,7 +217,7 @@ async fn variables_that_name_another_node_precede_the_installed_agent() {
 
     shell.export("DEBAL_DATA_DIR", "debal");
     for line in NODE_COMMANDS {
-        assert_eq!(shell.reads(line, &other), line.starts_with("fees"));
+        assert!(!shell.reads(line, &other), "{line}");
     }
     shell.variables.remove("DEBAL_DATA_DIR");
 
@@ -257,7 +257,7 @@ async fn another_node_does_not_silently_replace_that_of_a_named_agent() {
         shell.assert_all_print(&["ring balance --help"], &option, "Usage:");
 
         shell.assert_all_print(&["fees snapshot"], &option, &message);
-        assert!(!other.calls().is_empty(), "released scripts keep their node");
+        assert!(other.calls().is_empty());
     }
 }
 

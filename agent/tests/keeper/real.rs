@@ -185,7 +185,7 @@ fn beside_a_real_node_the_learned_policy_advises_and_then_decides() {
     lab.pay_next(1, 400_000);
 
     let lightning = real(&lab, place.path(), &[Task::Observe, Task::Settle]);
-    let advised = start(&lightning, "");
+    let advised = start(&lightning, "policy = \"rule\"");
     let told = advised.until(&["approvals"], |told| !told["would"][0].is_null());
     let why = ["why", told["would"][0]["to"].as_str().unwrap()];
     // The first poll can miss the newest forward, and the advice depends on all four.

@@ -151,7 +151,7 @@ async fn the_doctor_warns_of_lists_that_can_fill_the_inbound_slots() {
 }
 
 #[test]
-fn one_owner_raises_the_limits_and_lowers_none() {
+fn one_owner_saves_the_nodes_and_no_limit() {
     let agent = Agent::new();
     agent.write("debal.toml", &format!("{NODE}[group]\ncredit_total_sat = 900_000\n"));
     let command = keep(&agent, "ours", &list(&key(0), &[1, 2]));
@@ -159,14 +159,13 @@ fn one_owner_raises_the_limits_and_lowers_none() {
     assert!(!agent.read("debal.toml").contains("exposure"));
 
     let text = notice(&agent, &format!("{command} --one-owner"));
-    for part in ["at most 50,000 sat, and all together 900,000", "node-wide", "lock 500,000,000"] {
+    for part in ["no other nodes", "50,000 sat for one member and 900,000", "lock 500,000,000"] {
         assert!(text.contains(part), "{text}");
     }
 
-    let values = &agent.json("set")["values"];
-    assert_eq!(values["group.credit_member_sat"], "50000");
-    assert_eq!(values["group.credit_total_sat"], "900000");
-    assert_eq!(values["caps.exposure_sat"], "500000000");
+    let file = agent.read("debal.toml");
+    assert!(file.contains("own_nodes") && !file.contains("exposure"), "{file}");
+    assert_eq!(agent.json("set")["values"]["group.credit_total_sat"], "900000");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

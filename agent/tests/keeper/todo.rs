@@ -2,7 +2,7 @@
 
 #[allow(dead_code, reason = "it is shared with the dashboard's own tests")]
 #[path = "../../web/tests/suite/chrome/mod.rs"]
-mod chrome;
+pub(crate) mod chrome;
 
 use crate::common::{Agent, free_address};
 use crate::{found, now_s};

@@ -101,6 +101,7 @@ function render() {
   if (!status) return;
   head();
   if (status.cluster) return cluster.show(status.cluster);
+  put(byId("none"), status.looked_unix_ms ? "No channels yet. They appear here once they are open." : "The node has not been read yet.");
   const selected = rings.show(status, views.current().view);
   network.show(selected.cycles?.network, selected.group?.members, rings.selectedLabel());
   capacity.show(status);
@@ -119,7 +120,9 @@ function render() {
   const channel = all.get(id);
   tasks.showOfPeer(status, channel?.peer);
   const earned = known.money?.channels?.find(one => one.channel === id);
-  channelView.show(id, channel, { name: names(id), actions: channel ? actions(channel) : [], earned });
+  const history = known.money ? [["History", () => activity.only(id)]] : [];
+  const name = aliases.get(id) ?? earned?.alias;
+  channelView.show(id, channel, { name, actions: channel ? actions(channel) : name ? history : [], earned });
 }
 
 /** The questions for the view on the screen, by the name of their answer. */
@@ -227,7 +230,8 @@ const hear = {
     for (const id of gone) all.delete(id);
     channels.change(changed, gone);
     render();
-    if (["waiting", "mode", "looked_unix_ms"].some(field => field in fields)) soon();
+    // A balance that has changed may have earned a fee, and a failure belongs in its list.
+    if (changed.length || ["waiting", "mode", "looked_unix_ms", "failed_forwards"].some(field => field in fields)) soon();
     showConnected();
   },
   events(told) {
@@ -322,6 +326,7 @@ for (const select of document.querySelectorAll(".period")) {
   });
 }
 views.onChange(() => {
+  channels.arrange();
   render();
   aside();
 });

@@ -71,7 +71,7 @@ export async function load(id, days) {
 /** `actions` are pairs of a button's label and its handler. `channel` is absent if it is not open. */
 export function show(id, channel, { name, actions, earned }) {
   const { why, steps } = loaded.id === id && channel ? loaded : {};
-  keep(part("h1"), [channel ? name : "No such channel", " ", el("small", {}, [id, channel && standing(channel)].filter(Boolean).join(" · "))], JSON.stringify([id, name, channel && standing(channel)]));
+  keep(part("h1"), [name || "No such channel", " ", el("small", {}, [id, channel ? standing(channel) : name && "closed"].filter(Boolean).join(" · "))], JSON.stringify([id, name, channel ? standing(channel) : "closed"]));
   const decided = age(why?.looked_unix_ms);
   put(part(".reason"), `${why?.request?.text ?? capitalized(why?.explanation ?? "")}${decided && ` (as of ${decided})`}`);
   keep(part(".buttons"), actions.map(([label, onclick]) => el("button", { type: "button", onclick }, label)), id + actions.map(([label]) => label));

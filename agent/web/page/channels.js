@@ -123,7 +123,7 @@ const orders = {
   },
 };
 
-function arrange() {
+export function arrange() {
   const order = orders[byId("sort").value];
   const keyed = [...rows.values()].map(entry => [order(entry), entry.row]);
   keyed.sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0));

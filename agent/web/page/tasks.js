@@ -123,7 +123,7 @@ function fold() {
 
 function headline(status, count, channels) {
   if (count) return `${counted(count, "thing")} to do`;
-  if (!channels.length) return status.trouble ? "Waiting for the Lightning node" : "No channels yet";
+  if (!channels.length) return status.trouble || status.looked_unix_ms === null ? "Waiting for the Lightning node" : "No channels yet";
   if (status.todo?.some(isAlert) || status.groups?.some(group => group.verdict?.remedy)) return "Nothing else to do";
   return `Nothing to do: ${number(channels.filter(channel => !standing(channel)).length)} of ${counted(channels.length, "channel")} active`;
 }

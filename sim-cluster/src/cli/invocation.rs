@@ -245,7 +245,10 @@ mod tests {
             ("--tau 2.0", "--tau 2h"),
             ("--delta-t 10min", "raise --duration"),
             ("--set group.demand_model=FILE", "group.demand_model cannot be used"),
-            ("--nodes 5 --goal earnings --set rebalancing.model=FILE", "rebalancing.policy"),
+            (
+                "--goal earnings --set rebalancing.policy=rule --set rebalancing.model=FILE",
+                "rebalancing.policy",
+            ),
             ("--scenario routers --set group.balances_model=FILE", "two non-members"),
             ("--nodes 5 --set group.demand_model=FILE", "group.share_demand"),
             ("--arms off --set group.balances_model=FILE", "the arm together"),

@@ -7,7 +7,7 @@ use crate::{FeeHistory, HistoryError};
 use debal_fees::learned::{MarketStart, OperatorRate, RateOrigin, ResumedStart, Start};
 use debal_fees_learn::pricing::Anchor;
 use rusqlite::{OptionalExtension, Row, params};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) const TABLES: &str = "
 CREATE TABLE IF NOT EXISTS learning_starts (
@@ -17,6 +17,11 @@ CREATE TABLE IF NOT EXISTS learning_starts (
     is_estimated    INTEGER NOT NULL,
     configured_ppm  INTEGER,
     at_s            INTEGER NOT NULL
+);
+CREATE TABLE IF NOT EXISTS learning_peers (
+    channel  INTEGER PRIMARY KEY,
+    peer     TEXT NOT NULL,
+    closed_s INTEGER
 );
 CREATE TABLE IF NOT EXISTS market_starts (
     channel     INTEGER PRIMARY KEY,
@@ -32,7 +37,52 @@ CREATE TABLE IF NOT EXISTS resumed_starts (
 );
 ";
 
+/// The start of a closed channel passes to the next one with its peer for this long.
+const INHERITED_S: i64 = 90 * debal_fees_learn::DAY_S;
+
 impl FeeHistory {
+    /// Records the peer of each `open` channel, and the time since which the others are closed.
+    ///
+    /// # Errors
+    /// [`HistoryError`] names file and reason.
+    pub fn note_peers(&self, open: &BTreeMap<u64, &str>, now_s: i64) -> Result<(), HistoryError> {
+        let update = || {
+            let sql = "SELECT channel FROM learning_peers WHERE closed_s IS NULL";
+            let read = |row: &Row<'_>| row.get(0).map(i64::cast_unsigned);
+            let known: rusqlite::Result<BTreeSet<u64>> =
+                self.connection.prepare_cached(sql)?.query_map([], read)?.collect();
+            let known = known?;
+            if known.iter().eq(open.keys()) {
+                return Ok(());
+            }
+
+            let transaction = self.connection.unchecked_transaction()?;
+            for channel in known.iter().filter(|channel| !open.contains_key(channel)) {
+                let sql = "UPDATE learning_peers SET closed_s = ?2 WHERE channel = ?1";
+                transaction.execute(sql, params![id(*channel), now_s])?;
+            }
+            for (channel, peer) in open.iter().filter(|(channel, _)| !known.contains(channel)) {
+                let sql = "INSERT OR REPLACE INTO learning_peers VALUES (?1, ?2, NULL)";
+                transaction.execute(sql, params![id(*channel), peer])?;
+            }
+            transaction.commit()
+        };
+        self.wrap(update())
+    }
+
+    /// The peer of each channel that is open, or has closed recently.
+    ///
+    /// # Errors
+    /// [`HistoryError`] names file and reason.
+    pub fn recent_peers(&self, now_s: i64) -> Result<BTreeMap<u64, String>, HistoryError> {
+        let sql =
+            "SELECT channel, peer FROM learning_peers WHERE closed_s IS NULL OR closed_s > ?1";
+        let read = |row: &Row<'_>| Ok((row.get::<_, i64>(0)?.cast_unsigned(), row.get(1)?));
+        let since_s = now_s.saturating_sub(INHERITED_S);
+        let all = || self.connection.prepare_cached(sql)?.query_map([since_s], read)?.collect();
+        self.wrap(all())
+    }
+
     /// Where each channel's learning began.
     ///
     /// # Errors

@@ -203,6 +203,13 @@ pub(crate) fn migrate(connection: &Connection, found: i64) -> rusqlite::Result<(
     let done = usize::try_from(found).unwrap_or(0);
     for (index, step) in STEPS.iter().enumerate().skip(done) {
         let transaction = Transaction::new_unchecked(connection, TransactionBehavior::Immediate)?;
+        // Another connection may have made this step since the version was read.
+        let version: i64 =
+            transaction.pragma_query_value(None, "user_version", |row| row.get(0))?;
+        if version > index as i64 {
+            continue;
+        }
+
         transaction.execute_batch(step)?;
         transaction.pragma_update(None, "user_version", index as i64 + 1)?;
         transaction.commit()?;

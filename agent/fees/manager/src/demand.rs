@@ -12,6 +12,7 @@ use debal_fees_learn::span::Span;
 use debal_fees_learn::traffic::{
     DemandModel, History, NodeDemand, RecordedHistory, Records, Transfer,
 };
+use std::collections::BTreeSet;
 
 const SECOND_NS: i64 = 1_000_000_000;
 /// The history's mark of a payment by an earlier agent. The node lists it only for some time.
@@ -155,6 +156,13 @@ pub(crate) fn learner_memory(
             if rate.origin != RateOrigin::Initial || !memory.operator_rates.contains_key(&channel) {
                 memory.operator_rates.insert(channel, rate);
             }
+        }
+    }
+
+    let open: BTreeSet<u64> = state.channels.iter().map(|channel| channel.chan_id).collect();
+    for (channel, peer) in history.recent_peers(state.node.now)? {
+        if let Some(start) = starts.get(&channel).filter(|_| !open.contains(&channel)) {
+            memory.note_closed(peer, *start);
         }
     }
     Ok(memory)

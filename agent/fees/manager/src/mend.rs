@@ -41,7 +41,11 @@ impl Manager<'_> {
         }
         if decision.error.as_ref().is_some_and(|error| error.kind == ErrorKind::NoChannelInfo) {
             if channel.active && self.node.renews(channel.chan_id) {
-                renew(decision);
+                // A history that cannot be read fails the change when that is recorded.
+                let recorded_msat =
+                    self.history.last_ceiling_msat(channel.chan_id, 0).ok().flatten();
+                let largest_msat = crate::announcer::largest_msat(channel);
+                renew(decision, recorded_msat.map_or(largest_msat, |msat| msat.min(largest_msat)));
             }
             return;
         }
@@ -71,7 +75,8 @@ fn says_nothing(update: &PolicyUpdate, now: &Policy) -> bool {
 }
 
 /// Sets a channel anew that the graph has lost, where the rules say all that matters of it.
-fn renew(decision: &mut Decision) {
+/// lnd needs a largest HTLC, because it has none to keep.
+fn renew(decision: &mut Decision, max_htlc_msat: u64) {
     let Some(target) = &decision.target else { return };
     let (Some(base_fee_msat), Some(fee_ppm)) = (target.base_fee_msat, target.fee_ppm) else {
         return;
@@ -83,12 +88,15 @@ fn renew(decision: &mut Decision) {
         inbound_fee_ppm: target.inbound_fee_ppm.unwrap_or(0),
         time_lock_delta: target.time_lock_delta.unwrap_or(USUAL_TIME_LOCK),
         min_htlc_msat: target.min_htlc_msat,
-        max_htlc_msat: target.max_htlc_msat.unwrap_or(0),
+        max_htlc_msat: target
+            .max_htlc_msat
+            .filter(|msat| *msat > 0)
+            .unwrap_or(max_htlc_msat.into()),
     });
     decision.error = None;
     decision
         .notes
-        .push("the channel was missing from the node's graph and is added again".to_owned());
+        .push("the channel was missing from the node's graph and is added again; senders see it only if you reopen it".to_owned());
 }
 
 /// Leaves alone, or puts right, what no rule asks for.

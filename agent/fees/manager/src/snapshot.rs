@@ -209,6 +209,9 @@ impl Manager<'_> {
     /// [`ManagerError::History`].
     pub fn remember(&mut self, state: &NodeState, now_s: i64) -> Result<(), ManagerError> {
         self.note_outage(state, now_s)?;
+        let peers = state.channels.iter().map(|channel| (channel.chan_id, &*channel.remote_pubkey));
+        self.history.note_peers(&peers.collect(), now_s)?;
+
         let of = |channel: &Channel| SampleRow {
             channel: channel.chan_id,
             at_s: now_s,

@@ -63,7 +63,7 @@ pub enum Reason {
     UpdatesSpent,
     /// No pass has judged the channel yet.
     AwaitsPass,
-    /// A lower limit would hide demand that is not established yet.
+    /// A lower limit would hide the demand that a rebalance needs.
     AwaitsDemand,
     /// A splice is pending.
     Splicing,
@@ -88,9 +88,9 @@ impl std::fmt::Display for Reason {
             Self::FallNotDue => "it will fall within ten minutes",
             Self::UpdatesSpent => "the channel has used its updates for the day",
             Self::AwaitsPass => "it can fall after the next pass",
-            Self::AwaitsDemand => "it falls once forwards have established the channel's demand",
+            Self::AwaitsDemand => "it falls once the channel has the demand for a rebalance",
             Self::Splicing => "it is not lowered while a splice is pending",
-            Self::Disabled => "lowering it needs policy.announce_limits, and mode suggest or act",
+            Self::Disabled => "only a running agent lowers it, with policy.announce_limits and mode suggest or act",
             Self::Excluded => "private and unmanaged channels keep their limit",
             Self::InvalidPolicy => "the node would refuse an update with its CLTV delta or minimum",
             Self::Contested => "another tool keeps rewriting it, so it is left alone for a day",

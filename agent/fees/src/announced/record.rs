@@ -44,19 +44,20 @@ impl LimitRecord {
 
     /// Whether the limit is below the operator's own.
     #[must_use]
-    pub const fn is_lowered(&self) -> bool {
-        is_lowered(self.announced_msat, self.ceiling_msat)
+    pub fn is_lowered(&self) -> bool {
+        // A marked ceiling is one of our own steps, which release 0.1.8 took for the operator's.
+        is_lowered(self.announced_msat, self.ceiling_msat) || is_marked(self.ceiling_msat)
     }
 
     /// Whether the node has yet to be seen at the ceiling.
     #[must_use]
-    pub const fn needs_restoring(&self) -> bool {
-        self.announced_msat != self.ceiling_msat || self.unconfirmed.is_some()
+    pub fn needs_restoring(&self) -> bool {
+        self.is_lowered() || self.announced_msat != self.ceiling_msat || self.unconfirmed.is_some()
     }
 
     /// Whether the limit is lowered, or may be at any moment.
     #[must_use]
-    pub const fn is_in_use(&self) -> bool {
+    pub fn is_in_use(&self) -> bool {
         self.is_active || self.needs_restoring()
     }
 

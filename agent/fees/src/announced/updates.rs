@@ -4,8 +4,8 @@ use super::steps::marks_msat;
 use debal_fees_learn::DAY_S;
 use serde::{Deserialize, Serialize};
 
-/// The most updates of one direction in any 24 hours. lnd drops those of a busier one, and a
-/// dropped rise would leave the channel closed.
+/// The most updates of one direction in any 24 hours. Each is relayed to the whole network, and
+/// a customer could otherwise make the node flood it.
 pub(crate) const UPDATES_PER_DAY: usize = 48;
 /// Restoring the ceiling can take an interim update, and then the exact one.
 const UPDATES_RESERVED: usize = 2;

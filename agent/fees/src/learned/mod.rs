@@ -240,6 +240,13 @@ impl LearnedFees {
             {
                 let anchor = enrolled.anchor(older.anchor.fee_ppm);
                 *start = Start { anchor, configured_ppm: start.configured_ppm, ..*older };
+            } else if let Some(start) = new_start.as_mut().filter(|start| start.is_estimated)
+                && earlier.is_none()
+                && let Some(closed) = memory.closed_starts.get(&enrolled.channel.remote_pubkey)
+            {
+                // The old balance stays too. The peer chooses the new one, and could otherwise
+                // open its channel empty, and get a discount once that fills.
+                *start = Start { anchor: closed.anchor, ..*start };
             }
             let Some(mut start) = new_start.or(earlier.copied()) else { continue };
             start.market = start.market.filter(|_| has_market_start);

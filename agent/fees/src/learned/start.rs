@@ -87,6 +87,8 @@ pub struct OperatorRate {
 pub struct Memory {
     /// As an earlier pass has left them.
     pub starts: BTreeMap<u64, Start>,
+    /// By peer: the start of its recently closed channel.
+    pub closed_starts: BTreeMap<String, Start>,
     /// Without an entry, the present rate is the initial one.
     pub operator_rates: BTreeMap<u64, OperatorRate>,
     /// When each channel's policy last changed, in Unix seconds.
@@ -97,6 +99,14 @@ pub struct Memory {
     pub installed_s: Option<i64>,
     /// Whether another agent has managed the node before that.
     pub earlier_agent: EarlierAgent,
+}
+
+impl Memory {
+    /// Adds the start of a closed channel, unless another with that peer outranks it.
+    pub fn note_closed(&mut self, peer: String, start: Start) {
+        let best = self.closed_starts.entry(peer).or_insert(start);
+        *best = std::cmp::max_by_key(*best, start, Start::rank);
+    }
 }
 
 /// Finds the channels whose sections learn.

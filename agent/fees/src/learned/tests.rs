@@ -242,6 +242,21 @@ fn a_channel_that_a_peer_opens_later_does_not_replace_the_operators_rate() {
 }
 
 #[test]
+fn a_reopened_channel_starts_from_the_rate_and_the_balance_of_the_closed_one() {
+    let mut closed = TestNode::new(SHIPPED, &[TestChannel("a", 4_900_000, 1_500)]);
+    closed.idle(1);
+    let start = closed.memory.starts[&1];
+
+    for local_sat in [0, 4_900_000] {
+        let mut node = TestNode::new(SHIPPED, &[TestChannel("a", local_sat, 1)]);
+        node.memory.note_closed("a".to_owned(), start);
+        node.pass(|_| {});
+        assert_eq!(node.memory.starts[&1].anchor, start.anchor);
+        assert!(node.rates()[0] >= 1_400, "{:?}", node.rates());
+    }
+}
+
+#[test]
 fn dust_neither_raises_its_channels_rate_nor_lowers_an_idle_ones() {
     let channels = [TestChannel("a", 4_900_000, 600), TestChannel("b", 4_900_000, 600)];
     let mut node = TestNode::new(SHIPPED, &channels);

@@ -57,6 +57,8 @@ pub struct Channel {
     pub capacity_msat: u64,
     /// Ours, with HTLCs on their way out and, if we opened, the commitment fee.
     pub ours_msat: u64,
+    /// The most that the node could send now, by its own figure.
+    pub spendable_msat: u64,
     /// What we must keep, and what the peer must.
     pub reserves_msat: (u64, u64),
     /// The most that our HTLCs may have under way together.
@@ -86,7 +88,24 @@ pub struct ListedChannels {
 
 #[derive(Deserialize)]
 struct Listed {
-    channels: Vec<Raw>,
+    channels: Vec<ListedEntry>,
+}
+
+/// One entry of `listpeerchannels`, with the amount that the payments' view of it can send.
+#[derive(Deserialize)]
+#[serde(try_from = "Value")]
+struct ListedEntry {
+    raw: Raw,
+    spendable_msat: u64,
+}
+
+impl TryFrom<Value> for ListedEntry {
+    type Error = serde_json::Error;
+
+    fn try_from(entry: Value) -> serde_json::Result<Self> {
+        let spendable_msat = crate::payments::spendable_msat(&entry)?;
+        Ok(Self { raw: Raw::deserialize(&entry)?, spendable_msat })
+    }
 }
 
 #[derive(Deserialize)]
@@ -165,13 +184,13 @@ struct RawHtlc {
 impl Channel {
     /// Reads one entry of `listpeerchannels`; `None` unless it is open and can be named.
     pub(crate) fn from_entry(entry: &Value) -> serde_json::Result<Option<Self>> {
-        Ok(Raw::deserialize(entry)?.channel())
+        Ok(Raw::deserialize(entry)?.channel(crate::payments::spendable_msat(entry)?))
     }
 }
 
 impl Raw {
     /// The channel, if it is open and can be named.
-    fn channel(&self) -> Option<Channel> {
+    fn channel(&self, spendable_msat: u64) -> Option<Channel> {
         let open = matches!(self.state.as_str(), "CHANNELD_NORMAL" | "CHANNELD_AWAITING_SPLICE");
         let name = self.short_channel_id.as_deref().or(self.alias.local.as_deref())?;
         let amounts = &self.amounts;
@@ -197,6 +216,7 @@ impl Raw {
             initiator: self.opener == "local",
             capacity_msat: capacity,
             ours_msat: ours,
+            spendable_msat,
             reserves_msat: reserves,
             max_in_flight_msat: sendable.min(in_flight),
             our_policy: Policy {
@@ -293,8 +313,8 @@ impl Cln {
         let mut channels = Vec::new();
         let mut permanent_ids = BTreeMap::new();
         let mut splicing = BTreeSet::new();
-        for raw in &listed.channels {
-            let Some(channel) = raw.channel() else { continue };
+        for ListedEntry { raw, spendable_msat } in &listed.channels {
+            let Some(channel) = raw.channel(*spendable_msat) else { continue };
             if raw.state == "CHANNELD_AWAITING_SPLICE" {
                 splicing.insert(channel.channel_id);
             }
@@ -304,7 +324,7 @@ impl Cln {
             channels.push(channel);
         }
         // A splice stays among the changes of state for good.
-        let may_have_splices = listed.channels.iter().any(|raw| {
+        let may_have_splices = listed.channels.iter().any(|ListedEntry { raw, .. }| {
             let is_splice = |state: &str| state == "CHANNELD_AWAITING_SPLICE";
             raw.state_changes.is_empty()
                 || raw.state_changes.iter().any(|change| is_splice(&change.new_state))

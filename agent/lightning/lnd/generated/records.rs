@@ -197,13 +197,15 @@ pub struct PendingChannels {
     #[prost(message, repeated, tag = "2")]
     pub pending_open_channels: ::prost::alloc::vec::Vec<PendingOpenChannel>,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PendingOpenChannel {
     #[prost(message, optional, tag = "1")]
     pub channel: ::core::option::Option<PendingChannel>,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PendingChannel {
+    #[prost(string, tag = "1")]
+    pub remote_node_pub: ::prost::alloc::string::String,
     #[prost(int64, tag = "3")]
     pub capacity: i64,
     #[prost(int64, tag = "4")]

@@ -215,6 +215,11 @@ pub enum UnusableCause {
         /// That delta.
         blocks: u64,
     },
+    /// The node's own announced limit is below its balance.
+    AnnouncedLimit {
+        /// That limit.
+        max_htlc_sat: u64,
+    },
 }
 
 impl fmt::Display for UnusableCause {
@@ -224,6 +229,9 @@ impl fmt::Display for UnusableCause {
             Self::FeeRate { fee_ppm } => write!(f, "the peer charges {} ppm", thousands(fee_ppm)),
             Self::MaxHtlc { max_htlc_sat } => {
                 write!(f, "the peer's max_htlc is {} sat", thousands(max_htlc_sat))
+            }
+            Self::AnnouncedLimit { max_htlc_sat } => {
+                write!(f, "your announced limit is {} sat", thousands(max_htlc_sat))
             }
             Self::Disabled => f.write_str("the peer has disabled its side"),
             Self::MinHtlc { min_htlc_sat } => {

@@ -175,19 +175,13 @@ fn a_neighbour_cannot_raise_the_limit_with_the_nodes_own_money() {
 }
 
 #[test]
-fn an_exempt_target_keeps_buying_and_leaves_the_other_peers_their_limit() {
+fn a_target_stops_at_the_limit_unless_that_is_off() {
     let mut node = Node::new(Scope::All);
-    assert_eq!(
-        [(); 2].map(|()| node.buy_for(1, Origin::Target, 500)),
-        [const { Ok(5_000_000) }; 2]
-    );
-    assert_eq!(node.account(1).unrecovered_msat, 10_000_000);
-    assert_eq!(node.buy(2, 500), Ok(500_000));
-    node.policy.payback.scope = Scope::All;
+    assert_eq!(node.buy_for(1, Origin::Target, 500), Ok(500_000));
     assert!(matches!(node.buy_for(1, Origin::Target, 500), Err(Reason::Payback(_))));
-    assert_eq!(node.buy(3, 500), Err("payback_node"));
+
     node.policy.payback.scope = Scope::Off;
-    assert_eq!(node.buy(3, 500), Ok(5_000_000));
+    assert_eq!(node.buy_for(1, Origin::Target, 500), Ok(5_000_000));
 }
 
 #[test]

@@ -1,15 +1,18 @@
-//! The facts of a pass that decide how a channel's announced limit rounds, and when it first falls.
+//! The facts of a pass that decide how a channel's announced limit rounds, and whether it may fall.
 
 use crate::pass::OwnRecords;
 use crate::survey::Survey;
 use debal_fees::announced::{Reason, Rounding};
-use debal_liquidity::capacity::{Access, Direction};
+use debal_liquidity::ChannelState;
+use debal_liquidity::capacity::{Access, Direction, Role};
 
 /// The cause of the side to which a limit is rounded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RoundingCause {
-    /// No pass has read the node's own payments yet.
+    /// No pass has read the node's own payments yet. A limit then only rises.
     #[default]
+    Unread,
+    /// The node has no role, and does not show all the payments that it tries.
     Unknown,
     /// The node enforces a limit on its own payments too, and its role says that it has some.
     PayingRole,
@@ -17,6 +20,8 @@ pub enum RoundingCause {
     OwnPayments,
     /// Payments to the peer have no other route, so a lower limit would fail some that fit.
     OnlyRoute,
+    /// Core Lightning moves a forward to the peer's fullest channel, and applies its limit.
+    ParallelChannels,
     /// The node makes no payments of its own.
     Router,
 }
@@ -25,14 +30,16 @@ impl RoundingCause {
     /// The direction that this cause calls for.
     #[must_use]
     pub const fn rounding(self) -> Rounding {
-        if matches!(self, Self::Router) { Rounding::Down } else { Rounding::Up }
+        if matches!(self, Self::Router | Self::Unread) { Rounding::Down } else { Rounding::Up }
     }
 }
 
 impl std::fmt::Display for RoundingCause {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Self::Unknown => "rounds up until the node's own payments have been read",
+            Self::Unread => "only rises until the node's own payments have been read",
+            Self::Unknown => "rounds up, because the node may pay and has no policy.role",
+            Self::ParallelChannels => "rounds up, because it also binds the peer's other channels",
             Self::PayingRole => "rounds up, because by policy.role the node pays",
             Self::OwnPayments => "rounds up, because the node has paid and has no policy.role",
             Self::OnlyRoute => "rounds up, because the peer has no other public channel",
@@ -41,63 +48,75 @@ impl std::fmt::Display for RoundingCause {
     }
 }
 
-/// The state of the evidence that a lowered limit would hide.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Evidence {
-    #[default]
-    Unread,
-    /// The demand is established, or does not decide the channel's rebalancing.
-    Sufficient,
-    /// The channel has sold, and only failed forwards can still establish its demand.
-    Incomplete,
-    /// The channel had sold nothing while it had this balance.
-    NoSale { local_sat: u64 },
-}
-
 /// A channel's facts, as of one pass.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LimitBasis {
     /// Why the channel's limit is rounded up or down.
     pub rounding: RoundingCause,
-    evidence: Evidence,
+    /// The reason for which the limit must not fall.
+    pub withheld: Option<Reason>,
+    has_parallel: bool,
+}
+
+fn is_paying(role: Option<Role>) -> bool {
+    role.is_some_and(|role| role.includes(Direction::Send))
 }
 
 impl LimitBasis {
-    /// The reason for which the limit must not fall from the ceiling yet.
+    /// The facts of a channel that no pass has judged.
+    pub(crate) fn unread(role: Option<Role>) -> Self {
+        let rounding =
+            if is_paying(role) { RoundingCause::PayingRole } else { RoundingCause::Unread };
+        Self { rounding, withheld: Some(Reason::AwaitsPass), has_parallel: false }
+    }
+
+    /// The facts on Core Lightning, which keeps no record of a payment that found no route.
     #[must_use]
-    pub const fn withheld(&self, theta_sat: u64) -> Option<Reason> {
-        match self.evidence {
-            Evidence::Sufficient => None,
-            Evidence::Incomplete => Some(Reason::AwaitsDemand),
-            Evidence::NoSale { local_sat } if local_sat < theta_sat => None,
-            // A sale that this pass has not seen may have depleted the channel.
-            Evidence::NoSale { .. } | Evidence::Unread => Some(Reason::AwaitsPass),
-        }
+    pub fn on_core_lightning(self, role: Option<Role>) -> Self {
+        let rounding = match self.rounding {
+            RoundingCause::Router if role.is_none() => RoundingCause::Unknown,
+            RoundingCause::Router if self.has_parallel => RoundingCause::ParallelChannels,
+            cause => cause,
+        };
+        Self { rounding, ..self }
     }
 }
 
 impl Survey<'_> {
     pub(crate) fn limit_basis(&self, access: &Access, records: &OwnRecords) -> LimitBasis {
-        let has_paid = self.demand().own.sent.payments > 0 || records.uncounted_sent_sat > 0;
-        let rounding = match self.policy.role {
-            Some(role) if role.includes(Direction::Send) => RoundingCause::PayingRole,
-            None if has_paid => RoundingCause::OwnPayments,
-            None if records.is_pending || records.is_unread => RoundingCause::Unknown,
+        let role = self.policy.role;
+        if records.is_pending {
+            return LimitBasis::unread(role);
+        }
+
+        let rounding = match role {
+            _ if is_paying(role) => RoundingCause::PayingRole,
+            None if records.has_paid => RoundingCause::OwnPayments,
+            None if records.is_unread => RoundingCause::Unknown,
             _ if access.onward_sat == 0 => RoundingCause::OnlyRoute,
             _ => RoundingCause::Router,
         };
 
         let channel = &access.channel;
-        let is_refilled_anyway =
-            self.policy.effects(&channel.peer).serves_requests || self.has_target(channel);
-        let evidence = if is_refilled_anyway || self.has_established_demand(channel.id) {
-            Evidence::Sufficient
-        } else if self.settled_sat(channel.id) > 0 {
-            Evidence::Incomplete
-        } else {
-            let local_sat = channel.local_sat.saturating_add(access.pending_sat.send);
-            Evidence::NoSale { local_sat }
-        };
-        LimitBasis { rounding, evidence }
+        let mut with_peer = self.node.channels.iter().filter(|other| other.peer == channel.peer);
+        LimitBasis {
+            rounding,
+            withheld: self.lacks_demand(channel).then_some(Reason::AwaitsDemand),
+            has_parallel: with_peer.nth(1).is_some(),
+        }
+    }
+
+    /// Whether demand decides the channel's rebalancing, and does not justify the smallest one. A
+    /// lowered limit would then keep away the customers whose failures could justify it.
+    fn lacks_demand(&self, channel: &ChannelState) -> bool {
+        if self.policy.effects(&channel.peer).serves_requests || self.has_target(channel) {
+            return false;
+        }
+
+        // A limit falls only below theta, so a fuller channel is judged as if it had drained.
+        let stock_sat =
+            channel.local_sat.min(self.policy.thresholds.theta_sat(channel.capacity_sat));
+        let unserved_sat = self.expected_outflow_sat(channel.id).saturating_sub(stock_sat);
+        !self.has_established_demand(channel.id) || unserved_sat < self.policy.min_payment_sat()
     }
 }

@@ -1,7 +1,7 @@
 //! The approval queue and the latest snapshot, shared between the operator and the passes.
 //!
-//! Queries are served from the last pass, so they cause no call to the node. They must never wait
-//! for a payment.
+//! Queries are served from the last reading and the last pass, so they cause no call to the node.
+//! They must never wait for a payment.
 
 use crate::advice::Advisor;
 use crate::balances::Balances;
@@ -181,7 +181,7 @@ impl ApprovalQueue {
     #[must_use]
     pub fn limit_basis(&self, channel: u64) -> crate::announced_limits::LimitBasis {
         let basis = self.capacity().and_then(|report| report.limit_bases.get(&channel).copied());
-        basis.unwrap_or_default()
+        basis.unwrap_or_else(|| crate::announced_limits::LimitBasis::unread(self.policy().role))
     }
 
     pub(crate) fn set_capacity(&self, report: CapacityReport) {
@@ -219,10 +219,14 @@ impl ApprovalQueue {
     #[must_use]
     pub fn requests(&self) -> Vec<AnsweredRequest> {
         let state = self.state();
+        let open = state.requests.iter().filter(|answered| {
+            answered.request.channel().is_none_or(|channel| state.is_open(channel.0))
+        });
         if self.is_paused() {
-            return state.requests.iter().map(AnsweredRequest::paused).collect();
+            open.map(AnsweredRequest::paused).collect()
+        } else {
+            open.cloned().collect()
         }
-        state.requests.clone()
     }
 
     /// Reads the snapshot of the last pass, if one has finished.
@@ -282,7 +286,9 @@ impl ApprovalQueue {
     /// # Errors
     /// [`NotOpen`].
     pub fn resolve(&self, id: &str, approve: bool, now_s: u64) -> Result<Proposal, NotOpen> {
-        let decided = self.update(|book| book.decide(id, approve, now_s))?;
+        let is_waiting = self.state().waiting().any(|proposal| proposal.id == id);
+        let decided =
+            self.update(|book| is_waiting.then(|| book.decide(id, approve, now_s)).flatten())?;
         let proposal = decided.ok_or_else(|| NotOpen::Gone(id.chars().take(40).collect()))?;
         self.wake();
         Ok(proposal)

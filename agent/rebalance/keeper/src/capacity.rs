@@ -11,7 +11,7 @@ use debal_fees::announced::{BALANCE_PER_LIMIT_PERCENT, is_marked};
 use debal_fees_learn::traffic::{OwnDemand, OwnFlow};
 use debal_liquidity::capacity::{
     Access, ByDirection, CapacityWatch, Direction, Doubt, NodeCapacity, OwnFlows, PeerTerms,
-    Reading, RoleProposal, Usage,
+    Reading, RoleProposal, UnusableCapacity, UnusableCause, Usage,
 };
 use debal_liquidity::{Book, ChannelState};
 use debal_rebalance::engine::node::Channel;
@@ -79,21 +79,43 @@ fn sending_sat(pending: impl Iterator<Item = ByDirection<u64>> + Clone) -> u64 {
 }
 
 impl CapacityReport {
-    /// The totals with newer balances, by channel id.
-    pub(crate) fn totals_at(&self, channels: &BTreeMap<u64, Channel>) -> NodeCapacity {
+    /// The totals with a newer reading and the lowered limits, both by channel id.
+    pub(crate) fn totals_at(
+        &self,
+        channels: &BTreeMap<u64, &Channel>,
+        limits_sat: &BTreeMap<u64, u64>,
+    ) -> NodeCapacity {
         let mut reading = self.reading.clone();
-        for access in &mut reading.channels {
-            // Only a pass judges an outage.
-            let newer = channels.get(&access.channel.id).filter(|channel| channel.usable);
-            let Some(newer) = newer else { continue };
+        let mut limited = Vec::new();
+        reading.channels.retain_mut(|access| {
+            let Some(newer) = channels.get(&access.channel.id) else { return false };
+            // A peer that is back may not have enabled its side yet, which only a pass reads.
+            if !newer.usable {
+                access.channel.online = false;
+                return true;
+            }
 
+            let max_htlc_sat = limits_sat.get(&newer.id).copied().unwrap_or(u64::MAX);
             access.pending_sat = pending_sat(newer);
             access.channel.pending_sat = newer.pending_sat();
             access.channel.local_sat = newer.local_sat;
-            access.channel.can_send_sat = newer.can_send_sat;
+            access.channel.can_send_sat = newer.can_send_sat.min(max_htlc_sat);
             access.channel.can_receive_sat = newer.can_receive_sat;
-        }
-        NodeCapacity::new(&reading)
+
+            limited.extend((newer.can_send_sat > max_htlc_sat).then(|| UnusableCapacity {
+                channel: newer.id,
+                alias: access.channel.alias.clone(),
+                direction: Direction::Send,
+                amount_sat: newer.can_send_sat - max_htlc_sat,
+                cause: UnusableCause::AnnouncedLimit { max_htlc_sat },
+            }));
+            true
+        });
+
+        let mut totals = NodeCapacity::new(&reading);
+        totals.unusable.extend(limited);
+        totals.unusable.sort_by_key(|unusable| std::cmp::Reverse(unusable.amount_sat));
+        totals
     }
 
     /// Whether this report is outdated: the total local balance has changed, a peer has

@@ -61,6 +61,13 @@ struct State {
     is_syncing: bool,
 }
 
+/// The result of a query for single channels.
+struct GraphPart {
+    /// The nodes of which it has every public channel.
+    nodes: BTreeSet<Key>,
+    edges: Vec<Edge>,
+}
+
 /// A token that changes whenever the graph must be sent to the group's planner again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct GraphVersion {
@@ -213,9 +220,8 @@ impl GraphCache {
         let suspects: Vec<ChannelId> = suspects.into_iter().flatten().map(ChannelId).collect();
 
         // An error about one channel must not end the pass.
-        let edges = node.edges(&nodes, &suspects).await;
-        let updated = match edges {
-            Ok(Some(edges)) => self.state().merge(me, channels, edges),
+        let updated = match self.read_edges(node, nodes, suspects).await {
+            Ok(Some(part)) => self.state().merge(me, channels, part),
             _ if purpose == Purpose::Payment => None,
             _ => self.state().without_single_reads(channels, now_s),
         };
@@ -223,6 +229,25 @@ impl GraphCache {
             Some(graph) => Ok(graph),
             None => self.refresh(node, channels, now_s).await,
         }
+    }
+
+    /// Reads a part of the graph. Where a suspect has vanished, its ends may have a new channel.
+    async fn read_edges(
+        &self,
+        node: &dyn Payer,
+        mut nodes: Vec<NodeKey>,
+        suspects: Vec<ChannelId>,
+    ) -> Result<Option<GraphPart>> {
+        let Some(mut edges) = node.edges(&nodes, &suspects).await? else { return Ok(None) };
+        let mut vanished: BTreeSet<u64> = suspects.iter().map(|id| id.0).collect();
+        edges.iter().for_each(|edge| _ = vanished.remove(&edge.id));
+
+        let ends = self.state().ends_of(&vanished);
+        if !ends.is_empty() {
+            edges.extend(node.edges(&ends, &[]).await?.unwrap_or_default());
+            nodes.extend(ends);
+        }
+        Ok(Some(GraphPart { nodes: nodes.into_iter().map(Key::from).collect(), edges }))
     }
 
     async fn refresh(&self, node: &dyn Payer, channels: &[Channel], now_s: u64) -> Result<Graph> {
@@ -298,7 +323,15 @@ impl State {
         nodes.into_iter().collect()
     }
 
-    fn merge(&mut self, me: &Key, channels: &[Channel], edges: Vec<Edge>) -> Option<Graph> {
+    fn ends_of(&self, channels: &BTreeSet<u64>) -> Vec<NodeKey> {
+        let cached = self.cached.iter().filter(|_| !channels.is_empty());
+        let edges = cached.flat_map(|cached| &cached.graph.edges);
+        let ends = edges.filter(|edge| channels.contains(&edge.id)).flat_map(|edge| edge.ends);
+        ends.collect::<BTreeSet<Key>>().into_iter().map(NodeKey::from).collect()
+    }
+
+    fn merge(&mut self, me: &Key, channels: &[Channel], part: GraphPart) -> Option<Graph> {
+        let GraphPart { nodes, edges } = part;
         let cached = self.cached.as_mut()?;
         cached.own = channels.iter().map(|channel| channel.id).collect();
         let mut fresh: BTreeMap<u64, Edge> =
@@ -317,7 +350,12 @@ impl State {
                 has_changed |= std::mem::replace(edge, new) != new;
                 return true;
             }
-            let is_closed = edge.ends.contains(me) && !cached.own.contains(&edge.id);
+            // Our own channels can be private, so the node's list decides for those.
+            let is_closed = if edge.ends.contains(me) {
+                !cached.own.contains(&edge.id)
+            } else {
+                edge.ends.iter().any(|end| nodes.contains(end))
+            };
             has_changed |= is_closed;
             !is_closed
         });

@@ -2,6 +2,7 @@
 
 use crate::PassSummary;
 use crate::approvals::{ApprovalQueue, State};
+use crate::balances::CurrentChannel;
 use crate::book::Pending;
 use crate::config::{Mode, part};
 use crate::requests::AnsweredRequest;
@@ -37,7 +38,7 @@ impl ApprovalQueue {
         let mut status = Status {
             mode: Some(policy.mode),
             rebalancing: Some(!self.is_paused()),
-            waiting: state.book.read().waiting().count(),
+            waiting: state.waiting().count(),
             fees_hour_msat,
             fees_day_msat,
             budget_hour_msat: ceiling.hour_msat,
@@ -55,7 +56,12 @@ impl ApprovalQueue {
             status.height = Some(pass.info.height);
             status.looked_unix_ms = Some(pass.at_s.saturating_mul(1_000));
             status.balances_unix_ms = state.balances.read_ms;
-            status.hanging = pass.hanging.iter().map(|htlc| stuck_htlc(pass, htlc)).collect();
+            status.hanging = pass
+                .hanging
+                .iter()
+                .filter(|htlc| state.is_open(htlc.channel))
+                .map(|htlc| stuck_htlc(pass, htlc))
+                .collect();
         }
         status
     }
@@ -67,11 +73,11 @@ impl ApprovalQueue {
         let policy = &state.policy;
         Proposals {
             mode: policy.mode,
-            approvals: state.book.read().waiting().map(Proposed::from).collect(),
+            approvals: state.waiting().map(Proposed::from).collect(),
             would: state
                 .chosen
                 .iter()
-                .filter(|_| policy.mode == Mode::Observe)
+                .filter(|proposal| policy.mode == Mode::Observe && state.is_feasible(proposal))
                 .map(Proposed::from)
                 .collect(),
         }
@@ -81,10 +87,8 @@ impl ApprovalQueue {
     #[must_use]
     pub fn held_back(&self) -> Vec<HeldBack> {
         let state = self.state();
-        let Some(pass) = state.last_pass.as_ref().filter(|_| !self.is_paused()) else {
-            return Vec::new();
-        };
-        let held = pass.channels.iter().filter_map(|(channel, verdict)| {
+        let current = state.current(|_| !self.is_paused());
+        let held = current.iter().filter_map(|CurrentChannel { channel, verdict }| {
             let request = verdict.wish?;
             Some(HeldBack {
                 channel: Scid(channel.id),
@@ -102,7 +106,7 @@ impl ApprovalQueue {
         let state = self.state();
         let mut oldest = BTreeMap::new();
 
-        for (channel, _) in state.last_pass.iter().flat_map(|pass| &pass.channels) {
+        for CurrentChannel { channel, .. } in state.current(|_| true) {
             if state.details.get(&channel.id).is_some_and(|details| details.has_unequal_fees) {
                 let id = oldest.entry(channel.peer).or_insert(channel.id);
                 *id = channel.id.min(*id);
@@ -140,20 +144,21 @@ impl ApprovalQueue {
         let state = self.state();
         let policy = &state.policy;
         let pass = state.last_pass.as_ref()?;
-        let (channel, verdict) = pass.channels.iter().find(|(channel, _)| channel.id == id.0)?;
-        let details = state.details.get(&id.0)?;
+        let CurrentChannel { channel, verdict } = &state.current(|own| own.id == id.0).pop()?;
+        let details = state.details.get(&id.0);
         let code = if self.is_paused() { "paused" } else { verdict.code };
         let serves = |proposal: &&Proposal| proposal.need.channel == id.0;
-        let chosen: Vec<&Proposal> = state.chosen.iter().filter(serves).collect();
+        let chosen: Vec<&Proposal> =
+            state.chosen.iter().filter(serves).filter(|chosen| state.is_feasible(chosen)).collect();
         // An approval applies to the proposal in the queue, which may be older than this pass.
         let waiting: Vec<&Proposal> =
-            state.book.read().waiting().filter(serves).filter(|_| code == "approval").collect();
+            state.waiting().filter(serves).filter(|_| code == "approval").collect();
         let planned = if waiting.is_empty() { &chosen } else { &waiting };
         let planned_sat = planned.iter().map(|proposal| proposal.quote.amount_sat);
         let account =
             state.book.read().peer_payback(&hex(&channel.peer), &policy.payback, pass.at_s);
         let mut explained = Explanation {
-            channel: channel_status(&state.current(channel), verdict, policy),
+            channel: channel_status(channel, verdict, policy),
             looked_unix_ms: Some(pass.at_s.saturating_mul(1_000)),
             balances_unix_ms: state.balances.read_ms,
             lends: policy.lends(),
@@ -163,13 +168,20 @@ impl ApprovalQueue {
             needs_msat: verdict.wish.map(|wish| msat(wish.sat)),
             method: chosen.first().map(|proposal| proposal.quote.method),
             reason: code.to_owned(),
-            blocked_by: if self.is_paused() || details.blocked { code } else { "none" }.to_owned(),
+            blocked_by: if self.is_paused() || details.is_some_and(|details| details.blocked) {
+                code
+            } else {
+                "none"
+            }
+            .to_owned(),
             explanation: verdict.text.clone(),
             next: verdict.next.clone(),
             request: request.map(request_status),
-            advice: details.advice.map(|advice| advice.report(&state.advisor)),
-            value_ppm: details.prices.map(|prices| prices.value_ppm),
-            ask_ppm: details.prices.map(|prices| prices.ask_ppm),
+            advice: details
+                .and_then(|details| details.advice)
+                .map(|advice| advice.report(&state.advisor)),
+            value_ppm: details.and_then(|details| details.prices).map(|prices| prices.value_ppm),
+            ask_ppm: details.and_then(|details| details.prices).map(|prices| prices.ask_ppm),
             payback: payback_status(&account, policy),
             fees: Some(fee_value(verdict, policy)),
             ..Explanation::default()
@@ -187,11 +199,10 @@ impl ApprovalQueue {
 
 impl State {
     pub(crate) fn channel_statuses(&self) -> Vec<ChannelStatus> {
-        let Some(pass) = &self.last_pass else { return Vec::new() };
-        let channels = pass.channels.iter();
-        channels
-            .map(|(channel, verdict)| channel_status(&self.current(channel), verdict, &self.policy))
-            .collect()
+        let status = |current: &CurrentChannel| {
+            channel_status(&current.channel, &current.verdict, &self.policy)
+        };
+        self.current(|_| true).iter().map(status).collect()
     }
 }
 
@@ -246,7 +257,10 @@ fn stuck_htlc(pass: &PassSummary, stuck: &Pending) -> StuckHtlc {
 fn channel_status(channel: &Channel, verdict: &Verdict, policy: &Policy) -> ChannelStatus {
     let settings = policy.settings.channel(channel.id, &channel.peer);
     let default_sat = part(channel.capacity_sat, policy.target_ppm);
-    let remote_sat = channel.capacity_sat.saturating_sub(channel.highest_local_sat());
+    let remote_sat = channel
+        .capacity_sat
+        .saturating_sub(channel.highest_local_sat())
+        .saturating_sub(channel.commitment_sat);
     let demand = verdict.demand;
     let drain_msat = demand.out_msat_per_day.saturating_sub(demand.in_msat_per_day);
     let depletion_ms =

@@ -336,6 +336,11 @@ impl<'a> Survey<'a> {
         self.fee_channels.get(&id).map(|channel| channel.local_policy.fee_ppm)
     }
 
+    /// Whether the node's graph lacks our policy, so that no route can be built over the channel.
+    fn is_outside_graph(&self, id: u64) -> bool {
+        self.fee_channels.get(&id).is_none_or(|channel| channel.switches.absent_from_graph)
+    }
+
     pub(crate) fn local_policy(&self, id: u64) -> Option<state::Policy> {
         self.fee_channels.get(&id).map(|channel| channel.local_policy)
     }
@@ -381,7 +386,11 @@ impl<'a> Survey<'a> {
     pub(crate) fn assess(&self, channel: &Channel) -> (Assessment, Option<Need>) {
         let state = self.state_of(channel);
         let mut verdict = Verdict {
-            spare_sat: self.policy.spare_sat(&state),
+            spare_sat: if self.is_outside_graph(channel.id) {
+                0
+            } else {
+                self.policy.spare_sat(&state)
+            },
             demand: self.expected_demand(channel.id),
             fee_ppm: [self.fee_rate_ppm(channel.id).unwrap_or(0); 2],
             ..Verdict::default()

@@ -231,6 +231,7 @@ impl Payer for ClnPayer {
                 name: String::new(),
                 capacity_sat: channel.capacity_msat / 1_000,
                 local_sat: open.ours_msat / 1_000,
+                commitment_sat: 0,
                 can_send_sat: liquidity.sendable_msat / 1_000,
                 can_receive_sat: liquidity.receivable_msat / 1_000,
                 usable: channel.active,

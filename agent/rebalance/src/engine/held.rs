@@ -65,6 +65,7 @@ mod tests {
             name: String::new(),
             capacity_sat: 1_000_000,
             local_sat: 500_000,
+            commitment_sat: 0,
             can_send_sat: 490_000,
             can_receive_sat: 390_000,
             usable: true,

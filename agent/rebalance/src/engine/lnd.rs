@@ -247,6 +247,13 @@ impl Payer for LndPayer {
                 name: channel.peer_alias.clone().unwrap_or_default(),
                 capacity_sat: channel.balance.capacity_sat,
                 local_sat: channel.balance.local_sat,
+                commitment_sat: [
+                    channel.balance.local_sat,
+                    channel.balance.remote_sat,
+                    channel.balance.unsettled_sat,
+                ]
+                .into_iter()
+                .fold(channel.balance.capacity_sat, u64::saturating_sub),
                 can_send_sat: open.room_msat(false) / 1_000,
                 can_receive_sat: open.room_msat(true) / 1_000,
                 usable: channel.active,

@@ -52,6 +52,8 @@ pub struct Channel {
     pub capacity_sat: u64,
     /// The local balance. During a splice, it is the lowest over all fundings.
     pub local_sat: u64,
+    /// The commitment fee and anchors, where the node leaves them out of both balances.
+    pub commitment_sat: u64,
     /// The outbound liquidity while the channel is `usable`. It may take several HTLCs to use.
     pub can_send_sat: u64,
     /// The inbound liquidity while the channel is `usable`. It may take several HTLCs to use.

@@ -106,6 +106,21 @@ impl Admin {
         }
     }
 
+    fn trust(&self, group: Option<&str>, member: String, revoke: bool) -> Result {
+        let groups = Groups { memberships: &self.group, cycles: &self.cycles };
+        let changed = groups.set_trust(group, Some(member), revoke);
+        changed.inspect(|_| self.log("the trusted members were changed"))
+    }
+
+    fn approve_debt(&self, id: &str) -> Result {
+        if !self.cycles.policy.decide_rebate(id, true) {
+            return Err(ApiError::new("not_found", "no such debt awaits approval"));
+        }
+
+        self.log("an unverified debt was approved");
+        Ok(serde_json::json!({ "id": id, "kind": "rebates", "approved": true }))
+    }
+
     async fn execute(self: Arc<Self>, action: AdminAction) -> Result {
         match action {
             AdminAction::SaveSettings { changes, fees } => {
@@ -114,13 +129,7 @@ impl Admin {
             AdminAction::SaveNotifications { service, fields } => {
                 blocking(move || self.save_notifications(&service, fields)).await
             }
-            AdminAction::Approve { id } => {
-                if !self.cycles.policy.decide_rebate(&id, true) {
-                    return Err(ApiError::new("not_found", "no such debt awaits approval"));
-                }
-                self.log("an unverified debt was approved");
-                Ok(serde_json::json!({ "id": id, "kind": "rebates", "approved": true }))
-            }
+            AdminAction::Approve { id } => self.approve_debt(&id),
             AdminAction::ReadMembers { text } => settings::preview_members(&text),
             AdminAction::PlaceRing { text, ring } => self.place_ring(&text, ring.as_deref()),
             AdminAction::PreviewRings { changes } => self.preview_rings(&changes, None),
@@ -174,9 +183,7 @@ impl Admin {
                 self.order(group, group::Request::Remove { member }, &text).await
             }
             AdminAction::GroupTrust { group, member, revoke } => {
-                let groups = Groups { memberships: &self.group, cycles: &self.cycles };
-                let changed = groups.set_trust(group.as_deref(), Some(member), revoke);
-                changed.inspect(|_| self.log("the trusted members were changed"))
+                self.trust(group.as_deref(), member, revoke)
             }
             AdminAction::LeaveGroup { group } => {
                 self.order(group, group::Request::Leave {}, "the group was left").await

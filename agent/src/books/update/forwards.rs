@@ -2,9 +2,10 @@
 
 use super::{Result, Update};
 use crate::books::{AGENT_FROM, DAY_S};
+use crate::store::DataDir;
 use crate::store::reader::signed;
-use debal_fees_history::ForwardRow;
 use debal_fees_history::books::Forwards;
+use debal_fees_history::{FeeHistory, ForwardRow};
 use debal_fees_manager::{FeeNode, NodeError, Place};
 
 pub(super) const SECOND_NS: i64 = 1_000_000_000;
@@ -19,9 +20,9 @@ const OLD_UNTIL: &str = "books_old_forwards_until_s";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NewForwards {
     Store,
-    /// The agent is running, and its passes store them.
+    /// The update is the agent's own, and its liquidity manager stores them.
     Skip,
-    /// The member's agent is stopped.
+    /// A command counts them for a member, without storing them.
     Return,
 }
 
@@ -48,6 +49,22 @@ impl<'a> Pages<'a> {
         self.next = Some(page.next).filter(|next| page.more && *next != place && !is_past_end);
         Ok(Some(page.forwards))
     }
+}
+
+/// Stores the forwards since a Unix second. The history ignores those that it has.
+pub(crate) async fn store_forwards_since(
+    node: &dyn FeeNode,
+    directory: &DataDir,
+    from_s: u64,
+    now_s: u64,
+) -> Result {
+    let mut pages = Pages::new(node, from_s, now_s + DAY_S);
+    while let Some(forwards) = pages.next().await? {
+        if !forwards.is_empty() {
+            FeeHistory::open(&directory.fee_history())?.add_forwards(&forwards)?;
+        }
+    }
+    Ok(())
 }
 
 impl Update<'_> {

@@ -12,7 +12,7 @@ mod lnd_payments;
 mod payments;
 mod swaps;
 
-pub(crate) use forwards::NewForwards;
+pub(crate) use forwards::{NewForwards, store_forwards_since};
 pub(crate) use payments::{InFlight, Unsettled};
 
 use super::Part;

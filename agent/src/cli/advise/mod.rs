@@ -6,23 +6,25 @@ mod text;
 use super::args::Target;
 use super::node_books::{Connection, Location, NodeBooks, block_on, no_node, progress};
 use super::{Failure, Shown};
-use crate::books::Part;
 use crate::books::advice::{Advice, is_excluded_by};
 use crate::books::commands::Commands;
 use crate::books::peers::{self, Candidate};
 use crate::books::update::OpenChannel;
+use crate::books::{Books, DAY_S, Part};
 use crate::clock;
 use crate::config::LiquidityConfig;
 use crate::node::RecordError;
 use debal_access::options::Options;
 use debal_node::LightningKey;
 use debal_rebalance::search::graph::Key;
-use debal_rebalance::search::names::{Named, Names};
+use debal_rebalance::search::names::{Named, Names, hex};
 use debal_types::ChannelId;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+/// An earlier close with a peer is mentioned for this long.
+const RECENT_CLOSE_S: u64 = 180 * DAY_S;
 /// The fee rate of the figures if the node has no estimate, in sat/vB.
 const ASSUMED_FEE_RATE: u64 = 5;
 /// The size of a new channel for a node that has none.
@@ -61,6 +63,8 @@ pub struct Args {
 struct Peer {
     candidate: Candidate,
     alias: String,
+    /// A fact that speaks against the peer.
+    remark: Option<String>,
     commands: Vec<String>,
 }
 
@@ -146,7 +150,7 @@ async fn report(args: &Args) -> Result<Report, Failure> {
     };
     report.amount_sat = args.amount.unwrap_or_else(|| default_amount_sat(&report));
     progress("Reading the graph");
-    let ranked = rank_peers(&connection, &report, args.peers.into()).await;
+    let ranked = rank_peers(&connection, books, &report, args.peers.into()).await;
     progress("");
     match ranked {
         Ok(peers) => report.peers = peers,
@@ -192,8 +196,20 @@ fn excluded(words: &[String], found: &NodeBooks) -> Result<BTreeSet<u64>, Failur
     Ok(excluded)
 }
 
+/// A sentence on the last close with a peer, if that is recent.
+fn recent_close(books: &Books, peer: &Key, now_s: u64) -> Option<String> {
+    let peer = hex(peer);
+    let with_peer = books.channels().values().filter(|channel| channel.peer == peer);
+    let closed_s = with_peer.filter_map(|channel| channel.closed_s).max()?;
+
+    let age_s = now_s.saturating_sub(closed_s);
+    let age = debal_web::words::span(age_s);
+    (age_s < RECENT_CLOSE_S).then(|| format!("a channel with this peer closed {age} ago"))
+}
+
 async fn rank_peers(
     connection: &Connection,
+    books: &Books,
     report: &Report,
     count: usize,
 ) -> Result<Vec<Peer>, Failure> {
@@ -201,13 +217,15 @@ async fn rank_peers(
     let graph = graph.map_err(|error| Failure::failed(error.to_string()))?;
     let own = connection.identity.key.parse().ok().map(|LightningKey(key)| key);
     let current = report.advice.channels.iter().map(|advice| advice.channel.peer);
-    let known: BTreeSet<Key> = current.chain(own).collect();
+    let opening = connection.records.opening_peers().await;
+    let known: BTreeSet<Key> = current.chain(own).chain(opening).collect();
     let mut peers = Vec::new();
     for candidate in peers::rank(&graph.edges, &known).into_iter().take(count) {
         let named = graph.names.iter().find(|(key, _)| *key == candidate.key);
         let addresses = connection.records.addresses(&candidate.key).await;
         peers.push(Peer {
             alias: named.map(|(_, alias)| alias.clone()).unwrap_or_default(),
+            remark: recent_close(books, &candidate.key, report.now_ms / 1_000),
             commands: report.commands.open(&candidate, &addresses, report.amount_sat),
             candidate,
         });

@@ -82,6 +82,7 @@ impl Report {
             ("advice", json!("open")),
             ("peer", json!(hex(&candidate.key))),
             ("alias", json!(peer.alias)),
+            ("remark", json!(peer.remark)),
             ("margin", json!(candidate.margin.round() as u64)),
             ("price ppm", json!(candidate.price_ppm)),
             ("own rate ppm", json!(candidate.own_rate_ppm.round() as u64)),

@@ -146,6 +146,10 @@ impl Report {
         let heads = ["peer", "price", "its rate", "channels", "median sat", "break-even"];
         let mut text = "Open: peers ranked by public fee rates in ppm, the best first\n".to_owned();
         text += &table(&heads, &self.peers.iter().map(row).collect::<Vec<_>>());
+        text.extend(self.peers.iter().filter_map(|peer| {
+            let name = debal_web::words::plain(&peer.alias);
+            Some(paragraph(&format!("{name}: {}.", peer.remark.as_ref()?)))
+        }));
         text += &paragraph(&format!(
             "price: what others charge towards it. break-even: the sat to forward at that price to \
              repay {} sat on chain ({} and one opening, at {} sat/vB). A peer may refuse a channel \

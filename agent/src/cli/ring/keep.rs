@@ -4,11 +4,14 @@ use super::outlook::Outlook;
 use super::terms::Terms;
 use super::{AgentState, Host, parse_name};
 use crate::cli::group::{confirm, print_stderr};
+use crate::cli::node_books::block_on;
 use crate::cli::{Failure, Shown, permissions, reload};
+use crate::config::NodeAccess;
 use crate::config::{
     ANNOUNCE_LIMITS, AgentConfig, Changes, GOAL, LiquidityConfig, MODE, NewList, OWN_NODES,
     Placement, PlacementError, RingName, Sources,
 };
+use crate::doctor::{Check, Doctor, Probes};
 use crate::group::RingChange;
 use crate::node::{MissingPermissions, NodeClient, Requirements};
 use debal_liquidity::{Goal, Mode};
@@ -37,13 +40,7 @@ pub(super) fn run(
     };
     let placement = place(host, &list)?;
 
-    // Loans need no approval, so an operator who approves purchases can go on doing so. Fee rules
-    // that were only previewed must not start to apply.
-    let mode = match liquidity.mode() {
-        Some(mode @ (Mode::Suggest | Mode::Act)) => mode,
-        _ if host.config.fees.is_some() => Mode::Suggest,
-        _ => Mode::Act,
-    };
+    let mode = ring_mode(&liquidity, &host.config);
     let mut changes = node_settings(host, &liquidity, &placement, mode)?;
     changes.extend(options.announce_limits.then(|| setting(ANNOUNCE_LIMITS, true)));
     let settings = changed_settings(host, &changes);
@@ -99,6 +96,16 @@ pub(super) fn run(
         host.wait_for_ring(&placement.ring);
     }
     Ok(shown)
+}
+
+/// Loans need no approval, so an operator who approves purchases can go on doing so. Fee rules that
+/// were only previewed must not start to apply.
+fn ring_mode(liquidity: &LiquidityConfig, config: &AgentConfig) -> Mode {
+    match liquidity.mode() {
+        Some(mode @ (Mode::Suggest | Mode::Act)) => mode,
+        _ if config.fees.is_some() => Mode::Suggest,
+        _ => Mode::Act,
+    }
 }
 
 /// Reports a running agent that may not have taken the changes, and returns whether there is one.
@@ -192,6 +199,7 @@ fn report(
     let keys: Vec<&str> = changes.keys().map(String::as_str).collect();
     let mut text = wrapped(&format!("Saved {} in {}.", keys.join(", "), host.path.display()), 2);
     text.extend(bake_if_needed(host.file.sources(), &host.path)?);
+    text += &missing_plugins(host.file.sources())?;
     text += match host.state {
         AgentState::Stopped => "Start the agent with `debal agent`.\n",
         AgentState::Running => "",
@@ -207,6 +215,28 @@ fn report(
         "effects": effects,
     });
     Ok(Shown::new(json, text))
+}
+
+/// A note, if Core Lightning lacks the plugins through which the agents exchange messages.
+fn missing_plugins(sources: &Sources) -> Result<String, Failure> {
+    let config = AgentConfig::load(sources.clone())?;
+    let doctor = Doctor::new(&config, &LiquidityConfig::load(sources)?);
+    let Some(doctor) = doctor.filter(|_| matches!(config.node, Some(NodeAccess::Cln { .. })))
+    else {
+        return Ok(String::new());
+    };
+
+    let findings = block_on(async { Ok(doctor.examine(Probes::Required).await) })?;
+    let notes = findings
+        .into_iter()
+        .filter(|finding| finding.check == Check::Permissions)
+        .filter_map(|finding| {
+            Some(wrapped(
+                &format!("The ring cannot form yet: {}. {}.", finding.text, finding.fix?),
+                2,
+            ))
+        });
+    Ok(notes.collect())
 }
 
 /// A note, if lnd's macaroon did not allow a membership.

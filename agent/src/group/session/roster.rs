@@ -27,11 +27,17 @@ impl Session {
         }
         self.members = current;
 
+        let listed = self.link.role.borrow().listed.clone();
+        let from_operator = |node| {
+            let entries = listed.iter().filter(|entry| entry.key == node);
+            let in_list = entries.filter_map(|entry| entry.address.as_ref());
+            in_list.chain(self.group.invitation_addresses(node)).cloned().collect()
+        };
         let peer = |identity, node, addresses: &[String], online| Peer {
             identity,
             node,
             addresses: KnownAddresses {
-                invited: self.group.invitation_addresses(node).to_vec(),
+                invited: from_operator(node),
                 announced: addresses.to_vec(),
             },
             online,

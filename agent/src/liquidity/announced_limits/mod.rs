@@ -172,6 +172,13 @@ impl AnnouncedLimits {
         state.has_unread_mark = has_mark;
     }
 
+    /// The lowered limits, by channel.
+    pub(super) fn lowered_sat(&self) -> BTreeMap<u64, u64> {
+        let state = self.state();
+        let lowered = state.channels.iter().filter(|(_, limit)| limit.is_lowered());
+        lowered.map(|(id, limit)| (*id, limit.announced_msat / 1_000)).collect()
+    }
+
     /// A channel's id in the graph and its ceiling, if the last run has read it.
     pub(super) fn ceiling(&self, channel: ChannelId) -> Option<(ChannelId, u64)> {
         let state = self.state();

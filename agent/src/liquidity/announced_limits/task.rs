@@ -24,6 +24,9 @@ const SHORTEST_PAUSE: Duration = Duration::from_millis(500);
 const PAUSE_PER_RUN: u32 = 10;
 /// The pause before a possible lift, which bounds the readings that tiny payments can cause.
 const LIFT_PAUSE: Duration = Duration::from_millis(200);
+/// After a run that changed nothing, that pause is also this many times as long as the run. More
+/// would let a peer delay real lifts with tiny payments.
+const LIFT_PAUSE_PER_RUN: u32 = 4;
 /// The pause before a lost stream of settlements is opened again. Polls raise limits meanwhile.
 const RESUBSCRIBE_AFTER: Duration = Duration::from_secs(2);
 const ERRORS_SHOWN: usize = 3;
@@ -113,7 +116,8 @@ impl LimitTask<'_> {
                 }
             };
             let next_lift = async {
-                tokio::time::sleep(LIFT_PAUSE).await;
+                tokio::time::sleep(LIFT_PAUSE.max(by_load.saturating_mul(LIFT_PAUSE_PER_RUN)))
+                    .await;
                 limits.lift.notified().await;
             };
             tokio::select! {
@@ -160,12 +164,13 @@ impl LimitTask<'_> {
             return Treatment::Restore(Reason::Disabled);
         }
 
-        let basis = approvals.limit_basis(channel.switches.confirmed_id.unwrap_or(channel.chan_id));
+        let basis =
+            self.shared.limit_basis(channel.switches.confirmed_id.unwrap_or(channel.chan_id));
         let theta_sat = policy.thresholds.theta_sat(channel.funds.capacity.unsigned_abs());
         Treatment::Follow(Following {
             theta_sat,
             rounding: basis.rounding.rounding(),
-            withheld: basis.withheld(theta_sat),
+            withheld: basis.withheld,
         })
     }
 

@@ -3,6 +3,7 @@
 
 mod deletion;
 mod openings;
+mod paying;
 mod purchases;
 mod rhythm;
 mod swaps;
@@ -98,6 +99,7 @@ pub(super) struct OwnPayments {
     failure: Option<Failure>,
     traffic: TrafficReader,
     swaps: SwapTracker,
+    search: paying::PaymentSearch,
     /// Whether a reading has been completed since the start.
     has_been_read: bool,
     unmarked_fees_msat: Option<u64>,
@@ -185,6 +187,8 @@ impl OwnPayments {
         let mut records = purchases::read(&history, &shared.approvals, now_s)?;
         records.is_unread = self.failure.is_some() && !self.has_been_read;
         records.uncounted_sent_sat = traffic.uncounted_sent_sat;
+        let is_known = demand.own.sent.payments > 0 || traffic.uncounted_sent_sat > 0;
+        records.has_paid = self.search.has_paid(shared, &history, is_known, now_s).await?;
         records.is_rare = traffic.is_rare;
         if let Some(first_s) = traffic.first_receipt_s.filter(|_| policy.role.is_none()) {
             records.deletion =
@@ -292,9 +296,9 @@ fn unknown_fees_msat(
 }
 
 impl LiquidityManager {
-    /// The amounts that the node could send and receive at the last pass.
+    /// The amounts that the node can send and receive.
     pub(crate) fn capacity(&self) -> Option<NodeCapacity> {
-        self.approvals().current_capacity()
+        self.approvals().current_capacity(&self.shared.limits.lowered_sat())
     }
 
     /// A sentence on why the last pass could not read the node's own payments.

@@ -109,6 +109,7 @@ fn channel(ChannelDetails { fields, peer_alias, htlcs, .. }: ChannelDetails) -> 
         name: if peer_alias.is_empty() { fields.peer.short() } else { peer_alias },
         capacity_sat: fields.capacity_msat.0 / 1_000,
         local_sat: fields.local_msat.0 / 1_000,
+        commitment_sat: 0,
         can_send_sat: fields.can_send_msat.0 / 1_000,
         can_receive_sat: fields.can_receive_msat.0 / 1_000,
         usable: fields.usable,

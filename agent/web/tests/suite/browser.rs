@@ -72,7 +72,7 @@ pub fn in_browser(checks: &[fn(&mut Browser, &Runtime)]) {
 #[needs(chromium)]
 #[test]
 fn a_member_uses_every_view() {
-    in_browser(&[member, daily_look]);
+    in_browser(&[member, daily_look, double_click]);
 }
 
 #[needs(chromium)]
@@ -254,8 +254,6 @@ fn member(browser: &mut Browser, runtime: &Runtime) {
     let labels = browser.eval(&page, labels).to_string();
     assert!(labels.contains(",0,200,400,600,") && labels.matches(' ').count() == 5, "{labels}");
     lists(browser, &page);
-    fake.set("mode", json!(null));
-    browser.shows(&page, "#mode", "Mode not set: cycles run");
     fake.set("mode", json!("suggest"));
 
     browser.visit(&page, "");
@@ -279,6 +277,16 @@ fn member(browser: &mut Browser, runtime: &Runtime) {
     browser.click(&page, "#channel .buttons button:nth-child(4)");
     browser.shows(&page, "#activity", "Only channel 800000x10x0 with alice.");
     is_clean(browser, &page, &door);
+}
+
+fn double_click(browser: &mut Browser, runtime: &Runtime) {
+    let fake = Arc::new(Fake::member());
+    let door = serve(runtime, &fake);
+    let page = enter(browser, &door, WIDE, false);
+
+    browser.double_click(&page, "#todo [aria-label^=Approve]");
+    browser.shows(&page, "#said", "Approved.");
+    assert_eq!(fake.ordered().len(), 1, "{:?}", fake.ordered());
 }
 
 fn daily_look(browser: &mut Browser, runtime: &Runtime) {

@@ -64,7 +64,8 @@ fn check_delta(delta: u32, version: (u32, u32)) -> Result<(), Refusal> {
 fn put_back(open: &mut OpenChannel, asked: bool) -> bool {
     if asked {
         open.in_graph = true;
-        open.ours.get_or_insert_with(Default::default);
+        // lnd's default minimum, and no maximum.
+        open.ours = Some(lnrpc::RoutingPolicy { min_htlc: 1_000, ..Default::default() });
     }
     asked
 }

@@ -180,6 +180,14 @@ impl Tables<'_> {
         self.query(sql, [signed(since_s)], |row| entry(row).map(&mut *visit))
     }
 
+    /// Whether the operator has made any payment that is no rebalance, rebate or swap.
+    pub fn has_own_payment(&self) -> Result<bool> {
+        let sql = "SELECT 1 FROM book_entries WHERE kind = 'sent' AND NOT EXISTS \
+                   (SELECT 1 FROM book_labels WHERE reference = book_entries.reference) LIMIT 1";
+        let found: Vec<()> = self.query(sql, [], |_| Ok(()))?;
+        Ok(!found.is_empty())
+    }
+
     /// Passes the HTLCs of the operator's own payments and receipts since a Unix second to `visit`,
     /// oldest first. Rebalances, rebates and swaps are left out.
     pub fn visit_own_payments(self, since_s: u64, visit: &mut dyn FnMut(Entry)) -> Result<()> {

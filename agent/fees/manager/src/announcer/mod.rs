@@ -50,7 +50,7 @@ pub struct Following {
     pub theta_sat: u64,
     /// The direction in which a balance is rounded to a step.
     pub rounding: Rounding,
-    /// The reason for which a limit that is not lowered must stay so.
+    /// The reason for which the limit must not fall. [`Reason::AwaitsDemand`] also restores it.
     pub withheld: Option<Reason>,
 }
 
@@ -286,7 +286,7 @@ impl Announcer {
 
         report.announced_msat = record.announced_msat;
         report.ceiling_msat = record.ceiling_msat;
-        report.is_ceiling_assumed = reading.is_unrecorded();
+        report.is_ceiling_assumed = reading.has_lost_ceiling();
         report.reason = limit.reason;
         result
     }
@@ -332,10 +332,15 @@ impl Announcer {
         };
 
         let limit = limit_with(0);
+        if following.withheld == Some(Reason::AwaitsDemand)
+            && is_lowered(limit.msat, record.ceiling_msat)
+        {
+            return restore(Reason::AwaitsDemand);
+        }
         if !is_fall(limit) {
             return limit;
         }
-        if let Some(reason) = following.withheld.filter(|_| !record.is_lowered()) {
+        if let Some(reason) = following.withheld {
             return keep(reason);
         }
         if self.is_in_grace_period(reading, now_s) {

@@ -87,6 +87,12 @@ impl Reading<'_> {
         self.stored.is_none() && is_marked(self.observed_msat())
     }
 
+    /// Whether the operator's own limit is unknown. Release 0.1.8 overwrites it with a marked one.
+    pub(super) fn has_lost_ceiling(&self) -> bool {
+        self.is_unrecorded()
+            || self.stored.as_ref().is_some_and(|stored| is_marked(stored.ceiling_msat))
+    }
+
     /// The channel's record after this reading.
     pub(super) fn record(
         &self,
@@ -101,7 +107,7 @@ impl Reading<'_> {
 
         let first = || LimitRecord::new(channel.chan_id, observed_msat);
         let mut record = self.stored.clone().unwrap_or_else(first);
-        if self.is_unrecorded() {
+        if self.has_lost_ceiling() {
             record.ceiling_msat =
                 history.last_ceiling_msat(channel.chan_id, observed_msat)?.unwrap_or(largest_msat);
         }

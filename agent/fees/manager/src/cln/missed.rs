@@ -29,17 +29,11 @@ struct Observed {
 
 impl Observed {
     fn new(channel: &Channel, ceiling_msat: Option<u64>) -> Self {
-        let outgoing = channel.pending.iter().filter(|htlc| !htlc.incoming);
-        let held_msat = outgoing.map(|htlc| htlc.amount_msat).fold(0, u64::saturating_add);
-        // The opener also keeps the fee of the next commitment, at a higher fee rate.
-        let margin_msat = if channel.initiator { channel.capacity_msat / 100 } else { 0 };
-        let kept_msat =
-            held_msat.saturating_add(channel.reserves_msat.0).saturating_add(margin_msat);
         let limit_msat = channel.our_policy.max_htlc_msat;
         let unrecorded_msat = is_marked(limit_msat).then_some(channel.max_in_flight_msat);
         Self {
             is_connected: channel.active,
-            spendable_msat: channel.ours_msat.saturating_sub(kept_msat),
+            spendable_msat: channel.spendable_msat,
             min_htlc_msat: channel.our_policy.min_htlc_msat,
             max_htlc_msat: limit_msat.max(ceiling_msat.or(unrecorded_msat).unwrap_or(0)),
         }

@@ -55,8 +55,8 @@ async fn a_state_from_msat_holds_what_rules_count_in_sat() {
     let world = World::new().await;
     world.fake.with(|node| {
         node.channel(0).htlcs = vec![
-            serde_json::json!({"direction": "out", "amount_msat": 7_000_000, "expiry": 850_010}),
-            serde_json::json!({"direction": "in", "amount_msat": 1_000_999, "expiry": 850_020}),
+            serde_json::json!({"direction": "out", "amount_msat": 7_000_000, "expiry": 850_010, "payment_hash": "00".repeat(32)}),
+            serde_json::json!({"direction": "in", "amount_msat": 1_000_999, "expiry": 850_020, "payment_hash": "00".repeat(32)}),
         ];
         // Too little here, refused for its fee, failed further on: only the first lacked balance.
         let failed = [("local_failed", 4_103), ("local_failed", 4_108), ("failed", 0)];

@@ -153,6 +153,11 @@ struct RawHtlc {
     payment_hash: String,
 }
 
+/// The amount that the node can send over one entry of `listpeerchannels`.
+pub(crate) fn spendable_msat(entry: &Value) -> serde_json::Result<u64> {
+    Ok(Raw::deserialize(entry)?.room_msat(false))
+}
+
 impl Raw {
     /// The channel and its last hop. An unconfirmed zero-conf channel goes by our alias.
     fn with_last_hop(mut self) -> Option<(OpenChannel, LastHop)> {

@@ -15,6 +15,7 @@ pub mod rebates;
 pub mod splice;
 mod update;
 
+pub(crate) use channel::spendable_msat;
 pub use channel::{ChannelReading, Liquidity};
 pub use channel::{LastHop, OpenChannel, OpenHtlc};
 pub use holder::{Held, HeldState, Holder, Leg};

@@ -123,6 +123,8 @@ impl OpenRecord {
 /// A channel whose funding has not confirmed yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpeningRecord {
+    /// The peer's key, unless the node gives an invalid one.
+    pub peer: Option<NodeKey>,
     /// Its capacity.
     pub capacity_sat: u64,
     /// Our balance.
@@ -172,6 +174,7 @@ impl Records {
         let reading = Reading(PENDING_CHANNELS);
         let read = |raw: records::PendingChannel| {
             Ok(OpeningRecord {
+                peer: raw.remote_node_pub.parse().ok(),
                 capacity_sat: reading.unsigned(raw.capacity, "capacity")?,
                 local_sat: reading.unsigned(raw.local_balance, "local balance")?,
                 is_opener: raw.initiator() == lnrpc::channel_close_record::Initiator::Local,

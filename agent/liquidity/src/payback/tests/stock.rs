@@ -139,7 +139,6 @@ fn other_income_does_not_recover_what_the_nodes_own_payments_have_taken() {
         assert_eq!([world.spent_msat, world.account(1).unsold_sat], [500_000, 0], "{exit:?}");
         let remedy = world.account(1).remedy();
         assert!(remedy.starts_with("1,000,000 sat of the bought balance left by"), "{remedy}");
-        assert!(remedy.contains("rebalancing.payback = \"demand\""), "{remedy}");
     }
 }
 

@@ -92,6 +92,11 @@ fn role_question(RoleProposal { role, doubt }: RoleProposal) -> TodoItem {
         Role::Both => "Does this node both make and receive payments?",
     };
     let evidence = doubt.map_or("Its records suggest so", Doubt::evidence);
+    let caveat = if role.includes(Direction::Send) {
+        ""
+    } else {
+        ". With announced limits, this role can make a payment of your own fail"
+    };
     TodoItem {
         remedy: Remedy::ChangeSetting {
             key: Role::KEY.to_owned(),
@@ -99,7 +104,7 @@ fn role_question(RoleProposal { role, doubt }: RoleProposal) -> TodoItem {
         },
         detail: format!(
             "{evidence}. The role decides the warnings and the liquidity that is kept: router, \
-             receiver, payer or both"
+             receiver, payer or both{caveat}"
         ),
         command: Some(format!("debal set role {}", role.name())),
         ..TodoItem::new(TodoKind::Role, "role", title)

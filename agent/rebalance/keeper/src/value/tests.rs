@@ -174,6 +174,7 @@ impl TestNode {
             name: String::new(),
             capacity_sat: CAPACITY_SAT,
             local_sat: channel.local_sat,
+            commitment_sat: 0,
             can_send_sat: channel.local_sat,
             can_receive_sat: CAPACITY_SAT - channel.local_sat,
             usable: self.online,

@@ -15,6 +15,8 @@ pub(super) struct Gossip {
     reads_singly: bool,
     fails_whole: bool,
     pub(super) is_syncing: bool,
+    /// A channel that single reads no longer return.
+    closed: Option<u64>,
     /// The rate that single reads show for every channel.
     new_ppm: Option<u64>,
     /// The same for the largest HTLC.
@@ -27,6 +29,7 @@ impl Gossip {
     }
 
     pub(super) fn single(&self, mut edges: Vec<Edge>) -> Option<Vec<Edge>> {
+        edges.retain(|edge| Some(edge.id) != self.closed);
         for policy in edges.iter_mut().flat_map(|edge| &mut edge.policies).flatten() {
             policy.ppm = self.new_ppm.unwrap_or(policy.ppm);
             policy.max_msat = self.new_max_msat.unwrap_or(policy.max_msat);
@@ -58,6 +61,23 @@ async fn a_member_with_ten_rebalances_a_day_reads_the_whole_graph_hourly() {
         }
     }
     assert_eq!(world.graph_reads.load(Ordering::Relaxed), 24);
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_nodes_closed_channel_leaves_the_cached_graph() {
+    let world = world();
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
+    keeper.graph_s = 3_600;
+    pass(&mut keeper, &world, NOW).await;
+
+    let cache = &keeper.last.graph;
+    let me = world.info().await.unwrap().key;
+    let mut edges = cache.graph(&world, NOW).await.unwrap().edges;
+    let closed = edges.remove(edges.iter().position(|edge| !edge.ends.contains(&me)).unwrap()).id;
+    world.gossip.lock().unwrap().closed = Some(closed);
+    cache.suspect(closed);
+    assert_eq!(cache.graph(&world, NOW).await.unwrap().edges, edges);
 }
 
 #[tokio::test(start_paused = true)]

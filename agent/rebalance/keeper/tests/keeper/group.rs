@@ -234,25 +234,6 @@ async fn bids_stay_within_the_payback_limit_and_end_at_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_channel_that_is_not_shared_is_not_reported_as_offered() {
-    let world = World::new(&[("cyd", 100_000)]);
-    let directory = tempfile::tempdir().unwrap();
-    let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
-    let mut member = Member::new(&world).await;
-    member.terms.has_partners = false;
-    let mut policy = Policy::clone(&keeper.approvals.policy());
-    policy.mode = Mode::Act;
-    for share in [true, false] {
-        let settings = ChannelSettings { share: Some(share), ..ChannelSettings::default() };
-        policy.settings.insert_channel(world.with("cyd").await.id, settings);
-        keeper.approvals.set_policy(policy.clone());
-        member.pass(&mut keeper, false).await;
-        let why = super::why(&keeper, &world, "cyd").await.to_string();
-        assert_eq!(why.contains("still offered"), share, "{why}");
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn an_observer_outside_a_group_previews_the_offers_that_it_then_makes() {
     for mode in [Mode::Suggest, Mode::Act] {
         let world = World::new(&[("cyd", 100_000)]);

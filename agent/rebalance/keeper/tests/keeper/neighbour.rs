@@ -54,6 +54,7 @@ impl Node {
             name: String::new(),
             capacity_sat: CAPACITY_SAT,
             local_sat,
+            commitment_sat: 0,
             can_send_sat: local_sat,
             can_receive_sat: CAPACITY_SAT - local_sat,
             usable: true,

@@ -61,8 +61,8 @@ async fn rebalancing_that_earns_nothing_stops_at_the_limit_and_is_reported_once(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_target_passes_the_limit_only_if_it_is_exempt_and_then_its_loss_is_reported() {
-    for (scope, kind) in [(Scope::All, "rebalancing_loss"), (Scope::All, "payback_limit")] {
+async fn a_target_passes_the_limit_only_if_that_is_off_and_then_its_loss_is_reported() {
+    for (scope, kind) in [(Scope::Off, "rebalancing_loss"), (Scope::All, "payback_limit")] {
         let world = World::new(&[]);
         let directory = tempfile::tempdir().unwrap();
         let (mut keeper, events) = limited(&world, scope, directory.path());
@@ -71,7 +71,7 @@ async fn a_target_passes_the_limit_only_if_it_is_exempt_and_then_its_loss_is_rep
         for hour in 0..8 {
             spent_msat += rebalance(&mut keeper, &world, NOW + hour * 3_600).await;
         }
-        assert_eq!(spent_msat > LIMIT_MSAT, scope == Scope::All, "{spent_msat}");
+        assert_eq!(spent_msat > LIMIT_MSAT, scope == Scope::Off, "{spent_msat}");
         let notices = texts(&events, kind);
         assert!(notices[0].starts_with("Rebalancing to cyd "), "{notices:?}");
         let paid = texts(&events, "refill");

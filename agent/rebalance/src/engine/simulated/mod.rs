@@ -372,6 +372,7 @@ impl Payer for Network {
                 name: String::new(),
                 capacity_sat: arc.capacity_sat,
                 local_sat: (sat(number) + arc.capacity_sat / 100).saturating_sub(commit_fee_sat),
+                commitment_sat: 0,
                 can_send_sat: sat(number),
                 can_receive_sat: sat(number ^ 1),
                 usable: true,

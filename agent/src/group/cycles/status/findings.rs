@@ -2,6 +2,7 @@
 
 use super::Status;
 use super::log::Setback;
+use super::loops::LastLoop;
 use super::sentences::{capitalized, member_name};
 use super::shortages::{RingBalances, Shortage};
 use super::verdict::{Finding, Findings};
@@ -87,17 +88,19 @@ impl<'a> RingView<'a> {
         if has_offline_part { recent.as_secs().saturating_mul(1_000) } else { KEPT_MS }
     }
 
-    pub(super) fn findings(&self) -> Findings {
+    pub(super) fn findings(&self, last_loop: &LastLoop) -> Findings {
         let balances = self.balances();
         let cut = self.offline_members().filter(|_| balances.is_cut_by(&self.silent_members()));
         Findings {
             halt: self.halt(),
             fault: self.fault(),
             formation: self.formation(),
-            cut: cut.map(|offline| Finding {
-                reason: format!("No loop of the ring is intact. {}", offline.reason),
-                ..offline
-            }),
+            cut: cut
+                .map(|offline| Finding {
+                    reason: format!("No loop of the ring is intact. {}", offline.reason),
+                    ..offline
+                })
+                .or_else(|| self.broken_loop(last_loop)),
             balances,
             obstacle: self.obstacle(),
             delay: self.delay(),
@@ -107,6 +110,30 @@ impl<'a> RingView<'a> {
                 self.status.group_record(group.view.id).lock().network.last_cycle_ms
             }),
         }
+    }
+
+    /// The pairs of the ring's nodes that have a channel; `None` unless all of them can be known.
+    pub(super) fn links(&self) -> Option<BTreeSet<[NodeKey; 2]>> {
+        // A silent member's private channels are in no graph.
+        let is_known = self.lends && self.me.is_some() && self.group.is_some();
+        (is_known && self.silent_members().is_empty()).then(|| self.balances().links)?
+    }
+
+    fn broken_loop(&self, last_loop: &LastLoop) -> Option<Finding> {
+        let names = self.names(last_loop.missing_link(&self.links()?)?.into_iter())?;
+        let reason =
+            format!("The ring has no loop, because the channel between {names} has closed");
+        let remedy = format!("Free cycles resume once {names} have a channel again");
+        Some(Finding::new(RingCause::NoCycle, reason).with_remedy(remedy))
+    }
+
+    /// The fault of a node that cannot hear the other agents, which then appear silent.
+    fn deafness(&self) -> Option<Finding> {
+        let error = self.link.receive_error().filter(|_| self.group.is_none())?;
+        let reason = format!("This node cannot receive the other agents' messages: {error}");
+        let remedy =
+            "Core Lightning needs the plugins debal-hold-1 and debal-hold-2. To check the node";
+        Some(Finding::new(RingCause::Membership, reason).with_command(remedy, "debal doctor"))
     }
 
     fn epoch(&self) -> Duration {
@@ -154,6 +181,9 @@ impl<'a> RingView<'a> {
         }
 
         let Some(group) = &self.group else {
+            if let Some(deafness) = self.deafness() {
+                return Some(deafness);
+            }
             if self.link.is_member() {
                 let cause = Finding::new(RingCause::Membership, "This node cannot take part");
                 return Some(cause.with_command("For the cause", self.role.bare_command("status")));
@@ -187,8 +217,21 @@ impl<'a> RingView<'a> {
             return None;
         }
 
+        if let Some(deafness) = self.deafness() {
+            return Some(Finding { cause: RingCause::AwaitingMembers, ..deafness });
+        }
+
         let Some(names) = self.silent_names().filter(|_| self.group.is_none()) else {
-            return Some(waiting("The agents are joining each other"));
+            let is_awaited = |node: &NodeKey| {
+                Some(*node) != self.me
+                    && self.group.as_ref().is_none_or(|group| group.member(*node).is_none())
+            };
+            let awaited = self.names(self.list.keys().filter(is_awaited));
+            let awaited = awaited.map(|names| format!("; this one still waits for {names}"));
+            return Some(waiting(&format!(
+                "The agents are joining each other{}",
+                awaited.unwrap_or_default()
+            )));
         };
         let minutes = FORMING_MS.saturating_sub(self.progress.waited_ms).div_ceil(60_000);
         let mut reason = format!(

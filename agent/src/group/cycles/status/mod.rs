@@ -8,6 +8,7 @@ mod group_record;
 mod history;
 mod log;
 mod log_entry;
+mod loops;
 mod monitor;
 mod observer;
 mod plan_report;

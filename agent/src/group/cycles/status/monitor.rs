@@ -4,6 +4,7 @@
 
 use super::Status;
 use super::findings::RingView;
+use super::loops::LastLoop;
 use super::verdict::{Finding, Findings, Judge};
 use crate::books::Books;
 use crate::config::ListedNode;
@@ -40,6 +41,8 @@ struct Inputs {
 #[derive(Default)]
 pub(super) struct Record {
     judge: Judge,
+    /// `None` until it has been read from the data directory.
+    last_loop: Option<LastLoop>,
     /// Whether the last verdict calls for a manual payment.
     needs_quote: bool,
     inputs: Option<Inputs>,
@@ -120,7 +123,8 @@ impl Status {
     /// The verdict that every view, the metrics and the library show.
     pub(crate) fn verdict(&self, link: &GroupLink) -> Option<RingVerdict> {
         let ring = RingView::new(self, link)?;
-        let findings = ring.findings();
+        let last_loop = self.monitor.with(link, |record| record.last_loop.clone());
+        let findings = ring.findings(&last_loop.unwrap_or_default());
         let kept_since_ms = clock::unix_ms().saturating_sub(ring.kept_ms());
         let cycled = self.records().log.cycled_peers(kept_since_ms);
         let trusted =
@@ -205,6 +209,8 @@ impl Status {
             report(&self.feed, kind, text);
         }
 
+        self.remember_loop(link, &ring, directory);
+
         let needs_quote = self.monitor.with(link, |record| record.needs_quote);
         let inputs = Inputs {
             pass_s: self.policy.approvals.picture(|pass| pass.at_s),
@@ -220,6 +226,19 @@ impl Status {
         }
     }
 
+    fn remember_loop(&self, link: &GroupLink, ring: &RingView<'_>, directory: &DataDir) {
+        let (Some(name), Some(links)) = (&ring.role.ring, ring.links()) else { return };
+        let known = self.monitor.with(link, |record| record.last_loop.clone());
+        let mut last_loop = known.unwrap_or_else(|| LastLoop::read(directory, name.as_str()));
+
+        if last_loop.update(&ring.nodes, &links)
+            && let Err(error) = last_loop.write(directory, name.as_str())
+        {
+            tracing::debug!(%error, "the ring's loop was not stored");
+        }
+        self.monitor.with(link, |record| record.last_loop = Some(last_loop));
+    }
+
     fn read_records(
         &self,
         link: &GroupLink,
@@ -227,16 +246,14 @@ impl Status {
         needs_quote: bool,
         directory: &DataDir,
     ) {
-        let Some((info, pass_s)) =
-            self.policy.approvals.picture(|pass| (pass.info.clone(), pass.at_s))
-        else {
+        let Some(info) = self.policy.approvals.picture(|pass| pass.info.clone()) else {
             return;
         };
         let now_ms = clock::unix_ms();
         // An agent works without its history.
         let books = Books::open(directory.path());
         let week = books.and_then(|books| books.ring_week(&ring.nodes, now_ms)).ok();
-        let forwards_unix_ms = pass_s.saturating_mul(1_000);
+        let forwards_unix_ms = self.policy.approvals.balances_read_ms().unwrap_or(now_ms);
 
         let nodes = ring.nodes.iter().map(|node| (*node).into()).collect();
         let edges = self.graph.edges_among(&nodes);

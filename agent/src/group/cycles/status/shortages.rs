@@ -90,7 +90,7 @@ impl RingBalances {
 }
 
 /// Whether the links contain a loop. A link closes a loop if its ends are connected already.
-fn has_loop<'a>(links: impl Iterator<Item = &'a [NodeKey; 2]>) -> bool {
+pub(super) fn has_loop<'a>(links: impl Iterator<Item = &'a [NodeKey; 2]>) -> bool {
     let mut parents = BTreeMap::<NodeKey, NodeKey>::new();
     for ends in links {
         let [one, other] = ends.map(|mut node| {

@@ -46,8 +46,8 @@ pub(super) struct Findings {
     /// A condition that blocks the ring if it lasts.
     pub(super) fault: Option<Finding>,
     pub(super) formation: Option<Finding>,
-    /// The silent members that every loop passes. A cut blocks the ring if it lasts, and keeps it
-    /// blocked.
+    /// The silent members that every loop passes, or the closed channel that broke the last one. A
+    /// cut blocks the ring if it lasts, and keeps it blocked.
     pub(super) cut: Option<Finding>,
     pub(super) balances: RingBalances,
     /// A known reason for which the shortages will not end soon.
@@ -142,7 +142,8 @@ impl Judge {
         self.update_waits(findings, now);
         if let Some(late) = self.waits.iter().find(|wait| wait.is_late) {
             self.has_been_blocked = true;
-            let cause = findings.obstacle.as_ref().unwrap_or(&findings.delay);
+            let broken = findings.cut.as_ref().filter(|cut| cut.cause == RingCause::NoCycle);
+            let cause = broken.or(findings.obstacle.as_ref()).unwrap_or(&findings.delay);
             let reason = format!("{}. {}", describe(late.at(now)), cause.reason);
             return Finding { reason, ..cause.clone() };
         }

@@ -43,6 +43,7 @@ impl Operator {
         let operator = Self { sources, group: Group::new(), directory, node };
         operator.set("rebalancing.mode", "act");
         operator.set("rebalancing.goal", "balance");
+        operator.set("rebalancing.goal_scope", "all");
         operator.set("group.members", &member_list(&Peer::MEMBERS));
         operator.set("group.trusted_band", "0.5");
         operator.set("group.private_channels", "true");

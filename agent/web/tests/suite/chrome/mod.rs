@@ -157,6 +157,24 @@ impl Browser {
         self.operate(page, selector, "element.click()");
     }
 
+    /// Clicks twice with the mouse at one place, with the pause of a slow double click.
+    pub fn double_click(&mut self, page: &Page, selector: &str) {
+        self.operate(page, selector, "element.scrollIntoView({ block: 'center' })");
+        let script =
+            format!("document.querySelector({selector:?}).getBoundingClientRect().toJSON()");
+        let place = self.eval(page, &script);
+        let [x, y] = ["x", "y"].map(|axis| place[axis].as_f64().unwrap() + 5.0);
+
+        for count in 1..=2 {
+            for kind in ["mousePressed", "mouseReleased"] {
+                let params =
+                    json!({ "type": kind, "x": x, "y": y, "button": "left", "clickCount": count });
+                self.call(Some(page), "Input.dispatchMouseEvent", params);
+            }
+            self.eval(page, "new Promise(resolve => setTimeout(resolve, 400))");
+        }
+    }
+
     pub fn fill(&mut self, page: &Page, selector: &str, text: &str) {
         let typed = "element.dispatchEvent(new Event('input', { bubbles: true }))";
         self.operate(page, selector, &format!("element.value = {text:?}, {typed}"));

@@ -182,6 +182,7 @@ impl LiquidityManager {
             name: String::new(),
             capacity_sat: world.network.arcs[*number].capacity_sat,
             local_sat: world.local_sat(*number),
+            commitment_sat: 0,
             can_send_sat: world.spendable_msat(*number) / 1_000,
             can_receive_sat: world.spendable_msat(number ^ 1) / 1_000,
             usable: true,

@@ -218,6 +218,19 @@ async fn a_marked_limit_without_a_record_is_left_to_its_agent_unless_this_one_fo
 }
 
 #[tokio::test]
+async fn a_marked_limit_that_is_stored_as_the_ceiling_is_restored_also_without_the_key() {
+    let world = World::lnd().await;
+    world.announce(FOLLOW, 0).await;
+    world.set_limit(10_000_003);
+    let key = world.history().limit_records().unwrap().into_keys().next().unwrap();
+    let record = debal_fees::announced::LimitRecord::new(chan_id(2), 10_000_003);
+    world.history().store_limit_record(&key, &record, NOW_S).unwrap();
+
+    let limit = world.announce(Treatment::Release, 1).await;
+    assert_eq!((limit.announced_msat, limit.is_ceiling_assumed), (LND_CEILING_MSAT, true));
+}
+
+#[tokio::test]
 async fn a_command_with_its_own_history_keeps_the_limit_and_the_ceiling() {
     for world in [World::lnd().await, World::cln()] {
         world.set_limit(700_000_000);
@@ -273,7 +286,7 @@ async fn a_restore_mends_the_field_that_a_newer_lnd_refuses() {
 }
 
 #[tokio::test]
-async fn only_the_first_fall_is_withheld_and_none_follows_an_unlisted_htlc() {
+async fn a_limit_awaits_the_pass_and_the_demand_and_follows_no_unlisted_htlc() {
     let world = World::lnd().await;
     let Node::Lnd(fake) = &world.node else { unreachable!() };
     let withheld =
@@ -283,9 +296,13 @@ async fn only_the_first_fall_is_withheld_and_none_follows_an_unlisted_htlc() {
 
     // lnd has deducted an outgoing HTLC that the peer's commitment does not have yet.
     fake.with(|node| node.channel(chan_id(2)).channel.local_balance = 55_000);
-    assert!(!world.announce(withheld, 700).await.has_changed());
+    assert!(!world.announce(FOLLOW, 700).await.has_changed());
+
     world.set_balance(55_000, None);
-    assert_eq!(world.announce(withheld, 701).await.announced_msat, 5_000_003);
+    let unread = Treatment::Follow(Following { withheld: Some(Reason::AwaitsPass), ..FOLLOWING });
+    assert!(!world.announce(unread, 701).await.has_changed());
+    assert_eq!(world.announce(FOLLOW, 702).await.announced_msat, 5_000_003);
+    assert!(!world.announce(withheld, 703).await.is_lowered());
 }
 
 #[tokio::test]
@@ -309,7 +326,7 @@ async fn held_htlcs_and_a_funded_parallel_channel_keep_the_limit_up() {
     let world = World::cln();
     let Node::Cln(fake) = &world.node else { unreachable!() };
     fake.with(|node| {
-        let held = json!({ "direction": "out", "amount_msat": 49_000_000, "expiry": 850_100 });
+        let held = json!({ "direction": "out", "amount_msat": 49_000_000, "expiry": 850_100, "payment_hash": "00".repeat(32)});
         node.channel(2).htlcs.push(held);
         node.channel(0).to_us_msat = 20_000_000;
     });

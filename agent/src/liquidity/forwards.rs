@@ -1,0 +1,47 @@
+//! Copies new forwards into the books between passes, so that earnings are as fresh as balances.
+
+use super::{Shared, now_s};
+use crate::books::update::store_forwards_since;
+use debal_fees_manager::FeeNode;
+use debal_rebalance::engine::node::Channel;
+use std::cell::{Cell, RefCell};
+
+/// Core Lightning dates a forward by its arrival, which can precede its settlement.
+const OVERLAP_S: u64 = 60;
+
+pub(super) struct ForwardCopier<'a> {
+    shared: &'a Shared,
+    /// The node, without the forwards of cycles.
+    node: &'a dyn FeeNode,
+    /// The local balances at the last copy. No forward settles without changing one.
+    balances_sat: RefCell<Vec<u64>>,
+    copied_s: Cell<u64>,
+}
+
+impl<'a> ForwardCopier<'a> {
+    pub(super) fn new(shared: &'a Shared, node: &'a dyn FeeNode) -> Self {
+        Self { shared, node, balances_sat: RefCell::default(), copied_s: Cell::new(0) }
+    }
+
+    /// Copies the new forwards, if a reading shows that there may be any.
+    pub(super) async fn follow(&self, channels: &[Channel]) {
+        // The first pass reads the older forwards, and later ones continue after the newest.
+        let Some(pass_s) = self.shared.approvals.picture(|pass| pass.at_s) else { return };
+        let balances_sat: Vec<u64> = channels.iter().map(|channel| channel.local_sat).collect();
+        if *self.balances_sat.borrow() == balances_sat {
+            return;
+        }
+
+        let now_s = now_s();
+        let from_s = self.copied_s.get().min(now_s).max(pass_s).saturating_sub(OVERLAP_S);
+        let directory = &self.shared.context.store.directory;
+        match store_forwards_since(self.node, directory, from_s, now_s).await {
+            Ok(()) => {
+                self.balances_sat.replace(balances_sat);
+                self.copied_s.set(now_s);
+            }
+            // The next pass reports a lasting failure.
+            Err(error) => tracing::debug!(%error, "the new forwards were not copied"),
+        }
+    }
+}
